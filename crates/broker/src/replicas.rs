@@ -154,6 +154,9 @@ impl Replicas {
         if follows.proposes {
             self.proposing.lock().push(Arc::clone(partition));
         }
+        if follows.saves_start {
+            self.log_starts.save_of_follower(partition);
+        }
         follows.tell();
     }
 

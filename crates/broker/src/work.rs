@@ -220,6 +220,13 @@ pub const LIST: &[Work] = &[
         new: |_| Box::new(Plain(|node, now| node.replicas.remote.copy_next(&node.replicas, now))),
         notify: |node| &node.replicas.remote.copying,
     },
+    // Looks for copies in the remote store, before their segments leave the disk.
+    Work {
+        name: "remote-inspector",
+        workers: |node| usize::from(node.replicas.remote.is_on()),
+        new: |_| Box::new(Plain(|node, now| node.replicas.remote.inspect_next(&node.replicas, now))),
+        notify: |node| &node.replicas.remote.inspecting,
+    },
     // Deletes copies that nobody needs any more.
     Work {
         name: "remote-expirer",
@@ -231,7 +238,7 @@ pub const LIST: &[Work] = &[
     Work {
         name: "remote-opener",
         workers: |node| node.replicas.remote.threads(&node.replicas, "remote.log.reader.threads"),
-        new: |_| Box::new(Plain(open_copy)),
+        new: |_| Box::new(Plain(|node, now| node.replicas.remote.open_next(&node.replicas, now))),
         notify: |node| &node.replicas.remote.opening,
     },
     // Reads the logs slowly and verifies every checksum.
@@ -244,17 +251,15 @@ fn follow_copies(node: &Node, now: Now) -> Step {
     if let Some(topic) = node.replicas.remote.missing_topic(&node.image()) {
         node.broker.new_topics.want(&topic, NEW_TOPIC_REST_MS, now.mono);
     }
-    node.replicas.remote.follow(&node.replicas, &node.outbox, now)
-}
-
-fn open_copy(node: &Node, now: Now) -> Step {
-    let remote = &node.replicas.remote;
-    let held_until = remote.limit_reads(&node.replicas, now);
-    if remote.open_next(&node.replicas, now) { Step::Again } else { held_until.map_or(Step::Wait, Step::Rest) }
+    let due = node.replicas.remote.look_out(&node.replicas, now.mono);
+    match node.replicas.remote.follow(&node.replicas, &node.outbox, now) {
+        Step::Rest(until) => Step::Rest(until.min(due)),
+        step => step,
+    }
 }
 
 fn expire_copy(node: &Node, now: Now) -> Step {
-    let is_in_doubt = !node.quorum.is_alone() && node.broker.membership.in_doubt_until(now.mono).is_some();
+    let is_in_doubt = !node.quorum.is_alone() && !node.broker.membership.is_in_touch(now.mono);
     node.replicas.remote.expire_next(&node.replicas, is_in_doubt, now)
 }
 
@@ -307,7 +312,7 @@ fn release(node: &Node, _: Now) -> Step {
 }
 
 fn save_log_starts(node: &Node, _: Now) -> Step {
-    if node.replicas.log_starts.step() { Step::Again } else { Step::Wait }
+    if node.replicas.log_starts.step(&node.replicas.fetchers) { Step::Again } else { Step::Wait }
 }
 
 fn tell_places(node: &Node, _: Now) -> Step {

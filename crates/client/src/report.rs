@@ -13,6 +13,7 @@ pub mod health;
 mod picture;
 mod problems;
 mod sentence;
+mod stores;
 pub mod words;
 
 pub use ages::ages_ms;
@@ -22,6 +23,7 @@ pub use groups::{Group, Groups, Offsets, Place, SlowGroup};
 pub use picture::{Missing, Picture};
 pub use problems::{Kind, Problem, Severity, problems};
 pub use sentence::{Part, Sentence};
+pub use stores::StoreFailure;
 
 /// How long to wait for a broker's first answers. A picture is for finding problems, so silent brokers must not delay
 /// it for long.

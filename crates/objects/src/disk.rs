@@ -11,7 +11,7 @@ use storage::disk::{Disk, DiskError, DiskFile, DiskLock, Entry, FileSystem, Lock
 
 use crate::{
     failure::failed,
-    fetched::{CACHED_MAX, Cache, Version, temporary},
+    fetched::{Cache, Version, temporary},
     object::Object,
     store::{self, StoreUrlError},
     tasks::Tasks,
@@ -37,7 +37,7 @@ impl fmt::Debug for Shared {
 /// Operations block until the store has answered, except for reads: see [`DiskFile::near`].
 #[derive(Debug)]
 pub struct ObjectDisk {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     /// `s3://bucket`
     bucket: PathBuf,
     /// Where files on this machine are.
@@ -50,13 +50,14 @@ impl ObjectDisk {
     /// # Arguments
     /// - `local`: a directory on this machine, for files that are being uploaded and for what was fetched. They have no
     ///   names, so nothing is left of them when the process ends.
+    /// - `cached_max`: how many bytes of what was fetched to keep there.
     ///
     /// # Errors
     /// See [`StoreUrlError`].
-    pub fn new(url: &str, local: &Path) -> Result<Self, StoreUrlError> {
+    pub fn new(url: &str, local: &Path, cached_max: u64) -> Result<Self, StoreUrlError> {
         let store = store::connect(url)?;
         let (scheme, bucket) = store::parse(url).ok_or_else(|| StoreUrlError::Url(url.to_owned()))?;
-        Self::over(store, &format!("{scheme}://{bucket}"), local, CACHED_MAX)
+        Self::over(store, &format!("{scheme}://{bucket}"), local, cached_max)
             .map_err(|error| StoreUrlError::System(error.to_string()))
     }
 
@@ -99,7 +100,7 @@ impl Disk for ObjectDisk {
     fn open(&self, path: &Path, open: Open) -> Result<Arc<dyn DiskFile>> {
         let (shared, key) = (Arc::clone(&self.shared), self.key("open", path)?);
         match open {
-            Open::Existing => {
+            Open::Existing | Open::ReadOnly => {
                 let object = self.ask("open", path, async |store, key| store.head(&key).await)?;
                 let (size, version) = (object.size, Version::from(&object));
                 Ok(Arc::new(Object { shared, path: path.to_owned(), key, size, version }))

@@ -25,11 +25,11 @@ use tokio::sync::OnceCell;
 /// How much is fetched at a time.
 pub(crate) const CHUNK: u64 = 4 << 20;
 
-/// How much the cache keeps. The most recently used object always stays, even if it is larger.
-pub(crate) const CACHED_MAX: u64 = 1 << 30;
+/// The most chunks that are fetched before anybody asks for them, behind those that are being read.
+const AHEAD_MAX: u64 = 8;
 
-/// How many objects it keeps. Each has an open file, and those with indexes are small.
-const OBJECTS_MAX: usize = 256;
+/// How many objects the cache keeps. Each has an open file.
+const OBJECTS_MAX: usize = 512;
 
 /// Makes a file without a name.
 pub(crate) fn temporary(dir: &Path) -> Result<Arc<dyn DiskFile>> {
@@ -98,20 +98,25 @@ impl From<&ObjectMeta> for Version {
 #[derive(Debug)]
 pub(crate) struct Cache {
     dir: PathBuf,
+    /// How much it keeps. The most recently used object always stays, even if it is larger.
     max: u64,
+    /// About how many other objects are used between two uses of the same one.
+    rivals: AtomicU64,
     /// The most recently used last.
     objects: Mutex<Vec<(Version, Arc<Parts>)>>,
 }
 
 impl Cache {
     pub(crate) fn new(dir: &Path, max: u64) -> Self {
-        Self { dir: dir.to_owned(), max, objects: Mutex::default() }
+        Self { dir: dir.to_owned(), max, rivals: AtomicU64::new(0), objects: Mutex::default() }
     }
 
     /// What there is of an object.
     pub(crate) fn find(&self, version: &Version) -> Option<Arc<Parts>> {
         let mut objects = self.objects.lock();
         let at = objects.iter().rposition(|(other, _)| other == version)?;
+        let rivals = self.rivals.load(Ordering::Relaxed).saturating_sub(1).max((objects.len() - 1 - at) as u64);
+        self.rivals.store(rivals, Ordering::Relaxed);
         objects[at..].rotate_left(1);
         objects.last().map(|(_, parts)| Arc::clone(parts))
     }
@@ -131,6 +136,22 @@ impl Cache {
         }
         objects.push((version.clone(), Arc::clone(&parts)));
         Ok(parts)
+    }
+
+    /// How many bytes to fetch ahead of a reader. A consumer reads all its partitions in turn, so they share the room.
+    /// Otherwise each would push out what was fetched for the others, before they have read it.
+    pub(crate) fn ahead(&self) -> u64 {
+        let share = self.max / (self.rivals.load(Ordering::Relaxed) + 1);
+        // Most of it is for what was read already: an object is dropped as a whole.
+        (share / 4 / CHUNK).min(AHEAD_MAX) * CHUNK
+    }
+
+    /// Drops an object.
+    pub(crate) fn remove(&self, version: &Version) {
+        let mut objects = self.objects.lock();
+        let removed = objects.iter().rposition(|(other, _)| other == version).map(|at| objects.remove(at));
+        drop(objects);
+        drop(removed);
     }
 
     /// Drops the objects that were not used for the longest time, until the rest is small enough.

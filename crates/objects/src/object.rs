@@ -18,9 +18,6 @@ use crate::{
     fetched::{CHUNK, Chunk, Parts, Version},
 };
 
-/// How many chunks behind those that are being read are fetched before anybody asks for them.
-const AHEAD: u64 = 8;
-
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Object {
@@ -67,7 +64,7 @@ impl Object {
 
     /// Fetches in the background what a reader needs who has got everything up to `position`.
     fn fetch_ahead(&self, parts: &Arc<Parts>, position: u64) {
-        let end = self.size.min(position.saturating_add(AHEAD * CHUNK));
+        let end = self.size.min(position.saturating_add(self.shared.cache.ahead()));
         for chunk in Parts::chunks(&(position..end)) {
             let Chunk { fetched, is_ahead } = &parts.chunks[chunk];
             if fetched.initialized() || is_ahead.swap(true, Ordering::Relaxed) {
@@ -84,6 +81,15 @@ impl Object {
                 }
                 parts.chunks[chunk].is_ahead.store(false, Ordering::Relaxed);
             });
+        }
+    }
+}
+
+impl Drop for Object {
+    fn drop(&mut self) {
+        // Indexes are read once, and would push segments out of the cache.
+        if self.size <= CHUNK {
+            self.shared.cache.remove(&self.version);
         }
     }
 }

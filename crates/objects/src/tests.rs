@@ -6,13 +6,11 @@ use object_store::memory::InMemory;
 use storage::disk::{Disk, DiskFile, Open, read_exact, read_file};
 use tempfile::TempDir;
 
-use crate::{
-    ObjectDisk, StoreUrlError,
-    fetched::{CACHED_MAX, CHUNK},
-    store,
-};
+use crate::{ObjectDisk, StoreUrlError, fetched::CHUNK, store};
 
 mod refusing;
+
+const CACHED_MAX: u64 = 1 << 30;
 
 /// A disk, and the directory on this machine that it uses.
 fn disk(cached_max: u64) -> (ObjectDisk, TempDir) {
@@ -113,6 +111,22 @@ fn the_cache_drops_what_was_not_used_for_longest_but_not_what_is_being_sent() {
     let mut buffer = vec![0; content.len()];
     read_exact(&*sent, 0, &mut buffer).unwrap();
     assert!(buffer == content);
+}
+
+#[test]
+fn readers_of_many_objects_do_not_push_each_other_out_of_the_cache() {
+    let (disk, _dir) = disk(16 * CHUNK);
+    let names = (0..8).map(|at| format!("s3://bucket/{at}")).collect::<Vec<_>>();
+    let content = vec![0; 4 * CHUNK as usize];
+    names.iter().for_each(|name| write(&disk, name, &content));
+    let files = names.iter().map(|name| open(&disk, name)).collect::<Vec<_>>();
+    files.iter().for_each(|file| file.bring_in(0, 1).unwrap());
+    for position in 0..4 {
+        assert!(files.iter().all(|file| Arc::clone(file).near(position, 1).is_some()));
+        assert_eq!(disk.shared.cache.ahead(), 0);
+    }
+    (0..10).for_each(|position| _ = Arc::clone(&files[0]).near(position, 1));
+    assert_eq!(disk.shared.cache.ahead(), 4 * CHUNK, "a reader that is alone again");
 }
 
 #[test]

@@ -15,6 +15,9 @@
 //! another one has copies that are not part of the log. So a copy serves an offset only if both have the same leader
 //! epoch there.
 //!
+//! The store may lack a copy that is listed. A node that has noticed this prefers other copies, and does not count it
+//! when it decides what to copy and what to delete from its disk.
+//!
 //! Source: KIP-405; Kafka `RemoteLogMetadataCache`, `RemoteLogLeaderEpochState`, `RemoteLogManager.RLMExpirationTask`.
 
 use protocol::{
@@ -262,6 +265,8 @@ pub struct Copies {
     deleted: Offset,
     /// The copies that have markers of aborted transactions. Most have none.
     with_aborted: SortedSet<(Offset, Uuid)>,
+    /// The copies that this node did not find in the store when it last looked.
+    missing: SortedSet<Uuid>,
 }
 
 impl Copies {
@@ -291,6 +296,7 @@ impl Copies {
                         self.copies.remove(&(start, id));
                         self.starts.remove(&id);
                         self.with_aborted.remove(&(start, id));
+                        self.missing.remove(&id);
                         return true;
                     }
                     _ => return false,
@@ -299,6 +305,15 @@ impl Copies {
                 true
             }
         }
+    }
+
+    /// Notes whether the store lacks a copy. Returns whether that is news.
+    pub fn set_missing(&mut self, id: Uuid, is_missing: bool) -> bool {
+        if is_missing { self.starts.contains_key(&id) && self.missing.insert(id) } else { self.missing.remove(&id) }
+    }
+
+    fn is_missing(&self, copy: &Copy) -> bool {
+        self.missing.contains(&copy.id)
     }
 
     /// All copies, by their first offsets.
@@ -323,7 +338,16 @@ impl Copies {
     pub fn serving(&self, epochs: Epochs<'_>, offset: Offset) -> Option<Serving<'_>> {
         let serving = self.around(offset).filter(|copy| copy.serves(epochs, offset));
         let serving = serving.map(|copy| Serving { copy, until: copy.agrees_until(epochs, offset) });
-        serving.max_by_key(|serving| serving.until)
+        serving.max_by_key(|serving| (!self.is_missing(serving.copy), serving.until))
+    }
+
+    /// A copy that can stand in for the disk from `offset` on, in a log that ends at `end`. All its records from there
+    /// on must be those of the log, because a new replica continues at the end of a copy.
+    #[must_use]
+    pub fn covering(&self, epochs: Epochs<'_>, offset: Offset, end: Offset) -> Option<&Copy> {
+        let is_whole = |copy: &&Copy| copy.offsets.end <= end && copy.agrees_until(epochs, offset) == copy.offsets.end;
+        let covering = self.around(offset).filter(|copy| copy.serves(epochs, offset)).filter(is_whole);
+        covering.max_by_key(|copy| (!self.is_missing(copy), copy.offsets.end))
     }
 
     /// The copy with the record before `offset`, which is of `epoch`. Of several, the one that ends first: a copy that
@@ -331,7 +355,8 @@ impl Copies {
     #[must_use]
     pub fn last_before(&self, epoch: LeaderEpoch, offset: Offset) -> Option<&Copy> {
         let last = offset.plus(-1);
-        self.around(last).filter(|copy| copy.serves(&[(epoch, Offset::ZERO)], last)).min_by_key(|copy| copy.offsets.end)
+        let serving = self.around(last).filter(|copy| copy.serves(&[(epoch, Offset::ZERO)], last));
+        serving.min_by_key(|copy| (self.is_missing(copy), copy.offsets.end))
     }
 
     /// The complete copy with the last record of the newest leader epoch.
@@ -358,12 +383,12 @@ impl Copies {
         self.copies.range(from..=until).map(|(_, copy)| copy)
     }
 
-    /// The first offset from `from` on that no complete copy has.
+    /// The first of these offsets of a log that no copy [covers](Self::covering), or their end.
     #[must_use]
-    pub fn copied(&self, epochs: Epochs<'_>, from: Offset) -> Offset {
-        let mut at = from;
-        while let Some(serving) = self.serving(epochs, at) {
-            at = serving.until;
+    pub fn copied(&self, epochs: Epochs<'_>, offsets: OffsetRange) -> Offset {
+        let mut at = offsets.start;
+        while let Some(copy) = self.covering(epochs, at, offsets.end).filter(|copy| !self.is_missing(copy)) {
+            at = copy.offsets.end;
         }
         at
     }
@@ -410,10 +435,30 @@ impl Copies {
         kept_from
     }
 
-    /// The copies in a part of the log that have markers of aborted transactions.
-    pub fn with_aborted(&self, epochs: Epochs<'_>, offsets: OffsetRange) -> impl Iterator<Item = &Copy> {
-        let keys = self.with_aborted.range((offsets.start, Uuid([0; 16]))..(offsets.end, Uuid([0; 16])));
-        keys.filter_map(|key| self.copies.get(key)).filter(move |copy| copy.serves(epochs, copy.offsets.start))
+    /// The copies that serve a part of the log and have markers of aborted transactions, each with the offsets that it
+    /// serves. Markers outside of these are in another copy, too, or are not part of the log.
+    pub fn with_aborted(&self, epochs: Epochs<'_>, offsets: OffsetRange) -> impl Iterator<Item = (&Copy, OffsetRange)> {
+        let mut at = offsets.start;
+        std::iter::from_fn(move || {
+            while at < offsets.end {
+                // Skip what no copy with such markers has.
+                let from = (Offset(at.0.saturating_sub(self.longest)), Uuid([0; 16]));
+                let mut candidates = self.with_aborted.range(from..).filter_map(|key| self.copies.get(key));
+                let next = candidates.find(|copy| copy.offsets.end > at)?;
+                let from = at.max(next.offsets.start);
+                let Some(Serving { copy, until }) = self.serving(epochs, from) else {
+                    // That one is incomplete, or of another log.
+                    let later = self.copies.range((from.plus(1), Uuid([0; 16]))..).next()?;
+                    at = later.1.offsets.start;
+                    continue;
+                };
+                at = until;
+                if copy.has_aborted && from < offsets.end {
+                    return Some((copy, from..until.min(offsets.end)));
+                }
+            }
+            None
+        })
     }
 }
 

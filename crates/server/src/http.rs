@@ -106,7 +106,8 @@ fn health(request: &Request, shared: &Shared) -> Response {
     let out_of_sync = || health::out_of_sync(&node.image(), node.broker_id).filter(|_| request.has("in-sync"));
     match node.trouble().or_else(joining).or_else(out_of_sync) {
         Some(reason) => Response::text(Status::ServiceUnavailable, format!("{reason}\n")),
-        None => Response::text(Status::Ok, "ok\n"),
+        // A restart would not bring the store back, so the node counts as well.
+        None => Response::text(Status::Ok, format!("ok\n{}", tiers::warning(node, shared.clock.now().mono))),
     }
 }
 

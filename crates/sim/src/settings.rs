@@ -14,7 +14,7 @@ use metadata::config::{
 /// coordinator goes by its own, also for what it takes over.
 pub(crate) const TRANSACTION_MS: i32 = 7_200_000;
 
-/// The folder with the remote store. One host has it on its own disk; several share another one, which outlives them.
+/// The folder with the remote store. A single host may have it on its own disk.
 pub(crate) const ARCHIVE: &str = "/archive";
 
 /// What a person chooses about a run, apart from its seed.
@@ -157,6 +157,11 @@ pub(crate) fn node_config(index: usize, options: &Options, rng: &mut Rng) -> (Se
         set("milena.remote.storage", ARCHIVE);
         set("remote.log.manager.task.interval.ms", pick(rng, &["20", "1000"]));
         set("log.retention.check.interval.ms", pick(rng, &["20", "1000"]));
+        // Each idle worker takes events that clients and faults could have had.
+        for pool in ["manager.copier.thread.pool.size", "manager.expiration.thread.pool.size", "reader.threads"] {
+            set(&format!("remote.log.{pool}"), pick(rng, &["1", "3"]));
+        }
+        set("rlmm.config.remote.log.metadata.topic.num.partitions", pick(rng, &["1", "3"]));
     }
     // With the smaller one, the log soon begins with a snapshot.
     set("metadata.max.retention.bytes", pick(rng, &["5000", "104857600"]));

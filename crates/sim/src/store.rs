@@ -2,12 +2,14 @@
 //! disk of another machine does.
 //!
 //! A call may fail before it has done anything, or afterwards. The store may refuse all calls, have no room, or lose
-//! its power. If a host lacks the mount, it sees the directory of its own disk that is beneath. And a process may die
-//! in the middle of a change, which then never happens, or happens later, when others have gone on.
+//! its power. A mount may go and come back between any two calls. Meanwhile, the host sees the directory of its own
+//! disk that is beneath. And a process may die in the middle of a change, which then never happens, or happens later,
+//! when others have gone on.
 
 use std::{
     fmt,
     io::{self, IoSlice},
+    ops::Range,
     os::fd::BorrowedFd,
     path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -35,8 +37,10 @@ pub(crate) enum Trouble {
 /// The process that makes the calls of a host.
 #[derive(Debug, Default)]
 struct Caller {
-    /// The store is not mounted.
-    is_unmounted: bool,
+    /// How many calls it has made by a name.
+    calls: u64,
+    /// During these, the store is not mounted.
+    unmounted: Range<u64>,
     /// It dies in the middle of a change, after so many others.
     dies_after: Option<u64>,
     is_dead: bool,
@@ -102,9 +106,10 @@ impl Store {
         state.faults
     }
 
-    /// A host loses its mount, or gets it back.
-    pub(crate) fn unmount(&self, host: usize, is_unmounted: bool) {
-        self.state().callers[host].is_unmounted = is_unmounted;
+    /// A host lacks its mount during these of its next calls.
+    pub(crate) fn unmount(&self, host: usize, calls: Range<u64>) {
+        let caller = &mut self.state().callers[host];
+        (caller.calls, caller.unmounted) = (0, calls);
     }
 
     /// The process of a host is to die in the middle of a change, after so many others.
@@ -172,6 +177,13 @@ struct Mount {
 }
 
 impl Mount {
+    /// Counts a call, and returns whether it misses the store.
+    fn is_unmounted(&self) -> bool {
+        let caller = &mut self.store.state().callers[self.host];
+        caller.calls += 1;
+        caller.unmounted.contains(&(caller.calls - 1))
+    }
+
     fn fate(&self, is_change: bool) -> Fate {
         let State { rng, trouble, callers, .. } = &mut *self.store.state();
         let caller = &mut callers[self.host];
@@ -196,7 +208,7 @@ impl Mount {
 
     /// Calls the store, or the host's own disk if the store is not mounted.
     fn call<T>(&self, operation: &'static str, path: &Path, act: impl FnOnce(&FaultDisk) -> Result<T>) -> Result<T> {
-        if self.store.state().callers[self.host].is_unmounted {
+        if self.is_unmounted() {
             return act(&self.own);
         }
         self.reach(operation, path, || act(&self.store.disk))
@@ -220,7 +232,7 @@ impl Mount {
         path: &Path,
         act: impl FnOnce(&FaultDisk) -> Result<()> + Send + 'static,
     ) -> Result<()> {
-        if self.store.state().callers[self.host].is_unmounted {
+        if self.is_unmounted() {
             return act(&self.own);
         }
         self.alter(operation, path, act)
@@ -248,10 +260,10 @@ fn failed(operation: &'static str, path: &Path) -> DiskError {
 
 impl Disk for Mount {
     fn open(&self, path: &Path, open: Open) -> Result<Arc<dyn DiskFile>> {
-        if self.store.state().callers[self.host].is_unmounted {
+        if self.is_unmounted() {
             return self.own.open(path, open);
         }
-        if open != Open::Existing {
+        if !matches!(open, Open::Existing | Open::ReadOnly) {
             let of = path.to_owned();
             self.alter("open", path, move |disk| disk.open(&of, open).map(drop))?;
         }

@@ -75,8 +75,6 @@ fn a_cluster_whose_disks_are_lost_keeps_what_any_disk_still_has() {
 #[test]
 fn a_cluster_is_balanced_and_brokers_are_emptied_whatever_happens_meanwhile() {
     let options = Options { hosts: 4, steps: 1000, moves: true, ..Options::default() };
-    // Not those of this commit: where the only replica of a partition moves while records are deleted, one seed in
-    // thirty still finds some of them again.
     check(seeds(1, 1), options);
 }
 

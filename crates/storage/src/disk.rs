@@ -105,6 +105,8 @@ pub type Result<T, E = DiskError> = std::result::Result<T, E>;
 pub enum Open {
     /// It must exist; its content stays.
     Existing,
+    /// The same, but it is only read. That also works on a file system that is mounted read-only.
+    ReadOnly,
     /// It must not exist.
     New,
     /// It is created if it does not exist; its content stays.
@@ -145,7 +147,7 @@ pub trait DiskLock: Send + Sync + fmt::Debug {}
 
 /// Directories and the files in them.
 pub trait Disk: Send + Sync + fmt::Debug {
-    /// Opens the file at `path` for reading and writing.
+    /// Opens the file at `path`.
     fn open(&self, path: &Path, open: Open) -> Result<Arc<dyn DiskFile>>;
 
     /// The entries of a directory, by name.
@@ -286,7 +288,7 @@ pub(crate) fn pass_missing(result: Result<()>) -> Result<()> {
 /// # Errors
 /// `InvalidData` if it is larger than `size_max` bytes.
 pub fn read_file(disk: &dyn Disk, path: &Path, size_max: u64) -> Result<Vec<u8>> {
-    let file = disk.open(path, Open::Existing)?;
+    let file = disk.open(path, Open::ReadOnly)?;
     let len = file.size()?;
     if len > size_max {
         let message = format!("it has {len} bytes, more than {size_max}");

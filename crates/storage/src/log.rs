@@ -72,7 +72,7 @@ pub use read::{LogRead, ReadError, TimestampOffset};
 pub use recovery::{OpenError, OpenWarning};
 pub use retention::{DeletedDir, RetiredSegments, TruncateError};
 pub use sync::{SmallSync, StoppedLog, SyncJob, SyncScope};
-pub use tiers::{CopyEnd, SealedSegment, SegmentInfo};
+pub use tiers::{CopyEnd, Obstacle, SealedSegment, SegmentInfo};
 pub use walk::{WalkError, walk};
 
 pub(crate) use read::{first_by_header, first_record};
@@ -91,8 +91,10 @@ pub struct Log {
     segments: Vec<Segment>,
     /// Not above `end`, and not below the base offset of the first segment, unless the log is tiered.
     start: Offset,
-    /// All segments on the disk that end at or below this offset are also in the remote store.
+    /// All segments on the disk that end at or below this offset have copies in the remote store.
     copied: Offset,
+    /// Up to here, this node has seen those copies in the store. Not above `copied`.
+    found: Offset,
     /// Everything written is below this offset.
     end: Offset,
     epochs: LeaderEpochs,

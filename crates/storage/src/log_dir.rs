@@ -150,7 +150,11 @@ pub fn make_dirs(disk: &dyn Disk, path: &Path) -> Result<(), DiskError> {
         Err(error) if error.is_missing() => {
             let Some(parent) = path.parent() else { return Err(error) };
             make_dirs(disk, parent)?;
-            disk.create_dir(path)?;
+            match disk.create_dir(path) {
+                // Another thread or node may have been faster.
+                Err(error) if error.source.kind() != std::io::ErrorKind::AlreadyExists => return Err(error),
+                _ => {}
+            }
         }
         Err(error) => return Err(error),
     }

@@ -24,7 +24,7 @@ pub struct RemoteSegment {
     size: u64,
     file: Arc<dyn DiskFile>,
     index: SegmentIndex,
-    aborted: Vec<AbortedTxn>,
+    aborted: Arc<[AbortedTxn]>,
 }
 
 /// Why a remote segment cannot be read.
@@ -73,14 +73,20 @@ impl RemoteSegment {
         let size = file.size()?;
         let index = SegmentIndex::from_bytes(index, times, size).unwrap_or_default();
         // Without this list, readers would take aborted records for committed ones.
-        let aborted = txn_index::from_bytes(aborted).ok_or(RemoteSegmentError::Damaged)?;
+        let aborted = txn_index::from_bytes(aborted).ok_or(RemoteSegmentError::Damaged)?.into();
         Ok(Self { base, size, file, index, aborted })
     }
 
     /// The transactions whose abort marker is in this segment.
     #[must_use]
-    pub fn aborted(&self) -> &[AbortedTxn] {
+    pub fn aborted(&self) -> &Arc<[AbortedTxn]> {
         &self.aborted
+    }
+
+    /// The bytes of memory that its indexes take.
+    #[must_use]
+    pub fn memory(&self) -> usize {
+        size_of_val(&self.index.offsets[..]) + size_of_val(&self.index.times[..]) + size_of_val(&*self.aborted)
     }
 
     /// Fetches bytes of the file, and waits for them.

@@ -8,7 +8,7 @@
 //! ([`protocol::records::legacy`]). The header of a compressed one contains only its last offset. Its first offset
 //! depends on what came before it, which a chain knows.
 
-use std::{fmt, ops::Range};
+use std::{fmt, io::IoSlice, ops::Range};
 
 use protocol::{
     records::{
@@ -116,6 +116,8 @@ pub(crate) struct Walk<'a> {
     chunk: usize,
     /// Damaged parts of the file, which are skipped.
     holes: Vec<Range<u64>>,
+    /// A file that gets every byte that is read, and how many it has.
+    copy: Option<(&'a dyn DiskFile, u64)>,
 }
 
 /// Enough for many headers if batches are small.
@@ -128,12 +130,19 @@ const CONTENT_CHUNK: usize = 512 << 10;
 impl<'a> Walk<'a> {
     /// Reads headers, from the batch at `position` up to `end`.
     pub(crate) fn headers(file: &'a dyn DiskFile, position: u64, end: u64) -> Self {
-        Self { file, position, end, buffer: Vec::new(), buffered_from: 0, chunk: HEADERS_CHUNK, holes: Vec::new() }
+        let (buffer, holes) = (Vec::new(), Vec::new());
+        Self { file, position, end, buffer, buffered_from: 0, chunk: HEADERS_CHUNK, holes, copy: None }
     }
 
     /// The same, if you are going to call [`crc_is_valid`](Self::crc_is_valid).
     pub(crate) fn contents(file: &'a dyn DiskFile, position: u64, end: u64) -> Self {
         Self { chunk: CONTENT_CHUNK, ..Self::headers(file, position, end) }
+    }
+
+    /// The same from the start of the file, and writes what it reads to `copy`. Once every checksum is verified, that
+    /// has all bytes.
+    pub(crate) fn copying(file: &'a dyn DiskFile, end: u64, copy: &'a dyn DiskFile) -> Self {
+        Self { copy: Some((copy, 0)), ..Self::contents(file, 0, end) }
     }
 
     /// The same, but skips these parts of the file.
@@ -171,6 +180,12 @@ impl<'a> Walk<'a> {
             self.buffer.resize(chunk.max(needed).min(available), 0);
             disk::read_exact(self.file, from, &mut self.buffer)?;
             self.buffered_from = from;
+            if let Some((copy, written)) = &mut self.copy {
+                // A header at the end of the buffer is read again, and must not be written twice.
+                let new = self.buffer.get((*written - from) as usize..).unwrap_or_default();
+                copy.write_at(*written, &mut [IoSlice::new(new)])?;
+                *written += new.len() as u64;
+            }
         }
         Ok(&self.buffer[(from - self.buffered_from) as usize..])
     }

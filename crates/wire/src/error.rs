@@ -114,7 +114,7 @@ error_codes! {
     53 TRANSACTIONAL_ID_AUTHORIZATION_FAILED: "not authorized for the transactional id, or none was given",
     54 SECURITY_DISABLED: "security is disabled",
     55 OPERATION_NOT_ATTEMPTED: "not tried, because another part of the request failed",
-    56 KAFKA_STORAGE_ERROR retry: "the disk failed",
+    56 KAFKA_STORAGE_ERROR retry: "a disk or the remote store failed",
     57 LOG_DIR_NOT_FOUND: "the broker has no such log directory",
     58 SASL_AUTHENTICATION_FAILED: "authentication failed",
     59 UNKNOWN_PRODUCER_ID: "the producer is no longer known",

@@ -55,6 +55,7 @@ struct Session {
     ends: Monotonic,
     is_over: bool,
     in_doubt_until: Monotonic,
+    in_touch_from: Monotonic,
 }
 
 impl Session {
@@ -64,6 +65,9 @@ impl Session {
         let was_over = std::mem::replace(&mut self.is_over, self.ends <= now);
         if self.is_over && !was_over {
             self.in_doubt_until = now.plus_ms(CATCHES_UP_MS);
+        }
+        if self.is_over {
+            self.in_touch_from = now.plus_ms(CATCHES_UP_MS);
         }
     }
 }
@@ -136,7 +140,7 @@ impl Membership {
             is_unheard: false,
             refusal: None,
             heard_at: begun,
-            session: Session { ends: begun, is_over: true, in_doubt_until: begun },
+            session: Session { ends: begun, is_over: true, in_doubt_until: begun, in_touch_from: begun },
         };
         Self { introduction, interval_ms: interval_ms.max(1), session_ms, state: Mutex::new(state) }
     }
@@ -179,6 +183,14 @@ impl Membership {
         let session = &mut self.state.lock().session;
         session.look(now);
         Some(session.in_doubt_until).filter(|until| now < *until)
+    }
+
+    /// Whether this broker has a session, and has had the time to read the metadata since it began.
+    #[must_use]
+    pub fn is_in_touch(&self, now: Monotonic) -> bool {
+        let session = &mut self.state.lock().session;
+        session.look(now);
+        !session.is_over && session.in_touch_from <= now
     }
 
     /// The error in the controller's last response, if there was one.

@@ -5,6 +5,9 @@
 //! brokers, and has only the configs that were set there. v3 adds types and documentation.
 //!
 //! A resource that is named twice is answered twice, as long as there is room.
+//!
+//! While its remote store fails, a broker has three more read-only entries, for clients that ask for them by name:
+//! [`STORE_FAILURE`]. Kafka's protocol has no other place for this, and other clients never see them.
 
 use metadata::{
     authorizer::{Operation, Resource},
@@ -25,11 +28,16 @@ use protocol::{
 use crate::{
     answer::{Listed, Reply, Room},
     node::Node,
+    replicas::remote::outlook::Failure,
     request::Context,
 };
 
+/// The reason, how long it has lasted, and how long the disks will last.
+const STORE_FAILURE: [&str; 3] =
+    ["milena.remote.storage.failure", "milena.remote.storage.failure.ms", "milena.remote.storage.disks.last.ms"];
+
 /// Answers DescribeConfigs.
-pub fn handle(node: &Node, cx: &Context<'_>, request: DescribeConfigsRequest<'_>, _: Now) -> Reply<Listed> {
+pub fn handle(node: &Node, cx: &Context<'_>, request: DescribeConfigsRequest<'_>, now: Now) -> Reply<Listed> {
     let result = |resource: &DescribeConfigsResource<'_>, has_room| {
         let mut result = DescribeConfigsResult {
             resource_type: resource.resource_type,
@@ -43,7 +51,10 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: DescribeConfigsRequest<'_>
                 let names = resource.configuration_keys.as_deref().filter(|names| !names.is_empty());
                 let names = names.map(|names| names.iter().map(Str::as_bytes).collect::<SortedSet<_>>());
                 let is_wanted = |name: &str| names.as_ref().is_none_or(|names| names.contains(name.as_bytes()));
-                let wanted = entries.into_iter().filter(|entry| is_wanted(&entry.name));
+                let is_own =
+                    resource.resource_type == ResourceType::Broker.code() && !resource.resource_name.is_empty();
+                let more = if is_own && names.is_some() { store_failure(node, now) } else { Vec::new() };
+                let wanted = entries.into_iter().chain(more).filter(|entry| is_wanted(&entry.name));
                 result.configs = wanted.map(|entry| told(&request, entry)).collect();
             }
             Err((code, message)) => (result.error_code, result.error_message) = (code, Some(message.into())),
@@ -51,6 +62,22 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: DescribeConfigsRequest<'_>
         result
     };
     Listed::new(cx.to, &cx.room, &DescribeConfigsResponse::default(), &request.resources, result).into()
+}
+
+fn store_failure(node: &Node, now: Now) -> Vec<describe::Entry> {
+    let Some(Failure { reason, lasted, left }) = node.replicas.remote.failure(now.mono) else { return Vec::new() };
+    let values = [Some(reason), Some(lasted.as_millis().to_string()), left.map(|left| left.as_millis().to_string())];
+    let entry = |(name, value): (&str, Option<String>)| describe::Entry {
+        name: name.to_owned(),
+        value,
+        source: describe::Source::Default,
+        is_sensitive: false,
+        is_read_only: true,
+        synonyms: Vec::new(),
+        kind_code: 0,
+        doc: None,
+    };
+    STORE_FAILURE.into_iter().zip(values).map(entry).collect()
 }
 
 /// Whether the client may see the configs of a resource. Otherwise, the error.

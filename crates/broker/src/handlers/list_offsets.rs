@@ -72,21 +72,21 @@ pub fn handle(
     };
     let replica_id = request.replica_id;
     let search = Search { replicas: Arc::clone(&node.replicas), version: cx.version(), isolation, replica_id };
-    let response = search.answer(&request, None);
+    let response = search.answer(&request);
     if !is_incomplete(&response) {
         return response.into();
     }
-    let timeout_ms = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).unwrap_or(TIMEOUT_MS);
-    let owned =
-        |topic: ListOffsetsTopic<'_>| ListOffsetsTopic { name: topic.name.into_owned(), partitions: topic.partitions };
-    let topics = request.topics.into_iter().map(owned).collect();
-    let request = ListOffsetsRequest { topics, ..ListOffsetsRequest::default() };
-    let deadline = now.mono.plus_ms(timeout_ms);
-    Reply::later(Searching { search, request, deadline, waiter: None })
+    let timeout_ms = match request.timeout_ms {
+        ..=0 => node.published.layers(&node.image()).long("remote.list.offsets.request.timeout.ms"),
+        asked => asked.into(),
+    };
+    let mut asked = SortedMap::new();
+    for (at, topic) in request.topics.iter().enumerate() {
+        asked.extend(topic.partitions.iter().map(|one| ((at, one.partition_index), one.clone())));
+    }
+    let deadline = now.mono.plus_ms(timeout_ms.unsigned_abs());
+    Reply::later(Searching { search, asked, response, deadline, waiter: None })
 }
-
-/// How long a search by time may take if the request does not say it: `remote.list.offsets.request.timeout.ms`.
-const TIMEOUT_MS: u64 = 30_000;
 
 /// Whether a copy has to be opened first.
 fn is_incomplete(response: &ListOffsetsResponse<'_>) -> bool {
@@ -103,16 +103,11 @@ struct Search {
 }
 
 impl Search {
-    /// Answers the request. `waiter` gets the news of all partitions from now on.
-    fn answer(
-        &self,
-        request: &ListOffsetsRequest<'_>,
-        waiter: Option<&Arc<FetchWaiter>>,
-    ) -> ListOffsetsResponse<'static> {
+    fn answer(&self, request: &ListOffsetsRequest<'_>) -> ListOffsetsResponse<'static> {
         let twice = named_twice(&request.topics);
         let topics = request.topics.iter().map(|topic| ListOffsetsTopicResponse {
             name: topic.name.clone().into_owned(),
-            partitions: self.partitions(topic, &twice[&topic.name], waiter),
+            partitions: self.partitions(topic, &twice[&topic.name]),
         });
         ListOffsetsResponse { throttle_time_ms: 0, topics: topics.collect() }
     }
@@ -121,7 +116,10 @@ impl Search {
 /// A request that waits for copies in the remote store.
 struct Searching {
     search: Search,
-    request: ListOffsetsRequest<'static>,
+    /// By the position of the topic in the request, and the index.
+    asked: SortedMap<(usize, i32), ListOffsetsPartition>,
+    /// What is found stays: not all copies may fit into memory at once.
+    response: ListOffsetsResponse<'static>,
     deadline: Monotonic,
     /// Registered with every partition. The partitions hold it weakly, so it has to stay here.
     waiter: Option<Arc<FetchWaiter>>,
@@ -133,9 +131,16 @@ impl Wait for Searching {
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Answer, Broken>> {
         loop {
             let waiter = Arc::<FetchWaiter>::default();
-            let response = self.search.answer(&self.request, Some(&waiter));
-            if !is_incomplete(&response) || now.mono >= self.deadline {
-                return Poll::Ready(Ok(response));
+            for (at, topic) in self.response.topics.iter_mut().enumerate() {
+                let key = TopicKey::Name(topic.name.to_text().into());
+                for found in
+                    topic.partitions.iter_mut().filter(|found| found.error_code == ErrorCode::REQUEST_TIMED_OUT)
+                {
+                    *found = self.search.partition(&key, &self.asked[&(at, found.partition_index)], Some(&waiter));
+                }
+            }
+            if !is_incomplete(&self.response) || now.mono >= self.deadline {
+                return Poll::Ready(Ok(std::mem::take(&mut self.response)));
             }
             if waiter.wait_for(1, waker) {
                 self.waiter = Some(waiter);
@@ -161,41 +166,40 @@ fn named_twice<'r>(topics: &'r [ListOffsetsTopic<'_>]) -> SortedMap<&'r Str<'r>,
 }
 
 impl Search {
-    fn partitions(
-        &self,
-        topic: &ListOffsetsTopic<'_>,
-        twice: &SortedSet<i32>,
-        waiter: Option<&Arc<FetchWaiter>>,
-    ) -> Vec<ListOffsetsPartitionResponse> {
+    fn partitions(&self, topic: &ListOffsetsTopic<'_>, twice: &SortedSet<i32>) -> Vec<ListOffsetsPartitionResponse> {
         let key = TopicKey::Name(topic.name.to_text().into());
         let mut refused = SortedSet::new();
-        let mut answered = Vec::with_capacity(topic.partitions.len());
-        for asked in &topic.partitions {
-            let is_twice = twice.contains(&asked.partition_index);
-            if is_twice && !refused.insert(asked.partition_index) {
-                continue;
-            }
-            let found = if is_twice {
-                Err(ErrorCode::INVALID_REQUEST)
-            } else {
-                let partition = self.replicas.topics.find(&key, asked.partition_index);
-                partition.and_then(|partition| {
-                    waiter.into_iter().for_each(|waiter| partition.register(waiter, 0, false));
-                    find(&partition, self.version, (self.isolation, self.replica_id), asked)
-                })
-            };
-            let mut response = found.unwrap_or_else(|error_code| ListOffsetsPartitionResponse {
-                error_code,
-                ..ListOffsetsPartitionResponse::default()
-            });
-            response.partition_index = asked.partition_index;
-            if self.version < 4 {
-                response.leader_epoch = LeaderEpoch::NONE;
-            }
-            answered.push(response);
-        }
-        answered
+        let answer = |asked: &ListOffsetsPartition| match asked.partition_index {
+            index if twice.contains(&index) => refused.insert(index).then(|| failed(index, ErrorCode::INVALID_REQUEST)),
+            _ => Some(self.partition(&key, asked, None)),
+        };
+        topic.partitions.iter().filter_map(answer).collect()
     }
+
+    /// Answers for one partition. `waiter` gets its news from now on.
+    fn partition(
+        &self,
+        topic: &TopicKey,
+        asked: &ListOffsetsPartition,
+        waiter: Option<&Arc<FetchWaiter>>,
+    ) -> ListOffsetsPartitionResponse {
+        let partition_index = asked.partition_index;
+        let found = self.replicas.topics.find(topic, partition_index).and_then(|partition| {
+            waiter.into_iter().for_each(|waiter| partition.register(waiter, 0, false));
+            find(&partition, self.version, (self.isolation, self.replica_id), asked)
+        });
+        match found {
+            Ok(found) => {
+                let leader_epoch = if self.version < 4 { LeaderEpoch::NONE } else { found.leader_epoch };
+                ListOffsetsPartitionResponse { partition_index, leader_epoch, ..found }
+            }
+            Err(code) => failed(partition_index, code),
+        }
+    }
+}
+
+fn failed(partition_index: i32, error_code: ErrorCode) -> ListOffsetsPartitionResponse {
+    ListOffsetsPartitionResponse { partition_index, error_code, ..ListOffsetsPartitionResponse::default() }
 }
 
 /// The first version in which a negative timestamp has a meaning.

@@ -102,7 +102,9 @@ pub fn handle(
             {
                 refuse();
             } else {
+                // Brokers create the list of copies, with as many replicas as it needs.
                 if may_create
+                    && text != topic_name::REMOTE_LOG_METADATA
                     && image.topics.colliding_with(&text).is_none()
                     && node.broker.new_topics.mention(node.published.layers(&image), &text, Some(cx.peer))
                 {

@@ -19,7 +19,7 @@ use metadata::{
     Delta, Image,
     config::{Overrides, ResourceType, TopicConfig},
     image::{PartitionImage, TopicImage, directory},
-    topic_name::CLUSTER_METADATA,
+    topic_name::{CLUSTER_METADATA, REMOTE_LOG_METADATA},
 };
 use protocol::{
     ErrorCode,
@@ -31,6 +31,7 @@ use super::{
     Replicas,
     opening::LogOpener,
     partition::{self, Opener, Partition, PartitionConfig, Term},
+    remote::activity::Cause,
     topics::Topic,
 };
 
@@ -94,7 +95,6 @@ impl Replicas {
         let image = self.published.image();
         // First, because a new topic may have the name of a deleted one.
         for id in delta.topics_deleted.keys() {
-            self.forget_copies_of(*id);
             for partition in self.topics.remove(*id).iter().flat_map(|topic| topic.partitions()) {
                 self.delete(partition, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, now);
             }
@@ -283,13 +283,21 @@ impl Replicas {
         let layers = self.published.layers(image);
         let producer_id_expiration_ms = layers.int("producer.id.expiration.ms").into();
         let lag_max = Duration::from_millis(u64::try_from(layers.long("replica.lag.time.max.ms")).unwrap_or(0));
-        let topic = TopicConfig::new(layers, &overrides);
+        let mut topic = TopicConfig::new(layers, &overrides);
+        if name == REMOTE_LOG_METADATA {
+            // Whoever created it, and whatever the defaults are: a record that goes takes a segment with it.
+            (topic.retention_ms, topic.retention_bytes) = (-1, -1);
+            (topic.cleanup_delete, topic.cleanup_compact) = (true, false);
+        }
         let remote = topic.remote_storage.then(|| Arc::clone(&self.remote));
         if remote.as_ref().is_some_and(|remote| !remote.is_on()) {
-            self.remote.activity.fails(format!(
-                "the topic {name} has remote.storage.enable=true, but this node has no store; set \
+            self.remote.activity.fails(
+                Cause::Copying,
+                format!(
+                    "the topic {name} has remote.storage.enable=true, but this node has no store; set \
                  milena.remote.storage in its server.properties, or start milena dev with --remote"
-            ));
+                ),
+            );
         }
         Arc::new(PartitionConfig::new(topic, producer_id_expiration_ms, lag_max, remote))
     }
@@ -310,7 +318,12 @@ impl Replicas {
         for topic in topics {
             let config = self.partition_config(image, &topic.name);
             for partition in topic.partitions() {
+                let becomes_tiered = config.remote.is_some() && partition.config().remote.is_none();
                 let follows = partition.set_config(Arc::clone(&config), self.chance.u64());
+                if let Some(dir) = partition.dir().filter(|_| becomes_tiered) {
+                    // From now on, a restart believes a saved start that is below the first segment.
+                    drop(self.log_starts.save(&dir));
+                }
                 self.follow(partition, follows);
                 // The partition may now have to sync before it fetches more, or need another connection.
                 self.fetchers.follow(partition, per_leader);

@@ -163,9 +163,18 @@ impl Fetchers {
 
     /// Notes that the log of a partition was synced. Its follower may have waited for that.
     pub fn synced(&self, partition: &Arc<Partition>) {
+        self.look_again(partition, |id| id.syncs());
+    }
+
+    /// Notes that the start of a partition's log was saved, which its follower tells the leader.
+    pub(super) fn saved(&self, partition: &Arc<Partition>) {
+        self.look_again(partition, |_| true);
+    }
+
+    fn look_again(&self, partition: &Arc<Partition>, is_concerned: fn(&LinkId) -> bool) {
         let key = (partition.topic_id(), partition.index());
         let mut links = self.links.lock();
-        let Some(id) = links.of.get(&key).copied().filter(|id| id.syncs()) else { return };
+        let Some(id) = links.of.get(&key).copied().filter(is_concerned) else { return };
         self.tell(&mut links, id, key, Some(partition));
         drop(links);
         self.notify.notify_one();

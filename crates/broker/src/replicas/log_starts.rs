@@ -4,6 +4,9 @@
 //! at once in memory, and a worker then writes the checkpoint of each log directory, once for all requests that wait
 //! for it. Kafka Streams deletes records of all its repartition topics every 30 seconds.
 //!
+//! A follower tells its leader of a new start only once that is saved, too. Otherwise it could lead after a crash, and
+//! serve records whose deletion was acknowledged.
+//!
 //! Source: Kafka `LogManager.checkpointLogStartOffsets`, which runs once a minute, so that a crash brings deleted
 //! records back.
 
@@ -16,11 +19,15 @@ use storage::Checkpoint;
 use crate::{
     answer::{Promise, Ticket, promise},
     notify::Notify,
-    replicas::log_dirs::DataDir,
+    replicas::{fetcher::Fetchers, log_dirs::DataDir, partition::Partition},
 };
 
-/// The requests that wait for the checkpoint of a log directory.
-type Waiting = (Arc<DataDir>, Vec<Promise<Result<(), ErrorCode>>>);
+/// Who waits for the checkpoint of a log directory.
+struct Waiting {
+    dir: Arc<DataDir>,
+    requests: Vec<Promise<Result<(), ErrorCode>>>,
+    followers: Vec<Arc<Partition>>,
+}
 
 /// See the [module](self).
 #[derive(Default)]
@@ -42,30 +49,48 @@ impl LogStarts {
     #[must_use]
     pub fn save(&self, dir: &Arc<DataDir>) -> Ticket<Result<(), ErrorCode>> {
         let (promise, ticket) = promise();
-        let mut waiting = self.waiting.lock();
-        match waiting.iter_mut().find(|(its, _)| Arc::ptr_eq(its, dir)) {
-            Some((_, promises)) => promises.push(promise),
-            None => waiting.push((Arc::clone(dir), vec![promise])),
-        }
-        drop(waiting);
-        self.notify.notify_one();
+        self.wait(dir, |waiting| waiting.requests.push(promise));
         ticket
     }
 
+    /// Asks for the checkpoint with the start of a follower's log.
+    pub(super) fn save_of_follower(&self, partition: &Arc<Partition>) {
+        if let Some(dir) = partition.dir() {
+            self.wait(&dir, |waiting| waiting.followers.push(Arc::clone(partition)));
+        }
+    }
+
+    fn wait(&self, dir: &Arc<DataDir>, add: impl FnOnce(&mut Waiting)) {
+        let mut all = self.waiting.lock();
+        let at = all.iter().position(|waiting| Arc::ptr_eq(&waiting.dir, dir)).unwrap_or_else(|| {
+            all.push(Waiting { dir: Arc::clone(dir), requests: Vec::new(), followers: Vec::new() });
+            all.len() - 1
+        });
+        add(&mut all[at]);
+        drop(all);
+        self.notify.notify_one();
+    }
+
     /// Writes the checkpoint of the directory that has waited longest. Returns `false` if none waits.
-    pub(crate) fn step(&self) -> bool {
-        let (dir, promises) = {
+    pub(crate) fn step(&self, fetchers: &Fetchers) -> bool {
+        let Waiting { dir, requests, followers } = {
             let mut waiting = self.waiting.lock();
             if waiting.is_empty() {
                 return false;
             }
             waiting.remove(0)
         };
+        let starts: Vec<_> = followers.iter().map(|partition| partition.log_start()).collect();
         let saved = dir.log_dir.save_checkpoint(Checkpoint::LogStart).map_err(|error| {
             tracing::error!(%error, "cannot write where logs begin");
             ErrorCode::KAFKA_STORAGE_ERROR
         });
-        promises.into_iter().for_each(|promise| promise.keep(saved));
+        requests.into_iter().for_each(|promise| promise.keep(saved));
+        // Also after a failure: a follower whose disk is full must not keep operators from deleting records.
+        for (partition, start) in followers.iter().zip(starts) {
+            partition.start_is_saved(start);
+            fetchers.saved(partition);
+        }
         true
     }
 }

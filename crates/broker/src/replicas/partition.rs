@@ -36,7 +36,7 @@ use storage::{
     producer_state::{Producer, SequenceError},
 };
 
-use crate::replicas::log_dirs::DataDir;
+use crate::replicas::{log_dirs::DataDir, remote::Remote};
 
 mod config;
 pub mod following;
@@ -59,6 +59,7 @@ pub use follows::{Follows, Produced};
 pub use leading::{Appended, Committed, Deleted, standing};
 pub use reading::{Isolation, Read, ReadError, ReadRequest};
 pub use role::Term;
+pub(crate) use tiers::LogView;
 pub use transactions::{Marked, OpenTransaction, TransactionEnd};
 pub use waiter::FetchWaiter;
 
@@ -134,6 +135,10 @@ struct Inner {
     term: Term,
     role: Role,
     waiters: Waiters,
+    /// The start of the log that a restart would find, while a follower has yet to save a higher one.
+    saved_start: Option<Offset>,
+    /// As in the configuration.
+    remote: Option<Arc<Remote>>,
 }
 
 pub struct Partition {
@@ -322,7 +327,8 @@ impl Partition {
         } else {
             Role::Follower { high_watermark }
         };
-        let mut inner = Inner { log, term, role, waiters: Waiters::default() };
+        let mut inner =
+            Inner { log, term, role, waiters: Waiters::default(), saved_start: None, remote: config.remote.clone() };
         // Records that survived a kill in the page cache may have been committed. Sync them now, or readers see the
         // high watermark fall. Only requests for this partition wait for that.
         if inner.role.wants_sync() {
@@ -387,6 +393,7 @@ impl Partition {
         if let State::Open(inner) = &mut *state {
             let headroom = has_state_of_brokers(&self.topic);
             inner.log.set_config(LogConfig { headroom, ..config.log(draw) });
+            inner.set_remote(&config);
             if let Some(leader) = inner.role.leader() {
                 let is_moved = config.set(leader, &self.topic);
                 follows = inner.after(is_moved);

@@ -98,6 +98,15 @@ impl Replicas {
         self.scrubber.pace.pay(bytes, bytes_per_second as f64, now.mono).unwrap_or(now.mono)
     }
 
+    /// Scrubs the rest of one segment at once. Returns whether it is damaged.
+    pub(super) fn scrub_segment(&self, partition: &Partition, from: ScrubCursor) -> bool {
+        let Some(mut scrub) = partition.scrub(Some(from)) else { return false };
+        scrub.run(u64::MAX);
+        partition.scrubbed(&scrub);
+        self.tell_damage();
+        !scrub.is_clean()
+    }
+
     fn scrub_settings(&self) -> (u64, u64) {
         let image = self.published.image();
         let number = |number: i64| u64::try_from(number).unwrap_or(0);

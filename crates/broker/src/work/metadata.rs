@@ -113,6 +113,9 @@ impl Node {
             {
                 self.cordon_dirs(now);
             }
+            // Also while the node starts: it may have stopped before it had deleted their copies.
+            let deleted = delta.topics_deleted.keys().chain(&delta.topics_passed);
+            deleted.for_each(|id| self.replicas.remote.forget_topic(*id, now.mono));
             if self.is_up() {
                 self.apply(&delta, now);
                 if someone_leaves {

@@ -38,6 +38,8 @@ const PATIENCE_MS: u64 = 30_000;
 pub(crate) struct Member {
     pub(crate) id: BrokerId,
     pub(crate) disk: FaultDisk,
+    /// What it has in `/archive` from its next start on, if not the same as the others.
+    pub(crate) archive: Option<FaultDisk>,
     config: ServerConfig,
     running: Option<Running>,
 }
@@ -165,7 +167,7 @@ impl Cluster {
         let voters = if standalone { Voters::Standalone } else { Voters::Elsewhere };
         let disk = FaultDisk::new(id as u64);
         self.format(&disk, &config, voters);
-        self.members.push(Member { id: BrokerId(id), disk, config, running: None });
+        self.members.push(Member { id: BrokerId(id), disk, archive: None, config, running: None });
     }
 
     fn format(&self, disk: &FaultDisk, config: &ServerConfig, voters: Voters) {
@@ -194,7 +196,7 @@ impl Cluster {
         let Member { id, disk, config, .. } = &self.members[at];
         let disk = disk.fork();
         disk.kill();
-        self.members.push(Member { id: *id, disk, config: config.clone(), running: None });
+        self.members.push(Member { id: *id, disk, archive: None, config: config.clone(), running: None });
         self.members.len() - 1
     }
 
@@ -202,7 +204,8 @@ impl Cluster {
     pub(crate) fn start(&mut self, at: usize) {
         let member = &mut self.members[at];
         let seed = member.disk.changes() * 10 + at as u64;
-        let (own, archive) = (Arc::new(member.disk.clone()), Arc::new(self.archive.clone()));
+        let archive = Arc::new(member.archive.as_ref().unwrap_or(&self.archive).clone());
+        let own = Arc::new(member.disk.clone());
         let disk = Arc::new(MountedDisk::new(own, Path::new("/archive"), archive));
         let node = Node::open(member.config.clone(), disk, seed, self.now);
         let node = Arc::new(node.expect("a node starts"));

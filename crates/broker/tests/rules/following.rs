@@ -495,3 +495,17 @@ fn a_checkpoint_that_comes_during_a_sync_is_made_after_it() {
     let result = job.run();
     assert!(leader.end_sync(&job, result).sync);
 }
+
+#[test]
+fn deleted_records_return_on_no_replica_after_a_power_cut() {
+    let mut cluster = replicated(&[("milena.durability", "power-loss")]);
+    assert_eq!(produce(&mut cluster, 0, -1, &["a", "b", "c"]), ErrorCode::NONE);
+    delete_records(&mut cluster, 0, 2);
+    cluster.kill(2);
+    cluster.members[2].disk.crash_by(&mut |_| 0);
+    // Its leader cannot help it.
+    cluster.cut(2, 0, true);
+    cluster.start(2);
+    cluster.until("it knows its topics", |cluster| cluster.node(2).replicas.topics.by_name(TOPIC).is_some());
+    assert_eq!(replica(&cluster, 2).log_start(), Offset(2));
+}

@@ -1,13 +1,18 @@
 //! Tiered topics with several replicas: followers begin behind what only the remote store has.
 
+use std::path::Path;
+
 use protocol::{
     ErrorCode,
     messages::{
         alter_partition_reassignments::{AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic},
         fetch::FetchRequest,
+        list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic},
+        write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest},
     },
-    types::{BrokerId, Offset},
+    types::{BrokerId, LeaderEpoch, Offset, ProducerId, Timestamp},
 };
+use storage::disk::{Disk, FaultDisk, read_file, write_file};
 
 use crate::{
     batches::{parse, sequenced, values},
@@ -31,6 +36,13 @@ fn write(cluster: &mut Cluster, at: usize, numbers: std::ops::Range<i64>) {
     for number in numbers {
         assert_eq!(produce(cluster, at, -1, &[&number.to_string()]), ErrorCode::NONE);
     }
+}
+
+/// Writes a batch of an idempotent producer.
+fn send(cluster: &mut Cluster, at: usize, sequence: i32) -> (ErrorCode, i64) {
+    let request = produce_request(-1, &[(TOPIC, 0, sequenced(7, 0, sequence, 1))]);
+    let data = only_produced(cluster.ask(at, 9, &request));
+    (data.error_code, data.base_offset.0)
 }
 
 fn local_start(cluster: &Cluster, at: usize) -> i64 {
@@ -88,11 +100,6 @@ fn a_replica_with_an_empty_disk_copies_only_what_the_leader_has_on_its_own_and_c
 fn a_follower_that_was_away_for_long_knows_the_producers_that_wrote_meanwhile() {
     let mut cluster = moved(&[], 3);
     cluster.kill(2);
-    let send = |cluster: &mut Cluster, at, sequence| {
-        let request = produce_request(-1, &[(TOPIC, 0, sequenced(7, 0, sequence, 1))]);
-        let data = only_produced(cluster.ask(at, 9, &request));
-        (data.error_code, data.base_offset.0)
-    };
     assert_eq!(send(&mut cluster, 0, 0), (ErrorCode::NONE, 3));
     write(&mut cluster, 0, 4..8);
     cluster.until("the follower's end is only in the store", |cluster| local_start(cluster, 0) == 7);
@@ -163,6 +170,62 @@ fn a_log_whose_only_disk_was_replaced_continues_behind_its_copies() {
 }
 
 #[test]
+fn a_leader_with_a_new_disk_neither_writes_nor_answers_before_it_has_begun_behind_its_copies() {
+    let mut cluster = moved(&[], 8);
+    reassign(&mut cluster, &[3]);
+    cluster.until("one replica", |cluster| replicas(cluster) == [3] && leader(cluster) == Some(2));
+    // Now the copier does not look at the partition.
+    let off = [("remote.log.copy.disable", "true"), ("local.retention.bytes", "-2")];
+    assert_eq!(cluster.ask(0, 1, &changed_configs(TOPIC, &off)).responses[0].error_code, ErrorCode::NONE);
+    cluster.kill(2);
+    cluster.replace_disk(2);
+    cluster.archive.rename(Path::new("/archive"), Path::new("/elsewhere")).expect("a folder can be moved");
+    cluster.start(2);
+    cluster.until("it leads again", |cluster| is_agreed(cluster) && leader(cluster) == Some(2));
+    (0..1000).for_each(|_| cluster.step());
+
+    let fetch = fetch_request(&[(TOPIC, &[fetch_partition(0, 5)])]);
+    let end =
+        ListOffsetsPartition { partition_index: 0, current_leader_epoch: LeaderEpoch::NONE, timestamp: Timestamp(-1) };
+    let topics = vec![ListOffsetsTopic { name: TOPIC.into(), partitions: vec![end] }];
+    let list = ListOffsetsRequest { replica_id: BrokerId(-1), topics, ..Default::default() };
+    let topics = vec![WritableTxnMarkerTopic { name: TOPIC.into(), partition_indexes: vec![0] }];
+    let markers = vec![WritableTxnMarker { producer_id: ProducerId(7), topics, ..Default::default() }];
+    let codes = [
+        only_fetched(cluster.ask(2, 12, &fetch)).error_code,
+        cluster.ask(2, 7, &list).topics[0].partitions[0].error_code,
+        cluster.ask(2, 1, &WriteTxnMarkersRequest { markers }).markers[0].topics[0].partitions[0].error_code,
+        send(&mut cluster, 2, 0).0,
+    ];
+    assert_eq!(codes, [ErrorCode::NOT_LEADER_OR_FOLLOWER; 4]);
+
+    cluster.archive.rename(Path::new("/elsewhere"), Path::new("/archive")).expect("a folder can be moved");
+    cluster.until("it knows where to continue", |cluster| replica(cluster, 2).log_end() == Offset(7));
+    assert_eq!(read(&mut cluster, 2), numbers(0..7));
+    assert_eq!(send(&mut cluster, 2, 1).0, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, "it would overtake the first");
+    assert_eq!([0, 1].map(|sequence| send(&mut cluster, 2, sequence)), [(ErrorCode::NONE, 7), (ErrorCode::NONE, 8)]);
+}
+
+#[test]
+fn a_copy_counts_only_once_all_replicas_have_its_record_on_their_disks() {
+    let mut cluster = moved(&[], 8);
+    cluster.until("all have deleted theirs", |cluster| (0..3).all(|at| local_start(cluster, at) == 7));
+    let written = |cluster: &Cluster, at| {
+        let list = cluster.node(at).replicas.topics.by_name("__remote_log_metadata")?;
+        list.partitions().find(|partition| partition.open() && partition.log_end() > Offset::ZERO).cloned()
+    };
+    let leader = (0..3).find(|at| written(&cluster, *at).is_some_and(|list| list.is_led())).expect("a leader");
+    let follower = (leader + 1) % 3;
+    cluster.kill(follower);
+    cluster.members[follower].disk.crash_by(&mut |_| 0);
+    // Its leader cannot help it.
+    cluster.cut(follower, leader, true);
+    cluster.start(follower);
+    cluster.until("it has the list", |cluster| written(cluster, follower).is_some());
+    assert_eq!(written(&cluster, follower).expect("it has").log_end(), Offset(2 * 7));
+}
+
+#[test]
 fn a_tiered_topic_moves_to_other_nodes() {
     let mut cluster = moved(&[], 8);
     reassign(&mut cluster, &[1]);
@@ -173,4 +236,34 @@ fn a_tiered_topic_moves_to_other_nodes() {
     let at = leader(&cluster).unwrap();
     write(&mut cluster, at, 8..10);
     assert_eq!(read(&mut cluster, at), numbers(0..10));
+}
+
+#[test]
+pub(crate) fn a_replica_with_a_folder_of_its_own_keeps_its_segments_and_says_why() {
+    for has_owner in [false, true] {
+        let mut cluster = moved(&[], 2);
+        cluster.until("all have deleted the first segment", |cluster| local_start(cluster, 2) == 1);
+        let own = FaultDisk::new(7);
+        own.create_dir(Path::new("/archive")).expect("the disk works");
+        if has_owner {
+            let path = Path::new("/archive/milena.cluster");
+            let owner = read_file(&cluster.archive, path, 1024).expect("there is an owner");
+            write_file(&own, path, &owner).expect("the disk works");
+        }
+        cluster.stop(2);
+        cluster.members[2].archive = Some(own);
+        cluster.start(2);
+        cluster.until("all three are in sync", |cluster| is_agreed(cluster) && is_in_sync(cluster));
+        write(&mut cluster, 0, 2..6);
+        cluster.until("the others delete theirs", |cluster| (0..2).all(|at| local_start(cluster, at) == 5));
+        (0..1000).for_each(|_| cluster.step());
+        assert_eq!(local_start(&cluster, 2), 1, "milena.cluster: {has_owner}");
+        let failure = cluster.node(2).replicas.remote.activity.failure().expect("a reason");
+        assert!(failure.contains("the same folder"), "{failure}");
+
+        cluster.stop(2);
+        cluster.members[2].archive = None;
+        cluster.start(2);
+        cluster.until("it deletes them, too", |cluster| is_agreed(cluster) && local_start(cluster, 2) == 5);
+    }
 }

@@ -1,5 +1,7 @@
 //! Tiered topics (KIP-405): old segments move to a folder, and clients read them as before.
 
+use std::path::{Path, PathBuf};
+
 use protocol::{
     ErrorCode,
     messages::{
@@ -37,7 +39,7 @@ pub(crate) const TIERED: [(&str, &str); 4] = [
 ];
 
 /// A node with a tiered topic `t` of `count` records, all but the last of which are only in the store.
-fn moved(count: usize) -> TestNode {
+pub(crate) fn moved(count: usize) -> TestNode {
     moved_with(&[], count)
 }
 
@@ -77,7 +79,7 @@ pub(crate) fn numbers(range: std::ops::Range<i64>) -> Vec<String> {
 }
 
 /// The offsets of the special timestamps: start, first on the disk, last in the store, next to copy.
-fn ends(node: &TestNode) -> [i64; 4] {
+pub(crate) fn ends(node: &TestNode) -> [i64; 4] {
     [-2, -4, -5, -6].map(|timestamp| node.list_offset(11, "t", timestamp).offset.0)
 }
 
@@ -142,14 +144,14 @@ fn a_segment_whose_first_records_were_deleted_is_copied_too() {
 }
 
 /// How many complete copies the store has of the topic.
-fn copies(node: &TestNode) -> usize {
-    let root = std::path::Path::new("/archive/kafka-tiered-storage");
+pub(crate) fn copies(node: &TestNode) -> usize {
+    let root = Path::new("/archive/kafka-tiered-storage");
     let topics = node.disk.list(root).expect("the folder");
     let files = topics.iter().flat_map(|topic| node.disk.list(&root.join(&topic.name)).expect("its folder"));
     files.filter(|file| file.name.ends_with(".snapshot")).count()
 }
 
-fn alter(node: &TestNode, configs: &[(&'static str, &'static str)]) -> ErrorCode {
+pub(crate) fn alter(node: &TestNode, configs: &[(&'static str, &'static str)]) -> ErrorCode {
     node.ask(1, &changed_configs("t", configs)).responses[0].error_code
 }
 
@@ -215,7 +217,11 @@ fn without_the_folder_consumers_get_an_error_and_nothing_is_lost() {
     let node = node.kill();
     let request = fetch_request(&[("t", &[fetch_partition(0, 2)])]);
     let request = FetchRequest { max_wait_ms: 500, min_bytes: 1, ..request };
-    assert_eq!(only_fetched(node.ask(12, &request)).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+    for _ in 0..3 {
+        let before = node.elapsed_ms();
+        assert_eq!(only_fetched(node.ask(12, &request)).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+        assert!(node.elapsed_ms() - before >= 500, "clients ask again at once");
+    }
     assert_eq!(read(&node, 7, 0), numbers(7..8), "the disk still serves");
     node.produced("t", batch(&["8"]));
     settle(&node);
@@ -231,6 +237,7 @@ fn a_folder_that_apache_kafka_began_becomes_ours() {
     node.disk.unlink("/archive/milena.cluster".as_ref()).expect("there is an owner");
     let node = node.kill();
     assert_eq!(read(&node, 0, 0), numbers(0..8));
+    settle(&node);
     assert!(node.disk.list("/archive".as_ref()).expect("the folder").iter().any(|file| file.name == "milena.cluster"));
 }
 
@@ -411,15 +418,66 @@ pub(crate) fn copies_survive_a_power_cut_although_the_first_attempt_failed() {
     assert_eq!(read(&node, 0, 0), numbers(0..8));
 }
 
+/// The path of the copy that begins at `base`. There is one partition.
+fn copy_at(node: &TestNode, base: i64) -> PathBuf {
+    let root = Path::new("/archive/kafka-tiered-storage");
+    let dir = root.join(&node.disk.list(root).expect("the folder")[0].name);
+    let mut names = node.disk.list(&dir).expect("its copies").into_iter().map(|file| file.name);
+    dir.join(names.find(|name| name.starts_with(&format!("{base:020}")) && name.ends_with(".log")).expect("a copy"))
+}
+
 #[test]
-fn the_file_that_names_the_owner_may_be_torn() {
+fn a_segment_whose_copy_was_lost_is_copied_again() {
+    let node = moved(2);
+    assert_eq!(alter(&node, &[("local.retention.bytes", "-1")]), ErrorCode::NONE);
+    (2..8).for_each(|number| _ = node.produced("t", batch(&[&number.to_string()])));
+    settle(&node);
+    node.disk.unlink(&copy_at(&node, 2)).expect("the disk works");
+    write_file(&node.disk, &copy_at(&node, 4), b"cut").expect("the disk works");
+    let node = node.restart();
+    assert_eq!((ends(&node)[1], alter(&node, &[("local.retention.bytes", "0")])), (1, ErrorCode::NONE));
+    settle(&node);
+    assert_eq!((node.segments("t"), node.node.replicas.remote.activity.failure()), (vec![7], None));
+    assert_eq!((copies(&node), read(&node, 0, 0)), (9, numbers(0..8)));
+    // Which of two copies is lost is not in the list.
+    let node = node.restart();
+    assert_eq!(read(&node, 0, 1), numbers(0..8));
+}
+
+#[test]
+fn a_damaged_segment_is_not_copied_and_holds_up_no_other_partition() {
+    let node = TestNode::with(&SETTINGS);
+    node.topic("t", 2, &[TIERED[0], TIERED[1], TIERED[3], ("remote.log.copy.disable", "true")]);
+    for _ in 0..4 {
+        node.ask(9, &produce_request(1, &[("t", 0, batch(&["a"])), ("t", 1, batch(&["b"]))]));
+    }
+    node.disk.flip_bit(&node.path("t-0/00000000000000000001.log"), 65, 0);
+    assert_eq!(alter(&node, &[("remote.log.copy.disable", "false"), ("local.retention.bytes", "0")]), ErrorCode::NONE);
+    (0..2).for_each(|_| settle(&node));
+    assert_eq!((node.segments("t"), copies(&node)), (vec![1, 2, 3], 1 + 3));
+    let failure = node.node.replicas.remote.activity.failure().expect("a reason");
+    assert!(failure.contains("t-0") && failure.contains("damaged"), "{failure}");
+
+    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: Offset(2) }];
+    let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
+    node.ask(2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
+    settle(&node);
+    assert_eq!((node.segments("t"), node.node.replicas.remote.activity.failure()), (vec![3], None));
+}
+
+#[test]
+fn the_file_that_names_the_owner_may_be_torn_or_edited() {
     let mut node = moved(8);
-    let path = std::path::Path::new("/archive/milena.cluster");
+    let path = Path::new("/archive/milena.cluster");
     let whole = read_file(&node.disk, path, 1024).expect("there is an owner");
-    for len in [0, 12, whole.len() - 3] {
-        write_file(&node.disk, path, &whole[..len]).expect("the disk works");
+    let edited = format!("\u{feff}{}", String::from_utf8_lossy(&whole).replace('\n', " \r\n"));
+    for (end, text) in (8..).zip([&[][..], &whole[..12], &whole[..whole.len() - 3], b"\r\n", edited.as_bytes()]) {
+        write_file(&node.disk, path, text).expect("the disk works");
         node = node.kill();
-        assert_eq!(read(&node, 0, 0), numbers(0..8), "{len} bytes are left");
+        node.produced("t", batch(&[&end.to_string()]));
+        node.pass_ms(70_000);
+        settle(&node);
+        assert_eq!((node.segments("t"), read(&node, 0, 0)), (vec![end], numbers(0..end + 1)), "{text:?}");
     }
 }
 
@@ -428,7 +486,7 @@ fn a_copy_that_could_not_be_read_is_opened_again() {
     let node = moved(3);
     assert_eq!(read(&node, 0, 0), numbers(0..3));
     // As after a restart of a file server: what was open is of no use any more, and the files are there.
-    let root = std::path::Path::new("/archive/kafka-tiered-storage");
+    let root = Path::new("/archive/kafka-tiered-storage");
     let dir = root.join(&node.disk.list(root).expect("the folder")[0].name);
     for file in node.disk.list(&dir).expect("its copies").iter().filter(|file| file.name.ends_with(".log")) {
         let path = dir.join(&file.name);

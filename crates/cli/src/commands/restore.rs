@@ -28,7 +28,7 @@ pub(super) fn find(config: &ServerConfig, cluster_id: Option<&str>) -> Result<Re
         let home = &config.log_dirs[0];
         fs::create_dir_all(home).with_context(|| format!("cannot create {home}"))?;
     }
-    let found = Restorable::find(&*runtime::Disks::new(config)?.all, Path::new(folder));
+    let found = Restorable::find(&*runtime::Disks::new(config)?.all, Path::new(folder), cluster_id);
     let found = found.with_context(|| format!("cannot restore topics from {folder}"))?;
     if let Some(wanted) = cluster_id.filter(|id| *id != found.cluster_id) {
         let id = &found.cluster_id;
@@ -78,6 +78,10 @@ pub(super) fn report(found: &Restorable) -> String {
         let partitions = text::counted(i64::from(topic.partitions), "partition");
         format!("Restored {}: {partitions}, {}\n", topic.name, text::counted(topic.records, "record"))
     };
-    let limit = "These topics keep everything now. To set a limit: milena topic alter NAME --set retention.ms=…\n";
-    found.topics().iter().map(line).chain([limit.to_owned()]).collect()
+    let notes = [
+        "The store has only partitions with copies. If a topic had more, add them before you write keys to it: \
+         milena topic alter NAME --partitions …\n",
+        "These topics keep everything now. To set a limit: milena topic alter NAME --set retention.ms=…\n",
+    ];
+    found.topics().iter().map(line).chain(notes.map(str::to_owned)).collect()
 }

@@ -1,18 +1,21 @@
 //! `milena storage`: looks at the remote store of tiered topics.
 
-use std::{path::Path, time::Duration};
+use std::{
+    path::Path,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context as _, Result, bail};
 use broker::replicas::remote::folder::check::{Differences, Inventory, StoredCopy};
 use clap::{Args, Subcommand};
 use client::{
-    Consumer,
+    Admin, Consumer,
     admin::{OffsetSpec, list_offsets},
     consumer::{ConsumerOptions, Isolation},
 };
 use metadata::topic_name::REMOTE_LOG_METADATA;
 use protocol::{
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{Offset, TopicPartition},
 };
 use serde_json::{Value, json};
@@ -25,6 +28,9 @@ use crate::{
 
 /// How long to wait for records before looking again.
 const POLL: Duration = Duration::from_millis(500);
+
+/// How often to say how far the check is. An object store needs a request for each copy.
+const PROGRESS: Duration = Duration::from_secs(5);
 
 /// Look at the remote store of tiered topics
 #[derive(Debug, Args)]
@@ -40,8 +46,8 @@ pub(crate) struct Storage {
 enum Action {
     /// Compare the files in the store with the cluster's list of copies
     ///
-    /// Shows copies that are in the list but not in the store, and files that no list names, for example after a
-    /// restore from a backup. It changes nothing.
+    /// Shows copies that the store lacks or has only in part, files that no list names, and copies of topics that the
+    /// cluster does not know, for example after a restore from a backup. It changes nothing.
     #[command(after_help = "Examples:\n  milena storage check ./archive\n  milena storage check s3://bucket/prefix")]
     Check {
         /// The folder or URL, as in milena.remote.storage
@@ -55,7 +61,7 @@ pub(crate) async fn run(context: &mut Context, command: &Storage) -> Result<()> 
     let cluster = context.cluster().await?;
     let cluster_id = cluster.metadata(Some(&[]), false).await?.cluster_id;
     let temporary = std::env::temp_dir();
-    let disks = runtime::Disks::of_store(Some(store), &temporary)?;
+    let disks = runtime::Disks::of_store(Some(store), &temporary, 0)?;
     let folder = Path::new(store);
     let mut inventory =
         Inventory::read(&*disks.all, folder, &cluster_id).with_context(|| format!("cannot check {store}"))?;
@@ -81,7 +87,15 @@ pub(crate) async fn run(context: &mut Context, command: &Storage) -> Result<()> 
             records.iter().filter_map(|record| record.value.as_deref()).for_each(|value| inventory.replay(value));
         }
     }
-    let found = inventory.compare()?;
+    let topics = Admin::new(cluster).topics(None).await?.iter().map(|topic| topic.id).collect::<SortedSet<_>>();
+    let mut told_at = Instant::now();
+    let progress = |done: usize, all: usize| {
+        if told_at.elapsed() >= PROGRESS {
+            eprintln!("looked at {} of {}", text::count(done as i64), copies(all));
+            told_at = Instant::now();
+        }
+    };
+    let found = inventory.compare(|id| topics.contains(&id), progress)?;
     show(context, folder, &found)?;
     if !found.missing.is_empty() {
         context.out.flush()?;
@@ -93,28 +107,43 @@ pub(crate) async fn run(context: &mut Context, command: &Storage) -> Result<()> 
 fn show(context: &mut Context, folder: &Path, found: &Differences) -> Result<()> {
     if context.out.is_json() {
         let list = |copies: &[StoredCopy]| copies.iter().map(|copy| to_json(copy, folder)).collect::<Vec<_>>();
-        let Differences { complete, bytes, unlisted, missing } = found;
-        let found = json!({ "copies": complete, "bytes": bytes, "unlisted": list(unlisted), "missing": list(missing) });
+        let Differences { complete, bytes, unlisted, missing, orphaned } = found;
+        let found = json!({
+            "copies": complete,
+            "bytes": bytes,
+            "unlisted": list(unlisted),
+            "missing": list(missing),
+            "orphaned": list(orphaned),
+        });
         return Ok(context.out.json(&found)?);
     }
     let size = text::size(i64::try_from(found.bytes).unwrap_or(i64::MAX));
     context.out.line(format!("The list names {} of segments, {size}.", copies(found.complete)))?;
-    if found.missing.is_empty() && found.unlisted.is_empty() {
-        context.out.line("The store has all of them, and nothing else.")?;
+    let kinds = [
+        (
+            &found.missing,
+            "Not in the store, or only in part",
+            "Consumers that reach these records get KAFKA_STORAGE_ERROR, unless a disk or another copy has them.",
+        ),
+        (
+            &found.unlisted,
+            "Not in the list",
+            "Nobody reads these files. You can delete them if you do not need their records.",
+        ),
+        (
+            &found.orphaned,
+            "Of unknown topics",
+            "The cluster has no such topics, or you may not see them. If they were deleted just now, the copies will go, too.",
+        ),
+    ];
+    if kinds.iter().all(|(copies, ..)| copies.is_empty()) {
+        context.out.line("The store has all of them, and no others.")?;
     }
-    if !found.missing.is_empty() {
+    for (copies, title, meaning) in kinds.into_iter().filter(|(copies, ..)| !copies.is_empty()) {
         context.out.line("")?;
-        context.out.title("Not in the store")?;
-        context
-            .out
-            .line("Consumers that reach these records get KAFKA_STORAGE_ERROR, unless a disk still has them.")?;
-        context.out.table(&table(&found.missing), 2)?;
-    }
-    if !found.unlisted.is_empty() {
-        context.out.line("")?;
-        context.out.title("Not in the list")?;
-        context.out.line("Nobody reads these files. You can delete them if you do not need their records.")?;
-        context.out.table(&table(&found.unlisted), 2)?;
+        context.out.title(title)?;
+        context.out.line(meaning)?;
+        context.out.table(&table(copies), 2)?;
     }
     Ok(())
 }

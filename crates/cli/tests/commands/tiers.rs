@@ -70,6 +70,26 @@ fn old_records_move_to_the_folder_and_are_read_from_there() {
 }
 
 #[test]
+fn the_cluster_is_not_well_while_its_folder_is_away() {
+    let home = tempfile::tempdir().unwrap();
+    let (folder, away) = (home.path().join("archive"), home.path().join("away"));
+    let node = Node::start_with(tempfile::tempdir().unwrap(), &["--remote".as_ref(), folder.as_os_str()]);
+    node.ok(&[&["topic", "create", "orders"], &TIERED[..]].concat());
+    ["a\n", "b\n"].iter().for_each(|line| _ = node.ok_with(&["produce", "orders"], line));
+    wait_for(&node, [json!(1), json!(1)]);
+    let problem = || {
+        let output = node.run(&["cluster", "describe", "--output", "json"], "");
+        let problems = serde_json::from_slice::<Value>(&output.stdout).unwrap()["problems"].take();
+        problems.as_array().unwrap().iter().find(|problem| problem["kind"] == "remote_storage_fails").cloned()
+    };
+    assert_eq!(problem(), None);
+    fs::rename(&folder, &away).unwrap();
+    wait_until("the failure shows", || problem().is_some_and(|problem| problem.to_string().contains("mounted")));
+    fs::rename(&away, &folder).unwrap();
+    wait_until("it is over", || problem().is_none());
+}
+
+#[test]
 fn tiering_a_topic_prints_that_the_disk_keeps_everything_by_default() {
     let folder = tempfile::tempdir().unwrap();
     let node = Node::start_with(tempfile::tempdir().unwrap(), &["--remote".as_ref(), folder.path().as_os_str()]);
@@ -193,9 +213,19 @@ fn the_check_of_the_store_names_what_is_missing_and_what_nobody_lists() {
     }
     wait_for(&node, [json!(2), json!(2)]);
     let text = node.ok(&["storage", "check", &store]);
-    assert!(text.contains("2 copies") && text.contains("nothing else"), "{text}");
+    assert!(text.contains("2 copies") && text.contains("no others"), "{text}");
 
     let log = files(folder.path()).into_iter().find(|name| name.ends_with(".log")).unwrap();
+    let missing = || {
+        let output = node.run(&["storage", "check", &store, "--output", "json"], "");
+        serde_json::from_slice::<Value>(&output.stdout).unwrap()["missing"].as_array().unwrap().len()
+    };
+    for (path, is_cut) in [(log.clone(), true), (log.replace(".log", ".snapshot"), false)] {
+        let bytes = fs::read(&path).unwrap();
+        if is_cut { fs::write(&path, &bytes[..10]) } else { fs::remove_file(&path) }.unwrap();
+        assert_eq!(missing(), 1, "{path}");
+        fs::write(&path, bytes).unwrap();
+    }
     let (dir, name) = log.rsplit_once('/').unwrap();
     // Another id.
     let stray = format!("{dir}/{}AAAAAAAAAAAAAAAAAAAAAQ.log", &name[..21]);

@@ -10,7 +10,7 @@ use protocol::{
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    Brokers, Groups, PATIENCE, Patient,
+    Brokers, Groups, PATIENCE, Patient, StoreFailure,
     behind::Limits,
     explain,
     groups::{self, Offsets},
@@ -49,6 +49,8 @@ pub struct Picture {
     pub brokers: Brokers,
     /// The brokers on whose disks records have no room any more, or are about to.
     pub limits: SortedMap<BrokerId, Limits>,
+    /// The brokers that cannot use their remote store.
+    pub stores: SortedMap<BrokerId, StoreFailure>,
     /// Brokers that advertise the same address.
     pub clashes: Vec<Clash>,
     /// The partitions with a problem, the worst first.
@@ -79,6 +81,7 @@ struct Answers {
     groups: Result<Vec<groups::Group>, AdminError>,
     transactions: Result<Vec<TransactionListing>, AdminError>,
     ends: Result<Vec<groups::End>, AdminError>,
+    store: Option<StoreFailure>,
     dirs: Result<Vec<LogDir>, AdminError>,
 }
 
@@ -126,6 +129,7 @@ impl Picture {
             brokers.moves = keep(&mut missing, None, "partitions that are being moved", moves).unwrap_or_default();
         }
         let (mut groups, mut transactions, mut ends) = (Vec::new(), Vec::new(), Offsets::none(&topics));
+        let mut stores = SortedMap::new();
         for (id, answers) in answers {
             let answers = match answers {
                 Ok(answers) => answers,
@@ -139,6 +143,7 @@ impl Picture {
             let found = keep(&mut missing, Some(id), "transactions", answers.transactions);
             transactions.extend(found.unwrap_or_default());
             ends.extend(keep(&mut missing, Some(id), "ends of partitions", answers.ends).unwrap_or_default());
+            stores.extend(answers.store.map(|failure| (id, failure)));
             if let Some(dirs) = keep(&mut missing, Some(id), "log directories", answers.dirs) {
                 brokers.dirs.insert(id, dirs);
             }
@@ -184,6 +189,7 @@ impl Picture {
             topics,
             brokers,
             limits,
+            stores,
             clashes,
             ill,
             ends,
@@ -250,16 +256,17 @@ async fn ask(
         Err(_) => return Err(late().to_string()),
     };
     // The log directories come last, because that takes longest.
-    let (groups, transactions, ends, dirs) = tokio::join!(
+    let (groups, transactions, ends, store, dirs) = tokio::join!(
         groups::coordinated(&connection, id, topics, by),
         old_transactions(&connection, id, by),
         groups::ends(&connection, led, topics, by),
+        timeout_at(by, StoreFailure::of(admin, id)),
         timeout_at(by, admin.describe_log_dirs(id)),
     );
     let (ends, dirs) = (ends.map_err(AdminError::from), dirs.unwrap_or_else(|_| Err(late())));
     match (&groups, &transactions, &dirs) {
         (Err(error), Err(_), Err(_)) if !matches!(error, AdminError::Refused(_)) => Err(error.to_string()),
-        _ => Ok(Answers { groups, transactions, ends, dirs }),
+        _ => Ok(Answers { groups, transactions, ends, store: store.ok().flatten(), dirs }),
     }
 }
 

@@ -12,7 +12,7 @@ use super::{
     behind::Lag,
     health::{Ill, State, Why, reason},
     sentence::say,
-    words,
+    stores, words,
 };
 use crate::admin::LogDir;
 
@@ -61,6 +61,7 @@ pub enum Kind {
     ReplicasMissing,
     DiskFailed,
     DiskFull,
+    RemoteStorageFails,
     GroupsBehind,
     TransactionOpen,
     GroupsAbandoned,
@@ -80,6 +81,7 @@ impl Kind {
             Self::ReplicasMissing => "replicas_missing",
             Self::DiskFailed => "disk_failed",
             Self::DiskFull => "disk_full",
+            Self::RemoteStorageFails => "remote_storage_fails",
             Self::GroupsBehind => "groups_behind",
             Self::TransactionOpen => "transaction_open",
             Self::GroupsAbandoned => "groups_abandoned",
@@ -121,6 +123,7 @@ pub fn problems(picture: &Picture) -> Vec<Problem> {
     all.extend(silent_brokers(picture, &told));
     all.extend(silent_voters(picture));
     all.extend(disks(picture, &told));
+    all.extend(stores::problems(picture));
     all.extend(transactions(picture));
     all.extend(slow_groups(picture));
     all.extend(abandoned_groups(picture));

@@ -96,6 +96,8 @@ pub struct ServerConfig {
     pub remote_list_partitions: i16,
     /// How many replicas it gets, if there are so many brokers.
     pub remote_list_replicas: i16,
+    /// `milena.remote.cache.bytes`
+    pub remote_cache_bytes: u64,
     /// From `milena.http.listener`; `None` when empty.
     pub http_listener: Option<Address>,
     /// The console of this node; `None` without `milena.web.listener`.
@@ -314,6 +316,7 @@ impl ServerConfig {
             remote_storage: rules::remote_storage(layers),
             remote_list_partitions: rules::remote_list(layers, "num.partitions", 50)?,
             remote_list_replicas: rules::remote_list(layers, "replication.factor", 3)?,
+            remote_cache_bytes: layers.long("milena.remote.cache.bytes").unsigned_abs(),
             http_listener: rules::http_listener(layers, "milena.http.listener")?,
             web,
             unstable_feature_versions: layers.boolean("unstable.feature.versions.enable"),
@@ -332,12 +335,21 @@ fn voters(layers: BrokerLayers<'_>) -> Vec<Voter> {
     layers.list("controller.quorum.voters").unwrap_or_default().iter().filter_map(|voter| Voter::parse(voter)).collect()
 }
 
+/// The configs of Apache Kafka's plugins for tiered storage that have their effect here, too.
+const OF_TIERS: [&str; 3] = [
+    "rsm.config.dir",
+    "rlmm.config.remote.log.metadata.topic.num.partitions",
+    "rlmm.config.remote.log.metadata.topic.replication.factor",
+];
+
 /// Checks a single entry.
 fn check_property(property: &Property, notices: &mut Vec<Notice>) -> Result<(), ServerConfigError> {
     let Property { key, value, in_java, line } = property;
     let mut notice = |about| notices.push(Notice { line: *line, name: key.clone(), about });
     let Some(def) = table::find_broker(key) else {
-        notice(stranger(key, *line)?);
+        if !OF_TIERS.contains(&key.as_str()) {
+            notice(stranger(key, *line)?);
+        }
         return Ok(());
     };
     let hint = notice::stray(value).filter(|_| def.kind != Kind::Password);

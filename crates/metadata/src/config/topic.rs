@@ -65,6 +65,8 @@ pub struct TopicConfig {
     pub remote_storage: bool,
     /// `remote.log.copy.disable`: whether no more segments are copied there.
     pub copy_disabled: bool,
+    /// `remote.log.delete.on.disable`
+    pub delete_on_disable: bool,
     /// `local.retention.ms`, -2 for as long as `retention_ms`.
     pub local_retention_ms: i64,
     /// `local.retention.bytes`, -2 for as many as `retention_bytes`.
@@ -211,6 +213,7 @@ impl TopicConfig {
             file_delete_delay_ms: read.long("file.delete.delay.ms"),
             remote_storage: read.boolean("remote.storage.enable"),
             copy_disabled: read.boolean("remote.log.copy.disable"),
+            delete_on_disable: read.boolean("remote.log.delete.on.disable"),
             local_retention_ms: read.long("local.retention.ms"),
             local_retention_bytes: read.long("local.retention.bytes"),
             throttled_leaders: ThrottledReplicas::of(&read.list("leader.replication.throttled.replicas")),

@@ -6,6 +6,12 @@ use crate::{
     topic_name::{REMOTE_LOG_METADATA, has_state_of_brokers},
 };
 
+/// A folder has at most 255 characters. The partition and the id of the topic take the rest.
+const NAME_MAX: usize = 226;
+
+/// The configs with which a topic keeps all its records.
+const KEEPS_ALL: [(&str, &str); 3] = [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
+
 fn is_tiered(configs: &Overrides) -> bool {
     configs.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
@@ -18,9 +24,29 @@ impl Controller {
             () if has_state_of_brokers(name) => {
                 format!("The topic {name} cannot be tiered: brokers need it themselves.")
             }
+            () if name.len() > NAME_MAX => {
+                format!(
+                    "A tiered topic may have a name of at most {NAME_MAX} characters: it names folders in the store."
+                )
+            }
             () => return Ok(()),
         };
         Err(AlterError::Conflict { reason })
+    }
+
+    /// Checks that changes of a topic's configs take no records from the list of copies. Brokers would ignore them.
+    pub(super) fn check_list<'a>(
+        &self,
+        name: &str,
+        changes: impl IntoIterator<Item = (&'a String, &'a Option<String>)>,
+    ) -> Result<(), AlterError> {
+        let needed = |config: &str| KEEPS_ALL.iter().find(|(kept, _)| *kept == config).map(|(_, value)| *value);
+        let differs = |(config, value): (&'a String, &'a Option<String>)| {
+            let needed = needed(config).filter(|needed| value.as_deref().map(str::trim) != Some(*needed))?;
+            Some(format!("{config} of {name} must be {needed}: it is the only list of what is in the remote store."))
+        };
+        let reason = changes.into_iter().find_map(differs).filter(|_| self.lists_copies(name));
+        reason.map_or(Ok(()), |reason| Err(AlterError::Conflict { reason }))
     }
 
     /// Whether a topic is tiered.

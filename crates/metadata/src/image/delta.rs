@@ -21,6 +21,8 @@ pub struct Delta {
     pub topics_created: SortedSet<Uuid>,
     /// Deleted topics, in their last state.
     pub topics_deleted: SortedMap<Uuid, Arc<TopicImage>>,
+    /// Topics that were both created and deleted. They appear nowhere else.
+    pub topics_passed: SortedSet<Uuid>,
     /// Partitions that are new or have changed, by topic id. Deleted topics are not included.
     pub partitions_changed: SortedMap<Uuid, SortedSet<i32>>,
     /// Resources with a config that was set or removed.
@@ -46,8 +48,9 @@ impl Delta {
 
     pub(super) fn topic_deleted(&mut self, topic: Arc<TopicImage>) {
         self.partitions_changed.remove(&topic.id);
-        // A topic that was created and deleted within this delta does not appear in it.
-        if !self.topics_created.remove(&topic.id) {
+        if self.topics_created.remove(&topic.id) {
+            self.topics_passed.insert(topic.id);
+        } else {
             self.topics_deleted.insert(topic.id, topic);
         }
     }

@@ -11,7 +11,8 @@ use object_store::{RetryConfig, aws::AmazonS3Builder};
 use parking_lot::Mutex;
 use storage::disk::{Disk, Open};
 
-use crate::{ObjectDisk, fetched::CACHED_MAX};
+use super::CACHED_MAX;
+use crate::ObjectDisk;
 
 const SECRET: &str = "very-secret";
 

@@ -1,6 +1,7 @@
 use super::*;
 
 const NOW: Timestamp = Timestamp(1_000_000);
+const END: Offset = Offset(1000);
 const EPOCHS: Epochs<'static> = &[(LeaderEpoch(0), Offset(0))];
 
 fn copy(id: u8, offsets: std::ops::Range<i64>, epochs: &[(i32, i64)]) -> Copy {
@@ -43,10 +44,10 @@ fn a_copy_counts_from_its_completion_until_its_deletion_begins() {
     let mut copies = Copies::default();
     assert!(!replay(&mut copies, change(1, Some(State::Copied))), "nobody began it");
     assert!(replay(&mut copies, Record::Began(copy(1, 0..10, &[(0, 0)]))));
-    assert_eq!((serving(&copies, EPOCHS, 5), copies.copied(EPOCHS, Offset(0))), (None, Offset(0)));
+    assert_eq!((serving(&copies, EPOCHS, 5), copies.copied(EPOCHS, Offset(0)..END)), (None, Offset(0)));
     assert!(replay(&mut copies, change(1, Some(State::Copied))));
     assert!(!replay(&mut copies, change(1, Some(State::Copied))), "a repeated record changes nothing");
-    assert_eq!((serving(&copies, EPOCHS, 5), copies.copied(EPOCHS, Offset(0))), (Some(1), Offset(10)));
+    assert_eq!((serving(&copies, EPOCHS, 5), copies.copied(EPOCHS, Offset(0)..END)), (Some(1), Offset(10)));
     assert!(replay(&mut copies, change(1, Some(State::Deleting))));
     assert_eq!(serving(&copies, EPOCHS, 5), None);
     assert!(!replay(&mut copies, change(1, Some(State::Copied))), "a paused leader completes it too late");
@@ -62,11 +63,11 @@ fn a_copy_serves_only_the_epochs_that_the_log_has() {
     // The leader of epoch 1 took over at 5, so the end of the first copy is not part of the log.
     let epochs = [(LeaderEpoch(0), Offset(0)), (LeaderEpoch(1), Offset(5))];
     assert_eq!([4, 5].map(|offset| serving(&copies, &epochs, offset)), [Some(1), None]);
-    assert_eq!((copies.copied(&epochs, Offset(0)), copies.last(&epochs)), (Offset(5), Some(Offset(4))));
+    assert_eq!((copies.copied(&epochs, Offset(0)..END), copies.last(&epochs)), (Offset(0), Some(Offset(4))));
     replay(&mut copies, Record::Began(copy(2, 0..12, &[(0, 0), (1, 5)])));
     replay(&mut copies, change(2, Some(State::Copied)));
     assert_eq!([4, 5, 11, 12].map(|offset| serving(&copies, &epochs, offset)), [Some(2), Some(2), Some(2), None]);
-    assert_eq!((copies.copied(&epochs, Offset(0)), copies.last(&epochs)), (Offset(12), Some(Offset(11))));
+    assert_eq!((copies.copied(&epochs, Offset(0)..END), copies.last(&epochs)), (Offset(12), Some(Offset(11))));
 }
 
 fn segment(offsets: std::ops::Range<i64>) -> Segment {
@@ -144,3 +145,47 @@ const PARTITIONS: &[(&str, i32, i32)] = &[
     ("GnhQ6vlkQ-Bw86OzR3mrfg", 1000, 41),
     ("hcijCphJbLYaZNn_7iCkIg", 2147483647, 15),
 ];
+
+#[test]
+fn a_copy_stands_in_for_the_disk_only_once_the_log_has_all_its_records() {
+    let copies = complete(&[(0, 10), (10, 20)]);
+    let copied = |end| copies.copied(EPOCHS, Offset(0)..Offset(end)).0;
+    assert_eq!([9, 10, 19, 20].map(copied), [0, 10, 10, 20], "another leader may still write other ones there");
+}
+
+#[test]
+fn a_copy_that_the_store_lacks_serves_only_if_no_other_does() {
+    let mut copies = complete(&[(0, 10), (10, 20), (8, 15)]);
+    assert!(copies.set_missing(Uuid([2; 16]), true) && !copies.set_missing(Uuid([2; 16]), true));
+    assert_eq!([12, 17].map(|offset| serving(&copies, EPOCHS, offset)), [Some(3), Some(2)]);
+    assert_eq!(copies.copied(EPOCHS, Offset(0)..END), Offset(15));
+    assert!(copies.set_missing(Uuid([2; 16]), false));
+    assert_eq!((serving(&copies, EPOCHS, 12), copies.copied(EPOCHS, Offset(0)..END)), (Some(2), Offset(20)));
+}
+
+proptest::proptest! {
+    /// Leaders cut their segments at different offsets, and not every copy is completed.
+    #[test]
+    fn each_abort_marker_is_found_once_however_copies_overlap(
+        drawn in proptest::collection::vec((0..40i64, 1..15i64, proptest::bool::weighted(0.8)), 1..12),
+        markers in proptest::collection::btree_set(0..55i64, 0..6),
+        from in 0..40i64,
+        count in 0..40i64,
+    ) {
+        let mut copies = Copies::default();
+        for (id, (start, len, is_complete)) in (1..).zip(drawn) {
+            let has_aborted = markers.range(start..start + len).next().is_some();
+            replay(&mut copies, Record::Began(Copy { has_aborted, ..copy(id, start..start + len, &[(0, start)]) }));
+            if is_complete {
+                replay(&mut copies, change(id, Some(State::Copied)));
+            }
+        }
+        let mut found = Vec::<&i64>::new();
+        for (copy, offsets) in copies.with_aborted(EPOCHS, Offset(from)..Offset(from + count)) {
+            assert!(copy.state == State::Copied && copy.offsets.start <= offsets.start && offsets.end <= copy.offsets.end);
+            found.extend(markers.range(offsets.start.0..offsets.end.0));
+        }
+        let expected = markers.range(from..from + count).filter(|marker| serving(&copies, EPOCHS, **marker).is_some());
+        assert_eq!(found, expected.collect::<Vec<_>>());
+    }
+}

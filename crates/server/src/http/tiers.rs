@@ -2,13 +2,27 @@
 
 use std::{fmt, sync::Arc};
 
-use broker::{node::Node, replicas::partition::Partition};
+use broker::{
+    node::Node,
+    replicas::{
+        partition::Partition,
+        remote::outlook::{Failure, forecast},
+    },
+};
 use prometheus_client::{
     encoding::{DescriptorEncoder, EncodeMetric},
     metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
 };
+use protocol::types::Monotonic;
 
 use super::coordinators::label;
+
+/// A line about what is wrong with the store; empty if nothing is.
+pub(super) fn warning(node: &Node, now: Monotonic) -> String {
+    let Some(Failure { reason, left, .. }) = node.replicas.remote.failure(now) else { return String::new() };
+    let left = left.map(|left| format!(" ({})", forecast(left))).unwrap_or_default();
+    format!("warning: the remote store fails: {reason}{left}\n")
+}
 
 /// Writes all metrics of the store. A node without one has none.
 pub(super) fn encode(
@@ -18,7 +32,7 @@ pub(super) fn encode(
 ) -> Result<(), fmt::Error> {
     let remote = &node.replicas.remote;
     let name = "milena_remote_storage_failure";
-    let help = "1 while nothing is copied to the remote store, with the reason";
+    let help = "1 while the remote store fails or a partition cannot be copied there, with the reason";
     let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
     if let Some(reason) = remote.activity.failure() {
         ConstGauge::new(1_i64).encode(family.encode_family(&[("reason", label(&reason))])?)?;

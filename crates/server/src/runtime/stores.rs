@@ -61,23 +61,24 @@ impl Disks {
     /// [`StoreError`]. Whether the store answers is not known yet.
     pub fn new(config: &ServerConfig) -> Result<Self, StoreError> {
         // A log directory has room for files, which `/tmp` may not have.
-        Self::of_store(config.remote_storage.as_deref(), Path::new(&config.log_dirs[0]))
+        Self::of_store(config.remote_storage.as_deref(), Path::new(&config.log_dirs[0]), config.remote_cache_bytes)
     }
 
     /// The disk of this machine, with a remote store.
     ///
     /// # Arguments
     /// - `home`: where files that an object store sends are kept for a while.
+    /// - `cache_bytes`: how much of them.
     ///
     /// # Errors
     /// As for [`new`](Self::new).
-    pub fn of_store(store: Option<&str>, home: &Path) -> Result<Self, StoreError> {
+    pub fn of_store(store: Option<&str>, home: &Path, cache_bytes: u64) -> Result<Self, StoreError> {
         if let Some(url) = store.filter(|store| store.contains("://")) {
             check_store(url)?;
             #[cfg(feature = "full")]
-            return Self::with_objects(url, home);
+            return Self::with_objects(url, home, cache_bytes);
         }
-        _ = home;
+        _ = (home, cache_bytes);
         Ok(Self {
             all: Arc::new(OsDisk),
             #[cfg(feature = "full")]
@@ -86,8 +87,8 @@ impl Disks {
     }
 
     #[cfg(feature = "full")]
-    fn with_objects(url: &str, home: &Path) -> Result<Self, StoreError> {
-        let objects = objects::ObjectDisk::new(url, home).map_err(StoreError::Objects)?;
+    fn with_objects(url: &str, home: &Path, cache_bytes: u64) -> Result<Self, StoreError> {
+        let objects = objects::ObjectDisk::new(url, home, cache_bytes).map_err(StoreError::Objects)?;
         let objects = Arc::new(objects);
         let mounted = Arc::clone(&objects) as Arc<dyn Disk>;
         let all = Arc::new(storage::disk::MountedDisk::new(Arc::new(OsDisk), Path::new(url), mounted));

@@ -68,8 +68,6 @@ struct Target {
     is_known: bool,
     /// Whether the leader has refused a batch. Nothing more is sent until the client has new metadata.
     is_refused: bool,
-    /// Whether a later batch was accepted after an earlier one was refused.
-    is_overtaken: bool,
     compression: Compression,
 }
 
@@ -128,7 +126,6 @@ impl Producer {
                     losses: 0,
                     is_known: true,
                     is_refused: false,
-                    is_overtaken: false,
                     compression: Compression::of(pick(rng, &codecs)),
                 });
             }
@@ -296,12 +293,10 @@ impl Producer {
                 // request.
                 if target.is_oldest(&batch) {
                     target.losses = batch.losses;
-                } else if batch.losses > target.losses || cx.history.has_tiers {
+                } else if batch.losses > target.losses {
                     // A log that has forgotten the producer accepts whichever batch comes first. If an earlier batch
-                    // was refused, it is out of order now, and will be written after this one with a new producer id. A
-                    // tiered log without records refuses all until it knows that there are no copies.
+                    // was refused, it is out of order now, and will be written after this one with a new producer id.
                     cx.history.lanes[target.lane].is_ordered = false;
-                    target.is_overtaken = cx.history.has_tiers;
                 }
                 target.is_known = true;
             }
@@ -319,9 +314,8 @@ impl Producer {
                 let losses = cx.history.topics[target.topic].partitions[target.partition].losses;
                 if !target.is_oldest(&batch) {
                     target.requeue(batch);
-                } else if losses > target.losses || target.id.is_none() || target.is_overtaken {
+                } else if losses > target.losses || target.id.is_none() {
                     cx.note(format_args!("{name} begins lane {} again", target.lane));
-                    target.is_overtaken = false;
                     target.id = None;
                     target.requeue(batch);
                 } else {

@@ -36,9 +36,11 @@ impl World {
             }
             // Before the first copy, nobody can know that the folder should not be empty.
             3 if store.has_copies() => {
-                self.note(format_args!("host {host}: the store is not mounted"));
+                let from = self.faults.u64(..30);
+                let calls = from..pick(&mut self.faults, &[from + 1, from + 10, u64::MAX, u64::MAX]);
+                self.note(format_args!("host {host}: the store is not mounted for the calls {calls:?}"));
                 self.count("times that the store is not mounted");
-                store.unmount(host, true);
+                store.unmount(host, calls);
             }
             3 | 4 => {
                 self.note(format_args!("the store loses its power"));
@@ -89,7 +91,7 @@ impl World {
         let Some(store) = &self.store else { return };
         store.suffer(Trouble::None);
         store.disk.set_capacity(u64::MAX);
-        (0..self.hosts.len()).for_each(|host| store.unmount(host, false));
+        (0..self.hosts.len()).for_each(|host| store.unmount(host, 0..0));
         store.catch_up();
         self.note(format_args!("the store works"));
     }

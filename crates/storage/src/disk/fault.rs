@@ -346,7 +346,7 @@ impl Disk for FaultDisk {
         let failed = |kind: io::ErrorKind| Err(DiskError::new("open", path, kind));
         let inode = match (state.find(path), open) {
             (Some(_), Open::New) => return failed(io::ErrorKind::AlreadyExists),
-            (None, Open::Existing) => return failed(io::ErrorKind::NotFound),
+            (None, Open::Existing | Open::ReadOnly) => return failed(io::ErrorKind::NotFound),
             (Some(inode), _) => inode,
             (None, _) => {
                 state.change("open", path)?;

@@ -50,12 +50,13 @@ fn holder(fd: &OwnedFd) -> Option<u32> {
 impl Disk for OsDisk {
     fn open(&self, path: &Path, open: Open) -> Result<Arc<dyn DiskFile>> {
         let flags = match open {
-            Open::Existing => OFlags::empty(),
-            Open::New => OFlags::CREATE | OFlags::EXCL,
-            Open::OrCreate => OFlags::CREATE,
-            Open::Empty => OFlags::CREATE | OFlags::TRUNC,
+            Open::Existing => OFlags::RDWR,
+            Open::ReadOnly => OFlags::RDONLY,
+            Open::New => OFlags::RDWR | OFlags::CREATE | OFlags::EXCL,
+            Open::OrCreate => OFlags::RDWR | OFlags::CREATE,
+            Open::Empty => OFlags::RDWR | OFlags::CREATE | OFlags::TRUNC,
         };
-        Ok(Arc::new(OsFile { fd: open_fd(path, OFlags::RDWR | flags)?, path: path.to_owned() }))
+        Ok(Arc::new(OsFile { fd: open_fd(path, flags)?, path: path.to_owned() }))
     }
 
     fn list(&self, dir: &Path) -> Result<Vec<Entry>> {

@@ -41,6 +41,7 @@ fn opening_does_about_existing_files_as_told() {
     on_every_disk(|disk, dir| {
         let path = dir.join("a");
         assert!(disk.open(&path, Open::Existing).unwrap_err().is_missing());
+        assert!(disk.open(&path, Open::ReadOnly).unwrap_err().is_missing());
         write_file(disk, &path, b"abc").unwrap();
         assert_eq!(disk.open(&path, Open::New).unwrap_err().source.kind(), io::ErrorKind::AlreadyExists);
         disk.open(&path, Open::OrCreate).unwrap();

@@ -259,6 +259,11 @@ impl Log {
         Ok(None)
     }
 
+    /// Where to scrub the segment that begins at `base`.
+    pub(super) fn cursor_at(&self, base: Offset) -> ScrubCursor {
+        ScrubCursor { base, inside: Some((0, base)), rewritten: self.rewritten }
+    }
+
     /// Takes the result of a scrub, unless the log was rewritten meanwhile: then the next pass finds any remaining
     /// damage. Returns whether anything was new.
     pub fn scrubbed(&self, scrub: &Scrub) -> bool {

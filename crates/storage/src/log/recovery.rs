@@ -119,6 +119,7 @@ impl Log {
             segments: Vec::new(),
             start,
             copied: Offset::ZERO,
+            found: Offset::ZERO,
             end: start,
             epochs: LeaderEpochs::default(),
             producers: ProducerStates::default(),
@@ -177,9 +178,18 @@ impl Log {
             self.note_missing(recovery_point);
         }
         let first = self.segments[0].base;
-        // The first segments of a tiered log may be elsewhere.
-        if self.config.tiers.is_none() || input.start.is_none() {
-            self.start = self.start.max(first);
+        match (self.config.tiers, input.start) {
+            // The first segments of a tiered log may be elsewhere.
+            (Some(_), Some(_)) => {}
+            // If the checkpoint was lost, the epochs know where it begins. Otherwise all its copies would be deleted.
+            (Some(_), None) => self.start = self.epochs.entries().first().map_or(first, |epoch| epoch.start.min(first)),
+            (None, saved) => {
+                self.start = self.start.max(first);
+                if saved.is_some_and(|saved| saved < first) && self.future.is_none() {
+                    // If the topic is tiered later, the next start believes the checkpoint.
+                    self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(first));
+                }
+            }
         }
         self.sync.durable = recovery_point.clamp(first, self.end);
         if self.start > self.end {

@@ -201,7 +201,7 @@ impl Log {
             if next(at) > high_watermark && !bugs::on("retention-passes-watermark") || last && segment.size == 0 {
                 return Ok(at);
             }
-            let limits = config.delete_old_segments && (config.tiers.is_none() || next(at) <= self.copied);
+            let limits = config.delete_old_segments && (config.tiers.is_none() || next(at) <= self.found);
             let oversized = limits && segment.size <= excess && segment.size > 0;
             let below_start = !last && next(at) <= self.start.plus(i64::from(bugs::on("retires-one-too-many")));
             if !(oversized || below_start || limits && self.is_too_old(segment, retention.ms, now)?) {
@@ -292,6 +292,8 @@ impl Log {
     fn forget_tail(&mut self, to: Offset) -> Result<(), DiskError> {
         self.rewritten += 1;
         self.moving.cut(to);
+        // The copies have the records that are removed here, not those that will follow.
+        self.set_copied(self.copied.min(to));
         if let Some(retired) = self.end_cleaning()? {
             retired.remove()?;
         }

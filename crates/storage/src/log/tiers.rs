@@ -5,8 +5,9 @@
 //! ```
 //!
 //! The log knows neither the store nor the copies. Its owner says how far the copies reach ([`Log::set_copied`]), and
-//! only then may retention delete a segment from the disk. The start of the log is below the first segment on the disk,
-//! so only its checkpoint knows it: that is saved before a segment goes.
+//! how far it has seen them in the store ([`Log::set_found`]). Only then may retention delete a segment from the disk.
+//! The start of the log is below the first segment on the disk, so only its checkpoint knows it: that is saved before a
+//! segment goes.
 //!
 //! Source: Kafka `UnifiedLog.updateHighestOffsetInRemoteStorage`, `RemoteLogManager.RLMCopyTask`; KIP-405.
 
@@ -17,7 +18,7 @@ use protocol::{
     types::{Offset, OffsetRange, Timestamp},
 };
 
-use super::{AppendError, DiskError, Log, ReadError, recovery::SMALL_FILE_MAX};
+use super::{AppendError, DiskError, Log, ReadError, ScrubCursor, recovery::SMALL_FILE_MAX};
 use crate::{
     checkpoint::Checkpoint,
     disk::{DiskFile, Open, read_file, write_file},
@@ -47,6 +48,17 @@ pub struct SealedSegment {
     pub epochs: LeaderEpochs,
     /// The batches.
     pub file: Arc<dyn DiskFile>,
+    /// Where to [scrub](Log::scrub) to find damage in it.
+    pub cursor: ScrubCursor,
+}
+
+/// Why a sealed segment cannot be copied. The later ones wait behind it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// A copy would replace the segments of other replicas, which may be intact.
+    Damaged,
+    /// Batches of formats 0 and 1 have no leader epochs, and Apache Kafka's brokers cannot read about a copy without.
+    NoEpochs,
 }
 
 /// The state of a log where one of its copies ends.
@@ -79,6 +91,22 @@ impl SealedSegment {
                 self.shared.disk.open(&log, Open::Existing).map(|_| None)
             }
             read => read.map(Some),
+        }
+    }
+
+    /// Writes the batches to `to`, and verifies their checksums on the way. Returns whether all are intact; if not,
+    /// `to` is incomplete.
+    ///
+    /// # Errors
+    /// One of the disks failed.
+    pub fn copy_to(&self, to: &dyn DiskFile) -> Result<bool, DiskError> {
+        let mut walk = Walk::copying(&*self.file, self.info.size, to);
+        loop {
+            match walk.step()? {
+                Step::Batch(found) if walk.crc_is_valid(&found)? => {}
+                Step::Batch(_) | Step::Flaw(_) => return Ok(false),
+                Step::End => return Ok(true),
+            }
         }
     }
 
@@ -140,9 +168,32 @@ impl Log {
         self.segments.first().map_or(self.end, |first| first.base.max(self.start))
     }
 
-    /// Notes that all segments that end at or below `to` are also in the remote store.
+    /// Notes that all segments that end at or below `to` have copies in the remote store.
     pub fn set_copied(&mut self, to: Offset) {
-        self.copied = to;
+        (self.copied, self.found) = (to, self.found.min(to));
+    }
+
+    /// Notes that this node has seen the copies up to `to` in the store, so that their segments may leave the disk.
+    pub fn set_found(&mut self, to: Offset) {
+        self.found = to.min(self.copied);
+    }
+
+    /// See [`set_found`](Self::set_found).
+    #[must_use]
+    pub fn found(&self) -> Offset {
+        self.found
+    }
+
+    /// Changes whenever records are removed from the end or replaced.
+    #[must_use]
+    pub fn rewritten(&self) -> u64 {
+        self.rewritten
+    }
+
+    /// Whether the log has no segment: it never had a record, or was emptied to begin again.
+    #[must_use]
+    pub fn has_no_segment(&self) -> bool {
+        self.segments.is_empty()
     }
 
     /// See [`set_copied`](Self::set_copied).
@@ -154,7 +205,7 @@ impl Log {
     /// The topic is no longer tiered: the log begins with what is on the disk.
     pub(super) fn forget_copies(&mut self) {
         let start = self.segments.first().map_or(self.end, |first| first.base);
-        self.copied = Offset::ZERO;
+        self.set_copied(Offset::ZERO);
         if self.start < start {
             self.start = start;
             self.sync.epochs_changed |= self.epochs.truncate_start(start);
@@ -163,7 +214,7 @@ impl Log {
     }
 
     /// Moves the start below the first segment.
-    pub(super) fn begin_below(&mut self, start: Offset) {
+    pub fn begin_below(&mut self, start: Offset) {
         if start < self.start {
             self.start = start;
             self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(start));
@@ -176,15 +227,15 @@ impl Log {
     /// `start`, so that its owner begins again.
     ///
     /// # Errors
-    /// [`AppendError::DiskFull`], or [`AppendError::Offline`]. The log then begins and ends at `start`.
+    /// [`AppendError::DiskFull`], or [`AppendError::Offline`]. The log then has all its records, or begins and ends at
+    /// `start`.
     pub fn begin_behind(&mut self, start: Offset, copy: CopyEnd, now: Timestamp) -> Result<(), AppendError> {
         let CopyEnd { at, mut epochs, producers } = copy;
         self.check_open().map_err(AppendError::Offline)?;
         epochs.truncate_start(start);
         epochs.truncate_end(at);
         let offline = |log: &Self, error: DiskError| AppendError::Offline(log.shared.fail(&error));
-        self.restart(start).map_err(|error| offline(self, error))?;
-        let written = self.make_dir().and_then(|()| {
+        let written = self.restart(start).and_then(|()| self.make_dir()).and_then(|()| {
             let disk = &*self.shared.disk;
             write_file(disk, &self.dir.join(epochs::FILE_NAME), &epochs.to_bytes())?.sync()?;
             write_file(disk, &Kind::Snapshot.path(&self.dir, at), &producers.to_snapshot())?.sync()
@@ -195,8 +246,14 @@ impl Log {
         }
         self.roll(at, now)?;
         (self.end, self.sync.durable, self.sync.journaled) = (at, at, at);
-        (self.epochs, self.producers, self.copied) = (epochs, producers, at);
+        (self.epochs, self.producers, self.copied, self.found) = (epochs, producers, at, at);
         self.sync_at_once().map_err(|error| offline(self, error))
+    }
+
+    /// The bytes of the segments on the disk from `from` on.
+    #[must_use]
+    pub fn size_from(&self, from: Offset) -> u64 {
+        self.segments.iter().rev().take_while(|segment| segment.base >= from).map(|segment| segment.size).sum()
     }
 
     /// The segments on the disk from `from` on, the oldest first.
@@ -217,6 +274,24 @@ impl Log {
         Ok(SegmentInfo { offsets: segment.base..next, size: segment.size, newest: self.newest_in(segment)? })
     }
 
+    /// The position of the first segment without a copy.
+    fn first_uncopied(&self) -> usize {
+        let from = self.copied.max(self.start);
+        self.segments.partition_point(|segment| segment.next <= from && segment.next > segment.base)
+    }
+
+    /// Why the next segment cannot be copied although it is sealed, and its offsets.
+    #[must_use]
+    pub fn obstacle(&self) -> Option<(Obstacle, OffsetRange)> {
+        let [segment, next, ..] = &self.segments[self.first_uncopied()..] else { return None };
+        let obstacle = match self.epochs.epoch_of(segment.base.max(self.start)) {
+            _ if segment.is_damaged() => Obstacle::Damaged,
+            None => Obstacle::NoEpochs,
+            Some(_) => return None,
+        };
+        Some((obstacle, segment.base..next.base))
+    }
+
     /// The next segment to copy, if it is sealed, synced and whole. Seals the active segment once it is too old to stay
     /// on the disk.
     ///
@@ -227,8 +302,7 @@ impl Log {
     /// [`ReadError::Offline`].
     pub fn next_to_copy(&mut self, until: Offset, now: Timestamp) -> Result<Option<SealedSegment>, ReadError> {
         self.check_open().map_err(ReadError::Offline)?;
-        let from = self.copied.max(self.start);
-        let at = self.segments.partition_point(|segment| segment.next <= from && segment.next > segment.base);
+        let at = self.first_uncopied();
         let Some(segment) = self.segments.get(at) else { return Ok(None) };
         if at + 1 == self.segments.len() {
             let local_ms = self.config.local_retention().ms;
@@ -242,14 +316,13 @@ impl Log {
             return Ok(None);
         }
         let info = self.on_disk(self.info(at))?;
-        let mut epochs = self.epochs.clone();
-        epochs.truncate_end(info.offsets.end);
-        // Apache Kafka's brokers cannot read about a copy without epochs. Batches of formats 0 and 1 have none.
-        let has_epochs = epochs.epoch_of(info.offsets.start.max(self.start)).is_some();
-        if !segment.is_stored() || segment.is_damaged() || info.offsets.end > until || !has_epochs {
+        if !segment.is_stored() || info.offsets.end > until || self.obstacle().is_some() {
             return Ok(None);
         }
+        let mut epochs = self.epochs.clone();
+        epochs.truncate_end(info.offsets.end);
         let file = self.on_disk(segment.file(&self.shared, &self.dir))?;
-        Ok(Some(SealedSegment { shared: Arc::clone(&self.shared), dir: self.dir.clone(), info, epochs, file }))
+        let (shared, dir, cursor) = (Arc::clone(&self.shared), self.dir.clone(), self.cursor_at(segment.base));
+        Ok(Some(SealedSegment { shared, dir, info, epochs, file, cursor }))
     }
 }

@@ -115,6 +115,7 @@ fn the_log_of_a_tiered_topic_keeps_the_start_that_is_only_in_the_store() {
     (0..4).for_each(|base| append(&mut log, base));
     sync(&mut log);
     log.set_copied(Offset(2));
+    log.set_found(Offset(2));
     let retired = log.retire_segments(NOW, log.end()).unwrap().expect("copied segments");
     retired.rename().and_then(|()| retired.remove()).unwrap();
     let ends = |log: &Log| (log.start(), log.local_start(), log.copied(), log.end());

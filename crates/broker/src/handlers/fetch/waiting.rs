@@ -234,7 +234,9 @@ impl Waiting {
                     let bytes = outcome.range.as_ref().map_or(0, |range| range.len as i64);
                     attempt.bytes += bytes;
                     left = (left - bytes).max(0);
-                    attempt.urgent |= outcome.error != ErrorCode::NONE || outcome.diverging.epoch >= 0;
+                    // An error of the store waits like a copy, or clients would ask again in a loop.
+                    attempt.urgent |=
+                        outcome.error != ErrorCode::NONE && !outcome.is_remote || outcome.diverging.epoch >= 0;
                     // A copy never grows.
                     attempt.urgent |= outcome.is_remote && outcome.range.is_some();
                     attempt.opens_copy |= outcome.is_remote && outcome.range.is_none();
@@ -317,7 +319,7 @@ impl Waiting {
             Err(error @ ReadError::Moved { log_start }) => {
                 Outcome { log_start, ..Outcome::failed(error.code(), false) }
             }
-            Err(error) => Outcome::failed(error.code(), false),
+            Err(error) => Outcome { is_remote: error == ReadError::Remote, ..Outcome::failed(error.code(), false) },
         }
     }
 

@@ -13,7 +13,7 @@
 
 use std::sync::atomic::Ordering;
 
-use metadata::{config::topic::Durability, topic_name::is_internal};
+use metadata::{config::topic::Durability, topic_name::has_state_of_brokers};
 use protocol::{
     ErrorCode, bugs,
     records::{BatchError, next_stored},
@@ -111,7 +111,7 @@ impl Term {
 impl PartitionConfig {
     /// How many unsynced records a follower may have when it fetches more. `None` means no limit.
     fn unsynced_max(&self, topic: &str) -> Option<i64> {
-        let is_strict = is_internal(topic) || self.topic.durability == Durability::PowerLoss;
+        let is_strict = has_state_of_brokers(topic) || self.topic.durability == Durability::PowerLoss;
         match self.topic.flush_messages {
             _ if is_strict => Some(0),
             i64::MAX => None,
@@ -194,8 +194,18 @@ impl Partition {
             _ if self.is_offline() || self.gives_way() => Continues::Nowhere,
             None => Continues::Nowhere,
             Some(_) if inner.must_sync(&config, &self.topic) => Continues::AfterSync,
-            Some(position) => Continues::At(Wanted { position, log_start: inner.log.start() }),
+            Some(position) => {
+                // The leader answers DeleteRecords by it.
+                let log_start = inner.saved_start.into_iter().fold(inner.log.start(), Offset::min);
+                Continues::At(Wanted { position, log_start })
+            }
         }
+    }
+
+    /// Notes that a checkpoint has this start of the log.
+    pub(in crate::replicas) fn start_is_saved(&self, start: Offset) {
+        let mut inner = self.inner();
+        inner.saved_start = inner.saved_start.map(|_| start).filter(|start| *start < inner.log.start());
     }
 
     /// Takes the leader's answer to a fetch at `asked`.
@@ -310,11 +320,13 @@ impl Partition {
         let high_watermark = *high_watermark;
         // The new start is never above the log's end, so this fails only if the log is offline. The next append reports
         // that.
-        if answer.log_start > inner.log.start() {
-            _ = inner.log.advance_start(answer.log_start.min(high_watermark));
+        let (start, new_start) = (inner.log.start(), answer.log_start.min(high_watermark));
+        if new_start > start {
+            _ = inner.log.advance_start(new_start);
+            inner.saved_start.get_or_insert(start);
             inner.waiters.note();
         }
-        inner.after(high_watermark != before)
+        Follows { saves_start: new_start > start, ..inner.after(high_watermark != before) }
     }
 
     /// Truncates the log to where it agrees with the leader's, or begins it again at the leader's start. Waits for the

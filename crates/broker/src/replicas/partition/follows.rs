@@ -27,6 +27,8 @@ pub struct Follows {
     pub answered: Vec<(Produced, Result<(), ErrorCode>)>,
     /// The partition wants to propose another ISR to the controller.
     pub proposes: bool,
+    /// A follower has moved the start of its log, which has to be saved.
+    pub saves_start: bool,
 }
 
 impl Follows {
@@ -43,7 +45,7 @@ impl Follows {
 
 impl std::fmt::Debug for Follows {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { sync, high_watermark, woken, answered, proposes } = self;
+        let Self { sync, high_watermark, woken, answered, proposes, .. } = self;
         let (woken, answered) = (woken.len(), answered.len());
         write!(f, "Follows(sync: {sync}, {high_watermark:?}, {woken} woken, {answered} answered, proposes: {proposes})")
     }

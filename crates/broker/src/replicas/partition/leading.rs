@@ -70,21 +70,19 @@ impl Partition {
     pub fn begin_produce(&self, acks: i16, records: &[u8], now: Timestamp) -> Result<Offset, ErrorCode> {
         let mut inner = self.inner();
         let start = inner.log.start();
-        let remote = &self.config.load().remote;
-        let is_beginning =
-            inner.lacks_records() && remote.as_ref().is_some_and(|remote| remote.may_continue(self.key()));
-        match inner.role.leader() {
-            None => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
-            Some(_) if is_beginning => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+        let is_beginning = inner.is_beginning();
+        let refusal = match inner.role.leader() {
+            None => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            Some(_) if is_beginning => ErrorCode::NOT_LEADER_OR_FOLLOWER,
             // If replicas leave the ISR after this check, the batch waits until enough are back.
-            Some(leader) if acks == -1 && !leader.has_enough_replicas() => {
-                if let Some(batch) = RecordBatch::new(records).filter(RecordBatch::crc_is_valid) {
-                    inner.log.refuse(&batch, now);
-                }
-                Err(ErrorCode::NOT_ENOUGH_REPLICAS)
-            }
-            Some(_) => Ok(start),
+            Some(leader) if acks == -1 && !leader.has_enough_replicas() => ErrorCode::NOT_ENOUGH_REPLICAS,
+            Some(_) => return Ok(start),
+        };
+        // The producer's next batch may be on its way already, and must not overtake this one.
+        if let Some(batch) = RecordBatch::new(records).filter(RecordBatch::crc_is_valid) {
+            inner.log.refuse(&batch, now);
         }
+        Err(refusal)
     }
 
     /// Writes a producer's batch; the first of a transaction with the guard of

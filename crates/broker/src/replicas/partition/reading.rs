@@ -215,7 +215,7 @@ impl Partition {
     #[must_use]
     pub fn last_remote(&self) -> Option<(Offset, LeaderEpoch)> {
         let remote = self.config.load().remote.clone()?;
-        let last = remote.last_copied(self.key(), &self.epochs_and_local_start().0)?;
+        let last = remote.last_copied(self.key(), &self.view().epochs)?;
         Some(self.with_epoch(last))
     }
 
@@ -296,14 +296,22 @@ impl Partition {
     /// # Errors
     /// See [`ReadError`]. After [`ReadError::Opening`], try again once the partition's readers are woken.
     pub fn offset_for_timestamp(&self, timestamp: Timestamp) -> Result<Option<TimestampOffset>, ReadError> {
-        if let Some(remote) = &self.config.load().remote {
-            match remote.search(self, timestamp)? {
+        let Some(remote) = &self.config.load().remote else {
+            return Ok(self.inner().log.offset_for_timestamp(timestamp)?);
+        };
+        loop {
+            let view = self.view();
+            match remote.search(self.key(), &view, timestamp)? {
                 Searched::Found(found) => return Ok(Some(found)),
                 Searched::Opening => return Err(ReadError::Opening),
                 Searched::Nothing => {}
             }
+            let log = &self.inner().log;
+            // Otherwise retention has just taken a segment that neither search would see.
+            if log.local_start() == view.on_disk.start {
+                return Ok(log.offset_for_timestamp(timestamp)?);
+            }
         }
-        Ok(self.inner().log.offset_for_timestamp(timestamp)?)
     }
 
     /// The first record with the largest timestamp.
@@ -350,7 +358,7 @@ impl Partition {
 impl Inner {
     pub(super) fn read(&mut self, request: &ReadRequest) -> Result<Read, ReadError> {
         self.check_epoch(request.current_leader_epoch)?;
-        if request.only_from_leader && !self.term.is_leader {
+        if request.only_from_leader && !self.term.is_leader || self.is_beginning() {
             return Err(ReadError::NotLeader);
         }
         if let (Some(follower), Role::Leader(leader)) = (request.follower, &self.role)

@@ -120,7 +120,7 @@ impl Inner {
     /// Checks that this node leads, and that a client's leader epoch is the current one or negative.
     pub(super) fn check_leader(&self, epoch: LeaderEpoch) -> Result<(), ReadError> {
         self.check_epoch(epoch)?;
-        if self.term.is_leader { Ok(()) } else { Err(ReadError::NotLeader) }
+        if self.term.is_leader && !self.is_beginning() { Ok(()) } else { Err(ReadError::NotLeader) }
     }
 
     /// Collects the side effects of a change to the role: requests whose records are now committed, and the high

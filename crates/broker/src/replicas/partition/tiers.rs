@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use protocol::types::{LeaderEpoch, Offset, Timestamp};
+use protocol::types::{LeaderEpoch, Offset, OffsetRange, Timestamp};
 use replication::remote_log::{PartitionKey, Retention, Segment};
-use storage::{Checkpoint, Log, SealedSegment, txn_index::AbortedTxn};
+use storage::{Checkpoint, Log, Obstacle, SealedSegment, txn_index::AbortedTxn};
 
-use super::{Inner, Partition, ReadError, Role};
+use super::{Inner, Partition, PartitionConfig, ReadError, Role};
 
 /// What retention of a tiered log depends on.
 pub(crate) struct RetentionView {
@@ -19,6 +19,19 @@ pub(crate) struct RetentionView {
     pub retention: Retention,
 }
 
+/// What decides which copies count for a log, as it was at one moment.
+pub(crate) struct LogView {
+    pub epochs: Vec<(LeaderEpoch, Offset)>,
+    pub start: Offset,
+    pub on_disk: OffsetRange,
+    /// The first offset on the disk that has no copy.
+    pub copied: Offset,
+    /// The first offset on the disk whose copy this node has not seen.
+    pub found: Offset,
+    /// See [`Log::rewritten`].
+    rewritten: u64,
+}
+
 fn epochs(log: &Log) -> Vec<(LeaderEpoch, Offset)> {
     log.epochs().entries().iter().map(|entry| (entry.epoch, entry.start)).collect()
 }
@@ -26,7 +39,30 @@ fn epochs(log: &Log) -> Vec<(LeaderEpoch, Offset)> {
 impl Inner {
     /// See [`Partition::lacks_records`].
     pub(super) fn lacks_records(&self) -> bool {
-        self.log.end() == Offset::ZERO && self.term.is_leader && self.term.epoch > LeaderEpoch(0)
+        let is_empty = self.log.end() == Offset::ZERO || self.log.has_no_segment();
+        is_empty && self.term.is_leader && self.term.epoch > LeaderEpoch(0)
+    }
+
+    /// Whether this leader has yet to begin behind its copies. Until then, it must neither write nor say where its log
+    /// ends: one record would cut the history off, and consumers would give up their positions.
+    pub(super) fn is_beginning(&self) -> bool {
+        let remote = self.remote.as_ref().filter(|_| self.lacks_records());
+        remote.is_some_and(|remote| remote.may_continue(self.key(), self.log.end()))
+    }
+
+    fn key(&self) -> PartitionKey {
+        (self.log.topic_id(), self.log.partition().partition)
+    }
+
+    /// Takes the store of a new configuration.
+    pub(super) fn set_remote(&mut self, config: &PartitionConfig) {
+        let was_tiered = std::mem::replace(&mut self.remote, config.remote.clone()).is_some();
+        if let Some(remote) = config.remote.as_ref().filter(|_| !was_tiered && !config.topic.delete_on_disable)
+            && self.log.segment_bases().next() == Some(self.log.start())
+        {
+            // Metadata from an old backup did not know that the topic was tiered. Its copies are still its history.
+            self.log.begin_below(remote.copied_from(self.key(), &epochs(&self.log), self.log.start()));
+        }
     }
 }
 
@@ -43,21 +79,39 @@ impl Partition {
         matches!(self.inner().role, Role::Leader(_))
     }
 
-    /// Whether this node leads it, and its log has never had a record, although it has had other leaders.
+    /// Whether this node leads it, and its log has no segment, although the partition has had other leaders.
     pub(crate) fn lacks_records(&self) -> bool {
         self.inner().lacks_records()
     }
 
-    /// The leader epochs of the log, and the first offset on the disk.
-    #[must_use]
-    pub fn epochs_and_local_start(&self) -> (Vec<(LeaderEpoch, Offset)>, Offset) {
-        let inner = self.inner();
-        (epochs(&inner.log), inner.log.local_start())
+    /// See [`LogView`].
+    pub(crate) fn view(&self) -> LogView {
+        let log = &self.inner().log;
+        let on_disk = log.local_start()..log.end();
+        let (copied, found) = (log.copied().max(on_disk.start), log.found().max(on_disk.start));
+        LogView { epochs: epochs(log), start: log.start(), on_disk, copied, found, rewritten: log.rewritten() }
     }
 
-    /// Notes how far the copies reach.
-    pub(crate) fn set_copied(&self, to: Offset) {
-        self.inner().log.set_copied(to);
+    /// Notes how far the copies reach, unless the log was truncated since `view`.
+    pub(crate) fn set_copied(&self, view: &LogView, to: Offset) {
+        let log = &mut self.inner().log;
+        if log.rewritten() == view.rewritten {
+            log.set_copied(to);
+        }
+    }
+
+    /// Notes how far this node has seen them in the store, on the same condition. Returns whether it counts.
+    pub(crate) fn set_found(&self, view: &LogView, to: Offset) -> bool {
+        let log = &mut self.inner().log;
+        if log.rewritten() == view.rewritten {
+            log.set_found(to);
+        }
+        log.found() == to
+    }
+
+    /// See [`Log::obstacle`].
+    pub(crate) fn obstacle(&self) -> Option<(Obstacle, OffsetRange)> {
+        self.inner().log.obstacle()
     }
 
     /// The first offset on the disk that is in no complete copy.
@@ -75,6 +129,12 @@ impl Partition {
         let segments = inner.log.segments_from(from).unwrap_or_default();
         let complete = segments.split_last().map_or(&[][..], |(_, complete)| complete);
         (complete.len(), complete.iter().map(|segment| segment.size).sum())
+    }
+
+    /// The bytes that must stay on the disk, because this node has seen no copy of them.
+    pub(crate) fn kept_bytes(&self) -> u64 {
+        let log = &self.inner().log;
+        log.size_from(log.found())
     }
 
     /// The next segment to copy. `None` if there is none, or if the log cannot be read.
@@ -118,9 +178,18 @@ impl Partition {
         Some(start)
     }
 
-    /// The aborted transactions on the disk that overlap with the records from `base` to `bound`, which are in a copy.
-    pub(crate) fn aborted_on_disk(&self, base: Offset, bound: Offset) -> Result<Vec<AbortedTxn>, ReadError> {
-        Ok(self.inner().log.aborted_between(base, bound)?)
+    /// The aborted transactions on the disk that overlap with `records`, which are in a copy. `None` if the disk no
+    /// longer begins at `local_start`.
+    pub(crate) fn aborted_on_disk(
+        &self,
+        local_start: Offset,
+        records: &OffsetRange,
+    ) -> Result<Option<Vec<AbortedTxn>>, ReadError> {
+        let log = &self.inner().log;
+        if log.local_start() != local_start {
+            return Ok(None);
+        }
+        Ok(Some(log.aborted_between(records.start, records.end)?))
     }
 
     /// Lets all readers look again.

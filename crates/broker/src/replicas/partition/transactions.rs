@@ -112,7 +112,8 @@ impl Partition {
         let mut guard = self.inner();
         let inner = &mut *guard;
         let is_asked = |current: LeaderEpoch| epoch == LeaderEpoch::NONE || current == epoch;
-        let Some(leader) = inner.role.leader().filter(|leader| is_asked(leader.epoch())) else {
+        let is_beginning = inner.is_beginning();
+        let Some(leader) = inner.role.leader().filter(|leader| is_asked(leader.epoch()) && !is_beginning) else {
             return Err(AppendError::NotLeader);
         };
         if !leader.has_enough_replicas() {

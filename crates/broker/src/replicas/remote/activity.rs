@@ -4,6 +4,37 @@ use parking_lot::Mutex;
 
 use crate::metrics::Counter;
 
+/// What can fail, the gravest first. Each ends by itself.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::replicas) enum Cause {
+    /// The store is out of reach, or lacks a copy.
+    Store,
+    /// The list of copies cannot be read or written.
+    List,
+    Copying,
+    /// A segment cannot be copied.
+    Segment,
+    Deleting,
+}
+
+impl Cause {
+    /// What the log says when it begins, and when it is over.
+    fn lines(self) -> [&'static str; 2] {
+        match self {
+            Self::Store => {
+                ["the remote store cannot be used, and the disk keeps its segments", "the remote store is back"]
+            }
+            Self::List => ["the list of copies cannot be used", "the list of copies is back"],
+            Self::Copying => [
+                "nothing is copied to the remote store, and the disk keeps everything",
+                "segments are copied to the remote store again",
+            ],
+            Self::Segment => ["a partition is not copied to the remote store", "all partitions can be copied again"],
+            Self::Deleting => ["copies cannot be deleted from the remote store", "copies are deleted again"],
+        }
+    }
+}
+
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub struct Activity {
@@ -23,29 +54,30 @@ pub struct Activity {
     pub deletions: Counter,
     /// Deletions that failed.
     pub deletion_errors: Counter,
-    failure: Mutex<Option<String>>,
+    /// By cause.
+    failures: Mutex<[Option<String>; 5]>,
 }
 
 impl Activity {
-    /// Why nothing is copied now. `None` if nothing is wrong.
+    /// What is wrong with the store now; the gravest, if there are several things.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
-        self.failure.lock().clone()
+        self.failures.lock().iter().flatten().next().cloned()
     }
 
-    /// Notes why nothing is copied. The log says so once, however often it is tried again.
-    pub(in crate::replicas) fn fails(&self, reason: String) {
-        let mut failure = self.failure.lock();
+    /// Notes a failure. The log says so once, however often it is tried again.
+    pub(in crate::replicas) fn fails(&self, cause: Cause, reason: String) {
+        let failure = &mut self.failures.lock()[cause as usize];
         if failure.is_none() {
-            tracing::error!("nothing is copied to the remote store, and the disk keeps everything: {reason}");
+            tracing::error!("{}: {reason}", cause.lines()[0]);
         }
         *failure = Some(reason);
     }
 
-    /// Notes that the store works.
-    pub(super) fn works(&self) {
-        if self.failure.lock().take().is_some() {
-            tracing::info!("segments are copied to the remote store again");
+    /// Notes that a failure is over, if there was one.
+    pub(super) fn works(&self, cause: Cause) {
+        if self.failures.lock()[cause as usize].take().is_some() {
+            tracing::info!("{}", cause.lines()[1]);
         }
     }
 }

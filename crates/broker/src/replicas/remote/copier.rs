@@ -21,6 +21,7 @@ use storage::{DiskError, SealedSegment};
 
 use super::{
     Remote,
+    activity::Cause,
     folder::{CopyName, Folder, StoreError},
     quota::{self, Limit, Quota},
 };
@@ -60,6 +61,8 @@ pub(super) struct Copier {
     tasks: Vec<Task>,
     /// The partitions with a copy under way, and the bytes of the segment.
     busy: SortedMap<PartitionKey, u64>,
+    /// The partition whose turn was last. One that fails or is written quickly must not hold up the others.
+    last: Option<PartitionKey>,
     rests_until: Monotonic,
     quota: Quota,
 }
@@ -95,7 +98,7 @@ impl Remote {
             }
             drop(copier);
             match outcome {
-                Ok(()) => self.continue_copy(folder, task, now),
+                Ok(()) => self.continue_copy(folder, replicas, task, now),
                 // The metadata topic was deleted.
                 Err(Broken) => self.copier.lock().end(task.copy.key, now.mono),
             }
@@ -123,6 +126,7 @@ impl Remote {
             return Step::Wait;
         }
         copier.busy.insert(key, size);
+        copier.last = Some(key);
         if let Some(limit) = limit {
             copier.quota.spend(size, limit, now.mono);
         }
@@ -130,9 +134,10 @@ impl Remote {
         let room = copier.busy.values().sum::<u64>().saturating_add(u64::try_from(reserve).unwrap_or(0));
         drop(copier);
         let begun = folder
-            .check(&self.traces())
+            .claim(|| Some(self.traces(now.mono)))
             .and_then(|()| folder.check_room(room))
             .and_then(|()| Ok(begin(replicas, &partition, segment, now)?));
+        let is_list_behind = !self.progress.lock().is_up_to_date(now.mono);
         let mut copier = self.copier.lock();
         match begun {
             Ok(task) => {
@@ -140,11 +145,12 @@ impl Remote {
                 return Step::Again;
             }
             // The rest of the list may say that the folder is new.
-            Err(StoreError::Unmounted { .. }) if !self.known.lock().is_all_loaded() => {
+            Err(StoreError::Unmounted { .. }) if is_list_behind => {
                 copier.end(key, now.mono.plus_ms(interval_ms.min(LIST_REST_MS)));
             }
             Err(error) => {
-                self.activity.fails(error.to_string());
+                self.activity.copy_errors.add(1);
+                self.activity.fails(Cause::Copying, error.to_string());
                 copier.end(key, now.mono.plus_ms(interval_ms));
             }
         }
@@ -159,7 +165,9 @@ impl Remote {
                 && !copier.busy.contains_key(&partition.key())
                 && self.known.lock().is_loaded(partition.key())
         };
-        replicas.topics.partitions().into_iter().filter(is_next).find_map(|partition| {
+        let mut partitions = replicas.tiered();
+        partitions.sort_by_key(|partition| (Some(partition.key()) <= copier.last, partition.key()));
+        partitions.into_iter().filter(is_next).find_map(|partition| {
             // The partition may have been opened after its copies were read.
             self.show_copied(&partition);
             let segment = partition.next_to_copy(now.wall)?;
@@ -168,23 +176,29 @@ impl Remote {
     }
 
     /// Continues a copy whose last record has been written.
-    fn continue_copy(&self, folder: &Folder, mut task: Task, now: Now) {
+    fn continue_copy(&self, folder: &Folder, replicas: &Replicas, mut task: Task, now: Now) {
         let (key, size) = (task.copy.key, task.segment.info.size);
         if task.is_copied {
             tracing::debug!(copy = %task.copy, "copied a segment to the remote store");
             self.activity.copies.add(1);
             self.activity.copied_bytes.add(size);
-            self.activity.works();
+            self.activity.works(Cause::Copying);
             // There may be more.
             return self.copier.lock().end(key, now.mono);
         }
         if let Err(error) = folder.put(&task.copy, &task.segment) {
             self.activity.copy_errors.add(1);
-            self.activity.fails(error.to_string());
             // Each attempt has another name, so what is left of this one would only take up space.
-            if let Err(error) = folder.delete(&task.copy) {
+            if let Err(error) = folder.discard(&task.copy) {
                 tracing::debug!(copy = %task.copy, %error, "cannot delete an incomplete copy yet");
             }
+            // Once the log knows of the damage, it does not offer the segment again.
+            let is_known = matches!(error, StoreError::Damaged)
+                && replicas.held(key).is_some_and(|partition| replicas.scrub_segment(&partition, task.segment.cursor));
+            if is_known {
+                return self.copier.lock().end(key, now.mono);
+            }
+            self.activity.fails(Cause::Copying, error.to_string());
             return self.copier.lock().end(key, now.mono.plus_ms(REST_MS));
         }
         let record = Record::Changed { id: task.copy.id, to: Some(State::Copied), at: now.wall };

@@ -1,37 +1,50 @@
 //! Moves the starts of tiered logs as retention asks for it, and deletes copies that nobody needs any more.
 //!
 //! The files of a copy are deleted only after the topic says that nobody may read them. This node deletes copies of the
-//! partitions that it leads: those below the start of the log, those that were never completed, and all of a topic that
-//! is no longer tiered. The leader of the list of copies deletes those of a topic that was deleted. Only a topic whose
-//! deletion this node has seen counts as deleted. After a restore of old metadata, a topic that is merely unknown keeps
-//! its copies.
+//! partitions that it leads: those below the start of the log, those that were never completed, and all of a topic
+//! whose tiering was switched off. The leader of the list of copies deletes those of a topic that was deleted. Only a
+//! topic whose deletion this node has read in the metadata log counts as deleted. After a restore of old metadata, a
+//! topic that is merely unknown or not tiered keeps its copies.
 //!
 //! Source: Kafka `RemoteLogManager.RLMExpirationTask`.
 
-use std::{collections::VecDeque, sync::Arc, task::Poll, task::Waker};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, atomic::Ordering},
+    task::Poll,
+    task::Waker,
+};
 
-use protocol::types::{Monotonic, Now, Uuid};
-use replication::remote_log::{Copy, PartitionKey, Record, State};
+use protocol::{
+    sorted::SortedSet,
+    types::{Monotonic, Now, Offset, Uuid},
+};
+use replication::remote_log::{Copies, Copy, PartitionKey, Record, State};
 
-use super::{Known, Remote, folder::CopyName};
-use crate::{answer::Ticket, pace::Step, replicas::Replicas};
+use super::{Remote, activity::Cause, folder::CopyName};
+use crate::{
+    answer::Ticket,
+    pace::Step,
+    replicas::{Replicas, partition::Partition},
+};
 
 /// The config with the number of workers.
 pub(crate) const WORKERS: &str = "remote.log.manager.expiration.thread.pool.size";
 /// A copy that is still incomplete after this time belongs to a leader that has died.
 const ABANDONED_MS: i64 = 3_600_000;
-/// The pause after the store has failed.
-const REST_MS: u64 = 10_000;
 
 /// How often to shorten the list of copies.
 const TRIM_EVERY_MS: u64 = 24 * 3_600_000;
 
 /// What to do with a copy next.
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// The topic is being told that nobody may read it.
-    Announced,
-    /// Its files are gone, and the topic is being told.
-    Deleted,
+    /// Tell the topic that nobody may read it.
+    Announce,
+    /// The same, unless its topic is tiered again by then.
+    AnnounceIfOff,
+    /// Delete its files, and tell the topic.
+    Delete,
 }
 
 /// What the workers share.
@@ -40,14 +53,14 @@ pub(super) struct Expirer {
     due: Monotonic,
     /// When to shorten the list of copies.
     trims_at: Monotonic,
-    /// Copies to delete, each with whether the topic says so already.
-    doomed: VecDeque<(CopyName, bool)>,
+    /// Copies to delete. Each round replaces them, so retention goes on while the store fails.
+    doomed: VecDeque<(CopyName, Stage)>,
     /// Copies that wait until a record about them has been written.
     tasks: Vec<(CopyName, Stage, Ticket<()>)>,
-    /// How many copies workers are deleting now.
-    busy: usize,
-    /// When to delete more, after the store has failed.
-    rests_until: Monotonic,
+    /// The copies whose files workers are deleting now.
+    busy: SortedSet<Uuid>,
+    /// Whether a deletion has failed in this round.
+    has_failed: bool,
 }
 
 impl Expirer {
@@ -55,19 +68,16 @@ impl Expirer {
     fn hear(&mut self, remote: &Remote, waker: &Waker) -> bool {
         let count = self.tasks.len();
         let doomed = &mut self.doomed;
-        self.tasks.retain_mut(|(copy, stage, written)| match (written.poll(waker), stage) {
-            (Poll::Pending, _) => true,
-            // First announce all: if this node dies, others know what is left to delete.
-            (Poll::Ready(Ok(())), Stage::Announced) => {
-                doomed.push_back((copy.clone(), true));
-                false
+        self.tasks.retain_mut(|(copy, stage, written)| {
+            match (written.poll(waker), stage) {
+                (Poll::Pending, _) => return true,
+                (Poll::Ready(_), Stage::Delete) => remote.activity.deletions.add(1),
+                // First announce all: if this node dies, others know what is left to delete.
+                (Poll::Ready(Ok(())), _) => doomed.push_back((copy.clone(), Stage::Delete)),
+                // The metadata topic was deleted.
+                (Poll::Ready(Err(_)), _) => {}
             }
-            // The metadata topic was deleted.
-            (Poll::Ready(Err(_)), Stage::Announced) => false,
-            (Poll::Ready(_), Stage::Deleted) => {
-                remote.activity.deletions.add(1);
-                false
-            }
+            false
         });
         self.tasks.len() < count
     }
@@ -77,120 +87,139 @@ impl Remote {
     /// Does the next step of deleting copies. Any worker can continue what another one has begun.
     ///
     /// # Arguments
-    /// - `is_in_doubt`: this node may have been replaced as leader without knowing it, so it decides nothing.
+    /// - `is_in_doubt`: this node may have been replaced as leader, or have old configs, so it decides nothing.
     pub(crate) fn expire_next(&self, replicas: &Replicas, is_in_doubt: bool, now: Now) -> Step {
         let Some(folder) = &self.folder else { return Step::Wait };
         let mut expirer = self.expirer.lock();
         if expirer.hear(self, &Waker::from(Arc::clone(&self.expiring))) {
             return Step::Again;
         }
-        if now.mono < expirer.rests_until {
-            return Step::Rest(expirer.rests_until);
+        if self.has_news.swap(false, Ordering::Relaxed) || expirer.due <= now.mono {
+            self.begin_round(&mut expirer, replicas, is_in_doubt, now);
         }
-        if expirer.tasks.len() + expirer.busy >= self.threads(replicas, WORKERS) {
-            return Step::Wait;
-        }
-        if let Some((copy, is_announced)) = expirer.doomed.pop_front() {
-            if !expirer.doomed.is_empty() {
-                // Another worker may be idle.
-                self.expiring.notify_one();
-            }
-            if is_announced {
-                expirer.busy += 1;
-                drop(expirer);
-                let deleted = folder.delete(&copy);
-                expirer = self.expirer.lock();
-                expirer.busy -= 1;
-                if let Err(error) = deleted {
-                    tracing::warn!(%copy, %error, "cannot delete a copy of a segment");
-                    self.activity.deletion_errors.add(1);
-                    expirer.doomed.push_front((copy, true));
-                    expirer.rests_until = now.mono.plus_ms(REST_MS);
-                    return Step::Rest(expirer.rests_until);
-                }
-                tracing::debug!(%copy, "deleted a copy from the remote store");
-            }
-            let to = if is_announced { None } else { Some(State::Deleting) };
-            let record = Record::Changed { id: copy.id, to, at: now.wall };
-            let written = self.write(copy.key, &copy.topic, &record, now);
-            let stage = if is_announced { Stage::Deleted } else { Stage::Announced };
-            expirer.tasks.push((copy, stage, written));
-            return Step::Again;
-        }
-        if !expirer.tasks.is_empty() || expirer.busy > 0 {
-            return Step::Wait;
-        }
-        if now.mono < expirer.due {
+        if expirer.tasks.len() + expirer.busy.len() >= self.threads(replicas, WORKERS) {
             return Step::Rest(expirer.due);
         }
-        expirer.due = now.mono.plus_ms(self.interval_ms(replicas));
-        if !is_in_doubt {
-            expirer.doomed = find(replicas, now);
-            if expirer.trims_at <= now.mono {
-                expirer.trims_at = now.mono.plus_ms(TRIM_EVERY_MS);
-                self.trim(replicas);
-            }
+        let Some((copy, stage)) = expirer.doomed.pop_front() else { return Step::Rest(expirer.due) };
+        if !expirer.doomed.is_empty() {
+            // Another worker may be idle.
+            self.expiring.notify_one();
         }
-        if expirer.doomed.is_empty() { Step::Rest(expirer.due) } else { Step::Again }
-    }
-}
-
-/// Applies retention to all tiered logs that this node leads. Returns the copies to delete.
-fn find(replicas: &Replicas, now: Now) -> VecDeque<(CopyName, bool)> {
-    let remote = &replicas.remote;
-    let keys: Vec<PartitionKey> = {
-        let known = remote.known.lock();
-        known.copies.keys().copied().filter(|key| known.is_loaded(*key)).collect()
-    };
-    let (steady, image) = (replicas.steady_now(now), replicas.published.image());
-    let mut doomed = VecDeque::new();
-    for key in keys {
-        let held = replicas.held(key).filter(|partition| partition.is_led());
-        let is_tiered = held.as_ref().is_some_and(|partition| partition.config().remote.is_some());
-        let start = match &held {
-            Some(partition) if is_tiered => {
-                let view = partition.retention();
-                let to = {
-                    let known = remote.known.lock();
-                    let Some(copies) = known.copies.get(&key) else { continue };
-                    let (epochs, local) = (&view.epochs, &view.segments);
-                    copies.expired(epochs, view.start, local, view.retention, view.high_watermark, steady)
-                };
-                match partition.expire(to) {
-                    Some(start) => Some(start),
-                    // Without a saved start, a restart would bring the deleted records back.
-                    None => continue,
-                }
+        if stage == Stage::AnnounceIfOff && replicas.held(copy.key).is_none_or(|held| held.config().remote.is_some()) {
+            return Step::Again;
+        }
+        if stage == Stage::Delete {
+            expirer.busy.insert(copy.id);
+            drop(expirer);
+            self.open.lock().close(copy.id);
+            let deleted = folder.delete(&copy);
+            expirer = self.expirer.lock();
+            expirer.busy.remove(&copy.id);
+            if let Err(error) = deleted {
+                self.activity.deletion_errors.add(1);
+                self.activity.fails(Cause::Deleting, error.to_string());
+                // The next round finds them again. Until then, those of other partitions get their turn.
+                expirer.doomed.retain(|(other, stage)| other.key != copy.key || *stage != Stage::Delete);
+                expirer.has_failed = true;
+                return Step::Again;
             }
-            _ => None,
-        };
-        let mut known = remote.known.lock();
-        let is_unknown = image.topics.by_id(key.0).is_none() && remote.leads_list(replicas, &known, key);
-        let is_gone = held.is_some() && !is_tiered || is_unknown && known.deleted.contains(&key.0);
-        let Known { copies, names, .. } = &mut *known;
-        let Some(copies) = copies.get(&key) else { continue };
-        let is_unneeded = |copy: &&Copy| match (copy.state, start) {
-            _ if is_gone => true,
-            (State::Deleting, _) => held.is_some() || is_unknown,
-            (State::Copying, _) => held.is_some() && now.wall.0 - copy.changed_at.0 > ABANDONED_MS,
-            (State::Copied, Some(start)) => copy.offsets.end <= start,
-            (State::Copied, None) => false,
-        };
-        let name = &names[&key.0];
-        let unneeded = copies.iter().filter(is_unneeded);
-        doomed.extend(unneeded.map(|copy| (CopyName::of(key, name, copy), copy.state == State::Deleting)));
+            tracing::debug!(%copy, "deleted a copy from the remote store");
+        }
+        let to = (stage != Stage::Delete).then_some(State::Deleting);
+        let written = self.write(copy.key, &copy.topic, &Record::Changed { id: copy.id, to, at: now.wall }, now);
+        expirer.tasks.push((copy, stage, written));
+        Step::Again
     }
-    doomed
-}
 
-impl Replicas {
+    fn begin_round(&self, expirer: &mut Expirer, replicas: &Replicas, is_in_doubt: bool, now: Now) {
+        expirer.due = now.mono.plus_ms(self.interval_ms(replicas));
+        if is_in_doubt {
+            return expirer.doomed.retain(|(_, stage)| *stage == Stage::Delete);
+        }
+        if !std::mem::take(&mut expirer.has_failed) && expirer.busy.is_empty() {
+            self.activity.works(Cause::Deleting);
+        }
+        let under_way: SortedSet<Uuid> =
+            expirer.tasks.iter().map(|(copy, ..)| copy.id).chain(expirer.busy.iter().copied()).collect();
+        let mut doomed = self.find_unneeded(replicas, now);
+        doomed.retain(|(copy, _)| !under_way.contains(&copy.id));
+        doomed.sort_by_key(|(_, stage)| *stage == Stage::Delete);
+        expirer.doomed = doomed.into();
+        if expirer.trims_at <= now.mono {
+            expirer.trims_at = now.mono.plus_ms(TRIM_EVERY_MS);
+            self.trim(replicas);
+            let known = &mut *self.known.lock();
+            let mut deleted = std::mem::take(&mut known.deleted);
+            // A leader may still announce a copy shortly after its topic was deleted.
+            let is_recent = |at: &Monotonic| !known.is_all_loaded() || now.mono < at.plus_ms(TRIM_EVERY_MS);
+            deleted.retain(|topic, at| is_recent(at) || known.has_copies_of(*topic));
+            known.deleted = deleted;
+        }
+    }
+
+    /// Applies retention to a tiered log that this node leads. Returns its start, once that is saved: otherwise a
+    /// restart would bring the deleted records back.
+    fn expire(&self, replicas: &Replicas, partition: &Partition, now: Now) -> Option<Offset> {
+        let view = partition.retention();
+        let to = {
+            let (known, none) = (self.known.lock(), Copies::default());
+            let (copies, steady) = (known.copies.get(&partition.key()).unwrap_or(&none), replicas.steady_now(now));
+            copies.expired(&view.epochs, view.start, &view.segments, view.retention, view.high_watermark, steady)
+        };
+        partition.expire(to)
+    }
+
+    /// Applies retention to all tiered logs that this node leads, also those without copies. Returns the copies to
+    /// delete.
+    fn find_unneeded(&self, replicas: &Replicas, now: Now) -> Vec<(CopyName, Stage)> {
+        let tiered = replicas.tiered();
+        let keys: SortedSet<PartitionKey> = {
+            let known = self.known.lock();
+            let keys = known.copies.keys().copied().chain(tiered.iter().map(|partition| partition.key()));
+            keys.filter(|key| known.is_loaded(*key)).collect()
+        };
+        let image = replicas.published.image();
+        let is_old = |copy: &Copy| now.wall.0 - copy.changed_at.0 > ABANDONED_MS;
+        let mut doomed = Vec::new();
+        for key in keys.iter().copied() {
+            let led = replicas.held(key).filter(|partition| partition.is_led());
+            let (tiered, off) = match led.as_ref().map(|partition| (partition, partition.config())) {
+                Some((partition, config)) if config.remote.is_some() => (Some(partition), None),
+                other => (None, other.map(|(_, config)| config)),
+            };
+            let start = tiered.and_then(|partition| self.expire(replicas, partition, now));
+            let known = self.known.lock();
+            let Some(copies) = known.copies.get(&key) else { continue };
+            let is_unknown = image.topics.by_id(key.0).is_none() && self.leads_list(replicas, &known, key);
+            let stage = |copy: &Copy| match (copy.state, &off) {
+                (State::Deleting, _) => (led.is_some() || is_unknown).then_some(Stage::Delete),
+                _ if is_unknown => known.deleted.contains_key(&key.0).then_some(Stage::Announce),
+                // Without that config, nobody has switched it off: the metadata are older than the copies.
+                (_, Some(off)) => off.topic.delete_on_disable.then_some(Stage::AnnounceIfOff),
+                (State::Copying, None) => (led.is_some() && is_old(copy)).then_some(Stage::Announce),
+                (State::Copied, None) => start.filter(|start| copy.offsets.end <= *start).map(|_| Stage::Announce),
+            };
+            doomed.extend(
+                copies
+                    .iter()
+                    .filter_map(|copy| Some((stage(copy)?, copy)))
+                    .map(|(stage, copy)| (known.name(key, copy), stage)),
+            );
+        }
+        doomed
+    }
+
     /// Notes that a topic was deleted, so that its copies go, too.
-    pub(in crate::replicas) fn forget_copies_of(&self, topic: Uuid) {
-        let mut known = self.remote.known.lock();
-        if known.copies.keys().any(|key| key.0 == topic) {
-            known.deleted.insert(topic);
+    pub(crate) fn forget_topic(&self, topic: Uuid, now: Monotonic) {
+        if !self.is_on() {
+            return;
+        }
+        let mut known = self.known.lock();
+        known.deleted.insert(topic, now);
+        if known.has_copies_of(topic) {
             drop(known);
-            self.remote.expiring.notify_one();
+            self.has_news.store(true, Ordering::Relaxed);
+            self.expiring.notify_one();
         }
     }
 }

@@ -24,7 +24,7 @@ use protocol::{
 };
 use replication::remote_log::{PartitionKey, Record, metadata_partition};
 
-use super::{Known, Remote};
+use super::{Known, Remote, activity::Cause};
 use crate::{
     answer::{Promise, Ticket, promise},
     outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
@@ -38,6 +38,8 @@ const WAIT_MS: u64 = 5_000;
 const ANSWER_MS: u64 = 15_000;
 /// The pause after a failed request.
 const RETRY_MS: u64 = 200;
+/// After this time without success, operators are told.
+const PATIENCE_MS: u64 = 60_000;
 /// The most bytes in one response. The allocator keeps the memory of a larger one.
 const BYTES_MAX: i32 = 256 << 10;
 /// The most that a batch may decompress to.
@@ -52,8 +54,8 @@ struct Part {
     end: Option<Offset>,
     /// Whether `next` is out of range, for example because the topic was shortened.
     is_cut: bool,
-    /// Whether any fetch has been answered. The first one must not wait for new records.
-    is_known: bool,
+    /// When a fetch was last answered. The first one must not wait for new records.
+    heard_at: Option<Monotonic>,
     /// Whether a fetch is in progress.
     is_asked: bool,
 }
@@ -71,6 +73,9 @@ struct Write {
     partition: i32,
     value: Vec<u8>,
     way: Way,
+    since: Monotonic,
+    /// Why it was not written the last time.
+    refusal: Option<String>,
     promise: Promise<()>,
 }
 
@@ -78,6 +83,8 @@ struct Write {
 #[derive(Default)]
 pub(super) struct Progress {
     topic_id: Uuid,
+    /// When this node first saw the topic.
+    began_at: Monotonic,
     parts: Vec<Part>,
     fetches: Vec<(Vec<i32>, PendingResponse)>,
     /// Requests for the ends of partitions, or for their starts.
@@ -93,7 +100,14 @@ impl Remote {
         let mut progress = self.progress.lock();
         let partition = metadata_partition(key, i32::try_from(progress.parts.len()).unwrap_or(i32::MAX));
         let value = record.encode(topic, key, self.broker);
-        progress.writes.push(Write { partition, value, way: Way::Due(now.mono), promise });
+        progress.writes.push(Write {
+            partition,
+            value,
+            way: Way::Due(now.mono),
+            since: now.mono,
+            refusal: None,
+            promise,
+        });
         drop(progress);
         self.metadata.notify_one();
         ticket
@@ -117,7 +131,9 @@ impl Remote {
         }
         // Not only those that are up: it is the only list of the copies.
         let replicas = i16::try_from(image.cluster.brokers.len()).unwrap_or(i16::MAX).clamp(1, self.list_replicas);
-        let configs = [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
+        // The last one makes brokers of Apache Kafka sync each record, as ours do anyway.
+        let configs =
+            [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1"), ("flush.messages", "1")];
         let min_isr = ("min.insync.replicas", if replicas > 1 { "2" } else { "1" });
         Some(InternalTopic {
             name: REMOTE_LOG_METADATA.into(),
@@ -133,29 +149,36 @@ impl Remote {
             return Step::Wait;
         }
         let image = replicas.published.image();
-        let Some(topic) = image.topics.by_name(REMOTE_LOG_METADATA) else {
-            return Step::Rest(now.mono.plus_ms(1000));
-        };
+        let topic = image.topics.by_name(REMOTE_LOG_METADATA);
+        let (topic_id, count) = topic.map_or((Uuid::ZERO, 0), |topic| (topic.id, topic.partitions.len()));
+        let mut progress = self.progress.lock();
+        if progress.topic_id != topic_id {
+            let parts = vec![Part::default(); count];
+            *progress = Progress { topic_id, began_at: now.mono, parts, ..Progress::default() };
+            self.activity.works(Cause::List);
+            // Copies that only a deleted list names must not count: after a restart, nobody would know them.
+            let mut known = self.known.lock();
+            (known.copies, known.loaded) = (SortedMap::new(), vec![false; count]);
+        }
+        let Some(topic) = topic else { return Step::Rest(now.mono.plus_ms(1000)) };
         let waker = Waker::from(Arc::clone(&self.metadata));
         let mut changed = Vec::new();
-        let mut progress = self.progress.lock();
-        if progress.topic_id != topic.id {
-            let parts = vec![Part::default(); topic.partitions.len()];
-            *progress = Progress { topic_id: topic.id, parts, ..Progress::default() };
-            let mut known = self.known.lock();
-            known.loaded = vec![false; topic.partitions.len()];
-        }
         let leader = |partition: i32| topic.partitions.get(&partition).and_then(|partition| partition.leader);
         let has_news = progress.hear(self, &mut changed, now, &waker);
         progress.ask(&leader, outbox, now, &waker);
         progress.write(&leader, outbox, now, &waker);
         // The answer to the write may come after the record itself.
         progress.keep_promises();
+        match progress.trouble(now.mono) {
+            Some(reason) => self.activity.fails(Cause::List, reason),
+            None => self.activity.works(Cause::List),
+        }
         let due = progress.due(now.mono);
         drop(progress);
         for key in changed {
             if let Some(partition) = replicas.held(key) {
                 self.show_copied(&partition);
+                self.inspect(key);
                 partition.wake_readers();
             }
         }
@@ -217,9 +240,18 @@ impl Remote {
 }
 
 impl Progress {
-    /// Whether the topic has never had a record, as far as it was read.
-    pub(super) fn is_untouched(&self) -> bool {
-        self.parts.iter().all(|part| part.next == Offset::ZERO)
+    /// Whether all partitions of the topic have been read to their ends, and their leaders still answer.
+    pub(super) fn is_up_to_date(&self, now: Monotonic) -> bool {
+        let is_read = |part: &Part| {
+            part.end.is_some_and(|end| part.next >= end)
+                && part.heard_at.is_some_and(|at| now < at.plus_ms(2 * WAIT_MS))
+        };
+        !self.parts.is_empty() && self.parts.iter().all(is_read)
+    }
+
+    /// Whether the topic has never had a record.
+    pub(super) fn is_untouched(&self, now: Monotonic) -> bool {
+        self.is_up_to_date(now) && self.parts.iter().all(|part| part.next == Offset::ZERO)
     }
 
     /// Takes the responses to fetches, and applies the records in them. Returns whether there were any.
@@ -249,7 +281,7 @@ impl Progress {
         }
         for (partitions, answer) in answered {
             partitions.iter().for_each(|partition| self.parts[*partition as usize].is_asked = false);
-            if self.take(remote, &answer, changed).is_err() {
+            if self.take(remote, &answer, changed, now.mono).is_err() {
                 self.retry_at = Some(now.mono.plus_ms(RETRY_MS));
             }
         }
@@ -287,6 +319,7 @@ impl Progress {
         remote: &Remote,
         answer: &Result<RawResponse, NoResponse>,
         changed: &mut Vec<PartitionKey>,
+        now: Monotonic,
     ) -> Result<(), NoResponse> {
         let response = answer.as_ref().map_err(|error| *error)?.read::<FetchRequest<'_>>()?;
         let mut outcome = if response.error_code.is_none() { Ok(()) } else { Err(NoResponse::Unreadable) };
@@ -302,7 +335,7 @@ impl Progress {
                 outcome = Err(NoResponse::Unreadable);
                 continue;
             }
-            part.is_known = true;
+            part.heard_at = Some(now);
             let mut rest = data.records.as_ref().map_or(&[][..], Records::as_bytes);
             while let Ok(Some((batch, behind))) = next_batch(rest) {
                 rest = behind;
@@ -356,7 +389,7 @@ impl Progress {
                 topic_id: self.topic_id,
                 partitions: partitions.iter().map(wanted).collect(),
             }];
-            let is_known = partitions.iter().all(|index| self.parts[*index as usize].is_known);
+            let is_known = partitions.iter().all(|index| self.parts[*index as usize].heard_at.is_some());
             let request = FetchRequest {
                 max_wait_ms: if is_known { WAIT_MS as i32 } else { 0 },
                 min_bytes: 1,
@@ -378,10 +411,11 @@ impl Progress {
         for write in &mut self.writes {
             if let Way::Asked(asked) = &mut write.way {
                 let Poll::Ready(answer) = asked.poll(now.mono, waker) else { continue };
-                write.way = match answer.and_then(|answer| written_at(&answer)) {
+                write.way = match answer.map_err(|error| error.to_string()).and_then(|answer| written_at(&answer)) {
                     Ok(offset) => Way::Written(offset),
                     Err(error) => {
                         tracing::debug!(%error, "cannot write about a copy yet");
+                        write.refusal = Some(error);
                         Way::Due(now.mono.plus_ms(RETRY_MS))
                     }
                 };
@@ -391,6 +425,7 @@ impl Progress {
                 continue;
             }
             let Some(leader) = leader(write.partition) else {
+                write.refusal = Some("it has no leader".to_owned());
                 write.way = Way::Due(now.mono.plus_ms(RETRY_MS));
                 continue;
             };
@@ -408,6 +443,18 @@ impl Progress {
             asked.notify(waker);
             write.way = Way::Asked(asked);
         }
+    }
+
+    /// Why the topic has been of no use for a while.
+    fn trouble(&self, now: Monotonic) -> Option<String> {
+        let is_long = |since: Monotonic| since.plus_ms(PATIENCE_MS) <= now;
+        if let Some(write) = self.writes.iter().find(|write| is_long(write.since))
+            && let (Some(refusal), Way::Due(_) | Way::Asked(_)) = (&write.refusal, &write.way)
+        {
+            return Some(format!("{REMOTE_LOG_METADATA}-{} cannot be written: {refusal}", write.partition));
+        }
+        let silent = self.parts.iter().position(|part| is_long(part.heard_at.unwrap_or(self.began_at)))?;
+        Some(format!("{REMOTE_LOG_METADATA}-{silent} cannot be read"))
     }
 
     fn due(&self, now: Monotonic) -> Monotonic {
@@ -443,12 +490,12 @@ fn ask_for_offsets(
 }
 
 /// The offset of a record that was written.
-fn written_at(answer: &RawResponse) -> Result<Offset, NoResponse> {
-    let response = answer.read::<ProduceRequest<'_>>()?;
-    let result = response.responses.first().and_then(|topic| topic.partition_responses.first());
-    match result {
+fn written_at(answer: &RawResponse) -> Result<Offset, String> {
+    let response = answer.read::<ProduceRequest<'_>>().map_err(|error| error.to_string())?;
+    match response.responses.first().and_then(|topic| topic.partition_responses.first()) {
         Some(result) if result.error_code == ErrorCode::NONE => Ok(result.base_offset),
-        _ => Err(NoResponse::Unreadable),
+        Some(result) => Err(result.error_code.message().to_owned()),
+        None => Err(NoResponse::Unreadable.to_string()),
     }
 }
 

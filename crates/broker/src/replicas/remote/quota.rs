@@ -125,7 +125,7 @@ impl Remote {
     }
 
     /// Lets readers have as much as the limit allows. Returns when to look again, if they have to wait.
-    pub(crate) fn limit_reads(&self, replicas: &Replicas, now: Now) -> Option<Monotonic> {
+    pub(super) fn limit_reads(&self, replicas: &Replicas, now: Now) -> Option<Monotonic> {
         let limit = Limit::of(replicas, FETCH);
         let mut reads = self.reads.lock();
         let read = std::mem::take(&mut reads.read);

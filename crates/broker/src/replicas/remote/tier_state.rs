@@ -13,9 +13,12 @@ use protocol::{
     sorted::SortedMap,
     types::{LeaderEpoch, Now, Offset},
 };
-use replication::{follower::Position, remote_log::PartitionKey};
+use replication::{
+    follower::Position,
+    remote_log::{Copies, PartitionKey},
+};
 
-use super::{Remote, folder::CopyName};
+use super::{Remote, folder::StoreError};
 use crate::replicas::{Replicas, partition::Partition};
 
 /// Where a follower can begin.
@@ -46,11 +49,20 @@ impl Remote {
         self.opening.notify_one();
     }
 
-    /// Whether a leader without records must not accept any yet: the copies may say where its log continues.
-    pub(in crate::replicas) fn may_continue(&self, key: PartitionKey) -> bool {
+    /// Whether a leader without records, whose log ends at `end`, must not serve yet: the copies may say where its log
+    /// continues.
+    pub(in crate::replicas) fn may_continue(&self, key: PartitionKey, end: Offset) -> bool {
         let known = self.known.lock();
-        self.is_on()
-            && (!known.is_loaded(key) || known.copies.get(&key).is_some_and(|copies| copies.newest().is_some()))
+        if !known.is_loaded(key) {
+            return self.is_on();
+        }
+        let has_more = known.copies.get(&key).and_then(Copies::newest).is_some_and(|newest| newest.offsets.end > end);
+        drop(known);
+        // Somebody is waiting. After a failure, the next try is at the usual interval.
+        if has_more && !self.beginners.lock().stuck.contains_key(&key) {
+            self.inspect(key);
+        }
+        has_more
     }
 
     /// Lets a leader without records begin behind the last copy, if there is one.
@@ -58,11 +70,11 @@ impl Remote {
         if !partition.lacks_records() {
             return;
         }
+        let (key, end) = (partition.key(), partition.log_end());
         let known = self.known.lock();
-        let Some((copies, newest)) = known.copies.get(&partition.key()).and_then(|of| Some((of, of.newest()?))) else {
-            return;
-        };
-        let log_start = copies.start(&newest.epochs, newest.offsets.start);
+        let Some(copies) = known.copies.get(&key).filter(|_| known.is_loaded(key)) else { return };
+        let Some(newest) = copies.newest().filter(|newest| newest.offsets.end > end) else { return };
+        let log_start = copies.start(&newest.epochs, newest.offsets.start).max(end);
         let epoch = newest.epochs.last().map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch);
         let state = TierState { asked: None, log_start, from: newest.offsets.end, epoch };
         drop(known);
@@ -87,7 +99,7 @@ impl Remote {
                 let per_leader = replicas.fetchers_per_leader(&replicas.published.image());
                 replicas.fetchers.follow(&partition, per_leader);
             }
-            // The fetcher of a follower asks again, and so does the copier for a leader.
+            // The fetcher of a follower asks again, and so does the inspector for a leader.
             Err(reason) => {
                 if beginners.stuck.get(&key) != Some(&reason) {
                     tracing::warn!(?partition, from = %state.from, "a log cannot begin behind its copies yet: {reason}");
@@ -107,8 +119,14 @@ impl Remote {
             }
             let copy = known.copies.get(&key).and_then(|copies| copies.last_before(state.epoch, state.from));
             let copy = copy.ok_or_else(|| format!("no copy has the record before {}", state.from))?;
-            (CopyName::of(key, &known.names[&key.0], copy), copy.offsets.end)
+            (known.name(key, copy), copy.offsets.end)
         };
-        folder.end(&copy, end).map_err(|error| error.to_string())
+        folder.end(&copy, end).map_err(|error| {
+            if matches!(error, StoreError::Lost { .. }) {
+                // The next try takes a second copy, if there is one.
+                self.set_missing(&copy, true);
+            }
+            error.to_string()
+        })
     }
 }

@@ -57,6 +57,7 @@ fn picture(down: &[i32], topics: &[OfTopic<'_>]) -> Picture {
         topics,
         brokers,
         limits: SortedMap::new(),
+        stores: SortedMap::new(),
         clashes: Vec::new(),
         ends: Offsets::default(),
         groups: Groups::default(),

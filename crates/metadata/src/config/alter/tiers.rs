@@ -13,13 +13,9 @@ pub(super) fn check(before: &Overrides, after: &Overrides, standing: Standing<'_
     if !before.keys().chain(after.keys()).any(is_concerned) {
         return Ok(());
     }
-    let (before, after, deletes) = {
-        let of = |overrides| TopicConfig::new(standing.broker, overrides);
-        let deletes = after.get("remote.log.delete.on.disable").is_some_and(|value| value.trim() == "true");
-        (of(before), of(after), deletes)
-    };
+    let (before, after) = (TopicConfig::new(standing.broker, before), TopicConfig::new(standing.broker, after));
     if !after.remote_storage {
-        if before.remote_storage && !deletes {
+        if before.remote_storage && !after.delete_on_disable {
             return refuse(
                 "It is invalid to disable remote storage without deleting remote data. If you want to keep the remote \
                  data and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. If \

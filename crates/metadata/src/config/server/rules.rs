@@ -1,5 +1,7 @@
 //! Rules that involve several configs.
 
+use std::path::Path;
+
 use protocol::sorted::SortedMap;
 use security::mapping;
 
@@ -227,6 +229,12 @@ fn check_remote_storage(layers: BrokerLayers<'_>, broken: &mut Broken) {
         !layers.boolean("remote.log.storage.system.enable") || remote_storage(layers).is_some(),
         "remote.log.storage.system.enable needs a folder: set milena.remote.storage or rsm.config.dir",
     );
+    if let Some(store) = remote_storage(layers) {
+        // The node would take a folder such as `archive-1` for a partition that nobody needs.
+        let around = log_dirs(layers).unwrap_or_default().into_iter().find(|dir| Path::new(&store).starts_with(dir));
+        let inside = around.map(|dir| format!("the remote store {store} must not be in the log directory {dir}"));
+        broken.unless(inside.is_none(), inside.unwrap_or_default());
+    }
     if let Some((scheme, rest)) = remote_storage(layers).as_deref().and_then(|store| store.split_once("://")) {
         broken.unless(
             OBJECT_STORES.contains(&scheme),

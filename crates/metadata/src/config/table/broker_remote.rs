@@ -55,6 +55,6 @@ configs! { pub(super) static REMOTE, Kafka:
         "Remote reads that may wait for a thread.";
     "remote.fetch.max.wait.ms", Int, "500", AtLeast(1), ClusterWide, Works,
         "How long a fetch may wait for a remote read.";
-    "remote.list.offsets.request.timeout.ms", Long, "30000", AtLeast(1), ClusterWide, NoEffectYet,
-        "How long an offset lookup may wait for a remote read.";
+    "remote.list.offsets.request.timeout.ms", Long, "30000", AtLeast(1), ClusterWide, Works,
+        "How long an offset lookup may wait for a remote read, if the request does not say it.";
 }

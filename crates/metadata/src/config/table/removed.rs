@@ -91,7 +91,6 @@ pub(super) const OF_PLUGINS: &[OfAPlugin] = &[
     OfAPlugin { name: "metrics.jmx.exclude", purpose: JMX },
     OfAPlugin { name: "metrics.jmx.include", purpose: JMX },
     OfAPlugin { name: "rlmm.config.", purpose: TIERED },
-    OfAPlugin { name: "rsm.config.dir", purpose: "for the folder of the remote store, like milena.remote.storage" },
     OfAPlugin { name: "rsm.config.", purpose: TIERED },
     OfAPlugin { name: "super.users", purpose: AUTHORIZER },
 ];

@@ -199,7 +199,7 @@ fn what_has_no_effect_yet_is_told_only_if_it_was_changed() {
 #[test]
 fn what_milena_lacks_is_never_called_unknown() {
     let file = "super.users=User:admin\nallow.everyone.if.no.acl.found=true\nrsm.config.chunk.size=1\n\
-                rlmm.config.remote.log.metadata.topic.replication.factor=1\nmetrics.jmx.include=kafka.*\n\
+                rlmm.config.remote.log.metadata.consume.wait.ms=1\nmetrics.jmx.include=kafka.*\n\
                 config.providers.env.class=org.acme.Env";
     let told = told(file);
     assert_eq!(told.len(), 6);
@@ -219,6 +219,7 @@ fn what_a_promise_depends_on_is_refused_unless_at_its_default() {
     refused("milena.remote.storage=hdfs://host/archive", "s3://bucket/prefix");
     refused("milena.remote.storage=s3://", "must name a bucket");
     refused("milena.remote.storage=s3://bucket/../other", "relative");
+    refused("log.dirs=/data\nmilena.remote.storage=/data/archive-1", "must not be in the log directory");
     refused("create.topic.policy.class.name=org.acme.Policy", "remove the line");
     refused("replica.selector.class=org.acme.Selector", "RackAwareReplicaSelector or unset");
     refused("group.share.persister.class.name=org.acme.Persister", "DefaultStatePersister or unset");

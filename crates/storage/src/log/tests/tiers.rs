@@ -1,7 +1,7 @@
 //! A log whose first segments are only in a remote store.
 
 use super::*;
-use crate::{CopyEnd, LocalRetention, RemoteSegment};
+use crate::{Checkpoint, CopyEnd, LocalRetention, RemoteSegment};
 
 /// A segment for each batch. Nothing stays on the disk that is also in the store.
 fn tiered() -> LogConfig {
@@ -18,6 +18,11 @@ fn retire(log: &mut Log) -> usize {
     count
 }
 
+fn copy(log: &mut Log, to: Offset) {
+    log.set_copied(to);
+    log.set_found(to);
+}
+
 /// A log with the offsets 0 to 12, of which those below 6 are only in the store.
 fn moved(node: &mut Node) -> Log {
     let mut log = node.open(tiered());
@@ -27,6 +32,8 @@ fn moved(node: &mut Node) -> Log {
     sync(&mut log, SyncScope::Records);
     assert_eq!(retire(&mut log), 0, "nothing is in the store");
     log.set_copied(Offset(6));
+    assert_eq!(retire(&mut log), 0, "this node has not seen the copies");
+    log.set_found(Offset(6));
     assert_eq!(retire(&mut log), 2);
     assert_eq!(ends(&log), (0, 6, 12));
     log
@@ -49,7 +56,7 @@ fn the_start_stays_where_it_is_after_a_stop_a_kill_and_a_power_cut() {
         disk.kill();
         let mut log = node.open(tiered());
         assert_eq!(ends(&log), (0, 6, 12), "kill, seed {seed}");
-        log.set_copied(Offset(9));
+        copy(&mut log, Offset(9));
         assert_eq!(retire(&mut log), 1);
         drop(log);
         disk.crash();
@@ -121,7 +128,7 @@ fn a_sealed_segment_can_be_read_from_its_copy() {
         assert_eq!(copy.offset_for_timestamp(Timestamp(1), Offset(3)).unwrap().unwrap().offset, Offset(3));
         assert_eq!(copy.offset_for_timestamp(Timestamp(500), Offset(0)).unwrap(), None);
     }
-    log.set_copied(first);
+    copy(&mut log, first);
     assert_eq!(retire(&mut log), 1);
     assert!(sealed.txn_index().is_err(), "a segment that is gone is not one without aborted transactions");
 }
@@ -193,4 +200,76 @@ fn a_log_is_truncated_below_its_first_segment_by_beginning_again() {
     let mut log = moved(&mut Node::new(&FaultDisk::new(2)));
     log.truncate_to(Offset(6)).unwrap();
     assert_eq!(ends(&log), (0, 6, 6));
+}
+
+#[test]
+fn records_that_replace_truncated_ones_do_not_count_as_copied() {
+    let mut node = Node::new(&FaultDisk::new(1));
+    let mut log = moved(&mut node);
+    copy(&mut log, Offset(12));
+    log.truncate_to(Offset(9)).unwrap();
+    for _ in 0..2 {
+        append(&mut log, &batch(3)).unwrap();
+    }
+    sync(&mut log, SyncScope::Records);
+    assert_eq!((retire(&mut log), ends(&log)), (1, (0, 9, 15)));
+}
+
+#[test]
+fn a_copy_has_every_byte_wherever_the_batches_end() {
+    let mut node = Node::new(&FaultDisk::new(1));
+    // Reads are smaller than the segment, and end inside headers, inside records, and between batches.
+    let mut log = node.open(LogConfig { segment_bytes: 3 << 20, ..tiered() });
+    for count in (1..9).cycle() {
+        append(&mut log, &batch(count)).unwrap();
+        if log.segment_bases().count() > 1 {
+            break;
+        }
+    }
+    sync(&mut log, SyncScope::Records);
+    let sealed = log.next_to_copy(log.end(), NOW).unwrap().unwrap();
+    let path = std::path::Path::new("/copy");
+    assert!(sealed.copy_to(&*node.disk.open(path, crate::disk::Open::New).unwrap()).unwrap());
+    let copy = crate::disk::read_file(&*node.disk, path, u64::MAX).unwrap();
+    assert!(copy == node.file(&format!("{:020}.log", 0)));
+}
+
+#[test]
+fn a_start_that_retention_has_moved_counts_once_the_topic_is_tiered() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let plain = LogConfig { tiers: None, retention_bytes: 0, ..tiered() };
+    let mut log = node.open(plain);
+    for _ in 0..4 {
+        append(&mut log, &batch(3)).unwrap();
+    }
+    sync(&mut log, SyncScope::Records);
+    log.advance_start(Offset(1)).unwrap();
+    log.shared.save(Checkpoint::LogStart).unwrap();
+    assert_eq!(retire(&mut log), 3);
+    drop(log);
+    disk.kill();
+    let log = node.open(plain);
+    log.shared.save(Checkpoint::LogStart).unwrap();
+    drop(log);
+    disk.kill();
+    assert_eq!(ends(&node.open(tiered())), (9, 9, 12));
+}
+
+#[test]
+fn a_disk_that_is_full_at_any_moment_only_delays_the_beginning_behind_a_copy() {
+    let copy = || CopyEnd::parse(Offset(30), b"0\n1\n0 0\n", &ProducerStates::default().to_snapshot()).unwrap();
+    for changes in 0..40 {
+        let disk = FaultDisk::new(1);
+        let mut node = Node::new(&disk);
+        let mut log = moved(&mut node);
+        disk.fill_after(changes, u64::MAX);
+        let first = log.begin_behind(Offset(3), copy(), NOW);
+        disk.fill_after(0, 0);
+        if first.is_err() {
+            assert_eq!(first, Err(AppendError::DiskFull), "after {changes} changes");
+            log.begin_behind(Offset(3), copy(), NOW).unwrap();
+        }
+        assert_eq!(ends(&log), (3, 30, 30));
+    }
 }

@@ -12,7 +12,7 @@ use protocol::{
 use replication::remote_log::{Record, State};
 use storage::{Disk, DiskError, disk::read_file};
 
-use super::{COPIES, OWNER, StoreError, restore::parse_dir};
+use super::{COPIES, FILES, OWNER, StoreError, parse_owner, restore::parse_dir};
 
 /// A copy of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +24,8 @@ pub struct StoredCopy {
     pub base: Offset,
     pub id: Uuid,
     pub bytes: u64,
+    /// Whether it has a list of aborted transactions.
+    pub has_aborted: bool,
 }
 
 impl StoredCopy {
@@ -40,7 +42,8 @@ impl StoredCopy {
 pub struct Inventory<'a> {
     disk: &'a dyn Disk,
     folder: &'a Path,
-    files: SortedMap<Uuid, StoredCopy>,
+    /// The copies of which it has any file, and the extensions of these.
+    files: SortedMap<Uuid, (StoredCopy, Vec<&'static str>)>,
     /// All copies that were ever listed; `None` if they were deleted.
     listed: SortedMap<Uuid, Option<(StoredCopy, State)>>,
 }
@@ -54,8 +57,10 @@ pub struct Differences {
     pub bytes: u64,
     /// Nobody reads or deletes these.
     pub unlisted: Vec<StoredCopy>,
-    /// The records in these are lost, unless they are still on a disk.
+    /// These lack a file or a part of it. Their records may be lost, unless a disk or another copy has them.
     pub missing: Vec<StoredCopy>,
+    /// The cluster has no topic with their id, so nobody reads them.
+    pub orphaned: Vec<StoredCopy>,
 }
 
 impl<'a> Inventory<'a> {
@@ -65,24 +70,25 @@ impl<'a> Inventory<'a> {
     /// The folder cannot be read, or is not that of this cluster.
     pub fn read(disk: &'a dyn Disk, folder: &'a Path, cluster_id: &str) -> Result<Self, StoreError> {
         let owner = match read_file(disk, &folder.join(OWNER), 1024) {
-            Err(error) if error.is_missing() => return Err(StoreError::Unmounted { folder: folder.to_owned() }),
-            read => String::from_utf8_lossy(&read?).into_owned(),
+            Err(error) if error.is_missing() => None,
+            read => parse_owner(&read?),
         };
-        let owner = owner.lines().find_map(|line| line.strip_prefix("cluster.id=")).unwrap_or("?");
-        if owner != cluster_id {
-            let id = owner.chars().take(64).collect();
-            return Err(StoreError::OtherCluster { folder: folder.to_owned(), id });
+        match owner {
+            None => return Err(StoreError::Unmounted { folder: folder.to_owned() }),
+            Some(id) if id != cluster_id => return Err(StoreError::OtherCluster { folder: folder.to_owned(), id }),
+            Some(_) => {}
         }
-        let (root, mut files) = (folder.join(COPIES), SortedMap::new());
+        let (root, mut files) = (folder.join(COPIES), SortedMap::<Uuid, (StoredCopy, Vec<_>)>::new());
         for entry in disk.list(&root)?.into_iter().filter(|entry| entry.is_dir) {
             let Some((topic, partition, topic_id)) = parse_dir(&entry.name) else { continue };
             for file in disk.list(&root.join(&entry.name))? {
-                let Some((base, id)) = file.name.strip_suffix(".log").and_then(|stem| stem.split_once('-')) else {
-                    continue;
-                };
+                let Some((stem, extension)) = file.name.split_once('.') else { continue };
+                let Some(extension) = FILES.into_iter().find(|known| *known == extension) else { continue };
+                let Some((base, id)) = stem.split_once('-') else { continue };
                 let (Ok(base), Ok(id)) = (base.parse().map(Offset), id.parse()) else { continue };
-                let copy = StoredCopy { topic: topic.to_owned(), topic_id, partition, base, id, bytes: 0 };
-                files.insert(id, copy);
+                let topic = topic.to_owned();
+                let copy = StoredCopy { topic, topic_id, partition, base, id, bytes: 0, has_aborted: false };
+                files.entry(id).or_insert((copy, Vec::new())).1.push(extension);
             }
         }
         Ok(Self { disk, folder, files, listed: SortedMap::new() })
@@ -93,7 +99,7 @@ impl<'a> Inventory<'a> {
         match Record::decode(value) {
             Some(((topic_id, partition), topic, Record::Began(copy))) => {
                 let (base, id, bytes) = (copy.offsets.start, copy.id, copy.size.into());
-                let stored = StoredCopy { topic, topic_id, partition, base, id, bytes };
+                let stored = StoredCopy { topic, topic_id, partition, base, id, bytes, has_aborted: copy.has_aborted };
                 self.listed.entry(id).or_insert(Some((stored, copy.state)));
             }
             Some((_, _, Record::Changed { id, to, .. })) => match (self.listed.get_mut(&id), to) {
@@ -107,23 +113,50 @@ impl<'a> Inventory<'a> {
 
     /// Compares them.
     ///
+    /// # Arguments
+    /// - `is_known`: whether the cluster has a topic with this id.
+    /// - `progress`: gets the number of complete copies that were looked at, and of all.
+    ///
     /// # Errors
     /// The folder cannot be read.
-    pub fn compare(self) -> Result<Differences, DiskError> {
-        let size = |copy: &StoredCopy| match self.disk.size(&copy.path(self.folder).with_extension("log")) {
-            Err(error) if error.is_missing() => Ok(None),
-            size => size.map(Some),
+    pub fn compare(
+        self,
+        is_known: impl Fn(Uuid) -> bool,
+        mut progress: impl FnMut(usize, usize),
+    ) -> Result<Differences, DiskError> {
+        let size =
+            |copy: &StoredCopy, extension| match self.disk.size(&copy.path(self.folder).with_extension(extension)) {
+                Err(error) if error.is_missing() => Ok(None),
+                size => size.map(Some),
+            };
+        let is_whole = |copy: &StoredCopy| {
+            let seen = self.files.get(&copy.id).map_or(&[][..], |(_, extensions)| extensions);
+            // Without indexes, a copy can be read all the same.
+            let needed =
+                ["leader_epoch_checkpoint", "snapshot"].into_iter().chain(copy.has_aborted.then_some("txnindex"));
+            for extension in needed.filter(|extension| !seen.contains(extension)) {
+                if size(copy, extension)?.is_none() {
+                    return Ok(false);
+                }
+            }
+            Ok::<_, DiskError>(size(copy, "log")?.is_some_and(|size| size >= copy.bytes))
         };
-        let mut found = Differences::default();
-        for (copy, _) in self.listed.values().flatten().filter(|(_, state)| *state == State::Copied) {
+        let complete = || self.listed.values().flatten().filter(|(_, state)| *state == State::Copied);
+        let (mut found, count) = (Differences::default(), complete().count());
+        for (copy, _) in complete() {
+            progress(found.complete, count);
             found.complete += 1;
             found.bytes += copy.bytes;
-            if !self.files.contains_key(&copy.id) && size(copy)?.is_none() {
+            if !is_whole(copy)? {
                 found.missing.push(copy.clone());
+            } else if !is_known(copy.topic_id) {
+                found.orphaned.push(copy.clone());
             }
         }
-        for copy in self.files.values().filter(|copy| !self.listed.get(&copy.id).is_some_and(Option::is_some)) {
-            if let Some(bytes) = size(copy)? {
+        let is_listed = |copy: &StoredCopy| self.listed.get(&copy.id).is_some_and(Option::is_some);
+        for (copy, extensions) in self.files.values().filter(|(copy, _)| !is_listed(copy)) {
+            let extension = if extensions.contains(&"log") { "log" } else { extensions[0] };
+            if let Some(bytes) = size(copy, extension)? {
                 found.unlisted.push(StoredCopy { bytes, ..copy.clone() });
             }
         }

@@ -47,7 +47,7 @@ use storage::{
     producer_state::ProducerStates,
 };
 
-use super::{COPIES, INDEX_MAX, OWNER};
+use super::{COPIES, INDEX_MAX, OWNER, parse_owner};
 
 /// How many partitions the list of copies gets, as in Apache Kafka.
 const LIST_PARTITIONS: i32 = 50;
@@ -74,7 +74,8 @@ impl fmt::Display for RestoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoOwner => {
-                write!(f, "there is no {OWNER} in the folder: is it the right one, and is its disk mounted?")
+                write!(f, "there is no {OWNER} in the folder: is it the right one, and is its disk mounted? ")?;
+                f.write_str("For a folder of Apache Kafka, use `milena format --restore` with --cluster-id")
             }
             Self::Nothing => f.write_str("the folder has no complete copy of a segment"),
             Self::Disk(error) => error.fmt(f),
@@ -133,16 +134,18 @@ impl fmt::Debug for Restorable {
 impl Restorable {
     /// Reads the folder, but not the records in it.
     ///
+    /// # Arguments
+    /// - `cluster_id`: counts if the folder names no owner, as that of Apache Kafka.
+    ///
     /// # Errors
     /// [`RestoreError`]
-    pub fn find(disk: &dyn Disk, folder: &Path) -> Result<Self, RestoreError> {
+    pub fn find(disk: &dyn Disk, folder: &Path, cluster_id: Option<&str>) -> Result<Self, RestoreError> {
         let owner = match read_file(disk, &folder.join(OWNER), 1024) {
-            Err(error) if error.is_missing() => return Err(RestoreError::NoOwner),
-            read => String::from_utf8_lossy(&read?).into_owned(),
+            Err(error) if error.is_missing() => None,
+            read => parse_owner(&read?),
         };
-        let cluster_id =
-            owner.lines().find_map(|line| line.strip_prefix("cluster.id=")).ok_or(RestoreError::NoOwner)?;
-        let mut found = Self { cluster_id: cluster_id.to_owned(), warnings: Vec::new(), topics: SortedMap::new() };
+        let cluster_id = owner.or(cluster_id.map(str::to_owned)).ok_or(RestoreError::NoOwner)?;
+        let mut found = Self { cluster_id, warnings: Vec::new(), topics: SortedMap::new() };
         let root = folder.join(COPIES);
         for entry in disk.list(&root)?.into_iter().filter(|entry| entry.is_dir) {
             let Some((name, index, id)) = parse_dir(&entry.name) else { continue };
@@ -192,7 +195,8 @@ impl Restorable {
         }
         let epochs = (0..LIST_PARTITIONS).map(|_| LeaderEpoch(0));
         let min_isr = if brokers.len() > 1 { "2" } else { "1" };
-        let configs = [("cleanup.policy", "delete"), ("min.insync.replicas", min_isr)].into_iter().chain(keep);
+        let configs = [("cleanup.policy", "delete"), ("flush.messages", "1"), ("min.insync.replicas", min_isr)];
+        let configs = configs.into_iter().chain(keep);
         let of_list = |index| replicas(brokers, 0, index);
         records.extend(topic_records(REMOTE_LOG_METADATA, self.list_id(), epochs, of_list, configs));
         let partitions = self.topics.values().flat_map(|topic| topic.partitions.values());
@@ -395,7 +399,7 @@ fn read_copy(disk: &dyn Disk, stem: &Path, base: Offset, id: Uuid) -> Result<Opt
         Err(error) if error.is_missing() => Ok(Vec::new()),
         read => read,
     };
-    let file = match disk.open(&path("log"), Open::Existing) {
+    let file = match disk.open(&path("log"), Open::ReadOnly) {
         Err(error) if error.is_missing() => return Ok(None),
         file => file?,
     };

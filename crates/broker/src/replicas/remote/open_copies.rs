@@ -1,0 +1,249 @@
+//! The copies that readers use: their indexes are in memory, and their files are open.
+//!
+//! A consumer that reads a topic again reads all its partitions in turn. So the limits are far above the number of
+//! partitions that a node usually leads of one topic: below that, each fetch would open its copy again. Copies that
+//! nobody reads are closed after a while, because an open file keeps a disk from being unmounted.
+//!
+//! Source: Kafka `RemoteIndexCache`.
+
+use std::{collections::VecDeque, ops::Range, sync::Arc};
+
+use protocol::{
+    sorted::SortedMap,
+    types::{Monotonic, Uuid},
+};
+use storage::{RemoteSegment, txn_index::AbortedTxn};
+
+use super::folder::CopyName;
+
+/// How many copies stay open.
+const OPEN_MAX: usize = 512;
+
+/// The memory for their indexes. Those of a segment of 1 GiB take 1.5 MiB with batches of 16 KiB, and at most 6 MiB.
+const INDEXES_MAX: usize = 256 << 20;
+
+/// The memory for the lists of aborted transactions.
+const ABORTED_MAX: usize = 64 << 20;
+
+/// A copy is closed once nobody has read it for this long, or at most twice as long.
+const IDLE_MS: u64 = 60_000;
+
+/// The pause between two tries to open a copy.
+const RETRY_MS: u64 = 250;
+
+/// What a reader needs from the store.
+#[derive(Clone)]
+pub(super) struct Wanted {
+    pub(super) copy: CopyName,
+    /// If the copy is open, the bytes of it that have to be fetched.
+    pub(super) bytes: Option<(Arc<RemoteSegment>, Range<u64>)>,
+}
+
+impl Wanted {
+    fn is_same(&self, other: &Self) -> bool {
+        let bytes = |wanted: &Self| wanted.bytes.as_ref().map(|(_, bytes)| bytes.clone());
+        self.copy.id == other.copy.id && bytes(self) == bytes(other)
+    }
+}
+
+/// What is kept of copies, within a limit on its bytes.
+struct Lru<T> {
+    /// Each with the number of its last use, and its bytes.
+    entries: SortedMap<Uuid, (T, u64, usize)>,
+    by_use: SortedMap<u64, Uuid>,
+    bytes: usize,
+    uses: u64,
+    /// The number of uses at the last [`drop_idle`](Self::drop_idle).
+    swept: u64,
+}
+
+impl<T> Default for Lru<T> {
+    fn default() -> Self {
+        Self { entries: SortedMap::new(), by_use: SortedMap::new(), bytes: 0, uses: 0, swept: 0 }
+    }
+}
+
+impl<T: Clone> Lru<T> {
+    fn get(&mut self, id: Uuid) -> Option<T> {
+        let (value, used, _) = self.entries.get_mut(&id)?;
+        self.uses += 1;
+        self.by_use.remove(&std::mem::replace(used, self.uses));
+        self.by_use.insert(self.uses, id);
+        Some(value.clone())
+    }
+
+    /// Adds an entry, which stays whatever its size.
+    fn insert(&mut self, id: Uuid, value: T, bytes: usize, (count_max, bytes_max): (usize, usize)) {
+        self.remove(id);
+        self.drop_while(|lru, _| lru.entries.len() >= count_max || lru.bytes + bytes > bytes_max);
+        self.uses += 1;
+        self.bytes += bytes;
+        self.by_use.insert(self.uses, id);
+        self.entries.insert(id, (value, self.uses, bytes));
+    }
+
+    fn remove(&mut self, id: Uuid) {
+        if let Some((_, used, bytes)) = self.entries.remove(&id) {
+            self.by_use.remove(&used);
+            self.bytes -= bytes;
+        }
+    }
+
+    /// Drops what was not used since the last call.
+    fn drop_idle(&mut self) {
+        self.drop_while(|lru, used| used <= lru.swept);
+        self.swept = self.uses;
+    }
+
+    fn drop_while(&mut self, is_dropped: impl Fn(&Self, u64) -> bool) {
+        while let Some((&used, &id)) = self.by_use.iter().next()
+            && is_dropped(self, used)
+        {
+            self.remove(id);
+        }
+    }
+}
+
+/// A copy could not be read, and when to try it again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Failed {
+    /// A worker sets the time.
+    JustNow,
+    Until(Monotonic),
+    MayRetry,
+}
+
+/// See the [module](self).
+#[derive(Default)]
+pub(super) struct OpenCopies {
+    segments: Lru<Arc<RemoteSegment>>,
+    /// These outlive their segments: one read may need the lists of all copies that a long transaction spans.
+    aborted: Lru<Arc<[AbortedTxn]>>,
+    sweeps_at: Monotonic,
+    wanted: VecDeque<Wanted>,
+    /// What workers are getting now.
+    under_way: Vec<Wanted>,
+    /// Readers of these get an error, until another try succeeds.
+    failed: SortedMap<Uuid, Failed>,
+    /// Why the last one failed. The log says so once a minute, however often clients try again.
+    failure: Option<String>,
+}
+
+impl OpenCopies {
+    /// A copy, if it is open.
+    pub(super) fn segment(&mut self, id: Uuid) -> Result<Option<Arc<RemoteSegment>>, Failed> {
+        self.failed.get(&id).copied().map_or_else(|| Ok(self.segments.get(id)), Err)
+    }
+
+    /// The aborted transactions of a copy, if it is open or was so lately.
+    pub(super) fn aborted(&mut self, id: Uuid) -> Option<Arc<[AbortedTxn]>> {
+        self.aborted.get(id)
+    }
+
+    /// Closes a copy. The next reader opens it again.
+    pub(super) fn close(&mut self, id: Uuid) {
+        self.segments.remove(id);
+    }
+
+    /// Notes that a copy cannot be read, and closes it: after a restart of the store, it has to be opened again.
+    pub(super) fn fail(&mut self, copy: &CopyName, reason: String) {
+        self.close(copy.id);
+        if self.failure.as_ref() != Some(&reason) {
+            tracing::error!(%copy, "cannot read a copy of a segment: {reason}");
+            self.failure = Some(reason);
+        }
+        self.failed.insert(copy.id, Failed::JustNow);
+    }
+
+    /// Ends the pauses after failures, and closes the copies that nobody reads any more. Returns when to call again.
+    pub(super) fn tidy(&mut self, now: Monotonic) -> Option<Monotonic> {
+        if self.sweeps_at <= now {
+            self.sweeps_at = now.plus_ms(IDLE_MS);
+            self.segments.drop_idle();
+            self.aborted.drop_idle();
+            self.failed.retain(|_, failed| *failed != Failed::MayRetry);
+            self.failure = None;
+        }
+        let is_idle = self.segments.entries.is_empty() && self.aborted.entries.is_empty() && self.failed.is_empty();
+        let mut due = self.sweeps_at;
+        for failed in self.failed.values_mut() {
+            *failed = match *failed {
+                Failed::JustNow => Failed::Until(now.plus_ms(RETRY_MS)),
+                Failed::Until(until) if until <= now => Failed::MayRetry,
+                other => other,
+            };
+            if let Failed::Until(until) = *failed {
+                due = due.min(until);
+            }
+        }
+        (!is_idle).then_some(due)
+    }
+
+    /// Asks for something. Returns whether a worker has to be woken for it.
+    pub(super) fn want(&mut self, wanted: Wanted) -> bool {
+        let is_new = !self.wanted.iter().chain(&self.under_way).any(|other| other.is_same(&wanted));
+        if is_new {
+            self.wanted.push_back(wanted);
+        }
+        is_new
+    }
+
+    /// What a worker should get next, and whether there is more.
+    pub(super) fn begin(&mut self) -> Option<(Wanted, bool)> {
+        let wanted = self.wanted.pop_front()?;
+        self.under_way.push(wanted.clone());
+        Some((wanted, !self.wanted.is_empty()))
+    }
+
+    /// Takes what a worker has got, or why it has not. `None` means that readers should look for another copy.
+    pub(super) fn end(&mut self, wanted: &Wanted, opened: Result<Option<Arc<RemoteSegment>>, String>) {
+        let copy = &wanted.copy;
+        self.under_way.retain(|other| !other.is_same(wanted));
+        match opened {
+            Ok(None) => {}
+            Ok(Some(segment)) => {
+                self.failed.remove(&copy.id);
+                if copy.has_aborted {
+                    let aborted = Arc::clone(segment.aborted());
+                    let bytes = size_of_val(&*aborted);
+                    self.aborted.insert(copy.id, aborted, bytes, (usize::MAX, ABORTED_MAX));
+                }
+                let bytes = segment.memory();
+                self.segments.insert(copy.id, segment, bytes, (OPEN_MAX, INDEXES_MAX));
+            }
+            Err(reason) => self.fail(copy, reason),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn kept(lru: &Lru<()>) -> Vec<u8> {
+        lru.entries.keys().map(|id| id.0[0]).collect()
+    }
+
+    #[test]
+    fn what_was_used_last_stays_within_the_limits() {
+        let (mut lru, limits) = (Lru::default(), (3, 100));
+        (1..=3).for_each(|id| lru.insert(Uuid([id; 16]), (), 10, limits));
+        lru.get(Uuid([1; 16]));
+        lru.insert(Uuid([4; 16]), (), 10, limits);
+        assert_eq!(kept(&lru), [1, 3, 4]);
+        lru.insert(Uuid([5; 16]), (), 85, limits);
+        assert_eq!(kept(&lru), [4, 5]);
+        lru.insert(Uuid([6; 16]), (), 500, limits);
+        assert_eq!(kept(&lru), [6], "a reader needs it, however large it is");
+    }
+
+    #[test]
+    fn what_nobody_uses_goes() {
+        let mut lru = Lru::default();
+        (1..=2).for_each(|id| lru.insert(Uuid([id; 16]), (), 10, (9, 100)));
+        lru.drop_idle();
+        lru.get(Uuid([1; 16]));
+        lru.drop_idle();
+        assert_eq!((kept(&lru), lru.bytes), (vec![1], 10));
+    }
+}

@@ -1,0 +1,248 @@
+//! Finds records in copies, for reads that begin below the first segment on the disk.
+//!
+//! A read finds its copy open, or gets nothing yet. Then a worker opens the copy, which may wait for the disk, and
+//! wakes the partition's readers. So fetches, share groups and searches by time need no other way to wait. The same
+//! worker fetches the bytes that they need, if the store is on another machine.
+//!
+//! Source: Kafka `RemoteLogManager.read`, `RemoteLogReader`.
+
+use std::sync::Arc;
+
+use protocol::types::{Now, Offset, OffsetRange, Timestamp};
+use replication::remote_log::{Epochs, PartitionKey};
+use storage::{RemoteSegment, RemoteSegmentError, TimestampOffset, txn_index::AbortedTxn};
+
+use super::{
+    Remote,
+    folder::{CopyName, StoreError},
+    open_copies::{Failed, Wanted},
+};
+use crate::{
+    pace::Step,
+    replicas::{
+        Replicas,
+        partition::{Isolation, LogView, Partition, Read, ReadError, ReadRequest},
+    },
+};
+
+/// The result of a search by time in copies.
+pub(in crate::replicas) enum Searched {
+    Found(TimestampOffset),
+    /// No copy has such a record.
+    Nothing,
+    /// A copy has to be opened or fetched first.
+    Opening,
+}
+
+impl Remote {
+    /// Completes a read that begins below the first segment on the disk. It stays without records until a copy is open
+    /// and has them on this machine, and while others have read more than the limit.
+    ///
+    /// # Errors
+    /// [`ReadError::Remote`].
+    pub(in crate::replicas) fn read(
+        &self,
+        partition: &Partition,
+        request: &ReadRequest,
+        read: Read,
+    ) -> Result<Read, ReadError> {
+        if !self.may_read(partition.key()) {
+            return Ok(read);
+        }
+        let read = self.complete(partition, request, read);
+        match &read {
+            Ok(read) => {
+                if let Some(range) = &read.range {
+                    self.has_read(range.len);
+                    self.activity.reads.add(1);
+                    self.activity.read_bytes.add(range.len);
+                }
+            }
+            Err(_) => self.activity.read_errors.add(1),
+        }
+        read
+    }
+
+    fn complete(&self, partition: &Partition, request: &ReadRequest, mut read: Read) -> Result<Read, ReadError> {
+        let epochs = partition.view().epochs;
+        let Some((copy, until)) = self.serving(partition.key(), &epochs, request.offset)? else { return Ok(read) };
+        let Some(segment) = self.segment(&copy)? else { return Ok(read) };
+        let until = until.min(read.end);
+        let found = match segment.read(request.offset, until, u64::try_from(request.max_bytes).unwrap_or(0)) {
+            Ok(found) => found,
+            Err(RemoteSegmentError::Far(bytes)) => {
+                self.want(Wanted { copy, bytes: Some((segment, bytes)) });
+                return Ok(read);
+            }
+            Err(error) => return Err(self.fail(&copy, &error)),
+        };
+        if !request.at_least_one && found.first_len > u64::try_from(request.max_bytes).unwrap_or(0) {
+            return Ok(read);
+        }
+        if request.isolation == Isolation::Committed {
+            let behind = found.range.position + found.range.len;
+            let bound = segment.offset_behind(behind).unwrap_or(until).min(until);
+            let Some(aborted) = self.aborted(partition, found.base..bound)? else { return Ok(read) };
+            read.aborted = aborted;
+        }
+        read.range = Some(found.range);
+        Ok(read)
+    }
+
+    /// The copy that has an offset, and where it ends. `None` while the metadata topic is being read.
+    fn serving(
+        &self,
+        key: PartitionKey,
+        epochs: Epochs<'_>,
+        offset: Offset,
+    ) -> Result<Option<(CopyName, Offset)>, ReadError> {
+        if !self.is_on() {
+            return Err(ReadError::Remote);
+        }
+        let mut known = self.known.lock();
+        if !known.is_loaded(key) {
+            return Ok(None);
+        }
+        if let Some(serving) = known.copies.get(&key).and_then(|copies| copies.serving(epochs, offset)) {
+            return Ok(Some((known.name(key, serving.copy), serving.until)));
+        }
+        if known.incomplete.insert(key) {
+            let (topic, copies) =
+                (known.names.get(&key.0), known.copies.get(&key).map_or(0, |copies| copies.iter().count()));
+            tracing::error!(?topic, partition = key.1, %offset, copies, ?epochs, "a record is neither in a copy nor on the disk");
+        }
+        Err(ReadError::Remote)
+    }
+
+    /// An open copy. If it is not open, a worker opens it, and wakes the readers of its partition.
+    fn segment(&self, copy: &CopyName) -> Result<Option<Arc<RemoteSegment>>, ReadError> {
+        let segment = self.open.lock().segment(copy.id);
+        if matches!(segment, Ok(None) | Err(Failed::MayRetry)) {
+            self.want(Wanted { copy: copy.clone(), bytes: None });
+        }
+        segment.map_err(|_| ReadError::Remote)
+    }
+
+    fn fail(&self, copy: &CopyName, error: &RemoteSegmentError) -> ReadError {
+        self.open.lock().fail(copy, error.to_string());
+        self.opening.notify_one();
+        ReadError::Remote
+    }
+
+    /// Lets a worker open or fetch something. It wakes the readers of the partition then.
+    fn want(&self, wanted: Wanted) {
+        if self.open.lock().want(wanted) {
+            self.opening.notify_one();
+        }
+    }
+
+    /// The aborted transactions that overlap with these records. Their markers may be far behind them, in later copies
+    /// or on the disk. `None` if a copy has to be opened first.
+    fn aborted(&self, partition: &Partition, records: OffsetRange) -> Result<Option<Vec<AbortedTxn>>, ReadError> {
+        let (key, mut at, mut aborted) = (partition.key(), records.start, Vec::new());
+        loop {
+            let LogView { epochs, on_disk, .. } = partition.view();
+            while let Some((copy, served)) = self.next_with_aborted(key, &epochs, at..on_disk.start) {
+                let known = self.open.lock().aborted(copy.id);
+                let list = match known {
+                    Some(list) => list,
+                    None => match self.segment(&copy)? {
+                        Some(segment) => Arc::clone(segment.aborted()),
+                        None => return Ok(None),
+                    },
+                };
+                let ended = &list[list.partition_point(|entry| entry.last_offset < served.start)..];
+                for entry in ended.iter().take_while(|entry| entry.last_offset < served.end) {
+                    if entry.first_offset < records.end {
+                        aborted.push(*entry);
+                    }
+                    if entry.last_stable_offset >= records.end {
+                        return Ok(Some(aborted));
+                    }
+                }
+                at = served.end;
+            }
+            // Otherwise retention has just taken a segment, whose markers are in a copy now.
+            if let Some(later) = partition.aborted_on_disk(on_disk.start, &records)? {
+                aborted.extend(later.into_iter().filter(|entry| entry.last_offset >= on_disk.start));
+                return Ok(Some(aborted));
+            }
+        }
+    }
+
+    fn next_with_aborted(
+        &self,
+        key: PartitionKey,
+        epochs: Epochs<'_>,
+        offsets: OffsetRange,
+    ) -> Option<(CopyName, OffsetRange)> {
+        let known = self.known.lock();
+        let (copy, served) = known.copies.get(&key)?.with_aborted(epochs, offsets).next()?;
+        Some((known.name(key, copy), served))
+    }
+
+    /// Finds the first record with `timestamp` or a later one, among those that are only in the store.
+    pub(in crate::replicas) fn search(
+        &self,
+        key: PartitionKey,
+        view: &LogView,
+        timestamp: Timestamp,
+    ) -> Result<Searched, ReadError> {
+        let mut at = view.start;
+        while at < view.on_disk.start {
+            let Some((copy, until)) = self.serving(key, &view.epochs, at)? else { return Ok(Searched::Opening) };
+            if copy.newest >= timestamp {
+                let Some(segment) = self.segment(&copy)? else { return Ok(Searched::Opening) };
+                match segment.offset_for_timestamp(timestamp, at) {
+                    Ok(Some(found)) if found.offset < until => return Ok(Searched::Found(found)),
+                    Ok(_) => {}
+                    Err(RemoteSegmentError::Far(bytes)) => {
+                        self.want(Wanted { copy, bytes: Some((segment, bytes)) });
+                        return Ok(Searched::Opening);
+                    }
+                    Err(error) => return Err(self.fail(&copy, &error)),
+                }
+            }
+            at = until;
+        }
+        Ok(Searched::Nothing)
+    }
+
+    /// Opens or fetches what a reader wants next, or lets a follower begin.
+    pub(crate) fn open_next(&self, replicas: &Replicas, now: Now) -> Step {
+        let held_until = self.limit_reads(replicas, now);
+        if self.begin_next(replicas, now) {
+            return Step::Again;
+        }
+        let Some(folder) = &self.folder else { return Step::Wait };
+        let mut open = self.open.lock();
+        let tidies_at = open.tidy(now.mono);
+        let Some((wanted, is_more)) = open.begin() else {
+            return held_until.into_iter().chain(tidies_at).min().map_or(Step::Wait, Step::Rest);
+        };
+        drop(open);
+        if is_more {
+            // Another worker may be idle.
+            self.opening.notify_one();
+        }
+        let copy = &wanted.copy;
+        let opened = match &wanted.bytes {
+            None => folder.open(copy).map(Arc::new),
+            Some((segment, bytes)) => segment.bring_in(bytes).map(|()| Arc::clone(segment)).map_err(StoreError::Disk),
+        };
+        let opened = match opened {
+            // There may be a second copy. If not, the reader wants this one again, and then gets the error.
+            Err(StoreError::Lost { .. }) if self.set_missing(copy, true) => Ok(None),
+            Err(error) => Err(error.to_string()),
+            Ok(segment) => {
+                self.set_missing(copy, false);
+                Ok(Some(segment))
+            }
+        };
+        self.open.lock().end(&wanted, opened);
+        if let Some(partition) = replicas.held(copy.key) {
+            partition.wake_readers();
+        }
+        Step::Again
+    }
+}
