@@ -3,7 +3,7 @@
 use std::{
     fmt, io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 use object_store::{ObjectStore, ObjectStoreExt as _, path::Path as Key};
@@ -103,7 +103,7 @@ impl Disk for ObjectDisk {
             Open::Existing | Open::ReadOnly => {
                 let object = self.ask("open", path, async |store, key| store.head(&key).await)?;
                 let (size, version) = (object.size, Version::from(&object));
-                Ok(Arc::new(Object { shared, path: path.to_owned(), key, size, version }))
+                Ok(Arc::new(Object { shared, path: path.to_owned(), key, size, version, own: OnceLock::new() }))
             }
             Open::Empty => Ok(Arc::new(Upload { shared, path: path.to_owned(), key, local: temporary(&self.local)? })),
             Open::New | Open::OrCreate => Err(unsupported("create", path)),

@@ -126,9 +126,7 @@ impl Cache {
         if let Some(parts) = self.find(version) {
             return Ok(parts);
         }
-        let chunks = Parts::chunks(&(0..version.size)).map(|_| Chunk::default()).collect();
-        let file = temporary(&self.dir)?;
-        let parts = Arc::new(Parts { file, chunks, bytes: AtomicU64::new(0) });
+        let parts = self.new_parts(version.size)?;
         let mut objects = self.objects.lock();
         // Another thread may have been faster.
         if let Some((_, parts)) = objects.iter().find(|(other, _)| other == version) {
@@ -146,12 +144,10 @@ impl Cache {
         (share / 4 / CHUNK).min(AHEAD_MAX) * CHUNK
     }
 
-    /// Drops an object.
-    pub(crate) fn remove(&self, version: &Version) {
-        let mut objects = self.objects.lock();
-        let removed = objects.iter().rposition(|(other, _)| other == version).map(|at| objects.remove(at));
-        drop(objects);
-        drop(removed);
+    /// An empty file for an object of this size. It is not in the cache.
+    pub(crate) fn new_parts(&self, size: u64) -> Result<Arc<Parts>> {
+        let chunks = Parts::chunks(&(0..size)).map(|_| Chunk::default()).collect();
+        Ok(Arc::new(Parts { file: temporary(&self.dir)?, chunks, bytes: AtomicU64::new(0) }))
     }
 
     /// Drops the objects that were not used for the longest time, until the rest is small enough.

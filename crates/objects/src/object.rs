@@ -5,7 +5,7 @@ use std::{
     ops::Range,
     os::fd::BorrowedFd,
     path::{Path, PathBuf},
-    sync::{Arc, atomic::Ordering},
+    sync::{Arc, OnceLock, atomic::Ordering},
 };
 
 use object_store::{ObjectStoreExt as _, path::Path as Key};
@@ -26,11 +26,22 @@ pub(crate) struct Object {
     pub(crate) key: Key,
     pub(crate) size: u64,
     pub(crate) version: Version,
+    /// What was fetched, unless this is a segment. Other files are read once, and would push segments out of the cache.
+    pub(crate) own: OnceLock<Arc<Parts>>,
 }
 
 impl Object {
     fn unsupported(&self, operation: &'static str) -> DiskError {
         DiskError::new(operation, &self.path, io::ErrorKind::Unsupported)
+    }
+
+    fn is_segment(&self) -> bool {
+        self.path.extension().is_some_and(|extension| extension == "log")
+    }
+
+    /// What was fetched.
+    fn parts(&self) -> Option<Arc<Parts>> {
+        if self.is_segment() { self.shared.cache.find(&self.version) } else { self.own.get().cloned() }
     }
 
     /// Fetches the chunks with these bytes, as far as they are missing. If somebody else is fetching one, this waits
@@ -85,15 +96,6 @@ impl Object {
     }
 }
 
-impl Drop for Object {
-    fn drop(&mut self) {
-        // Indexes are read once, and would push segments out of the cache.
-        if self.size <= CHUNK {
-            self.shared.cache.remove(&self.version);
-        }
-    }
-}
-
 impl DiskFile for Object {
     fn write_at(&self, _: u64, _: &mut [IoSlice<'_>]) -> Result<()> {
         Err(self.unsupported("change"))
@@ -105,7 +107,7 @@ impl DiskFile for Object {
             return Ok(0);
         }
         let len = usize::try_from(end - position).expect("it is not longer than the buffer");
-        match self.shared.cache.find(&self.version).filter(|parts| parts.has(&(position..end))) {
+        match self.parts().filter(|parts| parts.has(&(position..end))) {
             Some(parts) => parts.file.read_at(position, &mut buffer[..len]),
             None => Err(DiskError::far(&self.path, position..end)),
         }
@@ -137,7 +139,7 @@ impl DiskFile for Object {
 
     fn near(self: Arc<Self>, position: u64, len: u64) -> Option<Arc<dyn DiskFile>> {
         let end = position.saturating_add(len);
-        let parts = self.shared.cache.find(&self.version).filter(|parts| parts.has(&(position..end)))?;
+        let parts = self.parts().filter(|parts| parts.has(&(position..end)))?;
         self.fetch_ahead(&parts, end);
         Some(Arc::clone(&parts.file))
     }
@@ -147,7 +149,14 @@ impl DiskFile for Object {
         if bytes.is_empty() {
             return Ok(());
         }
-        let parts = self.shared.cache.find_or_add(&self.version)?;
+        let parts = match self.parts() {
+            Some(parts) => parts,
+            None if self.is_segment() => self.shared.cache.find_or_add(&self.version)?,
+            None => {
+                let parts = self.shared.cache.new_parts(self.size)?;
+                Arc::clone(self.own.get_or_init(|| parts))
+            }
+        };
         self.shared.tasks.wait("read", &self.path, self.fetch(&parts, &bytes))
     }
 }

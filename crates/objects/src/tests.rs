@@ -97,7 +97,7 @@ fn bytes_can_be_read_after_they_were_brought_in() {
 fn the_cache_drops_what_was_not_used_for_longest_but_not_what_is_being_sent() {
     let (disk, _dir) = disk(2 * CHUNK);
     let content = content(CHUNK as usize);
-    let files = ["s3://bucket/0", "s3://bucket/1", "s3://bucket/2"].map(|name| {
+    let files = ["s3://bucket/0.log", "s3://bucket/1.log", "s3://bucket/2.log"].map(|name| {
         write(&disk, name, &content);
         open(&disk, name)
     });
@@ -116,7 +116,7 @@ fn the_cache_drops_what_was_not_used_for_longest_but_not_what_is_being_sent() {
 #[test]
 fn readers_of_many_objects_do_not_push_each_other_out_of_the_cache() {
     let (disk, _dir) = disk(16 * CHUNK);
-    let names = (0..8).map(|at| format!("s3://bucket/{at}")).collect::<Vec<_>>();
+    let names = (0..8).map(|at| format!("s3://bucket/{at}.log")).collect::<Vec<_>>();
     let content = vec![0; 4 * CHUNK as usize];
     names.iter().for_each(|name| write(&disk, name, &content));
     let files = names.iter().map(|name| open(&disk, name)).collect::<Vec<_>>();
@@ -127,6 +127,17 @@ fn readers_of_many_objects_do_not_push_each_other_out_of_the_cache() {
     }
     (0..10).for_each(|position| _ = Arc::clone(&files[0]).near(position, 1));
     assert_eq!(disk.shared.cache.ahead(), 4 * CHUNK, "a reader that is alone again");
+}
+
+#[test]
+fn a_file_that_is_no_segment_stays_while_it_is_open_whatever_others_read() {
+    let (disk, _dir) = disk(0);
+    let names = ["s3://bucket/milena.cluster", "s3://bucket/0.log"];
+    names.iter().for_each(|name| write(&disk, name, b"abc"));
+    let file = open(&disk, names[0]);
+    file.bring_in(0, 3).unwrap();
+    names.iter().for_each(|name| drop(read_file(&disk, Path::new(name), 3).unwrap()));
+    read_exact(&*file, 0, &mut [0; 3]).unwrap();
 }
 
 #[test]

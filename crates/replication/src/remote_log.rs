@@ -316,6 +316,23 @@ impl Copies {
         self.missing.contains(&copy.id)
     }
 
+    /// A copy that the store lacks, and that no other one replaces in this part of the log.
+    #[must_use]
+    pub fn lost(&self, epochs: Epochs<'_>, offsets: OffsetRange) -> Option<&Copy> {
+        let is_needed = |copy: &&Copy| {
+            let (from, until) = (copy.offsets.start.max(offsets.start), copy.offsets.end.min(offsets.end));
+            let mut at = from;
+            while let Some(serving) = self.serving(epochs, at).filter(|_| at < until) {
+                if self.is_missing(serving.copy) {
+                    return true;
+                }
+                at = serving.until;
+            }
+            false
+        };
+        self.missing.iter().filter_map(|id| self.get(*id)).filter(|copy| copy.state == State::Copied).find(is_needed)
+    }
+
     /// All copies, by their first offsets.
     pub fn iter(&self) -> impl Iterator<Item = &Copy> {
         self.copies.values()

@@ -99,6 +99,10 @@ impl Replicas {
                 self.delete(partition, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, now);
             }
         }
+        if !self.remote.is_on() && self.remote.activity.failure().is_some() && !self.remote.is_needed(&image) {
+            // The last topic is gone that needed a store.
+            self.remote.activity.works(Cause::Copying);
+        }
         let mut is_awaiting = false;
         for (id, changed) in &delta.partitions_changed {
             if let Some(topic) = image.topics.by_id(*id) {

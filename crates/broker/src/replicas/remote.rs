@@ -32,7 +32,7 @@ use ::metadata::config::ServerConfig;
 use parking_lot::Mutex;
 use protocol::{
     sorted::{SortedMap, SortedSet},
-    types::{LeaderEpoch, Monotonic, Offset, Uuid},
+    types::{LeaderEpoch, Monotonic, Offset, Timestamp, Uuid},
 };
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State, metadata_partition};
 use storage::Disk;
@@ -74,6 +74,8 @@ struct Known {
     loaded: Vec<bool>,
     /// Partitions with records that nobody has. The log says so once.
     incomplete: SortedSet<PartitionKey>,
+    /// The copy that was completed last, and when. It may be gone since.
+    last: Option<(Timestamp, PartitionKey, Uuid)>,
     /// Topics that were deleted, and when this node learned of it.
     deleted: SortedMap<Uuid, Monotonic>,
 }
@@ -90,6 +92,21 @@ impl Known {
 
     fn has_copies_of(&self, topic: Uuid) -> bool {
         self.copies.range((topic, 0)..=(topic, i32::MAX)).any(|(_, copies)| copies.iter().next().is_some())
+    }
+
+    /// Of the complete copies, the one that was completed last.
+    fn last_complete(&mut self) -> Option<CopyName> {
+        let find = |known: &Self| {
+            let (_, key, id) = known.last?;
+            let copy = known.copies.get(&key)?.get(id).filter(|copy| copy.state == State::Copied)?;
+            Some(known.name(key, copy))
+        };
+        if self.last.is_some() && find(self).is_none() {
+            let copies = self.copies.iter().flat_map(|(key, copies)| copies.iter().map(|copy| (*key, copy)));
+            let complete = copies.filter(|(_, copy)| copy.state == State::Copied);
+            self.last = complete.map(|(key, copy)| (copy.changed_at, key, copy.id)).max();
+        }
+        find(self)
     }
 
     /// Where the files of a copy are.
@@ -141,7 +158,7 @@ impl Remote {
     pub(super) fn new(disk: &Arc<dyn Disk>, config: &ServerConfig, cluster_id: &str) -> Self {
         let path = config.remote_storage.as_deref();
         Self {
-            folder: path.map(|path| Folder::new(Arc::clone(disk), path, cluster_id)),
+            folder: path.map(|path| Folder::new(Arc::clone(disk), path, config.remote_layout, cluster_id)),
             broker: config.node_id,
             list_partitions: config.remote_list_partitions,
             list_replicas: config.remote_list_replicas,
@@ -185,14 +202,11 @@ impl Remote {
         u64::try_from(replicas.published.layers(&image).int("remote.fetch.max.wait.ms")).unwrap_or(0)
     }
 
-    /// What there should be in the folder: the copy that was completed last, of those that are known.
+    /// What there should be in the folder.
     fn traces(&self, now: Monotonic) -> Traces {
         let is_untouched = self.progress.lock().is_untouched(now);
-        let known = self.known.lock();
-        let copies = known.copies.iter().flat_map(|(key, copies)| copies.iter().map(|copy| (*key, copy)));
-        let complete = copies.filter(|(_, copy)| copy.state == State::Copied);
-        match complete.max_by_key(|(_, copy)| copy.changed_at) {
-            Some((key, copy)) => Traces::Copy(known.name(key, copy)),
+        match self.known.lock().last_complete() {
+            Some(copy) => Traces::Copy(copy),
             None if is_untouched => Traces::None,
             None => Traces::Some,
         }
@@ -220,7 +234,16 @@ impl Remote {
         if !known.names.contains_key(&key.0) {
             known.names.insert(key.0, topic.into());
         }
-        known.copies.entry(key).or_default().replay(record, offset)
+        let completed = match record {
+            Record::Changed { id, to: Some(State::Copied), at } => Some((at, key, id)),
+            _ => None,
+        };
+        let is_news = known.copies.entry(key).or_default().replay(record, offset);
+        // Of two in the same millisecond, the later record counts.
+        if is_news && completed.is_some_and(|(at, ..)| known.last.is_none_or(|(last, ..)| last <= at)) {
+            known.last = completed;
+        }
+        is_news
     }
 
     /// Tells a partition how far its copies reach.

@@ -18,7 +18,10 @@ use protocol::{
 };
 use storage::{
     Disk,
-    disk::{DiskError, DiskFile, DiskLock, Entry, FaultDisk, FileSystem, LockError, MountedDisk, Open, Result},
+    disk::{
+        DiskError, DiskFile, DiskLock, Entry, FaultDisk, FileSystem, LockError, MountedDisk, Open, Result, read_file,
+        write_file,
+    },
     log_dir::make_dirs,
 };
 
@@ -30,6 +33,16 @@ use crate::{
 };
 
 const COPIES: &str = "/archive/kafka-tiered-storage";
+
+/// What the node's own disk has at `/archive`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Beneath {
+    Nothing,
+    /// Apache Kafka creates them while the mount is missing.
+    Directories,
+    /// An operator has copied the store to the new disk, before the last copy was made.
+    OldFolder,
+}
 
 /// What a node sees at `/archive`.
 #[derive(Debug)]
@@ -65,6 +78,18 @@ impl Mount {
     /// Mounts the store. Returns whether it has been away.
     fn come_back(&self) -> bool {
         std::mem::take(&mut *self.away.lock()).start < self.calls.load(Ordering::Relaxed)
+    }
+
+    fn leave(&self, beneath: Beneath) {
+        if beneath != Beneath::Nothing {
+            let dir = Path::new(COPIES).join(&self.store.list(Path::new(COPIES)).expect("the folder")[0].name);
+            make_dirs(&self.beneath, &dir).expect("the disk works");
+        }
+        if beneath == Beneath::OldFolder {
+            let owner = Path::new("/archive/milena.cluster");
+            let text = read_file(&self.store, owner, 1024).expect("there is an owner");
+            write_file(&self.beneath, owner, &text).expect("the disk works");
+        }
     }
 
     /// The names of the files in the store.
@@ -154,22 +179,18 @@ fn wait(node: &TestNode) {
 
 #[test]
 pub(crate) fn no_record_is_lost_whenever_the_mount_goes_and_comes_back() {
-    // Apache Kafka creates its directories beneath a missing mount.
-    for has_directories_beneath in [false, true] {
+    for beneath in [Beneath::Nothing, Beneath::Directories, Beneath::OldFolder] {
         for calls in [1, 4, u64::MAX] {
             for after in 0..40 {
-                let case = format!("away after {after} calls for {calls}, directories: {has_directories_beneath}");
+                let case = format!("away after {after} calls for {calls}, beneath it: {beneath:?}");
                 let (node, mount) = node();
-                if has_directories_beneath {
-                    let dir = Path::new(COPIES).join(&mount.store.list(Path::new(COPIES)).expect("the folder")[0].name);
-                    make_dirs(&mount.beneath, &dir).expect("the disk works");
-                }
+                mount.leave(beneath);
                 mount.go_away(after, calls);
                 write(&node, 2..4);
                 assert!(mount.come_back(), "{case}");
                 wait(&node);
-                let beneath = mount.beneath.list(Path::new("/archive")).expect("the disk works");
-                assert_eq!(beneath.len(), usize::from(has_directories_beneath), "{case}: {beneath:?}");
+                let names = mount.beneath.list(Path::new("/archive")).expect("the disk works");
+                assert_eq!(names.len(), beneath as usize, "{case}: {names:?}");
                 assert_eq!((node.segments("t"), read(&node, 0, 1)), (vec![3], numbers(0..4)), "{case}");
                 // A new replica needs the last one.
                 let files = mount.files();

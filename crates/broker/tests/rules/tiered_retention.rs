@@ -36,7 +36,7 @@ fn retention_needs_no_copy() {
     node.topic("t", 1, &[TIERED[0], TIERED[1], ("remote.log.copy.disable", "true"), ("retention.ms", "1000")]);
     write(&node, "t", 0..4);
     settle(&node);
-    assert_eq!((ends(&node)[0], node.segments("t").len()), (4, 1));
+    assert_eq!((ends(&node)[0], node.segments("t")), (4, vec![4]));
 }
 
 #[test]

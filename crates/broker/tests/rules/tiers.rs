@@ -272,6 +272,10 @@ fn copies_leave_room_for_the_logs() {
     let failure = node.node.replicas.remote.activity.failure().expect("a reason");
     assert!(failure.contains("milena.disk.reserve.bytes"), "{failure}");
     assert_eq!(node.segments("t"), [2, 3]);
+    assert_eq!(alter(&node, &[("remote.log.copy.disable", "true"), ("local.retention.bytes", "-2")]), ErrorCode::NONE);
+    settle(&node);
+    assert_eq!(node.node.replicas.remote.activity.failure(), None, "nothing is to be copied");
+    assert_eq!(alter(&node, &[("remote.log.copy.disable", "false"), ("local.retention.bytes", "0")]), ErrorCode::NONE);
     node.disk.set_capacity(all);
     settle(&node);
     assert_eq!((node.segments("t"), node.node.replicas.remote.activity.failure()), (vec![3], None));
@@ -434,14 +438,72 @@ fn a_segment_whose_copy_was_lost_is_copied_again() {
     settle(&node);
     node.disk.unlink(&copy_at(&node, 2)).expect("the disk works");
     write_file(&node.disk, &copy_at(&node, 4), b"cut").expect("the disk works");
-    let node = node.restart();
-    assert_eq!((ends(&node)[1], alter(&node, &[("local.retention.bytes", "0")])), (1, ErrorCode::NONE));
+    write_file(&node.disk, &copy_at(&node, 5).with_extension("snapshot"), b"").expect("the disk works");
+    assert_eq!(alter(&node, &[("local.retention.bytes", "0")]), ErrorCode::NONE);
     settle(&node);
     assert_eq!((node.segments("t"), node.node.replicas.remote.activity.failure()), (vec![7], None));
-    assert_eq!((copies(&node), read(&node, 0, 0)), (9, numbers(0..8)));
+    assert_eq!((copies(&node), read(&node, 0, 0)), (10, numbers(0..8)));
     // Which of two copies is lost is not in the list.
     let node = node.restart();
     assert_eq!(read(&node, 0, 1), numbers(0..8));
+}
+
+#[test]
+fn a_copy_that_a_consumer_has_missed_is_reported_until_it_is_back() {
+    let node = moved(4);
+    let (path, away) = (copy_at(&node, 0), copy_at(&node, 0).with_extension("away"));
+    node.disk.rename(&path, &away).expect("the disk works");
+    let request = FetchRequest { max_wait_ms: 500, min_bytes: 1, ..fetch_request(&[("t", &[fetch_partition(0, 0)])]) };
+    assert_eq!(only_fetched(node.ask(12, &request)).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+    settle(&node);
+    let failure = node.node.replicas.remote.activity.failure().expect("a reason");
+    assert!(failure.contains(path.to_str().expect("text")), "{failure}");
+    node.disk.rename(&away, &path).expect("the disk works");
+    settle(&node);
+    assert_eq!((node.node.replicas.remote.activity.failure(), read(&node, 0, 0)), (None, numbers(0..4)));
+}
+
+#[test]
+fn a_folder_that_has_lost_the_last_copy_is_used_again_once_an_operator_vouches_for_it() {
+    let node = moved(3);
+    node.disk.unlink(&copy_at(&node, 1)).expect("the disk works");
+    node.produced("t", batch(&["3"]));
+    settle(&node);
+    let failure = node.node.replicas.remote.activity.failure().expect("a reason");
+    assert!(failure.contains("empty the file milena.cluster"), "{failure}");
+    assert_eq!(node.segments("t"), [2, 3]);
+    let owner = Path::new("/archive/milena.cluster");
+    write_file(&node.disk, owner, b"").expect("the disk works");
+    settle(&node);
+    assert_eq!((node.segments("t"), node.node.replicas.remote.activity.failure()), (vec![3], None));
+    assert!(read_file(&node.disk, owner, 1024).expect("it is there").starts_with(b"version=1"));
+}
+
+#[test]
+fn copies_can_be_named_as_by_aivens_plugin() {
+    const CLASS: &str = "remote.log.storage.manager.class.name";
+    let node = moved_with(&[(CLASS, "io.aiven.kafka.tieredstorage.RemoteStorageManager")], 4);
+    let id = node.node.image().topics.id("t").expect("it is there");
+    let extensions = |node: &TestNode| {
+        let files = node.disk.list(Path::new(&format!("/archive/t-{id}/0"))).expect("the partition");
+        files.iter().filter_map(|file| Some(file.name.split_once('.')?.1.to_owned())).collect::<Vec<_>>()
+    };
+    assert_eq!(extensions(&node), ["indexes", "log", "rsm-manifest"].repeat(3));
+    let (disk, settings, now) = node.die();
+    let mut other = settings.clone();
+    other.remove(CLASS);
+    let node = TestNode::open(disk, other, now).expect("it starts");
+    ends(&node);
+    settle(&node);
+    let failure = node.node.replicas.remote.activity.failure().expect("a reason");
+    assert!(failure.contains(&format!("set {CLASS}=io.aiven")), "{failure}");
+
+    let (disk, _, now) = node.die();
+    let node = TestNode::open(disk, settings, now).expect("it starts");
+    assert_eq!(read(&node, 0, 1), numbers(0..4));
+    assert_eq!(alter(&node, &[("retention.ms", "1000")]), ErrorCode::NONE);
+    settle(&node);
+    assert_eq!(extensions(&node), [""; 0]);
 }
 
 #[test]

@@ -28,7 +28,8 @@ pub(super) fn find(config: &ServerConfig, cluster_id: Option<&str>) -> Result<Re
         let home = &config.log_dirs[0];
         fs::create_dir_all(home).with_context(|| format!("cannot create {home}"))?;
     }
-    let found = Restorable::find(&*runtime::Disks::new(config)?.all, Path::new(folder), cluster_id);
+    let found =
+        Restorable::find(&*runtime::Disks::new(config)?.all, Path::new(folder), config.remote_layout, cluster_id);
     let found = found.with_context(|| format!("cannot restore topics from {folder}"))?;
     if let Some(wanted) = cluster_id.filter(|id| *id != found.cluster_id) {
         let id = &found.cluster_id;

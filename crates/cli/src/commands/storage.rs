@@ -96,7 +96,7 @@ pub(crate) async fn run(context: &mut Context, command: &Storage) -> Result<()> 
         }
     };
     let found = inventory.compare(|id| topics.contains(&id), progress)?;
-    show(context, folder, &found)?;
+    show(context, &found)?;
     if !found.missing.is_empty() {
         context.out.flush()?;
         bail!("{store} lacks {}", copies(found.missing.len()));
@@ -104,9 +104,9 @@ pub(crate) async fn run(context: &mut Context, command: &Storage) -> Result<()> 
     Ok(())
 }
 
-fn show(context: &mut Context, folder: &Path, found: &Differences) -> Result<()> {
+fn show(context: &mut Context, found: &Differences) -> Result<()> {
     if context.out.is_json() {
-        let list = |copies: &[StoredCopy]| copies.iter().map(|copy| to_json(copy, folder)).collect::<Vec<_>>();
+        let list = |copies: &[StoredCopy]| copies.iter().map(to_json).collect::<Vec<_>>();
         let Differences { complete, bytes, unlisted, missing, orphaned } = found;
         let found = json!({
             "copies": complete,
@@ -168,7 +168,7 @@ fn table(of: &[StoredCopy]) -> Table {
     table
 }
 
-fn to_json(copy: &StoredCopy, folder: &Path) -> Value {
+fn to_json(copy: &StoredCopy) -> Value {
     json!({
         "topic": copy.topic,
         "partition": copy.partition,
@@ -176,6 +176,6 @@ fn to_json(copy: &StoredCopy, folder: &Path) -> Value {
         "first_offset": copy.base.0,
         "id": copy.id.to_string(),
         "bytes": copy.bytes,
-        "file": copy.path(folder).with_extension("log").display().to_string(),
+        "file": copy.stem.with_extension("log").display().to_string(),
     })
 }

@@ -21,7 +21,7 @@ pub struct StoreFailure {
     pub reason: String,
     /// How long it has lasted.
     pub lasted_ms: u64,
-    /// How long it takes at least until a disk of the broker is full; `None` if nothing is written.
+    /// How long it takes until a disk of the broker is full; `None` if nothing is written.
     pub left_ms: Option<u64>,
 }
 
@@ -45,7 +45,7 @@ pub(super) fn problems(picture: &Picture) -> Vec<Problem> {
     let problem = |(reason, failures): (&str, Vec<(BrokerId, &StoreFailure)>)| {
         let brokers = failures.iter().map(|(id, _)| *id).collect::<Vec<_>>();
         let mut what = say!["tiered storage fails on ", brokers];
-        what.add(say!["disks keep what has no copy, and old records may be out of reach"]);
+        what.add(say!["segments stay on the disks, and old records may be out of reach"]);
         if let Some((left_ms, id)) = failures.iter().filter_map(|(id, failure)| Some((failure.left_ms?, *id))).min() {
             what.add(say!["at this rate, the disks of ", id, format!(" have room for {}", words::duration(left_ms))]);
         }
@@ -54,7 +54,7 @@ pub(super) fn problems(picture: &Picture) -> Vec<Problem> {
             severity: Severity::AtRisk,
             kind: Kind::RemoteStorageFails,
             what,
-            why: say![reason],
+            why: say![format!("reason: {reason}")],
             helps: say!["remove the cause. Copying goes on by itself"],
             since: lasted_ms.map(|ms| Timestamp(picture.taken_at.0.saturating_sub_unsigned(ms))),
         }

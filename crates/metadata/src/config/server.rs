@@ -36,7 +36,7 @@ use super::table::{self, LISTENER_PREFIX};
 use super::value::{self, Address, Voter};
 
 pub(super) use rules::check_dynamic;
-pub use rules::{cordoned_log_dirs, remote_storage};
+pub use rules::{AIVEN_PLUGIN, RemoteLayout, cordoned_log_dirs, remote_storage};
 
 pub use dev::{Dev, DevNode};
 pub use error::ServerConfigError;
@@ -96,6 +96,8 @@ pub struct ServerConfig {
     pub remote_list_partitions: i16,
     /// How many replicas it gets, if there are so many brokers.
     pub remote_list_replicas: i16,
+    /// How the copies in it are named.
+    pub remote_layout: RemoteLayout,
     /// `milena.remote.cache.bytes`
     pub remote_cache_bytes: u64,
     /// From `milena.http.listener`; `None` when empty.
@@ -316,6 +318,7 @@ impl ServerConfig {
             remote_storage: rules::remote_storage(layers),
             remote_list_partitions: rules::remote_list(layers, "num.partitions", 50)?,
             remote_list_replicas: rules::remote_list(layers, "replication.factor", 3)?,
+            remote_layout: rules::remote_layout(layers),
             remote_cache_bytes: layers.long("milena.remote.cache.bytes").unsigned_abs(),
             http_listener: rules::http_listener(layers, "milena.http.listener")?,
             web,

@@ -159,6 +159,7 @@ fn a_copy_that_the_store_lacks_serves_only_if_no_other_does() {
     assert!(copies.set_missing(Uuid([2; 16]), true) && !copies.set_missing(Uuid([2; 16]), true));
     assert_eq!([12, 17].map(|offset| serving(&copies, EPOCHS, offset)), [Some(3), Some(2)]);
     assert_eq!(copies.copied(EPOCHS, Offset(0)..END), Offset(15));
+    assert_eq!([15, 16].map(|end| copies.lost(EPOCHS, Offset(0)..Offset(end)).is_some()), [false, true]);
     assert!(copies.set_missing(Uuid([2; 16]), false));
     assert_eq!((serving(&copies, EPOCHS, 12), copies.copied(EPOCHS, Offset(0)..END)), (Some(2), Offset(20)));
 }

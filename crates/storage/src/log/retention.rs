@@ -166,7 +166,7 @@ impl Log {
         high_watermark: Offset,
     ) -> Result<Option<RetiredSegments>, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
-        let count = self.count_retired(now, high_watermark);
+        let count = self.count_retired(now, high_watermark, self.found);
         let mut count = count.map_err(|error| AppendError::Offline(self.shared.fail(&error)))?;
         if count > 0 && count == self.segments.len() {
             self.roll(self.end.plus(-i64::from(bugs::on("empty-log-goes-back"))), now)?;
@@ -191,7 +191,15 @@ impl Log {
     }
 
     /// How many segments can be removed, starting with the oldest.
-    fn count_retired(&self, now: Timestamp, high_watermark: Offset) -> Result<usize, DiskError> {
+    ///
+    /// # Arguments
+    /// - `copied`: the segments of a tiered log have to stay from here on.
+    pub(super) fn count_retired(
+        &self,
+        now: Timestamp,
+        high_watermark: Offset,
+        copied: Offset,
+    ) -> Result<usize, DiskError> {
         let next = |at: usize| self.segments.get(at + 1).map_or(self.end, |next| next.base);
         let config = &self.config;
         let retention = config.local_retention();
@@ -201,7 +209,7 @@ impl Log {
             if next(at) > high_watermark && !bugs::on("retention-passes-watermark") || last && segment.size == 0 {
                 return Ok(at);
             }
-            let limits = config.delete_old_segments && (config.tiers.is_none() || next(at) <= self.found);
+            let limits = config.delete_old_segments && (config.tiers.is_none() || next(at) <= copied.max(self.start));
             let oversized = limits && segment.size <= excess && segment.size > 0;
             let below_start = !last && next(at) <= self.start.plus(i64::from(bugs::on("retires-one-too-many")));
             if !(oversized || below_start || limits && self.is_too_old(segment, retention.ms, now)?) {

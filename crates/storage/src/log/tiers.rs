@@ -173,6 +173,16 @@ impl Log {
         (self.copied, self.found) = (to, self.found.min(to));
     }
 
+    /// Up to where retention would remove segments now, if their copies are in the store.
+    ///
+    /// # Errors
+    /// [`ReadError::Offline`].
+    pub fn due_to_leave(&self, now: Timestamp, high_watermark: Offset) -> Result<Offset, ReadError> {
+        self.check_open().map_err(ReadError::Offline)?;
+        let count = self.on_disk(self.count_retired(now, high_watermark, self.copied))?;
+        Ok(self.segments.get(count).map_or(self.end, |kept| kept.base))
+    }
+
     /// Notes that this node has seen the copies up to `to` in the store, so that their segments may leave the disk.
     pub fn set_found(&mut self, to: Offset) {
         self.found = to.min(self.copied);

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use protocol::types::{LeaderEpoch, Offset, OffsetRange, Timestamp};
 use replication::remote_log::{PartitionKey, Retention, Segment};
-use storage::{Checkpoint, Log, Obstacle, SealedSegment, txn_index::AbortedTxn};
+use storage::{Log, Obstacle, SealedSegment, txn_index::AbortedTxn};
 
 use super::{Inner, Partition, PartitionConfig, ReadError, Role};
+use crate::replicas::log_dirs::DataDir;
 
 /// What retention of a tiered log depends on.
 pub(crate) struct RetentionView {
@@ -57,9 +58,7 @@ impl Inner {
     /// Takes the store of a new configuration.
     pub(super) fn set_remote(&mut self, config: &PartitionConfig) {
         let was_tiered = std::mem::replace(&mut self.remote, config.remote.clone()).is_some();
-        if let Some(remote) = config.remote.as_ref().filter(|_| !was_tiered && !config.topic.delete_on_disable)
-            && self.log.segment_bases().next() == Some(self.log.start())
-        {
+        if let Some(remote) = config.remote.as_ref().filter(|_| !was_tiered && !config.topic.delete_on_disable) {
             // Metadata from an old backup did not know that the topic was tiered. Its copies are still its history.
             self.log.begin_below(remote.copied_from(self.key(), &epochs(&self.log), self.log.start()));
         }
@@ -107,6 +106,12 @@ impl Partition {
             log.set_found(to);
         }
         log.found() == to
+    }
+
+    /// See [`Log::due_to_leave`]. Nothing leaves a log that cannot be read.
+    pub(crate) fn due_to_leave(&self, now: Timestamp) -> Offset {
+        let inner = self.inner();
+        inner.log.due_to_leave(now, inner.role.high_watermark()).unwrap_or(Offset::ZERO)
     }
 
     /// See [`Log::obstacle`].
@@ -164,18 +169,15 @@ impl Partition {
         }
     }
 
-    /// Moves the start of the log to `to`, and saves it. Returns the start; `None` if it could not be saved.
-    pub(crate) fn expire(&self, to: Offset) -> Option<Offset> {
-        let (start, dir) = {
-            let mut inner = self.inner();
-            if to > inner.log.start() {
-                inner.log.advance_start(to).ok()?;
-                inner.waiters.note();
-            }
-            (inner.log.start(), self.dir()?)
-        };
-        dir.log_dir.save_checkpoint(Checkpoint::LogStart).ok()?;
-        Some(start)
+    /// Moves the start of the log to `to`, unless it is further. Returns the start, and the directory that has to save
+    /// it; `None` if the log is offline.
+    pub(crate) fn expire(&self, to: Offset) -> Option<(Offset, Arc<DataDir>)> {
+        let mut inner = self.inner();
+        if to > inner.log.start() {
+            inner.log.advance_start(to).ok()?;
+            inner.waiters.note();
+        }
+        Some((inner.log.start(), self.dir()?))
     }
 
     /// The aborted transactions on the disk that overlap with `records`, which are in a copy. `None` if the disk no

@@ -4,7 +4,7 @@ use parking_lot::Mutex;
 
 use crate::metrics::Counter;
 
-/// What can fail, the gravest first. Each ends by itself.
+/// What can fail, the gravest first.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::replicas) enum Cause {
     /// The store is out of reach, or lacks a copy.
@@ -12,8 +12,8 @@ pub(in crate::replicas) enum Cause {
     /// The list of copies cannot be read or written.
     List,
     Copying,
-    /// A segment cannot be copied.
-    Segment,
+    /// Something keeps a single partition from working.
+    Partition,
     Deleting,
 }
 
@@ -27,9 +27,9 @@ impl Cause {
             Self::List => ["the list of copies cannot be used", "the list of copies is back"],
             Self::Copying => [
                 "nothing is copied to the remote store, and the disk keeps everything",
-                "segments are copied to the remote store again",
+                "copying to the remote store no longer fails",
             ],
-            Self::Segment => ["a partition is not copied to the remote store", "all partitions can be copied again"],
+            Self::Partition => ["a tiered partition is stuck", "no tiered partition is stuck any more"],
             Self::Deleting => ["copies cannot be deleted from the remote store", "copies are deleted again"],
         }
     }
@@ -75,7 +75,7 @@ impl Activity {
     }
 
     /// Notes that a failure is over, if there was one.
-    pub(super) fn works(&self, cause: Cause) {
+    pub(in crate::replicas) fn works(&self, cause: Cause) {
         if self.failures.lock()[cause as usize].take().is_some() {
             tracing::info!("{}", cause.lines()[1]);
         }

@@ -10,10 +10,10 @@
 //!
 //! Source: Kafka `RemoteLogManager.RLMCopyTask`.
 
-use std::{sync::Arc, task::Poll, task::Waker};
+use std::{collections::VecDeque, sync::Arc, task::Poll, task::Waker};
 
 use protocol::{
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{Monotonic, Now},
 };
 use replication::remote_log::{Copy, PartitionKey, Record, State};
@@ -61,8 +61,11 @@ pub(super) struct Copier {
     tasks: Vec<Task>,
     /// The partitions with a copy under way, and the bytes of the segment.
     busy: SortedMap<PartitionKey, u64>,
-    /// The partition whose turn was last. One that fails or is written quickly must not hold up the others.
-    last: Option<PartitionKey>,
+    /// The partitions that may have a segment to copy. They take turns, so that one that fails or is written quickly
+    /// does not hold up the others.
+    queue: VecDeque<PartitionKey>,
+    /// When to put all partitions into the queue again.
+    due: Monotonic,
     rests_until: Monotonic,
     quota: Quota,
 }
@@ -81,6 +84,7 @@ impl Copier {
     /// Ends a copy, so that the next segment of its partition can follow.
     fn end(&mut self, key: PartitionKey, rests_until: Monotonic) {
         self.busy.remove(&key);
+        self.queue.push_back(key);
         self.rests_until = rests_until;
     }
 }
@@ -117,16 +121,25 @@ impl Remote {
             return Step::Rest(until);
         }
         let interval_ms = self.interval_ms(replicas);
-        let Some((partition, segment)) = self.next_to_copy(replicas, &copier, now) else {
-            copier.rests_until = now.mono.plus_ms(interval_ms);
-            return Step::Rest(copier.rests_until);
+        if copier.due <= now.mono {
+            copier.due = now.mono.plus_ms(interval_ms);
+            let queued: SortedSet<_> = copier.queue.iter().chain(copier.busy.keys()).copied().collect();
+            let keys = replicas.tiered().into_iter().map(|partition| partition.key());
+            copier.queue.extend(keys.filter(|key| !queued.contains(key)));
+        }
+        let Some((partition, segment)) = self.next_to_copy(replicas, &mut copier, now) else {
+            if copier.busy.is_empty() {
+                // What failed before is copied by now, or is no longer for this node to copy.
+                self.activity.works(Cause::Copying);
+            }
+            return Step::Rest(copier.due);
         };
         let (key, size) = (partition.key(), segment.info.size);
         if !copier.busy.is_empty() && copier.busy.values().sum::<u64>() + size > AT_ONCE_MAX {
+            copier.queue.push_front(key);
             return Step::Wait;
         }
         copier.busy.insert(key, size);
-        copier.last = Some(key);
         if let Some(limit) = limit {
             copier.quota.spend(size, limit, now.mono);
         }
@@ -134,7 +147,7 @@ impl Remote {
         let room = copier.busy.values().sum::<u64>().saturating_add(u64::try_from(reserve).unwrap_or(0));
         drop(copier);
         let begun = folder
-            .claim(|| Some(self.traces(now.mono)))
+            .claim(&self.traces(now.mono), true)
             .and_then(|()| folder.check_room(room))
             .and_then(|()| Ok(begin(replicas, &partition, segment, now)?));
         let is_list_behind = !self.progress.lock().is_up_to_date(now.mono);
@@ -144,8 +157,8 @@ impl Remote {
                 copier.tasks.push(task);
                 return Step::Again;
             }
-            // The rest of the list may say that the folder is new.
-            Err(StoreError::Unmounted { .. }) if is_list_behind => {
+            // The rest of the list may say that the folder is new, or that a copy was deleted.
+            Err(StoreError::Unmounted { .. } | StoreError::Outdated { .. }) if is_list_behind => {
                 copier.end(key, now.mono.plus_ms(interval_ms.min(LIST_REST_MS)));
             }
             Err(error) => {
@@ -157,17 +170,18 @@ impl Remote {
         Step::Rest(copier.rests_until)
     }
 
-    /// The next segment that has no copy, of a partition from which nothing is being copied.
-    fn next_to_copy(&self, replicas: &Replicas, copier: &Copier, now: Now) -> Option<(Arc<Partition>, SealedSegment)> {
+    /// The next segment that has no copy. Partitions without one leave the queue.
+    fn next_to_copy(
+        &self,
+        replicas: &Replicas,
+        copier: &mut Copier,
+        now: Now,
+    ) -> Option<(Arc<Partition>, SealedSegment)> {
         let is_next = |partition: &Arc<Partition>| {
-            partition.config().copies()
-                && partition.is_led()
-                && !copier.busy.contains_key(&partition.key())
-                && self.known.lock().is_loaded(partition.key())
+            partition.config().copies() && partition.is_led() && self.known.lock().is_loaded(partition.key())
         };
-        let mut partitions = replicas.tiered();
-        partitions.sort_by_key(|partition| (Some(partition.key()) <= copier.last, partition.key()));
-        partitions.into_iter().filter(is_next).find_map(|partition| {
+        let queued = std::iter::from_fn(|| copier.queue.pop_front());
+        queued.filter_map(|key| replicas.held(key)).filter(is_next).find_map(|partition| {
             // The partition may have been opened after its copies were read.
             self.show_copied(&partition);
             let segment = partition.next_to_copy(now.wall)?;
@@ -186,7 +200,7 @@ impl Remote {
             // There may be more.
             return self.copier.lock().end(key, now.mono);
         }
-        if let Err(error) = folder.put(&task.copy, &task.segment) {
+        if let Err(error) = folder.put(&task.copy, &task.segment, || self.traces(now.mono)) {
             self.activity.copy_errors.add(1);
             // Each attempt has another name, so what is left of this one would only take up space.
             if let Err(error) = folder.discard(&task.copy) {
@@ -195,7 +209,8 @@ impl Remote {
             // Once the log knows of the damage, it does not offer the segment again.
             let is_known = matches!(error, StoreError::Damaged)
                 && replicas.held(key).is_some_and(|partition| replicas.scrub_segment(&partition, task.segment.cursor));
-            if is_known {
+            // Its topic may have been deleted meanwhile.
+            if is_known || replicas.held(key).is_none() {
                 return self.copier.lock().end(key, now.mono);
             }
             self.activity.fails(Cause::Copying, error.to_string());

@@ -16,16 +16,17 @@ use std::{
 };
 
 use protocol::{
-    sorted::SortedSet,
+    sorted::{SortedMap, SortedSet},
     types::{Monotonic, Now, Offset, Uuid},
 };
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State};
+use storage::Checkpoint;
 
 use super::{Remote, activity::Cause, folder::CopyName};
 use crate::{
     answer::Ticket,
     pace::Step,
-    replicas::{Replicas, partition::Partition},
+    replicas::{Replicas, log_dirs::DataDir, partition::Partition},
 };
 
 /// The config with the number of workers.
@@ -59,8 +60,8 @@ pub(super) struct Expirer {
     tasks: Vec<(CopyName, Stage, Ticket<()>)>,
     /// The copies whose files workers are deleting now.
     busy: SortedSet<Uuid>,
-    /// Whether a deletion has failed in this round.
-    has_failed: bool,
+    /// The partitions with a deletion that has failed in this round. The next round finds their copies again.
+    failed: SortedSet<PartitionKey>,
 }
 
 impl Expirer {
@@ -100,7 +101,11 @@ impl Remote {
         if expirer.tasks.len() + expirer.busy.len() >= self.threads(replicas, WORKERS) {
             return Step::Rest(expirer.due);
         }
-        let Some((copy, stage)) = expirer.doomed.pop_front() else { return Step::Rest(expirer.due) };
+        let Expirer { doomed, failed, due, .. } = &mut *expirer;
+        let has_turn = |(copy, stage): &(CopyName, Stage)| *stage != Stage::Delete || !failed.contains(&copy.key);
+        let Some((copy, stage)) = std::iter::from_fn(|| doomed.pop_front()).find(has_turn) else {
+            return Step::Rest(*due);
+        };
         if !expirer.doomed.is_empty() {
             // Another worker may be idle.
             self.expiring.notify_one();
@@ -112,15 +117,13 @@ impl Remote {
             expirer.busy.insert(copy.id);
             drop(expirer);
             self.open.lock().close(copy.id);
-            let deleted = folder.delete(&copy);
+            let deleted = folder.delete(&copy, || self.traces(now.mono));
             expirer = self.expirer.lock();
             expirer.busy.remove(&copy.id);
             if let Err(error) = deleted {
                 self.activity.deletion_errors.add(1);
                 self.activity.fails(Cause::Deleting, error.to_string());
-                // The next round finds them again. Until then, those of other partitions get their turn.
-                expirer.doomed.retain(|(other, stage)| other.key != copy.key || *stage != Stage::Delete);
-                expirer.has_failed = true;
+                expirer.failed.insert(copy.key);
                 return Step::Again;
             }
             tracing::debug!(%copy, "deleted a copy from the remote store");
@@ -136,7 +139,7 @@ impl Remote {
         if is_in_doubt {
             return expirer.doomed.retain(|(_, stage)| *stage == Stage::Delete);
         }
-        if !std::mem::take(&mut expirer.has_failed) && expirer.busy.is_empty() {
+        if std::mem::take(&mut expirer.failed).is_empty() && expirer.busy.is_empty() {
             self.activity.works(Cause::Deleting);
         }
         let under_way: SortedSet<Uuid> =
@@ -157,37 +160,39 @@ impl Remote {
         }
     }
 
-    /// Applies retention to a tiered log that this node leads. Returns its start, once that is saved: otherwise a
-    /// restart would bring the deleted records back.
-    fn expire(&self, replicas: &Replicas, partition: &Partition, now: Now) -> Option<Offset> {
-        let view = partition.retention();
-        let to = {
-            let (known, none) = (self.known.lock(), Copies::default());
-            let (copies, steady) = (known.copies.get(&partition.key()).unwrap_or(&none), replicas.steady_now(now));
-            copies.expired(&view.epochs, view.start, &view.segments, view.retention, view.high_watermark, steady)
+    /// Applies retention to the tiered logs that this node leads, also those without copies. Returns the starts that
+    /// are saved: otherwise a restart would bring the deleted records back.
+    fn expire(&self, replicas: &Replicas, now: Now) -> SortedMap<PartitionKey, Offset> {
+        let (steady, none) = (replicas.steady_now(now), Copies::default());
+        let expire = |partition: Arc<Partition>| {
+            let (key, view) = (partition.key(), partition.is_led().then(|| partition.retention())?);
+            let known = self.known.lock();
+            let copies = known.is_loaded(key).then(|| known.copies.get(&key).unwrap_or(&none))?;
+            let to =
+                copies.expired(&view.epochs, view.start, &view.segments, view.retention, view.high_watermark, steady);
+            drop(known);
+            Some((key, partition.expire(to)?))
         };
-        partition.expire(to)
+        let starts: Vec<_> = replicas.tiered().into_iter().filter_map(expire).collect();
+        // The first call for a directory saves all its starts, and the others find nothing to do.
+        let is_saved = |dir: &DataDir| dir.log_dir.save_checkpoint(Checkpoint::LogStart).is_ok();
+        starts.into_iter().filter(|(_, (_, dir))| is_saved(dir)).map(|(key, (start, _))| (key, start)).collect()
     }
 
-    /// Applies retention to all tiered logs that this node leads, also those without copies. Returns the copies to
-    /// delete.
+    /// Applies retention, and returns the copies to delete.
     fn find_unneeded(&self, replicas: &Replicas, now: Now) -> Vec<(CopyName, Stage)> {
-        let tiered = replicas.tiered();
-        let keys: SortedSet<PartitionKey> = {
+        let starts = self.expire(replicas, now);
+        let keys: Vec<PartitionKey> = {
             let known = self.known.lock();
-            let keys = known.copies.keys().copied().chain(tiered.iter().map(|partition| partition.key()));
-            keys.filter(|key| known.is_loaded(*key)).collect()
+            known.copies.keys().copied().filter(|key| known.is_loaded(*key)).collect()
         };
         let image = replicas.published.image();
         let is_old = |copy: &Copy| now.wall.0 - copy.changed_at.0 > ABANDONED_MS;
         let mut doomed = Vec::new();
-        for key in keys.iter().copied() {
+        for key in keys {
             let led = replicas.held(key).filter(|partition| partition.is_led());
-            let (tiered, off) = match led.as_ref().map(|partition| (partition, partition.config())) {
-                Some((partition, config)) if config.remote.is_some() => (Some(partition), None),
-                other => (None, other.map(|(_, config)| config)),
-            };
-            let start = tiered.and_then(|partition| self.expire(replicas, partition, now));
+            let off = led.as_ref().map(|partition| partition.config()).filter(|config| config.remote.is_none());
+            let start = starts.get(&key).copied();
             let known = self.known.lock();
             let Some(copies) = known.copies.get(&key) else { continue };
             let is_unknown = image.topics.by_id(key.0).is_none() && self.leads_list(replicas, &known, key);

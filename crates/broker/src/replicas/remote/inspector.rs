@@ -1,17 +1,19 @@
-//! Looks for each copy in the store, before its segment leaves this node's disk.
+//! Looks for each copy in the store, right before its segment leaves this node's disk.
 //!
 //! The list says that some leader has completed a copy. It does not say that this node can read it: the node may lack
 //! the mount, or have a folder of its own by mistake, and the store may have lost the file since. So every replica
 //! keeps a segment until it has seen the copy. If the copy is missing, it does not count here, and a leader makes
 //! another.
 //!
-//! The same worker checks the folder and the next segment to copy at every interval, so that operators learn of a
-//! failure before a consumer does.
+//! At every interval, the same worker checks the folder, and collects what keeps single partitions from working. So
+//! operators learn of a failure before a consumer does.
+
+use std::sync::Arc;
 
 use protocol::{
     bugs,
-    sorted::SortedSet,
-    types::{Monotonic, Now},
+    sorted::SortedMap,
+    types::{Monotonic, Now, Offset},
 };
 use replication::remote_log::PartitionKey;
 use storage::Obstacle;
@@ -19,7 +21,7 @@ use storage::Obstacle;
 use super::{
     Remote,
     activity::Cause,
-    folder::{Folder, StoreError, Traces},
+    folder::{Folder, StoreError},
 };
 use crate::{
     pace::Step,
@@ -31,8 +33,8 @@ use crate::{
 pub(super) struct Inspector {
     /// When to look at all partitions again.
     due: Monotonic,
-    /// Partitions that may have copies which this node has not seen.
-    wanted: SortedSet<PartitionKey>,
+    /// Partitions to look at, and up to where their segments are due to leave, if that is known.
+    wanted: SortedMap<PartitionKey, Option<Offset>>,
     /// Whether a look at all partitions is under way, and nothing was wrong so far.
     is_all_well: bool,
     /// When the step began that is under way.
@@ -42,7 +44,7 @@ pub(super) struct Inspector {
 impl Remote {
     /// Lets the worker look at a partition soon.
     pub(super) fn inspect(&self, key: PartitionKey) {
-        self.inspector.lock().wanted.insert(key);
+        self.inspector.lock().wanted.insert(key, None);
         self.inspecting.notify_one();
     }
 
@@ -63,7 +65,11 @@ impl Remote {
         inspector.asks_since = Some(now.mono);
         drop(inspector);
         let outcome = match next {
-            Some(key) => replicas.held(key).map_or(Ok(()), |partition| self.find_next(folder, &partition)),
+            Some((key, until)) => replicas.held(key).map_or(Ok(()), |partition| {
+                self.continue_leader(&partition);
+                let until = until.unwrap_or_else(|| partition.due_to_leave(replicas.steady_now(now)));
+                self.find_next(folder, &partition, until)
+            }),
             None => self.look_at_all(folder, replicas, now),
         };
         let mut inspector = self.inspector.lock();
@@ -85,38 +91,56 @@ impl Remote {
             // A follower has more records by now, so more copies count for it.
             self.show_copied(partition);
         }
-        match partitions.iter().find_map(|partition| obstacle(partition)) {
-            Some(reason) => self.activity.fails(Cause::Segment, reason),
-            None => self.activity.works(Cause::Segment),
+        match partitions.iter().find_map(|partition| obstacle(partition).or_else(|| self.why_stuck(partition))) {
+            Some(reason) => self.activity.fails(Cause::Partition, reason),
+            None => self.activity.works(Cause::Partition),
         }
-        if partitions.is_empty() || !self.known.lock().is_all_loaded() {
+        self.inspector.lock().wanted.extend(partitions.iter().map(|partition| (partition.key(), None)));
+        if partitions.is_empty() || !self.progress.lock().is_up_to_date(now.mono) {
             return Ok(());
         }
-        self.inspector.lock().wanted.extend(partitions.iter().map(|partition| partition.key()));
         // An empty folder is left to the first copy: if the nodes do not share it, only one of them takes its own.
-        folder.claim(|| Some(self.traces(now.mono)).filter(|traces| !matches!(traces, Traces::None)))
+        folder.claim(&self.traces(now.mono), false)?;
+        partitions.iter().try_for_each(|partition| self.find_lost(folder, partition))
     }
 
-    /// Looks for the first copy of a partition that this node has not seen.
-    fn find_next(&self, folder: &Folder, partition: &Partition) -> Result<(), StoreError> {
-        self.continue_leader(partition);
+    /// Looks again for the copies that readers have missed.
+    fn find_lost(&self, folder: &Folder, partition: &Arc<Partition>) -> Result<(), StoreError> {
         let (key, view) = (partition.key(), partition.view());
-        let (copy, end) = {
+        loop {
+            let known = self.known.lock();
+            let lost =
+                known.copies.get(&key).and_then(|copies| copies.lost(&view.epochs, view.start..view.on_disk.start));
+            let Some(copy) = lost.map(|copy| known.name(key, copy)) else { return Ok(()) };
+            drop(known);
+            folder.find(&copy)?;
+            self.set_missing(&copy, false);
+        }
+    }
+
+    /// Looks for the first copy of a partition that this node has not seen, if it begins before `until`.
+    fn find_next(&self, folder: &Folder, partition: &Partition, until: Offset) -> Result<(), StoreError> {
+        let (key, view) = (partition.key(), partition.view());
+        let (copy, end, is_due) = {
             let known = self.known.lock();
             let copies = known.copies.get(&key).filter(|_| known.is_loaded(key));
             let Some(copy) = copies.and_then(|copies| copies.covering(&view.epochs, view.found, view.on_disk.end))
             else {
                 return Ok(());
             };
-            (known.name(key, copy), copy.offsets.end)
+            (known.name(key, copy), copy.offsets.end, view.found < until)
         };
+        // A copy that was missing does not count, so its segment is never due.
+        if !is_due && end <= view.copied {
+            return Ok(());
+        }
         match if bugs::on("listed-copies-are-believed") { Ok(()) } else { folder.find(&copy) } {
             Ok(()) => {
                 if self.set_missing(&copy, false) || view.copied < end {
                     self.show_copied(partition);
                 }
-                if partition.set_found(&view, end) {
-                    self.inspect(key);
+                if is_due && partition.set_found(&view, end) {
+                    self.inspector.lock().wanted.entry(key).or_insert(Some(until));
                 }
                 Ok(())
             }

@@ -1,8 +1,8 @@
 //! The copies that readers use: their indexes are in memory, and their files are open.
 //!
-//! A consumer that reads a topic again reads all its partitions in turn. So the limits are far above the number of
-//! partitions that a node usually leads of one topic: below that, each fetch would open its copy again. Copies that
-//! nobody reads are closed after a while, because an open file keeps a disk from being unmounted.
+//! A consumer that reads a topic again reads all its partitions in turn. If their copies do not fit, each fetch opens
+//! its copy again, so the limits allow for some hundreds. Copies that nobody reads are closed after a while, because an
+//! open file keeps a disk from being unmounted.
 //!
 //! Source: Kafka `RemoteIndexCache`.
 
@@ -20,7 +20,7 @@ use super::folder::CopyName;
 const OPEN_MAX: usize = 512;
 
 /// The memory for their indexes. Those of a segment of 1 GiB take 1.5 MiB with batches of 16 KiB, and at most 6 MiB.
-const INDEXES_MAX: usize = 256 << 20;
+const INDEXES_MAX: usize = 512 << 20;
 
 /// The memory for the lists of aborted transactions.
 const ABORTED_MAX: usize = 64 << 20;

@@ -1,8 +1,7 @@
 //! How long the disks last while the store fails.
 //!
-//! A disk keeps every segment whose copy this node has not seen. So these bytes grow as fast as producers write, and
-//! the disk is full when they have taken its free space. That is the earliest time: segments that had copies before
-//! still leave the disk.
+//! A disk keeps every segment whose copy this node cannot see. So these bytes grow as fast as producers write, and the
+//! disk is full when they have taken its free space.
 //!
 //! A store may also fail by never answering, as a file server does. Then the workers that call it say nothing, so this
 //! runs in the worker that never does.
@@ -31,7 +30,7 @@ pub struct Failure {
     pub reason: String,
     /// For how long something has been wrong.
     pub lasted: Duration,
-    /// How long it takes at least until a disk is full; `None` if nothing is written.
+    /// How long it takes until a disk is full; `None` if nothing is written.
     pub left: Option<Duration>,
 }
 

@@ -81,6 +81,15 @@ impl Remote {
         self.begin(partition, state);
     }
 
+    /// Why a leader cannot begin behind its copies, and so serves nobody.
+    pub(super) fn why_stuck(&self, partition: &Partition) -> Option<String> {
+        let reason = self.beginners.lock().stuck.get(&partition.key()).cloned()?;
+        let name = format!("{}-{}", partition.topic(), partition.index());
+        partition
+            .lacks_records()
+            .then(|| format!("{name} has a new disk, and cannot continue behind its copies: {reason}"))
+    }
+
     /// Lets the next follower begin. Returns `false` if there is none.
     pub(super) fn begin_next(&self, replicas: &Replicas, now: Now) -> bool {
         let Some((key, state)) = self.beginners.lock().wanted.pop_first() else { return false };

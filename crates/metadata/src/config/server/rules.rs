@@ -195,6 +195,23 @@ pub(super) fn http_listener(layers: BrokerLayers<'_>, name: &str) -> Result<Opti
 /// Apache Kafka's plugin that keeps segments in a folder.
 const LOCAL_TIERED_STORAGE: &str = "org.apache.kafka.server.log.remote.storage.LocalTieredStorage";
 
+/// Aiven's plugin for Apache Kafka, which keeps segments in object stores.
+pub const AIVEN_PLUGIN: &str = "io.aiven.kafka.tieredstorage.RemoteStorageManager";
+
+/// How the copies in the remote store are named: as by one of two plugins for Apache Kafka.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RemoteLayout {
+    /// `LocalTieredStorage`
+    Local,
+    /// [`AIVEN_PLUGIN`]
+    Aiven,
+}
+
+pub(super) fn remote_layout(layers: BrokerLayers<'_>) -> RemoteLayout {
+    let class = layers.string("remote.log.storage.manager.class.name");
+    if class.is_some_and(|class| class == AIVEN_PLUGIN) { RemoteLayout::Aiven } else { RemoteLayout::Local }
+}
+
 /// The folder or URL of the remote store: `milena.remote.storage`, or the folder of Apache Kafka's plugin.
 #[must_use]
 pub fn remote_storage(layers: BrokerLayers<'_>) -> Option<String> {
@@ -219,16 +236,20 @@ pub(super) fn remote_list(layers: BrokerLayers<'_>, name: &str, default: i16) ->
 fn check_remote_storage(layers: BrokerLayers<'_>, broken: &mut Broken) {
     let class = layers.string("remote.log.storage.manager.class.name").filter(|class| !class.is_empty());
     broken.unless(
-        class.is_none_or(|class| class == LOCAL_TIERED_STORAGE),
+        class.is_none_or(|class| class == LOCAL_TIERED_STORAGE || class == AIVEN_PLUGIN),
         format!(
-            "remote.log.storage.manager.class.name must be {LOCAL_TIERED_STORAGE} or unset: Milena has no plugins. Set \
-             milena.remote.storage to a folder instead"
+            "remote.log.storage.manager.class.name must be {LOCAL_TIERED_STORAGE}, {AIVEN_PLUGIN} or unset: Milena has no \
+             plugins, and knows only how these two name their files"
         ),
     );
-    broken.unless(
-        !layers.boolean("remote.log.storage.system.enable") || remote_storage(layers).is_some(),
-        "remote.log.storage.system.enable needs a folder: set milena.remote.storage or rsm.config.dir",
-    );
+    if remote_layout(layers) == RemoteLayout::Aiven {
+        check_aiven(layers, broken);
+    } else {
+        broken.unless(
+            !layers.boolean("remote.log.storage.system.enable") || remote_storage(layers).is_some(),
+            "remote.log.storage.system.enable needs a folder: set milena.remote.storage or rsm.config.dir",
+        );
+    }
     if let Some(store) = remote_storage(layers) {
         // The node would take a folder such as `archive-1` for a partition that nobody needs.
         let around = log_dirs(layers).unwrap_or_default().into_iter().find(|dir| Path::new(&store).starts_with(dir));
@@ -252,6 +273,36 @@ fn check_remote_storage(layers: BrokerLayers<'_>, broken: &mut Broken) {
             ),
         );
     }
+}
+
+/// Checks that this node can use the store of Aiven's plugin.
+fn check_aiven(layers: BrokerLayers<'_>, broken: &mut Broken) {
+    let get = |name: &str| of_plugin(layers, "remote.log.storage.manager.impl.prefix", name);
+    let is_on = |name| get(name).is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    broken.unless(
+        !is_on("compression.enabled")
+            && !is_on("encryption.enabled")
+            && get("segment.format").is_none_or(|format| format.eq_ignore_ascii_case("kafka")),
+        "Milena cannot read segments that Aiven's plugin has compressed, encrypted or turned into Iceberg tables",
+    );
+    let prefix = get("key.prefix").unwrap_or_default();
+    broken
+        .unless(prefix.is_empty() || prefix.ends_with('/'), "key.prefix of Aiven's plugin must be empty or end with /");
+    let places =
+        [("s3://", "s3.bucket.name"), ("gs://", "gcs.bucket.name"), ("az://", "azure.container.name"), ("", "root")];
+    let place = places.into_iter().find_map(|(scheme, name)| Some((scheme, get(&format!("storage.{name}"))?)));
+    let its = place.map(|(scheme, bucket)| format!("{scheme}{}/{prefix}", bucket.trim_end_matches('/')));
+    let its = its.as_deref().map(|url| url.trim_end_matches('/'));
+    // The address and the credentials are not taken from the plugin's lines, so the operator has to say it on purpose.
+    let ours = layers.string("milena.remote.storage").filter(|ours| !ours.is_empty());
+    broken.unless(
+        ours.is_some_and(|ours| its.is_none_or(|its| its == ours.trim_end_matches('/'))),
+        format!(
+            "to use the store of Aiven's plugin, set milena.remote.storage={}, and give this process the credentials, \
+             region and endpoint in its environment",
+            its.unwrap_or("s3://bucket/prefix")
+        ),
+    );
 }
 
 /// How the URLs of S3, Google Cloud Storage and Azure begin.

@@ -8,7 +8,7 @@ configs! { pub(super) static REMOTE, Kafka:
     "remote.log.storage.system.enable", Boolean, "false", Any, ReadOnly, Works,
         "Whether old segments can be moved to remote storage.";
     "remote.log.storage.manager.class.name", String, none, NonEmpty, ReadOnly, Works,
-        "Plugin class that stores segments remotely.";
+        "Plugin class that stores segments remotely. Milena runs no plugin, and only names its files as that one does.";
     "remote.log.storage.manager.class.path", String, none, Any, ReadOnly, NoEffectYet,
         "Where that plugin is loaded from.";
     "remote.log.storage.manager.impl.prefix", String, "rsm.config.", NonEmpty, ReadOnly, Works,

@@ -82,8 +82,7 @@ pub struct OfAPlugin {
 
 const AUTHORIZER: &str = "for the authorizer; without authorizer.class.name, every client may do everything";
 const JMX: &str = "for JMX, which is not supported; milena.http.listener serves the metrics";
-const TIERED: &str = "for a plugin of tiered storage. Milena has none, and reads only the folder and the numbers of \
-                      partitions and replicas of __remote_log_metadata";
+const TIERED: &str = "for a plugin of tiered storage, which Milena does not run";
 
 pub(super) const OF_PLUGINS: &[OfAPlugin] = &[
     OfAPlugin { name: "allow.everyone.if.no.acl.found", purpose: AUTHORIZER },

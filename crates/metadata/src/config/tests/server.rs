@@ -216,6 +216,15 @@ fn what_milena_lacks_is_never_called_unknown() {
 fn what_a_promise_depends_on_is_refused_unless_at_its_default() {
     refused("remote.log.storage.system.enable=true", "needs a folder");
     refused("remote.log.storage.manager.class.name=org.acme.Store", "Milena has no plugins");
+    let aiven = "remote.log.storage.manager.class.name=io.aiven.kafka.tieredstorage.RemoteStorageManager\n\
+                 rsm.config.storage.s3.bucket.name=b\nrsm.config.key.prefix=k/\n";
+    refused(aiven, "set milena.remote.storage=s3://b/k,");
+    refused(&format!("{aiven}milena.remote.storage=s3://b"), "set milena.remote.storage=s3://b/k,");
+    let aiven = format!("{aiven}milena.remote.storage=s3://b/k/\n");
+    assert_eq!(config(&aiven).remote_layout, crate::config::server::RemoteLayout::Aiven);
+    refused(&format!("{aiven}rsm.config.compression.enabled=true"), "compressed");
+    refused(&format!("{aiven}rsm.config.encryption.enabled=TRUE"), "encrypted");
+    refused(&aiven.replace("prefix=k/", "prefix=k"), "end with /");
     refused("milena.remote.storage=hdfs://host/archive", "s3://bucket/prefix");
     refused("milena.remote.storage=s3://", "must name a bucket");
     refused("milena.remote.storage=s3://bucket/../other", "relative");

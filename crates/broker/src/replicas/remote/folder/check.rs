@@ -10,9 +10,9 @@ use protocol::{
     types::{Offset, Uuid},
 };
 use replication::remote_log::{Record, State};
-use storage::{Disk, DiskError, disk::read_file};
+use storage::{Disk, DiskError};
 
-use super::{COPIES, FILES, OWNER, StoreError, parse_owner, restore::parse_dir};
+use super::{StoreError, layout::Layout, owner::Owner};
 
 /// A copy of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,15 +26,8 @@ pub struct StoredCopy {
     pub bytes: u64,
     /// Whether it has a list of aborted transactions.
     pub has_aborted: bool,
-}
-
-impl StoredCopy {
-    /// The name of its files without their extensions.
-    #[must_use]
-    pub fn path(&self, folder: &Path) -> PathBuf {
-        let Self { topic, topic_id, partition, base, id, .. } = self;
-        folder.join(COPIES).join(format!("{topic}-{partition}-{topic_id}/{:020}-{id}", base.0))
-    }
+    /// The path of its files, without their extensions.
+    pub stem: PathBuf,
 }
 
 /// What a folder and the list of copies have.
@@ -42,6 +35,7 @@ impl StoredCopy {
 pub struct Inventory<'a> {
     disk: &'a dyn Disk,
     folder: &'a Path,
+    layout: Layout,
     /// The copies of which it has any file, and the extensions of these.
     files: SortedMap<Uuid, (StoredCopy, Vec<&'static str>)>,
     /// All copies that were ever listed; `None` if they were deleted.
@@ -69,29 +63,22 @@ impl<'a> Inventory<'a> {
     /// # Errors
     /// The folder cannot be read, or is not that of this cluster.
     pub fn read(disk: &'a dyn Disk, folder: &'a Path, cluster_id: &str) -> Result<Self, StoreError> {
-        let owner = match read_file(disk, &folder.join(OWNER), 1024) {
-            Err(error) if error.is_missing() => None,
-            read => parse_owner(&read?),
+        let layout = match Owner::read(disk, folder)? {
+            Owner::Cluster(id, layout) if id == cluster_id => Layout(layout),
+            Owner::Cluster(id, _) => return Err(StoreError::OtherCluster { folder: folder.to_owned(), id }),
+            Owner::Unfinished | Owner::Nobody => return Err(StoreError::Unmounted { folder: folder.to_owned() }),
         };
-        match owner {
-            None => return Err(StoreError::Unmounted { folder: folder.to_owned() }),
-            Some(id) if id != cluster_id => return Err(StoreError::OtherCluster { folder: folder.to_owned(), id }),
-            Some(_) => {}
-        }
-        let (root, mut files) = (folder.join(COPIES), SortedMap::<Uuid, (StoredCopy, Vec<_>)>::new());
-        for entry in disk.list(&root)?.into_iter().filter(|entry| entry.is_dir) {
-            let Some((topic, partition, topic_id)) = parse_dir(&entry.name) else { continue };
-            for file in disk.list(&root.join(&entry.name))? {
-                let Some((stem, extension)) = file.name.split_once('.') else { continue };
-                let Some(extension) = FILES.into_iter().find(|known| *known == extension) else { continue };
-                let Some((base, id)) = stem.split_once('-') else { continue };
-                let (Ok(base), Ok(id)) = (base.parse().map(Offset), id.parse()) else { continue };
-                let topic = topic.to_owned();
-                let copy = StoredCopy { topic, topic_id, partition, base, id, bytes: 0, has_aborted: false };
+        let mut files = SortedMap::<Uuid, (StoredCopy, Vec<_>)>::new();
+        for dir in layout.partitions(disk, folder)? {
+            for file in disk.list(&dir.path)? {
+                let Some((base, id, extension)) = layout.parse_file(&file.name) else { continue };
+                let (topic, topic_id, partition) = (dir.topic.clone(), dir.topic_id, dir.index);
+                let stem = dir.path.join(&file.name).with_extension("");
+                let copy = StoredCopy { topic, topic_id, partition, base, id, bytes: 0, has_aborted: false, stem };
                 files.entry(id).or_insert((copy, Vec::new())).1.push(extension);
             }
         }
-        Ok(Self { disk, folder, files, listed: SortedMap::new() })
+        Ok(Self { disk, folder, layout, files, listed: SortedMap::new() })
     }
 
     /// Applies the value of a record in `__remote_log_metadata`.
@@ -99,7 +86,9 @@ impl<'a> Inventory<'a> {
         match Record::decode(value) {
             Some(((topic_id, partition), topic, Record::Began(copy))) => {
                 let (base, id, bytes) = (copy.offsets.start, copy.id, copy.size.into());
-                let stored = StoredCopy { topic, topic_id, partition, base, id, bytes, has_aborted: copy.has_aborted };
+                let (stem, has_aborted) =
+                    (self.layout.stem(self.folder, &topic, (topic_id, partition), base, id), copy.has_aborted);
+                let stored = StoredCopy { topic, topic_id, partition, base, id, bytes, has_aborted, stem };
                 self.listed.entry(id).or_insert(Some((stored, copy.state)));
             }
             Some((_, _, Record::Changed { id, to, .. })) => match (self.listed.get_mut(&id), to) {
@@ -124,17 +113,13 @@ impl<'a> Inventory<'a> {
         is_known: impl Fn(Uuid) -> bool,
         mut progress: impl FnMut(usize, usize),
     ) -> Result<Differences, DiskError> {
-        let size =
-            |copy: &StoredCopy, extension| match self.disk.size(&copy.path(self.folder).with_extension(extension)) {
-                Err(error) if error.is_missing() => Ok(None),
-                size => size.map(Some),
-            };
+        let size = |copy: &StoredCopy, extension| match self.disk.size(&copy.stem.with_extension(extension)) {
+            Err(error) if error.is_missing() => Ok(None),
+            size => size.map(Some),
+        };
         let is_whole = |copy: &StoredCopy| {
             let seen = self.files.get(&copy.id).map_or(&[][..], |(_, extensions)| extensions);
-            // Without indexes, a copy can be read all the same.
-            let needed =
-                ["leader_epoch_checkpoint", "snapshot"].into_iter().chain(copy.has_aborted.then_some("txnindex"));
-            for extension in needed.filter(|extension| !seen.contains(extension)) {
+            for extension in self.layout.needed(copy.has_aborted).filter(|extension| !seen.contains(extension)) {
                 if size(copy, extension)?.is_none() {
                     return Ok(false);
                 }

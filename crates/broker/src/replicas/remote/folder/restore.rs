@@ -20,13 +20,13 @@
 //!
 //! A partition without copies is not in the folder. So the topic has no partitions behind the last one with a copy.
 
-use std::{fmt, path::Path};
+use std::{fmt, io, path::Path};
 
 use metadata::{
     MetadataRecord,
-    config::ResourceType,
+    config::{ResourceType, server::RemoteLayout},
     image::directory,
-    topic_name::{self, REMOTE_LOG_METADATA},
+    topic_name::REMOTE_LOG_METADATA,
 };
 use protocol::{
     hash::murmur2,
@@ -39,7 +39,7 @@ use replication::remote_log::{Copies, Copy, Epochs, PartitionKey, Record, State,
 use storage::{
     Checkpoint, Disk, DiskError, PARTITION_METADATA,
     checkpoint::format_offsets,
-    disk::{Open, read_exact, read_file, replace_file},
+    disk::{Open, read_exact, replace_file},
     epochs::{self, LeaderEpochs},
     index::SegmentIndex,
     log_dir::make_dirs,
@@ -47,7 +47,11 @@ use storage::{
     producer_state::ProducerStates,
 };
 
-use super::{COPIES, INDEX_MAX, OWNER, parse_owner};
+use super::{
+    StoreError,
+    layout::{Layout, Part, PartitionDir},
+    owner::{OWNER, Owner},
+};
 
 /// How many partitions the list of copies gets, as in Apache Kafka.
 const LIST_PARTITIONS: i32 = 50;
@@ -57,8 +61,6 @@ const REPLICAS: usize = 3;
 const BATCH: usize = 1000;
 /// The lost records may have had later producer ids than the copies.
 const SKIPPED_PRODUCER_IDS: i64 = 1_000_000;
-/// The characters of an id.
-const ID: usize = 22;
 
 /// Why nothing can be restored.
 #[derive(Debug)]
@@ -67,7 +69,7 @@ pub enum RestoreError {
     NoOwner,
     /// There is no complete copy.
     Nothing,
-    Disk(DiskError),
+    Store(StoreError),
 }
 
 impl fmt::Display for RestoreError {
@@ -78,7 +80,7 @@ impl fmt::Display for RestoreError {
                 f.write_str("For a folder of Apache Kafka, use `milena format --restore` with --cluster-id")
             }
             Self::Nothing => f.write_str("the folder has no complete copy of a segment"),
-            Self::Disk(error) => error.fmt(f),
+            Self::Store(error) => error.fmt(f),
         }
     }
 }
@@ -87,7 +89,7 @@ impl std::error::Error for RestoreError {}
 
 impl From<DiskError> for RestoreError {
     fn from(error: DiskError) -> Self {
-        Self::Disk(error)
+        Self::Store(error.into())
     }
 }
 
@@ -139,19 +141,23 @@ impl Restorable {
     ///
     /// # Errors
     /// [`RestoreError`]
-    pub fn find(disk: &dyn Disk, folder: &Path, cluster_id: Option<&str>) -> Result<Self, RestoreError> {
-        let owner = match read_file(disk, &folder.join(OWNER), 1024) {
-            Err(error) if error.is_missing() => None,
-            read => parse_owner(&read?),
+    pub fn find(
+        disk: &dyn Disk,
+        folder: &Path,
+        layout: RemoteLayout,
+        cluster_id: Option<&str>,
+    ) -> Result<Self, RestoreError> {
+        let cluster_id = match Owner::read(disk, folder)? {
+            Owner::Cluster(id, its) if its == layout => id,
+            Owner::Cluster(_, layout) => {
+                return Err(RestoreError::Store(StoreError::OtherLayout { folder: folder.to_owned(), layout }));
+            }
+            Owner::Unfinished | Owner::Nobody => cluster_id.ok_or(RestoreError::NoOwner)?.to_owned(),
         };
-        let cluster_id = owner.or(cluster_id.map(str::to_owned)).ok_or(RestoreError::NoOwner)?;
         let mut found = Self { cluster_id, warnings: Vec::new(), topics: SortedMap::new() };
-        let root = folder.join(COPIES);
-        for entry in disk.list(&root)?.into_iter().filter(|entry| entry.is_dir) {
-            let Some((name, index, id)) = parse_dir(&entry.name) else { continue };
-            let Some(partition) = read_partition(disk, &root.join(&entry.name), &mut found.warnings)? else { continue };
-            let topic =
-                found.topics.entry(name.to_owned()).or_insert_with(|| Topic { id, partitions: SortedMap::new() });
+        for PartitionDir { topic: name, topic_id: id, index, path } in Layout(layout).partitions(disk, folder)? {
+            let Some(partition) = read_partition(disk, Layout(layout), &path, &mut found.warnings)? else { continue };
+            let topic = found.topics.entry(name.clone()).or_insert_with(|| Topic { id, partitions: SortedMap::new() });
             if topic.id != id {
                 // The topic was deleted and created again, and the copies of the first one were not deleted yet.
                 let newest = |partitions: &SortedMap<i32, Partition>| partitions.values().map(Partition::newest).max();
@@ -336,26 +342,25 @@ fn log_of(values: &[Vec<u8>], now: Timestamp) -> Vec<u8> {
     bytes
 }
 
-/// Splits `orders-0-MWJ6HFTfRYy67jzwZdeqSQ`. Ids may contain hyphens too.
-pub(super) fn parse_dir(name: &str) -> Option<(&str, i32, Uuid)> {
-    let (partition, id) = name.split_at_checked(name.len().checked_sub(ID)?)?;
-    let (topic, index) = partition.strip_suffix('-')?.rsplit_once('-')?;
-    let index = index.parse().ok().filter(|index| *index >= 0)?;
-    topic_name::check(topic).ok()?;
-    Some((topic, index, id.parse().ok()?))
-}
-
 /// Reads what there is of a partition; `None` if no copy is complete.
-fn read_partition(disk: &dyn Disk, dir: &Path, warnings: &mut Vec<String>) -> Result<Option<Partition>, DiskError> {
+fn read_partition(
+    disk: &dyn Disk,
+    layout: Layout,
+    dir: &Path,
+    warnings: &mut Vec<String>,
+) -> Result<Option<Partition>, DiskError> {
     let mut found: Vec<(Copy, LeaderEpochs)> = Vec::new();
     for entry in disk.list(dir)? {
-        // This file is written last, and deleted first.
-        let Some(stem) = entry.name.strip_suffix(".snapshot") else { continue };
-        let Some((base, id)) = stem.split_once('-') else { continue };
-        let (Ok(base), Ok(id)) = (base.parse().map(Offset), id.parse()) else { continue };
-        match read_copy(disk, &dir.join(stem), base, id)? {
-            Some(copy) => found.push(copy),
-            None => warnings.push(format!("{} is damaged and is left out", dir.join(stem).display())),
+        let is_last = |(_, _, extension): &(_, _, &str)| layout.files().last() == Some(extension);
+        let Some((base, id, _)) = layout.parse_file(&entry.name).filter(is_last) else { continue };
+        let stem = dir.join(&entry.name).with_extension("");
+        match read_copy(disk, layout, &stem, base, id) {
+            Ok(Some(copy)) => found.push(copy),
+            Ok(None) => warnings.push(format!("{} is damaged and is left out", stem.display())),
+            Err(error) if error.is_missing() || error.source.kind() == io::ErrorKind::InvalidData => {
+                warnings.push(format!("a copy is left out: {error}"));
+            }
+            Err(error) => return Err(error),
         }
     }
     // A leader that lost its records to another one may have copied them before.
@@ -363,8 +368,9 @@ fn read_partition(disk: &dyn Disk, dir: &Path, warnings: &mut Vec<String>) -> Re
         return Ok(None);
     };
     let end = last.offsets.end;
-    let snapshot = dir.join(format!("{:020}-{}.snapshot", last.offsets.start.0, last.id));
-    let producers = ProducerStates::from_snapshot(&read_file(disk, &snapshot, INDEX_MAX)?).unwrap_or_default();
+    let stem = dir.join(format!("{:020}-{}", last.offsets.start.0, last.id));
+    let snapshot = layout.read(disk, &stem, &[Part::Producers])?.remove(0)?;
+    let producers = ProducerStates::from_snapshot(&snapshot).unwrap_or_default();
     let last_producer = producers.producers().keys().max().copied();
     let of_log: Vec<_> = epochs.entries().iter().map(|entry| (entry.epoch, entry.start)).collect();
     let start = start(found.iter().map(|(copy, _)| copy), &of_log, last.offsets.start);
@@ -393,18 +399,18 @@ fn start<'a>(found: impl Iterator<Item = &'a Copy>, epochs: Epochs<'_>, last: Of
 }
 
 /// Reads about a copy. `stem` is the path of its files, without the extension. `None` if it is damaged.
-fn read_copy(disk: &dyn Disk, stem: &Path, base: Offset, id: Uuid) -> Result<Option<(Copy, LeaderEpochs)>, DiskError> {
-    let path = |extension: &str| stem.with_extension(extension);
-    let read = |extension| match read_file(disk, &path(extension), INDEX_MAX) {
-        Err(error) if error.is_missing() => Ok(Vec::new()),
-        read => read,
-    };
-    let file = match disk.open(&path("log"), Open::ReadOnly) {
-        Err(error) if error.is_missing() => return Ok(None),
-        file => file?,
-    };
+fn read_copy(
+    disk: &dyn Disk,
+    layout: Layout,
+    stem: &Path,
+    base: Offset,
+    id: Uuid,
+) -> Result<Option<(Copy, LeaderEpochs)>, DiskError> {
+    let parts = layout.read(disk, stem, &[Part::Offsets, Part::Times, Part::Aborted, Part::Epochs])?;
+    let [offsets, times, aborted, epochs] = [0, 1, 2, 3].map(|at| parts[at].as_deref().unwrap_or_default());
+    let file = disk.open(&stem.with_extension("log"), Open::ReadOnly)?;
     let size = file.size()?;
-    let index = SegmentIndex::from_bytes(&read("index")?, &read("timeindex")?, size).unwrap_or_default();
+    let index = SegmentIndex::from_bytes(offsets, times, size).unwrap_or_default();
     // The index leads to one of the last batches.
     let mut position = index.offsets.last().map_or(0, |entry| u64::from(entry.position));
     let mut newest = index.times.last().map_or(Timestamp::NONE, |entry| entry.timestamp);
@@ -420,7 +426,7 @@ fn read_copy(disk: &dyn Disk, stem: &Path, base: Offset, id: Uuid) -> Result<Opt
         (end, newest) = (header.next_offset(), newest.max(header.max_timestamp));
         position += header.size() as u64;
     }
-    let Ok(epochs) = LeaderEpochs::from_bytes(&read("leader_epoch_checkpoint")?) else { return Ok(None) };
+    let Ok(epochs) = LeaderEpochs::from_bytes(epochs) else { return Ok(None) };
     let entries = epochs.entries();
     let first = entries.partition_point(|entry| entry.start <= base).saturating_sub(1);
     let copy = Copy {
@@ -429,7 +435,7 @@ fn read_copy(disk: &dyn Disk, stem: &Path, base: Offset, id: Uuid) -> Result<Opt
         epochs: entries[first..].iter().map(|entry| (entry.epoch, entry.start.max(base))).collect(),
         newest,
         size: u32::try_from(size).unwrap_or(u32::MAX),
-        has_aborted: !read("txnindex")?.is_empty(),
+        has_aborted: !aborted.is_empty(),
         state: State::Copying,
         changed_at: newest,
     };

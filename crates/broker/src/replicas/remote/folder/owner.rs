@@ -1,0 +1,133 @@
+//! Whether a folder is the one with this cluster's copies.
+//!
+//! `milena.cluster` names the owner. If it is missing, a disk may not be mounted. Then nothing counts as lost, and
+//! nothing is copied: what is written beneath a mount is out of reach once the disk is there again.
+//!
+//! The file alone proves little. An operator who has moved the store to a new disk often leaves the old folder beneath
+//! the mount. So the folder must also have the copy that was completed last. If that one is really lost, the operator
+//! empties the file to vouch for the folder. The node fills it again once the folder has the last copy.
+
+use std::path::Path;
+
+use metadata::config::server::RemoteLayout;
+use protocol::bugs;
+use storage::{Disk, DiskError, disk::read_file, log_dir::make_dirs};
+
+use super::{CopyName, Folder, StoreError};
+
+/// The name of the file.
+pub(super) const OWNER: &str = "milena.cluster";
+
+/// The line that it has if the copies are named as by Aiven's plugin.
+const AIVEN: &str = "layout=aiven";
+
+/// What the list of copies says about the folder.
+#[derive(Clone, Debug)]
+pub(in crate::replicas::remote) enum Traces {
+    /// This copy was completed last.
+    Copy(CopyName),
+    /// No copy is complete, but there have been some; or the list has not been read to its end.
+    Some,
+    /// Nothing was ever copied.
+    None,
+}
+
+/// What the file says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Owner {
+    Cluster(String, RemoteLayout),
+    /// An operator has emptied the file, or a power cut has torn it.
+    Unfinished,
+    Nobody,
+}
+
+impl Owner {
+    /// Reads the file. A person may have written it, with any editor.
+    pub(super) fn read(disk: &dyn Disk, folder: &Path) -> Result<Self, DiskError> {
+        let bytes = match read_file(disk, &folder.join(OWNER), 1024) {
+            Err(error) if error.is_missing() => return Ok(Self::Nobody),
+            read => read?,
+        };
+        let text = String::from_utf8_lossy(&bytes);
+        let mut lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+        let layout = if lines.clone().any(|line| line == AIVEN) { RemoteLayout::Aiven } else { RemoteLayout::Local };
+        Ok(match lines.find_map(|line| line.strip_prefix("cluster.id=")).map(str::trim) {
+            None | Some("") => Self::Unfinished,
+            Some(id) => Self::Cluster(id.chars().take(64).collect(), layout),
+        })
+    }
+}
+
+impl Folder {
+    /// The owner, unless it is another cluster.
+    fn owner(&self) -> Result<Owner, StoreError> {
+        let folder = || self.root.clone();
+        match Owner::read(&*self.disk, &self.root)? {
+            Owner::Cluster(id, layout) if id == self.cluster_id && layout != self.layout.0 => {
+                Err(StoreError::OtherLayout { folder: folder(), layout })
+            }
+            Owner::Cluster(id, _) if id.len() < self.cluster_id.len() && self.cluster_id.starts_with(&id) => {
+                Ok(Owner::Unfinished)
+            }
+            Owner::Cluster(id, _) if id != self.cluster_id => Err(StoreError::OtherCluster { folder: folder(), id }),
+            owner => Ok(owner),
+        }
+    }
+
+    /// Checks that the folder is there and belongs to this cluster.
+    pub(super) fn check(&self, traces: &Traces) -> Result<(), StoreError> {
+        self.judge(&self.owner()?, traces)
+    }
+
+    fn judge(&self, owner: &Owner, traces: &Traces) -> Result<(), StoreError> {
+        match (owner, traces) {
+            (Owner::Nobody, _) => Err(StoreError::Unmounted { folder: self.root.clone() }),
+            (Owner::Cluster(..), Traces::Copy(copy)) if !bugs::on("old-folders-count") && !self.has(copy)? => {
+                Err(StoreError::Outdated { file: self.path(copy, "log") })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn has(&self, copy: &CopyName) -> Result<bool, DiskError> {
+        Ok(self.size(&self.path(copy, "log"))?.is_some())
+    }
+
+    /// The same as [`check`](Self::check), but takes a folder without an owner, such as that of Apache Kafka: if it has
+    /// the copy that is known, or if it has copies at all.
+    ///
+    /// # Arguments
+    /// - `takes_empty`: whether to take any folder if nothing was ever copied. If not, that is no error either.
+    pub(in crate::replicas::remote) fn claim(&self, traces: &Traces, takes_empty: bool) -> Result<(), StoreError> {
+        let owner = self.owner()?;
+        let is_ours = || match (traces, &owner) {
+            (_, Owner::Cluster(..)) => Ok(false),
+            (Traces::Copy(copy), _) => self.has(copy),
+            (_, Owner::Unfinished) => Ok(self.size(&self.root.join(OWNER))?.is_some()),
+            (Traces::Some, _) => Ok(self.has_partitions()? || bugs::on("any-empty-folder-is-ours")),
+            (Traces::None, _) => Ok::<_, DiskError>(takes_empty),
+        };
+        if !is_ours()? {
+            return if matches!(traces, Traces::None) { Ok(()) } else { self.judge(&owner, traces) };
+        }
+        make_dirs(&*self.disk, &self.layout.copies(&self.root))?;
+        let layout = if self.layout.0 == RemoteLayout::Aiven { format!("{AIVEN}\n") } else { String::new() };
+        let path = self.root.join(OWNER);
+        self.write(&path, format!("version=1\n{layout}cluster.id={}\n", self.cluster_id).as_bytes())?;
+        self.disk.sync_dir(&self.root)?;
+        if !is_ours()? {
+            // The mount has gone in between.
+            self.disk.unlink(&path)?;
+            return Err(StoreError::Unmounted { folder: self.root.clone() });
+        }
+        Ok(())
+    }
+
+    /// Whether anything was ever copied here. Apache Kafka leaves the directories of partitions behind.
+    fn has_partitions(&self) -> Result<bool, DiskError> {
+        match self.layout.partitions(&*self.disk, &self.root) {
+            Err(error) if error.is_missing() => Ok(false),
+            listed => Ok(!listed?.is_empty()),
+        }
+    }
+}
