@@ -110,7 +110,11 @@ impl Folder {
         if !is_ours()? {
             return if matches!(traces, Traces::None) { Ok(()) } else { self.judge(&owner, traces) };
         }
-        make_dirs(&*self.disk, &self.layout.copies(&self.root))?;
+        let copies = self.layout.copies(&self.root);
+        // An object store has every directory, but none above its root.
+        if self.disk.list(&copies).is_err_and(|error| error.is_missing()) {
+            make_dirs(&*self.disk, &copies)?;
+        }
         let layout = if self.layout.0 == RemoteLayout::Aiven { format!("{AIVEN}\n") } else { String::new() };
         let path = self.root.join(OWNER);
         self.write(&path, format!("version=1\n{layout}cluster.id={}\n", self.cluster_id).as_bytes())?;
