@@ -320,17 +320,31 @@ impl Copies {
     #[must_use]
     pub fn lost(&self, epochs: Epochs<'_>, offsets: OffsetRange) -> Option<&Copy> {
         let is_needed = |copy: &&Copy| {
-            let (from, until) = (copy.offsets.start.max(offsets.start), copy.offsets.end.min(offsets.end));
-            let mut at = from;
-            while let Some(serving) = self.serving(epochs, at).filter(|_| at < until) {
-                if self.is_missing(serving.copy) {
-                    return true;
-                }
-                at = serving.until;
-            }
-            false
+            let mut others =
+                self.serving_all(epochs, copy.offsets.start.max(offsets.start)..copy.offsets.end.min(offsets.end));
+            others.any(|serving| serving.is_some_and(|copy| self.is_missing(copy)))
         };
         self.missing.iter().filter_map(|id| self.get(*id)).filter(|copy| copy.state == State::Copied).find(is_needed)
+    }
+
+    /// Whether other copies have all that the log needs of an incomplete one, so that it can be deleted.
+    ///
+    /// Its age is not enough. Its leader may still complete it, right before the record that deletes it, and replicas
+    /// would then delete their segments.
+    #[must_use]
+    pub fn is_replaced(&self, epochs: Epochs<'_>, start: Offset, copy: &Copy) -> bool {
+        let mut others = self.serving_all(epochs, copy.offsets.start.max(start)..copy.offsets.end);
+        others.all(|serving| serving.is_some_and(|copy| !self.is_missing(copy)))
+    }
+
+    /// The copies that serve these offsets, one after the other. The last is `None` if there is a gap.
+    fn serving_all(&self, epochs: Epochs<'_>, offsets: OffsetRange) -> impl Iterator<Item = Option<&Copy>> {
+        let mut at = offsets.start;
+        std::iter::from_fn(move || {
+            let serving = (at < offsets.end).then(|| self.serving(epochs, at))?;
+            at = serving.map_or(offsets.end, |serving| serving.until);
+            Some(serving.map(|serving| serving.copy))
+        })
     }
 
     /// All copies, by their first offsets.

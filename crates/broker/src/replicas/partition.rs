@@ -59,7 +59,7 @@ pub use follows::{Follows, Produced};
 pub use leading::{Appended, Committed, Deleted, standing};
 pub use reading::{Isolation, Read, ReadError, ReadRequest};
 pub use role::Term;
-pub(crate) use tiers::LogView;
+pub(crate) use tiers::{LogView, RetentionView};
 pub use transactions::{Marked, OpenTransaction, TransactionEnd};
 pub use waiter::FetchWaiter;
 
@@ -137,6 +137,9 @@ struct Inner {
     waiters: Waiters,
     /// The start of the log that a restart would find, while a follower has yet to save a higher one.
     saved_start: Option<Offset>,
+    /// Whether this replica has been in sync since the first leader epoch, so that it lacks nothing even if it is
+    /// empty.
+    was_always_in_sync: bool,
     /// As in the configuration.
     remote: Option<Arc<Remote>>,
 }
@@ -327,8 +330,16 @@ impl Partition {
         } else {
             Role::Follower { high_watermark }
         };
-        let mut inner =
-            Inner { log, term, role, waiters: Waiters::default(), saved_start: None, remote: config.remote.clone() };
+        let was_always_in_sync = term.epoch == LeaderEpoch(0) && term.is_in_sync;
+        let mut inner = Inner {
+            log,
+            term,
+            role,
+            waiters: Waiters::default(),
+            saved_start: None,
+            was_always_in_sync,
+            remote: config.remote.clone(),
+        };
         // Records that survived a kill in the page cache may have been committed. Sync them now, or readers see the
         // high watermark fall. Only requests for this partition wait for that.
         if inner.role.wants_sync() {

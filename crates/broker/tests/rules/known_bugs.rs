@@ -15,6 +15,7 @@ use crate::{
     mounts::no_record_is_lost_whenever_the_mount_goes_and_comes_back,
     replication::a_follower_with_other_records_commits_nothing,
     tiered_clusters::a_replica_with_a_folder_of_its_own_keeps_its_segments_and_says_why,
+    tiered_retention::a_copy_that_takes_hours_is_not_taken_for_an_abandoned_one,
     tiers::{
         a_folder_that_is_not_mounted_is_not_taken_for_a_new_one,
         copies_survive_a_power_cut_although_the_first_attempt_failed,
@@ -22,7 +23,7 @@ use crate::{
     transaction_failover::a_leader_that_has_lost_a_marker_gets_it_again,
 };
 
-const BUGS: [(&str, fn()); 15] = [
+const BUGS: [(&str, fn()); 16] = [
     ("restart-cuts-to-high-watermark", a_follower_that_starts_again_keeps_what_it_does_not_know_to_be_committed),
     ("epoch-begins-with-first-record", a_leader_knows_its_epoch_before_it_has_a_record_of_it),
     ("other-records-count", a_follower_with_other_records_commits_nothing),
@@ -35,6 +36,7 @@ const BUGS: [(&str, fn()); 15] = [
     ("answer-of-two-leaders", a_follower_takes_no_records_of_a_leader_that_it_does_not_know_yet),
     ("any-empty-folder-is-ours", a_folder_that_is_not_mounted_is_not_taken_for_a_new_one),
     ("copies-beneath-a-mount-count", no_record_is_lost_whenever_the_mount_goes_and_comes_back),
+    ("old-copies-are-abandoned", a_copy_that_takes_hours_is_not_taken_for_an_abandoned_one),
     ("old-folders-count", no_record_is_lost_whenever_the_mount_goes_and_comes_back),
     ("listed-copies-are-believed", a_replica_with_a_folder_of_its_own_keeps_its_segments_and_says_why),
     ("unsynced-directories-count", copies_survive_a_power_cut_although_the_first_attempt_failed),

@@ -151,6 +151,38 @@ fn no_config_takes_records_from_the_list_of_copies() {
 }
 
 #[test]
+pub(crate) fn a_copy_that_takes_hours_is_not_taken_for_an_abandoned_one() {
+    // The clock jumps between any two steps.
+    for steps in 0..12 {
+        let node = moved(2);
+        node.keeps_own_requests.set(true);
+        write(&node, "t", 2..3);
+        node.pass_ms(200);
+        (0..steps).for_each(|_| node.work_once());
+        node.jump_ms(2 * 3_600_000);
+        node.pass_ms(200);
+        node.keeps_own_requests.set(false);
+        settle(&node);
+        assert_eq!((read(&node, 0, 0), copies(&node)), (numbers(0..3), 2), "after {steps} steps");
+        assert_eq!(node.node.replicas.remote.activity.deletions.get(), 0, "after {steps} steps");
+    }
+}
+
+#[test]
+fn an_incomplete_copy_goes_an_hour_after_another_one_has_replaced_it() {
+    let node = moved(2);
+    let path_contains = Some("/archive/kafka-tiered-storage/t-".to_owned());
+    node.disk.fail(FaultRule { operation: Some("write"), path_contains, skip: 0, times: 1 });
+    write(&node, "t", 2..3);
+    settle(&node);
+    let deletions = || node.node.replicas.remote.activity.deletions.get();
+    assert_eq!((copies(&node), deletions()), (2, 0));
+    node.pass_ms(3_600_000);
+    settle(&node);
+    assert_eq!((read(&node, 0, 0), deletions()), (numbers(0..3), 1));
+}
+
+#[test]
 fn a_search_by_time_ends_however_many_partitions_need_a_copy() {
     const COUNT: i32 = 600;
     let node = TestNode::with(&SETTINGS);

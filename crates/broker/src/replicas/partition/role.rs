@@ -27,6 +27,8 @@ pub struct Term {
     pub leader: Option<BrokerId>,
     /// The replicas in sync: they have everything below the high watermark.
     pub isr: Vec<BrokerId>,
+    /// Whether this broker is one of them.
+    pub is_in_sync: bool,
     pub replicas: Vec<BrokerId>,
     /// The replicas that a reassignment adds.
     pub adding: Vec<BrokerId>,
@@ -46,6 +48,7 @@ impl Term {
             is_leader: partition.leader == Some(broker),
             leader: partition.leader,
             isr: partition.isr.clone(),
+            is_in_sync: partition.isr.contains(&broker),
             replicas: partition.replicas.clone(),
             adding: partition.adding_replicas.clone(),
             is_added: partition.adding_replicas.contains(&broker),
@@ -142,6 +145,7 @@ impl Inner {
             // follower was in sync.
             self.waiters.note();
         }
+        self.was_always_in_sync &= term.is_in_sync && !term.is_recovering;
         self.term = term;
         if !self.term.is_leader {
             if !is_new_epoch {

@@ -41,7 +41,7 @@ impl Inner {
     /// See [`Partition::lacks_records`].
     pub(super) fn lacks_records(&self) -> bool {
         let is_empty = self.log.end() == Offset::ZERO || self.log.has_no_segment();
-        is_empty && self.term.is_leader && self.term.epoch > LeaderEpoch(0)
+        is_empty && self.term.is_leader && self.term.epoch > LeaderEpoch(0) && !self.was_always_in_sync
     }
 
     /// Whether this leader has yet to begin behind its copies. Until then, it must neither write nor say where its log
@@ -78,7 +78,7 @@ impl Partition {
         matches!(self.inner().role, Role::Leader(_))
     }
 
-    /// Whether this node leads it, and its log has no segment, although the partition has had other leaders.
+    /// Whether this node leads it, and its log has no segment, although other leaders may have had records.
     pub(crate) fn lacks_records(&self) -> bool {
         self.inner().lacks_records()
     }

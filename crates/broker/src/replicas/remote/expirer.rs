@@ -16,8 +16,9 @@ use std::{
 };
 
 use protocol::{
+    bugs,
     sorted::{SortedMap, SortedSet},
-    types::{Monotonic, Now, Offset, Uuid},
+    types::{Monotonic, Now, Uuid},
 };
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State};
 use storage::Checkpoint;
@@ -26,12 +27,16 @@ use super::{Remote, activity::Cause, folder::CopyName};
 use crate::{
     answer::Ticket,
     pace::Step,
-    replicas::{Replicas, log_dirs::DataDir, partition::Partition},
+    replicas::{
+        Replicas,
+        log_dirs::DataDir,
+        partition::{Partition, RetentionView},
+    },
 };
 
 /// The config with the number of workers.
 pub(crate) const WORKERS: &str = "remote.log.manager.expiration.thread.pool.size";
-/// A copy that is still incomplete after this time belongs to a leader that has died.
+/// A copy that is still incomplete after this time probably belongs to a leader that has died.
 const ABANDONED_MS: i64 = 3_600_000;
 
 /// How often to shorten the list of copies.
@@ -160,9 +165,9 @@ impl Remote {
         }
     }
 
-    /// Applies retention to the tiered logs that this node leads, also those without copies. Returns the starts that
-    /// are saved: otherwise a restart would bring the deleted records back.
-    fn expire(&self, replicas: &Replicas, now: Now) -> SortedMap<PartitionKey, Offset> {
+    /// Applies retention to the tiered logs that this node leads, also those without copies. Returns the logs whose
+    /// starts are saved: otherwise a restart would bring the deleted records back.
+    fn expire(&self, replicas: &Replicas, now: Now) -> SortedMap<PartitionKey, RetentionView> {
         let (steady, none) = (replicas.steady_now(now), Copies::default());
         let expire = |partition: Arc<Partition>| {
             let (key, view) = (partition.key(), partition.is_led().then(|| partition.retention())?);
@@ -171,17 +176,18 @@ impl Remote {
             let to =
                 copies.expired(&view.epochs, view.start, &view.segments, view.retention, view.high_watermark, steady);
             drop(known);
-            Some((key, partition.expire(to)?))
+            let (start, dir) = partition.expire(to)?;
+            Some((key, RetentionView { start, segments: Vec::new(), ..view }, dir))
         };
         let starts: Vec<_> = replicas.tiered().into_iter().filter_map(expire).collect();
         // The first call for a directory saves all its starts, and the others find nothing to do.
         let is_saved = |dir: &DataDir| dir.log_dir.save_checkpoint(Checkpoint::LogStart).is_ok();
-        starts.into_iter().filter(|(_, (_, dir))| is_saved(dir)).map(|(key, (start, _))| (key, start)).collect()
+        starts.into_iter().filter(|(.., dir)| is_saved(dir)).map(|(key, view, _)| (key, view)).collect()
     }
 
     /// Applies retention, and returns the copies to delete.
     fn find_unneeded(&self, replicas: &Replicas, now: Now) -> Vec<(CopyName, Stage)> {
-        let starts = self.expire(replicas, now);
+        let logs = self.expire(replicas, now);
         let keys: Vec<PartitionKey> = {
             let known = self.known.lock();
             known.copies.keys().copied().filter(|key| known.is_loaded(*key)).collect()
@@ -192,7 +198,7 @@ impl Remote {
         for key in keys {
             let led = replicas.held(key).filter(|partition| partition.is_led());
             let off = led.as_ref().map(|partition| partition.config()).filter(|config| config.remote.is_none());
-            let start = starts.get(&key).copied();
+            let log = logs.get(&key);
             let known = self.known.lock();
             let Some(copies) = known.copies.get(&key) else { continue };
             let is_unknown = image.topics.by_id(key.0).is_none() && self.leads_list(replicas, &known, key);
@@ -201,8 +207,13 @@ impl Remote {
                 _ if is_unknown => known.deleted.contains_key(&key.0).then_some(Stage::Announce),
                 // Without that config, nobody has switched it off: the metadata are older than the copies.
                 (_, Some(off)) => off.topic.delete_on_disable.then_some(Stage::AnnounceIfOff),
-                (State::Copying, None) => (led.is_some() && is_old(copy)).then_some(Stage::Announce),
-                (State::Copied, None) => start.filter(|start| copy.offsets.end <= *start).map(|_| Stage::Announce),
+                (State::Copying, None) => {
+                    let is_replaced = |log: &&RetentionView| {
+                        copies.is_replaced(&log.epochs, log.start, copy) || bugs::on("old-copies-are-abandoned")
+                    };
+                    log.filter(|_| is_old(copy)).filter(is_replaced).map(|_| Stage::Announce)
+                }
+                (State::Copied, None) => log.filter(|log| copy.offsets.end <= log.start).map(|_| Stage::Announce),
             };
             doomed.extend(
                 copies
