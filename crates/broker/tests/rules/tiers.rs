@@ -437,12 +437,13 @@ fn a_segment_whose_copy_was_lost_is_copied_again() {
     (2..8).for_each(|number| _ = node.produced("t", batch(&[&number.to_string()])));
     settle(&node);
     node.disk.unlink(&copy_at(&node, 2)).expect("the disk works");
+    node.disk.unlink(&copy_at(&node, 6)).expect("the disk works");
     write_file(&node.disk, &copy_at(&node, 4), b"cut").expect("the disk works");
     write_file(&node.disk, &copy_at(&node, 5).with_extension("snapshot"), b"").expect("the disk works");
     assert_eq!(alter(&node, &[("local.retention.bytes", "0")]), ErrorCode::NONE);
     settle(&node);
     assert_eq!((node.segments("t"), node.node.replicas.remote.activity.failure()), (vec![7], None));
-    assert_eq!((copies(&node), read(&node, 0, 0)), (10, numbers(0..8)));
+    assert_eq!((copies(&node), read(&node, 0, 0)), (11, numbers(0..8)));
     // Which of two copies is lost is not in the list.
     let node = node.restart();
     assert_eq!(read(&node, 0, 1), numbers(0..8));
@@ -464,19 +465,27 @@ fn a_copy_that_a_consumer_has_missed_is_reported_until_it_is_back() {
 }
 
 #[test]
-fn a_folder_that_has_lost_the_last_copy_is_used_again_once_an_operator_vouches_for_it() {
-    let node = moved(3);
-    node.disk.unlink(&copy_at(&node, 1)).expect("the disk works");
-    node.produced("t", batch(&["3"]));
+fn a_new_folder_is_used_once_an_operator_vouches_for_it_and_gets_what_the_disk_still_has() {
+    let node = TestNode::with(&SETTINGS);
+    node.topic("t", 1, &[TIERED[0], TIERED[1], TIERED[3]]);
+    node.topic("quiet", 1, &TIERED);
+    for (topic, count) in [("t", 4), ("quiet", 2)] {
+        (0..count).for_each(|number| _ = node.produced(topic, batch(&[&number.to_string()])));
+        settle(&node);
+    }
+    let (root, owner) = (Path::new("/archive/kafka-tiered-storage"), Path::new("/archive/milena.cluster"));
+    node.disk.rename(root, Path::new("/archive/lost")).expect("the disk works");
     settle(&node);
-    let failure = node.node.replicas.remote.activity.failure().expect("a reason");
-    assert!(failure.contains("empty the file milena.cluster"), "{failure}");
-    assert_eq!(node.segments("t"), [2, 3]);
-    let owner = Path::new("/archive/milena.cluster");
+    let failure = || node.node.replicas.remote.activity.failure();
+    assert!(failure().is_some_and(|reason| reason.contains("empty the file milena.cluster")), "{:?}", failure());
     write_file(&node.disk, owner, b"").expect("the disk works");
     settle(&node);
-    assert_eq!((node.segments("t"), node.node.replicas.remote.activity.failure()), (vec![3], None));
+    assert_eq!((copies(&node), failure()), (3, None));
     assert!(read_file(&node.disk, owner, 1024).expect("it is there").starts_with(b"version=1"));
+    // Now the last copy is a lost one again.
+    assert_eq!(alter(&node, &[("retention.ms", "1000")]), ErrorCode::NONE);
+    settle(&node);
+    assert_eq!((copies(&node), failure()), (0, None));
 }
 
 #[test]
@@ -489,6 +498,14 @@ fn copies_can_be_named_as_by_aivens_plugin() {
         files.iter().filter_map(|file| Some(file.name.split_once('.')?.1.to_owned())).collect::<Vec<_>>()
     };
     assert_eq!(extensions(&node), ["indexes", "log", "rsm-manifest"].repeat(3));
+    assert_eq!(alter(&node, &[("local.retention.bytes", "-1")]), ErrorCode::NONE);
+    node.produced("t", batch(&["4"]));
+    settle(&node);
+    let dir = PathBuf::from(format!("/archive/t-{id}/0"));
+    let last = node.disk.list(&dir).expect("the partition").pop().expect("a manifest");
+    write_file(&node.disk, &dir.join(last.name).with_extension("indexes"), b"cut").expect("the disk works");
+    assert_eq!(alter(&node, &[("local.retention.bytes", "0")]), ErrorCode::NONE);
+    settle(&node);
     let (disk, settings, now) = node.die();
     let mut other = settings.clone();
     other.remove(CLASS);
@@ -500,7 +517,8 @@ fn copies_can_be_named_as_by_aivens_plugin() {
 
     let (disk, _, now) = node.die();
     let node = TestNode::open(disk, settings, now).expect("it starts");
-    assert_eq!(read(&node, 0, 1), numbers(0..4));
+    assert_eq!((extensions(&node).len(), node.segments("t")), (3 * 5, vec![4]));
+    assert_eq!(read(&node, 0, 1), numbers(0..5));
     assert_eq!(alter(&node, &[("retention.ms", "1000")]), ErrorCode::NONE);
     settle(&node);
     assert_eq!(extensions(&node), [""; 0]);

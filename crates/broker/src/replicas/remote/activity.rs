@@ -1,7 +1,10 @@
 //! What is done in the remote store, for the metrics, and why it stands still.
 
+use std::path::PathBuf;
+
 use parking_lot::Mutex;
 
+use super::folder::StoreError;
 use crate::metrics::Counter;
 
 /// What can fail, the gravest first.
@@ -54,6 +57,8 @@ pub struct Activity {
     pub deletions: Counter,
     /// Deletions that failed.
     pub deletion_errors: Counter,
+    /// The last copy that the folder seemed to lack.
+    doubted: Mutex<Option<PathBuf>>,
     /// By cause.
     failures: Mutex<[Option<String>; 5]>,
 }
@@ -72,6 +77,15 @@ impl Activity {
             tracing::error!("{}: {reason}", cause.lines()[0]);
         }
         *failure = Some(reason);
+    }
+
+    /// The same for an error of the store. If the last copy is missing, another node may have deleted it just now, so
+    /// that counts only the second time.
+    pub(super) fn store_fails(&self, cause: Cause, error: &StoreError) {
+        match error {
+            StoreError::Outdated { file } if self.doubted.lock().replace(file.clone()).as_ref() != Some(file) => {}
+            _ => self.fails(cause, error.to_string()),
+        }
     }
 
     /// Notes that a failure is over, if there was one.

@@ -163,7 +163,7 @@ impl Remote {
             }
             Err(error) => {
                 self.activity.copy_errors.add(1);
-                self.activity.fails(Cause::Copying, error.to_string());
+                self.activity.store_fails(Cause::Copying, &error);
                 copier.end(key, now.mono.plus_ms(interval_ms));
             }
         }
@@ -213,7 +213,7 @@ impl Remote {
             if is_known || replicas.held(key).is_none() {
                 return self.copier.lock().end(key, now.mono);
             }
-            self.activity.fails(Cause::Copying, error.to_string());
+            self.activity.store_fails(Cause::Copying, &error);
             return self.copier.lock().end(key, now.mono.plus_ms(REST_MS));
         }
         let record = Record::Changed { id: task.copy.id, to: Some(State::Copied), at: now.wall };

@@ -127,7 +127,7 @@ impl Remote {
             expirer.busy.remove(&copy.id);
             if let Err(error) = deleted {
                 self.activity.deletion_errors.add(1);
-                self.activity.fails(Cause::Deleting, error.to_string());
+                self.activity.store_fails(Cause::Deleting, &error);
                 expirer.failed.insert(copy.key);
                 return Step::Again;
             }

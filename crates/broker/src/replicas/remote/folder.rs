@@ -49,6 +49,8 @@ pub struct CopyName {
     pub newest: Timestamp,
     /// Whether it has markers of aborted transactions.
     pub has_aborted: bool,
+    /// When it got its state.
+    pub changed_at: Timestamp,
 }
 
 impl CopyName {
@@ -61,6 +63,7 @@ impl CopyName {
             size: copy.size.into(),
             newest: copy.newest,
             has_aborted: copy.has_aborted,
+            changed_at: copy.changed_at,
         }
     }
 }
@@ -102,6 +105,8 @@ pub enum StoreError {
     /// The folder is ours, and lacks a file of a copy or a part of it.
     Lost {
         file: PathBuf,
+        /// Why it is of no use, if it is there.
+        reason: Option<String>,
     },
     /// The segment to copy is damaged.
     Damaged,
@@ -132,7 +137,8 @@ impl fmt::Display for StoreError {
                  If the copy is lost, empty the file {OWNER} to go on",
                 file.display()
             ),
-            Self::Lost { file } => {
+            Self::Lost { file, reason: Some(reason) } => write!(f, "cannot read {}: {reason}", file.display()),
+            Self::Lost { file, reason: None } => {
                 write!(f, "{} is missing or cut short: check that all nodes have the same folder", file.display())
             }
             Self::Damaged => f.write_str("the segment is damaged"),
@@ -199,7 +205,7 @@ impl Folder {
 
     /// Why a file of a copy is not as it should be.
     fn lacks(&self, file: PathBuf) -> StoreError {
-        self.check(&Traces::Some).err().unwrap_or(StoreError::Lost { file })
+        self.check(&Traces::Some).err().unwrap_or(StoreError::Lost { file, reason: None })
     }
 
     /// Checks that the disk of the folder has room for `bytes`. It may be the one with the logs.
@@ -278,12 +284,20 @@ impl Folder {
                 return Err(self.lacks(path));
             }
         }
+        if self.layout.0 == RemoteLayout::Aiven {
+            // Only the manifest knows how large the other files should be, and whether Milena can read them.
+            self.layout.read(&*self.disk, &self.stem(copy), &Part::ALL).map_err(|error| self.explain(error))?;
+        }
         Ok(())
     }
 
-    /// Says why a file is missing.
+    /// Says why a file is missing or of no use.
     fn explain(&self, error: DiskError) -> StoreError {
-        if error.is_missing() { self.lacks(error.path) } else { error.into() }
+        match error.source.kind() {
+            io::ErrorKind::NotFound => self.lacks(error.path),
+            io::ErrorKind::InvalidData => StoreError::Lost { reason: Some(error.source.to_string()), file: error.path },
+            _ => error.into(),
+        }
     }
 
     /// Opens a copy for reading. That needs no owner, because no other cluster has a copy with this id.

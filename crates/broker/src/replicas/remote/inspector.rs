@@ -13,9 +13,9 @@ use std::sync::Arc;
 use protocol::{
     bugs,
     sorted::SortedMap,
-    types::{Monotonic, Now, Offset},
+    types::{Monotonic, Now, Offset, Timestamp},
 };
-use replication::remote_log::PartitionKey;
+use replication::remote_log::{Copies, PartitionKey, State};
 use storage::Obstacle;
 
 use super::{
@@ -37,6 +37,8 @@ pub(super) struct Inspector {
     wanted: SortedMap<PartitionKey, Option<Offset>>,
     /// Whether a look at all partitions is under way, and nothing was wrong so far.
     is_all_well: bool,
+    /// What [`Folder::vouched_for`] returned last.
+    vouched_for: Option<Timestamp>,
     /// When the step began that is under way.
     pub(super) asks_since: Option<Monotonic>,
 }
@@ -75,7 +77,7 @@ impl Remote {
         let mut inspector = self.inspector.lock();
         inspector.asks_since = None;
         if let Err(error) = outcome {
-            self.activity.fails(Cause::Store, error.to_string());
+            self.activity.store_fails(Cause::Store, &error);
             inspector.is_all_well = false;
             if !matches!(error, StoreError::Lost { .. }) {
                 // Each of the others would wait for the same error.
@@ -96,12 +98,42 @@ impl Remote {
             None => self.activity.works(Cause::Partition),
         }
         self.inspector.lock().wanted.extend(partitions.iter().map(|partition| (partition.key(), None)));
-        if partitions.is_empty() || !self.progress.lock().is_up_to_date(now.mono) {
+        if partitions.is_empty() {
+            return Ok(());
+        }
+        if !self.progress.lock().is_up_to_date(now.mono) {
+            // Without the list, nobody knows what the folder should have.
+            self.inspector.lock().is_all_well = false;
             return Ok(());
         }
         // An empty folder is left to the first copy: if the nodes do not share it, only one of them takes its own.
         folder.claim(&self.traces(now.mono), false)?;
+        let vouched_for = folder.vouched_for()?;
+        if vouched_for.is_some() && vouched_for != self.inspector.lock().vouched_for {
+            partitions.iter().try_for_each(|partition| self.find_all(folder, partition))?;
+        }
+        self.inspector.lock().vouched_for = vouched_for;
         partitions.iter().try_for_each(|partition| self.find_lost(folder, partition))
+    }
+
+    /// Looks for the copies of all segments on the disk, after the store has lost some. So these are copied again now,
+    /// not only when they are due to leave.
+    fn find_all(&self, folder: &Folder, partition: &Partition) -> Result<(), StoreError> {
+        let (key, view) = (partition.key(), partition.view());
+        let copies: Vec<_> = {
+            let known = self.known.lock();
+            let copies = known.copies.get(&key).into_iter().flat_map(Copies::iter);
+            let on_disk = copies.filter(|copy| copy.state == State::Copied && copy.offsets.end > view.on_disk.start);
+            on_disk.map(|copy| known.name(key, copy)).collect()
+        };
+        for copy in copies {
+            match folder.find(&copy) {
+                Err(StoreError::Lost { .. }) => _ = self.set_missing(&copy, true),
+                found => found?,
+            }
+        }
+        self.show_copied(partition);
+        Ok(())
     }
 
     /// Looks again for the copies that readers have missed.

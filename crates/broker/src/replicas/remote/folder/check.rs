@@ -64,8 +64,8 @@ impl<'a> Inventory<'a> {
     /// The folder cannot be read, or is not that of this cluster.
     pub fn read(disk: &'a dyn Disk, folder: &'a Path, cluster_id: &str) -> Result<Self, StoreError> {
         let layout = match Owner::read(disk, folder)? {
-            Owner::Cluster(id, layout) if id == cluster_id => Layout(layout),
-            Owner::Cluster(id, _) => return Err(StoreError::OtherCluster { folder: folder.to_owned(), id }),
+            Owner::Cluster(id, layout, _) if id == cluster_id => Layout(layout),
+            Owner::Cluster(id, ..) => return Err(StoreError::OtherCluster { folder: folder.to_owned(), id }),
             Owner::Unfinished | Owner::Nobody => return Err(StoreError::Unmounted { folder: folder.to_owned() }),
         };
         let mut files = SortedMap::<Uuid, (StoredCopy, Vec<_>)>::new();

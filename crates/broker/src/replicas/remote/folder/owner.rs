@@ -5,12 +5,13 @@
 //!
 //! The file alone proves little. An operator who has moved the store to a new disk often leaves the old folder beneath
 //! the mount. So the folder must also have the copy that was completed last. If that one is really lost, the operator
-//! empties the file to vouch for the folder. The node fills it again once the folder has the last copy.
+//! empties the file to vouch for the folder. The node fills it again once the folder has the last copy, and
+//! notes from when on copies count as proof.
 
 use std::path::Path;
 
 use metadata::config::server::RemoteLayout;
-use protocol::bugs;
+use protocol::{bugs, types::Timestamp};
 use storage::{Disk, DiskError, disk::read_file, log_dir::make_dirs};
 
 use super::{CopyName, Folder, StoreError};
@@ -35,7 +36,8 @@ pub(in crate::replicas::remote) enum Traces {
 /// What the file says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Owner {
-    Cluster(String, RemoteLayout),
+    /// Its id, its layout, and the time before which copies may be lost, as an operator has confirmed.
+    Cluster(String, RemoteLayout, Option<Timestamp>),
     /// An operator has emptied the file, or a power cut has torn it.
     Unfinished,
     Nobody,
@@ -51,9 +53,10 @@ impl Owner {
         let text = String::from_utf8_lossy(&bytes);
         let mut lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
         let layout = if lines.clone().any(|line| line == AIVEN) { RemoteLayout::Aiven } else { RemoteLayout::Local };
+        let since = lines.clone().find_map(|line| line.strip_prefix("since=")?.parse().ok()).map(Timestamp);
         Ok(match lines.find_map(|line| line.strip_prefix("cluster.id=")).map(str::trim) {
             None | Some("") => Self::Unfinished,
-            Some(id) => Self::Cluster(id.chars().take(64).collect(), layout),
+            Some(id) => Self::Cluster(id.chars().take(64).collect(), layout, since),
         })
     }
 }
@@ -63,13 +66,13 @@ impl Folder {
     fn owner(&self) -> Result<Owner, StoreError> {
         let folder = || self.root.clone();
         match Owner::read(&*self.disk, &self.root)? {
-            Owner::Cluster(id, layout) if id == self.cluster_id && layout != self.layout.0 => {
+            Owner::Cluster(id, layout, _) if id == self.cluster_id && layout != self.layout.0 => {
                 Err(StoreError::OtherLayout { folder: folder(), layout })
             }
-            Owner::Cluster(id, _) if id.len() < self.cluster_id.len() && self.cluster_id.starts_with(&id) => {
+            Owner::Cluster(id, ..) if id.len() < self.cluster_id.len() && self.cluster_id.starts_with(&id) => {
                 Ok(Owner::Unfinished)
             }
-            Owner::Cluster(id, _) if id != self.cluster_id => Err(StoreError::OtherCluster { folder: folder(), id }),
+            Owner::Cluster(id, ..) if id != self.cluster_id => Err(StoreError::OtherCluster { folder: folder(), id }),
             owner => Ok(owner),
         }
     }
@@ -82,6 +85,7 @@ impl Folder {
     fn judge(&self, owner: &Owner, traces: &Traces) -> Result<(), StoreError> {
         match (owner, traces) {
             (Owner::Nobody, _) => Err(StoreError::Unmounted { folder: self.root.clone() }),
+            (Owner::Cluster(.., Some(since)), Traces::Copy(copy)) if copy.changed_at < *since => Ok(()),
             (Owner::Cluster(..), Traces::Copy(copy)) if !bugs::on("old-folders-count") && !self.has(copy)? => {
                 Err(StoreError::Outdated { file: self.path(copy, "log") })
             }
@@ -90,7 +94,18 @@ impl Folder {
     }
 
     fn has(&self, copy: &CopyName) -> Result<bool, DiskError> {
-        Ok(self.size(&self.path(copy, "log"))?.is_some())
+        // If a single file is lost, the leader must be able to make another copy.
+        let last = self.layout.files().last().expect("a copy has files");
+        Ok(self.size(&self.path(copy, "log"))?.is_some() || self.size(&self.path(copy, last))?.is_some())
+    }
+
+    /// The time before which copies may be lost, if an operator has vouched for the folder.
+    pub(in crate::replicas::remote) fn vouched_for(&self) -> Result<Option<Timestamp>, StoreError> {
+        Ok(match self.owner()? {
+            Owner::Cluster(.., since) => since,
+            Owner::Unfinished => Some(Timestamp(i64::MAX)),
+            Owner::Nobody => None,
+        })
     }
 
     /// The same as [`check`](Self::check), but takes a folder without an owner, such as that of Apache Kafka: if it has
@@ -116,8 +131,13 @@ impl Folder {
             make_dirs(&*self.disk, &copies)?;
         }
         let layout = if self.layout.0 == RemoteLayout::Aiven { format!("{AIVEN}\n") } else { String::new() };
+        let since = match (&owner, traces) {
+            (Owner::Unfinished, Traces::Copy(copy)) => format!("since={}\n", copy.changed_at.0),
+            _ => String::new(),
+        };
         let path = self.root.join(OWNER);
-        self.write(&path, format!("version=1\n{layout}cluster.id={}\n", self.cluster_id).as_bytes())?;
+        // The id comes last, so that a torn file does not count.
+        self.write(&path, format!("version=1\n{layout}{since}cluster.id={}\n", self.cluster_id).as_bytes())?;
         self.disk.sync_dir(&self.root)?;
         if !is_ours()? {
             // The mount has gone in between.

@@ -148,8 +148,8 @@ impl Restorable {
         cluster_id: Option<&str>,
     ) -> Result<Self, RestoreError> {
         let cluster_id = match Owner::read(disk, folder)? {
-            Owner::Cluster(id, its) if its == layout => id,
-            Owner::Cluster(_, layout) => {
+            Owner::Cluster(id, its, _) if its == layout => id,
+            Owner::Cluster(_, layout, _) => {
                 return Err(RestoreError::Store(StoreError::OtherLayout { folder: folder.to_owned(), layout }));
             }
             Owner::Unfinished | Owner::Nobody => cluster_id.ok_or(RestoreError::NoOwner)?.to_owned(),
