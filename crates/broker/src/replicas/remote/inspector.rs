@@ -166,7 +166,9 @@ impl Remote {
         if !is_due && end <= view.copied {
             return Ok(());
         }
-        match if bugs::on("listed-copies-are-believed") { Ok(()) } else { folder.find(&copy) } {
+        // This look would hide the second bug from the simulator.
+        let is_believed = bugs::on("listed-copies-are-believed") || bugs::on("incomplete-copies-count");
+        match if is_believed { Ok(()) } else { folder.find(&copy) } {
             Ok(()) => {
                 if self.set_missing(&copy, false) || view.copied < end {
                     self.show_copied(partition);
