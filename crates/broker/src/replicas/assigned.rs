@@ -289,7 +289,7 @@ impl Replicas {
         let lag_max = Duration::from_millis(u64::try_from(layers.long("replica.lag.time.max.ms")).unwrap_or(0));
         let mut topic = TopicConfig::new(layers, &overrides);
         if name == REMOTE_LOG_METADATA {
-            // Whoever created it, and whatever the defaults are: a record that goes takes a segment with it.
+            // Ignore its configs and the defaults: a copy cannot be read once its record is deleted.
             (topic.retention_ms, topic.retention_bytes) = (-1, -1);
             (topic.cleanup_delete, topic.cleanup_compact) = (true, false);
         }

@@ -22,7 +22,7 @@ use crate::{
     replicas::{fetcher::Fetchers, log_dirs::DataDir, partition::Partition},
 };
 
-/// Who waits for the checkpoint of a log directory.
+/// The requests and followers that wait for the checkpoint of a log directory.
 struct Waiting {
     dir: Arc<DataDir>,
     requests: Vec<Promise<Result<(), ErrorCode>>>,

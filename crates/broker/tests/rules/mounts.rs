@@ -69,7 +69,7 @@ impl Mount {
         Ok(self.disk())
     }
 
-    /// Takes the store away after so many calls, for so many.
+    /// Unmounts the store after `after` more calls, for `calls` calls.
     fn go_away(&self, after: u64, calls: u64) {
         let from = self.calls.load(Ordering::Relaxed) + after;
         *self.away.lock() = from..from.saturating_add(calls);

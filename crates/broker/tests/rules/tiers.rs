@@ -274,7 +274,7 @@ fn copies_leave_room_for_the_logs() {
     assert_eq!(node.segments("t"), [2, 3]);
     assert_eq!(alter(&node, &[("remote.log.copy.disable", "true"), ("local.retention.bytes", "-2")]), ErrorCode::NONE);
     settle(&node);
-    assert_eq!(node.node.replicas.remote.activity.failure(), None, "nothing is to be copied");
+    assert_eq!(node.node.replicas.remote.activity.failure(), None, "copying is disabled");
     assert_eq!(alter(&node, &[("remote.log.copy.disable", "false"), ("local.retention.bytes", "0")]), ErrorCode::NONE);
     node.disk.set_capacity(all);
     settle(&node);

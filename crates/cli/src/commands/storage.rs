@@ -133,7 +133,8 @@ fn show(context: &mut Context, found: &Differences) -> Result<()> {
         (
             &found.orphaned,
             "Of unknown topics",
-            "The cluster has no such topics, or you may not see them. If they were deleted just now, the copies will go, too.",
+            "The cluster has no such topics, or you may not see them. If they were deleted just now, the copies \
+             will go, too.",
         ),
     ];
     if kinds.iter().all(|(copies, ..)| copies.is_empty()) {

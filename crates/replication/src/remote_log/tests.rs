@@ -183,7 +183,8 @@ proptest::proptest! {
         }
         let mut found = Vec::<&i64>::new();
         for (copy, offsets) in copies.with_aborted(EPOCHS, Offset(from)..Offset(from + count)) {
-            assert!(copy.state == State::Copied && copy.offsets.start <= offsets.start && offsets.end <= copy.offsets.end);
+            assert_eq!(copy.state, State::Copied);
+            assert!(copy.offsets.start <= offsets.start && offsets.end <= copy.offsets.end);
             found.extend(markers.range(offsets.start.0..offsets.end.0));
         }
         let expected = markers.range(from..from + count).filter(|marker| serving(&copies, EPOCHS, **marker).is_some());

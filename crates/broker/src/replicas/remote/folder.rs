@@ -133,8 +133,8 @@ impl fmt::Display for StoreError {
             }
             Self::Outdated { file } => write!(
                 f,
-                "the last copy, {}, is missing: check that the disk is mounted, and that all nodes have the same folder. \
-                 If the copy is lost, empty the file {OWNER} to go on",
+                "the last copy, {}, is missing: check that the disk is mounted, and that all nodes have the same \
+                 folder. If the copy is lost, empty the file {OWNER} to go on",
                 file.display()
             ),
             Self::Lost { file, reason: Some(reason) } => write!(f, "cannot read {}: {reason}", file.display()),

@@ -38,7 +38,7 @@ const WAIT_MS: u64 = 5_000;
 const ANSWER_MS: u64 = 15_000;
 /// The pause after a failed request.
 const RETRY_MS: u64 = 200;
-/// After this time without success, operators are told.
+/// The node reports a failure after this time without success.
 const PATIENCE_MS: u64 = 60_000;
 /// The most bytes in one response. The allocator keeps the memory of a larger one.
 const BYTES_MAX: i32 = 256 << 10;

@@ -109,7 +109,10 @@ impl Remote {
         if known.incomplete.insert(key) {
             let (topic, copies) =
                 (known.names.get(&key.0), known.copies.get(&key).map_or(0, |copies| copies.iter().count()));
-            tracing::error!(?topic, partition = key.1, %offset, copies, ?epochs, "a record is neither in a copy nor on the disk");
+            tracing::error!(
+                ?topic, partition = key.1, %offset, copies, ?epochs,
+                "a record is neither in a copy nor on the disk"
+            );
         }
         Err(ReadError::Remote)
     }

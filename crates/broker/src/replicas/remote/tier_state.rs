@@ -58,7 +58,7 @@ impl Remote {
         }
         let has_more = known.copies.get(&key).and_then(Copies::newest).is_some_and(|newest| newest.offsets.end > end);
         drop(known);
-        // Somebody is waiting. After a failure, the next try is at the usual interval.
+        // A client is waiting, so look now. After a failure, retry only at the usual interval.
         if has_more && !self.beginners.lock().stuck.contains_key(&key) {
             self.inspect(key);
         }

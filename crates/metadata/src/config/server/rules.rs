@@ -238,8 +238,8 @@ fn check_remote_storage(layers: BrokerLayers<'_>, broken: &mut Broken) {
     broken.unless(
         class.is_none_or(|class| class == LOCAL_TIERED_STORAGE || class == AIVEN_PLUGIN),
         format!(
-            "remote.log.storage.manager.class.name must be {LOCAL_TIERED_STORAGE}, {AIVEN_PLUGIN} or unset: Milena has no \
-             plugins, and knows only how these two name their files"
+            "remote.log.storage.manager.class.name must be {LOCAL_TIERED_STORAGE}, {AIVEN_PLUGIN} or unset: Milena \
+             has no plugins, and knows only how these two name their files"
         ),
     );
     if remote_layout(layers) == RemoteLayout::Aiven {
