@@ -1,8 +1,7 @@
 //! Finds records by their text, the newest first.
 //!
 //! It reads the last minute of all partitions, then slices that are twice as long each, back to the time that is asked
-//! for. A record matches if its key, its value or a header has the text. JSON, Avro and Protobuf store text as UTF-8,
-//! so nothing has to be decoded.
+//! for. What it does for each record is in [`client::search`], because this crate is compiled without optimisation.
 
 use std::{sync::Mutex, time::Duration};
 
@@ -11,8 +10,8 @@ use client::{
     admin::{AdminError, OffsetSpec, list_offsets},
     consumer::{ConsumeError, ConsumedRecord, Consumer, ConsumerOptions, Isolation},
     partitioner::partition_of,
+    search::{Wanted, newest},
 };
-use memchr::memmem::Finder;
 use protocol::{
     sorted::SortedMap,
     types::{Offset, Timestamp, TopicPartition},
@@ -27,12 +26,6 @@ const FIRST_MS: i64 = 60_000;
 
 /// A search ends after so many records.
 pub(crate) const FOUND_MAX: usize = 1000;
-
-/// How many bytes of a key, a value or a header a page shows.
-const SHOWN_MAX: usize = 4096;
-
-/// The same for Kafka's own topics, whose records can only be decoded as a whole.
-const DECODED_MAX: usize = 64 << 10;
 
 /// How much a broker returns at a time. Over a slow link, more would take longer than [`PATIENCE`].
 const ANSWER_MAX: i32 = 4 << 20;
@@ -61,30 +54,6 @@ impl Pace {
             *due
         };
         sleep_until(due).await;
-    }
-}
-
-/// Which records are wanted.
-#[derive(Clone, Debug)]
-pub(crate) struct Wanted {
-    text: Finder<'static>,
-    /// Whether the text is the whole key.
-    is_key: bool,
-}
-
-impl Wanted {
-    /// The records with a text; all if it is empty.
-    pub(crate) fn new(text: &str, is_key: bool) -> Self {
-        Self { text: Finder::new(text.as_bytes()).into_owned(), is_key }
-    }
-
-    /// Whether it wants a record.
-    pub(crate) fn has(&self, record: &ConsumedRecord) -> bool {
-        let text = self.text.needle();
-        match self.is_key {
-            true => record.key.as_deref() == Some(text),
-            false => text.is_empty() || parts(record).any(|part| self.text.find(part).is_some()),
-        }
     }
 }
 
@@ -210,13 +179,6 @@ pub(crate) async fn last(
     Ok((records, left_out))
 }
 
-fn newest(records: &mut Vec<ConsumedRecord>, count: usize) {
-    // The same order each time, or pages would repeat records and miss others.
-    let place = |record: &ConsumedRecord| (record.timestamp, record.offset, record.partition);
-    records.sort_by(|a, b| place(b).cmp(&place(a)).then_with(|| b.topic.cmp(&a.topic)));
-    records.truncate(count);
-}
-
 /// The offsets at one place of each partition that has a record there.
 async fn offsets(cluster: &Cluster, question: &Question, spec: OffsetSpec) -> Result<Offsets, AdminError> {
     let places = question.partitions.iter().map(|partition| (partition.clone(), spec)).collect();
@@ -243,8 +205,6 @@ async fn read(
     };
     let mut consumer = Consumer::new(cluster.clone(), options);
     consumer.assign(slice.iter().map(|(partition, (start, _))| (partition.clone(), *start)).collect());
-    let is_wanted =
-        |record: &ConsumedRecord| question.wanted.has(record) && cut.is_none_or(|cut| record.timestamp <= cut.at);
     // Those of the cut's millisecond that were shown have to be counted once more.
     let kept = FOUND_MAX + cut.map_or(0, |cut| cut.shown);
     let (mut found, mut left_out, mut moved) = (Vec::new(), Vec::new(), Instant::now());
@@ -281,15 +241,7 @@ async fn read(
             left_out.extend(consumer.positions().keys().cloned());
             consumer.assign(SortedMap::new());
         }
-        let mut bytes = 0;
-        for mut record in records {
-            bytes += size(&record);
-            let place = TopicPartition::new(&*record.topic, record.partition);
-            if slice.get(&place).is_some_and(|(_, end)| record.offset < *end) && is_wanted(&record) {
-                shorten(&mut record);
-                found.push(record);
-            }
-        }
+        let bytes = question.wanted.select(records, &slice, cut.map(|cut| cut.at), &mut found);
         if found.len() > 2 * kept {
             newest(&mut found, kept);
         }
@@ -299,46 +251,9 @@ async fn read(
     }
 }
 
-fn parts(record: &ConsumedRecord) -> impl Iterator<Item = &Vec<u8>> {
-    let headers = record.headers.iter().flat_map(|(name, value)| std::iter::once(name).chain(value));
-    record.key.iter().chain(&record.value).chain(headers)
-}
-
-fn size(record: &ConsumedRecord) -> usize {
-    parts(record).map(Vec::len).sum()
-}
-
-/// Drops what a page would not show, so that a thousand large records fit into memory.
-fn shorten(record: &mut ConsumedRecord) {
-    let max = if record.topic.starts_with("__") { DECODED_MAX } else { SHOWN_MAX };
-    let headers = record.headers.iter_mut().flat_map(|(name, value)| std::iter::once(name).chain(value));
-    record.key.iter_mut().chain(&mut record.value).chain(headers).for_each(|part| shorten_to(max, part));
-}
-
-fn shorten_to(max: usize, part: &mut Vec<u8>) {
-    if part.len() > max {
-        // Not inside a character of UTF-8, or a text would no longer look like one.
-        let is_inside = |at: &usize| part[*at] & 0xc0 == 0x80;
-        let end = (max - 3..=max).rev().find(|at| !is_inside(at)).unwrap_or(max);
-        part.truncate(end);
-        part.extend_from_slice("…".as_bytes());
-        part.shrink_to_fit();
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_long_text_stays_a_text() {
-        for begin in ["", "a", "ab"] {
-            let mut value = format!("{begin}{}", "日".repeat(10)).into_bytes();
-            shorten_to(16, &mut value);
-            let shown = String::from_utf8(value).unwrap();
-            assert!(shown.ends_with("日…") && shown.len() <= 16 + "…".len(), "{shown}");
-        }
-    }
 
     #[test]
     fn a_key_is_looked_for_where_clients_put_it() {

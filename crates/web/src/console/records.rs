@@ -7,6 +7,7 @@ use client::{
     cluster::Topic,
     consumer::{ConsumedRecord, Consumer, ConsumerOptions, Isolation},
     report::words,
+    search::Wanted,
 };
 use http::{Body, Request, Response, Status};
 use protocol::types::{Timestamp, TopicPartition};
@@ -19,7 +20,7 @@ use super::{HTML, frame, html_page, time, topic};
 use crate::{
     Decode, html,
     html::{Html, link},
-    search::{self, Cut, Event, FOUND_MAX, Question, Wanted},
+    search::{self, Cut, Event, FOUND_MAX, Question},
     state::State,
 };
 
