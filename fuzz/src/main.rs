@@ -2,26 +2,16 @@
 
 use std::{env, fs, io, path::Path};
 
-use milena_fuzz::{batches, compression, frames, jaas, logins, mapping, messages, stores};
+use milena_fuzz::{TARGETS, Target};
 
 fn main() -> io::Result<()> {
     let Some(directory) = env::args_os().nth(1) else {
         return Err(io::Error::other("where are the seeds to go?"));
     };
-    let seeds = [
-        ("batches", batches::seeds()),
-        ("compression", compression::seeds()),
-        ("frames", frames::seeds()),
-        ("jaas", jaas::seeds()),
-        ("logins", logins::seeds()),
-        ("mapping", mapping::seeds()),
-        ("messages", messages::seeds()),
-        ("stores", stores::seeds()),
-    ];
-    for (target, seeds) in seeds {
-        let directory = Path::new(&directory).join(target);
+    for Target { name, seeds, .. } in TARGETS {
+        let directory = Path::new(&directory).join(name);
         fs::create_dir_all(&directory)?;
-        for (i, seed) in seeds.iter().enumerate() {
+        for (i, seed) in seeds().iter().enumerate() {
             fs::write(directory.join(format!("seed-{i}")), seed)?;
         }
     }

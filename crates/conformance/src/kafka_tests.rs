@@ -125,17 +125,21 @@ impl Options {
     }
 }
 
-/// Draws some quick tests that are known to pass, and runs them; those that fail, twice. The same `seed` draws the same
-/// tests.
-pub(crate) fn judge(milena_binary: &Path, seed: u64, folder: &Path) -> Result<String> {
+/// Runs some quick tests that are known to pass; those that fail, twice. They are the tests of `sample.tsv`, or those
+/// that `seed` draws.
+pub(crate) fn judge(milena_binary: &Path, seed: Option<u64>, folder: &Path) -> Result<String> {
     let jars = Jars::fetch()?;
     let record = Record::read()?;
     let known = |test: &&Test| record.known(&(test.class.clone(), test.method.clone())) == Some(Known::Pass);
     let mut tests: Vec<&Test> = jars.tests.iter().filter(known).collect();
+    match seed {
+        Some(seed) => {
+            println!("Apache Kafka's own tests: {SAMPLE} drawn with seed {seed}");
+            draw(&mut tests, SAMPLE, seed);
+        }
+        None => tests.retain(|test| sample().any(|name| name == (test.class.as_str(), test.method.as_str()))),
+    }
     ensure!(tests.len() >= SAMPLE, "only {} tests are known to pass: the list does not fit {VERSION}", tests.len());
-    draw(&mut tests, SAMPLE, seed);
-    let again = format!("cargo xtask test --only kafka-tests --kafka-tests-seed {seed}");
-    println!("Apache Kafka's own tests: {SAMPLE} drawn with seed {seed}; to run the same again: {again}");
     let subject = milena(milena_binary)?;
     let mut run = jvm::run(&jars, &subject, &tests, folder)?;
     // Some tests race with the cluster, and fail now and then on Apache Kafka, too. A fault fails again.
@@ -146,8 +150,13 @@ pub(crate) fn judge(milena_binary: &Path, seed: u64, folder: &Path) -> Result<St
     }
     match record.differences(&run)[..] {
         [] => Ok(format!("{SAMPLE} of Apache Kafka's own tests pass")),
-        [ref first, ref others @ ..] => bail!("{first}, and {} more; again: {again}", others.len()),
+        [ref first, ref others @ ..] => bail!("{first}, and {} more", others.len()),
     }
+}
+
+/// Class and method of the tests that `cargo xtask test` runs.
+fn sample<'a>() -> impl Iterator<Item = (&'a str, &'a str)> {
+    include_str!("../kafka-tests/sample.tsv").lines().filter_map(|line| line.split_once('\t'))
 }
 
 /// Keeps `count` of `items`, chosen by `seed`.
@@ -196,6 +205,15 @@ fn home() -> PathBuf {
 
 fn page_path() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/compatibility.md")
+}
+
+#[test]
+fn the_sample_has_only_quick_tests_that_pass() {
+    let record = Record::read().unwrap();
+    assert_eq!(sample().collect::<std::collections::BTreeSet<_>>().len(), SAMPLE);
+    for (class, method) in sample() {
+        assert_eq!(record.known(&(class.to_owned(), method.to_owned())), Some(Known::Pass), "{class}#{method}");
+    }
 }
 
 #[test]

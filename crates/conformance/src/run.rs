@@ -87,9 +87,9 @@ pub struct Options {
     coordinator_logs: Option<PathBuf>,
     #[command(flatten)]
     wire: wire::Values,
-    /// Which of Apache Kafka's own tests the check `kafka-tests` draws
-    #[arg(long, default_value_t = 0)]
-    kafka_tests_seed: u64,
+    /// Run the tests that this seed draws in the check `kafka-tests`, instead of the fixed sample
+    #[arg(long)]
+    kafka_tests_seed: Option<u64>,
     /// File for the results
     #[arg(long)]
     results: PathBuf,

@@ -29,10 +29,11 @@ impl fmt::Display for Failure {
         let acls = if options.acls { " --acls" } else { "" };
         let power = if options.power_cuts { "" } else { " --no-power-cuts" };
         let disks = if options.lost_disks || options.hosts == 1 { "" } else { " --no-lost-disks" };
+        let room = if options.full_disks || options.hosts == 1 { "" } else { " --no-full-disks" };
         write!(
             f,
             "seed {seed}: {what}\nreplay: cargo run -p milena-sim -- --seed {seed}{hosts} --steps {}\
-             {crowd}{tiers}{moves}{acls}{power}{disks} --verbose",
+             {crowd}{tiers}{moves}{acls}{power}{disks}{room} --verbose",
             options.steps
         )
     }

@@ -1,4 +1,7 @@
 //! The simulator in CI: a handful of seeds, each a whole life of a node with its deaths.
+//!
+//! The seeds are always the same; `cargo xtask explore` runs new ones. A bug that a seed has shown gets a scenario in
+//! `broker/tests/rules`, because a seed gives another run as soon as the order of events changes.
 
 use broker::work::LIST;
 use milena_sim::{Options, run};
@@ -25,22 +28,6 @@ fn nothing_acknowledged_is_lost_by_kills_and_power_cuts() {
     check(seeds(0, 8), Options::default());
 }
 
-/// `cargo xtask test` gives other ones with each commit.
-fn new_seeds(count: u64) -> std::ops::Range<u64> {
-    let from = std::env::var("SEEDS_FROM").ok().and_then(|from| from.parse::<u64>().ok());
-    from.map_or(0..0, |from| seeds(from, count))
-}
-
-#[test]
-fn a_node_passes_the_seeds_of_this_commit() {
-    check(new_seeds(8), Options::default());
-}
-
-#[test]
-fn a_cluster_passes_the_seeds_of_this_commit() {
-    check(new_seeds(2), Options { hosts: 3, ..Options::default() });
-}
-
 #[test]
 fn nothing_acknowledged_is_lost_by_kills_whatever_the_durability() {
     check(seeds(1000, 4), Options { power_cuts: false, ..Options::default() });
@@ -50,21 +37,6 @@ fn nothing_acknowledged_is_lost_by_kills_whatever_the_durability() {
 fn a_cluster_loses_nothing_and_agrees_again_after_kills_power_cuts_and_cut_wires() {
     check(seeds(0, 2), Options { hosts: 3, ..Options::default() });
     check(seeds(0, 1), Options { hosts: 5, ..Options::default() });
-}
-
-/// With several hosts, each once showed a promise that was broken, or one that nobody had made.
-#[test]
-fn seeds_that_failed_once_pass() {
-    let seeds_of = [
-        (52_000_124, 5, false),
-        (43_000_466, 4, false),
-        (31_000_781, 3, false),
-        (74_000_028, 3, false),
-        (80_000_030, 3, true),
-    ];
-    for (seed, hosts, lost_disks) in seeds_of {
-        check(seeds(seed, 1), Options { hosts, lost_disks, ..Options::default() });
-    }
 }
 
 #[test]
@@ -81,15 +53,14 @@ fn a_cluster_is_balanced_and_brokers_are_emptied_whatever_happens_meanwhile() {
 #[test]
 fn a_right_that_is_taken_away_soon_admits_nobody() {
     let options = Options { acls: true, ..Options::default() };
-    check(seeds(0, 2).chain(new_seeds(1)), options);
-    check(seeds(0, 1).chain(new_seeds(1)), Options { hosts: 3, ..options });
+    check(seeds(0, 2), options);
+    check(seeds(0, 1), Options { hosts: 3, ..options });
 }
 
 #[test]
 fn every_record_stays_readable_while_old_segments_move_to_a_folder() {
-    check(seeds(0, 2).chain(new_seeds(2)), Options { tiers: true, ..Options::default() });
-    // A new leader of the list of copies did not know yet how long it was.
-    check(seeds(36, 1).chain(new_seeds(1)), Options { hosts: 3, tiers: true, ..Options::default() });
+    check(seeds(0, 2), Options { tiers: true, ..Options::default() });
+    check(seeds(36, 1), Options { hosts: 3, tiers: true, ..Options::default() });
 }
 
 #[test]
@@ -147,14 +118,15 @@ const BUGS: [(&str, usize, bool, u64); 4] = [
 #[test]
 fn some_run_finds_each_known_bug() {
     for (bug, hosts, lost_disks, first) in BUGS {
-        // Without the bug, these seeds pass: see above.
-        let fails = |seed: &u64| {
-            let (tiers, acls) = (hosts == 1, hosts == 1);
-            let options = Options { hosts, lost_disks, power_cuts: !lost_disks, tiers, acls, ..Options::default() };
-            bugs::run(Some(bug), || run(*seed, options).map(drop).map_err(|failure| failure.to_string())).is_err()
-        };
-        let found = (first..first + 40).find(fails);
-        println!("{bug}: seed {found:?}");
-        assert!(found.is_some(), "no run finds {bug}");
+        let (tiers, acls) = (hosts == 1, hosts == 1);
+        let options = Options { hosts, lost_disks, power_cuts: !lost_disks, tiers, acls, ..Options::default() };
+        let run_with =
+            |bug, seed| bugs::run(bug, || run(seed, options).map(drop).map_err(|failure| failure.to_string()));
+        let found = (first..first + 40).find(|seed| run_with(Some(bug), *seed).is_err());
+        let seed = found.unwrap_or_else(|| panic!("no run finds {bug}"));
+        println!("{bug}: seed {seed}");
+        if let Err(failure) = run_with(None, seed) {
+            panic!("seed {seed} fails without {bug}, too: {failure}");
+        }
     }
 }

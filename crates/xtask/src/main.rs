@@ -3,11 +3,13 @@
 //! This crate depends on no other crate of the project, so it builds in seconds and works even while they do not
 //! compile. Everything that deals with other people's software is in `conformance`, which runs as a separate program.
 
+mod explore;
 mod package;
 mod suite;
 mod transcript;
 
 use std::env;
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,6 +28,8 @@ struct Cli {
 enum Chore {
     /// Test everything: formatting, lints, Rust tests, then other people's Kafka clients
     Test(suite::Options),
+    /// Look for bugs with random input: new seeds of the simulator, the fuzzer, and other tests of Apache Kafka
+    Explore(explore::Options),
     /// Package the release build as a tar archive, a Debian package and a container image
     Package(package::Options),
     /// Fetch, start and stop Apache Kafka, and run its programs (`cargo xtask kafka --help`)
@@ -56,6 +60,7 @@ enum Chore {
 fn main() -> Result<ExitCode> {
     match Cli::parse().chore {
         Chore::Test(options) => suite::run(&options),
+        Chore::Explore(options) => explore::run(&options),
         Chore::Package(options) => package::run(&options).map(|()| ExitCode::SUCCESS),
         Chore::Kafka { args } => pass_on("kafka", &args),
         Chore::Clusters { args } => clusters(args),
@@ -115,6 +120,13 @@ fn cargo() -> Command {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(root());
     cargo
+}
+
+/// A program with the lowest priority, in the root of the repository.
+fn niced(program: impl AsRef<OsStr>) -> Command {
+    let mut nice = Command::new("nice");
+    nice.args(["-n", "19"]).arg(program).current_dir(root());
+    nice
 }
 
 /// The program that runs other people's clients, built if necessary; the caller adds the arguments.

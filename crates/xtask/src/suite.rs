@@ -1,14 +1,13 @@
-//! `cargo xtask test` runs all tests.
+//! `cargo xtask test` runs all tests. It draws nothing, so a commit gets the same verdict each time.
 //!
-//! Each step runs in its own process, one after the other; only builds begin early. A failed step does not end the run,
-//! so that you see everything that is wrong. We count each Rust test, each feature of each client, each other check,
-//! and each step that has nothing finer to count (formatting, lints, builds).
+//! Each step runs in its own process, one after the other; only the release build begins early. A failed step does not
+//! end the run, so that you see everything that is wrong. We count each Rust test, each feature of each client, each
+//! other check, and each step that has nothing finer to count (formatting, lints, builds).
 //!
 //! The clients write their results to a file, one line each: `client TAB feature TAB outcome TAB detail`. The outcome
 //! is `ok`, `fail`, `n/a` (the client does not have the feature), `left-out` (a toolchain is missing) or `impossible`
 //! (this machine does not allow the check, for example because it does not allow mounts).
 
-mod fuzz;
 mod packages;
 mod rust;
 
@@ -23,19 +22,16 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::ValueEnum;
 
-use crate::{LINTS_DEBUG_BUILDS, cargo, conformance, root, target_directory, tool};
+use crate::{LINTS_DEBUG_BUILDS, cargo, conformance, niced, root, target_directory, tool};
 
 #[derive(Debug, clap::Args)]
-#[command(
-    after_help = "Steps: fmt, lint, rust, fuzz, build, packages, clients. With --only, any other name is a client \
+#[command(after_help = "Steps: fmt, lint, rust, build, packages, clients. With --only, any other name is a client \
                         or a check\n(kcat, confluent-kafka, kafka-python, kafkajs, kafka-go, java, \
                         kafka-tools, dump-log, kill-9, moves, directories, tiers, power-cut, failing-disk, wire, \
                         coordinators, configs, console, kafka-tests). Only by name: streams (Kafka Streams \
                         applications), connect, objects (tiered topics in object stores).\n\n\
                         Examples:\n  cargo xtask test --quick\n  cargo xtask test --only fmt,lint\n  \
-                        cargo xtask test --only fuzz --fuzz-seconds 3600\n  \
-                        cargo xtask test --only kafkajs\n  cargo xtask test --against kafka"
-)]
+                        cargo xtask test --only kafkajs\n  cargo xtask test --against kafka")]
 pub(crate) struct Options {
     /// Run only the Rust tests, without the few that take minutes, and lint what they are made of
     #[arg(long)]
@@ -46,9 +42,6 @@ pub(crate) struct Options {
     /// Run only these steps, clients or checks, separated by commas
     #[arg(long, value_delimiter = ',', value_name = "NAME")]
     only: Vec<String>,
-    /// How long the fuzzer runs; 0 leaves it out
-    #[arg(long, default_value_t = 40, value_name = "N")]
-    fuzz_seconds: u32,
     /// How often the check `power-cut` cuts the power, on each file system
     #[arg(long, default_value_t = 24, value_name = "N")]
     power_cuts: u32,
@@ -58,7 +51,7 @@ pub(crate) struct Options {
     /// Seed of the random values in the check `wire`; a failure prints the seed
     #[arg(long, default_value_t = 4, value_name = "N")]
     wire_seed: u64,
-    /// Seed that draws the tests of the check `kafka-tests`; a run prints it [default: another with each commit]
+    /// Run the tests that this seed draws in the check `kafka-tests`, instead of the fixed sample
     #[arg(long, value_name = "N")]
     kafka_tests_seed: Option<u64>,
     /// How many values the check `wire` tries
@@ -75,7 +68,7 @@ enum Against {
     Kafka,
 }
 
-const STEPS: [&str; 7] = ["fmt", "lint", "rust", "fuzz", "build", "packages", "clients"];
+const STEPS: [&str; 6] = ["fmt", "lint", "rust", "build", "packages", "clients"];
 
 #[derive(Debug, Default)]
 struct Count {
@@ -124,9 +117,8 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     LINTS_DEBUG_BUILDS.store(lints_tests, Ordering::Relaxed);
     let judges: Vec<&str> = options.only.iter().map(String::as_str).filter(|name| !STEPS.contains(name)).collect();
     let wanted = |step: &str| match step {
-        "fuzz" | "build" | "packages" | "clients" if options.quick => false,
+        "build" | "packages" | "clients" if options.quick => false,
         "lint" if lints_tests => false,
-        "fuzz" if options.fuzz_seconds == 0 => false,
         _ if options.against == Against::Kafka => step == "clients",
         "build" | "clients" if !judges.is_empty() => true,
         "build" if options.only.iter().any(|name| name == "packages") => true,
@@ -137,20 +129,17 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         count.command("fmt", cargo().args(["fmt", "--check"]))?;
     }
     if wanted("lint") {
-        let clippy = ["clippy", "-q", "--workspace", "--all-targets", "--", "-D", "warnings"];
+        let clippy = ["clippy", "-q", "--workspace", "--all-targets", rust::FULL, "--", "-D", "warnings"];
         count.command("lint", cargo().args(clippy))?;
     }
     let logs = target_directory()?.join("coordinator-logs");
-    let meanwhile = wanted("rust").then(|| build_meanwhile(wanted("build"), wanted("fuzz")));
+    let meanwhile = (wanted("rust") && wanted("build")).then(build_meanwhile);
     if wanted("rust") {
         let logs = wanted("clients").then_some(logs.as_path());
         count.timed("rust", |count| rust::run(options.quick, logs, count))?;
     }
     if let Some(meanwhile) = meanwhile {
-        count.timed("early builds", |_| meanwhile.join().map_err(|_| anyhow!("a thread failed")))?;
-    }
-    if wanted("fuzz") {
-        count.timed("fuzz", |count| fuzz::run(options.fuzz_seconds, count))?;
+        count.timed("early build", |_| meanwhile.join().map_err(|_| anyhow!("a thread failed")))?;
     }
     let binary = target_directory()?.join("release/milena");
     if wanted("build") {
@@ -173,22 +162,19 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     finish(count)
 }
 
-/// Compiles what later steps need, with the time that the Rust tests leave idle: often, the last crate or the last test
-/// keeps only one core busy. The steps themselves say what does not compile.
-fn build_meanwhile(release: bool, fuzz: bool) -> JoinHandle<()> {
-    let aside = || {
-        let mut nice = Command::new("nice");
-        nice.args(["-n", "19"]).arg(cargo().get_program()).current_dir(root()).stderr(Stdio::null());
-        nice
-    };
-    thread::spawn(move || {
-        if release {
-            _ = aside().args(["build", "-q", "--release"]).status();
-        }
-        if fuzz {
-            _ = fuzz::build(aside());
-        }
-    })
+/// Begins the release build, with the time that the Rust tests leave idle: often, the last crate or the last test keeps
+/// only one core busy. The step `build` says what does not compile.
+fn build_meanwhile() -> JoinHandle<()> {
+    let mut build = niced(cargo().get_program());
+    build.args(["build", "-q", "--release"]).stderr(Stdio::null());
+    thread::spawn(move || _ = build.status())
+}
+
+/// Gives `conformance` the command `run`, and the files that it reads and writes.
+pub(crate) fn name_files<'a>(runner: &'a mut Command, results: &Path) -> &'a mut Command {
+    runner.args(["run", "--results"]).arg(results);
+    runner.arg("--kafka-column").arg(root().join("docs/clients-kafka.tsv"));
+    runner.arg("--recorded").arg(root().join("crates/protocol/tests/recorded.tsv"))
 }
 
 /// Runs the clients and the other judges. `logs` is what the coordinators' tests wrote, for the judge that reads it.
@@ -198,18 +184,17 @@ fn clients(options: &Options, judges: &[&str], binary: &Path, logs: Option<&Path
         fs::remove_file(&results)?;
     }
     fs::create_dir_all(results.parent().context("no target directory")?)?;
-    let column = root().join("docs/clients-kafka.tsv");
     let mut runner = conformance()?;
-    runner.args(["run", "--results"]).arg(&results).arg("--kafka-column").arg(&column);
-    runner.arg("--recorded").arg(root().join("crates/protocol/tests/recorded.tsv"));
+    name_files(&mut runner, &results);
     runner.args(["--kill-cycles", &options.kill_cycles.to_string()]);
     runner.args(["--power-cuts", &options.power_cuts.to_string()]);
     runner.args(["--wire-seed", &options.wire_seed.to_string(), "--wire-values", &options.wire_values.to_string()]);
     if let Some(message) = &options.wire_message {
         runner.args(["--wire-message", message]);
     }
-    let seed = options.kafka_tests_seed.unwrap_or_else(rust::seeds_of_commit);
-    runner.args(["--kafka-tests-seed", &seed.to_string()]);
+    if let Some(seed) = options.kafka_tests_seed {
+        runner.args(["--kafka-tests-seed", &seed.to_string()]);
+    }
     let asks_disks = judges.is_empty() || judges.iter().any(|judge| ["power-cut", "failing-disk"].contains(judge));
     if options.against == Against::Milena && asks_disks {
         // A debug build is fast enough.

@@ -123,6 +123,7 @@ fn a_folder_that_cannot_be_used_is_refused_with_the_reason() {
     };
     for (options, code, reason) in [
         (&["--remote", "archive", "--ephemeral"][..], 2, "deletes its data at the end"),
+        #[cfg(not(feature = "full"))]
         (&["--remote", "s3://bucket"], 1, "this build has no object stores"),
         (&["--remote", "data/archive-1", "--data-dir", "data"], 2, "outside the data directory"),
         (&["--remote", "file"], 1, "not a folder"),

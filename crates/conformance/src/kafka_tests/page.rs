@@ -98,7 +98,7 @@ pub(super) fn page(record: &Record) -> String {
         }
         let (counts, needs) = subjects.entry(subject(class)).or_default();
         let kind = match known {
-            Known::Pass | Known::Slow => PASS,
+            Known::Pass | Known::Slow | Known::LeaksThreads => PASS,
             Known::Jvm => JVM,
             Known::Lacks(capability) => {
                 lacking.entry(*capability).or_default().0 += 1;

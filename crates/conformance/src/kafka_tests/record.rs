@@ -1,9 +1,10 @@
 //! `kafka-tests/results.tsv`: what is known of each test. One line each: class, method and result, where the method `*`
 //! stands for those of the class that have no line of their own, because nobody has tried them.
 //!
-//! A result is `pass`, `slow` (it passes, but takes longer than [`QUICK`]), `jvm` (it needs a broker in its own JVM),
-//! or the [capability](CAPABILITIES) that Milena lacks. Lines of the last kind are added by hand, except where the line
-//! `*` of a class has said before that it lacks something: a run then gives each of its tests a line of its own.
+//! A result is `pass`, `slow` (it passes, but takes longer than [`QUICK`]), `leaks threads` (it passes, but at times
+//! reports threads that it has left in its own JVM), `jvm` (it needs a broker in its own JVM), or the
+//! [capability](CAPABILITIES) that Milena lacks. Lines of the last kind are added by hand, except where the line `*` of
+//! a class has said before that it lacks something: a run then gives each of its tests a line of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -18,7 +19,7 @@ use super::{
     jvm::{Name, Seen},
 };
 
-/// Tests that take longer do not take part in the sample of `cargo xtask test`.
+/// Tests that take longer do not take part in samples.
 const QUICK: Duration = Duration::from_secs(3);
 
 /// What tests may lack, and what that means.
@@ -55,6 +56,7 @@ pub(super) const CAPABILITIES: &[(&str, &str)] = &[
 pub(super) enum Known {
     Pass,
     Slow,
+    LeaksThreads,
     Jvm,
     /// An index into [`CAPABILITIES`].
     Lacks(usize),
@@ -66,6 +68,7 @@ impl Known {
         match self {
             Known::Pass => "pass",
             Known::Slow => "slow",
+            Known::LeaksThreads => "leaks threads",
             Known::Jvm => "jvm",
             Known::Lacks(capability) => CAPABILITIES[capability].0,
         }
@@ -92,6 +95,7 @@ impl Record {
             let known = match word {
                 "pass" => Known::Pass,
                 "slow" => Known::Slow,
+                "leaks threads" => Known::LeaksThreads,
                 "jvm" => Known::Jvm,
                 _ => {
                     let lacking = CAPABILITIES.iter().position(|(name, _)| *name == word);
@@ -130,8 +134,9 @@ impl Record {
                     differences.push(format!("{test} passes, but is listed as lacking {}", CAPABILITIES[capability].0));
                 }
                 (Seen::Failed(_), Some(Known::Lacks(_))) => {}
+                (Seen::Failed(why), Some(Known::LeaksThreads)) if why.contains("Thread leak detected") => {}
                 (Seen::Failed(why), _) => differences.push(format!("{test} fails and is not listed: {why}")),
-                (Seen::Inside(why), Some(Known::Pass | Known::Slow)) => {
+                (Seen::Inside(why), Some(Known::Pass | Known::Slow | Known::LeaksThreads)) => {
                     differences.push(format!("{test} did not run, but is listed as passing: {why}"));
                 }
                 _ => {}
@@ -145,7 +150,7 @@ impl Record {
     pub(super) fn take(&mut self, run: &BTreeMap<Name, Seen>, tests: &[Test]) {
         for (name, seen) in run {
             let now = match (seen, self.0.get(name)) {
-                (_, Some(Known::Pass | Known::Slow)) | (Seen::Failed(_), Some(_)) => continue,
+                (_, Some(Known::Pass | Known::Slow | Known::LeaksThreads)) | (Seen::Failed(_), Some(_)) => continue,
                 (Seen::Failed(_), None) => match self.known(name) {
                     Some(of_class) => of_class,
                     None => continue,
@@ -217,6 +222,13 @@ mod tests {
         let lines = record.0.iter().map(|((_, method), known)| (&**method, known.word())).collect::<Vec<_>>();
         let all = [("another", "quotas"), ("bad", "pass"), ("good", "pass"), ("inside", "jvm"), ("third", "pass")];
         assert_eq!(lines, all);
+    }
+
+    #[test]
+    fn a_test_that_leaks_threads_may_fail_only_for_that() {
+        let record = Record::parse("Test\tleaky\tleaks threads\n").unwrap();
+        let differences = |why: &str| record.differences(&run(&[("leaky", Seen::Failed(why.into()))])).len();
+        assert_eq!((differences("AssertionFailedError: Thread leak detected: a"), differences("no leader")), (0, 1));
     }
 
     #[test]

@@ -8,18 +8,23 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result};
 
 use super::Count;
-use crate::{cargo, lint_if_wanted, root};
+use crate::{cargo, lint_if_wanted};
+
+/// The packages ship this feature. A full run compiles its libraries anyway, for the tests of `objects`.
+pub(super) const FULL: &str = "--features=milena/full";
 
 /// What a quick run leaves out, because it takes most of the time: the simulator, the proofs of the storage engine,
-/// what each request costs, and the unit tests of programs that only our tests use.
-///
-/// It chooses among the targets of the whole workspace, because other crates would mean other features, and compiling
-/// their dependencies again.
+/// what each request costs, the object stores with their many libraries, and the programs that only our tests use.
 const QUICK: &[&str] = &[
     // Only the proofs and the simulator gain by it, and it takes minutes.
     "--config=profile.dev.package.milena-broker.opt-level=0",
     "--config=profile.dev.package.milena-protocol.opt-level=0",
     "--config=profile.dev.package.milena-storage.opt-level=0",
+    "--exclude=milena-bench",
+    "--exclude=milena-conformance",
+    "--exclude=milena-fault-disk",
+    "--exclude=milena-fuzz",
+    "--exclude=milena-objects",
     "--exclude=milena-sim",
     "--lib",
     "--test=allocations",
@@ -34,19 +39,16 @@ const QUICK: &[&str] = &[
     "--skip=effort::",
 ];
 
-/// Runs `cargo test` for the workspace, and prints everything except tests that pass. Some of the simulator's seeds are
-/// other ones with each commit. `logs` is a folder for the logs that the coordinators' tests write.
+/// Runs `cargo test` for the workspace, and prints everything except tests that pass. `logs` is a folder for the logs
+/// that the coordinators' tests write.
 pub(super) fn run(is_quick: bool, logs: Option<&Path>, count: &mut Count) -> Result<()> {
-    let seeds = std::env::var("SEEDS_FROM").unwrap_or_else(|_| seeds_of_commit().to_string());
-    println!("the simulator's seeds of this commit begin at {seeds} (SEEDS_FROM)");
     let mut tests = cargo();
     if let Some(logs) = logs {
         keep_logs_in(logs, &mut tests)?;
     }
     let mut tests = lint_if_wanted(&mut tests)
-        .env("SEEDS_FROM", seeds)
         .args(["test", "--workspace", "--no-fail-fast"])
-        .args(if is_quick { QUICK } else { &[] })
+        .args(if is_quick { QUICK } else { &[FULL] })
         .stdout(Stdio::piped())
         .spawn()
         .context("starting cargo")?;
@@ -74,13 +76,6 @@ pub(super) fn run(is_quick: bool, logs: Option<&Path>, count: &mut Count) -> Res
     Ok(())
 }
 
-/// A number that the commit gives; the same for a folder without git.
-pub(super) fn seeds_of_commit() -> u64 {
-    let commit = Command::new("git").args(["rev-parse", "HEAD"]).current_dir(root()).output();
-    let commit = commit.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
-    commit.get(..7).and_then(|digits| u64::from_str_radix(digits, 16).ok()).unwrap_or_default()
-}
-
 /// Lets the coordinators' tests keep the logs that they write in the folder `logs`, which they find empty.
 fn keep_logs_in(logs: &Path, tests: &mut Command) -> Result<()> {
     if logs.exists() {
@@ -96,7 +91,7 @@ pub(super) fn keep_coordinator_logs(logs: &Path, count: &mut Count) -> Result<()
     keep_logs_in(logs, &mut tests)?;
     // Not `-p milena-coordinator`, for the reason that `tool` has for `--workspace`. Only the coordinator has such
     // tests.
-    tests.args(["test", "-q", "--workspace", "--lib", "--"]);
+    tests.args(["test", "-q", "--workspace", FULL, "--lib", "--"]);
     tests.args(["group::tests::", "transaction::tests::", "share_state::tests::"]);
     let status = lint_if_wanted(&mut tests).stdout(Stdio::null()).status().context("starting cargo")?;
     count.add("the logs of the coordinator's tests", status.success());

@@ -1,18 +1,18 @@
-//! The fuzzing step. `milena-fuzz` has the targets, and libFuzzer makes the inputs.
+//! The fuzzer. `milena-fuzz` has the targets, and libFuzzer makes the inputs.
 //!
-//! All targets run at the same time for the given number of seconds, however many cores there are, and the step passes
-//! if none of them fails. They have a build directory of their own, because the compiler adds the counters that show
-//! libFuzzer which code an input reached, and because the code contains parts that exist only for testing. The inputs
-//! found stay in the target directory, and the next run starts with them.
+//! All targets run at the same time, however many cores there are. They have a build directory of their own, because
+//! the compiler adds the counters that show libFuzzer which code an input reached, and because the code contains parts
+//! that exist only for testing. The inputs found stay in the target directory, and the next run starts with them.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use super::{Count, target_directory};
-use crate::{cargo, tool};
+use super::failures::{Failure, Failures};
+use crate::{cargo, niced, target_directory, tool};
 
 const TARGETS: [&str; 8] = ["batches", "compression", "frames", "jaas", "logins", "mapping", "messages", "stores"];
 
@@ -20,31 +20,35 @@ const TARGETS: [&str; 8] = ["batches", "compression", "frames", "jaas", "logins"
 const FLAGS: &str = "-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
                      -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table";
 
-/// Builds the targets and lets each run for `seconds`.
-pub(super) fn run(seconds: u32, count: &mut Count) -> Result<()> {
+/// Builds the targets and lets each run for this time.
+pub(super) fn run(time: Duration, failures: &mut Failures) -> Result<()> {
+    println!("\n== fuzz");
     let compiler = std::env::var_os("CXX").unwrap_or_else(|| "c++".into());
     if Command::new(&compiler).arg("--version").output().is_err() {
-        count.left_out.push("fuzz: no C++ compiler, which libFuzzer needs".to_owned());
+        println!("left out: no C++ compiler, which libFuzzer needs");
         return Ok(());
     }
     let directory = directory()?;
     let seeds = directory.join("seeds");
     let status = tool("seeds")?.arg(&seeds).status()?;
     ensure!(status.success(), "there are no seeds");
-    let binaries = build(cargo())?;
+    let binaries = build(niced(cargo().get_program()))?;
+    // For libFuzzer, 0 means no limit.
+    let seconds = time.as_secs().max(1);
+    println!("{} targets run for {seconds} seconds", TARGETS.len());
     let mut running = Vec::new();
     for target in TARGETS {
         running.push((target, start(&binaries.join(target), target, &directory, seconds)?));
     }
     for (target, mut process) in running {
         let passed = process.wait()?.success();
-        count.add(format!("fuzz {target}"), passed);
         let log = String::from_utf8_lossy(&fs::read(log_of(&directory, target))?).into_owned();
         if passed {
             println!("{target:<11} {}", summary(&log));
         } else {
-            println!("{target} failed:\n{}", failure(&log));
-            println!("once more: {} FILE", binaries.join(target).display());
+            let (what, input) = failure(&log);
+            let command = format!("{} {input}", binaries.join(target).display());
+            failures.add(Failure { command, what: format!("{target}: {what}") });
         }
     }
     Ok(())
@@ -55,7 +59,7 @@ fn directory() -> Result<PathBuf> {
 }
 
 /// Builds the targets and returns their directory.
-pub(super) fn build(mut cargo: Command) -> Result<PathBuf> {
+fn build(mut cargo: Command) -> Result<PathBuf> {
     let directory = directory()?;
     // If we name the platform, the flags apply only to the targets, and not to build scripts and macros.
     let version = Command::new("rustc").arg("-vV").output().context("starting rustc")?;
@@ -74,11 +78,11 @@ fn log_of(directory: &Path, target: &str) -> PathBuf {
     directory.join(format!("{target}.log"))
 }
 
-fn start(binary: &Path, target: &str, directory: &Path, seconds: u32) -> Result<Child> {
+fn start(binary: &Path, target: &str, directory: &Path, seconds: u64) -> Result<Child> {
     let corpus = directory.join("corpus").join(target);
     fs::create_dir_all(&corpus)?;
     let log = File::create(log_of(directory, target))?;
-    Command::new(binary)
+    niced(binary)
         // Measured here, entropic scheduling finds nothing more and halves the speed.
         .args(["-entropic=0", "-max_len=1024", "-timeout=60", "-print_final_stats=1"])
         .arg(format!("-max_total_time={seconds}"))
@@ -103,16 +107,17 @@ fn summary(log: &str) -> String {
 }
 
 /// What to print of a failed run: the panic, and the file with the input.
-fn failure(log: &str) -> String {
+fn failure(log: &str) -> (String, &str) {
     let mut lines: Vec<&str> = Vec::new();
     let mut told = false;
     for line in log.lines() {
         told = (told || line.contains("panicked at")) && !line.starts_with("stack backtrace");
-        if told || line.starts_with("==") || line.contains("Test unit written to") {
+        if told || line.starts_with("==") {
             lines.push(line);
         }
     }
-    lines.join("\n")
+    let input = log.lines().find_map(|line| line.split_once("Test unit written to ")).map_or("FILE", |(_, file)| file);
+    (lines.join("\n"), input)
 }
 
 #[cfg(test)]
@@ -126,8 +131,7 @@ mod tests {
         assert_eq!(summary(log), "500000 executions, 22391 places in the code, 7848 different inputs");
         let log = "#7\tNEW\nthread panicked at a.rs:1:\nTopicRecord\nstack backtrace:\n   0: main\n==7== ERROR: deadly signal\n\
                    artifact_prefix='./'; Test unit written to ./crash-1\n";
-        let told = "thread panicked at a.rs:1:\nTopicRecord\n==7== ERROR: deadly signal\n\
-                    artifact_prefix='./'; Test unit written to ./crash-1";
-        assert_eq!(failure(log), told);
+        let told = "thread panicked at a.rs:1:\nTopicRecord\n==7== ERROR: deadly signal";
+        assert_eq!(failure(log), (told.to_owned(), "./crash-1"));
     }
 }
