@@ -400,6 +400,10 @@ impl LogDir {
         }
     }
 
+    fn has_dir(&self, partition: &TopicPartition) -> bool {
+        self.shared.books.lock().dirs.contains(partition)
+    }
+
     /// The topic id in a partition's directory, if there is one.
     ///
     /// # Errors
@@ -447,6 +451,24 @@ impl LogDir {
         Ok(to)
     }
 
+    /// Gives up the records of a partition after [`OpenError::Missing`], so that it can begin empty. What is left of its
+    /// directory is [set aside](Self::set_aside).
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn forget_missing(&self, partition: &TopicPartition, unique: Uuid) -> Result<(), DiskError> {
+        if self.has_dir(partition) {
+            self.set_aside(partition, unique)?;
+        }
+        self.forget_promise(partition)
+    }
+
+    /// Stops to expect a directory that the manifest of the last run lists, but that does not exist.
+    fn forget_promise(&self, partition: &TopicPartition) -> Result<(), DiskError> {
+        let is_promised = self.shared.books.lock().promised.remove(partition).is_some();
+        if is_promised { self.shared.record(Change::Removed(partition)) } else { Ok(()) }
+    }
+
     /// Deletes the directory of a partition whose log is not open, for example because the disk is too full for that;
     /// `None` if it has none.
     ///
@@ -456,8 +478,8 @@ impl LogDir {
         for kind in Checkpoint::ALL {
             self.shared.set_checkpoint(kind, partition, None);
         }
-        if !self.shared.books.lock().dirs.contains(partition) {
-            return Ok(None);
+        if !self.has_dir(partition) {
+            return self.forget_promise(partition).map(|()| None);
         }
         let (from, dir) = (partition.to_string(), deleted_dir_name(partition, unique));
         let [from, dir] = [from, dir].map(|name| self.shared.root.join(name));

@@ -29,7 +29,7 @@ use storage::{Assigned, Holding, UnfinishedMove};
 
 use super::{
     Replicas,
-    opening::LogOpener,
+    opening::{LogOpener, may_begin_empty},
     partition::{self, Opener, Partition, PartitionConfig, Term},
     remote::activity::Cause,
     topics::Topic,
@@ -148,6 +148,12 @@ impl Replicas {
             let Some(partition) = topic.partitions.get(&index) else { continue };
             let here = known.as_ref().and_then(|known| known.partition(index));
             let term = self.term(image, partition);
+            if let Some(here) = here.filter(|here| term.is_some() && here.is_offline())
+                && may_begin_empty(partition, self.published.broker_id())
+                && here.open_again()
+            {
+                self.fetchers.follow(here, per_leader);
+            }
             if here.is_some() == term.is_some() {
                 continue;
             }
@@ -194,6 +200,7 @@ impl Replicas {
                 self.placed(&dir, topic.id, index);
             }
             let opener = LogOpener {
+                published: Arc::clone(&self.published),
                 dir: Arc::clone(&dir),
                 id,
                 topic_id: topic.id,

@@ -6,6 +6,9 @@
 //! until there is. The directory notes that, and [`Replicas::open_late`] tries one log after the other again: as soon
 //! as more space is free than at the last try, and every 30 seconds. Requests do not try, because each would read the
 //! log up to that point again.
+//!
+//! A log whose files are gone begins empty as soon as another replica leads and nobody counts on this one. Until then it
+//! is offline, because an empty log could be elected, and would empty the others.
 
 use std::{
     collections::VecDeque,
@@ -15,22 +18,33 @@ use std::{
     },
 };
 
-use metadata::topic_name::has_state_of_brokers;
+use metadata::{image::PartitionImage, topic_name::has_state_of_brokers};
 use parking_lot::Mutex;
 use protocol::{
     sorted::SortedMap,
-    types::{Now, Timestamp, TopicPartition, Uuid},
+    types::{BrokerId, Now, Timestamp, TopicPartition, Uuid},
 };
 use storage::{Log, OpenWarning};
 
-use crate::replicas::{
-    Replicas,
-    log_dirs::DataDir,
-    partition::{NotOpened, Partition, PartitionConfig},
+use crate::{
+    published::Published,
+    replicas::{
+        Replicas,
+        log_dirs::DataDir,
+        partition::{NotOpened, Partition, PartitionConfig},
+    },
 };
+
+/// Whether the replica of `broker` may begin empty: another one leads, and the controller does not count on its records.
+pub(super) fn may_begin_empty(partition: &PartitionImage, broker: BrokerId) -> bool {
+    partition.leader.is_some_and(|leader| leader != broker)
+        && !partition.isr.contains(&broker)
+        && !partition.eligible_leader_replicas.contains(&broker)
+}
 
 /// What it takes to open the log of a partition later.
 pub(super) struct LogOpener {
+    pub(super) published: Arc<Published>,
     pub(super) dir: Arc<DataDir>,
     pub(super) id: TopicPartition,
     pub(super) topic_id: Uuid,
@@ -49,6 +63,11 @@ impl LogOpener {
         let opened = open().or_else(|error| match error {
             storage::OpenError::OtherTopic { .. } => {
                 dir.set_aside(id, self.unique);
+                open()
+            }
+            storage::OpenError::Missing { .. } if self.may_begin_empty() => {
+                tracing::warn!(partition = %id, %error, "a replica begins empty, and copies the log of its leader");
+                dir.log_dir.forget_missing(id, self.unique)?;
                 open()
             }
             other => Err(other),
@@ -75,11 +94,23 @@ impl LogOpener {
                 }
                 Err(NotOpened::NoSpace)
             }
+            Err(error @ storage::OpenError::Missing { .. }) => {
+                tracing::error!(
+                    partition = %id, %error, "cannot open a log; the replica is offline until another one leads"
+                );
+                Err(NotOpened::Missing)
+            }
             Err(error) => {
                 tracing::error!(partition = %id, %error, "cannot open a log; the partition is offline");
                 Err(NotOpened::Failed)
             }
         }
+    }
+
+    fn may_begin_empty(&self) -> bool {
+        let image = self.published.image();
+        let partition = image.topics.by_id(self.topic_id).and_then(|topic| topic.partitions.get(&self.id.partition));
+        partition.is_some_and(|partition| may_begin_empty(partition, self.published.broker_id()))
     }
 }
 

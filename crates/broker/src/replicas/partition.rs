@@ -111,7 +111,8 @@ impl fmt::Display for AppendError {
     }
 }
 
-/// Opens the log of a partition, or logs why that failed. It is called again after [`NotOpened::NoSpace`].
+/// Opens the log of a partition, or logs why that failed. It may be called again, except after
+/// [`NotOpened::Failed`].
 pub type Opener = Box<dyn Fn(&PartitionConfig) -> Result<Log, NotOpened> + Send>;
 
 /// Why the log of a partition is not open.
@@ -119,12 +120,14 @@ pub type Opener = Box<dyn Fn(&PartitionConfig) -> Result<Log, NotOpened> + Send>
 pub enum NotOpened {
     /// The disk is full.
     NoSpace,
+    /// Its files are gone, and it may not begin empty yet.
+    Missing,
     /// Opening failed. The partition is offline until the node restarts.
     Failed,
 }
 
 enum State {
-    /// No client has asked for the log since the node started, or the disk had no space to open it.
+    /// No client has asked for the log since the node started, or it could not be opened yet.
     Pending(Opener, Term),
     Open(Box<Inner>),
     Failed,
@@ -219,12 +222,12 @@ impl Partition {
     /// # Returns
     /// Whether it is open.
     pub fn open(&self) -> bool {
-        if self.is_open() || self.needs_space() {
+        if self.is_open() || self.is_delayed() {
             return self.is_open();
         }
         let mut state = self.state.lock();
         if let State::Pending(opener, term) = &*state
-            && !self.needs_space()
+            && !self.is_delayed()
         {
             let config = self.config.load();
             match opener(&config) {
@@ -233,6 +236,7 @@ impl Partition {
                     self.is_open.store(true, Ordering::Release);
                 }
                 Err(NotOpened::NoSpace) => self.needs_space.store(true, Ordering::Release),
+                Err(NotOpened::Missing) => self.offline.store(true, Ordering::Release),
                 Err(NotOpened::Failed) => {
                     *state = State::Failed;
                     self.offline.store(true, Ordering::Release);
@@ -242,9 +246,17 @@ impl Partition {
         self.is_open()
     }
 
-    /// Like [`open`](Self::open), but tries again after the disk had no space.
+    /// Whether a log that is pending could not be opened at the last try.
+    fn is_delayed(&self) -> bool {
+        self.needs_space() || self.is_offline()
+    }
+
+    /// Like [`open`](Self::open), but tries again after the disk had no space, or the files were missing.
     pub(super) fn open_again(&self) -> bool {
-        self.needs_space.store(false, Ordering::Release);
+        if let State::Pending(..) = &*self.state.lock() {
+            self.needs_space.store(false, Ordering::Release);
+            self.offline.store(false, Ordering::Release);
+        }
         self.open()
     }
 
@@ -255,10 +267,10 @@ impl Partition {
         self.needs_space.load(Ordering::Acquire)
     }
 
-    /// Gives up a log that [needs space](Self::needs_space): it is never opened. Returns `false` for any other log.
+    /// Gives up a log that could not be opened yet: it is never opened. Returns `false` for any other log.
     pub(super) fn abandon(&self) -> bool {
         let mut state = self.state.lock();
-        let is_abandoned = matches!(*state, State::Pending(..)) && self.needs_space();
+        let is_abandoned = matches!(*state, State::Pending(..)) && self.is_delayed();
         if is_abandoned {
             *state = State::Failed;
             self.needs_space.store(false, Ordering::Release);

@@ -20,7 +20,7 @@ use protocol::{
     },
     types::{BrokerId, Uuid},
 };
-use storage::disk::Disk;
+use storage::disk::{Disk, read_file, write_file};
 
 use crate::{
     batches::{batch, values},
@@ -335,4 +335,61 @@ fn a_cluster_of_kafka_3_3_works_and_is_upgraded_while_it_runs() {
                 && partition.directories.len() == 2
         })
     });
+}
+
+#[test]
+fn a_replica_that_is_moved_back_begins_empty_although_a_power_cut_has_hidden_its_deletion() {
+    let mut cluster = cluster_with(&[1, 2], &[("milena.durability", "power-loss")]);
+    write_80_kb(&mut cluster);
+    let manifest = Path::new(DIR).join("milena.manifest");
+    let read = |cluster: &Cluster| read_file(&cluster.members[1].disk, &manifest, 1 << 20).expect("a manifest");
+    cluster.until("the replica is on the disk", |cluster| String::from_utf8_lossy(&read(cluster)).contains("= t 0"));
+    let before = read(&cluster);
+    reassign(&mut cluster, &[1, 3]);
+    cluster.until("the replica is deleted", |cluster| read(cluster) != before);
+    cluster.kill(1);
+    write_file(&cluster.members[1].disk, &manifest, &before).expect("the last line is lost");
+    cluster.start(1);
+    cluster.until("a cluster of three", is_agreed);
+    reassign(&mut cluster, &[1, 2]);
+    seconds_until_in_sync(&mut cluster, &[1, 2]);
+}
+
+#[test]
+fn a_replica_whose_files_are_gone_begins_empty_only_while_another_one_has_the_records() {
+    for keeps_directory in [false, true] {
+        // Two of five voters may be away.
+        let mut cluster = Cluster::new(5, &[]);
+        create(&mut cluster, &[1, 2]);
+        write_80_kb(&mut cluster);
+        let end = |cluster: &Cluster| {
+            let partition = cluster.node(1).replicas.topics.by_name("t")?.partition(0).cloned()?;
+            partition.open().then(|| partition.log_end().0)
+        };
+        cluster.until("the follower has all records", |cluster| end(cluster) == Some(40));
+        let (disk, dir) = (cluster.members[1].disk.clone(), Path::new(DIR).join("t-0"));
+        let lose_files = || {
+            for file in disk.list(&dir).expect("a directory") {
+                disk.unlink(&dir.join(file.name)).expect("a file");
+            }
+            if !keeps_directory {
+                disk.remove_dir(&dir).expect("it is empty");
+            }
+        };
+        cluster.stop(1);
+        lose_files();
+        cluster.start(1);
+        cluster.until("the follower has all records again", |cluster| end(cluster) == Some(40));
+        seconds_until_in_sync(&mut cluster, &[1, 2]);
+
+        // Now the same happens while the leader is away.
+        cluster.stop(1);
+        cluster.stop(0);
+        lose_files();
+        cluster.start(1);
+        cluster.until("the follower is up", |cluster| cluster.node(1).is_up());
+        assert_eq!(end(&cluster), None, "an empty log could be elected");
+        cluster.start(0);
+        cluster.until("the follower has all records again", |cluster| end(cluster) == Some(40));
+    }
 }

@@ -328,6 +328,7 @@ async fn describe(context: &mut Context, admin: &Admin, names: &[String]) -> Res
     let mut brokers = Brokers::of(&admin.describe_cluster().await?.nodes, instant::now());
     let replicas = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas);
     brokers.look_at(admin, replicas.copied()).await;
+    brokers.look_for_offline_logs(admin, &topics, Instant::now() + EXPLAINED_WITHIN).await;
     brokers.look_for_moves(admin).await;
     let mut extents = extents(admin, &topics, &brokers).await?;
     let (mut configs, mut health) = (Vec::new(), Vec::new());

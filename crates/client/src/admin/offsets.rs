@@ -95,15 +95,41 @@ impl Admin {
         broker: BrokerId,
         partitions: &SortedSet<TopicPartition>,
     ) -> Result<SortedMap<TopicPartition, Offset>, AdminError> {
+        let ends = self.ask_for_ends(broker, partitions).await?.into_iter();
+        Ok(ends.filter_map(|(partition, end)| Some((partition, end.ok()?))).collect())
+    }
+
+    /// Those of these partitions whose log on a broker is offline.
+    ///
+    /// # Errors
+    /// There was no response.
+    pub async fn offline_logs(
+        &self,
+        broker: BrokerId,
+        partitions: &SortedSet<TopicPartition>,
+    ) -> Result<Vec<TopicPartition>, AdminError> {
+        let ends = self.ask_for_ends(broker, partitions).await?.into_iter();
+        Ok(ends
+            .filter(|(_, end)| *end == Err(ErrorCode::KAFKA_STORAGE_ERROR))
+            .map(|(partition, _)| partition)
+            .collect())
+    }
+
+    async fn ask_for_ends(
+        &self,
+        broker: BrokerId,
+        partitions: &SortedSet<TopicPartition>,
+    ) -> Result<Vec<(TopicPartition, Result<Offset, ErrorCode>)>, AdminError> {
         let mut topics = Vec::new();
         partitions.iter().for_each(|partition| add(&mut topics, partition, Timestamp(-1)));
         let request = ListOffsetsRequest { replica_id: DEBUGGING, isolation_level: 0, topics, timeout_ms: 0 };
         let answer = self.cluster.call(Node::Broker(broker), &request).await?;
         let response = answer.read::<ListOffsetsRequest<'_>>().map_err(ClusterError::from)?;
         let ends = response.topics.iter().flat_map(|topic| {
-            let known = topic.partitions.iter().filter(|partition| partition.error_code == ErrorCode::NONE);
-            known.map(|partition| {
-                (TopicPartition::new(topic.name.to_text(), partition.partition_index), partition.offset)
+            topic.partitions.iter().map(|partition| {
+                let end =
+                    if partition.error_code.is_error() { Err(partition.error_code) } else { Ok(partition.offset) };
+                (TopicPartition::new(topic.name.to_text(), partition.partition_index), end)
             })
         });
         Ok(ends.collect())

@@ -4,13 +4,13 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, Timestamp, TopicPartition},
 };
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{PATIENCE, side_by_side};
 use crate::{
     Admin,
     admin::{AdminError, ClusterNode, LogDir},
-    cluster::{ClusterError, Partition},
+    cluster::{ClusterError, Partition, Topic},
 };
 
 /// The state of the brokers, and the content of their disks.
@@ -22,6 +22,8 @@ pub struct Brokers {
     pub(super) unreachable: SortedSet<BrokerId>,
     /// The log directories of the brokers that have answered.
     pub(super) dirs: SortedMap<BrokerId, Vec<LogDir>>,
+    /// The brokers that cannot open their log of a partition, although its directory works.
+    pub(super) offline_logs: SortedMap<TopicPartition, Vec<BrokerId>>,
     /// The brokers that partitions are being moved to.
     pub(super) moves: SortedMap<TopicPartition, Vec<BrokerId>>,
 }
@@ -66,6 +68,37 @@ impl Brokers {
                 Ok(Err(_)) => {}
             }
         }
+    }
+
+    /// Finds the replicas whose log is offline. The metadata do not show them, but they are missing in the log
+    /// directories of their broker. So is a replica that is being created, which is why the broker has to confirm it.
+    pub async fn look_for_offline_logs(&mut self, admin: &Admin, topics: &[Topic], by: Instant) {
+        let asked = self.dirs.iter().map(async |(id, dirs)| {
+            let replicas = dirs.iter().flat_map(|dir| &dir.replicas).map(|replica| &replica.partition);
+            let listed = replicas.map(|one| (one.topic.as_str(), one.partition)).collect::<SortedSet<_>>();
+            let unlisted = topics.iter().flat_map(|topic| {
+                let held = topic.partitions.iter().filter(|one| one.replicas.contains(id) && !one.offline.contains(id));
+                let unlisted = held.filter(|one| !listed.contains(&(topic.name.as_str(), one.index)));
+                unlisted.map(|one| TopicPartition::new(topic.name.as_str(), one.index))
+            });
+            let unlisted = unlisted.collect::<SortedSet<_>>();
+            if unlisted.is_empty() {
+                return None;
+            }
+            Some((*id, timeout_at(by, admin.offline_logs(*id, &unlisted)).await.ok()?.ok()?))
+        });
+        let found = side_by_side(asked).await;
+        for (id, partitions) in found.into_iter().flatten() {
+            partitions.into_iter().for_each(|partition| self.offline_logs.entry(partition).or_default().push(id));
+        }
+    }
+
+    /// The brokers whose log of a partition is offline.
+    pub(super) fn offline_logs(&self, topic: &str, partition: i32) -> &[BrokerId] {
+        if self.offline_logs.is_empty() {
+            return &[];
+        }
+        self.offline_logs.get(&TopicPartition::new(topic, partition)).map_or(&[], Vec::as_slice)
     }
 
     /// Whether a broker is up, according to the cluster.

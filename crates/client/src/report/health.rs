@@ -59,6 +59,8 @@ pub enum Why {
     Down,
     Unreachable,
     DiskFailed,
+    /// The broker cannot open its log.
+    LogOffline,
     DiskFull,
     /// `kafka-reassign-partitions --throttle` limits its replication.
     Throttled,
@@ -70,10 +72,11 @@ pub enum Why {
 }
 
 /// All reasons, the worst first.
-const WHY: [Why; 8] = [
+const WHY: [Why; 9] = [
     Why::Down,
     Why::Unreachable,
     Why::DiskFailed,
+    Why::LogOffline,
     Why::DiskFull,
     Why::Throttled,
     Why::Behind,
@@ -88,6 +91,7 @@ impl Why {
             Self::Down => "down",
             Self::Unreachable => "unreachable",
             Self::DiskFailed => "disk_failed",
+            Self::LogOffline => "log_offline",
             Self::DiskFull => "disk_full",
             Self::Throttled => "throttled",
             Self::Behind | Self::Stuck => "behind",
@@ -116,24 +120,30 @@ impl Health {
     /// The state of a partition that needs `min_isr` replicas in sync.
     pub fn of(topic: &str, partition: &Partition, min_isr: usize, brokers: &Brokers) -> Self {
         let new = brokers.moves_to(topic, partition.index);
-        // The controller may not have noticed yet that the leader is silent.
-        let leader = partition.leader.filter(|id| !brokers.unreachable.contains(id));
+        let offline = brokers.offline_logs(topic, partition.index);
+        // The controller may not have noticed yet that the leader is silent, and does not know of offline logs.
+        let leader = partition.leader.filter(|id| !brokers.unreachable.contains(id) && !offline.contains(id));
         let why = |id: &BrokerId| match () {
             () if !brokers.up.contains(id) => Some(Why::Down),
             () if partition.offline.contains(id) => Some(Why::DiskFailed),
+            () if offline.contains(id) => Some(Why::LogOffline),
             () if partition.isr.contains(id) && partition.leader != Some(*id) => None,
             () if brokers.unreachable.contains(id) => Some(Why::Unreachable),
             () if partition.isr.contains(id) => None,
             () if leader.is_none() => Some(Why::Stuck),
             () => Some(Why::Behind),
         };
-        let missing = partition.replicas.iter().filter_map(|id| Some((*id, why(id)?))).collect();
-        let (in_sync, all) = (partition.isr.len(), partition.replicas.len());
+        let missing: SortedMap<_, _> = partition.replicas.iter().filter_map(|id| Some((*id, why(id)?))).collect();
+        let (in_sync, all) =
+            (partition.isr.iter().filter(|id| !offline.contains(id)).count(), partition.replicas.len());
+        // A move to a replica that is offline never ends.
+        let is_stuck = missing.values().any(|why| matches!(why, Why::DiskFailed | Why::LogOffline));
         let replicas = partition.replicas.iter().filter(|id| !new.contains(id)).count();
         let least = min_isr.min(replicas);
         let state = match () {
             () if leader.is_none() => State::Offline,
             () if in_sync == all => State::Good,
+            () if in_sync >= replicas && is_stuck => State::UnderReplicated,
             () if in_sync >= replicas => State::Moving,
             () if in_sync < least => State::UnderMinIsr,
             () if in_sync == least => State::AtMinIsr,
@@ -187,6 +197,7 @@ pub(super) fn reason(why: Why, ids: &[BrokerId], lag: Option<&Lag>) -> Sentence 
         Why::Down => say![brokers, is, " down"],
         Why::Unreachable => say![brokers, " cannot be reached"],
         Why::DiskFailed => say!["a disk of ", brokers, " failed"],
+        Why::LogOffline => say![brokers, " cannot open the log"],
         Why::DiskFull if by.is_empty() => say!["a disk of ", brokers, " is full"],
         Why::DiskFull => say!["a disk of ", brokers, " is full, and it lags behind", by],
         Why::Throttled => say![brokers, is, " throttled and", lags, " behind", by],
@@ -295,6 +306,34 @@ mod tests {
         assert_eq!(health(None, &[3], &[3], &[3], &[]), (State::Offline, reasons));
         let reasons = "broker 1 cannot be reached".to_owned();
         assert_eq!(health(Some(1), &[1, 2, 3], &[], &[], &[1]), (State::Offline, reasons));
+    }
+
+    #[test]
+    fn an_offline_replica_is_a_problem_whether_it_leads_is_in_sync_or_is_the_target_of_a_move() {
+        let place = TopicPartition::new("t", 0);
+        let judge = |offline: i32, isr: &[i32], moves_to: &[i32]| {
+            let partition = Partition {
+                index: 0,
+                leader: Some(BrokerId(1)),
+                leader_epoch: LeaderEpoch(0),
+                replicas: ids(&[1, 2, 3]),
+                isr: ids(isr),
+                offline: Vec::new(),
+                error: ErrorCode::NONE,
+            };
+            let brokers = Brokers {
+                up: ids(&[1, 2, 3]).into_iter().collect(),
+                offline_logs: [(place.clone(), ids(&[offline]))].into_iter().collect(),
+                moves: [(place.clone(), ids(moves_to))].into_iter().collect(),
+                ..Brokers::default()
+            };
+            let health = Health::of("t", &partition, 1, &brokers);
+            assert_eq!(health.reasons(), format!("broker {offline} cannot open the log"));
+            health.state
+        };
+        assert_eq!(judge(1, &[1, 2, 3], &[]), State::Offline);
+        assert_eq!(judge(3, &[1, 2, 3], &[]), State::UnderReplicated);
+        assert_eq!(judge(3, &[1, 2], &[3]), State::UnderReplicated);
     }
 
     #[test]

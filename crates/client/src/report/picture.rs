@@ -151,6 +151,7 @@ impl Picture {
         let min_isr = min_isr.unwrap_or_else(|_| Err(late()));
         let min_isr = keep(&mut missing, None, "min.insync.replicas", min_isr).unwrap_or_default();
         let min_isr = min_isr.into_iter().filter_map(|(topic, [value])| Some((topic, value.parse().ok()?))).collect();
+        brokers.look_for_offline_logs(admin, &topics, by).await;
         let mut ill = ill(&topics, &min_isr, &brokers);
 
         let patients = ill.iter_mut().map(|ill| Patient {

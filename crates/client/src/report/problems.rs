@@ -289,6 +289,7 @@ fn remedy(cause: &Cause<'_>, brokers: &[BrokerId], offline: &[&Ill]) -> Sentence
         Why::Down => say!["start ", brokers],
         Why::Unreachable => reconnect(brokers),
         Why::DiskFailed => say!["replace the disk, and restart ", brokers],
+        Why::LogOffline => say!["look for \"open a log\" in the server log of ", brokers, ", which has the reason"],
         Why::DiskFull => say!["free space on ", brokers, ", for example with a shorter retention.ms"],
         Why::Throttled => say!["raise the limit with kafka-reassign-partitions --throttle, or remove it with --verify"],
         Why::Behind | Why::Stuck | Why::CaughtUp => {

@@ -80,8 +80,7 @@ pub fn settle_moves(
         // A power cut may have removed the manifest's line about the removal of the partition.
         let promised: Vec<_> = dir.shared.books.lock().promised.keys().cloned().collect();
         for partition in promised.iter().filter(|partition| dirs.iter().any(|dir| dir.has_dir(partition))) {
-            dir.shared.books.lock().promised.remove(partition);
-            if let Err(error) = dir.shared.record(Change::Removed(partition)) {
+            if let Err(error) = dir.forget_promise(partition) {
                 dir.shared.fail(&error);
             }
         }
@@ -171,10 +170,6 @@ impl LogDir {
         made?;
         self.shared.books.lock().futures.insert(partition.clone(), unique);
         Ok(())
-    }
-
-    fn has_dir(&self, partition: &TopicPartition) -> bool {
-        self.shared.books.lock().dirs.contains(partition)
     }
 
     /// The copy of a log that will replace it: the one from an earlier run if it is usable, or a new one without
