@@ -29,7 +29,7 @@ use protocol::{
 use raft::{Input, ProposeError, Raft, VoterChange, VoterChangeError, message::Token, snapshot::Retention};
 use storage::{
     Log, SyncJob, SyncScope,
-    disk::{Disk, DiskError},
+    disk::{Disk, DiskError, DiskFile},
 };
 
 use crate::{answer::Promise, notify::Notify, outbox::Outbox};
@@ -38,6 +38,7 @@ mod commits;
 pub mod contacts;
 mod exchange;
 mod load;
+mod marks;
 pub mod messages;
 mod room;
 mod snapshots;
@@ -92,6 +93,8 @@ struct Replica {
     raft: Raft,
     log: Log,
     high_watermark: Offset,
+    /// Where it is written down, once that file is open.
+    committed_file: Option<Arc<dyn DiskFile>>,
     snapshot_wanted: bool,
     /// Other replicas that wait for a response.
     asking: SortedMap<Token, Promise<Told>>,
@@ -350,6 +353,13 @@ impl Quorum {
         self.replica.lock().raft.has_caught_up()
     }
 
+    /// The voters that this controller has to hear from before it counts; `None` unless it began with an empty disk and
+    /// has not recovered yet.
+    #[must_use]
+    pub fn awaited_voters(&self) -> Option<Vec<BrokerId>> {
+        self.replica.lock().raft.awaited_voters()
+    }
+
     /// The node that leads, if that is known. Its controller is the active one.
     #[must_use]
     pub fn leader(&self) -> Option<BrokerId> {
@@ -393,8 +403,8 @@ impl Quorum {
     ///
     /// # Errors
     /// The reason why it cannot.
-    pub(crate) fn may_upgrade(&self) -> Result<(), VoterChangeError> {
-        self.replica.lock().raft.may_upgrade()
+    pub(crate) fn may_upgrade(&self, now: Now) -> Result<(), VoterChangeError> {
+        self.replica.lock().raft.may_upgrade(now)
     }
 
     /// The state of the quorum, for DescribeQuorum.

@@ -38,6 +38,8 @@ pub struct ControlState {
     next_offset: Offset,
     last_epoch: LeaderEpoch,
     bytes_since_snapshot: u64,
+    /// Everything below this offset was committed before the start.
+    committed: Offset,
 }
 
 /// How a replica's log relates to the leader's log.
@@ -66,6 +68,7 @@ impl ControlState {
             next_offset: Offset::ZERO,
             last_epoch: LeaderEpoch(0),
             bytes_since_snapshot: 0,
+            committed: Offset::ZERO,
         }
     }
 
@@ -236,9 +239,17 @@ impl ControlState {
         forget(&mut self.kraft_versions, end);
     }
 
-    /// The end of the latest snapshot; 0 if there is none.
-    pub(crate) fn snapshot_end(&self) -> Offset {
-        self.snapshot.map_or(Offset::ZERO, |id| id.end_offset)
+    /// Takes a high watermark from before the start, with the epoch of the record before it. Call this after loading
+    /// the log. It is ignored if the log does not have that record, which a power cut may have taken.
+    pub fn on_committed(&mut self, end: Offset, epoch: LeaderEpoch) {
+        if self.epoch_before(end) == Some(epoch) {
+            self.committed = end;
+        }
+    }
+
+    /// The end of the latest snapshot, or the high watermark from before the start if that is higher.
+    pub(crate) fn known_committed(&self) -> Offset {
+        self.snapshot.map_or(Offset::ZERO, |id| id.end_offset).max(self.committed)
     }
 
     pub(crate) fn take_bytes_since_snapshot(&mut self) -> u64 {

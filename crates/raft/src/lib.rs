@@ -40,6 +40,8 @@ mod role;
 pub use batches::fitting;
 pub use control::{ControlState, LoadError};
 pub use election::{ElectionState, QUORUM_STATE_FILE, QuorumStateError};
-pub use raft::{Config, Effect, Input, NotCommitted, ProposeError, Raft, Timers, VoterChange, VoterChangeError};
+pub use raft::{
+    Config, Effect, Input, NotCommitted, ProposeError, Raft, RollCall, Timers, VoterChange, VoterChangeError,
+};
 pub use snapshot::{Snapshot, SnapshotError, SnapshotId, SnapshotWriter};
 pub use voters::{Endpoint, KRAFT_VERSIONS, ReplicaKey, Voter, VoterSet};

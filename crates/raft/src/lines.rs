@@ -21,6 +21,11 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
+    /// Lines whose requests have other ids than those of the default.
+    pub(crate) fn apart() -> Self {
+        Self { by_peer: SortedMap::new(), last: 1 << 63 }
+    }
+
     /// Reserves the peer for a new request; `None` if there is a pending request or a pause.
     pub(crate) fn take(&mut self, peer: Peer, until: Monotonic) -> Option<RequestId> {
         if self.by_peer.contains_key(&peer) {

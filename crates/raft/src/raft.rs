@@ -30,7 +30,8 @@
 //! | any but Leader | Follower | another node names a leader of this epoch or a later one | its epoch |
 //!
 //! A single voter passes through all of these at once, because its own vote is the majority. An observer only follows.
-//! A removed voter remains a candidate until it knows that [its removal is committed](changing).
+//! A removed voter remains a candidate until it knows that [its removal is committed](changing). A voter with an empty
+//! disk neither votes nor becomes a candidate until it has [heard from all others](recovering).
 //!
 //! A node that led an epoch never leads it again. After a power cut, its log may be shorter than what others, or its
 //! own readers, have seen of that epoch, and an offset with an epoch must always identify the same record. So the node
@@ -66,10 +67,11 @@ mod error;
 mod exchange;
 mod following;
 mod leading;
+mod recovering;
 mod step;
 mod votes;
 
-pub use changing::{VoterChange, VoterChangeError};
+pub use changing::{RollCall, VoterChange, VoterChangeError};
 pub use error::{NotCommitted, ProposeError};
 pub use step::{Effect, Input};
 
@@ -129,6 +131,9 @@ pub struct Config {
     pub snapshot_bytes: u64,
     /// `metadata.log.max.snapshot.interval.ms`, Kafka's default one hour; 0 means never.
     pub snapshot_interval_ms: u64,
+    /// Whether this replica may have forgotten votes or records: see [`must_recover`](Self::must_recover). The driver
+    /// makes that durable before it carries out the first effect.
+    pub is_recovering: bool,
 }
 
 /// A replica of the metadata log.
@@ -146,6 +151,7 @@ pub struct Raft {
     /// The highest one seen. A new leader has none until it has committed a record of its own.
     high_watermark: Option<Offset>,
     role: Role,
+    recovery: Option<recovering::Recovery>,
     /// The content of `quorum-state`.
     persisted: Option<ElectionState>,
     lines: Lines,
@@ -178,6 +184,7 @@ impl Raft {
             leader_endpoints: Vec::new(),
             high_watermark: None,
             role: Role::Unattached { until: now.mono },
+            recovery: config.is_recovering.then(recovering::Recovery::new),
             persisted: election,
             lines: Lines::default(),
             chance,
@@ -194,7 +201,7 @@ impl Raft {
             // The other voters may still wait for this node, but it answers none of their fetches in this epoch.
             let (until, others) = (Some(raft.election_timeout(now)), raft.successors());
             raft.role = Role::Resigned { until, unheard: others.clone(), successors: others };
-        } else if read.voted_for(local) && read.epoch > log_epoch && raft.may_stand() {
+        } else if read.voted_for(local) && read.epoch > log_epoch && raft.may_stand() && raft.recovery.is_none() {
             let until = raft.election_timeout(now);
             raft.role = Role::Candidate(Nominee::new(local.id, until));
             raft.count_votes(now, effects);
@@ -246,14 +253,18 @@ impl Raft {
             Input::Answered { id, response } => {
                 if let Some(peer) = self.lines.answered(id) {
                     self.answered(now, peer, response, effects);
+                } else if let Some(peer) = self.end_probe(now, id) {
+                    self.probed(now, peer, response, effects);
                 }
             }
             Input::Unanswered { id } => {
+                self.end_probe(now, id);
                 if let Some(peer) = self.lines.answered(id) {
                     self.lines.pause(peer, now.mono.plus_ms(self.config.timers.retry_backoff_ms));
                 }
             }
             Input::Refused { id } => {
+                self.end_probe(now, id);
                 if let Some(peer) = self.lines.answered(id) {
                     self.lines.pause(peer, now.mono.plus_ms(self.config.timers.retry_backoff_ms));
                     self.refused(now, peer);
@@ -271,6 +282,8 @@ impl Raft {
 
     /// Does what the time and the role require, such as starting an election or sending requests.
     fn go_on(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        self.end_recovery(effects);
+        self.probe(now, effects);
         // Some roles end at once, for example all those of a single voter. Each iteration is one row of the table.
         loop {
             let is_over = match &self.role {
@@ -325,7 +338,7 @@ impl Raft {
             }
             Role::Resigned { until, .. } => *until,
         };
-        [role, self.lines.due()].into_iter().flatten().min()
+        [role, self.lines.due(), self.probe_timeout()].into_iter().flatten().min()
     }
 
     /// Appends metadata records as one batch, so that either all of them take effect or none. Each must be framed like
@@ -373,6 +386,12 @@ impl Raft {
         let id = SnapshotId { end_offset: end, epoch };
         let (kraft_version, voters) = self.log.before(end);
         Ok(SnapshotWriter::new(id, last_contained_log_timestamp, kraft_version, voters, now.wall))
+    }
+
+    /// The epoch of the record before `end`; `None` if there is none, or if it is no longer known.
+    #[must_use]
+    pub fn epoch_before(&self, end: Offset) -> Option<LeaderEpoch> {
+        self.log.epoch_before(end)
     }
 
     /// This replica.
@@ -583,11 +602,15 @@ impl Raft {
 
     fn become_candidate(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let Some(epoch) = self.next_epoch() else { return self.give_up_for_good() };
+        if !self.is_whole_in(epoch) {
+            return;
+        }
         let until = self.election_timeout(now);
         self.take(Role::Candidate(Nominee::new(self.config.local.id, until)), effects);
         self.election = ElectionState { epoch, leader: None, voted: Some(self.config.local) };
         self.leader_endpoints.clear();
         self.persist(effects);
+        self.end_recovery(effects);
         self.count_votes(now, effects);
     }
 

@@ -4,6 +4,7 @@
 //! - A new voter has to follow the metadata log already, its controller has to be registered, and the leader has to
 //!   reach it at the given address. Otherwise the answer is REQUEST_TIMED_OUT, as for everything that only needs more
 //!   time, and the caller asks again.
+//! - A voter is removed only if a majority of the others fetches. Otherwise the answer is REQUEST_TIMED_OUT, too.
 //! - Only one change can be under way. The answer comes once it is committed, unless `ack_when_committed` is false.
 //!
 //! The rules are raft's: [`raft::VoterChangeError`].
@@ -121,7 +122,13 @@ pub fn remove(
 ) -> Reply<Decision<RemoveRaftVoterResponse<'static>>> {
     let key = ReplicaKey::new(BrokerId(request.voter_id), request.voter_directory_id);
     let done = match check_cluster(node, request.cluster_id.as_ref()) {
-        Ok(()) => change(&node.quorum, VoterChange::Remove(key), true, now),
+        Ok(()) => {
+            let quorum = Arc::clone(&node.quorum);
+            Reply::later(node.quorum.call_roll(key, now)).then(now, move |checked, now| match checked {
+                Ok(()) => change(&quorum, VoterChange::Remove(key), true, now),
+                Err(error) => Err(refusal(&error)).into(),
+            })
+        }
         Err(refusal) => Err(refusal).into(),
     };
     done.map(|done| {

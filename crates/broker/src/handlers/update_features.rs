@@ -46,7 +46,7 @@ pub fn handle(node: &Node, _: &Context<'_>, mut request: UpdateFeaturesRequest<'
             Err(refused(wanted, Reason::Unsupported { node, levels }))
         }
         _ if wanted == level => Ok(()),
-        _ if wanted > level && is_upgrade => node.quorum.may_upgrade().map_err(|error| refuse(&error)),
+        _ if wanted > level && is_upgrade => node.quorum.may_upgrade(now).map_err(|error| refuse(&error)),
         _ if wanted > level => Err(refused(wanted, Reason::Upgrade)),
         _ if is_upgrade => Err(refused(wanted, Reason::Downgrade)),
         _ => Err(refused(wanted, Reason::Quorum("Can't downgrade the version of this feature.".to_owned()))),

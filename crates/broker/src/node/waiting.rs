@@ -36,6 +36,8 @@ impl Node {
             true => "controller.quorum.bootstrap.servers",
             false => "controller.quorum.voters",
         };
+        let awaited = self.quorum.awaited_voters();
+        let is_recovering = awaited.is_some();
         let (mut told, mut may_pass) = (Vec::<(String, String)>::new(), true);
         for (destination, contact) in contacts {
             // Bootstrap servers are often voters as well: list each address once.
@@ -46,11 +48,21 @@ impl Node {
             };
             let mut own = config.advertised_controller_listeners.iter();
             let is_own = own.any(|own| Address { host: own.host.clone(), port: own.port }.to_string() == address);
-            may_pass &= contact.may_pass();
+            // The earlier disk of this node may have led.
+            may_pass &= contact.may_pass() || is_recovering && matches!(contact, Contact::NamesThis(_));
             told.push((address, if is_own { "is this node itself".to_owned() } else { contact.to_string() }));
         }
         let told = told.into_iter().map(|(address, what)| format!("{address} {what}")).collect::<Vec<_>>().join("; ");
-        let advice = if may_pass { "More than half of the voters must run" } else { "Correct that" };
+        let advice = match awaited {
+            Some(awaited) if !awaited.is_empty() && may_pass => {
+                let ids = awaited.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and node ");
+                format!(
+                    "This controller began with an empty disk, so it votes only once all voters run: start node {ids}"
+                )
+            }
+            _ if !may_pass => "Correct that".to_owned(),
+            _ => "More than half of the voters must run, and all of them if the disk of one is empty".to_owned(),
+        };
         format!("this node finds no active controller by {name}: {told}. {advice}")
     }
 

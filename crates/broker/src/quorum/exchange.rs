@@ -170,6 +170,10 @@ impl Quorum {
                     written.map_err(|error| AppendFailed::broken(&error))
                 }
                 Effect::SnapshotComplete { id } => self.install(id, now).map(|more| effects.extend(more)),
+                Effect::Recovered => {
+                    self.mark_recovered();
+                    Ok(())
+                }
                 effect => self.carry_out(&mut self.replica.lock(), effect, now),
             };
             if let Err(error) = done {
@@ -202,6 +206,7 @@ impl Quorum {
             Effect::Sync { .. } => {}
             Effect::Committed { high_watermark } => {
                 replica.high_watermark = high_watermark;
+                self.mark_committed(replica);
                 replica.commits.committed(high_watermark, now.mono);
                 replica.news.push(News::Committed(high_watermark));
                 replica.end_change(high_watermark);
@@ -220,6 +225,7 @@ impl Quorum {
             }
             Effect::Halt { reason } => return Err(AppendFailed::Broken(reason)),
             Effect::PersistQuorumState(_)
+            | Effect::Recovered
             | Effect::Send { .. }
             | Effect::SnapshotPart { .. }
             | Effect::SnapshotComplete { .. } => unreachable!("an append has no such effect"),

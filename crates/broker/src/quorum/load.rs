@@ -31,7 +31,7 @@ use storage::{
     disk::{Disk, read_file},
 };
 
-use super::{AppendFailed, Quorum, Replica, messages::Here};
+use super::{AppendFailed, Quorum, Replica, marks, messages::Here};
 use crate::{
     notify::Notify,
     outbox::Outbox,
@@ -146,6 +146,9 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
             .map_err(|error| LoadError::Append(AppendFailed::Broken(error.to_string())))?;
     }
     log.walk(log.start().max(snapshot_end), |batch| control.on_loaded(batch).map_err(|error| error.to_string()))?;
+    if let Some((end, epoch)) = marks::read_committed(&*disk, &path) {
+        control.on_committed(end, epoch);
+    }
 
     let endpoints = config.advertised_controller_listeners.iter().map(|listener| Endpoint {
         name: listener.name.clone(),
@@ -160,7 +163,7 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
         retry_backoff_ms: config.quorum.retry_backoff_ms,
     };
     let request_timeout_ms = timers.request_timeout_ms;
-    let raft_config = Config {
+    let mut raft_config = Config {
         local: ReplicaKey::new(node_id, dir.meta().directory_id.unwrap_or_default()),
         endpoints: endpoints.collect(),
         bootstrap_servers: config.quorum_bootstrap_servers.len(),
@@ -168,6 +171,7 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
         seed: u64::from(config.node_id.unsigned_abs()),
         snapshot_bytes: config.quorum.max_record_bytes_between_snapshots.max(0) as u64,
         snapshot_interval_ms: config.quorum.max_snapshot_interval_ms.map_or(0, |ms| ms.max(0) as u64),
+        is_recovering: false,
     };
     let election = load_election(&*disk, &path)?;
     if control.voters().is_empty() && config.quorum_bootstrap_servers.is_empty() {
@@ -182,9 +186,18 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
         let directories = [local, voter.key].map(|key| key.directory_id_or_zero());
         return Err(LoadError::OtherDirectory { dir: dir.path().to_owned(), directories });
     }
+    storage::log_dir::make_dirs(&*disk, &path)?;
+    let was_recovering = marks::was_recovering(&*disk, &path)?;
+    raft_config.is_recovering = raft_config.must_recover(&control, election.as_ref(), was_recovering);
+    // Also if the file is there: the last start may have ended before it was synced.
+    if raft_config.is_recovering || was_recovering {
+        marks::set_recovering(&*disk, &path, raft_config.is_recovering)?;
+    }
+    if raft_config.is_recovering {
+        tracing::info!("this controller began with an empty disk, and counts once it has heard from all other voters");
+    }
     let mut effects = Vec::new();
     let raft = Raft::start(raft_config, control, election, now, &mut effects);
-    storage::log_dir::make_dirs(&*disk, &path)?;
     remove_leftovers(&*disk, &path)?;
     let bootstrap = load_bootstrap(&*disk, dir)?;
     let retention = Retention { bytes: config.quorum.max_retention_bytes, ms: config.quorum.max_retention_ms };
@@ -194,6 +207,7 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
         raft,
         log,
         high_watermark: Offset::ZERO,
+        committed_file: None,
         snapshot_wanted: false,
         asking: SortedMap::new(),
         news: Vec::new(),

@@ -5,6 +5,8 @@
 //! leader announces that it leads, which also shows that the address belongs to that node and not, like `localhost`, to
 //! every node that connects to it.
 //!
+//! Before a voter is removed, the leader [waits](Quorum::call_roll) until a majority of the others has fetched again.
+//!
 //! Source: Kafka `KafkaRaftClient.handleAddVoterRequest`, `handleRemoveVoterRequest`, `handleUpdateVoterRequest`,
 //! `AddVoterHandler`.
 
@@ -19,7 +21,7 @@ use protocol::{
     ErrorCode,
     types::{Monotonic, Now, Offset},
 };
-use raft::{Endpoint, Voter, VoterChange, VoterChangeError, message::Request};
+use raft::{Endpoint, ReplicaKey, RollCall, Voter, VoterChange, VoterChangeError, message::Request};
 
 use super::{Quorum, Replica, contacts::Contact};
 use crate::{
@@ -107,7 +109,44 @@ impl Drop for Greeting {
     }
 }
 
+/// How often to look whether the voters have fetched.
+const ROLL_CALL_POLL_MS: u64 = 10;
+
+/// Finds out whether the quorum can do without a voter.
+pub(crate) struct Removal {
+    quorum: Arc<Quorum>,
+    voter: ReplicaKey,
+    roll_call: RollCall,
+    poll_at: Monotonic,
+    until: Monotonic,
+}
+
+impl Wait for Removal {
+    type Answer = Result<(), VoterChangeError>;
+
+    fn poll(&mut self, now: Now, _: &Waker) -> Poll<Result<Self::Answer, Broken>> {
+        match self.quorum.replica.lock().raft.may_remove(now, self.voter, self.roll_call) {
+            Err(VoterChangeError::NoMajority(_)) if now.mono < self.until => {
+                self.poll_at = now.mono.plus_ms(ROLL_CALL_POLL_MS);
+                Poll::Pending
+            }
+            checked => Poll::Ready(Ok(checked)),
+        }
+    }
+
+    fn deadline(&self) -> Option<Monotonic> {
+        Some(self.poll_at)
+    }
+}
+
 impl Quorum {
+    /// Waits until a majority of the voters without `voter` has shown that it runs, and has the whole log.
+    pub(crate) fn call_roll(self: &Arc<Self>, voter: ReplicaKey, now: Now) -> Removal {
+        let roll_call = self.replica.lock().raft.roll_call(now);
+        let until = now.mono.plus_ms(self.request_timeout_ms);
+        Removal { quorum: Arc::clone(self), voter, roll_call, poll_at: now.mono, until }
+    }
+
     /// Asks a future voter whether it is there, at the endpoint `at`.
     ///
     /// # Errors

@@ -67,6 +67,8 @@ pub(crate) struct Cluster {
     cut: SortedSet<(usize, usize)>,
     /// Nodes whose processes do not run.
     paused: SortedSet<usize>,
+    /// The node that a test expects to stop by itself.
+    may_stop: Option<BrokerId>,
     unread: Vec<Unread>,
     calls: Vec<Call>,
     answers: Vec<(u64, Vec<u8>)>,
@@ -83,7 +85,6 @@ impl Cluster {
 
     /// The same, of a cluster that was formatted with this `metadata.version`.
     pub(crate) fn of_level(level: MetadataVersion, count: i32, settings: &[(&'static str, &'static str)]) -> Self {
-        let voter = |id| Voter { id, address: Address { host: "127.0.0.1".to_owned(), port: port(id) + 1 } };
         let voters = (1..=count).map(voter).collect::<Vec<_>>();
         let mut cluster = Self::empty();
         cluster.formatted = format::records_of(level, &SortedMap::new()).expect("they fit together");
@@ -130,6 +131,7 @@ impl Cluster {
             now: START,
             cut: SortedSet::new(),
             paused: SortedSet::new(),
+            may_stop: None,
             unread: Vec::new(),
             calls: Vec::new(),
             answers: Vec::new(),
@@ -183,6 +185,18 @@ impl Cluster {
         // `start` takes its seed from the changes, and must not draw the ids of the node's first start again.
         disk.create_dir(Path::new("/lost+found")).expect("a disk");
         self.members[at].disk = disk;
+    }
+
+    /// Takes the metadata log from a node that does not run, and names the nodes as voters in its configuration.
+    pub(crate) fn remove_metadata_log(&mut self, at: usize) {
+        let voters = self.members.iter().map(|member| voter(member.id.0)).collect();
+        let Member { disk, config, .. } = &mut self.members[at];
+        config.quorum_voters = voters;
+        let dir = Path::new(&config.metadata_log_dir).join("__cluster_metadata-0");
+        for entry in disk.list(&dir).expect("a directory") {
+            disk.unlink(&dir.join(entry.name)).expect("a file");
+        }
+        disk.remove_dir(&dir).expect("an empty directory");
     }
 
     /// Changes `log.dirs` of a node that does not run. Directories that are new are formatted.
@@ -301,6 +315,11 @@ impl Cluster {
         self.now = Now { mono: self.now.mono.plus_ms(1), wall: Timestamp(self.now.wall.0 + 1) };
     }
 
+    /// Lets some time pass.
+    pub(crate) fn pass(&mut self, ms: u64) {
+        (0..ms).for_each(|_| self.step());
+    }
+
     /// Lets time pass until something is true.
     pub(crate) fn until(&mut self, what: &str, is_true: impl Fn(&Self) -> bool) {
         let end = self.now.mono.plus_ms(PATIENCE_MS);
@@ -308,6 +327,14 @@ impl Cluster {
             assert!(self.now.mono < end, "in vain: {what}\n{}", self.tell());
             self.step();
         }
+    }
+
+    /// Lets time pass until a node has to stop, and returns why.
+    pub(crate) fn until_trouble(&mut self, at: usize) -> String {
+        self.may_stop = Some(self.members[at].id);
+        self.until("the node stops", |cluster| cluster.node(at).trouble().is_some());
+        self.may_stop = None;
+        self.node(at).trouble().expect("it has some")
     }
 
     fn work(&mut self) -> bool {
@@ -330,7 +357,9 @@ impl Cluster {
                     }
                 }
             }
-            assert_eq!(node.trouble(), None, "{node:?}");
+            if self.may_stop != Some(node.broker_id) {
+                assert_eq!(node.trouble(), None, "{node:?}");
+            }
         }
         is_any
     }
@@ -344,6 +373,10 @@ impl Hand {
             Step::Wait | Step::Over => false,
         }
     }
+}
+
+fn voter(id: i32) -> Voter {
+    Voter { id, address: Address { host: "127.0.0.1".to_owned(), port: port(id) + 1 } }
 }
 
 /// The port for clients and brokers. The controller has the next one.

@@ -95,6 +95,85 @@ fn all_nodes_are_killed_and_one_returns_with_a_new_disk() {
     }
 }
 
+/// Nodes 1 and 2 have the topic `late`, of which node 3 has never heard. No node runs.
+fn cluster_with_a_voter_behind() -> Cluster {
+    let mut cluster = cluster(&[]);
+    cluster.stop(2);
+    cluster.until("a cluster of two", is_agreed);
+    create(&mut cluster, "late", &[&[1, 2]]);
+    cluster.until("both know it", knows_late);
+    (0..2).for_each(|at| cluster.kill(at));
+    cluster
+}
+
+fn knows_late(cluster: &Cluster) -> bool {
+    cluster.running().all(|(_, node)| node.image().topics.by_name("late").is_some())
+}
+
+#[test]
+fn voters_with_new_disks_wait_for_the_one_that_has_the_metadata() {
+    for lost in [&[1][..], &[1, 2]] {
+        let mut cluster = cluster_with_a_voter_behind();
+        lost.iter().for_each(|at| cluster.replace_disk(*at));
+        // The second start finds a disk that is no longer empty.
+        for _ in 0..2 {
+            (1..3).for_each(|at| cluster.start(at));
+            cluster.pass(5000);
+            assert_eq!(cluster.controller(), None, "the disks {lost:?} are lost");
+            assert!(cluster.node(1).still_missing().ends_with("start node 1"), "{}", cluster.node(1).still_missing());
+            (1..3).for_each(|at| cluster.lose_power(at));
+        }
+        (0..3).for_each(|at| cluster.start(at));
+        cluster.until("all replicas are in sync again", are_all_in_sync);
+        assert!(knows_late(&cluster));
+        assert_nothing_is_lost(&mut cluster);
+        // They have recovered for good.
+        (0..3).for_each(|at| cluster.lose_power(at));
+        (1..3).for_each(|at| cluster.start(at));
+        cluster.until("a controller without node 1", |cluster| cluster.controller().is_some());
+    }
+}
+
+#[test]
+fn a_new_disk_gets_the_metadata_while_another_voter_is_down_and_counts_once_that_is_back() {
+    let mut cluster = Cluster::new(5, &[]);
+    cluster.until("a cluster of five", is_agreed);
+    (3..5).for_each(|at| cluster.kill(at));
+    cluster.replace_disk(3);
+    cluster.start(3);
+    cluster.until("its broker is up", is_agreed);
+    assert_eq!(cluster.node(3).quorum.awaited_voters(), Some(vec![BrokerId(5)]));
+    cluster.start(4);
+    cluster.until("it counts", |cluster| cluster.node(3).quorum.awaited_voters().is_none());
+    (0..2).for_each(|at| cluster.kill(at));
+    cluster.until("a cluster of three", is_agreed);
+}
+
+#[test]
+fn a_node_keeps_its_committed_metadata_from_a_leader_that_an_old_copy_has_elected() {
+    let mut cluster = cluster(&[]);
+    cluster.stop(2);
+    cluster.until("a cluster of two", is_agreed);
+    let old_copy = cluster.members[1].disk.fork();
+    old_copy.kill();
+    create(&mut cluster, "late", &[&[1, 2]]);
+    cluster.until("both know it", knows_late);
+    (0..2).for_each(|at| cluster.kill(at));
+    cluster.members[1].disk = old_copy;
+    (1..3).for_each(|at| cluster.start(at));
+    cluster.until("a cluster that has forgotten", is_agreed);
+    cluster.start(0);
+    let trouble = cluster.until_trouble(0);
+    assert!(trouble.contains("committed metadata is lost in one of the logs"), "{trouble}");
+    // What the manual says to do.
+    (0..3).for_each(|at| cluster.kill(at));
+    (1..3).for_each(|at| cluster.remove_metadata_log(at));
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.until("all replicas are in sync again", are_all_in_sync);
+    assert!(knows_late(&cluster));
+    assert_nothing_is_lost(&mut cluster);
+}
+
 #[test]
 fn replicas_of_a_directory_that_was_given_up_are_made_again_in_another() {
     let mut cluster = cluster(&[("log.dirs", "/disk-a,/disk-b")]);

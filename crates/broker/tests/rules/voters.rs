@@ -108,3 +108,76 @@ fn a_controller_joins_the_quorum_by_itself_and_again_after_it_has_lost_its_disk(
     cluster.start(2);
     cluster.until("a voter with a new disk", |cluster| votes(cluster, 3));
 }
+
+/// A quorum of three that the log names.
+fn three_voters() -> Cluster {
+    let mut cluster = Cluster::of_one();
+    for id in [2, 3] {
+        cluster.add(id, &[("controller.quorum.auto.join.enable", "true")], &[], false);
+        cluster.start(id as usize - 1);
+    }
+    cluster.until("three voters", |cluster| is_agreed(cluster) && voters(cluster) == 3);
+    cluster.pass(1000);
+    cluster
+}
+
+fn voters(cluster: &Cluster) -> usize {
+    let leader = cluster.controller().map(|at| cluster.node(at));
+    leader.map_or(0, |node| node.quorum.describe(cluster.now.wall).0.current_voters.len())
+}
+
+#[test]
+fn no_voter_is_removed_if_the_rest_has_no_majority() {
+    // At once, the last fetch of the dead voter is only moments old.
+    for (wait_ms, removed) in [(0, 1), (0, 0), (5000, 1)] {
+        let mut cluster = three_voters();
+        let remove = |at: usize| RemoveRaftVoterRequest {
+            cluster_id: None,
+            voter_id: at as i32 + 1,
+            voter_directory_id: cluster.node(at).replicas.dirs.metadata().id,
+        };
+        let (living, dead) = (remove(removed), remove(2));
+        cluster.kill(2);
+        cluster.pass(wait_ms);
+        let told = cluster.ask(0, 0, &living);
+        let message = told.error_message.expect("a reason").to_text().into_owned();
+        assert_eq!(told.error_code, ErrorCode::REQUEST_TIMED_OUT, "{message}");
+        assert!(message.contains("because node 3 no longer keeps up"), "{message}");
+        assert_eq!(voters(&cluster), 3);
+        assert_eq!(cluster.ask(0, 0, &dead).error_code, ErrorCode::NONE);
+        assert_eq!(voters(&cluster), 2);
+    }
+}
+
+#[test]
+fn the_first_voter_does_not_take_over_when_its_new_disk_is_formatted_as_standalone_again() {
+    let mut cluster = three_voters();
+    let known = cluster.node(1).metadata_offset();
+    cluster.kill(0);
+    cluster.until("another controller", is_agreed);
+    cluster.add(1, &[], &[], true);
+    cluster.members.swap_remove(0);
+    cluster.start(0);
+    cluster.pass(10_000);
+    for at in [1, 2] {
+        let node = cluster.node(at);
+        assert!(node.quorum.leader().is_some_and(|leader| leader.0 != 1) && node.metadata_offset() > known);
+    }
+    assert_eq!(cluster.node(0).quorum.status().epoch.0, 1, "it has not mixed their log with its own");
+}
+
+#[test]
+fn voters_that_have_lost_their_logs_but_not_their_directory_ids_wait_for_the_one_that_has_its_log() {
+    let mut cluster = three_voters();
+    let known = cluster.node(2).metadata_offset();
+    (0..3).for_each(|at| cluster.kill(at));
+    for at in 0..2 {
+        cluster.remove_metadata_log(at);
+        cluster.start(at);
+    }
+    cluster.pass(5000);
+    assert_eq!(cluster.controller(), None);
+    cluster.start(2);
+    cluster.until("three voters", |cluster| is_agreed(cluster) && voters(cluster) == 3);
+    assert!(cluster.running().all(|(_, node)| node.metadata_offset() > known));
+}

@@ -72,7 +72,11 @@ fn format_hint(file: &Path, config: &ServerConfig) -> String {
         );
     }
     if config.roles.controller && config.quorum_voters.is_empty() {
-        format!("\n  `milena format --standalone --cluster-id $(milena random-uuid) --config {file}` prepares it.")
+        format!(
+            "\n  `milena format --standalone --cluster-id $(milena random-uuid) --config {file}` prepares it for a new \
+             cluster.\n  `milena format --no-initial-controllers --cluster-id ID --config {file}` prepares a new disk in \
+             the cluster ID."
+        )
     } else {
         format!("\n  `milena format --cluster-id ID --config {file}` prepares it; ID is the same for all nodes.")
     }

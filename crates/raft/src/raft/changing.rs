@@ -5,6 +5,9 @@
 //! the same time. The next change has to wait until the last one is committed, and until the leader has committed a
 //! record of its own epoch: otherwise two leaders could each have changed another voter.
 //!
+//! A change cannot be taken back without a majority of the new set. So the leader refuses it unless such a majority
+//! keeps up with the log. Apache Kafka does not check this.
+//!
 //! A leader that removes itself leads until the others have committed the change, without counting itself, and then
 //! resigns.
 //!
@@ -23,15 +26,16 @@ use std::fmt;
 
 use protocol::{
     ErrorCode,
-    types::{Now, Offset, Timestamp},
+    types::{BrokerId, Monotonic, Now, Offset, Timestamp},
 };
 
 use super::{Effect, Raft};
 use crate::{
     batches::{self, ControlRecord},
     message::Request,
+    progress::Progress,
     role::Role,
-    voters::{ReplicaKey, Voter, VoterSet},
+    voters::{Endpoint, ReplicaKey, Voter, VoterSet},
 };
 
 /// A replica that has not fetched for this long cannot become a voter.
@@ -53,6 +57,14 @@ pub enum VoterChange {
     Upgrade,
 }
 
+/// A moment after which voters have to fetch, and the end of the log that they have to reach. A fetch of a moment ago
+/// does not show that its voter still runs.
+#[derive(Clone, Copy, Debug)]
+pub struct RollCall {
+    since: Monotonic,
+    end: Offset,
+}
+
 /// Why a change of the voters is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VoterChangeError {
@@ -72,6 +84,10 @@ pub enum VoterChangeError {
     Last,
     /// The log already contains the voters.
     Upgraded,
+    /// The new voters would have no majority, because these do not keep up with the log.
+    NoMajority(Vec<BrokerId>),
+    /// These voters advertise the same address, so the others would reach only one of them.
+    SameAddress(BrokerId, BrokerId),
 }
 
 impl fmt::Display for VoterChangeError {
@@ -89,6 +105,20 @@ impl fmt::Display for VoterChangeError {
             Self::Unfit(level) => write!(f, "the node does not support kraft.version {level}"),
             Self::Last => f.write_str("the last voter cannot be removed"),
             Self::Upgraded => f.write_str("the metadata log names the voters already"),
+            Self::NoMajority(silent) => {
+                let ids = silent.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+                let (nodes, keep, them) =
+                    if silent.len() == 1 { ("node", "keeps", "it") } else { ("nodes", "keep", "them") };
+                write!(
+                    f,
+                    "the quorum would have no majority, because {nodes} {ids} no longer {keep} up with the metadata log: \
+                     start {them} first, or remove {them}"
+                )
+            }
+            Self::SameAddress(one, other) => write!(
+                f,
+                "nodes {one} and {other} advertise the same address for their controllers: correct advertised.listeners"
+            ),
         }
     }
 }
@@ -102,10 +132,10 @@ impl VoterChangeError {
         match self {
             Self::NotLeader => ErrorCode::NOT_LEADER_OR_FOLLOWER,
             Self::Static(_) => ErrorCode::UNSUPPORTED_VERSION,
-            Self::NotYet(_) => ErrorCode::REQUEST_TIMED_OUT,
+            Self::NotYet(_) | Self::NoMajority(_) => ErrorCode::REQUEST_TIMED_OUT,
             Self::Known(_) => ErrorCode::DUPLICATE_VOTER,
             Self::Unknown(_) => ErrorCode::VOTER_NOT_FOUND,
-            Self::Unfit(_) | Self::Last | Self::Upgraded => ErrorCode::INVALID_REQUEST,
+            Self::Unfit(_) | Self::Last | Self::Upgraded | Self::SameAddress(..) => ErrorCode::INVALID_REQUEST,
         }
     }
 }
@@ -123,7 +153,7 @@ impl Raft {
     ) -> Result<Offset, VoterChangeError> {
         let records = match change {
             VoterChange::Upgrade => {
-                vec![ControlRecord::KRaftVersion(NAMED_BY_THE_LOG), ControlRecord::KRaftVoters(self.upgraded()?)]
+                vec![ControlRecord::KRaftVersion(NAMED_BY_THE_LOG), ControlRecord::KRaftVoters(self.upgraded(now)?)]
             }
             change => vec![ControlRecord::KRaftVoters(self.changed(now, change)?)],
         };
@@ -145,6 +175,46 @@ impl Raft {
         Ok(self.announcement(voter.key))
     }
 
+    /// Begins a roll call, for [`may_remove`](Self::may_remove). Followers answer within half a second.
+    #[must_use]
+    pub fn roll_call(&self, now: Now) -> RollCall {
+        RollCall { since: now.mono, end: self.log.next_offset() }
+    }
+
+    /// Checks whether `voter` could be removed now, and a majority of the others has answered `roll_call`.
+    ///
+    /// # Errors
+    /// It cannot be removed. [`VoterChangeError::NoMajority`] may pass with the next fetches.
+    pub fn may_remove(&self, now: Now, voter: ReplicaKey, roll_call: RollCall) -> Result<(), VoterChangeError> {
+        self.check_majority(&self.changed(now, VoterChange::Remove(voter))?, |progress| {
+            progress.fetched_at >= roll_call.since && progress.end >= roll_call.end
+        })
+    }
+
+    /// Checks whether a majority of `voters` is present.
+    fn check_majority(
+        &self,
+        voters: &VoterSet,
+        is_present: impl Fn(&Progress) -> bool,
+    ) -> Result<(), VoterChangeError> {
+        let Role::Leader(leader) = &self.role else { return Err(VoterChangeError::NotLeader) };
+        let others = voters.iter().map(|voter| voter.key).filter(|key| *key != self.config.local);
+        let silent = others.filter(|key| !Self::progress_of(leader, *key).is_some_and(&is_present));
+        let silent = silent.map(|key| key.id).collect::<Vec<_>>();
+        if voters.len() - silent.len() >= voters.majority() {
+            Ok(())
+        } else {
+            Err(VoterChangeError::NoMajority(silent))
+        }
+    }
+
+    /// Returns `voters` if a majority of them has fetched within the fetch timeout.
+    fn with_majority(&self, now: Now, voters: VoterSet) -> Result<VoterSet, VoterChangeError> {
+        let timeout_ms = self.config.timers.fetch_timeout_ms;
+        self.check_majority(&voters, |progress| now.mono < progress.fetched_at.plus_ms(timeout_ms))?;
+        Ok(voters)
+    }
+
     /// The change that brings this replica closer to being a voter; `None` if it is one or cannot be one. If the node
     /// is a voter with another directory, that voter has to be removed first.
     #[must_use]
@@ -163,12 +233,12 @@ impl Raft {
     ///
     /// # Errors
     /// The reason why it is not.
-    pub fn may_upgrade(&self) -> Result<(), VoterChangeError> {
-        self.upgraded().map(drop)
+    pub fn may_upgrade(&self, now: Now) -> Result<(), VoterChangeError> {
+        self.upgraded(now).map(drop)
     }
 
     /// The configured voters, as they have described themselves.
-    fn upgraded(&self) -> Result<VoterSet, VoterChangeError> {
+    fn upgraded(&self, now: Now) -> Result<VoterSet, VoterChangeError> {
         let Role::Leader(leader) = &self.role else { return Err(VoterChangeError::NotLeader) };
         if self.log.kraft_version() >= NAMED_BY_THE_LOG {
             return Err(VoterChangeError::Upgraded);
@@ -183,9 +253,15 @@ impl Raft {
             let voter = voter.filter(|voter| voter.key.directory_id.is_some());
             let voter = voter.ok_or(VoterChangeError::NotYet("not all voters have told the leader who they are"))?;
             Self::check_level(voter, NAMED_BY_THE_LOG)?;
+            let is_same = |one: &Endpoint, other: &Endpoint| (&one.host, one.port) == (&other.host, other.port);
+            let shares =
+                |other: &&Voter| voter.endpoints.iter().any(|one| other.endpoints.iter().any(|it| is_same(one, it)));
+            if let Some(other) = voters.iter().find(shares) {
+                return Err(VoterChangeError::SameAddress(other.key.id, id));
+            }
             voters = voters.with(voter.clone());
         }
-        Ok(voters)
+        self.with_majority(now, voters)
     }
 
     /// Records how a configured voter describes itself.
@@ -231,7 +307,7 @@ impl Raft {
                 match is_known {
                     false => Err(VoterChangeError::Unknown(key)),
                     true if voters.len() == 1 => Err(VoterChangeError::Last),
-                    true => Ok(voters.without(key.id)),
+                    true => self.with_majority(now, voters.without(key.id)),
                 }
             }
             VoterChange::Update(voter) => {

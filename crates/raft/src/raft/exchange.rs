@@ -17,9 +17,10 @@ impl Raft {
     pub(super) fn asked(&mut self, now: Now, token: Token, request: Request, effects: &mut Vec<Effect>) {
         let answer = match request {
             Request::Vote(vote) => self.asked_for_vote(now, &vote, effects),
-            Request::BeginQuorumEpoch { leader, epoch, endpoints, voter } => {
-                self.told_of_leader(now, leader, epoch, endpoints, effects).and_then(|()| self.is_meant(voter))
-            }
+            Request::BeginQuorumEpoch { leader, epoch, endpoints, voter } => self
+                .refuse_other_quorum(voter)
+                .and_then(|()| self.told_of_leader(now, leader, epoch, endpoints, effects))
+                .and_then(|()| self.is_meant(voter)),
             Request::EndQuorumEpoch { leader, epoch, endpoints, successors } => {
                 let heard = self.told_of_leader(now, leader, epoch, endpoints, effects);
                 heard.map(|()| self.leader_has_resigned(now, leader, &successors))
@@ -54,6 +55,12 @@ impl Raft {
     /// Whether a request is for this replica, and not for an earlier disk of this node.
     fn is_meant(&self, key: ReplicaKey) -> Result<Answer, ErrorCode> {
         self.is_local(key).then_some(Answer::Heard).ok_or(ErrorCode::INVALID_VOTER_KEY)
+    }
+
+    /// The only voter takes no epoch from a request for an earlier disk of its node. It may have been formatted as a
+    /// quorum of its own by mistake, and would then lead the voters of the old one in the next epoch.
+    pub(super) fn refuse_other_quorum(&self, key: ReplicaKey) -> Result<(), ErrorCode> {
+        if self.is_sole_voter() && !self.is_local(key) { Err(ErrorCode::INVALID_VOTER_KEY) } else { Ok(()) }
     }
 
     pub(super) fn is_local(&self, key: ReplicaKey) -> bool {
@@ -112,21 +119,31 @@ impl Raft {
         }
     }
 
+    /// Handles the response to a [probe](Self::probe). Only its epoch and its leader matter.
+    pub(super) fn probed(&mut self, now: Now, peer: Peer, response: Response, effects: &mut Vec<Effect>) {
+        self.recover_from_response(peer, &response);
+        self.hear(now, response.epoch, response.leader, response.endpoints, effects);
+    }
+
     /// Handles a response: first learns the leader from it, then processes its content. A vote no longer matters if the
     /// epoch or the leader has changed.
     pub(super) fn answered(&mut self, now: Now, peer: Peer, response: Response, effects: &mut Vec<Effect>) {
+        self.recover_from_response(peer, &response);
         let Response { error, epoch, leader, endpoints, answer } = response;
         let is_refusal = match error {
             // If a voter does not support pre-votes, we have to ask it for a real vote. That ends the epoch of any
             // current leader, so a node that may no longer be a voter must not do it.
             ErrorCode::UNSUPPORTED_VERSION if matches!(self.role, Role::Prospective(_)) && self.is_voter() => {
+                self.lines.pause(peer, now.mono.plus_ms(self.config.timers.retry_backoff_ms));
                 return self.become_candidate(now, effects);
             }
             ErrorCode::NONE => false,
             _ => true,
         };
         let before = (self.election.epoch, self.election.leader);
-        if error != ErrorCode::UNKNOWN_LEADER_EPOCH {
+        // Another directory than the voter's may belong to another quorum.
+        let is_stranger = error == ErrorCode::INVALID_VOTER_KEY && leader.map(Peer::Replica) == Some(peer);
+        if error != ErrorCode::UNKNOWN_LEADER_EPOCH && !is_stranger {
             self.hear(now, epoch, leader, endpoints, effects);
         }
         if (self.election.epoch, self.election.leader) != before && matches!(answer, Answer::Vote { .. }) {

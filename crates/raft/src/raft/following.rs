@@ -94,14 +94,14 @@ impl Raft {
             self.ask_for_sync(effects);
             return None;
         }
-        Some(Fetch {
+        Some(self.while_recovering(Fetch {
             replica: self.config.local,
             epoch: self.election.epoch,
             offset,
             last_epoch: self.log.last_epoch(),
             high_watermark: self.high_watermark.unwrap_or(Offset::NONE),
             max_wait_ms: FETCH_WAIT_MS,
-        })
+        }))
     }
 
     /// Asks one replica after the other for the leader, with a fetch, because a leader answers that with records. Also
@@ -149,6 +149,7 @@ impl Raft {
                     self.rest(now);
                 }
                 self.learn_committed(now, high_watermark, effects);
+                self.recover_from_leader(has_records, high_watermark);
             }
             Answer::NoRoom { high_watermark } => {
                 // As if the leader had no news: the pause is short enough that the leader still considers this replica
@@ -184,9 +185,9 @@ impl Raft {
         }
     }
 
-    /// The end of the records that this replica knows to be committed. After a start, this is the end of its snapshot.
+    /// The end of the records that this replica knows to be committed.
     fn committed_end(&self) -> Offset {
-        self.high_watermark.unwrap_or(Offset::ZERO).max(self.log.snapshot_end())
+        self.high_watermark.unwrap_or(Offset::ZERO).max(self.log.known_committed())
     }
 
     /// Learns the high watermark of the leader.
@@ -287,7 +288,9 @@ impl Raft {
 /// Stops the node, because the leader does not have everything below `committed`.
 fn lost(committed: Offset, what: &str) -> Effect {
     let reason = format!(
-        "{what}, but everything below {committed} was committed: committed metadata is lost in one of the logs"
+        "{what}, but everything below {committed} was committed: committed metadata is lost in one of the logs. This \
+         happens if a controller starts from an old copy of its disk, or was formatted with --standalone again. This \
+         node keeps its log: \"Lost disks\" in docs/clusters.md says how to go on with it, or without"
     );
     Effect::Halt { reason }
 }

@@ -106,6 +106,8 @@ pub enum Effect {
         /// The epoch that ended.
         epoch: LeaderEpoch,
     },
+    /// This replica has [recovered](super::Config::must_recover), and counts like any other from its next start on.
+    Recovered,
     /// Write a snapshot of the committed records soon ([`Raft::snapshot`](super::Raft::snapshot)), and then send
     /// [`Input::Snapshotted`]. This is not repeated until the same amount has been written again.
     SnapshotNeeded,

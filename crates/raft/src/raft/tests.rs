@@ -39,6 +39,7 @@ fn config() -> Config {
         seed: 1,
         snapshot_bytes: 10_000,
         snapshot_interval_ms: 3_600_000,
+        is_recovering: false,
     }
 }
 

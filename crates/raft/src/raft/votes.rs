@@ -8,13 +8,14 @@
 //! | Leader | no | no |
 //!
 //! A log is *long enough* if it ends with a later epoch than the voter's log, or with the same epoch at the same or a
-//! higher offset. So it has everything that can be committed.
+//! higher offset. So it has everything that can be committed. A voter that [may have forgotten](super::recovering) asks
+//! for more.
 //!
 //! Source: Kafka `QuorumState.canGrantVote`, `EpochState` and its classes; KIP-996.
 
 use protocol::{
     ErrorCode,
-    types::{BrokerId, Now},
+    types::{BrokerId, LeaderEpoch, Now},
 };
 
 use super::{Effect, Raft};
@@ -35,6 +36,8 @@ impl Raft {
         if !is_possible || vote.last_epoch.0 < 0 || vote.log_end.0 < 0 || vote.candidate.id.0 < 0 {
             return Err(ErrorCode::INVALID_REQUEST);
         }
+        self.refuse_other_quorum(vote.voter)?;
+        self.recover_from_request(vote);
         if vote.epoch < self.election.epoch {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
         }
@@ -61,6 +64,10 @@ impl Raft {
 
     fn would_vote(&self, vote: &Vote) -> bool {
         let is_long_enough = (vote.last_epoch, vote.log_end) >= (self.log.last_epoch(), self.log.next_offset());
+        let epoch = LeaderEpoch(vote.epoch.0.saturating_add(vote.is_pre_vote.into()));
+        if !self.may_elect(epoch, (vote.last_epoch, vote.log_end)) {
+            return false;
+        }
         match &self.role {
             Role::Unattached { .. } | Role::Prospective(_) if vote.is_pre_vote => is_long_enough,
             Role::Unattached { .. } | Role::Prospective(_) => match self.election.voted {

@@ -14,6 +14,9 @@ impl World {
             if !node.is_up() {
                 return Some(format!("host {host} is not up: {:?}", node.quorum.status()));
             }
+            if let Some(awaited) = node.quorum.awaited_voters() {
+                return Some(format!("host {host} does not count in the quorum, and waits for {awaited:?}"));
+            }
             let mut partitions = node.replicas.topics.all_partitions().into_iter();
             if let Some(partition) = partitions.find(|partition| partition.needs_space()) {
                 return Some(format!("host {host} has not opened {partition:?} since its disk was full"));

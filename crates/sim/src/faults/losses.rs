@@ -2,10 +2,12 @@
 //! again, while others are down, after all have died or were stopped one after the other. In place of each there is an
 //! empty one, newly formatted, or an old copy.
 //!
-//! Three things Kafka promises nothing for, so they do not happen. A majority of the controllers never lacks committed
-//! metadata. No controller votes twice in an epoch, because its disk has forgotten that, and elects a second leader.
-//! And of a partition whose records are not compared with what clients know, some other replica has as much as the one
-//! that is lost: offsets of groups, transactions, and whatever has one replica.
+//! A disk is lost only if what nobody may lose is on another one, too. That is all committed metadata, and each partition
+//! whose records are not compared with what clients know: offsets of groups, transactions, and whatever has one replica.
+//! Voters that the log names also need a majority of disks that are not lost, because only that can replace the others.
+//!
+//! An old copy cannot know what it has forgotten. So it is used only if a majority of the controllers still has all
+//! committed metadata, and if its second vote in an epoch cannot elect a second leader.
 //!
 //! [`Options::lost_disks`]: crate::Options::lost_disks
 
@@ -31,6 +33,13 @@ const PATIENCE_NS: u64 = 30_000_000_000;
 pub(crate) struct Backup {
     disk: FaultDisk,
     held: Vec<((usize, usize), Held)>,
+}
+
+/// What may take the place of a disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Replacement {
+    Empty,
+    EmptyOrOldCopy,
 }
 
 /// Nodes that stop one after the other, and stay down until the last one has.
@@ -117,7 +126,14 @@ impl World {
     /// The disk of a node that is about to start may be gone.
     pub(super) fn may_lose_disk(&mut self, host: usize) {
         let are_others_down = self.hosts.iter().filter(|host| host.node.is_none()).count() > 1;
-        if self.hosts.len() > 2 && self.faults.u8(..if are_others_down { 2 } else { 8 }) == 0 && self.is_spare(host) {
+        if self.hosts.len() > 2
+            && self.faults.u8(..if are_others_down { 2 } else { 8 }) == 0
+            && let Some(replacement) = self.replacement(host)
+        {
+            if replacement == Replacement::Empty {
+                self.count("disks lost whose voters must not count");
+                self.hosts[host].backup = None;
+            }
             self.change_disk(host);
         }
     }
@@ -133,9 +149,9 @@ impl World {
         }
     }
 
-    /// Whether others have all that the disk of a host has and nobody may lose: see the [module](self).
-    fn is_spare(&self, host: usize) -> bool {
-        let Some(image) = self.checks.newest_image().map(Arc::clone) else { return false };
+    /// What may take the place of the disk of a host; `None` if it must not be lost. See the [module](self).
+    fn replacement(&self, host: usize) -> Option<Replacement> {
+        let image = self.checks.newest_image().map(Arc::clone)?;
         let logs = self.hosts.iter().map(|host| host.logs(&image)).collect::<Vec<_>>();
         let is_voter = |other: usize| {
             let directory = logs[other].directory().unwrap_or(Uuid::ZERO);
@@ -157,8 +173,8 @@ impl World {
         let committed = of_voters.len().checked_sub(majority).map(|least| of_voters[least]);
         let needed = committed.into_iter().fold(reaches[host], Ord::max);
         let whole = left.iter().filter(|other| reaches[**other] >= needed).count();
-        if left.len() < majority || voters - whole >= majority {
-            return false;
+        if left.len() < majority || whole == 0 {
+            return None;
         }
         // With its disk, a voter forgets for whom it has voted. Nobody may win by its second vote in that epoch, as
         // another candidate may have won by the first.
@@ -171,19 +187,20 @@ impl World {
         let choices = choices.collect::<Vec<_>>();
         let votes = |candidate| choices.iter().filter(|choice| **choice == candidate).count();
         let wins_by_it = |sure: usize| sure < majority && sure + votes(None) + 1 >= majority;
-        if wins_by_it(0) || choices.iter().flatten().any(|candidate| wins_by_it(votes(Some(*candidate)))) {
-            return false;
-        }
+        let has_to_remember = voters - whole >= majority
+            || wins_by_it(0)
+            || choices.iter().flatten().any(|candidate| wins_by_it(votes(Some(*candidate))));
         let id = self.hosts[host].id();
         let compared = self.history.topics.iter().filter(|topic| topic.min_isr.is_some() && !topic.is_going);
         let compared = compared.map(|topic| topic.id).collect::<Vec<_>>();
         let topics = image.topics.iter().filter(|topic| !compared.contains(&topic.id));
         let mut partitions = topics.flat_map(|topic| topic.partitions.iter().map(move |(p, one)| (topic, *p, one)));
-        partitions.all(|(topic, p, one)| {
+        let is_spare = partitions.all(|(topic, p, one)| {
             let reach = |id: &BrokerId| logs[host_of(*id)].reach(&topic.name, topic.id, p);
             let own = if one.replicas.contains(&id) { reach(&id) } else { None };
             own.is_none() || one.replicas.iter().any(|other| *other != id && reach(other) >= own)
-        })
+        });
+        is_spare.then_some(if has_to_remember { Replacement::Empty } else { Replacement::EmptyOrOldCopy })
     }
 }
 

@@ -36,6 +36,8 @@ struct Machine {
     part: Vec<u8>,
     batches: Vec<Vec<u8>>,
     synced: Offset,
+    /// Whether the disk is new, and the replica has not recovered yet.
+    is_recovering: bool,
     /// Whether it has a new port.
     has_moved: bool,
     /// Whether the machine has no power either, so that it does not even refuse connections.
@@ -189,6 +191,31 @@ impl Quorum {
         self.start(id);
     }
 
+    /// Ends a node, and formats a new disk for it in the same way as its first one, with the same directory id.
+    pub(super) fn replace_disk(&mut self, id: i32) {
+        self.kill(id, false);
+        let bootstrap = SnapshotWriter::new(SnapshotId::BOOTSTRAP, Timestamp(0), 1, Some(&self.voters), Timestamp(0));
+        let snapshot = self.configured.is_empty().then(|| (SnapshotId::BOOTSTRAP, bootstrap.finish()));
+        let machine = self.machines.get_mut(&id).unwrap();
+        *machine = Machine { snapshot, is_recovering: true, life: machine.life, ..Machine::default() };
+        // An epoch that no disk knows of has left no trace, and may begin again.
+        let states = self.machines.values().filter_map(|machine| machine.quorum_state.as_deref());
+        let known = states.map(|text| ElectionState::parse(text).unwrap().epoch).max();
+        self.written.retain(|(_, epoch), _| Some(*epoch) <= known);
+    }
+
+    /// Whether another node has synced everything that a node has.
+    pub(super) fn is_spare(&self, id: i32) -> bool {
+        let end = |machine: &Machine, below: Offset| {
+            let mut batches = machine.batches.iter().rev().map(|batch| header(batch));
+            let last = batches.find(|batch| batch.next_offset() <= below);
+            let snapshot = machine.snapshot.as_ref().map(|(id, _)| (id.epoch, id.end_offset));
+            last.map(|batch| (batch.partition_leader_epoch, batch.next_offset())).max(snapshot)
+        };
+        let own = end(&self.machines[&id], Offset(i64::MAX));
+        self.machines.iter().any(|(other, machine)| *other != id && end(machine, machine.synced) >= own)
+    }
+
     /// Starts a node again, with another port.
     pub(super) fn move_away(&mut self, id: i32) {
         self.kill(id, false);
@@ -229,7 +256,7 @@ impl Quorum {
         machine.batches.iter().for_each(|batch| log.on_loaded(&header(batch)).unwrap());
         let Voter { key, mut endpoints, .. } = voter(id);
         endpoints[0].port += u16::from(machine.has_moved);
-        let config = Config {
+        let mut config = Config {
             local: key,
             endpoints,
             bootstrap_servers: usize::from(log.voters().is_empty()),
@@ -237,8 +264,11 @@ impl Quorum {
             seed: self.chance.u64(..),
             snapshot_bytes: if self.snapshots { 150 } else { u64::MAX },
             snapshot_interval_ms: 0,
+            is_recovering: false,
         };
         let election = machine.quorum_state.as_deref().map(|text| ElectionState::parse(text).unwrap());
+        // Most stories are about something else, so the first disks count at once.
+        config.is_recovering = machine.is_recovering && config.must_recover(&log, election.as_ref(), true);
         let mut effects = Vec::new();
         machine.raft = Some(Raft::start(config, log, election, now, &mut effects));
         self.act(id, effects);
@@ -312,7 +342,8 @@ impl Quorum {
         let end = self.machines[&leader].end();
         self.machines.values().all(|machine| {
             let Some(raft) = &machine.raft else { return false };
-            raft.leader() == Some(BrokerId(leader)) && machine.end() == end && raft.high_watermark() == Some(end)
+            let has_all = machine.end() == end && raft.high_watermark() == Some(end);
+            raft.leader() == Some(BrokerId(leader)) && has_all && raft.awaited_voters().is_none()
         })
     }
 
@@ -420,6 +451,10 @@ impl Quorum {
                     self.tell(format_args!("{id} leads epoch {epoch}"));
                 }
                 Effect::Resigned { epoch } => self.tell(format_args!("{id} no longer leads epoch {epoch}")),
+                Effect::Recovered => {
+                    machine.is_recovering = false;
+                    self.tell(format_args!("{id} has recovered"));
+                }
                 Effect::SnapshotNeeded => self.write_snapshot(id),
                 Effect::Send { id: request_id, to, request } => {
                     let to = match to {

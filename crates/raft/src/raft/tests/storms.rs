@@ -6,12 +6,22 @@ use super::{
 };
 use crate::VoterChange;
 
-/// One run with `count` voters and random failures. With `changes`, voters leave the quorum and join it again. The
-/// checks are in [`Quorum`].
-fn storm(seed: u64, count: i32, changes: bool) {
+/// What happens in addition to kills, power cuts and cut connections.
+#[derive(Clone, Copy, PartialEq)]
+enum Also {
+    Nothing,
+    /// Voters leave the quorum and join it again.
+    Changes,
+    /// Voters lose their disks, as long as any other disk has as much.
+    LostDisks,
+}
+
+/// One run with `count` voters and random failures. The checks are in [`Quorum`].
+fn storm(seed: u64, count: i32, also: Also) {
     let mut chance = fastrand::Rng::with_seed(seed);
     let ids = (1..=count).collect::<Vec<_>>();
-    let mut quorum = Quorum::new(&ids, seed);
+    let is_configured = also == Also::LostDisks && chance.bool();
+    let mut quorum = if is_configured { Quorum::configured(&ids, seed) } else { Quorum::new(&ids, seed) };
     quorum.snapshots = chance.bool();
     quorum.latency_us = [100, 1_000, 4_000][chance.usize(..3)];
     quorum.sync_us = [100, 10_000][chance.usize(..2)];
@@ -24,13 +34,23 @@ fn storm(seed: u64, count: i32, changes: bool) {
         retry_backoff_ms: 1,
     };
     ids.iter().for_each(|id| {
-        quorum.kill(*id, false);
+        if also == Also::LostDisks {
+            quorum.replace_disk(*id)
+        } else {
+            quorum.kill(*id, false)
+        }
         quorum.start(*id);
     });
     let mut proposed = 0;
     for _ in 0..chance.u32(20..200) {
         let one = ids[chance.usize(..ids.len())];
-        if changes && chance.u32(..3) == 0 && quorum.leader().is_some() {
+        if also == Also::LostDisks && chance.u32(..8) == 0 && quorum.is_spare(one) {
+            quorum.replace_disk(one);
+            if chance.bool() {
+                quorum.start(one);
+            }
+        }
+        if also == Also::Changes && chance.u32(..3) == 0 && quorum.leader().is_some() {
             let change = if chance.bool() { VoterChange::Remove(voter(one).key) } else { VoterChange::Add(voter(one)) };
             quorum.change(change);
         }
@@ -85,12 +105,16 @@ fn storm(seed: u64, count: i32, changes: bool) {
     panic!("two seconds after the storm the replicas do not agree:\n{}", quorum.story);
 }
 
-fn storms(seeds: std::ops::Range<u64>, changes: bool) {
+fn storms(seeds: std::ops::Range<u64>, also: Also) {
     for seed in seeds {
         let count = [3, 3, 5, 2, 4][(seed % 5) as usize];
-        let run = std::panic::catch_unwind(|| storm(seed, count, changes));
+        let run = std::panic::catch_unwind(|| storm(seed, count, also));
         if let Err(panic) = run {
-            let name = if changes { "whoever_votes" } else { "after_any_storm" };
+            let name = match also {
+                Also::Nothing => "after_any_storm",
+                Also::Changes => "whoever_votes",
+                Also::LostDisks => "whichever_disks",
+            };
             eprintln!("again: RAFT_SEED={seed} cargo test -p milena-raft {name}");
             std::panic::resume_unwind(panic);
         }
@@ -105,16 +129,21 @@ fn seeds(from: u64, count: u64) -> std::ops::Range<u64> {
 
 #[test]
 fn after_any_storm_the_replicas_agree_and_nothing_committed_is_lost() {
-    storms(seeds(0, 100), false);
+    storms(seeds(0, 100), Also::Nothing);
 }
 
 #[test]
 fn whoever_votes_the_replicas_agree_after_a_storm_and_nothing_committed_is_lost() {
-    storms(seeds(0, 100), true);
+    storms(seeds(0, 100), Also::Changes);
     // A new voter lost its power after the leader had counted records that it had not synced.
-    storms(seeds(341, 1), true);
+    storms(seeds(341, 1), Also::Changes);
     // An observer with a silent leader asked only the other replicas, which kept naming that leader.
-    storms(seeds(109, 1), true);
+    storms(seeds(109, 1), Also::Changes);
+}
+
+#[test]
+pub(super) fn whichever_disks_are_lost_the_replicas_agree_and_nothing_committed_is_lost() {
+    storms(seeds(0, 100), Also::LostDisks);
 }
 
 #[test]
@@ -123,6 +152,8 @@ pub(super) fn a_new_quorum_has_a_leader_soon_even_if_the_first_votes_are_split()
         let mut quorum = Quorum::new(&[1, 2, 3], seed);
         // Messages are so slow that several candidates ask for votes before they learn of each other.
         quorum.latency_us = 15_000;
+        (1..=3).for_each(|id| quorum.replace_disk(id));
+        (1..=3).for_each(|id| quorum.start(id));
         quorum.run(900);
         assert!(quorum.leader().is_some(), "seed {seed}: nobody leads after 900 ms");
     }

@@ -10,6 +10,7 @@
 //! | `cut A B`, `cut A > B`, `heal` | nothing passes between two nodes, or in one direction |
 //! | `alone A` | cuts a node off from all others |
 //! | `kill ID`, `power ID`, `start ID` | ends a process, cuts its power, starts it again |
+//! | `disk ID` | ends a process, and gives its node an empty disk |
 //! | `stop ID` | lets a node resign because it stops |
 //! | `move ID` | starts a node again, at another port |
 //! | `addresses` | prints the addresses of the voters according to each node |
@@ -70,6 +71,7 @@ fn play(script: &str) -> String {
             "heal" => quorum.heal(),
             "kill" => quorum.kill(number(1), false),
             "power" => quorum.kill(number(1), true),
+            "disk" => quorum.replace_disk(number(1)),
             "start" => quorum.start(number(1)),
             "move" => quorum.move_away(number(1)),
             "addresses" => quorum.addresses(),
