@@ -180,7 +180,7 @@ pub(crate) fn from_base64(text: &str) -> Option<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use protocol::types::{LeaderEpoch, Offset, Timestamp};
+    use protocol::types::{LeaderEpoch, Offset, ProducerId, Timestamp};
 
     use super::*;
 
@@ -192,6 +192,7 @@ mod tests {
             timestamp: Timestamp(1_700_000_000_000),
             timestamp_type: TimestampType::CreateTime,
             leader_epoch: LeaderEpoch(0),
+            producer_id: ProducerId(-1),
             key: None,
             value: Some(b"\xff\x00v".to_vec()),
             headers: vec![(b"a".to_vec(), Some(b"1".to_vec())), (b"b".to_vec(), None)],

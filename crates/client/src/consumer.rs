@@ -13,7 +13,7 @@ use protocol::{
     messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData},
     records::{RecordBatch, TimestampType, batch::BatchError, next_stored},
     sorted::{SortedMap, SortedSet},
-    types::{BrokerId, LeaderEpoch, Offset, Timestamp, TopicPartition, Uuid},
+    types::{BrokerId, LeaderEpoch, Offset, ProducerId, Timestamp, TopicPartition, Uuid},
 };
 use tokio::{
     task::JoinSet,
@@ -88,6 +88,8 @@ pub struct ConsumedRecord {
     pub timestamp_type: TimestampType,
     /// The leader epoch in which it was written.
     pub leader_epoch: LeaderEpoch,
+    /// The idempotent producer that wrote it, or -1.
+    pub producer_id: ProducerId,
     /// Its key.
     pub key: Option<Vec<u8>>,
     /// Its value.
@@ -418,6 +420,7 @@ fn read_batch(
             timestamp: record.timestamp,
             timestamp_type: batch.attributes.timestamp_type(),
             leader_epoch: batch.partition_leader_epoch,
+            producer_id: batch.producer_id,
             key: record.key.map(<[u8]>::to_vec),
             value: record.value.map(<[u8]>::to_vec),
             headers: record.headers.map(|h| (h.key.to_vec(), h.value.map(<[u8]>::to_vec))).collect(),

@@ -31,7 +31,7 @@ use protocol::{
             SegmentLeaderEpochEntry, TopicIdPartitionEntry, UpdateRemoteLogSegmentIdEntry, UpdateTopicIdPartitionEntry,
         },
     },
-    types::{LeaderEpoch, Offset, OffsetRange, Timestamp, Uuid},
+    types::{LeaderEpoch, Offset, OffsetRange, ProducerId, Timestamp, Uuid},
 };
 
 mod copy_epochs;
@@ -96,8 +96,8 @@ pub struct Copy {
     pub newest: Timestamp,
     /// In bytes. The list has no room for larger numbers.
     pub size: u32,
-    /// Whether it has markers of aborted transactions.
-    pub has_aborted: bool,
+    /// Whether it has markers of aborted transactions. `None` if only its files say so: see [`Record::written_by`].
+    pub has_aborted: Option<bool>,
     pub state: State,
     /// When it got this state.
     pub changed_at: Timestamp,
@@ -172,7 +172,7 @@ impl Record {
                     segment_size_in_bytes: i32::try_from(copy.size).unwrap_or(i32::MAX),
                     custom_metadata: None,
                     remote_log_segment_state: copy.state.code(),
-                    txn_index_empty: !copy.has_aborted,
+                    txn_index_empty: copy.has_aborted == Some(false),
                 };
                 stored::metadata_value(&record, 0)
             }
@@ -192,7 +192,7 @@ impl Record {
     }
 
     /// Decodes the value of a record, with the partition that it is about and the name of its topic. `None` for kinds
-    /// that no broker writes, or if the value makes no sense.
+    /// that no broker writes, or if the value makes no sense. Pass the result through [`written_by`](Self::written_by).
     #[must_use]
     pub fn decode(value: &[u8]) -> Option<(PartitionKey, String, Self)> {
         let mut reader = Reader::new(value);
@@ -215,7 +215,7 @@ impl Record {
                     epochs: epochs.collect(),
                     newest: record.max_timestamp_ms,
                     size: u32::try_from(record.segment_size_in_bytes).ok()?,
-                    has_aborted: !record.txn_index_empty,
+                    has_aborted: Some(!record.txn_index_empty),
                     state: state(record.remote_log_segment_state)??,
                     changed_at: record.event_timestamp_ms,
                 };
@@ -232,6 +232,23 @@ impl Record {
             }
             _ => None,
         }
+    }
+
+    /// What a decoded record means in a batch of this producer.
+    ///
+    /// `TxnIndexEmpty` is a tagged field, which is left out if it is false. Apache Kafka before 4.0 always leaves it
+    /// out, so in a record of Apache Kafka, false says nothing. Its brokers write the list with an idempotent producer,
+    /// and Milena without one.
+    ///
+    /// Source: KIP-1058; Kafka `TopicBasedRemoteLogMetadataManagerConfig`, `RemoteLogManager.getTransactionIndex`.
+    #[must_use]
+    pub fn written_by(mut self, producer: ProducerId) -> Self {
+        if let Self::Began(copy) = &mut self
+            && producer.0 >= 0
+        {
+            copy.has_aborted = copy.has_aborted.filter(|has| !has);
+        }
+        self
     }
 }
 
@@ -263,7 +280,7 @@ pub struct Copies {
     longest: i64,
     /// The end of the last complete copy that was deleted.
     deleted: Offset,
-    /// The copies that have markers of aborted transactions. Most have none.
+    /// The copies that may have markers of aborted transactions. Most have none.
     with_aborted: SortedSet<(Offset, Uuid)>,
     /// The copies that this node did not find in the store when it last looked.
     missing: SortedSet<Uuid>,
@@ -279,7 +296,7 @@ impl Copies {
                 }
                 self.longest = self.longest.max(copy.offsets.end.0 - copy.offsets.start.0);
                 self.starts.insert(copy.id, (copy.offsets.start, listed));
-                if copy.has_aborted {
+                if copy.has_aborted != Some(false) {
                     self.with_aborted.insert((copy.offsets.start, copy.id));
                 }
                 self.copies.insert((copy.offsets.start, copy.id), copy);
@@ -310,6 +327,14 @@ impl Copies {
     /// Notes whether the store lacks a copy. Returns whether that is news.
     pub fn set_missing(&mut self, id: Uuid, is_missing: bool) -> bool {
         if is_missing { self.starts.contains_key(&id) && self.missing.insert(id) } else { self.missing.remove(&id) }
+    }
+
+    /// Notes whether the files of a copy have aborted transactions, if the list does not say it.
+    pub fn set_aborted(&mut self, id: Uuid, has_aborted: bool) {
+        let Some(key) = self.starts.get(&id).map(|(start, _)| (*start, id)) else { return };
+        if self.copies.get_mut(&key).is_some_and(|copy| !*copy.has_aborted.get_or_insert(has_aborted)) {
+            self.with_aborted.remove(&key);
+        }
     }
 
     fn is_missing(&self, copy: &Copy) -> bool {
@@ -466,8 +491,8 @@ impl Copies {
         kept_from
     }
 
-    /// The copies that serve a part of the log and have markers of aborted transactions, each with the offsets that it
-    /// serves. Markers outside of these are in another copy, too, or are not part of the log.
+    /// The copies that serve a part of the log and may have markers of aborted transactions, each with the offsets that
+    /// it serves. Markers outside of these are in another copy, too, or are not part of the log.
     pub fn with_aborted(&self, epochs: Epochs<'_>, offsets: OffsetRange) -> impl Iterator<Item = (&Copy, OffsetRange)> {
         let mut at = offsets.start;
         std::iter::from_fn(move || {
@@ -484,7 +509,7 @@ impl Copies {
                     continue;
                 };
                 at = until;
-                if copy.has_aborted && from < offsets.end {
+                if copy.has_aborted != Some(false) && from < offsets.end {
                     return Some((copy, from..until.min(offsets.end)));
                 }
             }

@@ -86,7 +86,7 @@ impl Contender {
                     epochs: iter::once((LeaderEpoch(0), start)).collect(),
                     newest: now,
                     size: 1 << 30,
-                    has_aborted: false,
+                    has_aborted: Some(false),
                     state: State::Copying,
                     changed_at: now,
                 };

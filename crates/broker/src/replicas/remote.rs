@@ -212,6 +212,19 @@ impl Remote {
         }
     }
 
+    /// The same for work on one partition. If the store refuses the partition with the last copy, this one's own last
+    /// copy stands in. Otherwise no other copy could ever become the last.
+    fn traces_for(&self, folder: &Folder, key: PartitionKey, now: Monotonic) -> Traces {
+        match self.traces(now) {
+            Traces::Copy(last) if last.key != key && !folder.answers_for(&last) && folder.is_there() => {
+                let known = self.known.lock();
+                let own = known.copies.get(&key).and_then(Copies::newest);
+                own.map_or(Traces::Some, |copy| Traces::Copy(known.name(key, copy)))
+            }
+            traces => traces,
+        }
+    }
+
     /// Whether there is a store.
     #[must_use]
     pub fn is_on(&self) -> bool {

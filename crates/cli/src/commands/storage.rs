@@ -83,8 +83,9 @@ pub(crate) async fn run(context: &mut Context, command: &Storage) -> Result<()> 
         let read = read.map(|(partition, _)| partition.clone()).collect::<Vec<_>>();
         read.iter().for_each(|partition| consumer.unassign(partition));
         if !consumer.positions().is_empty() {
-            let records = consumer.poll(POLL).await?;
-            records.iter().filter_map(|record| record.value.as_deref()).for_each(|value| inventory.replay(value));
+            for record in consumer.poll(POLL).await? {
+                inventory.replay(record.value.as_deref().unwrap_or_default(), record.producer_id);
+            }
         }
     }
     let topics = Admin::new(cluster).topics(None).await?.iter().map(|topic| topic.id).collect::<SortedSet<_>>();

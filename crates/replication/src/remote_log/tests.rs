@@ -11,7 +11,7 @@ fn copy(id: u8, offsets: std::ops::Range<i64>, epochs: &[(i32, i64)]) -> Copy {
         epochs: epochs.iter().map(|&(epoch, start)| (LeaderEpoch(epoch), Offset(start))).collect(),
         newest: Timestamp(offsets.end),
         size: 100,
-        has_aborted: false,
+        has_aborted: Some(false),
         state: State::Copying,
         changed_at: NOW,
     }
@@ -109,7 +109,7 @@ fn a_start_that_went_back_passes_what_was_deleted_and_nothing_else() {
 fn records_are_kafkas() {
     let key = (Uuid([9; 16]), 3);
     let records = [
-        Record::Began(Copy { has_aborted: true, ..copy(1, 5..10, &[(2, 5), (4, 7)]) }),
+        Record::Began(Copy { has_aborted: Some(true), ..copy(1, 5..10, &[(2, 5), (4, 7)]) }),
         change(1, Some(State::Copied)),
         change(1, Some(State::Deleting)),
         change(1, None),
@@ -175,7 +175,7 @@ proptest::proptest! {
     ) {
         let mut copies = Copies::default();
         for (id, (start, len, is_complete)) in (1..).zip(drawn) {
-            let has_aborted = markers.range(start..start + len).next().is_some();
+            let has_aborted = Some(markers.range(start..start + len).next().is_some());
             replay(&mut copies, Record::Began(Copy { has_aborted, ..copy(id, start..start + len, &[(0, start)]) }));
             if is_complete {
                 replay(&mut copies, change(id, Some(State::Copied)));

@@ -147,7 +147,7 @@ impl Remote {
         let room = copier.busy.values().sum::<u64>().saturating_add(u64::try_from(reserve).unwrap_or(0));
         drop(copier);
         let begun = folder
-            .claim(&self.traces(now.mono), true)
+            .claim(&self.traces_for(folder, key, now.mono), true)
             .and_then(|()| folder.check_room(room))
             .and_then(|()| Ok(begin(replicas, &partition, segment, now)?));
         let is_list_behind = !self.progress.lock().is_up_to_date(now.mono);
@@ -200,7 +200,7 @@ impl Remote {
             // There may be more.
             return self.copier.lock().end(key, now.mono);
         }
-        if let Err(error) = folder.put(&task.copy, &task.segment, || self.traces(now.mono)) {
+        if let Err(error) = folder.put(&task.copy, &task.segment, || self.traces_for(folder, key, now.mono)) {
             self.activity.copy_errors.add(1);
             // Each attempt has another name, so what is left of this one would only take up space.
             if let Err(error) = folder.discard(&task.copy) {
@@ -235,7 +235,7 @@ fn begin(replicas: &Replicas, partition: &Partition, segment: SealedSegment, now
         newest: segment.info.newest,
         size: u32::try_from(segment.info.size).unwrap_or(u32::MAX),
         // Readers rely on this to find the aborted transactions of earlier copies.
-        has_aborted: segment.txn_index()?.is_some(),
+        has_aborted: Some(segment.txn_index()?.is_some()),
         state: State::Copying,
         changed_at: now.wall,
         offsets,

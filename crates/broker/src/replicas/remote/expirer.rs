@@ -122,7 +122,7 @@ impl Remote {
             expirer.busy.insert(copy.id);
             drop(expirer);
             self.open.lock().close(copy.id);
-            let deleted = folder.delete(&copy, || self.traces(now.mono));
+            let deleted = folder.delete(&copy, || self.traces_for(folder, copy.key, now.mono));
             expirer = self.expirer.lock();
             expirer.busy.remove(&copy.id);
             if let Err(error) = deleted {

@@ -47,8 +47,8 @@ pub struct CopyName {
     pub size: u64,
     /// Its largest timestamp.
     pub newest: Timestamp,
-    /// Whether it has markers of aborted transactions.
-    pub has_aborted: bool,
+    /// Whether it has markers of aborted transactions; `None` if the list does not say it.
+    pub has_aborted: Option<bool>,
     /// When it got its state.
     pub changed_at: Timestamp,
 }
@@ -278,7 +278,7 @@ impl Folder {
 
     /// Checks that the store has all that readers and new replicas need of a copy.
     pub(super) fn find(&self, copy: &CopyName) -> Result<(), StoreError> {
-        for extension in self.layout.needed(copy.has_aborted) {
+        for extension in self.layout.needed(copy.has_aborted == Some(true)) {
             let (path, least) = (self.path(copy, extension), if extension == "log" { copy.size } else { 1 });
             if self.size(&path)?.is_none_or(|size| size < least) {
                 return Err(self.lacks(path));
@@ -304,16 +304,35 @@ impl Folder {
     pub(super) fn open(&self, copy: &CopyName) -> Result<RemoteSegment, StoreError> {
         let path = self.path(copy, "log");
         let file = self.disk.open(&path, Open::ReadOnly).map_err(|error| self.explain(error))?;
-        let wanted = &[Part::Offsets, Part::Times, Part::Aborted][..2 + usize::from(copy.has_aborted)];
+        let wanted = &[Part::Offsets, Part::Times, Part::Aborted][..2 + usize::from(copy.has_aborted != Some(false))];
         let mut parts = self.layout.read(&*self.disk, &self.stem(copy), wanted).map_err(|error| self.explain(error))?;
         if file.size()? < copy.size {
             return Err(self.lacks(path));
         }
         // Without this list, readers would take aborted records for committed ones. Without the indexes, searches only
         // take longer.
-        let aborted = parts.split_off(2).pop().transpose().map_err(|error| self.explain(error))?.unwrap_or_default();
+        let aborted = match parts.split_off(2).pop() {
+            Some(Err(error)) if copy.has_aborted.is_none() && self.never_had(copy, &error.path)? => Vec::new(),
+            aborted => aborted.transpose().map_err(|error| self.explain(error))?.unwrap_or_default(),
+        };
         let [offsets, times] = [0, 1].map(|at| parts[at].as_deref().unwrap_or_default());
         RemoteSegment::open(copy.base, file, offsets, times, &aborted).map_err(StoreError::Copy)
+    }
+
+    /// Whether a missing file was never written. Otherwise the copy is being deleted, or the mount was gone.
+    fn never_had(&self, copy: &CopyName, file: &Path) -> Result<bool, DiskError> {
+        let last = self.layout.files().last().expect("a copy has files");
+        Ok(self.size(file)?.unwrap_or(0) == 0 && self.size(&self.path(copy, last))?.is_some())
+    }
+
+    /// Whether the folder can be reached, and belongs to this cluster.
+    pub(super) fn is_there(&self) -> bool {
+        self.check(&Traces::Some).is_ok()
+    }
+
+    /// Whether the store says if it has a copy. It may refuse that for single partitions.
+    pub(super) fn answers_for(&self, copy: &CopyName) -> bool {
+        self.size(&self.path(copy, "log")).is_ok()
     }
 
     /// The state of the log at the end of a copy, which is `at`.
@@ -327,7 +346,7 @@ impl Folder {
     pub(super) fn delete(&self, copy: &CopyName, traces: impl Fn() -> Traces) -> Result<(), StoreError> {
         self.check(&traces())?;
         let missing = self.discard(copy)?;
-        if !self.layout.complete(copy.has_aborted).any(|extension| missing.contains(&extension)) {
+        if !self.layout.complete(copy.has_aborted == Some(true)).any(|extension| missing.contains(&extension)) {
             return Ok(self.disk.sync_dir(&self.dir(copy))?);
         }
         // They may have been out of reach for a moment.

@@ -429,6 +429,7 @@ impl Progress {
                 write.way = Way::Due(now.mono.plus_ms(RETRY_MS));
                 continue;
             };
+            // Without a producer id: see `Record::written_by`.
             let mut batch = BatchBuilder::new(Compression::NONE);
             batch.append(now.wall, None, Some(&write.value), &[]);
             let partition_data = vec![PartitionProduceData {
@@ -510,7 +511,7 @@ fn apply(remote: &Remote, batch: &RecordBatch<'_>, from: Offset, changed: &mut V
             tracing::warn!(offset = %record.offset, "skipped an unknown record about a copy");
             continue;
         };
-        if remote.replay(key, &topic, change, record.offset) && !changed.contains(&key) {
+        if remote.replay(key, &topic, change.written_by(batch.producer_id), record.offset) && !changed.contains(&key) {
             changed.push(key);
         }
     }

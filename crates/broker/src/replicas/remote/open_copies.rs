@@ -203,7 +203,7 @@ impl OpenCopies {
             Ok(None) => {}
             Ok(Some(segment)) => {
                 self.failed.remove(&copy.id);
-                if copy.has_aborted {
+                if copy.has_aborted.unwrap_or(!segment.aborted().is_empty()) {
                     let aborted = Arc::clone(segment.aborted());
                     let bytes = size_of_val(&*aborted);
                     self.aborted.insert(copy.id, aborted, bytes, (usize::MAX, ABORTED_MAX));

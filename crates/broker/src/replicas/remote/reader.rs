@@ -8,9 +8,12 @@
 
 use std::sync::Arc;
 
-use protocol::types::{Now, Offset, OffsetRange, Timestamp};
+use protocol::{
+    records::{BatchHeader, batch::HEADER_SIZE},
+    types::{Now, Offset, OffsetRange, Timestamp},
+};
 use replication::remote_log::{Epochs, PartitionKey};
-use storage::{RemoteSegment, RemoteSegmentError, TimestampOffset, txn_index::AbortedTxn};
+use storage::{FileRange, RemoteSegment, RemoteSegmentError, TimestampOffset, disk::read_exact, txn_index::AbortedTxn};
 
 use super::{
     Remote,
@@ -24,6 +27,9 @@ use crate::{
         partition::{Isolation, LogView, Partition, Read, ReadError, ReadRequest},
     },
 };
+
+/// How much is read at a time to look at the headers of batches.
+const HEADERS_BYTES: u64 = 16 << 10;
 
 /// The result of a search by time in copies.
 pub(in crate::replicas) enum Searched {
@@ -82,7 +88,7 @@ impl Remote {
         if request.isolation == Isolation::Committed {
             let behind = found.range.position + found.range.len;
             let bound = segment.offset_behind(behind).unwrap_or(until).min(until);
-            let Some(aborted) = self.aborted(partition, found.base..bound)? else { return Ok(read) };
+            let Some(aborted) = self.aborted(partition, found.base..bound, &found.range)? else { return Ok(read) };
             read.aborted = aborted;
         }
         read.range = Some(found.range);
@@ -141,7 +147,12 @@ impl Remote {
 
     /// The aborted transactions that overlap with these records. Their markers may be far behind them, in later copies
     /// or on the disk. `None` if a copy has to be opened first.
-    fn aborted(&self, partition: &Partition, records: OffsetRange) -> Result<Option<Vec<AbortedTxn>>, ReadError> {
+    fn aborted(
+        &self,
+        partition: &Partition,
+        records: OffsetRange,
+        bytes: &FileRange,
+    ) -> Result<Option<Vec<AbortedTxn>>, ReadError> {
         let (key, mut at, mut aborted) = (partition.key(), records.start, Vec::new());
         loop {
             let LogView { epochs, on_disk, .. } = partition.view();
@@ -149,6 +160,8 @@ impl Remote {
                 let known = self.open.lock().aborted(copy.id);
                 let list = match known {
                     Some(list) => list,
+                    // Any copy of Apache Kafka 3.9 may have markers, so all later ones would have to be opened.
+                    None if copy.has_aborted.is_none() && is_plain(bytes) => return Ok(Some(Vec::new())),
                     None => match self.segment(&copy)? {
                         Some(segment) => Arc::clone(segment.aborted()),
                         None => return Ok(None),
@@ -239,6 +252,9 @@ impl Remote {
             Err(error) => Err(error.to_string()),
             Ok(segment) => {
                 self.set_missing(copy, false);
+                if let Some(copies) = self.known.lock().copies.get_mut(&copy.key) {
+                    copies.set_aborted(copy.id, !segment.aborted().is_empty());
+                }
                 Ok(Some(segment))
             }
         };
@@ -248,4 +264,25 @@ impl Remote {
         }
         Step::Again
     }
+}
+
+/// Whether these batches are certainly in no transaction.
+fn is_plain(range: &FileRange) -> bool {
+    let (mut position, end) = (range.position, range.position + range.len);
+    // Clients ignore a batch that is cut off.
+    while position + HEADER_SIZE as u64 <= end {
+        let mut bytes = vec![0; HEADERS_BYTES.min(end - position) as usize];
+        if read_exact(&*range.file, position, &mut bytes).is_err() {
+            return false;
+        }
+        let mut at = 0;
+        while at + HEADER_SIZE <= bytes.len() {
+            match BatchHeader::read(&bytes[at..]) {
+                Ok(header) if !header.attributes.is_transactional() => at += header.size(),
+                _ => return false,
+            }
+        }
+        position += at as u64;
+    }
+    true
 }

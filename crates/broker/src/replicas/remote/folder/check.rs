@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use protocol::{
     sorted::SortedMap,
-    types::{Offset, Uuid},
+    types::{Offset, ProducerId, Uuid},
 };
 use replication::remote_log::{Record, State};
 use storage::{Disk, DiskError};
@@ -24,7 +24,7 @@ pub struct StoredCopy {
     pub base: Offset,
     pub id: Uuid,
     pub bytes: u64,
-    /// Whether it has a list of aborted transactions.
+    /// Whether it is known to have a list of aborted transactions.
     pub has_aborted: bool,
     /// The path of its files, without their extensions.
     pub stem: PathBuf,
@@ -81,13 +81,15 @@ impl<'a> Inventory<'a> {
         Ok(Self { disk, folder, layout, files, listed: SortedMap::new() })
     }
 
-    /// Applies the value of a record in `__remote_log_metadata`.
-    pub fn replay(&mut self, value: &[u8]) {
-        match Record::decode(value) {
+    /// Applies the value of a record in `__remote_log_metadata`, which `producer` has written.
+    pub fn replay(&mut self, value: &[u8], producer: ProducerId) {
+        match Record::decode(value).map(|(key, topic, record)| (key, topic, record.written_by(producer))) {
             Some(((topic_id, partition), topic, Record::Began(copy))) => {
                 let (base, id, bytes) = (copy.offsets.start, copy.id, copy.size.into());
-                let (stem, has_aborted) =
-                    (self.layout.stem(self.folder, &topic, (topic_id, partition), base, id), copy.has_aborted);
+                let (stem, has_aborted) = (
+                    self.layout.stem(self.folder, &topic, (topic_id, partition), base, id),
+                    copy.has_aborted == Some(true),
+                );
                 let stored = StoredCopy { topic, topic_id, partition, base, id, bytes, has_aborted, stem };
                 self.listed.entry(id).or_insert(Some((stored, copy.state)));
             }

@@ -435,7 +435,7 @@ fn read_copy(
         epochs: entries[first..].iter().map(|entry| (entry.epoch, entry.start.max(base))).collect(),
         newest,
         size: u32::try_from(size).unwrap_or(u32::MAX),
-        has_aborted: !aborted.is_empty(),
+        has_aborted: Some(!aborted.is_empty()),
         state: State::Copying,
         changed_at: newest,
     };
