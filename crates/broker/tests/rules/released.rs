@@ -1,7 +1,7 @@
 //! Data directories that earlier versions wrote, of Milena and of Apache Kafka: they open whole, whatever the node did
 //! last.
 //!
-//! `tests/released/make.sh` made those of Milena, and says what is in them.
+//! In `tests/released`, a script beside those of Milena has made them, and says what is in them.
 
 use std::{io::IoSlice, path::Path};
 
@@ -13,7 +13,7 @@ use protocol::{
 };
 use storage::{
     Disk,
-    disk::{FaultDisk, Open, write_file},
+    disk::{FaultDisk, Open, read_file, write_file},
 };
 
 use crate::{
@@ -25,15 +25,23 @@ use crate::{
 
 #[path = "../../../protocol/src/records/legacy/build.rs"]
 mod build;
+mod cluster;
 
-/// A day after the directories were written.
+/// A day after the directories of cb6007e were written.
 const NOW: Now = Now { mono: Monotonic(0), wall: Timestamp(1_797_600_000_000) };
+
+/// A day after the others were written.
+const LATER: Now = Now { mono: Monotonic(0), wall: Timestamp(1_798_334_000_000) };
 
 /// A disk with the files of a `.tar.gz` in the node's directory.
 fn unpacked(archive: &[u8]) -> FaultDisk {
+    unpacked_in(Path::new(DIR), archive)
+}
+
+fn unpacked_in(dir: &Path, archive: &[u8]) -> FaultDisk {
     const BLOCK: usize = 512;
     let disk = FaultDisk::new(1);
-    disk.create_dir(Path::new(DIR)).expect("a disk");
+    disk.create_dir(dir).expect("a disk");
     let tar = decompress(CompressionType::Gzip, archive, 64 << 20).expect("an archive");
     let mut rest = &tar[..];
     while rest[0] != 0 {
@@ -41,11 +49,13 @@ fn unpacked(archive: &[u8]) -> FaultDisk {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_matches('\0').to_owned();
         let (name, is_dir) = (text(&header[..100]), header[156] == b'5');
         let size = usize::from_str_radix(&text(&header[124..135]), 8).expect("a size");
-        let path = Path::new(DIR).join(name.trim_start_matches("./"));
+        // The beginning of a long path has a field of its own.
+        let path = Path::new(&text(&header[345..500])).join(name);
+        let path = dir.join(path.strip_prefix(".").expect("a path in the archive's directory"));
         if !is_dir {
             let file = disk.open(&path, Open::New).expect("a disk");
             file.write_at(0, &mut [IoSlice::new(&behind[..size])]).expect("a disk");
-        } else if path != Path::new(DIR) {
+        } else if path != dir {
             disk.create_dir(&path).expect("a disk");
         }
         rest = &behind[size.next_multiple_of(BLOCK)..];
@@ -125,6 +135,29 @@ fn the_directory_of_cb6007e_opens_whole_after_a_kill() {
     assert_eq!(value(&node, TOPIC, "records", "max.message.bytes"), "2000000");
     assert_eq!(value(&node, BROKER, "1", "log.cleaner.threads"), "2");
     assert_eq!(node.produced("records", batch(&["new"])), 60);
+}
+
+#[test]
+fn the_directory_of_5e93a1d_opens_with_the_records_that_only_its_journal_has() {
+    let disk = unpacked(include_bytes!("../released/5e93a1d/power-cut.tar.gz"));
+    for partition in 0..2 {
+        let path = Path::new(DIR).join(format!("records-{partition}/00000000000000000000.log"));
+        let segment = read_file(&disk, &path, 1 << 20).expect("a segment");
+        let has = |number: &str| String::from_utf8_lossy(&segment).contains(&format!("{number} of {partition}"));
+        assert!(has("014") && !has("015"), "the segment lacks the last records");
+    }
+    let written = |partition| (0..20).map(|i| format!("{i:03} of {partition}")).collect::<Vec<_>>();
+    let read = |node: &TestNode, partition| values(&bytes(&node.fetch_from("records", partition, 0)));
+    let node = TestNode::open(disk, Settings::new(), LATER).expect("it opens");
+    assert_eq!(topics(&node), ["records"]);
+    assert_eq!([read(&node, 0), read(&node, 1)], [written(0), written(1)]);
+    assert_eq!(value(&node, TOPIC, "records", "milena.durability"), "power-loss");
+    assert_eq!(node.produced("records", batch(&["new"])), 20);
+
+    let (disk, settings, now) = node.die();
+    disk.crash();
+    let node = TestNode::open(disk, settings, now).expect("it opens again");
+    assert_eq!([read(&node, 0), read(&node, 1)], [[written(0), vec!["new".to_owned()]].concat(), written(1)]);
 }
 
 #[test]

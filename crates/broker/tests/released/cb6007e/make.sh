@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # make.sh MILENA: writes stopped.tar.gz and killed.tar.gz, the data directory that this binary leaves after a clean stop and,
-# with some more in it, after a kill. cb6007e/ was made so by the binary of that commit. Needs the ports 19392 and 19393.
+# with some more in it, after a kill. The binary of commit cb6007e made those beside it. Needs the ports 19392 and 19393.
 set -euo pipefail
 milena=$1 at=(-b 127.0.0.1:19392) here=$PWD work=$(mktemp -d)
 cd "$work"
