@@ -22,6 +22,11 @@
 //! requests for the next one wait a moment, and then get CONCURRENT_TRANSACTIONS. Only after the end are their producer
 //! id and epoch checked.
 //!
+//! A coordinator that is cut off from the controller does not know that it has a successor, and producers may still ask
+//! it. What it writes is never committed, so they get an error and look for the successor. An answer that needs no
+//! record would leave at once: it could end a producer, or call a transaction committed that is still open. So such an
+//! answer waits for a record that changes nothing.
+//!
 //! - [`state`], [`records`]: what is in the log.
 //! - [`request`]: requests, responses and errors.
 //! - [`init`], [`add`], [`end`]: requests of producers. [`held`]: requests that come too early. [`expiry`]: timeouts.
@@ -217,7 +222,7 @@ impl TransactionCoordinator {
         if let Some(error) = request.fault() {
             return Outcome::answer(token, request.refuse(error.code()));
         }
-        match request {
+        let mut outcome = match request {
             Request::Init(init) => self.init(now, token, init),
             Request::Add(add) => self.add(now, token, add),
             Request::Verify(add) => Outcome::answer(token, Response::Verified(self.verify(add).map_err(|e| e.code()))),
@@ -227,7 +232,11 @@ impl TransactionCoordinator {
             Request::Describe { transactional_id, room } => {
                 Outcome::answer(token, Response::Described(self.describe(transactional_id, *room)))
             }
+        };
+        if outcome.records.is_empty() && outcome.complete.iter().any(|one| is_final(request, &one.response)) {
+            outcome.records.push(records::barrier());
         }
+        outcome
     }
 
     fn session(&self, id: &str, now: Now) -> Session {
@@ -254,6 +263,19 @@ impl TransactionCoordinator {
         let least = i64::try_from(self.config.abort_interval_ms).unwrap_or(i64::MAX).min(timeout_ms.into());
         let left = transaction.started.0.saturating_add(timeout_ms.into()).saturating_sub(now.0);
         i32::try_from(left.max(least)).unwrap_or(i32::MAX).min(timeout_ms)
+    }
+}
+
+/// Whether a producer gives up for this response, or takes its transaction for ended.
+fn is_final(request: &Request<'_>, response: &Response) -> bool {
+    match (request, response) {
+        (Request::End(_), Response::Producer(Ok(_))) => true,
+        (Request::Verify(add), Response::Verified(Ok(verified))) => *verified != add.partitions,
+        (_, Response::Producer(Err(code)) | Response::Done(Err(code)) | Response::Verified(Err(code))) => {
+            use TransactionError::{Fenced, InvalidState, UnknownProducer};
+            [Fenced, InvalidState, UnknownProducer].iter().any(|error| error.code() == *code)
+        }
+        _ => false,
     }
 }
 

@@ -4,6 +4,7 @@ use protocol::{
     Decode, Encode, ErrorCode,
     api::Request,
     messages::{
+        add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic},
         create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
         describe_transactions::DescribeTransactionsRequest,
         end_txn::EndTxnRequest,
@@ -77,8 +78,7 @@ fn create_with(cluster: &mut Cluster, topic: CreatableTopic<'static>) {
     cluster.meet();
 }
 
-/// A transaction with a record in each partition, which these nodes lead.
-fn began(cluster: &mut Cluster, coordinator: usize, leaders: &[usize]) -> InitProducerIdResponse {
+fn init(cluster: &mut Cluster, coordinator: usize) -> InitProducerIdResponse {
     let request = InitProducerIdRequest {
         transactional_id: Some("tx".into()),
         transaction_timeout_ms: 60_000,
@@ -86,6 +86,17 @@ fn began(cluster: &mut Cluster, coordinator: usize, leaders: &[usize]) -> InitPr
     };
     let producer = patiently(cluster, coordinator, 5, &request, |answer| answer.error_code);
     assert_eq!(producer.error_code, ErrorCode::NONE);
+    producer
+}
+
+/// A transaction with a record in each partition, which these nodes lead.
+fn began(cluster: &mut Cluster, coordinator: usize, leaders: &[usize]) -> InitProducerIdResponse {
+    let producer = init(cluster, coordinator);
+    write(cluster, &producer, leaders);
+    producer
+}
+
+fn write(cluster: &mut Cluster, producer: &InitProducerIdResponse, leaders: &[usize]) {
     for (&leader, partition) in leaders.iter().zip(0..) {
         let batch = BatchBuilder::new(Compression::NONE);
         let mut batch = batch.producer(producer.producer_id, producer.producer_epoch, 0).transactional();
@@ -97,16 +108,19 @@ fn began(cluster: &mut Cluster, coordinator: usize, leaders: &[usize]) -> InitPr
         };
         assert_eq!(only_produced(patiently(cluster, leader, 12, &request, code)).error_code, ErrorCode::NONE);
     }
-    producer
 }
 
-fn commit(cluster: &mut Cluster, at: usize, producer: &InitProducerIdResponse) {
-    let request = EndTxnRequest {
+fn commit_request(producer: &InitProducerIdResponse) -> EndTxnRequest<'static> {
+    EndTxnRequest {
         transactional_id: "tx".into(),
         producer_id: producer.producer_id,
         producer_epoch: producer.producer_epoch,
         committed: true,
-    };
+    }
+}
+
+fn commit(cluster: &mut Cluster, at: usize, producer: &InitProducerIdResponse) {
+    let request = commit_request(producer);
     assert_eq!(patiently(cluster, at, 5, &request, |answer| answer.error_code).error_code, ErrorCode::NONE);
 }
 
@@ -207,12 +221,7 @@ fn no_marker_leaves_before_the_decision_is_committed() {
     create(&mut cluster, [first, others[0]]);
     let producer = began(&mut cluster, first, &[first, others[0]]);
     others.iter().for_each(|&other| cluster.cut(first, other, true));
-    let request = EndTxnRequest {
-        transactional_id: "tx".into(),
-        producer_id: producer.producer_id,
-        producer_epoch: producer.producer_epoch,
-        committed: true,
-    };
+    let request = commit_request(&producer);
     // The decision is in the log of the coordinator, and nowhere else.
     assert_eq!(cluster.ask(first, 5, &request).error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
     assert_eq!(stable_offset(&mut cluster, first, 0), 0);
@@ -222,4 +231,71 @@ fn no_marker_leaves_before_the_decision_is_committed() {
     commit(&mut cluster, now, &producer);
     (0..3000).for_each(|_| cluster.step());
     assert_eq!([(first, 0), (others[0], 1)].map(|(at, partition)| stable_offset(&mut cluster, at, partition)), [2, 2]);
+}
+
+/// A cluster with the topic `t`, its coordinator, and the two other nodes, which lead the partitions.
+fn with_topic_elsewhere() -> (Cluster, usize, [usize; 2]) {
+    let mut cluster = Cluster::new(3, &SETTINGS);
+    cluster.until("a cluster of three", is_agreed);
+    let first = coordinator(&mut cluster, 0);
+    let others = [(first + 1) % 3, (first + 2) % 3];
+    create(&mut cluster, others);
+    assert_eq!(status(&mut cluster, first), "", "it is loaded, and knows no transaction");
+    (cluster, first, others)
+}
+
+/// Cuts a coordinator off from the other nodes, so that only its clients reach it. Returns its successor.
+fn replace(cluster: &mut Cluster, first: usize, others: [usize; 2]) -> usize {
+    others.iter().for_each(|&other| cluster.cut(first, other, true));
+    let id = cluster.members[first].id;
+    cluster.until("another node coordinates", |cluster| {
+        others.iter().all(|&at| {
+            let image = cluster.node(at).image();
+            let leader = image.topics.by_name("__transaction_state").and_then(|topic| topic.partitions[&0].leader);
+            leader.is_some_and(|leader| leader != id)
+        })
+    });
+    coordinator(cluster, others[0])
+}
+
+/// INVALID_PRODUCER_ID_MAPPING, INVALID_TXN_STATE or PRODUCER_FENCED would end a producer that has done nothing wrong.
+#[test]
+fn a_coordinator_that_was_replaced_unawares_sends_producers_to_its_successor() {
+    for (inits_at_first, inits_at_second) in [(false, true), (true, false), (true, true)] {
+        let (mut cluster, first, others) = with_topic_elsewhere();
+        let before = inits_at_first.then(|| init(&mut cluster, first));
+        let second = replace(&mut cluster, first, others);
+        let producer = inits_at_second.then(|| init(&mut cluster, second)).or(before).expect("one of them");
+        write(&mut cluster, &producer, &others);
+        let told = cluster.ask(first, 5, &commit_request(&producer)).error_code;
+        assert_eq!(told, ErrorCode::COORDINATOR_NOT_AVAILABLE, "{inits_at_first}, {inits_at_second}");
+        commit(&mut cluster, second, &producer);
+    }
+}
+
+/// Before version 5, the commit of a transaction looks like a repetition of the last one.
+#[test]
+fn a_coordinator_that_was_replaced_unawares_calls_no_open_transaction_committed() {
+    let (mut cluster, first, others) = with_topic_elsewhere();
+    let producer = init(&mut cluster, first);
+    let add = AddPartitionsToTxnRequest {
+        v3_and_below_transactional_id: "tx".into(),
+        v3_and_below_producer_id: producer.producer_id,
+        v3_and_below_producer_epoch: producer.producer_epoch.0,
+        v3_and_below_topics: vec![AddPartitionsToTxnTopic { name: "t".into(), partitions: vec![0] }],
+        ..AddPartitionsToTxnRequest::default()
+    };
+    let begin = |cluster: &mut Cluster, at| {
+        patiently(cluster, at, 3, &add, |answer| {
+            answer.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
+        });
+        assert_eq!(status(cluster, at), "Ongoing");
+    };
+    begin(&mut cluster, first);
+    assert_eq!(cluster.ask(first, 4, &commit_request(&producer)).error_code, ErrorCode::NONE);
+    (0..2000).for_each(|_| cluster.step());
+    assert_eq!(status(&mut cluster, first), "CompleteCommit");
+    let second = replace(&mut cluster, first, others);
+    begin(&mut cluster, second);
+    assert_eq!(cluster.ask(first, 4, &commit_request(&producer)).error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
 }

@@ -51,6 +51,12 @@ pub(super) fn tombstone(id: &str) -> Record {
     Record { key: key(id), value: None }
 }
 
+/// A record that changes nothing: it forgets the empty transactional id, which no producer can have. Only a coordinator
+/// that still leads its partition can commit it.
+pub(super) fn barrier() -> Record {
+    tombstone("")
+}
+
 fn key(id: &str) -> Vec<u8> {
     prefixed(TransactionLogKey::KEY, &TransactionLogKey { transactional_id: Str::from(id) }, 0).expect(STORABLE)
 }

@@ -48,7 +48,7 @@ fn check_log(log: &[Record], version: i16) {
     use Status::*;
     let (mut state, mut before) = (State::default(), None::<Transaction>);
     let mut markers = SortedMap::<ProducerId, ProducerEpoch>::new();
-    for record in log {
+    for record in log.iter().filter(|record| **record != records::barrier()) {
         state.replay(&record.key, record.value.as_deref());
         let next = state.get(ID).map(|(_, transaction)| transaction.clone());
         if let (Some(before), Some(next)) = (&before, &next) {

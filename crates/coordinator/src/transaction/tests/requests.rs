@@ -291,11 +291,12 @@ fn a_coordinator_that_was_replaced_unawares_does_not_say_that_it_knows_no_such_p
     };
     for is_heard in [false, true] {
         let mut bench = Bench::new();
-        // No other replica has the last record, or will get it.
-        let core = TransactionCoordinator::new(bench.config.clone(), Arc::<Level>::clone(&bench.level));
-        bench.shard = Shard::new(core, Offset(1), Offset(0));
-        let (token, answers) = bench.begin_to_ask(request());
-        assert_eq!(answers, []);
+        let token = Token(1);
+        let Step::Append(append) = bench.shard.handle(bench.now, token, request()) else {
+            panic!("it answers at once")
+        };
+        // No other replica will get this record.
+        bench.shard.appended(append, OffsetRange { start: Offset(0), end: Offset(1) });
         let (answers, error) = if is_heard {
             let core = TransactionCoordinator::new(bench.config.clone(), Arc::<Level>::clone(&bench.level));
             let old = std::mem::replace(&mut bench.shard, Shard::new(core, Offset(0), Offset(0)));
