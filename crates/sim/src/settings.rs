@@ -14,6 +14,9 @@ use metadata::config::{
 /// coordinator goes by its own, also for what it takes over.
 pub(crate) const TRANSACTION_MS: i32 = 7_200_000;
 
+/// The session timeout of consumer groups. It is short, so that members often lose their partitions.
+pub(crate) const SESSION_MS: u64 = 3_000;
+
 /// The folder with the remote store. A single host may have it on its own disk.
 pub(crate) const ARCHIVE: &str = "/archive";
 
@@ -123,7 +126,7 @@ pub(crate) fn node_config(index: usize, options: &Options, rng: &mut Rng) -> (Se
     set("share.coordinator.state.topic.min.isr", "1");
     set("group.initial.rebalance.delay.ms", "0");
     set("group.consumer.min.session.timeout.ms", "1000");
-    set("group.consumer.session.timeout.ms", "3000");
+    set("group.consumer.session.timeout.ms", &SESSION_MS.to_string());
     set("group.consumer.min.heartbeat.interval.ms", "100");
     set("group.consumer.heartbeat.interval.ms", "500");
     set("group.consumer.assignment.interval.ms", "100");

@@ -5,10 +5,15 @@
 //! Now and then a copier dies, leaves, or is silent for longer than its session and then continues as if nothing had
 //! happened. It has one request in flight at a time, and repeats lost requests unchanged.
 //!
+//! So a heartbeat waits for the request before it, and where replicas are slow, two requests take longer than a
+//! session. The coordinator is right to remove such a member, and nothing is ever copied. If a copier finds that it is
+//! still that late after the faults have ended, it raises the timeouts of its group, as an operator would.
+//!
 //! Source: KIP-447; Kafka's `ExactlyOnceMessageProcessor`.
 
 use std::collections::VecDeque;
 
+use metadata::config::ResourceType;
 use protocol::{
     ErrorCode,
     messages::{
@@ -18,6 +23,7 @@ use protocol::{
         end_txn::EndTxnRequest,
         fetch::FetchRequest,
         find_coordinator::FindCoordinatorRequest,
+        incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest},
         init_producer_id::InitProducerIdRequest,
         offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics},
         produce::ProduceRequest,
@@ -35,6 +41,7 @@ use super::{
 use crate::{
     client::{Client, Cx, Heard, Input, Links},
     history::{History, copy_value},
+    settings::SESSION_MS,
 };
 
 /// The consumer group of all copiers.
@@ -46,6 +53,12 @@ const OFFSETS: i16 = 9;
 /// How long a copier is silent: longer than a session.
 const SILENCE_US: u64 = 5_000_000;
 
+/// The timeouts of sessions and rebalances for a group whose members are too slow.
+const LONG_TIMEOUT_MS: i32 = 30_000;
+
+/// The version of IncrementalAlterConfigs.
+const ALTER: i16 = 1;
+
 /// A request of a copier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
@@ -54,6 +67,7 @@ enum Step {
     Init,
     Beat,
     Leave,
+    RaiseTimeout,
     /// Fetches the committed offset of a partition. Contains the least that it may be.
     Offsets(usize, Option<i64>),
     /// Fetches records of a partition from an offset on.
@@ -97,6 +111,10 @@ pub(crate) struct Copier {
     position: Option<(usize, i64)>,
     job: Option<Job>,
     silent_until: Monotonic,
+    /// When it sent its last heartbeat, if that was after the faults.
+    last_beat: Option<Monotonic>,
+    /// Whether it has let a whole session pass between two such heartbeats, and the group's timeout has to be raised.
+    is_late: bool,
 }
 
 impl Copier {
@@ -116,6 +134,8 @@ impl Copier {
             position: None,
             job: None,
             silent_until: Monotonic::default(),
+            last_beat: None,
+            is_late: false,
         }
     }
 
@@ -181,6 +201,9 @@ impl Copier {
         if self.transactions.is_none() {
             return Some(Step::FindTransactions);
         }
+        if self.is_late {
+            return Some(Step::RaiseTimeout);
+        }
         if !self.has_epoch {
             return Some(Step::Init);
         }
@@ -220,7 +243,7 @@ impl Copier {
         }
         let Some(step) = self.next(cx).filter(|_| cx.now.mono >= self.silent_until || cx.is_ending) else { return };
         let to = match step {
-            Step::FindGroup | Step::FindTransactions => self.links.anybody(cx),
+            Step::FindGroup | Step::FindTransactions | Step::RaiseTimeout => self.links.anybody(cx),
             Step::Beat | Step::Leave | Step::Offsets(..) | Step::Commit => self.group,
             Step::Read(partition, _) => self.links.leader(cx, self.from, partition),
             Step::Write => self.job.as_ref().and_then(|job| self.links.leader(cx, self.to, job.partition)),
@@ -242,7 +265,22 @@ impl Copier {
                 self.links.send(cx, node, &request, FIND, step);
             }
             (Step::Init, _) => self.links.send(cx, node, &self.producer.init(), INIT, step),
+            (Step::RaiseTimeout, _) => {
+                let config = AlterableConfig {
+                    name: "consumer.session.timeout.ms".into(),
+                    config_operation: 0,
+                    value: Some(LONG_TIMEOUT_MS.to_string().into()),
+                };
+                let resource_type = ResourceType::Group.code();
+                let group = AlterConfigsResource { resource_type, resource_name: GROUP.into(), configs: vec![config] };
+                let request = IncrementalAlterConfigsRequest { resources: vec![group], validate_only: false };
+                self.links.send(cx, node, &request, ALTER, step);
+            }
             (Step::Beat, _) => {
+                if cx.is_ending && self.member.rebalance_timeout_ms < LONG_TIMEOUT_MS {
+                    let last = self.last_beat.replace(cx.now.mono);
+                    self.is_late = last.is_some_and(|last| last.plus_ms(SESSION_MS) < cx.now.mono);
+                }
                 let request = self.member.heartbeat((topic_id, &name), cx.rng.bool());
                 self.links.send(cx, node, &request, membership::VERSION, step);
             }
@@ -330,6 +368,14 @@ impl Copier {
             Step::Beat => {
                 let answer = read::<ConsumerGroupHeartbeatRequest<'_>>(body, membership::VERSION)?;
                 self.member.heard(&answer, cx.now.mono, cx.rng)?
+            }
+            Step::RaiseTimeout => {
+                let code = read::<IncrementalAlterConfigsRequest<'_>>(body, ALTER)?.responses[0].error_code;
+                if code == ErrorCode::NONE {
+                    cx.note(format_args!("{} is too slow, and has raised the timeouts", self.links.name()));
+                    (self.is_late, self.member.rebalance_timeout_ms) = (false, LONG_TIMEOUT_MS);
+                }
+                code
             }
             Step::Leave => {
                 // An error means that the member is unknown, which is just as good.

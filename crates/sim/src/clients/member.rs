@@ -1,11 +1,12 @@
 //! A member of a classic group that commits offsets, or a client that commits them without being a member.
 //!
 //! The group's leader divides the partitions among the members. Each member commits offsets only for its own
-//! partitions, and always higher than the one it found. So one rule holds whatever happens to members and nodes: a
-//! committed offset never falls.
+//! partitions, and always higher than the one it found and than any that it has sent. So one rule holds whatever
+//! happens to members and nodes: a committed offset never falls.
 //!
 //! It sends one request at a time, to the group's coordinator once that is found. After a commit whose result is
-//! unknown, it fetches the committed offsets.
+//! unknown, it fetches the committed offsets. As in Apache Kafka, that fetch does not wait for the commit, which may
+//! still take effect after it.
 
 use fastrand::Rng;
 use protocol::{
@@ -76,6 +77,8 @@ pub(crate) struct Member {
     member_id: String,
     generation: i32,
     owned: Vec<Owned>,
+    /// The highest offset that it has sent for each partition.
+    sent: Vec<i64>,
     versions: Versions,
     pace_us: u64,
 }
@@ -115,6 +118,7 @@ impl Member {
             member_id: String::new(),
             generation: -1,
             owned: if is_member { Vec::new() } else { all.collect() },
+            sent: vec![0; partitions],
             versions: Versions {
                 find: pick(rng, &[0, 3, 4, 6]),
                 join: pick(rng, &[2, 4, 5, 9]),
@@ -234,8 +238,9 @@ impl Member {
             return cx.wake(self.pace_us);
         }
         let i = cx.rng.usize(..self.owned.len());
-        let offset = self.owned[i].committed.max(0) + cx.rng.i64(1..10);
         let partition = self.owned[i].partition;
+        let offset = self.owned[i].committed.max(self.sent[partition]) + cx.rng.i64(1..10);
+        self.sent[partition] = offset;
         cx.history.committing(&self.group, self.topic, partition, offset);
         let topic = &cx.history.topics[self.topic];
         let committed = OffsetCommitRequestPartition {

@@ -31,6 +31,8 @@ pub(super) struct Membership {
     assigned: SortedSet<usize>,
     /// When the next heartbeat is due.
     pub(super) due: Monotonic,
+    /// How long it may take to give up partitions.
+    pub(super) rebalance_timeout_ms: i32,
 }
 
 impl Membership {
@@ -43,6 +45,7 @@ impl Membership {
             owned: SortedSet::new(),
             assigned: SortedSet::new(),
             due: Monotonic::default(),
+            rebalance_timeout_ms: 5_000,
         }
     }
 
@@ -83,7 +86,7 @@ impl Membership {
             group_id: self.group.into(),
             member_id: self.id().into(),
             member_epoch: self.epoch,
-            rebalance_timeout_ms: if is_whole { 5_000 } else { -1 },
+            rebalance_timeout_ms: if is_whole { self.rebalance_timeout_ms } else { -1 },
             subscribed_topic_names: is_whole.then(|| vec![topic.1.to_owned().into()]),
             topic_partitions: is_whole.then_some(has),
             ..Default::default()
