@@ -10,7 +10,7 @@ use protocol::{
         list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic},
         write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest},
     },
-    types::{BrokerId, LeaderEpoch, Offset, ProducerId, Timestamp},
+    types::{BrokerId, LeaderEpoch, Now, Offset, ProducerId, Timestamp},
 };
 use storage::disk::{Disk, FaultDisk, read_file, write_file};
 
@@ -266,4 +266,36 @@ pub(crate) fn a_replica_with_a_folder_of_its_own_keeps_its_segments_and_says_why
         cluster.start(2);
         cluster.until("it deletes them, too", |cluster| is_agreed(cluster) && local_start(cluster, 2) == 5);
     }
+}
+
+/// After a restart, the high watermark of a partition may be far below its end for a while.
+#[test]
+fn nobody_misses_a_copy_while_the_leader_of_their_metadata_does_not_know_what_is_committed() {
+    const METADATA: &str = "__remote_log_metadata";
+    let mut cluster = moved(&[("rlmm.config.remote.log.metadata.topic.num.partitions", "1")], 4);
+    cluster.stop(2);
+    // After a crash, partitions wait for a replica that went away less than 40 seconds before.
+    for _ in 0..450 {
+        cluster.now = Now { mono: cluster.now.mono.plus_ms(100), wall: Timestamp(cluster.now.wall.0 + 100) };
+        cluster.step();
+    }
+    write(&mut cluster, 0, 4..8);
+    cluster.until("the others have deleted theirs", |cluster| (0..2).all(|at| local_start(cluster, at) == 7));
+    // So the high watermark stays where a start finds it, until the third node is back.
+    let all = changed_configs(METADATA, &[("min.insync.replicas", "3")]);
+    assert_eq!(cluster.ask(0, 1, &all).responses[0].error_code, ErrorCode::NONE);
+    (0..2).for_each(|at| cluster.kill(at));
+    (0..2).for_each(|at| cluster.start(at));
+    cluster.until("a leader", |cluster| is_agreed(cluster) && leader(cluster).is_some());
+    (0..2000).for_each(|_| cluster.step());
+    let metadata = cluster.node(0).replicas.topics.by_name(METADATA).and_then(|topic| topic.partition(0).cloned());
+    assert!(metadata.is_some_and(|partition| partition.high_watermark() < partition.log_end()));
+
+    let at = leader(&cluster).expect("there is one");
+    let request =
+        FetchRequest { max_wait_ms: 500, min_bytes: 1, ..fetch_request(&[(TOPIC, &[fetch_partition(0, 6)])]) };
+    assert_eq!(only_fetched(cluster.ask(at, 12, &request)).error_code, ErrorCode::NONE);
+    cluster.start(2);
+    cluster.until("it has all copies", |cluster| replica(cluster, at).copied() == Offset(7));
+    assert_eq!(read(&mut cluster, at), numbers(0..8));
 }
