@@ -192,11 +192,14 @@ impl Published {
         image.configs.broker_layers(self.node_id, &self.file)
     }
 
-    /// The limits on connections to this listener. They can be changed while the node runs.
+    /// The limits on connections to this listener. They can be changed while the node runs, except for the listener of
+    /// a controller: a limit that keeps the voters apart could never be changed back.
     #[must_use]
     pub fn connections_max(&self, listener: &str) -> ConnectionsMax {
         let image = self.image();
-        let layers = self.layers(&image);
+        let mut of_controller = self.file.get("controller.listener.names").into_iter().flat_map(|all| all.split(','));
+        let is_controller = of_controller.any(|name| name.trim().eq_ignore_ascii_case(listener));
+        let layers = if is_controller { BrokerLayers::of_file(&self.file) } else { self.layers(&image) };
         let limit = |name: &str| usize::try_from(layers.int(name)).unwrap_or(0);
         let own = layers.listener_text(listener, None, "max.connections").and_then(|text| text.trim().parse().ok());
         ConnectionsMax {
@@ -210,9 +213,25 @@ impl Published {
 #[cfg(test)]
 mod tests {
     use metadata::MetadataRecord;
-    use protocol::stored::metadata::RegisterBrokerRecord;
+    use protocol::stored::metadata::{ConfigRecord, RegisterBrokerRecord};
 
     use super::*;
+
+    #[test]
+    fn no_change_at_run_time_keeps_voters_from_each_other() {
+        let mut image = Image::default();
+        for (broker, name) in [("", "max.connections.per.ip"), ("1", "listener.name.controller.max.connections")] {
+            let (resource_name, name, value) = (broker.into(), name.into(), Some("0".into()));
+            let record = ConfigRecord { resource_type: 4, resource_name, name, value };
+            image.replay(MetadataRecord::Config(record), &mut Delta::default()).unwrap();
+        }
+        let file = [("controller.listener.names", "OTHER, CONTROLLER"), ("max.connections.per.ip", "50")];
+        let published = Published::new(1, Uuid::ZERO, file.map(|(name, value)| (name.into(), value.into())).into());
+        published.publish(Mark::default(), image);
+        let limits = |listener| published.connections_max(listener);
+        assert_eq!(limits("PLAINTEXT").of_address, 0);
+        assert_eq!((limits("CONTROLLER").of_address, limits("CONTROLLER").of_listener), (50, usize::MAX));
+    }
 
     #[test]
     fn how_long_a_broker_has_been_fenced_is_what_one_controller_has_seen() {

@@ -52,7 +52,8 @@ configs! { pub(super) static NETWORK, Kafka:
         "The most connections that the broker accepts at a time, over all listeners. Other brokers and controllers can \
          still connect to listeners of their own. `listener.name.<listener>.max.connections` limits one listener.";
     "max.connections.per.ip", Int, "2147483647", AtLeast(0), ClusterWide, Works,
-        "The most connections that the broker accepts at a time from one address.";
+        "The most connections that the broker accepts at a time from one address. A change at run time does not apply to \
+         the listener of a controller.";
     "max.connections.per.ip.overrides", String, "", Any, ClusterWide, NoEffectYet,
         "Limits for single addresses that replace `max.connections.per.ip`: `host:count` pairs.";
     "max.connection.creation.rate", Int, "2147483647", AtLeast(0), ClusterWide, NoEffectYet,
