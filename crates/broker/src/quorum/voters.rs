@@ -142,7 +142,9 @@ impl Wait for Removal {
 impl Quorum {
     /// Waits until a majority of the voters without `voter` has shown that it runs, and has the whole log.
     pub(crate) fn call_roll(self: &Arc<Self>, voter: ReplicaKey, now: Now) -> Removal {
-        let roll_call = self.replica.lock().raft.roll_call(now);
+        let (mut exchange, mut effects) = (self.exchange.lock(), Vec::new());
+        let roll_call = self.replica.lock().raft.roll_call(now, &mut effects);
+        self.follow_effects(&mut exchange, effects, now);
         let until = now.mono.plus_ms(self.request_timeout_ms);
         Removal { quorum: Arc::clone(self), voter, roll_call, poll_at: now.mono, until }
     }

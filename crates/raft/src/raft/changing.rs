@@ -175,9 +175,9 @@ impl Raft {
         Ok(self.announcement(voter.key))
     }
 
-    /// Begins a roll call, for [`may_remove`](Self::may_remove). Followers answer within half a second.
-    #[must_use]
-    pub fn roll_call(&self, now: Now) -> RollCall {
+    /// Begins a roll call, for [`may_remove`](Self::may_remove). The followers fetch again at once.
+    pub fn roll_call(&mut self, now: Now, effects: &mut Vec<Effect>) -> RollCall {
+        self.answer_parked(now, effects);
         RollCall { since: now.mono, end: self.log.next_offset() }
     }
 
