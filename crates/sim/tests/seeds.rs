@@ -108,11 +108,12 @@ fn all_that_runs_beside_requests_is_simulated() {
 /// Known bugs that it takes a whole node to see, how many hosts, whether their disks are lost, and the first seed to
 /// try. If disks are lost, the power stays on, so that nothing else can lose records. Without, a node has tiered
 /// topics, and goes by ACLs.
-const BUGS: [(&str, usize, bool, u64); 4] = [
+const BUGS: [(&str, usize, bool, u64); 5] = [
     ("removed-acl-counts", 1, false, 0),
     ("metadata-log-begins-behind-snapshot", 1, false, 6),
     ("incomplete-copies-count", 1, false, 16),
     ("last-leader-empties-others", 3, true, 12),
+    ("forgetful-voter-counts", 3, true, 0),
 ];
 
 #[test]
