@@ -3,24 +3,25 @@
 use std::{
     fmt, io,
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock},
+    sync::Arc,
 };
 
-use object_store::{ObjectStore, ObjectStoreExt as _, path::Path as Key};
+use object_store::path::Path as Key;
 use storage::disk::{Disk, DiskError, DiskFile, DiskLock, Entry, FileSystem, LockError, Open, Result};
 
 use crate::{
-    failure::failed,
-    fetched::{Cache, Version, temporary},
+    client::Client,
+    failure::Failure,
+    fetched::Cache,
     object::Object,
-    store::{self, StoreUrlError},
-    tasks::Tasks,
+    store::{self, Settings, StoreUrlError},
+    tasks::{Task, Tasks},
     upload::Upload,
 };
 
 /// What the open files of a store share.
 pub(crate) struct Shared {
-    pub(crate) store: Arc<dyn ObjectStore>,
+    client: Client,
     pub(crate) tasks: Tasks,
     pub(crate) cache: Cache,
 }
@@ -32,6 +33,44 @@ impl fmt::Debug for Shared {
     }
 }
 
+/// A name in a store.
+#[derive(Debug)]
+pub(crate) struct Place {
+    pub(crate) shared: Arc<Shared>,
+    /// Its URL.
+    pub(crate) path: PathBuf,
+    pub(crate) key: Key,
+}
+
+impl Place {
+    pub(crate) fn client(&self) -> &Client {
+        &self.shared.client
+    }
+
+    /// Begins a request.
+    pub(crate) fn begin<T: Send + 'static, F: Future<Output = Result<T, Failure>> + Send + 'static>(
+        self: &Arc<Self>,
+        operation: &'static str,
+        request: impl FnOnce(Arc<Self>) -> F,
+    ) -> Task<T> {
+        let (request, path) = (request(Arc::clone(self)), self.path.clone());
+        self.shared.tasks.begin(async move { request.await.map_err(|failure| failure.of(operation, &path)) })
+    }
+
+    /// Runs a request, and waits for its answer.
+    pub(crate) fn ask<T: Send + 'static, F: Future<Output = Result<T, Failure>> + Send + 'static>(
+        self: &Arc<Self>,
+        operation: &'static str,
+        request: impl FnOnce(Arc<Self>) -> F,
+    ) -> Result<T> {
+        self.begin(operation, request).wait(operation, &self.path)
+    }
+
+    pub(crate) fn unsupported(&self, operation: &'static str) -> DiskError {
+        unsupported(operation, &self.path)
+    }
+}
+
 /// The objects in a bucket. Their paths are URLs, such as `s3://bucket/prefix/name`.
 ///
 /// Operations block until the store has answered, except for reads: see [`DiskFile::near`].
@@ -40,25 +79,19 @@ pub struct ObjectDisk {
     pub(crate) shared: Arc<Shared>,
     /// `s3://bucket`
     bucket: PathBuf,
-    /// Where files on this machine are.
-    local: PathBuf,
 }
 
 impl ObjectDisk {
     /// The bucket of a URL such as `s3://bucket/prefix`. This does not connect to it yet.
     ///
-    /// # Arguments
-    /// - `local`: a directory on this machine, for files that are being uploaded and for what was fetched. They have no
-    ///   names, so nothing is left of them when the process ends.
-    /// - `cached_max`: how many bytes of what was fetched to keep there.
-    ///
     /// # Errors
     /// See [`StoreUrlError`].
-    pub fn new(url: &str, local: &Path, cached_max: u64) -> Result<Self, StoreUrlError> {
-        let store = store::connect(url)?;
-        let (scheme, bucket) = store::parse(url).ok_or_else(|| StoreUrlError::Url(url.to_owned()))?;
-        Self::over(store, &format!("{scheme}://{bucket}"), local, cached_max)
-            .map_err(|error| StoreUrlError::System(error.to_string()))
+    pub fn new(url: &str, settings: &Settings) -> Result<Self, StoreUrlError> {
+        let (scheme, bucket) = store::parse(url)?;
+        let client = Client::new(store::connect(url, settings)?, settings.timeouts);
+        let tasks = Tasks::new().map_err(|error| StoreUrlError::System(error.to_string()))?;
+        let shared = Shared { client, tasks, cache: Cache::new(settings.cache_bytes) };
+        Ok(Self { shared: Arc::new(shared), bucket: format!("{scheme}://{bucket}").into() })
     }
 
     /// Ends all requests to the store, and lets later ones fail. Whoever waits for one would keep the process from
@@ -67,28 +100,10 @@ impl ObjectDisk {
         self.shared.tasks.stop();
     }
 
-    pub(crate) fn over(store: Arc<dyn ObjectStore>, bucket: &str, local: &Path, cached_max: u64) -> io::Result<Self> {
-        let shared = Shared { store, tasks: Tasks::new()?, cache: Cache::new(local, cached_max) };
-        Ok(Self { shared: Arc::new(shared), bucket: bucket.into(), local: local.to_owned() })
-    }
-
-    fn key(&self, operation: &'static str, path: &Path) -> Result<Key> {
-        let key = path.strip_prefix(&self.bucket).ok().and_then(Path::to_str);
-        key.and_then(|key| Key::parse(key).ok())
-            .ok_or_else(|| DiskError::new(operation, path, io::ErrorKind::InvalidFilename))
-    }
-
-    /// Runs a request, and waits for its answer.
-    fn ask<T: Send + 'static, F: Future<Output = object_store::Result<T>> + Send + 'static>(
-        &self,
-        operation: &'static str,
-        path: &Path,
-        request: impl FnOnce(Arc<dyn ObjectStore>, Key) -> F,
-    ) -> Result<T> {
-        let request = request(Arc::clone(&self.shared.store), self.key(operation, path)?);
-        let named = path.to_owned();
-        let answer = async move { request.await.map_err(|error| failed(operation, &named, &error)) };
-        self.shared.tasks.wait(operation, path, answer)
+    fn place(&self, operation: &'static str, path: &Path) -> Result<Arc<Place>> {
+        let key = path.strip_prefix(&self.bucket).ok().and_then(Path::to_str).and_then(|key| Key::parse(key).ok());
+        let key = key.ok_or_else(|| DiskError::new(operation, path, io::ErrorKind::InvalidFilename))?;
+        Ok(Arc::new(Place { shared: Arc::clone(&self.shared), path: path.to_owned(), key }))
     }
 }
 
@@ -98,30 +113,20 @@ fn unsupported(operation: &'static str, path: &Path) -> DiskError {
 
 impl Disk for ObjectDisk {
     fn open(&self, path: &Path, open: Open) -> Result<Arc<dyn DiskFile>> {
-        let (shared, key) = (Arc::clone(&self.shared), self.key("open", path)?);
+        let place = self.place("open", path)?;
         match open {
-            Open::Existing | Open::ReadOnly => {
-                let object = self.ask("open", path, async |store, key| store.head(&key).await)?;
-                let (size, version) = (object.size, Version::from(&object));
-                Ok(Arc::new(Object { shared, path: path.to_owned(), key, size, version, own: OnceLock::new() }))
-            }
-            Open::Empty => Ok(Arc::new(Upload { shared, path: path.to_owned(), key, local: temporary(&self.local)? })),
+            Open::Existing | Open::ReadOnly => Ok(Arc::new(Object::open(place)?)),
+            Open::Empty => Ok(Arc::new(Upload::new(place))),
             Open::New | Open::OrCreate => Err(unsupported("create", path)),
         }
     }
 
     fn list(&self, dir: &Path) -> Result<Vec<Entry>> {
-        let found = self.ask("list", dir, async |store, key| store.list_with_delimiter(Some(&key)).await)?;
-        let entry = |key: &Key, is_dir| Some(Entry { name: key.filename()?.to_owned(), is_dir });
-        let files = found.objects.iter().filter_map(|object| entry(&object.location, false));
-        let mut entries: Vec<_> =
-            found.common_prefixes.iter().filter_map(|dir| entry(dir, true)).chain(files).collect();
-        entries.sort_unstable();
-        Ok(entries)
+        self.place("list", dir)?.ask("list", |place| async move { place.client().list(&place.key).await })
     }
 
     fn size(&self, path: &Path) -> Result<u64> {
-        self.ask("look at", path, async |store, key| store.head(&key).await).map(|object| object.size)
+        self.place("look at", path)?.ask("look at", |place| async move { place.client().size(&place.key).await })
     }
 
     fn create_dir(&self, _: &Path) -> Result<()> {
@@ -137,7 +142,7 @@ impl Disk for ObjectDisk {
     }
 
     fn unlink(&self, path: &Path) -> Result<()> {
-        self.ask("remove", path, async |store, key| store.delete(&key).await)
+        self.place("remove", path)?.ask("remove", |place| async move { place.client().delete(&place.key).await })
     }
 
     fn sync_dir(&self, _: &Path) -> Result<()> {

@@ -1,8 +1,11 @@
 //! The library's errors, for people.
 //!
 //! They contain whole requests and answers, which may name keys and signatures. Only the reason is kept.
+//!
+//! They also contain the names of buckets and topics, which may be any words. So only the status of an answer and the
+//! store's code for the error decide what it means. The library gives both only as text, in a fixed form.
 
-use std::{io, path::Path};
+use std::{io, path::Path, time::Duration};
 
 use object_store::Error;
 use storage::disk::DiskError;
@@ -10,52 +13,119 @@ use storage::disk::DiskError;
 /// The most characters of a reason.
 const REASON_MAX: usize = 300;
 
-/// What the library asks for when the environment has no credentials: AWS, Google, Azure.
+/// How the library's text of a refusal begins. The status and the body follow.
+const REFUSAL: &str = "Server returned non-2xx status code: ";
+
+/// The paths that the library asks for when the environment has no credentials: AWS, Google, Azure.
 const CREDENTIAL_REQUESTS: [&str; 4] =
-    ["/latest/api/token", "/meta-data/iam/", "/computeMetadata/", "/metadata/identity/"];
+    ["latest/api/token", "latest/meta-data/iam/", "computeMetadata/v1/", "metadata/identity/oauth2/token"];
 
-/// An operation on an object failed.
+/// Without the right to list, S3 answers 403 instead of 404 for an object that does not exist. A read names that right
+/// only then, and only to the account that owns the bucket.
 ///
-/// # Arguments
-/// - `path`: the URL of the object.
-pub(crate) fn failed(operation: &'static str, path: &Path, error: &Error) -> DiskError {
-    let reason = reason(error);
-    let (kind, text) = match error {
-        Error::NotFound { .. } if operation == "write" || is_about_bucket(&reason) => {
-            (io::ErrorKind::Other, "there is no such bucket or container".to_owned())
-        }
-        Error::NotFound { .. } => (io::ErrorKind::NotFound, "there is no such object".to_owned()),
-        Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => {
-            (io::ErrorKind::PermissionDenied, format!("the store refuses the credentials: {reason}"))
-        }
-        _ if CREDENTIAL_REQUESTS.iter().any(|request| error.to_string().contains(request)) => {
-            let text = format!("the environment has no credentials, and this machine's cloud gives none: {reason}");
-            (io::ErrorKind::PermissionDenied, text)
-        }
-        _ => (io::ErrorKind::Other, reason),
-    };
-    DiskError::new(operation, path, io::Error::new(kind, text))
+/// Source: the S3 API reference, GetObject, "Permissions".
+const NO_RIGHT_TO_LIST: &str = " is not authorized to perform: s3:ListBucket on resource: ";
+
+/// Why a request has failed.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    /// The store has sent nothing for this long.
+    Silence(Duration),
+    /// It has sent more or fewer bytes than the object should have.
+    Length,
+    Library(Error),
 }
 
-fn is_about_bucket(reason: &str) -> bool {
-    let reason = reason.to_lowercase();
-    ["bucket", "container"].iter().any(|word| reason.contains(word))
+impl Failure {
+    /// The HTTP status, if the store has refused the request.
+    pub(crate) fn status(&self) -> Option<u16> {
+        let Self::Library(error) = self else { return None };
+        cause(error).strip_prefix(REFUSAL)?.get(..3)?.parse().ok()
+    }
+
+    /// The error of an operation on the object with the URL `path`.
+    pub(crate) fn of(&self, operation: &'static str, path: &Path) -> DiskError {
+        let (kind, text) = match self {
+            Self::Silence(time) => (io::ErrorKind::TimedOut, format!("the store has not answered for {time:.0?}")),
+            Self::Length => (io::ErrorKind::UnexpectedEof, "its size has changed since it was opened".to_owned()),
+            Self::Library(error) => explain(error, self.status(), operation, path),
+        };
+        DiskError::new(operation, path, io::Error::new(kind, text))
+    }
 }
 
-/// What the store says, or what went wrong on the way there.
-fn reason(error: &Error) -> String {
+fn explain(error: &Error, status: Option<u16>, operation: &str, path: &Path) -> (io::ErrorKind, String) {
+    use io::ErrorKind::{NotFound, Other, PermissionDenied};
+
+    let cause = cause(error);
+    let reason = reason(&cause);
+    let missing = || (NotFound, "there is no such object".to_owned());
+    let is_read = ["open", "look at", "read"].contains(&operation);
+    if is_about_credentials(error) {
+        let text = format!("the environment has no credentials, and this machine's cloud gives none: {reason}");
+        return (PermissionDenied, text);
+    }
+    match (status, between(&cause, "<Code>", "</Code>").unwrap_or_default()) {
+        (Some(404), "NoSuchBucket" | "ContainerNotFound") => (Other, "there is no such bucket or container".to_owned()),
+        _ if matches!(error, Error::NotFound { .. }) && operation != "write" => missing(),
+        (Some(403), "AccessDenied") if is_read && cause.contains(NO_RIGHT_TO_LIST) => missing(),
+        (Some(403), "AccessDenied") if is_read && path.starts_with("s3:") => {
+            let text = format!("the credentials lack a right: {reason}; allow s3:GetObject and s3:ListBucket");
+            (PermissionDenied, text)
+        }
+        (Some(403), "AccessDenied" | "AuthorizationPermissionMismatch") => {
+            (PermissionDenied, format!("the credentials lack a right: {reason}"))
+        }
+        (Some(_), "InvalidObjectState" | "BlobArchived") => {
+            (Other, format!("the object is archived, and has to be restored first: {reason}"))
+        }
+        (Some(_), "RequestTimeTooSkewed") => (Other, format!("the clock of this machine is wrong: {reason}")),
+        (Some(401 | 403), _) | (Some(400), "ExpiredToken" | "InvalidToken") => {
+            (PermissionDenied, format!("the store refuses the credentials: {reason}"))
+        }
+        (None, _) if cause.starts_with("Received redirect without LOCATION") => {
+            (Other, "the bucket is in another region; set AWS_REGION".to_owned())
+        }
+        (None, _) if cause.starts_with("invalid peer certificate") => {
+            let advice = if cause.contains("CaUsedAsEndEntity") {
+                "the store needs a certificate that is not marked as that of an authority (CA:TRUE)"
+            } else {
+                "if a private authority has issued it, name the file with that one's certificate in SSL_CERT_FILE"
+            };
+            (Other, format!("{reason}; {advice}"))
+        }
+        _ => (Other, reason),
+    }
+}
+
+/// Whether the request that failed was one for the credentials of this machine.
+fn is_about_credentials(error: &Error) -> bool {
+    let text = error.to_string();
+    let url = text.split_once("Error performing ").and_then(|(_, request)| request.split(' ').nth(1));
+    let path = url.and_then(|url| url.splitn(4, '/').nth(3));
+    path.is_some_and(|path| CREDENTIAL_REQUESTS.iter().any(|request| path.starts_with(request)))
+}
+
+/// The text of the error that led to all others.
+fn cause(error: &Error) -> String {
     let mut last: &dyn std::error::Error = error;
     while let Some(source) = last.source() {
         last = source;
     }
-    let text = last.to_string();
+    last.to_string()
+}
+
+fn between<'a>(text: &'a str, from: &str, to: &str) -> Option<&'a str> {
+    Some(text.split_once(from)?.1.split_once(to)?.0.trim())
+}
+
+/// What the store says, or what went wrong on the way there.
+fn reason(cause: &str) -> String {
     // S3 and Azure answer with XML, Google with JSON or XML.
-    let between = |from: &str, to: &str| Some(text.split_once(from)?.1.split_once(to)?.0.trim().to_owned());
-    let told = between("<Message>", "</Message>").or_else(|| between("\"message\": \"", "\""));
+    let told = between(cause, "<Message>", "</Message>").or_else(|| between(cause, "\"message\": \"", "\""));
     // Without a message, there is only the status and perhaps a page for browsers.
-    let told = told.unwrap_or_else(|| text.split(['<', '{', '\n']).next().unwrap_or_default().to_owned());
+    let told = told.unwrap_or_else(|| cause.split(['<', '{', '\n']).next().unwrap_or_default());
     // Azure adds the number and the time of the request, so each failure would look like another one.
     let told = told.lines().next().unwrap_or_default();
-    let told = told.trim_start_matches("Server returned non-2xx status code: ").trim_end_matches([':', ' ', '.']);
-    told.chars().take(REASON_MAX).collect()
+    told.trim_start_matches(REFUSAL).trim_end_matches([':', ' ', '.']).chars().take(REASON_MAX).collect()
 }

@@ -1,167 +1,175 @@
-//! Parts of objects that were fetched.
+//! Fetched chunks of segments, in memory. Those that were not used for the longest time make room for new ones.
 //!
-//! Each object has a file on this machine with the same positions, because answers are sent from it by `sendfile`. The
-//! file has no name and is sparse: it takes up as much space as was fetched. It exists as long as somebody uses it. So
-//! answers that are being sent do not care when the cache drops it.
+//! An answer to a client does not keep its chunks here. Clients that do not take their answers would then fill any
+//! amount of memory, or leave no room for others. If a chunk goes too early, whoever sends the answer fetches it again,
+//! as with pages that have left the page cache.
+//!
+//! A chunk counts from the moment that it is asked for. The cache exceeds its limit only if workers wait for more than
+//! that at once.
 
 use std::{
-    io::IoSlice,
+    collections::BTreeMap,
     ops::Range,
-    path::{Path, PathBuf},
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
 };
 
-use object_store::ObjectMeta;
 use parking_lot::Mutex;
-use storage::{
-    Disk, OsDisk,
-    disk::{DiskFile, Open, Result},
-};
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 
-/// How much is fetched at a time.
-pub(crate) const CHUNK: u64 = 4 << 20;
+/// How much is fetched at a time. Consumers ask for as much of a partition, unless they were told otherwise.
+pub(crate) const CHUNK: u64 = 1 << 20;
 
-/// The most chunks that are fetched before anybody asks for them, behind those that are being read.
-const AHEAD_MAX: u64 = 8;
+/// The most chunks that are fetched ahead of one reader.
+const AHEAD_MAX: u64 = 16;
 
-/// How many objects the cache keeps. Each has an open file.
-const OBJECTS_MAX: usize = 512;
+/// The most chunks that are on their way although nobody has asked for them. Each takes a connection.
+const AHEAD_AT_ONCE_MAX: usize = 32;
 
-/// Makes a file without a name.
-pub(crate) fn temporary(dir: &Path) -> Result<Arc<dyn DiskFile>> {
-    static MADE: AtomicU64 = AtomicU64::new(0);
-    let number = MADE.fetch_add(1, Ordering::Relaxed);
-    // After a crash between the two calls, the next process with this id takes over the file.
-    let path = dir.join(format!("milena.objects-{}-{number}.tmp", std::process::id()));
-    let file = OsDisk.open(&path, Open::Empty)?;
-    OsDisk.unlink(&path)?;
-    Ok(file)
+/// The bytes of a chunk, once they are here. The cache does not drop a chunk while somebody else has this.
+pub(crate) type Chunk = Arc<OnceCell<Vec<u8>>>;
+
+/// The numbers of the chunks with these bytes.
+pub(crate) fn chunks(bytes: &Range<u64>) -> Range<u64> {
+    bytes.start / CHUNK..bytes.end.div_ceil(CHUNK)
 }
 
-/// The fetched parts of an object.
-#[derive(Debug)]
-pub(crate) struct Parts {
-    pub(crate) file: Arc<dyn DiskFile>,
-    pub(crate) chunks: Vec<Chunk>,
-    bytes: AtomicU64,
+/// An open segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SegmentId(u64);
+
+struct Entry {
+    chunk: Chunk,
+    len: u64,
+    /// The number of its last use.
+    used: u64,
 }
 
-#[derive(Debug, Default)]
-pub(crate) struct Chunk {
-    /// Set once it is in the file.
-    pub(crate) fetched: OnceCell<()>,
-    /// Whether it is being fetched ahead of the reader.
-    pub(crate) is_ahead: AtomicBool,
+#[derive(Default)]
+struct Entries {
+    /// The chunks of each segment that has any, by their numbers.
+    segments: BTreeMap<SegmentId, BTreeMap<u64, Entry>>,
+    by_use: BTreeMap<u64, (SegmentId, u64)>,
+    uses: u64,
+    bytes: u64,
 }
 
-impl Parts {
-    /// The chunks with these bytes.
-    pub(crate) fn chunks(bytes: &Range<u64>) -> Range<usize> {
-        let chunk = |position: u64| usize::try_from(position).expect("chunks can be counted");
-        chunk(bytes.start / CHUNK)..chunk(bytes.end.div_ceil(CHUNK))
+impl Entries {
+    fn get(&mut self, segment: SegmentId, number: u64) -> Option<&Entry> {
+        let entry = self.segments.get_mut(&segment)?.get_mut(&number)?;
+        self.uses += 1;
+        self.by_use.remove(&std::mem::replace(&mut entry.used, self.uses));
+        self.by_use.insert(self.uses, (segment, number));
+        Some(entry)
     }
 
-    pub(crate) fn has(&self, bytes: &Range<u64>) -> bool {
-        self.chunks
-            .get(Self::chunks(bytes))
-            .is_some_and(|chunks| chunks.iter().all(|chunk| chunk.fetched.initialized()))
+    fn add(&mut self, segment: SegmentId, number: u64, len: u64) -> Chunk {
+        self.uses += 1;
+        self.bytes += len;
+        self.by_use.insert(self.uses, (segment, number));
+        let entry = Entry { chunk: Chunk::default(), len, used: self.uses };
+        Arc::clone(&self.segments.entry(segment).or_default().entry(number).or_insert(entry).chunk)
     }
 
-    pub(crate) fn write(&self, position: u64, bytes: &[u8]) -> Result<()> {
-        self.file.write_at(position, &mut [IoSlice::new(bytes)])?;
-        self.bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-        Ok(())
+    fn remove(&mut self, segment: SegmentId, number: u64) {
+        let Some(chunks) = self.segments.get_mut(&segment) else { return };
+        if let Some(entry) = chunks.remove(&number) {
+            self.by_use.remove(&entry.used);
+            self.bytes -= entry.len;
+        }
+        if chunks.is_empty() {
+            self.segments.remove(&segment);
+        }
     }
-}
 
-/// An object with a certain content.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Version {
-    key: String,
-    size: u64,
-    /// The tag that the store gave to the content, or the time in milliseconds if it has none.
-    tag: Result<String, i64>,
-}
-
-impl From<&ObjectMeta> for Version {
-    fn from(object: &ObjectMeta) -> Self {
-        let tag = object.e_tag.clone().ok_or(object.last_modified.timestamp_millis());
-        Self { key: object.location.to_string(), size: object.size, tag }
+    /// Drops chunks until at most `bytes` are left. Returns whether that was possible.
+    fn shrink(&mut self, bytes: u64) -> bool {
+        while self.bytes > bytes {
+            let may_go =
+                |(segment, number): &&(SegmentId, u64)| Arc::strong_count(&self.segments[segment][number].chunk) == 1;
+            let Some(&(segment, number)) = self.by_use.values().find(may_go) else { return false };
+            self.remove(segment, number);
+        }
+        true
     }
 }
 
 /// See the [module](self).
-#[derive(Debug)]
 pub(crate) struct Cache {
-    dir: PathBuf,
-    /// How much it keeps. The most recently used object always stays, even if it is larger.
+    /// How many bytes it keeps.
     max: u64,
-    /// About how many other objects are used between two uses of the same one.
-    rivals: AtomicU64,
-    /// The most recently used last.
-    objects: Mutex<Vec<(Version, Arc<Parts>)>>,
+    opened: AtomicU64,
+    ahead: Arc<Semaphore>,
+    entries: Mutex<Entries>,
 }
 
 impl Cache {
-    pub(crate) fn new(dir: &Path, max: u64) -> Self {
-        Self { dir: dir.to_owned(), max, rivals: AtomicU64::new(0), objects: Mutex::default() }
+    pub(crate) fn new(max: u64) -> Self {
+        let ahead = Arc::new(Semaphore::new(AHEAD_AT_ONCE_MAX));
+        Self { max, opened: AtomicU64::new(0), ahead, entries: Mutex::default() }
     }
 
-    /// What there is of an object.
-    pub(crate) fn find(&self, version: &Version) -> Option<Arc<Parts>> {
-        let mut objects = self.objects.lock();
-        let at = objects.iter().rposition(|(other, _)| other == version)?;
-        let rivals = self.rivals.load(Ordering::Relaxed).saturating_sub(1).max((objects.len() - 1 - at) as u64);
-        self.rivals.store(rivals, Ordering::Relaxed);
-        objects[at..].rotate_left(1);
-        objects.last().map(|(_, parts)| Arc::clone(parts))
+    pub(crate) fn open(&self) -> SegmentId {
+        SegmentId(self.opened.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// The same. If there is nothing, the object gets an empty file.
-    pub(crate) fn find_or_add(&self, version: &Version) -> Result<Arc<Parts>> {
-        if let Some(parts) = self.find(version) {
-            return Ok(parts);
+    /// Drops all chunks of a segment.
+    pub(crate) fn close(&self, segment: SegmentId) {
+        let mut entries = self.entries.lock();
+        let chunks = entries.segments.remove(&segment).unwrap_or_default();
+        for entry in chunks.values() {
+            entries.by_use.remove(&entry.used);
+            entries.bytes -= entry.len;
         }
-        let parts = self.new_parts(version.size)?;
-        let mut objects = self.objects.lock();
-        // Another thread may have been faster.
-        if let Some((_, parts)) = objects.iter().find(|(other, _)| other == version) {
-            return Ok(Arc::clone(parts));
-        }
-        objects.push((version.clone(), Arc::clone(&parts)));
-        Ok(parts)
+        // Freeing them takes a while.
+        drop(entries);
     }
 
-    /// How many bytes to fetch ahead of a reader. A consumer reads all its partitions in turn, so they share the room.
+    /// These chunks, if all of them are here.
+    pub(crate) fn find(&self, segment: SegmentId, numbers: Range<u64>) -> Option<Vec<Chunk>> {
+        let mut entries = self.entries.lock();
+        let find = |number| {
+            let entry = entries.get(segment, number).filter(|entry| entry.chunk.initialized())?;
+            Some(Arc::clone(&entry.chunk))
+        };
+        numbers.map(find).collect()
+    }
+
+    /// A chunk of `len` bytes that a reader needs. If it is new, others make room for it.
+    pub(crate) fn find_or_add(&self, segment: SegmentId, number: u64, len: u64) -> Chunk {
+        let mut entries = self.entries.lock();
+        if let Some(entry) = entries.get(segment, number) {
+            return Arc::clone(&entry.chunk);
+        }
+        entries.shrink(self.max.saturating_sub(len));
+        entries.add(segment, number, len)
+    }
+
+    /// A chunk of `len` bytes that a reader will need, if it is new and there is room for it. Keep the permit while
+    /// you fetch it.
+    pub(crate) fn add_ahead(&self, segment: SegmentId, number: u64, len: u64) -> Option<(Chunk, OwnedSemaphorePermit)> {
+        let mut entries = self.entries.lock();
+        // This counts as a use. So the chunks behind a reader go before those ahead of it.
+        if entries.get(segment, number).is_some() {
+            return None;
+        }
+        let permit = Arc::clone(&self.ahead).try_acquire_owned().ok()?;
+        entries.shrink(self.max.checked_sub(len)?).then(|| (entries.add(segment, number, len), permit))
+    }
+
+    /// How many chunks to fetch ahead of a reader. A consumer reads all its partitions in turn, so they share the room.
     /// Otherwise each would push out what was fetched for the others, before they have read it.
     pub(crate) fn ahead(&self) -> u64 {
-        let share = self.max / (self.rivals.load(Ordering::Relaxed) + 1);
-        // Most of it is for what was read already: an object is dropped as a whole.
-        (share / 4 / CHUNK).min(AHEAD_MAX) * CHUNK
+        let share = self.max / CHUNK / self.entries.lock().segments.len().max(1) as u64;
+        // A read spans two chunks, and some readers are quicker than others.
+        (share.saturating_sub(2) / 2).min(AHEAD_MAX)
     }
 
-    /// An empty file for an object of this size. It is not in the cache.
-    pub(crate) fn new_parts(&self, size: u64) -> Result<Arc<Parts>> {
-        let chunks = Parts::chunks(&(0..size)).map(|_| Chunk::default()).collect();
-        Ok(Arc::new(Parts { file: temporary(&self.dir)?, chunks, bytes: AtomicU64::new(0) }))
-    }
-
-    /// Drops the objects that were not used for the longest time, until the rest is small enough.
-    pub(crate) fn shrink(&self) {
-        let mut objects = self.objects.lock();
-        let mut bytes: u64 = objects.iter().map(|(_, parts)| parts.bytes.load(Ordering::Relaxed)).sum();
-        let mut dropped = 0;
-        while (bytes > self.max || objects.len() - dropped > OBJECTS_MAX) && dropped + 1 < objects.len() {
-            bytes -= objects[dropped].1.bytes.load(Ordering::Relaxed);
-            dropped += 1;
-        }
-        let dropped: Vec<_> = objects.drain(..dropped).collect();
-        drop(objects);
-        // This deletes files, which may take long.
-        drop(dropped);
+    /// The bytes of all chunks.
+    #[cfg(test)]
+    pub(crate) fn bytes(&self) -> u64 {
+        self.entries.lock().bytes
     }
 }

@@ -8,15 +8,20 @@
 //! ```
 //!
 //! - [`disk`]: the operations on names.
-//! - [`upload`]: a new file. It is written on this machine, and uploaded as a whole.
+//! - [`upload`]: a new file. It is uploaded while it is written.
 //! - [`object`]: a file in the store. Its bytes can be read after they were fetched.
-//! - [`fetched`]: what was fetched, in files on this machine.
+//! - [`fetched`]: what was fetched, in memory.
 //! - [`store`]: from a URL and environment variables to a store.
+//! - [`client`]: the requests, and how long to wait for them; [`uplink`] knows that for uploads.
 //! - [`failure`]: the library's errors, for people.
+//!
+//! Nothing here uses a disk of this machine. Copies are what empties a full disk, and the partitions of one disk must
+//! not depend on another one.
 //!
 //! The library is async, and nothing else here is. Its tasks run on two threads of their own ([`tasks`]), and callers
 //! wait for them.
 
+mod client;
 mod disk;
 mod failure;
 mod fetched;
@@ -25,7 +30,9 @@ mod store;
 mod tasks;
 #[cfg(test)]
 mod tests;
+mod uplink;
 mod upload;
 
+pub use client::Timeouts;
 pub use disk::ObjectDisk;
-pub use store::StoreUrlError;
+pub use store::{Settings, StoreUrlError};

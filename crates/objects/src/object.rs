@@ -1,96 +1,96 @@
 //! A file in the store. It never changes.
+//!
+//! A segment is fetched in chunks, which are in the [cache](crate::fetched). The other files are read once and as a
+//! whole, and would push segments out of it. So each keeps its own bytes while it is open.
 
 use std::{
-    io::{self, IoSlice},
+    io::IoSlice,
     ops::Range,
     os::fd::BorrowedFd,
-    path::{Path, PathBuf},
-    sync::{Arc, OnceLock, atomic::Ordering},
+    path::Path,
+    sync::{Arc, OnceLock},
 };
 
-use object_store::{ObjectStoreExt as _, path::Path as Key};
 use storage::disk::{DiskError, DiskFile, Result};
-use tokio::task::JoinSet;
 
 use crate::{
-    disk::Shared,
-    failure::failed,
-    fetched::{CHUNK, Chunk, Parts, Version},
+    disk::Place,
+    failure::Failure,
+    fetched::{CHUNK, Chunk, SegmentId, chunks},
 };
+
+/// How many chunks one worker fetches at a time. Each takes a connection.
+const AT_ONCE_MAX: usize = 4;
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Object {
-    pub(crate) shared: Arc<Shared>,
-    pub(crate) path: PathBuf,
-    pub(crate) key: Key,
-    pub(crate) size: u64,
-    pub(crate) version: Version,
-    /// What was fetched, unless this is a segment. Other files are read once, and would push segments out of the cache.
-    pub(crate) own: OnceLock<Arc<Parts>>,
+    place: Arc<Place>,
+    size: u64,
+    content: Content,
+}
+
+enum Content {
+    Segment(SegmentId),
+    Whole(OnceLock<Vec<u8>>),
+}
+
+impl std::fmt::Debug for Content {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Segment(id) => id.fmt(f),
+            Self::Whole(_) => f.write_str("Whole"),
+        }
+    }
+}
+
+impl Drop for Object {
+    fn drop(&mut self) {
+        if let Content::Segment(id) = self.content {
+            self.place.shared.cache.close(id);
+        }
+    }
+}
+
+/// Fetches a chunk. If somebody else is fetching it, this waits for that.
+async fn fetch(place: Arc<Place>, chunk: Chunk, bytes: Range<u64>) -> Result<(), Failure> {
+    chunk.get_or_try_init(|| place.client().read(&place.key, &bytes)).await.map(drop)
 }
 
 impl Object {
-    fn unsupported(&self, operation: &'static str) -> DiskError {
-        DiskError::new(operation, &self.path, io::ErrorKind::Unsupported)
+    pub(crate) fn open(place: Arc<Place>) -> Result<Self> {
+        let (size, content) = if place.path.extension().is_some_and(|extension| extension == "log") {
+            let size = place.ask("open", |place| async move { place.client().size(&place.key).await })?;
+            (size, Content::Segment(place.shared.cache.open()))
+        } else {
+            let (size, bytes) =
+                place.ask("open", |place| async move { place.client().read_if_small(&place.key).await })?;
+            (size, Content::Whole(bytes.map_or_else(OnceLock::new, OnceLock::from)))
+        };
+        Ok(Self { place, size, content })
     }
 
-    fn is_segment(&self) -> bool {
-        self.path.extension().is_some_and(|extension| extension == "log")
-    }
-
-    /// What was fetched.
-    fn parts(&self) -> Option<Arc<Parts>> {
-        if self.is_segment() { self.shared.cache.find(&self.version) } else { self.own.get().cloned() }
-    }
-
-    /// Fetches the chunks with these bytes, as far as they are missing. If somebody else is fetching one, this waits
-    /// for that.
-    fn fetch(&self, parts: &Arc<Parts>, bytes: &Range<u64>) -> impl Future<Output = Result<()>> + Send + 'static {
-        let mut fetches = Vec::new();
-        for chunk in Parts::chunks(bytes).filter(|chunk| !parts.chunks[*chunk].fetched.initialized()) {
-            let (shared, parts, path, key) =
-                (Arc::clone(&self.shared), Arc::clone(parts), self.path.clone(), self.key.clone());
-            let start = chunk as u64 * CHUNK;
-            let wanted = start..self.size.min(start + CHUNK);
-            fetches.push(async move {
-                let fetch = async || {
-                    let bytes = shared.store.get_range(&key, wanted.clone()).await;
-                    let bytes = bytes.map_err(|error| failed("read", &path, &error))?;
-                    if bytes.len() as u64 != wanted.end - wanted.start {
-                        return Err(DiskError::new("read", &path, io::ErrorKind::UnexpectedEof));
-                    }
-                    parts.write(wanted.start, &bytes)
-                };
-                parts.chunks[chunk].fetched.get_or_try_init(fetch).await.map(drop)
-            });
-        }
-        let shared = Arc::clone(&self.shared);
-        async move {
-            let results = fetches.into_iter().collect::<JoinSet<_>>().join_all().await;
-            shared.cache.shrink();
-            results.into_iter().collect()
-        }
+    /// Those of `len` bytes from `position` on that the file has.
+    fn bytes(&self, position: u64, len: u64) -> Range<u64> {
+        position.min(self.size)..position.saturating_add(len).min(self.size)
     }
 
     /// Fetches in the background what a reader needs who has got everything up to `position`.
-    fn fetch_ahead(&self, parts: &Arc<Parts>, position: u64) {
-        let end = self.size.min(position.saturating_add(self.shared.cache.ahead()));
-        for chunk in Parts::chunks(&(position..end)) {
-            let Chunk { fetched, is_ahead } = &parts.chunks[chunk];
-            if fetched.initialized() || is_ahead.swap(true, Ordering::Relaxed) {
+    fn fetch_ahead(&self, id: SegmentId, position: u64) {
+        let place = &self.place;
+        let ahead = self.bytes(position.next_multiple_of(CHUNK), place.shared.cache.ahead() * CHUNK);
+        for number in chunks(&ahead).filter(|_| !ahead.is_empty()) {
+            let bytes = self.bytes(number * CHUNK, CHUNK);
+            let Some((chunk, permit)) = place.shared.cache.add_ahead(id, number, bytes.end - bytes.start) else {
                 continue;
-            }
-            // Each on its own, so that the next one begins as soon as the reader goes on.
-            let start = chunk as u64 * CHUNK;
-            let fetch = self.fetch(parts, &(start..start + 1));
-            let parts = Arc::clone(parts);
-            self.shared.tasks.start(async move {
+            };
+            let (fetch, path) = (fetch(Arc::clone(place), chunk, bytes), place.path.clone());
+            place.shared.tasks.start(async move {
                 // The next read of these bytes tries again, and returns the error.
-                if let Err(error) = fetch.await {
-                    tracing::debug!(%error, "cannot read ahead");
+                if let Err(failure) = fetch.await {
+                    tracing::debug!(error = %failure.of("read", &path), "cannot read ahead");
                 }
-                parts.chunks[chunk].is_ahead.store(false, Ordering::Relaxed);
+                drop(permit);
             });
         }
     }
@@ -98,19 +98,31 @@ impl Object {
 
 impl DiskFile for Object {
     fn write_at(&self, _: u64, _: &mut [IoSlice<'_>]) -> Result<()> {
-        Err(self.unsupported("change"))
+        Err(self.place.unsupported("change"))
     }
 
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> Result<usize> {
-        let end = self.size.min(position.saturating_add(buffer.len() as u64));
-        if position >= end {
+        let bytes = self.bytes(position, buffer.len() as u64);
+        if bytes.is_empty() {
             return Ok(0);
         }
-        let len = usize::try_from(end - position).expect("it is not longer than the buffer");
-        match self.parts().filter(|parts| parts.has(&(position..end))) {
-            Some(parts) => parts.file.read_at(position, &mut buffer[..len]),
-            None => Err(DiskError::far(&self.path, position..end)),
+        let far = || DiskError::far(self.path(), bytes.clone());
+        let buffer = &mut buffer[..(bytes.end - bytes.start) as usize];
+        match &self.content {
+            Content::Whole(whole) => {
+                buffer.copy_from_slice(&whole.get().ok_or_else(far)?[bytes.start as usize..bytes.end as usize]);
+            }
+            Content::Segment(id) => {
+                let (mut from, mut filled) = ((bytes.start % CHUNK) as usize, 0);
+                for chunk in self.place.shared.cache.find(*id, chunks(&bytes)).ok_or_else(far)? {
+                    let rest = &chunk.get().ok_or_else(far)?[from..];
+                    let len = rest.len().min(buffer.len() - filled);
+                    buffer[filled..filled + len].copy_from_slice(&rest[..len]);
+                    (from, filled) = (0, filled + len);
+                }
+            }
         }
+        Ok(buffer.len())
     }
 
     fn size(&self) -> Result<u64> {
@@ -122,11 +134,11 @@ impl DiskFile for Object {
     }
 
     fn truncate(&self, _: u64) -> Result<()> {
-        Err(self.unsupported("truncate"))
+        Err(self.place.unsupported("truncate"))
     }
 
     fn allocate(&self, _: u64) -> Result<()> {
-        Err(self.unsupported("allocate space for"))
+        Err(self.place.unsupported("allocate space for"))
     }
 
     fn fd(&self) -> Option<BorrowedFd<'_>> {
@@ -134,29 +146,47 @@ impl DiskFile for Object {
     }
 
     fn path(&self) -> &Path {
-        &self.path
+        &self.place.path
     }
 
     fn near(self: Arc<Self>, position: u64, len: u64) -> Option<Arc<dyn DiskFile>> {
-        let end = position.saturating_add(len);
-        let parts = self.parts().filter(|parts| parts.has(&(position..end)))?;
-        self.fetch_ahead(&parts, end);
-        Some(Arc::clone(&parts.file))
+        let bytes = self.bytes(position, len);
+        match &self.content {
+            _ if bytes.is_empty() => {}
+            Content::Whole(whole) => _ = whole.get()?,
+            Content::Segment(id) => {
+                // These must not make room for those ahead.
+                let _found = self.place.shared.cache.find(*id, chunks(&bytes))?;
+                self.fetch_ahead(*id, bytes.end);
+            }
+        }
+        Some(self)
     }
 
     fn bring_in(&self, position: u64, len: u64) -> Result<()> {
-        let bytes = position.min(self.size)..self.size.min(position.saturating_add(len));
-        if bytes.is_empty() {
-            return Ok(());
-        }
-        let parts = match self.parts() {
-            Some(parts) => parts,
-            None if self.is_segment() => self.shared.cache.find_or_add(&self.version)?,
-            None => {
-                let parts = self.shared.cache.new_parts(self.size)?;
-                Arc::clone(self.own.get_or_init(|| parts))
+        let (Self { place, size, content }, bytes) = (self, self.bytes(position, len));
+        match content {
+            _ if bytes.is_empty() => Ok(()),
+            Content::Whole(whole) if whole.get().is_some() => Ok(()),
+            Content::Whole(whole) => {
+                let all = 0..*size;
+                _ = whole.set(place.ask("read", |place| async move { place.client().read(&place.key, &all).await })?);
+                Ok(())
             }
-        };
-        self.shared.tasks.wait("read", &self.path, self.fetch(&parts, &bytes))
+            Content::Segment(id) => {
+                // None of them may go before the last one is here.
+                let want = |number| {
+                    let bytes = self.bytes(number * CHUNK, CHUNK);
+                    (place.shared.cache.find_or_add(*id, number, bytes.end - bytes.start), bytes)
+                };
+                let wanted: Vec<_> = chunks(&bytes).map(want).collect();
+                wanted.chunks(AT_ONCE_MAX).try_for_each(|some| {
+                    let missing = some.iter().filter(|(chunk, _)| !chunk.initialized()).cloned();
+                    let tasks: Vec<_> =
+                        missing.map(|(chunk, bytes)| place.begin("read", |place| fetch(place, chunk, bytes))).collect();
+                    tasks.into_iter().try_for_each(|task| task.wait("read", &place.path))
+                })
+            }
+        }
     }
 }

@@ -4,9 +4,12 @@ use std::{io, path::Path, sync::mpsc};
 
 use parking_lot::Mutex;
 use storage::disk::{DiskError, Result};
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::{
+    runtime::{Builder, Handle, Runtime},
+    task::AbortHandle,
+};
 
-/// Two, so that one may write to a slow disk.
+/// Two, so that answers are received while one computes the signature of a part.
 const THREADS: usize = 2;
 
 /// See the [module](self).
@@ -29,22 +32,10 @@ impl Tasks {
         self.handle.spawn(task);
     }
 
-    /// Runs a task for `operation` on `path`, and blocks this thread until it ends.
-    ///
-    /// # Errors
-    /// That of the task, or it was [stopped](Self::stop).
-    pub(crate) fn wait<T: Send + 'static>(
-        &self,
-        operation: &'static str,
-        path: &Path,
-        task: impl Future<Output = Result<T>> + Send + 'static,
-    ) -> Result<T> {
-        let (sender, receiver) = mpsc::sync_channel(1);
-        self.start(async move { _ = sender.send(task.await) });
-        receiver.recv().unwrap_or_else(|_| {
-            let stopped = io::Error::new(io::ErrorKind::Interrupted, "the node is stopping");
-            Err(DiskError::new(operation, path, stopped))
-        })
+    /// Starts a task whose outcome somebody will wait for.
+    pub(crate) fn begin<T: Send + 'static>(&self, task: impl Future<Output = Result<T>> + Send + 'static) -> Task<T> {
+        let (sender, outcome) = mpsc::sync_channel(1);
+        Task { outcome, handle: self.handle.spawn(async move { _ = sender.send(task.await) }).abort_handle() }
     }
 
     /// Ends all tasks, and lets later ones fail.
@@ -59,5 +50,31 @@ impl Tasks {
 impl Drop for Tasks {
     fn drop(&mut self) {
         self.stop();
+    }
+}
+
+/// A task that has begun. It ends when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Task<T> {
+    outcome: mpsc::Receiver<Result<T>>,
+    handle: AbortHandle,
+}
+
+impl<T> Task<T> {
+    /// Blocks this thread until the task ends, which does `operation` on `path`.
+    ///
+    /// # Errors
+    /// That of the task, or it was [stopped](Tasks::stop).
+    pub(crate) fn wait(self, operation: &'static str, path: &Path) -> Result<T> {
+        self.outcome.recv().unwrap_or_else(|_| {
+            let stopped = io::Error::new(io::ErrorKind::Interrupted, "the node is stopping");
+            Err(DiskError::new(operation, path, stopped))
+        })
+    }
+}
+
+impl<T> Drop for Task<T> {
+    fn drop(&mut self) {
+        self.handle.abort();
     }
 }

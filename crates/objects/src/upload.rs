@@ -1,101 +1,185 @@
-//! A new file. It is written on this machine. [`sync`](DiskFile::sync) uploads it as a whole, so nobody sees a part of
-//! it.
+//! A new file. It is written from its start to its end, and each part leaves as soon as it is full, so a write may wait
+//! for the store. Nobody sees the object before [`sync`](DiskFile::sync). If the file is dropped before that, the store
+//! deletes the parts.
 
 use std::{
-    io::IoSlice,
+    collections::VecDeque,
+    io::{self, IoSlice},
+    mem,
     os::fd::BorrowedFd,
-    path::{Path, PathBuf},
+    path::Path,
     sync::Arc,
 };
 
-use object_store::{ObjectStore, ObjectStoreExt as _, WriteMultipart, path::Path as Key};
-use storage::disk::{DiskFile, FileRange, Result};
+use object_store::multipart::PartId;
+use parking_lot::Mutex;
+use storage::disk::{DiskError, DiskFile, Result};
+use tokio::time::Instant;
 
-use crate::{disk::Shared, failure::failed};
+use crate::{disk::Place, tasks::Task};
 
 /// A larger file is uploaded in parts of this size. S3 accepts 10,000 parts of at least 5 MiB.
-const PART: u64 = 8 << 20;
+pub(crate) const PART: usize = 8 << 20;
 
-/// How many parts are uploaded at the same time.
-const PARALLEL: usize = 4;
+/// The most parts of a file that are in memory, and on their way.
+const PARALLEL_MAX: usize = 4;
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Upload {
-    pub(crate) shared: Arc<Shared>,
-    pub(crate) path: PathBuf,
-    pub(crate) key: Key,
-    pub(crate) local: Arc<dyn DiskFile>,
+    place: Arc<Place>,
+    state: Mutex<State>,
 }
 
-impl DiskFile for Upload {
-    fn write_at(&self, position: u64, parts: &mut [IoSlice<'_>]) -> Result<()> {
-        self.local.write_at(position, parts)
+#[derive(Debug, Default)]
+struct State {
+    /// How many bytes were written.
+    size: u64,
+    /// The part that is not full yet.
+    part: Vec<u8>,
+    /// The id of the upload in parts, while the store has one.
+    id: Option<String>,
+    /// Each tells whether it was quick.
+    under_way: VecDeque<Task<(PartId, bool)>>,
+    sent: Vec<PartId>,
+    /// How many parts in a row were quick. On a slow line, more parts at once would only make each of them slower.
+    quick: usize,
+    phase: Phase,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    Open,
+    Complete,
+    /// A part is missing, so the rest must never become an object.
+    Failed,
+}
+
+impl Upload {
+    pub(crate) fn new(place: Arc<Place>) -> Self {
+        Self { place, state: Mutex::default() }
     }
 
-    fn read_at(&self, position: u64, buffer: &mut [u8]) -> Result<usize> {
-        self.local.read_at(position, buffer)
+    fn append(&self, state: &mut State, mut bytes: &[u8]) -> Result<()> {
+        while !bytes.is_empty() {
+            if state.part.len() == PART {
+                self.send_part(state)?;
+                state.part.reserve_exact(PART);
+            }
+            let (now, later) = bytes.split_at(bytes.len().min(PART - state.part.len()));
+            state.part.extend_from_slice(now);
+            state.size += now.len() as u64;
+            bytes = later;
+        }
+        Ok(())
     }
 
-    fn size(&self) -> Result<u64> {
-        self.local.size()
+    /// Sends the current part, and waits until there is room for another one.
+    fn send_part(&self, state: &mut State) -> Result<()> {
+        if state.id.is_none() {
+            state.id = Some(self.place.ask("write", |place| async move { place.client().begin(&place.key).await })?);
+        }
+        let (id, index) = (state.id.clone().unwrap_or_default(), state.sent.len() + state.under_way.len());
+        let bytes = mem::take(&mut state.part).into();
+        state.under_way.push_back(self.place.begin("write", |place| async move {
+            let began = Instant::now();
+            let part = place.client().put_part(&place.key, &id, index, &bytes).await?;
+            Ok((part, began.elapsed() < place.client().timeouts.silence))
+        }));
+        while state.under_way.len() > state.quick.min(PARALLEL_MAX - 1) {
+            self.wait_for_part(state)?;
+        }
+        Ok(())
     }
 
-    fn sync(&self) -> Result<()> {
-        let (store, key, path, local) =
-            (Arc::clone(&self.shared.store), self.key.clone(), self.path.clone(), Arc::clone(&self.local));
-        self.shared.tasks.wait("write", &self.path, async move { upload(&*store, &key, &path, &local).await })
+    /// Waits for the oldest part that is on its way.
+    fn wait_for_part(&self, state: &mut State) -> Result<()> {
+        if let Some(task) = state.under_way.pop_front() {
+            let (part, is_quick) = task.wait("write", self.path())?;
+            state.sent.push(part);
+            state.quick = if is_quick { state.quick + 1 } else { 0 };
+        }
+        Ok(())
     }
 
-    fn truncate(&self, size: u64) -> Result<()> {
-        self.local.truncate(size)
-    }
-
-    fn allocate(&self, size: u64) -> Result<()> {
-        self.local.allocate(size)
-    }
-
-    fn fd(&self) -> Option<BorrowedFd<'_>> {
-        self.local.fd()
-    }
-
-    fn path(&self) -> &Path {
-        &self.path
-    }
-
-    fn near(self: Arc<Self>, _: u64, _: u64) -> Option<Arc<dyn DiskFile>> {
-        Some(self)
-    }
-
-    fn bring_in(&self, _: u64, _: u64) -> Result<()> {
+    fn finish(&self, state: &mut State) -> Result<()> {
+        let Some(id) = state.id.clone() else {
+            let bytes = mem::take(&mut state.part).into();
+            return self.place.ask("write", |place| async move { place.client().put(&place.key, &bytes).await });
+        };
+        self.send_part(state)?;
+        while !state.under_way.is_empty() {
+            self.wait_for_part(state)?;
+        }
+        let (parts, size) = (mem::take(&mut state.sent), state.size);
+        self.place.ask("write", |place| async move { place.client().complete(&place.key, &id, &parts, size).await })?;
+        state.id = None;
         Ok(())
     }
 }
 
-async fn upload(store: &dyn ObjectStore, key: &Key, path: &Path, local: &Arc<dyn DiskFile>) -> Result<()> {
-    let size = local.size()?;
-    let read = |position| FileRange { file: Arc::clone(local), position, len: PART.min(size - position) }.read();
-    let failed = |error| failed("write", path, &error);
-    if size <= PART {
-        return store.put(key, read(0)?.into()).await.map(drop).map_err(failed);
-    }
-    let parts = store.put_multipart(key).await.map_err(failed)?;
-    let mut parts = WriteMultipart::new_with_chunk_size(parts, PART as usize);
-    let mut position = 0;
-    while position < size {
-        let bytes = match parts.wait_for_capacity(PARALLEL).await {
-            Ok(()) => read(position),
-            Err(error) => Err(failed(error)),
-        };
-        match bytes {
-            Ok(bytes) => parts.put(bytes.into()),
-            Err(error) => {
-                // If this fails too, the store keeps the parts, but no object.
-                _ = parts.abort().await;
-                return Err(error);
-            }
+impl Drop for Upload {
+    fn drop(&mut self) {
+        let state = self.state.get_mut();
+        state.under_way.clear();
+        if let Some(id) = state.id.take() {
+            let place = Arc::clone(&self.place);
+            // If this fails too, the store keeps the parts, but no object.
+            self.place.shared.tasks.start(async move { _ = place.client().abort(&place.key, &id).await });
         }
-        position += PART;
     }
-    parts.finish().await.map(drop).map_err(failed)
+}
+
+impl DiskFile for Upload {
+    fn write_at(&self, position: u64, parts: &mut [IoSlice<'_>]) -> Result<()> {
+        let mut state = self.state.lock();
+        if state.phase != Phase::Open || position != state.size {
+            return Err(self.place.unsupported("change"));
+        }
+        parts.iter().try_for_each(|bytes| self.append(&mut state, bytes)).inspect_err(|_| state.phase = Phase::Failed)
+    }
+
+    fn read_at(&self, _: u64, _: &mut [u8]) -> Result<usize> {
+        Err(self.place.unsupported("read"))
+    }
+
+    fn size(&self) -> Result<u64> {
+        Ok(self.state.lock().size)
+    }
+
+    fn sync(&self) -> Result<()> {
+        let mut state = self.state.lock();
+        let outcome = match state.phase {
+            Phase::Open => self.finish(&mut state),
+            Phase::Complete => Ok(()),
+            Phase::Failed => Err(DiskError::new("write", self.path(), io::Error::other("a part of it is missing"))),
+        };
+        state.phase = if outcome.is_ok() { Phase::Complete } else { Phase::Failed };
+        outcome
+    }
+
+    fn truncate(&self, _: u64) -> Result<()> {
+        Err(self.place.unsupported("truncate"))
+    }
+
+    fn allocate(&self, _: u64) -> Result<()> {
+        Ok(())
+    }
+
+    fn fd(&self) -> Option<BorrowedFd<'_>> {
+        None
+    }
+
+    fn path(&self) -> &Path {
+        &self.place.path
+    }
+
+    fn near(self: Arc<Self>, _: u64, _: u64) -> Option<Arc<dyn DiskFile>> {
+        None
+    }
+
+    fn bring_in(&self, _: u64, _: u64) -> Result<()> {
+        Err(self.place.unsupported("read"))
+    }
 }

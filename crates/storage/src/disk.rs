@@ -111,7 +111,8 @@ pub enum Open {
     New,
     /// It is created if it does not exist; its content stays.
     OrCreate,
-    /// It is created if it does not exist, and emptied if it does.
+    /// It is created if it does not exist, and emptied if it does. In an object store, it has to be written from its
+    /// start to its end, and synced after that.
     Empty,
 }
 
@@ -233,7 +234,7 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// A file that has `len` bytes from `position` on, at the same positions, and can be read without waiting for a
     /// network. `None` if [`bring_in`](Self::bring_in) has to fetch them first.
     ///
-    /// Files of the system return themselves.
+    /// Files of the system return themselves. An object store may drop the bytes again if it runs short of memory.
     fn near(self: Arc<Self>, position: u64, len: u64) -> Option<Arc<dyn DiskFile>>;
 
     /// Fetches `len` bytes from `position` on, and waits for them. Does nothing for files of the system.

@@ -60,8 +60,7 @@ pub(crate) async fn run(context: &mut Context, command: &Storage) -> Result<()> 
     let Action::Check { store } = &command.action;
     let cluster = context.cluster().await?;
     let cluster_id = cluster.metadata(Some(&[]), false).await?.cluster_id;
-    let temporary = std::env::temp_dir();
-    let disks = runtime::Disks::of_store(Some(store), &temporary, 0)?;
+    let disks = runtime::Disks::of_store(store)?;
     let folder = Path::new(store);
     let mut inventory =
         Inventory::read(&*disks.all, folder, &cluster_id).with_context(|| format!("cannot check {store}"))?;

@@ -98,6 +98,10 @@ pub struct ServerConfig {
     pub remote_list_replicas: i16,
     /// How the copies in it are named.
     pub remote_layout: RemoteLayout,
+    /// The region of S3, from the configs of Aiven's plugin.
+    pub remote_region: Option<String>,
+    /// The URL of S3, from the same.
+    pub remote_endpoint: Option<String>,
     /// `milena.remote.cache.bytes`
     pub remote_cache_bytes: u64,
     /// From `milena.http.listener`; `None` when empty.
@@ -319,6 +323,8 @@ impl ServerConfig {
             remote_list_partitions: rules::remote_list(layers, "num.partitions", 50)?,
             remote_list_replicas: rules::remote_list(layers, "replication.factor", 3)?,
             remote_layout: rules::remote_layout(layers),
+            remote_region: rules::of_s3(layers, "region"),
+            remote_endpoint: rules::of_s3(layers, "endpoint.url"),
             remote_cache_bytes: layers.long("milena.remote.cache.bytes").unsigned_abs(),
             http_listener: rules::http_listener(layers, "milena.http.listener")?,
             web,
@@ -339,8 +345,10 @@ fn voters(layers: BrokerLayers<'_>) -> Vec<Voter> {
 }
 
 /// The configs of Apache Kafka's plugins for tiered storage that have their effect here, too.
-const OF_TIERS: [&str; 3] = [
+const OF_TIERS: [&str; 5] = [
     "rsm.config.dir",
+    "rsm.config.storage.s3.region",
+    "rsm.config.storage.s3.endpoint.url",
     "rlmm.config.remote.log.metadata.topic.num.partitions",
     "rlmm.config.remote.log.metadata.topic.replication.factor",
 ];

@@ -5,7 +5,8 @@
 //! without a copy. Small ones are copied into the response, because that costs less than the extra calls.
 //!
 //! Data outside the page cache are read into it first, on another thread: a task that waits for the disk would block
-//! everything else on its thread.
+//! everything else on its thread. The same holds for a file in an object store. It has no descriptor, so its bytes are
+//! copied, a few at a time.
 
 use std::{
     collections::VecDeque,
@@ -20,7 +21,7 @@ use rustix::{
     io::{Errno, ReadWriteFlags, pread, preadv2, retry_on_intr},
     net::{SendAncillaryBuffer, SendFlags, sendmsg},
 };
-use storage::disk::FileRange;
+use storage::disk::{FileRange, read_exact};
 use tokio::{io::Interest, net::TcpStream};
 
 use super::{
@@ -77,7 +78,7 @@ impl Output {
         let length = ranges.iter().map(|(_, range)| range.len).sum::<u64>();
         // Followers fetch small ranges of many partitions at once.
         let are_small = !ranges.is_empty()
-            && ranges.iter().all(|(_, range)| range.len <= COPIED_RANGE_MAX)
+            && ranges.iter().all(|(_, range)| range.len <= COPIED_RANGE_MAX && range.file.fd().is_some())
             && self.copied + length as usize <= COPIED_MAX;
         match if are_small { copied(&bytes, &ranges, length as usize)? } else { None } {
             Some(whole) => {
@@ -119,6 +120,10 @@ impl Output {
         while let Some(front) = self.chunks.front_mut() {
             let written = match front {
                 Chunk::Bytes(..) => self.send_bytes(stream),
+                Chunk::File(range) if range.file.fd().is_none() => match self.copy_front()? {
+                    Some(cold) => return Ok(Progress::Cold(cold)),
+                    None => continue,
+                },
                 Chunk::File(range) => {
                     if self.cached_until <= range.position {
                         let window = FileRange { len: range.len.min(WINDOW), ..range.clone() };
@@ -158,6 +163,10 @@ impl Output {
             {
                 let count = match front {
                     Chunk::Bytes(bytes, from) => tls.seal(&bytes[*from..], buffers)?,
+                    Chunk::File(range) if range.file.fd().is_none() => match self.copy_front()? {
+                        Some(cold) => return Ok(Progress::Cold(cold)),
+                        None => continue,
+                    },
                     Chunk::File(range) => {
                         let len = range.len.min(SEALED_AT_ONCE as u64) as usize;
                         let mut plain = Buffer::default();
@@ -185,6 +194,23 @@ impl Output {
                 self.copied = 0;
                 return Ok(Progress::Done);
             }
+        }
+    }
+
+    /// Replaces the start of the range at the front by its bytes. Returns that start if it has to be fetched first.
+    fn copy_front(&mut self) -> io::Result<Option<FileRange>> {
+        let Some(Chunk::File(range)) = self.chunks.front() else { return Ok(None) };
+        let mut bytes = vec![0; range.len.min(COPIED_MAX as u64) as usize];
+        match read_exact(&*range.file, range.position, &mut bytes) {
+            Ok(()) => {
+                self.advance(bytes.len());
+                self.chunks.push_front(Chunk::Bytes(bytes, 0));
+                Ok(None)
+            }
+            Err(error) if error.far_bytes().is_some() => {
+                Ok(Some(FileRange { len: bytes.len() as u64, ..range.clone() }))
+            }
+            Err(error) => Err(io::Error::other(error)),
         }
     }
 
@@ -251,12 +277,14 @@ fn is_cached(range: &FileRange) -> io::Result<bool> {
     }
 }
 
-/// Reads a range into the page cache. Blocks until the disk has delivered it.
+/// Reads a range into the page cache, or fetches it from an object store. Blocks until it is here.
 ///
 /// # Errors
-/// The disk failed.
+/// The disk or the store failed.
 pub(super) fn bring_in(range: &FileRange) -> io::Result<()> {
-    let file = descriptor(range)?;
+    let Some(file) = range.file.fd() else {
+        return range.file.bring_in(range.position, range.len).map_err(io::Error::other);
+    };
     fadvise(file, range.position, NonZeroU64::new(range.len), Advice::WillNeed)?;
     let mut last = [0];
     retry_on_intr(|| pread(file, &mut last, range.position + range.len - 1))?;
@@ -296,7 +324,10 @@ fn send_file(stream: &TcpStream, range: &FileRange, most: u64) -> io::Result<usi
 
 #[cfg(test)]
 mod tests {
-    use storage::disk::{Disk as _, Open, OsDisk};
+    use std::{ops::Range, path::Path, sync::Arc};
+
+    use parking_lot::Mutex;
+    use storage::disk::{self, Disk as _, DiskError, DiskFile, Open, OsDisk};
 
     use super::*;
 
@@ -352,9 +383,68 @@ mod tests {
         assert!(found_cold || !can_evict(), "everything was sent as if it were in the page cache");
     }
 
+    /// A file in an object store, of which only the bytes are here that were fetched last.
+    #[derive(Debug)]
+    struct FarFile(Arc<dyn DiskFile>, Mutex<Range<u64>>);
+
+    impl DiskFile for FarFile {
+        fn read_at(&self, position: u64, buffer: &mut [u8]) -> disk::Result<usize> {
+            let (here, end) = (self.1.lock(), position + buffer.len() as u64);
+            match here.start <= position && end <= here.end {
+                true => self.0.read_at(position, buffer),
+                false => Err(DiskError::far(self.path(), position..end)),
+            }
+        }
+        fn bring_in(&self, position: u64, len: u64) -> disk::Result<()> {
+            *self.1.lock() = position..position + len;
+            Ok(())
+        }
+        fn fd(&self) -> Option<BorrowedFd<'_>> {
+            None
+        }
+        fn path(&self) -> &Path {
+            self.0.path()
+        }
+        fn near(self: Arc<Self>, _: u64, _: u64) -> Option<Arc<dyn DiskFile>> {
+            unreachable!()
+        }
+        fn write_at(&self, _: u64, _: &mut [IoSlice<'_>]) -> disk::Result<()> {
+            unreachable!()
+        }
+        fn size(&self) -> disk::Result<u64> {
+            unreachable!()
+        }
+        fn sync(&self) -> disk::Result<()> {
+            unreachable!()
+        }
+        fn truncate(&self, _: u64) -> disk::Result<()> {
+            unreachable!()
+        }
+        fn allocate(&self, _: u64) -> disk::Result<()> {
+            unreachable!()
+        }
+    }
+
+    #[test]
+    fn what_has_left_the_cache_of_an_object_store_is_fetched_again_before_it_is_sent() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
+        let (_entered, dir) = (runtime.enter(), tempfile::tempdir().unwrap());
+        for len in [1, COPIED_MAX, 3 * COPIED_MAX + 4711] {
+            let (mut response, seen) = answer(&dir, len);
+            let file = &mut response.ranges[0].1.file;
+            *file = Arc::new(FarFile(Arc::clone(file), Mutex::default()));
+            assert!(send(&runtime, (response, seen)), "{len} bytes");
+        }
+    }
+
     /// Whether a range was found not to be in the page cache.
-    fn send_after_eviction(runtime: &tokio::runtime::Runtime, (response, seen): (Response, Vec<u8>)) -> bool {
-        evict(&response.ranges[0].1);
+    fn send_after_eviction(runtime: &tokio::runtime::Runtime, answer: (Response, Vec<u8>)) -> bool {
+        evict(&answer.0.ranges[0].1);
+        send(runtime, answer)
+    }
+
+    /// Checks what a client receives. Returns whether a range had to be brought in.
+    fn send(runtime: &tokio::runtime::Runtime, (response, seen): (Response, Vec<u8>)) -> bool {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let server = listener.accept().unwrap().0;

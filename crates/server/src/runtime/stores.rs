@@ -3,7 +3,7 @@
 //! Object stores need the feature `full`, because their libraries make the first build longer, and few people who build
 //! Milena themselves need them.
 
-use std::{fmt, path::Path, sync::Arc};
+use std::{fmt, sync::Arc};
 
 use metadata::config::ServerConfig;
 use storage::disk::{Disk, OsDisk};
@@ -60,25 +60,24 @@ impl Disks {
     /// # Errors
     /// [`StoreError`]. Whether the store answers is not known yet.
     pub fn new(config: &ServerConfig) -> Result<Self, StoreError> {
-        // A log directory has room for files, which `/tmp` may not have.
-        Self::of_store(config.remote_storage.as_deref(), Path::new(&config.log_dirs[0]), config.remote_cache_bytes)
+        Self::with(config.remote_storage.as_deref(), Some(config))
     }
 
-    /// The disk of this machine, with a remote store.
-    ///
-    /// # Arguments
-    /// - `home`: where files that an object store sends are kept for a while.
-    /// - `cache_bytes`: how much of them.
+    /// The disk of this machine with a remote store, for a command that reads no segments.
     ///
     /// # Errors
     /// As for [`new`](Self::new).
-    pub fn of_store(store: Option<&str>, home: &Path, cache_bytes: u64) -> Result<Self, StoreError> {
+    pub fn of_store(store: &str) -> Result<Self, StoreError> {
+        Self::with(Some(store), None)
+    }
+
+    fn with(store: Option<&str>, config: Option<&ServerConfig>) -> Result<Self, StoreError> {
         if let Some(url) = store.filter(|store| store.contains("://")) {
             check_store(url)?;
             #[cfg(feature = "full")]
-            return Self::with_objects(url, home, cache_bytes);
+            return Self::with_objects(url, config);
         }
-        _ = (home, cache_bytes);
+        _ = config;
         Ok(Self {
             all: Arc::new(OsDisk),
             #[cfg(feature = "full")]
@@ -87,11 +86,18 @@ impl Disks {
     }
 
     #[cfg(feature = "full")]
-    fn with_objects(url: &str, home: &Path, cache_bytes: u64) -> Result<Self, StoreError> {
-        let objects = objects::ObjectDisk::new(url, home, cache_bytes).map_err(StoreError::Objects)?;
-        let objects = Arc::new(objects);
+    fn with_objects(url: &str, config: Option<&ServerConfig>) -> Result<Self, StoreError> {
+        let variables = std::env::vars_os().map(|(name, value)| (name.into_string(), value.into_string()));
+        let settings = objects::Settings {
+            variables: variables.filter_map(|(name, value)| name.ok().zip(value.ok())).collect(),
+            region: config.and_then(|config| config.remote_region.clone()),
+            endpoint: config.and_then(|config| config.remote_endpoint.clone()),
+            cache_bytes: config.map_or(0, |config| cache_bytes(config.remote_cache_bytes)),
+            timeouts: objects::Timeouts::default(),
+        };
+        let objects = Arc::new(objects::ObjectDisk::new(url, &settings).map_err(StoreError::Objects)?);
         let mounted = Arc::clone(&objects) as Arc<dyn Disk>;
-        let all = Arc::new(storage::disk::MountedDisk::new(Arc::new(OsDisk), Path::new(url), mounted));
+        let all = Arc::new(storage::disk::MountedDisk::new(Arc::new(OsDisk), url.as_ref(), mounted));
         Ok(Self { all, objects: Some(objects) })
     }
 
@@ -102,4 +108,19 @@ impl Disks {
             objects.stop();
         }
     }
+}
+
+/// The size of the cache: as configured, but at most a quarter of the memory of the machine or the container. Earlier
+/// releases kept the cache on a disk, so a config may ask for far more memory than there is.
+#[cfg(feature = "full")]
+fn cache_bytes(configured: u64) -> u64 {
+    // Control groups of version 2 and 1. Without a limit, they say `max` or a huge number.
+    const LIMITS: [&str; 2] = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
+    let machine = rustix::system::sysinfo();
+    let limits = LIMITS.iter().filter_map(|file| std::fs::read_to_string(file).ok()?.trim().parse().ok());
+    let most = limits.fold(machine.totalram.saturating_mul(machine.mem_unit.into()), u64::min) / 4;
+    if most < configured {
+        tracing::warn!("milena.remote.cache.bytes is more than a quarter of the memory; using {most} bytes");
+    }
+    configured.min(most)
 }

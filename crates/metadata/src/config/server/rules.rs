@@ -220,6 +220,12 @@ pub fn remote_storage(layers: BrokerLayers<'_>) -> Option<String> {
     ours.or_else(|| kafkas.filter(|_| layers.boolean("remote.log.storage.system.enable")).map(str::to_owned))
 }
 
+/// What Aiven's plugin is told about S3.
+pub(super) fn of_s3(layers: BrokerLayers<'_>, name: &str) -> Option<String> {
+    let value = of_plugin(layers, "remote.log.storage.manager.impl.prefix", &format!("storage.s3.{name}"));
+    value.filter(|value| !value.is_empty()).map(str::to_owned)
+}
+
 /// A config of a plugin of tiered storage. Another config has the prefix of its name.
 fn of_plugin<'a>(layers: BrokerLayers<'a>, prefix: &str, name: &str) -> Option<&'a str> {
     Some(layers.file.get(&format!("{}{name}", layers.string(prefix)?))?.trim())
@@ -293,13 +299,13 @@ fn check_aiven(layers: BrokerLayers<'_>, broken: &mut Broken) {
     let place = places.into_iter().find_map(|(scheme, name)| Some((scheme, get(&format!("storage.{name}"))?)));
     let its = place.map(|(scheme, bucket)| format!("{scheme}{}/{prefix}", bucket.trim_end_matches('/')));
     let its = its.as_deref().map(|url| url.trim_end_matches('/'));
-    // The address and the credentials are not taken from the plugin's lines, so the operator has to say it on purpose.
+    // The credentials are not taken from the plugin's lines, so the operator has to say it on purpose.
     let ours = layers.string("milena.remote.storage").filter(|ours| !ours.is_empty());
     broken.unless(
         ours.is_some_and(|ours| its.is_none_or(|its| its == ours.trim_end_matches('/'))),
         format!(
-            "to use the store of Aiven's plugin, set milena.remote.storage={}, and give this process the credentials, \
-             region and endpoint in its environment",
+            "to use the store of Aiven's plugin, set milena.remote.storage={}, and give this process the credentials \
+             in its environment",
             its.unwrap_or("s3://bucket/prefix")
         ),
     );

@@ -19,9 +19,9 @@ configs! { pub(super) static BROKER, Milena:
     "milena.record.validation", String, "walk", OneOf(&["header", "walk", "full"]), ClusterWide, Works,
         "What the broker checks in batches from producers. `header`: lengths and checksum. `walk`: also the bounds \
          of every record in uncompressed batches. `full`: the same after decompressing compressed batches.";
-    "milena.remote.cache.bytes", Long, "1073741824", AtLeast(67_108_864), ReadOnly, Works,
-        "Space in the first log directory for what consumers read from an object store. Each partition that is read at \
-         the same time needs 4 MiB, and 16 MiB or more to be fetched ahead.";
+    "milena.remote.cache.bytes", Long, "268435456", AtLeast(67_108_864), ReadOnly, Works,
+        "Memory for what consumers read from an object store, but at most a quarter of all memory. Each partition that \
+         is read at the same time needs 2 MiB, and 4 MiB or more to be fetched ahead.";
     "milena.remote.storage", String, "", Any, ReadOnly, Works,
         "Folder for old segments of topics with `remote.storage.enable=true`, or a URL such as `s3://bucket/prefix`; \
          empty for none. Every node needs the same.";

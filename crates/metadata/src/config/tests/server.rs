@@ -222,6 +222,8 @@ fn what_a_promise_depends_on_is_refused_unless_at_its_default() {
     refused(&format!("{aiven}milena.remote.storage=s3://b"), "set milena.remote.storage=s3://b/k,");
     let aiven = format!("{aiven}milena.remote.storage=s3://b/k/\n");
     assert_eq!(config(&aiven).remote_layout, crate::config::server::RemoteLayout::Aiven);
+    let s3 = config(&format!("{aiven}rsm.config.storage.s3.region=r\nrsm.config.storage.s3.endpoint.url=e"));
+    assert_eq!((s3.remote_region.as_deref(), s3.remote_endpoint.as_deref()), (Some("r"), Some("e")));
     refused(&format!("{aiven}rsm.config.compression.enabled=true"), "compressed");
     refused(&format!("{aiven}rsm.config.encryption.enabled=TRUE"), "encrypted");
     refused(&aiven.replace("prefix=k/", "prefix=k"), "end with /");
