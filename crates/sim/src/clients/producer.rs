@@ -32,6 +32,9 @@ use crate::{
     settings::pick,
 };
 
+/// A leader recognizes so many of the last batches of a producer.
+const BATCHES_RECOGNIZED: usize = 5;
+
 /// The Java client's default.
 const REQUESTS_UNDER_WAY_MAX: usize = 5;
 
@@ -57,6 +60,8 @@ struct Target {
     partition: usize,
     id: Option<(ProducerId, ProducerEpoch)>,
     next_sequence: i32,
+    /// The sequence numbers of the last batches that were sent: those that a leader recognizes if they come again.
+    recent: VecDeque<i32>,
     /// Batches to send, in this order. Those that were sent before come first.
     queue: VecDeque<Batch>,
     /// The sequence numbers of the batches in flight.
@@ -121,6 +126,7 @@ impl Producer {
                     partition,
                     id: None,
                     next_sequence: 0,
+                    recent: VecDeque::new(),
                     queue: VecDeque::new(),
                     under_way: Vec::new(),
                     losses: 0,
@@ -337,7 +343,10 @@ impl Target {
         let Some(front) = self.queue.front().filter(|_| !self.is_refused) else { return false };
         let is_first = || self.under_way.iter().all(|sequence| *sequence > front.sequence);
         let is_in_turn = || if self.is_known { !front.was_sent || is_first() } else { self.under_way.is_empty() };
-        !is_idempotent || self.id.is_some() && is_in_turn()
+        // The limit of a connection is not enough: batches may still be in flight to an earlier leader.
+        let forgotten = self.recent.get(BATCHES_RECOGNIZED - 1).filter(|_| !front.was_sent);
+        let has_room = forgotten.is_none_or(|forgotten| self.under_way.iter().all(|sequence| sequence > forgotten));
+        !is_idempotent || self.id.is_some() && is_in_turn() && has_room
     }
 
     /// Whether everything sent before this batch is acknowledged.
@@ -359,6 +368,8 @@ impl Target {
             front.sequence = self.next_sequence;
             front.was_sent = true;
             self.next_sequence += front.count as i32;
+            self.recent.truncate(BATCHES_RECOGNIZED - 1);
+            self.recent.push_front(front.sequence);
         }
         front.losses = losses;
         self.under_way.push(front.sequence);
@@ -374,6 +385,7 @@ impl Target {
     fn begin(&mut self, id: (ProducerId, ProducerEpoch), history: &History) {
         self.id = Some(id);
         self.next_sequence = 0;
+        self.recent.clear();
         self.is_known = !history.is_cluster;
         self.losses = history.topics[self.topic].partitions[self.partition].losses;
         self.queue.iter_mut().for_each(|batch| batch.was_sent = false);
