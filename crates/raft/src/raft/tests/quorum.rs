@@ -40,6 +40,8 @@ struct Machine {
     is_recovering: bool,
     /// Whether it has a new port.
     has_moved: bool,
+    /// Whether it advertises `localhost`.
+    is_at_localhost: bool,
     /// Whether the machine has no power either, so that it does not even refuse connections.
     is_off: bool,
     // The state in memory.
@@ -223,6 +225,13 @@ impl Quorum {
         self.start(id);
     }
 
+    /// Starts a node again, which advertises `localhost` from now on.
+    pub(super) fn advertise_localhost(&mut self, id: i32) {
+        self.kill(id, false);
+        self.machines.get_mut(&id).unwrap().is_at_localhost = true;
+        self.start(id);
+    }
+
     /// Lists the addresses of the voters according to each node.
     pub(super) fn addresses(&mut self) {
         for (id, machine) in &self.machines {
@@ -256,6 +265,9 @@ impl Quorum {
         machine.batches.iter().for_each(|batch| log.on_loaded(&header(batch)).unwrap());
         let Voter { key, mut endpoints, .. } = voter(id);
         endpoints[0].port += u16::from(machine.has_moved);
+        if machine.is_at_localhost {
+            endpoints[0].host = "localhost".into();
+        }
         let mut config = Config {
             local: key,
             endpoints,

@@ -13,6 +13,7 @@
 //! | `disk ID` | ends a process, and gives its node an empty disk |
 //! | `stop ID` | lets a node resign because it stops |
 //! | `move ID` | starts a node again, at another port |
+//! | `localhost ID` | starts a node again, which advertises `localhost` |
 //! | `addresses` | prints the addresses of the voters according to each node |
 //! | `join ID` | starts a node that is not a voter |
 //! | `add ID`, `remove ID` | lets the leader change the voters |
@@ -74,6 +75,7 @@ fn play(script: &str) -> String {
             "disk" => quorum.replace_disk(number(1)),
             "start" => quorum.start(number(1)),
             "move" => quorum.move_away(number(1)),
+            "localhost" => quorum.advertise_localhost(number(1)),
             "addresses" => quorum.addresses(),
             "join" => quorum.join(number(1)),
             "add" => quorum.change(VoterChange::Add(voter(number(1)))),
