@@ -14,6 +14,10 @@ use crate::{
     group_failover::a_node_that_coordinates_a_group_no_longer_says_so,
     mounts::no_record_is_lost_whenever_the_mount_goes_and_comes_back,
     replication::a_follower_with_other_records_commits_nothing,
+    restores::{
+        a_restore_aborts_the_transactions_whose_end_was_not_copied,
+        the_next_commit_of_a_producer_does_not_count_for_what_was_open_on_the_lost_disk,
+    },
     tiered_clusters::a_replica_with_a_folder_of_its_own_keeps_its_segments_and_says_why,
     tiered_retention::a_copy_that_takes_hours_is_not_taken_for_an_abandoned_one,
     tiers::{
@@ -23,7 +27,7 @@ use crate::{
     transaction_failover::a_leader_that_has_lost_a_marker_gets_it_again,
 };
 
-const BUGS: [(&str, fn()); 16] = [
+const BUGS: [(&str, fn()); 18] = [
     ("restart-cuts-to-high-watermark", a_follower_that_starts_again_keeps_what_it_does_not_know_to_be_committed),
     ("epoch-begins-with-first-record", a_leader_knows_its_epoch_before_it_has_a_record_of_it),
     ("other-records-count", a_follower_with_other_records_commits_nothing),
@@ -38,6 +42,8 @@ const BUGS: [(&str, fn()); 16] = [
     ("copies-beneath-a-mount-count", no_record_is_lost_whenever_the_mount_goes_and_comes_back),
     ("old-copies-are-abandoned", a_copy_that_takes_hours_is_not_taken_for_an_abandoned_one),
     ("old-folders-count", no_record_is_lost_whenever_the_mount_goes_and_comes_back),
+    ("restore-forgets-transactions", a_restore_aborts_the_transactions_whose_end_was_not_copied),
+    ("lost-markers-are-awaited", the_next_commit_of_a_producer_does_not_count_for_what_was_open_on_the_lost_disk),
     ("listed-copies-are-believed", a_replica_with_a_folder_of_its_own_keeps_its_segments_and_says_why),
     ("unsynced-directories-count", copies_survive_a_power_cut_although_the_first_attempt_failed),
 ];

@@ -49,6 +49,7 @@ mod quorum;
 mod released;
 mod replication;
 mod restart;
+mod restores;
 mod retention;
 mod rights;
 mod roles;

@@ -133,7 +133,7 @@ fn a_new_replica_can_begin_where_the_copies_end() {
 }
 
 /// Moves the topic to these nodes.
-fn reassign(cluster: &mut Cluster, replicas: &[i32]) {
+pub(crate) fn reassign(cluster: &mut Cluster, replicas: &[i32]) {
     let replicas = Some(replicas.iter().copied().map(BrokerId).collect());
     let partitions = vec![ReassignablePartition { partition_index: 0, replicas }];
     let topics = vec![ReassignableTopic { name: TOPIC.into(), partitions }];
@@ -143,7 +143,7 @@ fn reassign(cluster: &mut Cluster, replicas: &[i32]) {
     assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::NONE);
 }
 
-fn replicas(cluster: &Cluster) -> Vec<i32> {
+pub(crate) fn replicas(cluster: &Cluster) -> Vec<i32> {
     let image = cluster.node(0).image();
     let partition = &image.topics.by_name(TOPIC).expect("it is there").partitions[&0];
     if partition.is_reassigning() { Vec::new() } else { partition.replicas.iter().map(|id| id.0).collect() }

@@ -45,7 +45,8 @@ pub(crate) struct Format {
     ///
     /// The old cluster must not run any more. Its id is in the folder, in the file milena.cluster. Only tiered topics
     /// are there, without the records that were not copied yet. They get no retention limit; other configs and the
-    /// groups are lost. A cluster of several nodes also needs --broker-list.
+    /// groups are lost. Transactions whose end was not copied are aborted. A cluster of several nodes also needs
+    /// --broker-list.
     #[arg(long, conflicts_with = "ignore_formatted")]
     restore: bool,
     /// The ids of all brokers that get the restored topics, as 1,2,3; format every node with the same list

@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 use anyhow::{Context as _, Result, bail};
 use broker::{
     format::{self, Format, Voters},
-    replicas::remote::folder::restore::{Restorable, Summary},
+    replicas::remote::folder::restore::{Aborted, Restorable, Summary},
 };
 use metadata::{MetadataRecord, config::ServerConfig};
 use protocol::types::BrokerId;
@@ -13,6 +13,9 @@ use server::runtime;
 use storage::{OsDisk, log_dir::read_meta_properties};
 
 use crate::{failure::Usage, text};
+use threads::Threads;
+
+mod threads;
 
 /// Looks for topics in the remote store of a new node.
 ///
@@ -28,8 +31,8 @@ pub(super) fn find(config: &ServerConfig, cluster_id: Option<&str>) -> Result<Re
         let home = &config.log_dirs[0];
         fs::create_dir_all(home).with_context(|| format!("cannot create {home}"))?;
     }
-    let found =
-        Restorable::find(&*runtime::Disks::new(config)?.all, Path::new(folder), config.remote_layout, cluster_id);
+    let (disks, readers) = (runtime::Disks::new(config)?, Threads::new(|line| eprintln!("{line}")));
+    let found = Restorable::find(&*disks.all, Path::new(folder), config.remote_layout, cluster_id, &readers);
     let found = found.with_context(|| format!("cannot restore topics from {folder}"))?;
     if let Some(wanted) = cluster_id.filter(|id| *id != found.cluster_id) {
         let id = &found.cluster_id;
@@ -67,7 +70,7 @@ pub(super) fn format(
     if config.roles.broker {
         found.write(&OsDisk, Path::new(&config.log_dirs[0]), BrokerId(config.node_id), brokers, now)?;
     }
-    records.extend(found.records(brokers));
+    records.extend(found.records(brokers, now));
     let wanted = Format { cluster_id: &found.cluster_id, voters, records };
     format::format(&OsDisk, config, &wanted, false, &mut runtime::new_uuid, now)?;
     Ok(())
@@ -77,7 +80,15 @@ pub(super) fn format(
 pub(super) fn report(found: &Restorable) -> String {
     let line = |topic: &Summary| {
         let partitions = text::counted(i64::from(topic.partitions), "partition");
-        format!("Restored {}: {partitions}, {}\n", topic.name, text::counted(topic.records, "record"))
+        let name = &topic.name;
+        let aborted = |Aborted { partition, producer_id, start }: &Aborted| {
+            format!(
+                "  {name}-{partition}: the transaction of producer {producer_id} from offset {start} on is aborted, \
+                 because its end was not copied\n"
+            )
+        };
+        let aborted = topic.aborted.iter().map(aborted).collect::<String>();
+        format!("Restored {name}: {partitions}, {}\n{aborted}", text::counted(topic.records, "record"))
     };
     let notes = [
         "The store has only partitions with copies. If a topic had more, add them before you write keys to it: \

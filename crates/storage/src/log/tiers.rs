@@ -15,7 +15,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use protocol::{
     records::RecordBatch,
-    types::{Offset, OffsetRange, Timestamp},
+    types::{Offset, OffsetRange, ProducerId, Timestamp},
 };
 
 use super::{AppendError, DiskError, Log, ReadError, ScrubCursor, recovery::SMALL_FILE_MAX};
@@ -24,7 +24,7 @@ use crate::{
     disk::{DiskFile, Open, read_file, write_file},
     epochs::{self, LeaderEpochs},
     names::Kind,
-    producer_state::{Marker, ProducerStates},
+    producer_state::{Marker, Producer, ProducerStates},
     scan::{Step, Walk},
     shared::Shared,
 };
@@ -248,7 +248,9 @@ impl Log {
         let written = self.restart(start).and_then(|()| self.make_dir()).and_then(|()| {
             let disk = &*self.shared.disk;
             write_file(disk, &self.dir.join(epochs::FILE_NAME), &epochs.to_bytes())?.sync()?;
-            write_file(disk, &Kind::Snapshot.path(&self.dir, at), &producers.to_snapshot())?.sync()
+            write_file(disk, &Kind::Snapshot.path(&self.dir, at), &producers.to_snapshot())?.sync()?;
+            // A power cut must not keep the segment without the snapshot, which alone names the open transactions.
+            disk.sync_dir(&self.dir)
         });
         match written {
             Err(error) if error.is_full() => return Err(AppendError::DiskFull),
@@ -258,6 +260,23 @@ impl Log {
         (self.end, self.sync.durable, self.sync.journaled) = (at, at, at);
         (self.epochs, self.producers, self.copied, self.found) = (epochs, producers, at, at);
         self.sync_at_once().map_err(|error| offline(self, error))
+    }
+
+    /// The open transactions that began before the first segment on the disk, the oldest first, with their starts.
+    ///
+    /// Only segments below the last stable offset are copied, so each of them has had a marker. A follower has yet to
+    /// fetch it. If a leader lacks it, it is lost, and no coordinator knows that.
+    pub fn open_in_copies(&self) -> impl Iterator<Item = (Offset, ProducerId, &Producer)> {
+        let local_start = self.local_start();
+        let open = self.producers.open_transactions();
+        let open = open.take_while(move |(start, _)| *start < local_start && self.start < local_start);
+        open.filter_map(move |(start, id)| {
+            let producer = self.producers.producers().get(&id)?;
+            // If its first records were deleted, the replica that made the copies may not have known of it. Then it
+            // may still be running.
+            let is_on_disk = producer.batches().last().is_some_and(|last| last.last_offset >= local_start);
+            (start >= self.start || !is_on_disk).then_some((start, id, producer))
+        })
     }
 
     /// The bytes of the segments on the disk from `from` on.

@@ -406,7 +406,8 @@ impl Inner {
                 range,
                 aborted,
                 is_awaited,
-                is_remote: true,
+                // The last stable offset is in a copy until the marker behind it is committed.
+                is_remote: request.offset < until,
             });
         }
         let max_bytes = u32::try_from(request.max_bytes.clamp(0, i64::from(i32::MAX))).expect("it is in range");

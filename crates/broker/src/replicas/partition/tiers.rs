@@ -3,11 +3,15 @@
 
 use std::sync::Arc;
 
-use protocol::types::{LeaderEpoch, Offset, OffsetRange, Timestamp};
+use protocol::{
+    bugs,
+    records::RecordBatch,
+    types::{LeaderEpoch, Now, Offset, OffsetRange, Timestamp},
+};
 use replication::remote_log::{PartitionKey, Retention, Segment};
-use storage::{Log, Obstacle, SealedSegment, txn_index::AbortedTxn};
+use storage::{AppendOrigin, Log, Obstacle, SealedSegment, txn_index::AbortedTxn};
 
-use super::{Inner, Partition, PartitionConfig, ReadError, Role};
+use super::{AppendError, Follows, Inner, Partition, PartitionConfig, ReadError, Role, TransactionEnd};
 use crate::replicas::log_dirs::DataDir;
 
 /// What retention of a tiered log depends on.
@@ -44,11 +48,21 @@ impl Inner {
         is_empty && self.term.is_leader && self.term.epoch > LeaderEpoch(0) && !self.was_always_in_sync
     }
 
+    /// See [`Partition::lacks_markers`].
+    fn lacks_markers(&self) -> bool {
+        self.term.is_leader && self.log.open_in_copies().next().is_some() && !bugs::on("lost-markers-are-awaited")
+    }
+
     /// Whether this leader has yet to begin behind its copies. Until then, it must neither write nor say where its log
-    /// ends: one record would cut the history off, and consumers would give up their positions.
+    /// ends: one record would cut the history off, and consumers would give up their positions. And until it has
+    /// aborted what is open there, the next commit of the same producer would count for those records, too.
     pub(super) fn is_beginning(&self) -> bool {
-        let remote = self.remote.as_ref().filter(|_| self.lacks_records());
-        remote.is_some_and(|remote| remote.may_continue(self.key(), self.log.end()))
+        let Some(remote) = &self.remote else { return false };
+        if self.lacks_markers() {
+            remote.abort_soon(self.key());
+            return true;
+        }
+        self.lacks_records() && remote.may_continue(self.key(), self.log.end())
     }
 
     fn key(&self) -> PartitionKey {
@@ -81,6 +95,44 @@ impl Partition {
     /// Whether this node leads it, and its log has no segment, although other leaders may have had records.
     pub(crate) fn lacks_records(&self) -> bool {
         self.inner().lacks_records()
+    }
+
+    /// Whether this node leads it, and transactions are [open in its copies](Log::open_in_copies).
+    pub(crate) fn lacks_markers(&self) -> bool {
+        self.inner().lacks_markers()
+    }
+
+    /// Aborts the transactions whose markers this leader [lacks](Self::lacks_markers). It does not wait for enough
+    /// replicas, because these can only fetch afterwards.
+    ///
+    /// # Returns
+    /// What follows, and why some transactions are still open, if they are.
+    pub(crate) fn abort_open_in_copies(&self, now: Now) -> (Follows, Result<(), AppendError>) {
+        let mut guard = self.inner();
+        let inner = &mut *guard;
+        let lacks_markers = inner.lacks_markers();
+        let Some(leader) = inner.role.leader().filter(|_| lacks_markers) else { return (Follows::default(), Ok(())) };
+        let open = inner.log.open_in_copies().map(|(start, producer_id, producer)| {
+            // The epochs stay, so that neither the producer nor its coordinator is fenced.
+            let (producer_epoch, coordinator_epoch) = (producer.epoch, producer.coordinator_epoch);
+            (start, TransactionEnd { producer_id, producer_epoch, is_committed: false, coordinator_epoch, version: 0 })
+        });
+        let aborted = open.collect::<Vec<_>>().into_iter().try_for_each(|(start, end)| {
+            let batch = end.batch(now.wall);
+            let view = RecordBatch::new(&batch).expect("it was built here");
+            let origin = AppendOrigin::Marker(end.version);
+            let outcome = inner.log.append_as_leader(&[view], origin, leader.epoch(), now.wall).pop();
+            outcome.expect("an outcome for the batch").map(|_| {
+                tracing::warn!(
+                    partition = ?self, producer = %end.producer_id, %start,
+                    "a transaction is aborted, because its end was lost with the records behind the last copy"
+                );
+            })
+        });
+        let is_moved = leader.appended(inner.log.end(), now.mono);
+        let mut follows = Follows { sync: true, ..inner.after(is_moved) };
+        follows.woken.extend(inner.waiters.take_all());
+        (follows, aborted.map_err(|error| self.failed(inner, error)))
     }
 
     /// See [`LogView`].

@@ -38,7 +38,7 @@ pub struct TransactionEnd {
 
 impl TransactionEnd {
     /// Builds the batch with the marker.
-    fn batch(&self, now: Timestamp) -> Vec<u8> {
+    pub(super) fn batch(&self, now: Timestamp) -> Vec<u8> {
         let marker = EndTxnMarker { coordinator_epoch: self.coordinator_epoch };
         let value = prefixed(0, &marker, 0).expect("it has one version");
         let kind = if self.is_committed { ControlRecordType::Commit } else { ControlRecordType::Abort };

@@ -5,12 +5,20 @@
 //!
 //! A leader without records begins behind the last copy. Its disk is new, and there is no other replica.
 //!
-//! The fetcher finds out where that is. The worker that opens copies does the rest, because the store may take long.
+//! The last copy may end inside transactions, and then their markers are lost with the old disk. Nobody knows how they
+//! ended, so a leader aborts them before it serves anybody. Its log shows whether that is still to do. So it does not
+//! matter how it came to lead: with a new disk, after a [restore](super::folder::restore), after a crash half way, or
+//! as a follower that had begun behind a copy.
+//!
+//! The fetcher finds out where a follower begins. The worker that opens copies does the rest, because the store may
+//! take long.
 //!
 //! Source: Kafka `TierStateMachine`.
 
+use std::sync::Arc;
+
 use protocol::{
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{LeaderEpoch, Now, Offset},
 };
 use replication::{
@@ -38,6 +46,8 @@ pub(in crate::replicas) struct TierState {
 #[derive(Debug, Default)]
 pub(super) struct Beginners {
     wanted: SortedMap<PartitionKey, TierState>,
+    /// The leaders that have to abort transactions first.
+    aborting: SortedSet<PartitionKey>,
     /// Why they cannot. Each reason is logged once.
     stuck: SortedMap<PartitionKey, String>,
 }
@@ -47,6 +57,13 @@ impl Remote {
     pub(in crate::replicas) fn begin(&self, partition: &Partition, state: TierState) {
         self.beginners.lock().wanted.insert(partition.key(), state);
         self.opening.notify_one();
+    }
+
+    /// Lets a leader abort the transactions that are open in its copies.
+    pub(in crate::replicas) fn abort_soon(&self, key: PartitionKey) {
+        if self.beginners.lock().aborting.insert(key) {
+            self.opening.notify_one();
+        }
     }
 
     /// Whether a leader without records, whose log ends at `end`, must not serve yet: the copies may say where its log
@@ -67,6 +84,9 @@ impl Remote {
 
     /// Lets a leader without records begin behind the last copy, if there is one.
     pub(super) fn continue_leader(&self, partition: &Partition) {
+        if partition.lacks_markers() {
+            self.abort_soon(partition.key());
+        }
         if !partition.lacks_records() {
             return;
         }
@@ -85,6 +105,9 @@ impl Remote {
     pub(super) fn why_stuck(&self, partition: &Partition) -> Option<String> {
         let reason = self.beginners.lock().stuck.get(&partition.key()).cloned()?;
         let name = format!("{}-{}", partition.topic(), partition.index());
+        if partition.lacks_markers() {
+            return Some(format!("{name} cannot abort the transactions that are open in its copies: {reason}"));
+        }
         partition
             .lacks_records()
             .then(|| format!("{name} has a new disk, and cannot continue behind its copies: {reason}"))
@@ -92,6 +115,13 @@ impl Remote {
 
     /// Lets the next follower begin. Returns `false` if there is none.
     pub(super) fn begin_next(&self, replicas: &Replicas, now: Now) -> bool {
+        let aborting = self.beginners.lock().aborting.pop_first();
+        if let Some(key) = aborting {
+            if let Some(partition) = replicas.held(key) {
+                self.abort(replicas, &partition, now);
+            }
+            return true;
+        }
         let Some((key, state)) = self.beginners.lock().wanted.pop_first() else { return false };
         let Some(partition) = replicas.held(key) else { return true };
         let begun = self.end_of_copy(key, &state).and_then(|end| {
@@ -104,6 +134,7 @@ impl Remote {
             Ok(()) => {
                 beginners.stuck.remove(&key);
                 drop(beginners);
+                self.abort(replicas, &partition, now);
                 self.show_copied(&partition);
                 let per_leader = replicas.fetchers_per_leader(&replicas.published.image());
                 replicas.fetchers.follow(&partition, per_leader);
@@ -117,6 +148,21 @@ impl Remote {
             }
         }
         true
+    }
+
+    fn abort(&self, replicas: &Replicas, partition: &Arc<Partition>, now: Now) {
+        let (follows, aborted) = partition.abort_open_in_copies(now);
+        replicas.follow(partition, follows);
+        let stuck = &mut self.beginners.lock().stuck;
+        match aborted {
+            Ok(()) => _ = stuck.remove(&partition.key()),
+            // The next request asks again, and so does the inspector.
+            Err(error) => {
+                if stuck.insert(partition.key(), error.to_string()).is_none() {
+                    tracing::warn!(?partition, %error, "cannot abort the transactions that are open in the copies yet");
+                }
+            }
+        }
     }
 
     fn end_of_copy(&self, key: PartitionKey, state: &TierState) -> Result<storage::CopyEnd, String> {

@@ -6,7 +6,7 @@
 //! ```text
 //! bootstrap.checkpoint          the topics with their old ids, up to three replicas, and no retention limit
 //! log-start-offset-checkpoint   where the copies of each partition begin
-//! orders-0/                     an empty segment where they end, with their leader epochs
+//! orders-0/                     an empty segment where they end, with their leader epochs and open transactions
 //! __remote_log_metadata-7/      which copies are complete
 //! ```
 //!
@@ -18,9 +18,12 @@
 //! Records that were never copied are lost, and so are other configs and groups. Producers that are still running go on
 //! as if nothing was known of them: the sequence numbers of the lost records would only stop them.
 //!
+//! The last copy may end inside transactions. Their producers are the only ones in the snapshot of the new log, and its
+//! first leader [aborts them](super::super::tier_state).
+//!
 //! A partition without copies is not in the folder. So the topic has no partitions behind the last one with a copy.
 
-use std::{fmt, io, path::Path};
+use std::{fmt, path::Path};
 
 use metadata::{
     MetadataRecord,
@@ -29,29 +32,31 @@ use metadata::{
     topic_name::REMOTE_LOG_METADATA,
 };
 use protocol::{
+    bugs,
     hash::murmur2,
-    records::{BatchBuilder, BatchHeader, Compression, HEADER_SIZE},
+    records::{BatchBuilder, Compression},
     sorted::SortedMap,
     stored::metadata::{ConfigRecord, PartitionRecord, ProducerIdsRecord, TopicRecord},
     types::{BrokerId, LeaderEpoch, Offset, OffsetRange, ProducerId, Timestamp, TopicPartition, Uuid},
 };
-use replication::remote_log::{Copies, Copy, Epochs, PartitionKey, Record, State, metadata_partition};
+use replication::remote_log::{Copy, PartitionKey, Record, State, metadata_partition};
 use storage::{
     Checkpoint, Disk, DiskError, PARTITION_METADATA,
     checkpoint::format_offsets,
-    disk::{Open, read_exact, replace_file},
+    disk::replace_file,
     epochs::{self, LeaderEpochs},
-    index::SegmentIndex,
     log_dir::make_dirs,
     partition_metadata,
-    producer_state::ProducerStates,
+    producer_state::{SnapshotEntry, snapshot_bytes},
 };
 
 use super::{
     StoreError,
-    layout::{Layout, Part, PartitionDir},
+    layout::{Layout, PartitionDir},
     owner::{OWNER, Owner},
 };
+
+mod copies;
 
 /// How many partitions the list of copies gets, as in Apache Kafka.
 const LIST_PARTITIONS: i32 = 50;
@@ -93,14 +98,58 @@ impl From<DiskError> for RestoreError {
     }
 }
 
+/// What is being read from the folder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// The names of the files of each partition.
+    Names,
+    /// The indexes of each copy.
+    Copies,
+    /// The epochs and producers at the end of each partition.
+    Ends,
+}
+
+/// Reads many things from a folder. Each takes a few requests to an object store, so a command brings threads.
+pub trait Readers {
+    /// Calls `read` for each of `items`, and returns the results in their order.
+    ///
+    /// # Errors
+    /// One of the errors of `read`.
+    fn read_all<T: Sync, R: Send>(
+        &self,
+        stage: Stage,
+        items: &[T],
+        read: impl Fn(&T) -> Result<R, DiskError> + Sync,
+    ) -> Result<Vec<R>, DiskError>;
+}
+
+/// Reads one thing after the other.
+#[derive(Clone, Copy, Debug)]
+pub struct InTurn;
+
+impl Readers for InTurn {
+    fn read_all<T: Sync, R: Send>(
+        &self,
+        _: Stage,
+        items: &[T],
+        read: impl Fn(&T) -> Result<R, DiskError> + Sync,
+    ) -> Result<Vec<R>, DiskError> {
+        items.iter().map(read).collect()
+    }
+}
+
 /// What a folder has of a partition.
 struct Partition {
     copies: Vec<Copy>,
     /// Without gaps.
     offsets: OffsetRange,
     epochs: LeaderEpochs,
+    /// The highest leader epoch of any copy, also of one that is left out. New records must not pass for its records.
+    last_epoch: LeaderEpoch,
     /// The highest producer id at the end, if there is one.
     last_producer: Option<ProducerId>,
+    /// The producers with an open transaction at the end.
+    open: Vec<SnapshotEntry>,
 }
 
 /// What a folder has of a topic.
@@ -116,6 +165,17 @@ pub struct Summary {
     pub partitions: i32,
     /// How many offsets its copies have.
     pub records: i64,
+    /// The transactions inside which the copies end. They will be aborted.
+    pub aborted: Vec<Aborted>,
+}
+
+/// A transaction whose end is in no copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Aborted {
+    pub partition: i32,
+    pub producer_id: ProducerId,
+    /// The offset of its first record.
+    pub start: Offset,
 }
 
 /// Everything that can be restored from a folder.
@@ -146,6 +206,7 @@ impl Restorable {
         folder: &Path,
         layout: RemoteLayout,
         cluster_id: Option<&str>,
+        readers: &impl Readers,
     ) -> Result<Self, RestoreError> {
         let cluster_id = match Owner::read(disk, folder)? {
             Owner::Cluster(id, its, _) if its == layout => id,
@@ -155,8 +216,10 @@ impl Restorable {
             Owner::Unfinished | Owner::Nobody => cluster_id.ok_or(RestoreError::NoOwner)?.to_owned(),
         };
         let mut found = Self { cluster_id, warnings: Vec::new(), topics: SortedMap::new() };
-        for PartitionDir { topic: name, topic_id: id, index, path } in Layout(layout).partitions(disk, folder)? {
-            let Some(partition) = read_partition(disk, Layout(layout), &path, &mut found.warnings)? else { continue };
+        let dirs = Layout(layout).partitions(disk, folder)?;
+        let partitions = copies::read_partitions(disk, Layout(layout), &dirs, readers, &mut found.warnings)?;
+        for (PartitionDir { topic: name, topic_id: id, index, .. }, partition) in dirs.into_iter().zip(partitions) {
+            let Some(partition) = partition else { continue };
             let topic = found.topics.entry(name.clone()).or_insert_with(|| Topic { id, partitions: SortedMap::new() });
             if topic.id != id {
                 // The topic was deleted and created again, and the copies of the first one were not deleted yet.
@@ -181,6 +244,7 @@ impl Restorable {
             name: name.clone(),
             partitions: topic.count(),
             records: topic.partitions.values().map(|of| of.offsets.end.0 - of.offsets.start.0).sum(),
+            aborted: topic.partitions.iter().flat_map(|(index, of)| of.aborted(*index)).collect(),
         };
         self.topics.iter().map(summary).collect()
     }
@@ -190,11 +254,11 @@ impl Restorable {
     /// # Panics
     /// Without a broker.
     #[must_use]
-    pub fn records(&self, brokers: &[BrokerId]) -> Vec<MetadataRecord> {
+    pub fn records(&self, brokers: &[BrokerId], now: Timestamp) -> Vec<MetadataRecord> {
         let keep = [("retention.ms", "-1"), ("retention.bytes", "-1")];
         let mut records = Vec::new();
         for (at, (name, topic)) in self.topics.iter().enumerate() {
-            let epoch = |index| topic.partitions.get(&index).and_then(|partition| partition.epochs.latest());
+            let epoch = |index| topic.partitions.get(&index).map(|partition| partition.last_epoch);
             let epochs = (0..topic.count()).map(|index| epoch(index).unwrap_or(LeaderEpoch(0)));
             let configs = [("remote.storage.enable", "true")].into_iter().chain(keep);
             records.extend(topic_records(name, topic.id, epochs, |index| replicas(brokers, at, index), configs));
@@ -207,8 +271,9 @@ impl Restorable {
         records.extend(topic_records(REMOTE_LOG_METADATA, self.list_id(), epochs, of_list, configs));
         let partitions = self.topics.values().flat_map(|topic| topic.partitions.values());
         let last = partitions.filter_map(|partition| partition.last_producer).max();
-        // A new producer must not get the id of one that is still running.
-        let next_producer_id = last.map_or(0, |last| last.0) + SKIPPED_PRODUCER_IDS;
+        // A new producer must not get the id of one that is still running. No copy may have the ids that were given out
+        // since an earlier restore, but they have risen more slowly than the milliseconds.
+        let next_producer_id = last.map_or(0, |last| last.0).saturating_add(SKIPPED_PRODUCER_IDS).max(now.0);
         records.push(ProducerIdsRecord { broker_id: brokers[0], broker_epoch: -1, next_producer_id }.into());
         records
     }
@@ -257,6 +322,10 @@ impl Restorable {
                 make_dirs(disk, &home)?;
                 replace_file(disk, &home.join(PARTITION_METADATA), &partition_metadata(topic.id))?;
                 replace_file(disk, &home.join(epochs::FILE_NAME), &partition.epochs.to_bytes())?;
+                if !bugs::on("restore-forgets-transactions") {
+                    let open = snapshot_bytes(partition.open.iter().copied());
+                    replace_file(disk, &home.join(format!("{:020}.snapshot", end.0)), &open)?;
+                }
                 replace_file(disk, &home.join(format!("{:020}.log", end.0)), b"")?;
                 starts.insert(TopicPartition::new(name.as_str(), index), start);
             }
@@ -280,6 +349,13 @@ impl Topic {
 impl Partition {
     fn newest(&self) -> Timestamp {
         self.copies.iter().map(|copy| copy.newest).max().unwrap_or(Timestamp::NONE)
+    }
+
+    fn aborted(&self, partition: i32) -> impl Iterator<Item = Aborted> {
+        let aborted = move |of: &SnapshotEntry| {
+            Some(Aborted { partition, producer_id: of.producer_id, start: of.transaction_start? })
+        };
+        self.open.iter().filter_map(aborted)
     }
 }
 
@@ -340,104 +416,4 @@ fn log_of(values: &[Vec<u8>], now: Timestamp) -> Vec<u8> {
         bytes.extend(batch.build());
     }
     bytes
-}
-
-/// Reads what there is of a partition; `None` if no copy is complete.
-fn read_partition(
-    disk: &dyn Disk,
-    layout: Layout,
-    dir: &Path,
-    warnings: &mut Vec<String>,
-) -> Result<Option<Partition>, DiskError> {
-    let mut found: Vec<(Copy, LeaderEpochs)> = Vec::new();
-    for entry in disk.list(dir)? {
-        let is_last = |(_, _, extension): &(_, _, &str)| layout.files().last() == Some(extension);
-        let Some((base, id, _)) = layout.parse_file(&entry.name).filter(is_last) else { continue };
-        let stem = dir.join(&entry.name).with_extension("");
-        match read_copy(disk, layout, &stem, base, id) {
-            Ok(Some(copy)) => found.push(copy),
-            Ok(None) => warnings.push(format!("{} is damaged and is left out", stem.display())),
-            Err(error) if error.is_missing() || error.source.kind() == io::ErrorKind::InvalidData => {
-                warnings.push(format!("a copy is left out: {error}"));
-            }
-            Err(error) => return Err(error),
-        }
-    }
-    // A leader that lost its records to another one may have copied them before.
-    let Some((last, epochs)) = found.iter().max_by_key(|(copy, epochs)| (epochs.latest(), copy.offsets.end)) else {
-        return Ok(None);
-    };
-    let end = last.offsets.end;
-    let stem = dir.join(format!("{:020}-{}", last.offsets.start.0, last.id));
-    let snapshot = layout.read(disk, &stem, &[Part::Producers])?.remove(0)?;
-    let producers = ProducerStates::from_snapshot(&snapshot).unwrap_or_default();
-    let last_producer = producers.producers().keys().max().copied();
-    let of_log: Vec<_> = epochs.entries().iter().map(|entry| (entry.epoch, entry.start)).collect();
-    let start = start(found.iter().map(|(copy, _)| copy), &of_log, last.offsets.start);
-    let epochs = epochs.clone();
-    let copies = found.into_iter().map(|(copy, _)| copy);
-    // A log has no gaps. Copies before a gap are not listed, because the node would delete them.
-    let (copies, before): (Vec<Copy>, Vec<Copy>) = copies.partition(|copy| copy.offsets.end > start);
-    if let Some(end) = before.iter().map(|copy| copy.offsets.end).max() {
-        warnings.push(format!(
-            "{}: the records from {end} to {start} are missing; those before them are not restored, but stay in the folder",
-            dir.display()
-        ));
-    }
-    Ok(Some(Partition { copies, offsets: start..end, epochs, last_producer }))
-}
-
-/// The first offset from which the copies have everything up to the last of them, which begins at `last`.
-fn start<'a>(found: impl Iterator<Item = &'a Copy>, epochs: Epochs<'_>, last: Offset) -> Offset {
-    let mut copies = Copies::default();
-    for copy in found {
-        copies.replay(Record::Began(copy.clone()), Offset::ZERO);
-        let copied = Record::Changed { id: copy.id, to: Some(State::Copied), at: copy.changed_at };
-        copies.replay(copied, Offset::ZERO);
-    }
-    copies.start(epochs, last)
-}
-
-/// Reads about a copy. `stem` is the path of its files, without the extension. `None` if it is damaged.
-fn read_copy(
-    disk: &dyn Disk,
-    layout: Layout,
-    stem: &Path,
-    base: Offset,
-    id: Uuid,
-) -> Result<Option<(Copy, LeaderEpochs)>, DiskError> {
-    let parts = layout.read(disk, stem, &[Part::Offsets, Part::Times, Part::Aborted, Part::Epochs])?;
-    let [offsets, times, aborted, epochs] = [0, 1, 2, 3].map(|at| parts[at].as_deref().unwrap_or_default());
-    let file = disk.open(&stem.with_extension("log"), Open::ReadOnly)?;
-    let size = file.size()?;
-    let index = SegmentIndex::from_bytes(offsets, times, size).unwrap_or_default();
-    // The index leads to one of the last batches.
-    let mut position = index.offsets.last().map_or(0, |entry| u64::from(entry.position));
-    let mut newest = index.times.last().map_or(Timestamp::NONE, |entry| entry.timestamp);
-    let mut end = base;
-    while position < size {
-        let mut bytes = [0; HEADER_SIZE];
-        if size - position < HEADER_SIZE as u64 {
-            return Ok(None);
-        }
-        file.bring_in(position, HEADER_SIZE as u64)?;
-        read_exact(&*file, position, &mut bytes)?;
-        let Ok(header) = BatchHeader::read(&bytes) else { return Ok(None) };
-        (end, newest) = (header.next_offset(), newest.max(header.max_timestamp));
-        position += header.size() as u64;
-    }
-    let Ok(epochs) = LeaderEpochs::from_bytes(epochs) else { return Ok(None) };
-    let entries = epochs.entries();
-    let first = entries.partition_point(|entry| entry.start <= base).saturating_sub(1);
-    let copy = Copy {
-        id,
-        offsets: base..end,
-        epochs: entries[first..].iter().map(|entry| (entry.epoch, entry.start.max(base))).collect(),
-        newest,
-        size: u32::try_from(size).unwrap_or(u32::MAX),
-        has_aborted: Some(!aborted.is_empty()),
-        state: State::Copying,
-        changed_at: newest,
-    };
-    Ok((position == size && end > base && !copy.epochs.is_empty()).then_some((copy, epochs)))
 }
