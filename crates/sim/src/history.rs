@@ -96,6 +96,8 @@ pub(crate) struct History {
     pub(crate) a_disk_was_full: bool,
     /// Whether the remote store has ever failed, so that old records may have been out of reach.
     pub(crate) the_store_failed: bool,
+    /// Whether the cluster was restored from that store, so that leader epochs may have gone back.
+    pub(crate) is_restored: bool,
     /// The number of acknowledged records.
     pub(crate) acknowledged: u64,
 }

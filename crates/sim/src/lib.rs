@@ -30,6 +30,9 @@
 //! full, not mounted, or loses its power. After each event, it must have what the disks of the nodes no longer have,
 //! even if its power fails then.
 //!
+//! With [`Options::restores`], disks are lost with the records that were not copied yet, while transactions run. No
+//! consumer with `read_committed` may get a record whose commit is unknown, or be stuck before one.
+//!
 //! With [`Options::moves`], a command balances the cluster and empties brokers, with the plans of `milena cluster`. No
 //! partition may lose a replica by that, and once the faults have ended, nothing may be left to move.
 //!
@@ -46,6 +49,7 @@ mod history;
 mod host;
 mod outcome;
 mod peers;
+mod restores;
 mod settings;
 mod store;
 mod trace;

@@ -44,6 +44,9 @@ struct Args {
     /// Moves old segments of some topics to a folder, which fails now and then.
     #[arg(long)]
     tiers: bool,
+    /// Restores the cluster from that folder, and replaces the disks of all replicas, while transactions run.
+    #[arg(long, conflicts_with_all = ["pipelines", "moves", "acls"])]
+    restores: bool,
     /// Balances the cluster and empties brokers all the time; needs four hosts or more.
     #[arg(long)]
     moves: bool,
@@ -77,6 +80,7 @@ fn main() -> Result<()> {
         full_disks: args.full_disks || !args.no_full_disks,
         lost_disks: args.lost_disks || !args.no_lost_disks,
         tiers: args.tiers,
+        restores: args.restores,
         moves: args.moves,
         acls: args.acls,
         verbose: args.verbose,

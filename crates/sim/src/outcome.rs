@@ -25,6 +25,7 @@ impl fmt::Display for Failure {
         let hosts = if options.hosts == 1 { String::new() } else { format!(" --hosts {}", options.hosts) };
         let crowd = if options.pipelines { " --pipelines" } else { "" };
         let tiers = if options.tiers { " --tiers" } else { "" };
+        let restores = if options.restores { " --restores" } else { "" };
         let moves = if options.moves { " --moves" } else { "" };
         let acls = if options.acls { " --acls" } else { "" };
         let power = if options.power_cuts { "" } else { " --no-power-cuts" };
@@ -33,7 +34,7 @@ impl fmt::Display for Failure {
         write!(
             f,
             "seed {seed}: {what}\nreplay: cargo run -p milena-sim -- --seed {seed}{hosts} --steps {}\
-             {crowd}{tiers}{moves}{acls}{power}{disks}{room} --verbose",
+             {crowd}{tiers}{restores}{moves}{acls}{power}{disks}{room} --verbose",
             options.steps
         )
     }

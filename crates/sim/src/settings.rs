@@ -25,8 +25,8 @@ pub(crate) const ARCHIVE: &str = "/archive";
 pub struct Options {
     /// How many hosts there are, with a node on each.
     pub hosts: usize,
-    /// After so many events the faults end, and everything has to settle. With several hosts, and pipelines or moves,
-    /// it is five times as many.
+    /// After so many events the faults end, and everything has to settle. With restores, or with several hosts and
+    /// pipelines or moves, it is five times as many.
     pub steps: u64,
     /// Whether the power may be cut; else the node is only killed and stopped.
     pub power_cuts: bool,
@@ -39,6 +39,9 @@ pub struct Options {
     pub lost_disks: bool,
     /// Whether old segments of some topics move to a folder.
     pub tiers: bool,
+    /// Whether all clients use transactions on a tiered topic, whose replicas all get new disks now and then, or whose
+    /// cluster is restored from the folder. No disks are lost otherwise.
+    pub restores: bool,
     /// Whether a command balances the cluster and empties brokers all the time.
     pub moves: bool,
     /// Whether the nodes go by ACLs, which change for one of the clients.
@@ -57,6 +60,7 @@ impl Default for Options {
             full_disks: true,
             lost_disks: true,
             tiers: false,
+            restores: false,
             moves: false,
             acls: false,
             verbose: false,
@@ -67,7 +71,7 @@ impl Default for Options {
 impl Options {
     /// Whether clients and nodes need many events for what they do, so that less may go wrong.
     pub(crate) fn is_long(&self) -> bool {
-        self.pipelines || self.moves
+        self.pipelines || self.moves || self.restores
     }
 }
 
@@ -114,6 +118,10 @@ pub(crate) fn node_config(index: usize, options: &Options, rng: &mut Rng) -> (Se
     set("listeners", &format!("PLAINTEXT://127.0.0.{id}:9092,CONTROLLER://127.0.0.{id}:9093"));
     set("controller.listener.names", "CONTROLLER");
     set("controller.quorum.bootstrap.servers", &format!("127.0.0.{id}:9093"));
+    if options.restores && index > 0 {
+        set("process.roles", "broker");
+        set("listeners", &format!("PLAINTEXT://127.0.0.{id}:9092"));
+    }
     // The metadata log is in the first, which never fails: the node would stop.
     set("log.dirs", pick(rng, &["/disk-0", "/disk-0", "/disk-0,/disk-1", "/disk-0,/disk-1,/disk-2"]));
     set("offsets.topic.num.partitions", "3");
@@ -149,7 +157,7 @@ pub(crate) fn node_config(index: usize, options: &Options, rng: &mut Rng) -> (Se
     set("metadata.log.max.record.bytes.between.snapshots", pick(rng, &["1500", "20971520"]));
     if options.hosts > 1 {
         set("milena.disk.reserve.bytes", pick(rng, &["20000", "67108864"]));
-        set("controller.quorum.auto.join.enable", "true");
+        set("controller.quorum.auto.join.enable", if options.restores { "false" } else { "true" });
     }
     if options.acls {
         set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
@@ -172,14 +180,14 @@ pub(crate) fn node_config(index: usize, options: &Options, rng: &mut Rng) -> (Se
         Ok(mut config) => {
             // Producers run out of epochs after three transactions, and nodes out of producer ids.
             (config.producer_epoch_max, config.producer_ids_per_block) = (4, 3);
-            if options.pipelines {
+            if options.pipelines || options.restores {
                 // What is in one that failed cannot go on before the node starts again.
                 config.log_dirs.truncate(1);
             }
             if options.hosts > 1 {
                 let address = |id| Address { host: format!("127.0.0.{id}"), port: 9093 };
-                config.quorum_voters =
-                    (1..=options.hosts).map(|id| Voter { id: id as i32, address: address(id) }).collect();
+                let voters = if options.restores { 1 } else { options.hosts };
+                config.quorum_voters = (1..=voters).map(|id| Voter { id: id as i32, address: address(id) }).collect();
                 config.quorum_bootstrap_servers.clear();
             }
             (config, segment_bytes)

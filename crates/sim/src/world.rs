@@ -30,6 +30,7 @@ use crate::{
     host::{Death, Host, Quirks},
     outcome::{Failure, Summary},
     peers::Link,
+    restores::Restores,
     settings::{Options, Weather},
     store::Store,
     trace::Trace,
@@ -110,6 +111,7 @@ pub(crate) struct World {
     pub(crate) joins: bool,
     pub(crate) work: Operators,
     pub(crate) balancing: Balancing,
+    pub(crate) restores: Restores,
     /// Nodes that stop one after the other.
     pub(crate) outage: Outage,
     /// The voters of the metadata quorum with their directories, as they were when a node died last.
@@ -175,6 +177,7 @@ impl World {
     /// A world in which nothing has happened yet.
     #[must_use]
     pub(crate) fn new(seed: u64, options: Options) -> Self {
+        let options = if options.restores { Options { tiers: true, lost_disks: false, ..options } } else { options };
         let mut rng = Rng::with_seed(seed);
         // Each part has its own chance, so that a draw more in one does not change the others.
         let (mut settings, disk) = (rng.fork(), rng.u64(..));
@@ -185,7 +188,7 @@ impl World {
         if options.hosts > 1 {
             hosts.iter_mut().for_each(|host| host.quirks = Quirks::draw(&mut settings));
         }
-        let joins = options.hosts > 1 && settings.bool();
+        let joins = options.hosts > 1 && !options.restores && settings.bool();
         if joins {
             hosts.iter_mut().for_each(Host::join_quorum);
         }
@@ -206,6 +209,7 @@ impl World {
             joins,
             work: Operators::default(),
             balancing: Balancing::default(),
+            restores: Restores::default(),
             outage: Outage::default(),
             voters: Vec::new(),
             cuts: SortedSet::new(),
@@ -253,10 +257,14 @@ impl World {
             // Nothing has gone wrong yet, and the nodes had much to say to each other.
             self.steps = 0;
         }
-        let is_long = self.is_cluster() && self.options.is_long();
+        let is_long = self.is_cluster() && self.options.is_long() || self.options.restores;
         let steps = self.options.steps * if is_long { CHATTER } else { 1 };
         let mut next_fault = 0;
         while self.steps < steps {
+            if self.may_lose_records()? {
+                // While the logs begin behind their copies, perhaps.
+                next_fault = self.steps + self.faults.u64(..500);
+            }
             if self.steps >= next_fault {
                 self.fault()?;
                 next_fault = self.steps + self.faults.u64(1..=2 * self.weather.events_between_faults);
@@ -266,6 +274,10 @@ impl World {
         self.note(format_args!("the faults end"));
         self.is_ending = true;
         self.end_faults()?;
+        if self.options.restores {
+            // By now, the markers that ended the lost transactions may be in copies, too.
+            self.replace_consumer();
+        }
         for host in 0..self.hosts.len() {
             if self.hosts[host].a_disk_failed || self.hosts[host].dying.is_some() {
                 self.die(host, Death::PowerCut);

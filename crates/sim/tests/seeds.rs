@@ -78,6 +78,13 @@ fn transactions_end_as_a_whole_and_each_record_is_copied_once_whatever_happens_m
 }
 
 #[test]
+fn no_consumer_gets_a_record_whose_commit_is_lost_by_a_restore_or_with_all_replicas() {
+    for hosts in 1..=3 {
+        check(seeds(0, 2), Options { hosts, steps: 1500, restores: true, ..Options::default() });
+    }
+}
+
+#[test]
 fn a_seed_gives_the_same_run_each_time() {
     for seed in seeds(0, 2) {
         let (first, second) = (run(seed, Options::default()), run(seed, Options::default()));
@@ -121,13 +128,24 @@ fn some_run_finds_each_known_bug() {
     for (bug, hosts, lost_disks, first) in BUGS {
         let (tiers, acls) = (hosts == 1, hosts == 1);
         let options = Options { hosts, lost_disks, power_cuts: !lost_disks, tiers, acls, ..Options::default() };
-        let run_with =
-            |bug, seed| bugs::run(bug, || run(seed, options).map(drop).map_err(|failure| failure.to_string()));
-        let found = (first..first + 40).find(|seed| run_with(Some(bug), *seed).is_err());
-        let seed = found.unwrap_or_else(|| panic!("no run finds {bug}"));
-        println!("{bug}: seed {seed}");
-        if let Err(failure) = run_with(None, seed) {
-            panic!("seed {seed} fails without {bug}, too: {failure}");
-        }
+        find(bug, first, options);
+    }
+}
+
+#[test]
+fn some_run_finds_a_transaction_that_is_not_aborted_behind_the_last_copy() {
+    let options = Options { steps: 1500, restores: true, ..Options::default() };
+    find("restore-forgets-transactions", 0, options);
+    find("lost-markers-are-awaited", 0, Options { hosts: 2, ..options });
+}
+
+/// Looks for a seed from `first` on that fails with a bug, and passes without it.
+fn find(bug: &'static str, first: u64, options: Options) {
+    let run_with = |bug, seed| bugs::run(bug, || run(seed, options).map(drop).map_err(|failure| failure.to_string()));
+    let found = (first..first + 40).find(|seed| run_with(Some(bug), *seed).is_err());
+    let seed = found.unwrap_or_else(|| panic!("no run finds {bug}"));
+    println!("{bug}: seed {seed}");
+    if let Err(failure) = run_with(None, seed) {
+        panic!("seed {seed} fails without {bug}, too: {failure}");
     }
 }

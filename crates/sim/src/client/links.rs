@@ -271,7 +271,7 @@ impl<T> Links<T> {
                 let (key, news) = ((topic.topic_id, partition.partition_index), (partition.leader_epoch, leader));
                 let known = self.leaders.entry(key).or_insert(news);
                 // This node may be behind the one that answered before.
-                if news.0 >= known.0 {
+                if news.0 >= known.0 || cx.history.is_restored {
                     *known = news;
                 }
             }

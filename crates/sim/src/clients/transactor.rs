@@ -22,6 +22,9 @@ use crate::{
 /// The longest pause between two transactions while there are no faults.
 const CALM_US: u64 = 1_000_000;
 
+/// What a producer may hear if a partition has lost its last batches, or the coordinator its transactional id.
+const AFTER_A_LOSS: [ErrorCode; 2] = [ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode::INVALID_PRODUCER_ID_MAPPING];
+
 /// What the producer does next, or what it has asked a node to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
@@ -211,7 +214,12 @@ impl Transactor {
     fn refused(&mut self, code: ErrorCode, cx: &mut Cx<'_>) -> Result<(), String> {
         cx.note(format_args!("{} is refused at {:?}: {code:?}", self.links.name(), self.stage));
         let coordinator = Some(&mut self.coordinator).filter(|_| self.stage != Stage::Write);
-        if !passes(code, coordinator, cx.history) {
+        let may_pass = passes(code, coordinator, cx.history);
+        // After a restore, a batch waits for a coordinator that nobody has asked for yet, until its time is over.
+        let may_give_up = cx.history.transactions.are_records_lost() && self.stage != Stage::Init;
+        if may_give_up && (AFTER_A_LOSS.contains(&code) || may_pass && cx.rng.u8(..20) == 0) {
+            self.die(cx);
+        } else if !may_pass {
             // No other error is allowed: no one else uses this transactional id, and there is time enough.
             return Err(format!("{}: {:?} failed: {code:?}", self.links.name(), self.stage));
         }

@@ -60,7 +60,7 @@ impl World {
                 let hosts = if self.faults.bool() { 0..self.hosts.len() } else { host..host + 1 };
                 self.fill_disks(hosts, duration);
             }
-            7..10 => return self.operate(host),
+            7..10 if !self.options.restores => return self.operate(host),
             _ => return false,
         }
         true

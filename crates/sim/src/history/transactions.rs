@@ -24,6 +24,8 @@ pub(crate) enum Fate {
 #[derive(Debug)]
 struct Transaction {
     fate: Fate,
+    /// Whether disks were lost since it began, so that readers may get only some of its records.
+    may_be_lost: bool,
     /// By partition: how many records were sent, and which of them readers have received, with their offsets.
     records: SortedMap<usize, (u16, SortedMap<u16, i64>)>,
 }
@@ -41,7 +43,7 @@ pub(crate) fn value(transaction: usize, partition: usize, record: u16) -> [u8; 8
 impl Transactions {
     /// Adds a transaction. Returns its number.
     pub(crate) fn begin(&mut self) -> usize {
-        self.0.push(Transaction { fate: Fate::Open, records: SortedMap::new() });
+        self.0.push(Transaction { fate: Fate::Open, may_be_lost: false, records: SortedMap::new() });
         self.0.len() - 1
     }
 
@@ -53,6 +55,20 @@ impl Transactions {
     /// Notes how a transaction ended, as far as its producer knows.
     pub(crate) fn ended(&mut self, transaction: usize, fate: Fate) {
         self.0[transaction].fate = fate;
+    }
+
+    /// Notes that the records behind the last copies are lost. Those that are sent again get other offsets.
+    pub(crate) fn lose_records(&mut self) {
+        for known in &mut self.0 {
+            known.may_be_lost = true;
+            known.records.values_mut().for_each(|(_, seen)| seen.clear());
+        }
+    }
+
+    /// Whether that has happened since the first transaction began.
+    #[must_use]
+    pub(crate) fn are_records_lost(&self) -> bool {
+        self.0.first().is_some_and(|first| first.may_be_lost)
     }
 
     /// Checks a record that a reader with `read_committed` received.
@@ -109,7 +125,7 @@ impl Transactions {
                 .records
                 .values()
                 .fold((0, 0), |sum, (count, seen)| (sum.0 + usize::from(*count), sum.1 + seen.len()));
-            seen < sent && (known.fate == Fate::Committed || seen > 0)
+            seen < sent && !known.may_be_lost && (known.fate == Fate::Committed || seen > 0)
         };
         let (number, known) = self.0.iter().enumerate().find(|(_, known)| is_missing(known))?;
         Some(format!("transaction {number} was not read as a whole: {known:?}"))

@@ -34,7 +34,7 @@ impl World {
         self.cluster_id = uuid(&mut self.people).to_string();
         let is_first_alone = self.hosts.len() == 1 || self.joins;
         // A single host may have the folder on its own disk.
-        if self.options.tiers && (self.is_cluster() || self.people.u8(..4) > 0) {
+        if self.options.tiers && (self.is_cluster() || self.options.restores || self.people.u8(..4) > 0) {
             let store = Store::new(self.people.fork(), self.hosts.len());
             self.hosts.iter_mut().enumerate().for_each(|(i, host)| host.store = Some((store.clone(), i)));
             self.store = Some(store);
@@ -50,6 +50,11 @@ impl World {
         self.history.has_tiers = self.options.tiers;
         self.agree()?;
         let (mut stable, mut rng) = (Vec::new(), self.people.fork());
+        if self.options.restores {
+            let clients = self.set_up_restores(&mut rng)?;
+            self.let_in(clients, &mut rng);
+            return Ok(());
+        }
         if self.options.pipelines {
             return self.set_up_pipelines(&mut rng);
         }
