@@ -1,8 +1,8 @@
 //! `cargo xtask explore` looks for bugs with input that nobody has tried yet.
 //!
-//! `cargo xtask test` draws nothing, so that a commit gets the same verdict each time. Everything that is drawn is here:
-//! seeds of the simulator, inputs of the fuzzer, and samples of Apache Kafka's tests. All of it runs at the lowest
-//! priority, so that it takes only the time that other work leaves.
+//! `cargo xtask test` draws nothing, so that a commit gets the same verdict each time. Everything that is drawn is
+//! here: seeds of the simulator, inputs of the fuzzer, and samples of Apache Kafka's tests. All of it runs at the
+//! lowest priority, so that it takes only the time that other work leaves.
 
 mod failures;
 mod fuzz;
