@@ -369,9 +369,14 @@ impl Isr {
     /// # Arguments
     /// - `from`: how much a follower must have: everything below the high watermark, and everything that was in the log
     ///   when the leader's epoch began, because that may be committed without the leader knowing it.
-    pub fn expand(&mut self, epoch: LeaderEpoch, from: Offset) -> bool {
+    /// - `start`: where the leader's log begins. A follower that begins earlier may have missed a deletion, and would
+    ///   bring those records back as leader. A reassignment lets it lead at once.
+    pub fn expand(&mut self, epoch: LeaderEpoch, from: Offset, start: Offset) -> bool {
         let joins = |follower: &Follower| {
-            !follower.is_in_sync && follower.is_eligible && follower.log_end.is_some_and(|end| end >= from)
+            // Old versions of Fetch have no start.
+            let has_deleted = !(Offset::ZERO..start).contains(&follower.log_start);
+            let has_all = follower.log_end.is_some_and(|end| end >= from);
+            !follower.is_in_sync && follower.is_eligible && has_all && has_deleted
         };
         if self.is_asking() || !self.followers.iter().any(joins) {
             return false;

@@ -29,7 +29,7 @@ use std::{collections::VecDeque, time::Duration};
 
 use protocol::{
     bugs,
-    types::{BrokerId, LeaderEpoch, Monotonic, Offset},
+    types::{BrokerId, LeaderEpoch, Monotonic, Offset, OffsetRange},
 };
 
 use crate::isr::{FetchRefused, Fetched, Isr, Proposal, Settled, Standing, Verdict};
@@ -225,20 +225,20 @@ impl<W> Leader<W> {
     /// [`proposal`](Self::proposal).
     ///
     /// # Arguments
-    /// The same as those of [`Isr::fetched`].
+    /// - `log`: the offsets of the leader's log when it was read for this fetch. For the others, see [`Isr::fetched`].
     ///
     /// # Errors
     /// See [`FetchRefused`].
     pub fn fetched(
         &mut self,
         fetched: &Fetched,
-        leader_end: Offset,
+        log: OffsetRange,
         standing: Option<Standing>,
         lag_max: Duration,
     ) -> Result<(bool, bool), FetchRefused> {
-        self.isr.fetched(fetched, leader_end, standing, lag_max)?;
+        self.isr.fetched(fetched, log.end, standing, lag_max)?;
         let needed = if bugs::on("joins-at-high-watermark") { Offset::ZERO } else { self.epoch_start };
-        let proposes = self.isr.expand(self.epoch, self.high_watermark.max(needed));
+        let proposes = self.isr.expand(self.epoch, self.high_watermark.max(needed), log.start);
         Ok((self.advance(), proposes))
     }
 

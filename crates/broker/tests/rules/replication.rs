@@ -8,6 +8,7 @@ use metadata::image::PartitionImage;
 use protocol::{
     ErrorCode,
     messages::{
+        alter_partition_reassignments::{AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic},
         create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
         delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
         fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState},
@@ -300,6 +301,36 @@ fn records_are_deleted_once_the_follower_has_deleted_them_too() {
     pair.follow_as(follower, -1, 1..1);
     let told = pair.cluster.finish(asked).topics.remove(0).partitions.remove(0);
     assert_eq!((told.error_code, told.low_watermark), (GOOD, 1));
+}
+
+#[test]
+fn deleted_records_do_not_return_if_the_only_replica_moves_meanwhile() {
+    let mut pair = Pair::new(&[]);
+    let produced = pair.produce("a");
+    let (controller, leader, follower) = (pair.controller, pair.leader, pair.follower);
+    // The follower has got the record, and is silent for so long that the leader no longer waits for it.
+    pair.follow(0);
+    let mut pair = pair.until_in_sync(&[leader]);
+    pair.cluster.finish(produced);
+    let (id, old) = (pair.cluster.members[follower].id, pair.cluster.members[leader].id);
+    let partitions = vec![ReassignablePartition { partition_index: 0, replicas: Some(vec![id]) }];
+    let topics = vec![ReassignableTopic { name: "t".into(), partitions }];
+    let moved = pair.cluster.ask(controller, 0, &AlterPartitionReassignmentsRequest { topics, ..Default::default() });
+    assert_eq!(moved.responses[0].partitions[0].error_code, GOOD);
+    let mut pair =
+        pair.until("all know of the move", |node| partition(node).is_some_and(|known| known.replicas[0] == id));
+
+    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: Offset(1) }];
+    let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
+    let told = pair.cluster.ask(leader, 2, &DeleteRecordsRequest { topics, timeout_ms: 100 });
+    assert_eq!(told.topics[0].partitions[0].error_code, GOOD);
+    // The response would tell it of the new start, but may be lost.
+    pair.follow_as(id, -1, 0..1);
+    (0..300).for_each(|_| pair.cluster.step());
+    let leader = partition(pair.cluster.node(controller)).expect("a partition").leader;
+    assert_eq!(leader, Some(old), "the new replica still has the record");
+    pair.follow_as(id, -1, 1..1);
+    pair.until("it has moved", |node| partition(node).is_some_and(|known| known.replicas == [id]));
 }
 
 #[test]

@@ -29,7 +29,7 @@ const ACTIVE: Option<Standing> = Some(Standing { broker_epoch: 1, is_active: tru
 /// A follower fetches from `offset`.
 fn fetch(leader: &mut Leader<&'static str>, replica: BrokerId, offset: i64, leader_end: i64, now: Monotonic) -> bool {
     let fetched = Fetched { replica, offset: Offset(offset), log_start: Offset(0), broker_epoch: 1, at: now };
-    leader.fetched(&fetched, Offset(leader_end), ACTIVE, LAG_MAX).expect("a replica").0
+    leader.fetched(&fetched, Offset::ZERO..Offset(leader_end), ACTIVE, LAG_MAX).expect("a replica").0
 }
 
 fn agreed(isr: &[BrokerId], partition_epoch: i32) -> Verdict {
@@ -153,7 +153,7 @@ pub(crate) fn fetches_of_strangers_and_of_a_former_life_are_refused() {
     let mut refused = |replica, broker_epoch, known| {
         let fetched = Fetched { replica, offset: Offset(2), log_start: Offset(0), broker_epoch, at: at(0) };
         let standing = Some(Standing { broker_epoch: known, is_active: true });
-        leader.fetched(&fetched, Offset(2), standing, LAG_MAX).err()
+        leader.fetched(&fetched, Offset::ZERO..Offset(2), standing, LAG_MAX).err()
     };
     assert_eq!(refused(BrokerId(9), 1, 1), Some(FetchRefused::NotAReplica));
     assert_eq!(refused(LEADER, 1, 1), Some(FetchRefused::NotAReplica));
@@ -185,7 +185,7 @@ fn who_deletes_records_waits_until_no_follower_has_them() {
     leader.wait_for_deletion(Offset(3), "deleted");
     let mut follow = |replica, log_start| {
         let fetched = Fetched { replica, offset: Offset(5), log_start: Offset(log_start), broker_epoch: 1, at: at(0) };
-        leader.fetched(&fetched, Offset(5), ACTIVE, LAG_MAX).expect("a replica");
+        leader.fetched(&fetched, Offset::ZERO..Offset(5), ACTIVE, LAG_MAX).expect("a replica");
         leader.pop_done()
     };
     assert_eq!(
@@ -292,7 +292,7 @@ impl World {
                 let (offset, broker_epoch) = (Offset(broker.log_end), broker.standing.broker_epoch);
                 let fetched = Fetched { replica: id, offset, log_start: Offset(0), broker_epoch, at: self.now };
                 let known = self.metadata[self.seen - 1].brokers.get(&id).copied();
-                if self.leader.fetched(&fetched, Offset(self.log_end), known, LAG_MAX).is_ok() {
+                if self.leader.fetched(&fetched, Offset::ZERO..Offset(self.log_end), known, LAG_MAX).is_ok() {
                     broker.log_end = self.log_end.min(broker.log_end + i64::from(*records));
                 }
             }
@@ -397,7 +397,7 @@ proptest! {
                     at: world.now,
                 };
                 let standing = Some(broker.standing);
-                prop_assert!(world.leader.fetched(&fetched, Offset(log_end), standing, LAG_MAX).is_ok());
+                prop_assert!(world.leader.fetched(&fetched, Offset::ZERO..Offset(log_end), standing, LAG_MAX).is_ok());
             }
             world.step(&Event::Propose(true));
             world.step(&Event::Answer);

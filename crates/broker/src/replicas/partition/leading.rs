@@ -182,13 +182,13 @@ impl Partition {
     ) -> Result<(Read, Follows), ReadError> {
         let lag_max = self.config.load().lag_max;
         let mut inner = self.warm(request);
-        let end = inner.log.end();
+        let log = inner.log.start()..inner.log.end();
         if let Some(leader) = inner.role.leader().filter(|_| bugs::on("other-records-count")) {
-            _ = leader.fetched(fetched, end, standing, lag_max);
+            _ = leader.fetched(fetched, log.clone(), standing, lag_max);
         }
         let read = inner.read(request)?;
         let leader = inner.role.leader().ok_or(ReadError::NotLeader)?;
-        let noted = leader.fetched(fetched, end, standing, lag_max);
+        let noted = leader.fetched(fetched, log, standing, lag_max);
         // The read has already checked that the follower is a replica.
         let (is_moved, proposes) =
             noted.map_err(|(FetchRefused::NotAReplica | FetchRefused::StaleBroker)| ReadError::NotLeader)?;
