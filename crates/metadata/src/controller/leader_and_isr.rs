@@ -4,7 +4,7 @@
 
 use protocol::types::{BrokerId, Uuid};
 
-use super::{Controller, Doubted, Outcome, partition_change::PartitionChange};
+use super::{Controller, Doubted, Outcome, partition_change::PartitionChange, unclean_recovery::has_elr};
 use crate::{
     MetadataRecord,
     config::{Overrides, ResourceType, table, value::Value},
@@ -103,7 +103,7 @@ impl Controller {
                 change.emptied = Some(broker);
                 change.isr.retain(|member| *member != broker);
                 // The ISR cannot be empty without eligible replicas. Any of the others may have the most records.
-                if change.isr.is_empty() && !self.image().features.has_elr() {
+                if change.isr.is_empty() && !has_elr(self.image(), partition) {
                     change.isr = partition.replicas.iter().copied().filter(|replica| *replica != broker).collect();
                 }
             }

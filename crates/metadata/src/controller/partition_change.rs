@@ -17,7 +17,11 @@ use protocol::{
     types::{BrokerId, Uuid},
 };
 
-use super::{Doubted, leader_and_isr::ElectionConfigs, unclean_recovery::is_isr_in_doubt};
+use super::{
+    Doubted,
+    leader_and_isr::ElectionConfigs,
+    unclean_recovery::{has_elr, is_isr_in_doubt},
+};
 use crate::{
     Image,
     image::{LeaderRecoveryState, PartitionImage, directory},
@@ -141,7 +145,7 @@ impl<'a> PartitionChange<'a> {
     }
 
     fn has_elr(&self) -> bool {
-        self.image.features.has_elr()
+        has_elr(self.image, self.partition)
     }
 
     /// Whether the broker is passed over in elections: it is doubted, and does not lead already.
@@ -225,7 +229,7 @@ impl<'a> PartitionChange<'a> {
         let mut candidates = preferred.into_iter().chain(&self.partition.leader).chain(&self.replicas);
         let clean = candidates.find(|&&broker| in_sync(broker) && self.can_lead(broker));
         let is_emptied = !self.has_elr() && self.emptied.is_some() && self.partition.leader.is_none();
-        if let Some(leader) = clean.filter(|_| !is_emptied && !is_isr_in_doubt(self.image, self.partition)) {
+        if let Some(leader) = clean.filter(|_| !is_emptied && !is_isr_in_doubt(self.partition)) {
             return Elected::Clean(*leader);
         }
         let is_nobody_eligible = self.has_elr() && elr.is_empty() && self.isr.is_empty();

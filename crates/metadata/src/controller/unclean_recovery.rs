@@ -161,12 +161,18 @@ fn is_leaderless(partition: &PartitionImage) -> bool {
     partition.leader.is_none() && partition.replicas.len() > 1
 }
 
-/// Whether the members of the ISR may have lost records. Only without the feature of eligible leader replicas, because
-/// then the last members stay in the ISR.
-pub(super) fn is_isr_in_doubt(image: &Image, partition: &PartitionImage) -> bool {
-    !image.features.has_elr()
+/// Whether the members of the ISR may have lost records. Only without eligible leader replicas do the last members stay
+/// in the ISR.
+pub(super) fn is_isr_in_doubt(partition: &PartitionImage) -> bool {
+    !partition.isr.is_empty()
         && is_leaderless(partition)
         && partition.leader_recovery_state == LeaderRecoveryState::Recovering
+}
+
+/// Whether the rules of eligible leader replicas apply to a partition. If the feature is switched while the partition
+/// has no leader, the rules that left it so apply until it has one: the others would misread its state.
+pub(super) fn has_elr(image: &Image, partition: &PartitionImage) -> bool {
+    partition.isr.is_empty() || image.features.has_elr() && !is_isr_in_doubt(partition)
 }
 
 impl Controller {
@@ -269,9 +275,9 @@ impl Controller {
         partition: &PartitionImage,
         sessions: &Sessions,
     ) -> bool {
-        let has_elr = self.image().features.has_elr();
+        let has_elr = has_elr(self.image(), partition);
         let nobody_is_eligible = partition.isr.is_empty() && partition.eligible_leader_replicas.is_empty();
-        if !(has_elr && nobody_is_eligible || is_isr_in_doubt(self.image(), partition)) {
+        if !(has_elr && nobody_is_eligible || is_isr_in_doubt(partition)) {
             return false;
         }
         let cluster = &self.image().cluster;

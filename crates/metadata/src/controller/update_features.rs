@@ -18,7 +18,7 @@ use protocol::{
     ErrorCode,
     messages::update_features::{UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse},
     sorted::SortedMap,
-    stored::metadata::{ConfigRecord, FeatureLevelRecord},
+    stored::metadata::{ConfigRecord, FeatureLevelRecord, PartitionChangeRecord},
 };
 
 pub use crate::image::features::KRAFT_VERSION;
@@ -184,6 +184,7 @@ impl Controller {
         if !request.validate_only {
             if updates.get(ELR_VERSION).is_some_and(|update| update.level > 0) {
                 self.make_min_isr_clusterwide(&mut records);
+                self.clear_stale_elr(&mut records);
             }
             records.extend(updates.values().map(|update| {
                 let name = update.feature.clone().into();
@@ -259,6 +260,28 @@ impl Controller {
         match voters.find(|id| *id != self.node_id && !cluster.controllers.contains_key(id)) {
             Some(controller) => Err(Reason::Unregistered { controller }),
             None => Ok(()),
+        }
+    }
+
+    /// Clears eligible replicas that remain from before the feature was switched off. Their leaders may have committed
+    /// records without them since.
+    fn clear_stale_elr(&self, records: &mut Vec<MetadataRecord>) {
+        if self.image().features.has_elr() {
+            return;
+        }
+        for topic in self.image().topics.iter() {
+            for (&partition_id, partition) in &topic.partitions {
+                if partition.leader.is_some() && !partition.eligible_leader_replicas.is_empty() {
+                    let (topic_id, eligible_leader_replicas) = (topic.id, Some(Vec::new()));
+                    let change = PartitionChangeRecord {
+                        topic_id,
+                        partition_id,
+                        eligible_leader_replicas,
+                        ..Default::default()
+                    };
+                    records.push(change.into());
+                }
+            }
         }
     }
 

@@ -2,6 +2,7 @@ use protocol::{
     messages::assign_replicas_to_dirs::{
         AssignReplicasToDirsRequest, RequestDirectoryData, RequestPartitionData, RequestTopicData,
     },
+    messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest},
     stored::metadata::FeatureLevelRecord,
     types::LeaderEpoch,
 };
@@ -286,6 +287,67 @@ fn without_eligible_replicas_logs_are_compared_too() {
     }
     let partition = world.partition("t", 0);
     assert_eq!((partition.leader, partition.isr), (Some(BrokerId(2)), ids(&[2])));
+}
+
+/// Switches eligible leader replicas on or off.
+fn switch(world: &mut World, is_on: bool) {
+    let (max_version_level, upgrade_type) = if is_on { (1, 1) } else { (0, 2) };
+    let feature = "eligible.leader.replicas.version".into();
+    let feature_updates = vec![FeatureUpdateKey { feature, max_version_level, upgrade_type, ..Default::default() }];
+    let response = world.ask(&UpdateFeaturesRequest { feature_updates, ..UpdateFeaturesRequest::default() });
+    assert!(response.error_code.is_none(), "{response:?}");
+}
+
+fn set_fenced(world: &mut World, id: i32, want_fence: bool) {
+    let request = BrokerHeartbeatRequest { want_fence, ..world.heartbeat_of(id) };
+    world.ask(&request);
+}
+
+#[test]
+fn the_last_replica_in_sync_leads_again_although_eligible_replicas_were_switched_meanwhile() {
+    for (is_on, replicas) in [(false, &[1, 2, 3][..]), (true, &[1, 2, 3]), (false, &[3]), (true, &[3])] {
+        let mut world = World::of(3);
+        switch(&mut world, !is_on);
+        world.create_on("t", &[replicas]);
+        (1..=3).for_each(|id| set_fenced(&mut world, id, true));
+        switch(&mut world, is_on);
+        set_fenced(&mut world, 1, false);
+        assert_eq!(leader(&world), None, "broker 1 may lack records; on: {is_on}");
+        set_fenced(&mut world, 3, false);
+        assert_eq!(leader(&world), Some(3), "{replicas:?}, on: {is_on}");
+    }
+}
+
+#[test]
+fn logs_are_compared_although_eligible_replicas_were_switched_meanwhile() {
+    for is_on in [true, false] {
+        let mut world = three("2");
+        switch(&mut world, !is_on);
+        (1..=3).for_each(|id| restart(&mut world, id));
+        switch(&mut world, is_on);
+        // Each broker that comes back causes an election.
+        set_fenced(&mut world, 1, true);
+        set_fenced(&mut world, 1, false);
+        for (id, offset) in [(1, 300), (2, 310), (3, 305)] {
+            assert_eq!(leader(&world), None, "on: {is_on}");
+            answer(&mut world, id, 0, offset);
+        }
+        assert_eq!(leader(&world), Some(2), "on: {is_on}");
+    }
+}
+
+#[test]
+fn a_replica_is_not_eligible_because_it_was_before_the_feature_was_switched_off() {
+    let mut world = three("2");
+    (1..=2).for_each(|id| set_fenced(&mut world, id, true));
+    assert_eq!(world.partition("t", 0).eligible_leader_replicas, ids(&[2]));
+    switch(&mut world, false);
+    // From now on, broker 3 commits records alone.
+    world.set("t", "min.insync.replicas", "1");
+    switch(&mut world, true);
+    set_fenced(&mut world, 3, true);
+    set_fenced(&mut world, 2, false);
+    assert_eq!(leader(&world), None);
 }
 
 #[test]
