@@ -395,7 +395,7 @@ impl Coordinator for GroupCoordinator {
             Body::ConsumerGroupDescribe(ids) => self.consumer_describe(token, &caller, ids),
             Body::ShareGroupHeartbeat(request) => self.share_heartbeat(now, token, &caller, &request),
             Body::ShareGroupDescribe(ids) => self.share_describe(token, &caller, &ids),
-            Body::Share(group, body) => self.share_offsets(token, caller.topics, &group, &body),
+            Body::Share(group, body) => self.share_offsets(now, token, caller.topics, &group, &body),
             Body::StreamsGroupHeartbeat(request) => self.streams_heartbeat(now, token, &caller, request),
             Body::StreamsGroupDescribe(ids) => self.streams_describe(token, &caller, ids),
         }

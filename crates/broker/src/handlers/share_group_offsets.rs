@@ -273,22 +273,24 @@ pub fn alter(
             shares.ask(key, Body::Initialize { state_epoch, start: *start }, now)
         });
         Gather::reply(tickets, |results| results).then(now, move |results, now| {
-            let mut done = Topics::new();
+            let (mut done, mut undone) = (Topics::new(), Topics::new());
             for ((id, index, _), result) in starts.iter().zip(results) {
                 let Some(topic) = responses.iter_mut().find(|topic| topic.topic_id == *id) else { continue };
-                if result.error.is_none() {
-                    let name = Arc::<str>::from(&*topic.topic_name.to_text());
-                    done.entry(*id).or_insert_with(|| (name, SortedSet::new())).1.insert(*index);
-                }
+                let name = Arc::<str>::from(&*topic.topic_name.to_text());
+                let topics = if result.error.is_none() { &mut done } else { &mut undone };
+                topics.entry(*id).or_insert_with(|| (name, SortedSet::new())).1.insert(*index);
                 let partition = topic.partitions.iter_mut().find(|of| of.partition_index == *index);
                 if let (Some(partition), false) = (partition, result.error.is_none()) {
                     partition.error_code = result.error;
                     partition.error_message = result.message.map(Into::into);
                 }
             }
-            let noted = groups.ask_share(&group_id, ShareBody::Initialized { topics: &done, is_done: true }, now);
-            noted
-                .map(move |_| AlterShareGroupOffsetsResponse { responses, ..AlterShareGroupOffsetsResponse::default() })
+            let note = |topics, is_done| groups.ask_share(&group_id, ShareBody::Initialized { topics, is_done }, now);
+            all(vec![note(&done, true), note(&undone, false)]).map(move |noted| match noted[0] {
+                // The coordinator would initialize new partitions again, without these offsets.
+                ShareResponse::Refused(error, message) => failed(error, message),
+                _ => AlterShareGroupOffsetsResponse { responses, ..AlterShareGroupOffsetsResponse::default() },
+            })
         })
     })
 }

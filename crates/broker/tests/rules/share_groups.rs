@@ -3,6 +3,9 @@
 use protocol::{
     ErrorCode,
     messages::{
+        alter_share_group_offsets::{
+            AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+        },
         delete_groups::DeleteGroupsRequest,
         describe_share_group_offsets::{
             DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
@@ -257,4 +260,30 @@ fn a_share_group_is_deleted_with_what_it_has_read() {
     assert_eq!(delete(), ErrorCode::GROUP_ID_NOT_FOUND);
     let mut member = s.join("one");
     assert_eq!(s.get(&mut member).0, strings(&["a"]), "a new group begins again");
+}
+
+#[test]
+fn a_partition_is_read_although_the_reset_of_its_offset_has_failed() {
+    // One broker is too few for the topic of the share coordinators.
+    let s = Sharing::with("earliest", &[("share.coordinator.state.topic.replication.factor", "3")], &[]);
+    s.node.produced("t", batch(&["a"]));
+    let partitions = vec![AlterShareGroupOffsetsRequestPartition { partition_index: 0, start_offset: Offset(1) }];
+    let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions }];
+    let response = s.node.ask(0, &AlterShareGroupOffsetsRequest { group_id: "s".into(), topics });
+    assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
+    s.node.topic("__share_group_state", 1, &[]);
+    let mut member = s.join("one");
+    assert_eq!(s.get(&mut member).0, strings(&["a"]));
+}
+
+#[test]
+fn a_partition_is_read_although_the_administrator_has_gone_during_the_reset_of_its_offset() {
+    let s = Sharing::new("earliest");
+    s.node.produced("t", batch(&["a"]));
+    let partitions = vec![AlterShareGroupOffsetsRequestPartition { partition_index: 0, start_offset: Offset(0) }];
+    let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions }];
+    assert!(s.node.start(0, &AlterShareGroupOffsetsRequest { group_id: "s".into(), topics }).is_waiting());
+    (0..100).for_each(|_| s.node.pass_ms(1000));
+    let mut member = s.join("one");
+    assert_eq!(s.get(&mut member).0, strings(&["a"]));
 }

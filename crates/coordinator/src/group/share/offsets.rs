@@ -20,10 +20,10 @@ use protocol::{
         delete_share_group_offsets::DeleteShareGroupOffsetsResponseTopic,
     },
     sorted::SortedSet,
-    types::{Offset, Str, Uuid},
+    types::{Now, Offset, Str, Uuid},
 };
 
-use super::{Refusal, records};
+use super::{Refusal, look_again, records};
 use crate::{
     group::{
         Change, ClusterMetadata, GroupCoordinator, Outcome, Response, sent,
@@ -35,6 +35,9 @@ use crate::{
     },
     runtime::Token,
 };
+
+/// A change of offsets has its result within this time. Initializing its partitions earlier could undo it.
+const ALTER_MS: u64 = 60_000;
 
 /// A task for the share coordinators.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -142,6 +145,7 @@ impl GroupCoordinator {
     /// Handles a request about what a share group has read.
     pub(in crate::group) fn share_offsets(
         &self,
+        now: Now,
         token: Token,
         topics: &dyn ClusterMetadata,
         group: &Str<'_>,
@@ -206,6 +210,10 @@ impl GroupCoordinator {
         let mut outcome = Outcome::answer(token, Response::Share(response));
         if tracked != before {
             outcome.records.push(records::tracked(&id, &tracked));
+            if matches!(body, ShareBody::Alter(_)) {
+                // The caller reports no result if its client goes away.
+                outcome.changes.push(look_again(&id, now, self.config.share_retry_ms.max(ALTER_MS)));
+            }
             outcome.changes.push(Change::ShareSettled(id, None));
         }
         outcome
