@@ -19,7 +19,7 @@ use crate::{
     replicas::{
         cleaner, fetcher, mover,
         partition::Partition,
-        remote::{copier, expirer},
+        remote::{copier, expirer, reader},
     },
     shares::persister::Reach,
 };
@@ -223,7 +223,7 @@ pub const LIST: &[Work] = &[
     // Looks for copies in the remote store, before their segments leave the disk.
     Work {
         name: "remote-inspector",
-        workers: |node| usize::from(node.replicas.remote.is_on()),
+        workers: |node| node.replicas.remote.threads(&node.replicas, copier::WORKERS),
         new: |_| Box::new(Plain(|node, now| node.replicas.remote.inspect_next(&node.replicas, now))),
         notify: |node| &node.replicas.remote.inspecting,
     },
@@ -237,7 +237,7 @@ pub const LIST: &[Work] = &[
     // Opens copies for readers.
     Work {
         name: "remote-opener",
-        workers: |node| node.replicas.remote.threads(&node.replicas, "remote.log.reader.threads"),
+        workers: |node| node.replicas.remote.threads(&node.replicas, reader::WORKERS),
         new: |_| Box::new(Plain(|node, now| node.replicas.remote.open_next(&node.replicas, now))),
         notify: |node| &node.replicas.remote.opening,
     },

@@ -15,6 +15,7 @@
 //! - [`reader`]: finds records in copies, which [`open_copies`] keeps open.
 //! - [`tier_state`]: lets followers begin behind what only the store has.
 //! - [`folder`]: the store.
+//! - [`turns`]: keeps slow partitions from occupying all workers.
 //! - [`quota`]: limits on the bytes that are copied and read.
 //! - [`activity`]: what was done there, for the metrics, and what fails.
 //! - [`outlook`]: how long the disks last while something fails.
@@ -49,8 +50,9 @@ pub mod metadata;
 mod open_copies;
 pub mod outlook;
 mod quota;
-mod reader;
+pub(crate) mod reader;
 mod tier_state;
+mod turns;
 
 use activity::Activity;
 use copier::Copier;
@@ -59,6 +61,7 @@ use folder::{CopyName, Folder, Traces};
 use inspector::Inspector;
 use metadata::Progress;
 use open_copies::OpenCopies;
+pub use open_copies::Wanted;
 use outlook::Outlook;
 use quota::Reads;
 pub(super) use reader::Searched;
@@ -142,7 +145,7 @@ pub struct Remote {
     pub opening: Notify,
     /// Wakes a worker that copies segments.
     pub copying: Arc<Notify>,
-    /// Wakes the worker that looks for copies in the store.
+    /// Wakes a worker that looks for copies in the store.
     pub inspecting: Notify,
     /// Wakes a worker that deletes copies.
     pub expiring: Arc<Notify>,

@@ -1,166 +1,30 @@
 //! Tiered topics whose store is on another machine: the bytes of a copy have to be fetched before they are read.
 
-use std::{
-    io::{self, IoSlice},
-    ops::Range,
-    os::fd::BorrowedFd,
-    path::Path,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-};
+use std::{collections::VecDeque, sync::Arc};
 
-use parking_lot::Mutex;
-use protocol::{ErrorCode, messages::fetch::FetchRequest};
-use storage::{
-    Disk,
-    disk::{
-        DiskError, DiskFile, DiskLock, Entry, FaultDisk, FileSystem, LockError, MountedDisk, Open, Result as DiskResult,
-    },
+use protocol::{
+    ErrorCode,
+    messages::fetch::{FetchPartition, FetchRequest},
 };
 
 use crate::{
-    batches::{batch, timed},
+    batches::{batch, parse, timed},
+    far_store::{Cache, FarStore},
     node::TestNode,
-    requests::{START, config, fetch_partition, fetch_request, format_dirs, only_fetched},
-    tiers::{SETTINGS, TIERED, numbers, read, settle},
+    requests::{bytes, fetch_partition, fetch_request, fetched, only_fetched, produce_request},
+    tiers::{TIERED, numbers, read, settle},
 };
 
-/// A disk that reads nothing that was not brought in, and nothing more than that.
-#[derive(Debug)]
-struct FarDisk {
-    disk: FaultDisk,
-    is_away: Arc<AtomicBool>,
-}
-
-#[derive(Debug)]
-struct FarFile {
-    file: Arc<dyn DiskFile>,
-    here: Mutex<Vec<Range<u64>>>,
-    is_away: Arc<AtomicBool>,
-}
-
-impl FarFile {
-    fn has(&self, position: u64, len: u64) -> bool {
-        self.here.lock().iter().any(|range| range.start <= position && position + len <= range.end)
-    }
-}
-
-impl DiskFile for FarFile {
-    fn write_at(&self, position: u64, parts: &mut [IoSlice<'_>]) -> DiskResult<()> {
-        self.file.write_at(position, parts)
-    }
-
-    fn read_at(&self, position: u64, buffer: &mut [u8]) -> DiskResult<usize> {
-        let len = buffer.len() as u64;
-        if self.has(position, len) {
-            self.file.read_at(position, buffer)
-        } else {
-            Err(DiskError::far(self.path(), position..position + len))
-        }
-    }
-
-    fn size(&self) -> DiskResult<u64> {
-        self.file.size()
-    }
-
-    fn sync(&self) -> DiskResult<()> {
-        self.file.sync()
-    }
-
-    fn truncate(&self, size: u64) -> DiskResult<()> {
-        self.file.truncate(size)
-    }
-
-    fn allocate(&self, size: u64) -> DiskResult<()> {
-        self.file.allocate(size)
-    }
-
-    fn fd(&self) -> Option<BorrowedFd<'_>> {
-        None
-    }
-
-    fn path(&self) -> &Path {
-        self.file.path()
-    }
-
-    fn near(self: Arc<Self>, position: u64, len: u64) -> Option<Arc<dyn DiskFile>> {
-        self.has(position, len).then(|| Arc::clone(&self.file))
-    }
-
-    fn bring_in(&self, position: u64, len: u64) -> DiskResult<()> {
-        if self.is_away.load(Ordering::Relaxed) {
-            return Err(DiskError::new("read", self.path(), io::ErrorKind::TimedOut));
-        }
-        self.here.lock().push(position..position + len);
-        Ok(())
-    }
-}
-
-impl Disk for FarDisk {
-    fn open(&self, path: &Path, open: Open) -> DiskResult<Arc<dyn DiskFile>> {
-        let file = self.disk.open(path, open)?;
-        Ok(Arc::new(FarFile { file, here: Mutex::default(), is_away: Arc::clone(&self.is_away) }))
-    }
-
-    fn list(&self, dir: &Path) -> DiskResult<Vec<Entry>> {
-        self.disk.list(dir)
-    }
-
-    fn size(&self, path: &Path) -> DiskResult<u64> {
-        self.disk.size(path)
-    }
-
-    fn create_dir(&self, dir: &Path) -> DiskResult<()> {
-        self.disk.create_dir(dir)
-    }
-
-    fn remove_dir(&self, dir: &Path) -> DiskResult<()> {
-        self.disk.remove_dir(dir)
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> DiskResult<()> {
-        self.disk.rename(from, to)
-    }
-
-    fn unlink(&self, path: &Path) -> DiskResult<()> {
-        self.disk.unlink(path)
-    }
-
-    fn sync_dir(&self, dir: &Path) -> DiskResult<()> {
-        self.disk.sync_dir(dir)
-    }
-
-    fn file_system(&self, path: &Path) -> DiskResult<Box<dyn FileSystem>> {
-        self.disk.file_system(path)
-    }
-
-    fn space(&self, path: &Path) -> DiskResult<(u64, u64)> {
-        self.disk.space(path)
-    }
-
-    fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
-        self.disk.lock(path)
-    }
-}
-
-/// A node with a store that is far away, and the switch that takes it away altogether. Its topic `t` has ten batches in
-/// each segment.
-fn node() -> (TestNode, Arc<AtomicBool>) {
-    let (disk, is_away) = (FaultDisk::new(1), Arc::new(AtomicBool::new(false)));
-    let settings = SETTINGS.iter().copied().collect();
-    format_dirs(&disk, &config(&settings));
-    let far = FarDisk { disk: disk.clone(), is_away: Arc::clone(&is_away) };
-    let used = MountedDisk::new(Arc::new(disk.clone()), Path::new("/archive"), Arc::new(far));
-    let node = TestNode::open_on(Arc::new(used), disk, settings, START).expect("a new node opens");
+/// A node with a store that is far away. Its topic `t` has ten batches in each segment.
+fn node() -> (TestNode, Arc<FarStore>) {
+    let (node, store) = FarStore::node(&[]);
     let size = batch(&["00"]).len() * 10;
     let configs = TIERED.map(|(name, value)| match name {
         "internal.segment.bytes" => (name, &*size.to_string().leak()),
         _ => (name, value),
     });
     node.topic("t", 1, &configs);
-    (node, is_away)
+    (node, store)
 }
 
 #[test]
@@ -189,7 +53,7 @@ fn a_search_by_time_fetches_what_it_needs() {
 
 #[test]
 fn a_consumer_gets_an_error_while_the_store_is_away_and_goes_on_afterwards() {
-    let (node, is_away) = node();
+    let (node, store) = node();
     for at in 10..35 {
         node.produced("t", batch(&[&at.to_string()]));
     }
@@ -198,8 +62,49 @@ fn a_consumer_gets_an_error_while_the_store_is_away_and_goes_on_afterwards() {
         let request = fetch_request(&[("t", &[fetch_partition(0, 2)])]);
         only_fetched(node.ask(12, &FetchRequest { max_wait_ms: 500, min_bytes: 1, ..request })).error_code
     };
-    is_away.store(true, Ordering::Relaxed);
+    *store.refused.lock() = Some(("read", ""));
     assert_eq!(fetch(), ErrorCode::KAFKA_STORAGE_ERROR);
-    is_away.store(false, Ordering::Relaxed);
+    *store.refused.lock() = None;
     assert_eq!((fetch(), read(&node, 0, 0)), (ErrorCode::NONE, numbers(10..35)));
+}
+
+#[test]
+fn a_slow_consumer_of_many_partitions_downloads_about_what_it_reads() {
+    const PARTITIONS: i32 = 24;
+    // Java's consumer and fetch sessions put a partition last once it has returned records. librdkafka begins each
+    // fetch with the next partition.
+    for is_java in [true, false] {
+        let (node, store) = FarStore::node(&[]);
+        let size = batch(&["a"]).len();
+        let segment = ("internal.segment.bytes", &*(4 * size).to_string().leak());
+        node.topic("t", PARTITIONS, &[TIERED[0], segment, TIERED[2], TIERED[3]]);
+        let batches: Vec<_> = (0..PARTITIONS).map(|index| ("t", index, batch(&["a"]))).collect();
+        (0..9).for_each(|_| _ = node.ask(9, &produce_request(1, &batches)));
+        settle(&node);
+        assert_eq!(node.segments("t"), [8]);
+        *store.cache.lock() = Some(Cache::of(12));
+
+        let partition = |index| FetchPartition { partition_max_bytes: size as i32, ..fetch_partition(index, 0) };
+        let (mut wanted, mut read) = ((0..PARTITIONS).map(partition).collect::<VecDeque<_>>(), 0);
+        while !wanted.is_empty() {
+            let request = fetch_request(&[("t", wanted.make_contiguous())]);
+            let request = FetchRequest { max_wait_ms: 500, max_bytes: 3 * size as i32, ..request };
+            for data in fetched(node.ask(12, &request)) {
+                assert_eq!(data.error_code, ErrorCode::NONE);
+                let records = bytes(&data);
+                let Some(next) = parse(&records).last().map(|batch| batch.next_offset()) else { continue };
+                read += records.len() as u64;
+                let at = wanted.iter().position(|one| one.partition == data.partition_index).expect("it was asked");
+                wanted[at].fetch_offset = next;
+                if is_java {
+                    wanted.make_contiguous()[at..].rotate_left(1);
+                }
+            }
+            wanted.retain(|one| one.fetch_offset.0 < 8);
+            wanted.rotate_left(usize::from(!is_java && !wanted.is_empty()));
+            assert!(node.elapsed_ms() < 60_000, "the consumer waits too often");
+        }
+        let downloaded = store.cache.lock().as_ref().map_or(0, |cache| cache.downloaded);
+        assert!(downloaded < 2 * read, "{downloaded} bytes for {read}; like Java: {is_java}");
+    }
 }

@@ -8,6 +8,7 @@ extern crate milena_broker as broker;
 
 mod batches;
 mod cluster;
+mod far_store;
 mod node;
 mod requests;
 
@@ -33,6 +34,7 @@ mod groups;
 mod hostile;
 mod idempotence;
 mod joining;
+mod kafkas_tiers;
 mod known_bugs;
 mod list_offsets;
 mod log_dirs;
@@ -55,6 +57,7 @@ mod rights;
 mod roles;
 mod sessions;
 mod share_groups;
+mod slow_tiers;
 mod stopping;
 mod streams_groups;
 mod tiered_clusters;

@@ -58,6 +58,8 @@ pub(crate) struct TestNode {
     pub(crate) moves: Cell<usize>,
     /// What the node asks of itself as one broker of another is left to the test.
     pub(crate) keeps_own_requests: Cell<bool>,
+    /// The workers of this name are left to the test.
+    pub(crate) left_out: Cell<&'static str>,
     settings: Settings,
     peer: Peer,
     correlation_id: Cell<i32>,
@@ -140,6 +142,7 @@ impl TestNode {
             now: Cell::new(now),
             moves: Cell::new(usize::MAX),
             keeps_own_requests: Cell::new(false),
+            left_out: Cell::new(""),
             settings,
             peer,
             correlation_id: Cell::new(0),
@@ -234,7 +237,7 @@ impl TestNode {
             let is_left_out = |name| match name {
                 "mover" => self.moves.get() == 0,
                 "errands" => self.keeps_own_requests.get(),
-                _ => false,
+                _ => name == self.left_out.get(),
             };
             for (name, worker) in workers.iter_mut().filter(|(name, _)| !is_left_out(name)) {
                 match worker.step(&self.node, now, &mut |_, _, _| true) {

@@ -301,6 +301,17 @@ fn copies_keep_to_their_limit() {
     assert!((1..4).contains(&copies(&node)), "{} copies in 12 s", copies(&node));
 }
 
+#[test]
+fn copies_keep_to_their_limit_although_a_segment_takes_longer_than_all_windows() {
+    let limit = ("remote.log.manager.copy.max.bytes.per.second", "2");
+    let node = TestNode::with(&[&SETTINGS[..], &[limit]].concat());
+    node.topic("t", 1, &TIERED);
+    (0..12).for_each(|_| _ = node.produced("t", batch(&["a record"])));
+    (0..100).for_each(|_| node.pass_ms(1000));
+    // A batch has 76 bytes, which take 38 s.
+    assert_eq!(copies(&node), 3);
+}
+
 /// How many copies were under way at the same time, at most. The list has only one partition.
 fn copied_at_once(node: &TestNode) -> usize {
     let request = fetch_request(&[("__remote_log_metadata", &[fetch_partition(0, 0)])]);
@@ -423,7 +434,7 @@ pub(crate) fn copies_survive_a_power_cut_although_the_first_attempt_failed() {
 }
 
 /// The path of the copy that begins at `base`. There is one partition.
-fn copy_at(node: &TestNode, base: i64) -> PathBuf {
+pub(crate) fn copy_at(node: &TestNode, base: i64) -> PathBuf {
     let root = Path::new("/archive/kafka-tiered-storage");
     let dir = root.join(&node.disk.list(root).expect("the folder")[0].name);
     let mut names = node.disk.list(&dir).expect("its copies").into_iter().map(|file| file.name);

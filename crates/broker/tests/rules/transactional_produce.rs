@@ -113,7 +113,7 @@ fn answered(node: &TestNode, asked: Asked<ProduceRequest<'static>>) -> Partition
 }
 
 /// Has a transaction of producer 1 in `t-0` with one record.
-fn began(node: &TestNode, epoch: i16) -> i64 {
+pub(crate) fn began(node: &TestNode, epoch: i16) -> i64 {
     let asked = send(node, 12, epoch, 0);
     answer(node, &question(node).expect("the coordinator is asked"), ErrorCode::NONE);
     let produced = answered(node, asked);

@@ -179,6 +179,7 @@ impl Waiting {
             opens_copy: false,
         };
         let mut left = i64::from(self.max_bytes);
+        let (mut missing, mut room) = (Vec::new(), left);
         let rights = self.rights.as_ref().map(|rights| rights.renewed(replicas.published.image(), now));
         for (at, (slot, wanted)) in self.partitions.iter().enumerate() {
             if rights.as_ref().is_some_and(|rights| !may_read(rights, &wanted.topic)) {
@@ -219,6 +220,9 @@ impl Waiting {
                         last_fetched_epoch: wanted.last_fetched_epoch,
                     };
                     let mut read = read(&partition, wanted, &request);
+                    if let Some(wanted) = read.as_mut().ok().and_then(|read| read.missing.take()) {
+                        missing.push((wanted, request.max_bytes));
+                    }
                     // Limits may have left out records, and some followers have to fetch again to return to the ISR.
                     let again = read.as_ref().is_ok_and(|read| read.is_awaited || wanted.offset < read.end);
                     let follower = self.follower.filter(|id| replicas.is_limited_follower(&partition, *id));
@@ -234,6 +238,7 @@ impl Waiting {
                     let bytes = outcome.range.as_ref().map_or(0, |range| range.len as i64);
                     attempt.bytes += bytes;
                     left = (left - bytes).max(0);
+                    room -= if outcome.is_remote { bytes } else { 0 };
                     // An error of the store waits like a copy, or clients would ask again in a loop.
                     attempt.urgent |=
                         outcome.error != ErrorCode::NONE && !outcome.is_remote || outcome.diverging.epoch >= 0;
@@ -246,6 +251,7 @@ impl Waiting {
             };
             attempt.outcomes.push(outcome);
         }
+        replicas.remote.download(missing, room, now);
         if !attempt.is_enough(self) {
             self.look_ahead(&mut attempt);
         }

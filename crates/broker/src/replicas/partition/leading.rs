@@ -223,6 +223,7 @@ impl Partition {
                 aborted: Vec::new(),
                 is_awaited: false,
                 is_remote: false,
+                missing: None,
             },
         ))
     }

@@ -18,7 +18,7 @@ use storage::{
 };
 
 use super::{FetchWaiter, Inner, Partition, Role};
-use crate::replicas::remote::Searched;
+use crate::replicas::remote::{Searched, Wanted};
 
 /// Which records a reader may see.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -86,9 +86,11 @@ pub struct Read {
     /// Whether the leader needs another fetch of this partition, even if no records arrive: the reader is a
     /// follower that may rejoin the ISR with one of its next fetches, or whose position the leader does not know yet.
     pub is_awaited: bool,
-    /// Whether the records are only in the remote store. Without `range`, a worker is opening the copy, and wakes the
-    /// readers then.
+    /// Whether the records are only in the remote store. Without `range`, a worker wakes the readers once it has
+    /// them.
     pub is_remote: bool,
+    /// What has to come from the remote store first. The reader has to ask for it.
+    pub missing: Option<Box<Wanted>>,
 }
 
 /// Why a reader gets nothing.
@@ -408,6 +410,7 @@ impl Inner {
                 is_awaited,
                 // The last stable offset is in a copy until the marker behind it is committed.
                 is_remote: request.offset < until,
+                missing: None,
             });
         }
         let max_bytes = u32::try_from(request.max_bytes.clamp(0, i64::from(i32::MAX))).expect("it is in range");
@@ -419,7 +422,17 @@ impl Inner {
             _ => Vec::new(),
         };
         let range = found.map(|found| found.range);
-        Ok(Read { high_watermark, last_stable, log_start, end: until, range, aborted, is_awaited, is_remote: false })
+        Ok(Read {
+            high_watermark,
+            last_stable,
+            log_start,
+            end: until,
+            range,
+            aborted,
+            is_awaited,
+            is_remote: false,
+            missing: None,
+        })
     }
 
     /// See [`Read::is_awaited`]. The leader notes a follower's position when a request arrives. If the partition

@@ -29,7 +29,7 @@ impl Cause {
             }
             Self::List => ["the list of copies cannot be used", "the list of copies is back"],
             Self::Copying => [
-                "nothing is copied to the remote store, and the disk keeps everything",
+                "segments cannot be copied to the remote store, and the disk keeps them",
                 "copying to the remote store no longer fails",
             ],
             Self::Partition => ["a tiered partition is stuck", "no tiered partition is stuck any more"],

@@ -8,12 +8,14 @@
 //! Any worker can continue what another one has begun. So it does not matter which of them is woken when a record about
 //! a copy has been written.
 //!
+//! If a copy fails, only its partition pauses. All partitions pause only if the folder as a whole is out of reach.
+//!
 //! Source: Kafka `RemoteLogManager.RLMCopyTask`.
 
-use std::{collections::VecDeque, sync::Arc, task::Poll, task::Waker};
+use std::{sync::Arc, task::Poll, task::Waker};
 
 use protocol::{
-    sorted::{SortedMap, SortedSet},
+    sorted::SortedMap,
     types::{Monotonic, Now},
 };
 use replication::remote_log::{Copy, PartitionKey, Record, State};
@@ -24,6 +26,7 @@ use super::{
     activity::Cause,
     folder::{CopyName, Folder, StoreError},
     quota::{self, Limit, Quota},
+    turns::Turns,
 };
 use crate::{
     answer::{Broken, Ticket},
@@ -34,15 +37,15 @@ use crate::{
 /// The config with the number of workers.
 pub(crate) const WORKERS: &str = "remote.log.manager.copier.thread.pool.size";
 
-/// The bytes of the segments that are copied at once; a single one may be larger. Large ones side by side would all
-/// take longer, and an object store needs room for as much in the first log directory.
-const AT_ONCE_MAX: u64 = 1 << 30;
-
-/// The pause after the store has failed.
+/// The pause of a partition after its copy has failed.
 const REST_MS: u64 = 10_000;
 
-/// The pause while the list of copies is being read.
-const LIST_REST_MS: u64 = 1_000;
+/// Partitions that have failed several times in a row try again one after the other, this far apart. Each try leaves a
+/// record in the list of copies, and thousands of partitions may fail for days.
+const RETRY_GAP_MS: u64 = 1_000;
+
+/// The pause while the list of copies is being read, or other copies may need the room in the folder.
+const SHORT_REST_MS: u64 = 1_000;
 
 /// A segment that is being copied.
 struct Task {
@@ -59,14 +62,18 @@ struct Task {
 pub(super) struct Copier {
     /// Copies that wait until a record about them has been written.
     tasks: Vec<Task>,
-    /// The partitions with a copy under way, and the bytes of the segment.
-    busy: SortedMap<PartitionKey, u64>,
-    /// The partitions that may have a segment to copy. They take turns, so that one that fails or is written quickly
-    /// does not hold up the others.
-    queue: VecDeque<PartitionKey>,
+    /// The partitions that may have a segment to copy. A turn lasts until the copy is complete.
+    turns: Turns,
+    /// The bytes of the segments that are being copied.
+    bytes: u64,
     /// When to put all partitions into the queue again.
     due: Monotonic,
+    /// Until when all partitions pause.
     rests_until: Monotonic,
+    /// Until when those pause that have failed.
+    retries_at: SortedMap<PartitionKey, Monotonic>,
+    /// The latest of these times, of partitions that have failed several times.
+    last_retry: Monotonic,
     quota: Quota,
 }
 
@@ -81,11 +88,37 @@ impl Copier {
         Some((self.tasks.swap_remove(at), outcome))
     }
 
-    /// Ends a copy, so that the next segment of its partition can follow.
-    fn end(&mut self, key: PartitionKey, rests_until: Monotonic) {
-        self.busy.remove(&key);
-        self.queue.push_back(key);
-        self.rests_until = rests_until;
+    /// Ends a copy that is complete, so that the next segment of its partition can follow.
+    fn complete(&mut self, key: PartitionKey, size: u64, now: Monotonic) {
+        self.bytes -= size;
+        self.turns.end(key, false);
+        self.turns.enqueue(key);
+        let soon = now.plus_ms(REST_MS);
+        if self.retries_at.remove(&key).is_some() && self.last_retry > soon {
+            // The store is probably back for the others, too.
+            self.retries_at.values_mut().for_each(|at| *at = soon.min(*at));
+            self.last_retry = soon;
+        }
+    }
+
+    /// Ends a copy that is not complete.
+    fn give_up(&mut self, key: PartitionKey, size: u64) {
+        self.bytes -= size;
+        // Otherwise a partition that the store refuses would use up the limit of all.
+        self.quota.refund(size);
+        self.turns.end(key, self.retries_at.contains_key(&key));
+        self.turns.enqueue(key);
+    }
+
+    /// The same, and lets its partition pause.
+    fn fail(&mut self, key: PartitionKey, size: u64, now: Monotonic) {
+        let mut at = now.plus_ms(REST_MS);
+        if self.retries_at.contains_key(&key) {
+            at = at.max(self.last_retry.plus_ms(RETRY_GAP_MS));
+            self.last_retry = at;
+        }
+        self.retries_at.insert(key, at);
+        self.give_up(key, size);
     }
 }
 
@@ -104,14 +137,15 @@ impl Remote {
             match outcome {
                 Ok(()) => self.continue_copy(folder, replicas, task, now),
                 // The metadata topic was deleted.
-                Err(Broken) => self.copier.lock().end(task.copy.key, now.mono),
+                Err(Broken) => self.copier.lock().give_up(task.copy.key, task.segment.info.size),
             }
             return Step::Again;
         }
         if now.mono < copier.rests_until {
             return Step::Rest(copier.rests_until);
         }
-        if copier.busy.len() >= self.threads(replicas, WORKERS) {
+        let workers = self.threads(replicas, WORKERS);
+        if copier.turns.under_way() >= workers {
             return Step::Wait;
         }
         let limit = Limit::of(replicas, quota::COPY);
@@ -123,70 +157,84 @@ impl Remote {
         let interval_ms = self.interval_ms(replicas);
         if copier.due <= now.mono {
             copier.due = now.mono.plus_ms(interval_ms);
-            let queued: SortedSet<_> = copier.queue.iter().chain(copier.busy.keys()).copied().collect();
-            let keys = replicas.tiered().into_iter().map(|partition| partition.key());
-            copier.queue.extend(keys.filter(|key| !queued.contains(key)));
+            replicas.tiered().iter().for_each(|partition| _ = copier.turns.enqueue(partition.key()));
         }
-        let Some((partition, segment)) = self.next_to_copy(replicas, &mut copier, now) else {
-            if copier.busy.is_empty() {
+        let Some((partition, segment)) = self.next_to_copy(replicas, &mut copier, workers, now) else {
+            if copier.turns.under_way() == 0 && copier.retries_at.is_empty() {
                 // What failed before is copied by now, or is no longer for this node to copy.
                 self.activity.works(Cause::Copying);
             }
-            return Step::Rest(copier.due);
+            let retries = copier.retries_at.values().copied().filter(|at| *at > now.mono);
+            return Step::Rest(retries.fold(copier.due, Monotonic::min));
         };
         let (key, size) = (partition.key(), segment.info.size);
-        if !copier.busy.is_empty() && copier.busy.values().sum::<u64>() + size > AT_ONCE_MAX {
-            copier.queue.push_front(key);
-            return Step::Wait;
-        }
-        copier.busy.insert(key, size);
+        copier.bytes += size;
         if let Some(limit) = limit {
             copier.quota.spend(size, limit, now.mono);
         }
         let reserve = replicas.published.layers(&replicas.published.image()).long("milena.disk.reserve.bytes");
-        let room = copier.busy.values().sum::<u64>().saturating_add(u64::try_from(reserve).unwrap_or(0));
+        let reserve = u64::try_from(reserve).unwrap_or(0);
+        let room = copier.bytes.saturating_add(reserve);
         drop(copier);
-        let begun = folder
-            .claim(&self.traces_for(folder, key, now.mono), true)
+        let claimed = folder.claim(&self.traces_for(folder, key, now.mono), true);
+        let concerns_all =
+            claimed.as_ref().is_err_and(|error| !matches!(error, StoreError::Disk(_)) || !folder.is_there());
+        let begun = claimed
             .and_then(|()| folder.check_room(room))
             .and_then(|()| Ok(begin(replicas, &partition, segment, now)?));
         let is_list_behind = !self.progress.lock().is_up_to_date(now.mono);
         let mut copier = self.copier.lock();
-        match begun {
+        let rest_ms = match begun {
             Ok(task) => {
                 copier.tasks.push(task);
                 return Step::Again;
             }
             // The rest of the list may say that the folder is new, or that a copy was deleted.
             Err(StoreError::Unmounted { .. } | StoreError::Outdated { .. }) if is_list_behind => {
-                copier.end(key, now.mono.plus_ms(interval_ms.min(LIST_REST_MS)));
+                interval_ms.min(SHORT_REST_MS)
+            }
+            Err(StoreError::Full { free, .. }) if free >= size.saturating_add(reserve) => {
+                interval_ms.min(SHORT_REST_MS)
             }
             Err(error) => {
                 self.activity.copy_errors.add(1);
                 self.activity.store_fails(Cause::Copying, &error);
-                copier.end(key, now.mono.plus_ms(interval_ms));
+                if !concerns_all {
+                    copier.fail(key, size, now.mono);
+                    return Step::Again;
+                }
+                interval_ms
             }
-        }
+        };
+        copier.give_up(key, size);
+        copier.rests_until = now.mono.plus_ms(rest_ms);
         Step::Rest(copier.rests_until)
     }
 
-    /// The next segment that has no copy. Partitions without one leave the queue.
+    /// Begins the turn of the next partition with a segment that has no copy. Those without one leave the queue.
     fn next_to_copy(
         &self,
         replicas: &Replicas,
-        copier: &mut Copier,
+        Copier { turns, retries_at, .. }: &mut Copier,
+        workers: usize,
         now: Now,
     ) -> Option<(Arc<Partition>, SealedSegment)> {
         let is_next = |partition: &Arc<Partition>| {
             partition.config().copies() && partition.is_led() && self.known.lock().is_loaded(partition.key())
         };
-        let queued = std::iter::from_fn(|| copier.queue.pop_front());
-        queued.filter_map(|key| replicas.held(key)).filter(is_next).find_map(|partition| {
-            // The partition may have been opened after its copies were read.
-            self.show_copied(&partition);
-            let segment = partition.next_to_copy(now.wall)?;
-            Some((partition, segment))
-        })
+        loop {
+            let is_ready = |key, under_way| under_way == 0 && retries_at.get(&key).is_none_or(|at| *at <= now.mono);
+            let key = turns.begin(workers, is_ready)?;
+            if let Some(partition) = replicas.held(key).filter(is_next) {
+                // The partition may have been opened after its copies were read.
+                self.show_copied(&partition);
+                if let Some(segment) = partition.next_to_copy(now.wall) {
+                    return Some((partition, segment));
+                }
+            }
+            turns.end(key, false);
+            retries_at.remove(&key);
+        }
     }
 
     /// Continues a copy whose last record has been written.
@@ -196,9 +244,12 @@ impl Remote {
             tracing::debug!(copy = %task.copy, "copied a segment to the remote store");
             self.activity.copies.add(1);
             self.activity.copied_bytes.add(size);
-            self.activity.works(Cause::Copying);
-            // There may be more.
-            return self.copier.lock().end(key, now.mono);
+            let mut copier = self.copier.lock();
+            copier.complete(key, size, now.mono);
+            if copier.retries_at.is_empty() {
+                self.activity.works(Cause::Copying);
+            }
+            return;
         }
         if let Err(error) = folder.put(&task.copy, &task.segment, || self.traces_for(folder, key, now.mono)) {
             self.activity.copy_errors.add(1);
@@ -211,10 +262,12 @@ impl Remote {
                 && replicas.held(key).is_some_and(|partition| replicas.scrub_segment(&partition, task.segment.cursor));
             // Its topic may have been deleted meanwhile.
             if is_known || replicas.held(key).is_none() {
-                return self.copier.lock().end(key, now.mono);
+                return self.copier.lock().give_up(key, size);
             }
+            // Under the lock, or another worker could report in between that nothing fails.
+            let mut copier = self.copier.lock();
             self.activity.store_fails(Cause::Copying, &error);
-            return self.copier.lock().end(key, now.mono.plus_ms(REST_MS));
+            return copier.fail(key, size, now.mono);
         }
         let record = Record::Changed { id: task.copy.id, to: Some(State::Copied), at: now.wall };
         task.written = self.write(key, &task.copy.topic, &record, now);

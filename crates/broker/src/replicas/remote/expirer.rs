@@ -23,7 +23,7 @@ use protocol::{
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State};
 use storage::Checkpoint;
 
-use super::{Remote, activity::Cause, folder::CopyName};
+use super::{Remote, activity::Cause, folder::CopyName, turns::Turns};
 use crate::{
     answer::Ticket,
     pace::Step,
@@ -59,8 +59,12 @@ pub(super) struct Expirer {
     due: Monotonic,
     /// When to shorten the list of copies.
     trims_at: Monotonic,
-    /// Copies to delete. Each round replaces them, so retention goes on while the store fails.
+    /// Copies whose deletion has to be announced. Each round replaces them, so retention goes on while the store fails.
     doomed: VecDeque<(CopyName, Stage)>,
+    /// Copies whose files have to be deleted. Each round replaces them, too.
+    announced: SortedMap<PartitionKey, VecDeque<CopyName>>,
+    /// The partitions that have such copies.
+    turns: Turns,
     /// Copies that wait until a record about them has been written.
     tasks: Vec<(CopyName, Stage, Ticket<()>)>,
     /// The copies whose files workers are deleting now.
@@ -70,21 +74,45 @@ pub(super) struct Expirer {
 }
 
 impl Expirer {
+    /// Lets a worker delete the files of a copy.
+    fn delete(&mut self, copy: CopyName) {
+        if !self.failed.contains(&copy.key) {
+            self.turns.enqueue(copy.key);
+            self.announced.entry(copy.key).or_default().push_back(copy);
+        }
+    }
+
+    /// What to do next. All deletions are announced first: if this node dies, others know what is left to delete.
+    fn next(&mut self, workers: usize) -> Option<(CopyName, Stage)> {
+        if let Some(doomed) = self.doomed.pop_front() {
+            return Some(doomed);
+        }
+        loop {
+            let key = self.turns.begin(workers, |_, _| true)?;
+            if let Some(copy) = self.announced.get_mut(&key).and_then(VecDeque::pop_front) {
+                self.turns.enqueue(key);
+                return Some((copy, Stage::Delete));
+            }
+            self.announced.remove(&key);
+            self.turns.end(key, self.turns.failing.contains(&key));
+        }
+    }
+
     /// Notes which records have been written. Returns whether there were any.
     fn hear(&mut self, remote: &Remote, waker: &Waker) -> bool {
         let count = self.tasks.len();
-        let doomed = &mut self.doomed;
+        let mut announced = Vec::new();
         self.tasks.retain_mut(|(copy, stage, written)| {
             match (written.poll(waker), stage) {
                 (Poll::Pending, _) => return true,
                 (Poll::Ready(_), Stage::Delete) => remote.activity.deletions.add(1),
-                // First announce all: if this node dies, others know what is left to delete.
-                (Poll::Ready(Ok(())), _) => doomed.push_back((copy.clone(), Stage::Delete)),
+                (Poll::Ready(Ok(())), _) => announced.push(copy.clone()),
                 // The metadata topic was deleted.
                 (Poll::Ready(Err(_)), _) => {}
             }
             false
         });
+        announced.into_iter().for_each(|copy| self.delete(copy));
         self.tasks.len() < count
     }
 }
@@ -103,15 +131,12 @@ impl Remote {
         if self.has_news.swap(false, Ordering::Relaxed) || expirer.due <= now.mono {
             self.begin_round(&mut expirer, replicas, is_in_doubt, now);
         }
-        if expirer.tasks.len() + expirer.busy.len() >= self.threads(replicas, WORKERS) {
+        let workers = self.threads(replicas, WORKERS);
+        if expirer.tasks.len() + expirer.busy.len() >= workers {
             return Step::Rest(expirer.due);
         }
-        let Expirer { doomed, failed, due, .. } = &mut *expirer;
-        let has_turn = |(copy, stage): &(CopyName, Stage)| *stage != Stage::Delete || !failed.contains(&copy.key);
-        let Some((copy, stage)) = std::iter::from_fn(|| doomed.pop_front()).find(has_turn) else {
-            return Step::Rest(*due);
-        };
-        if !expirer.doomed.is_empty() {
+        let Some((copy, stage)) = expirer.next(workers) else { return Step::Rest(expirer.due) };
+        if !expirer.doomed.is_empty() || expirer.announced.values().any(|copies| !copies.is_empty()) {
             // Another worker may be idle.
             self.expiring.notify_one();
         }
@@ -125,10 +150,12 @@ impl Remote {
             let deleted = folder.delete(&copy, || self.traces_for(folder, copy.key, now.mono));
             expirer = self.expirer.lock();
             expirer.busy.remove(&copy.id);
+            expirer.turns.end(copy.key, deleted.is_err());
             if let Err(error) = deleted {
                 self.activity.deletion_errors.add(1);
                 self.activity.store_fails(Cause::Deleting, &error);
                 expirer.failed.insert(copy.key);
+                expirer.announced.remove(&copy.key);
                 return Step::Again;
             }
             tracing::debug!(%copy, "deleted a copy from the remote store");
@@ -142,17 +169,25 @@ impl Remote {
     fn begin_round(&self, expirer: &mut Expirer, replicas: &Replicas, is_in_doubt: bool, now: Now) {
         expirer.due = now.mono.plus_ms(self.interval_ms(replicas));
         if is_in_doubt {
-            return expirer.doomed.retain(|(_, stage)| *stage == Stage::Delete);
+            return expirer.doomed.clear();
         }
         if std::mem::take(&mut expirer.failed).is_empty() && expirer.busy.is_empty() {
             self.activity.works(Cause::Deleting);
         }
         let under_way: SortedSet<Uuid> =
             expirer.tasks.iter().map(|(copy, ..)| copy.id).chain(expirer.busy.iter().copied()).collect();
-        let mut doomed = self.find_unneeded(replicas, now);
-        doomed.retain(|(copy, _)| !under_way.contains(&copy.id));
-        doomed.sort_by_key(|(_, stage)| *stage == Stage::Delete);
-        expirer.doomed = doomed.into();
+        expirer.doomed.clear();
+        expirer.announced.clear();
+        let mut unneeded = SortedSet::new();
+        for (copy, stage) in self.find_unneeded(replicas, now) {
+            unneeded.insert(copy.key);
+            match stage {
+                _ if under_way.contains(&copy.id) => {}
+                Stage::Delete => expirer.delete(copy),
+                Stage::Announce | Stage::AnnounceIfOff => expirer.doomed.push_back((copy, stage)),
+            }
+        }
+        expirer.turns.failing.retain(|key| unneeded.contains(key));
         if expirer.trims_at <= now.mono {
             expirer.trims_at = now.mono.plus_ms(TRIM_EVERY_MS);
             self.trim(replicas);

@@ -5,14 +5,12 @@
 //! keeps a segment until it has seen the copy. If the copy is missing, it does not count here, and a leader makes
 //! another.
 //!
-//! At every interval, the same worker checks the folder, and collects what keeps single partitions from working. So
+//! At every interval, one of the same workers checks the folder, and collects what keeps single partitions from working. So
 //! operators learn of a failure before a consumer does.
-
-use std::sync::Arc;
 
 use protocol::{
     bugs,
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{Monotonic, Now, Offset, Timestamp},
 };
 use replication::remote_log::{Copies, PartitionKey, State};
@@ -21,73 +19,108 @@ use storage::Obstacle;
 use super::{
     Remote,
     activity::Cause,
+    copier,
     folder::{Folder, StoreError},
+    turns::Turns,
 };
 use crate::{
     pace::Step,
     replicas::{Replicas, partition::Partition},
 };
 
-/// The state of the worker.
+/// What the workers share.
 #[derive(Default)]
 pub(super) struct Inspector {
     /// When to look at all partitions again.
     due: Monotonic,
-    /// Partitions to look at, and up to where their segments are due to leave, if that is known.
-    wanted: SortedMap<PartitionKey, Option<Offset>>,
+    /// The partitions to look at.
+    turns: Turns,
+    /// Up to where the segments of some of them are due to leave.
+    untils: SortedMap<PartitionKey, Offset>,
+    /// The partitions that may have lost any of their copies.
+    doubted: SortedSet<PartitionKey>,
     /// Whether a look at all partitions is under way, and nothing was wrong so far.
     is_all_well: bool,
     /// What [`Folder::vouched_for`] returned last.
     vouched_for: Option<Timestamp>,
-    /// When the step began that is under way.
-    pub(super) asks_since: Option<Monotonic>,
+    /// When the steps began that are under way, by partition. The one without a partition checks the folder.
+    asks_since: SortedMap<Option<PartitionKey>, Monotonic>,
+}
+
+impl Inspector {
+    /// When the oldest step began that is under way.
+    pub(super) fn asks_since(&self) -> Option<Monotonic> {
+        self.asks_since.values().min().copied()
+    }
+
+    fn want(&mut self, key: PartitionKey) {
+        self.untils.remove(&key);
+        self.turns.enqueue(key);
+    }
 }
 
 impl Remote {
-    /// Lets the worker look at a partition soon.
+    /// Lets a worker look at a partition soon.
     pub(super) fn inspect(&self, key: PartitionKey) {
-        self.inspector.lock().wanted.insert(key, None);
+        self.inspector.lock().want(key);
         self.inspecting.notify_one();
     }
 
     /// Looks for the next copy.
     pub(crate) fn inspect_next(&self, replicas: &Replicas, now: Now) -> Step {
         let Some(folder) = &self.folder else { return Step::Wait };
+        let workers = self.threads(replicas, copier::WORKERS);
         let mut inspector = self.inspector.lock();
-        let next = inspector.wanted.pop_first();
+        let next = inspector.turns.begin(workers, |_, under_way| under_way == 0);
         if next.is_none() {
-            if std::mem::take(&mut inspector.is_all_well) {
+            if inspector.asks_since.is_empty() && std::mem::take(&mut inspector.is_all_well) {
                 self.activity.works(Cause::Store);
             }
             if now.mono < inspector.due {
                 return Step::Rest(inspector.due);
             }
             (inspector.due, inspector.is_all_well) = (now.mono.plus_ms(self.interval_ms(replicas)), true);
+            if inspector.asks_since.contains_key(&None) {
+                // The check of the folder waits, perhaps only for the partition with the last copy.
+                drop(inspector);
+                self.want_all(replicas);
+                return Step::Again;
+            }
+        } else if inspector.turns.is_awaited() {
+            // Another worker may be idle.
+            self.inspecting.notify_one();
         }
-        inspector.asks_since = Some(now.mono);
+        inspector.asks_since.insert(next, now.mono);
+        let until = next.and_then(|key| inspector.untils.remove(&key));
         drop(inspector);
         let outcome = match next {
-            Some((key, until)) => replicas.held(key).map_or(Ok(()), |partition| {
-                self.continue_leader(&partition);
-                let until = until.unwrap_or_else(|| partition.due_to_leave(replicas.steady_now(now)));
-                self.find_next(folder, &partition, until)
-            }),
+            Some(key) => self.look_at(folder, replicas, key, until, now),
             None => self.look_at_all(folder, replicas, now),
         };
+        let (has_failed, concerns_all) = match &outcome {
+            Ok(()) | Err(StoreError::Lost { .. }) => (false, false),
+            Err(StoreError::Disk(_)) => (true, !folder.is_there()),
+            Err(_) => (true, true),
+        };
         let mut inspector = self.inspector.lock();
-        inspector.asks_since = None;
+        inspector.asks_since.remove(&next);
+        if let Some(key) = next {
+            inspector.turns.end(key, has_failed && !concerns_all);
+        }
         if let Err(error) = outcome {
             self.activity.store_fails(Cause::Store, &error);
             inspector.is_all_well = false;
-            if !matches!(error, StoreError::Lost { .. }) {
-                // Each of the others would wait for the same error.
-                inspector.wanted.clear();
-            }
+        }
+        if concerns_all {
+            // Each of the others would wait for the same error.
+            inspector.turns.clear_queue();
+            inspector.untils.clear();
         }
         Step::Again
     }
 
-    fn look_at_all(&self, folder: &Folder, replicas: &Replicas, now: Now) -> Result<(), StoreError> {
+    /// Lets the workers look at all tiered partitions, and returns these.
+    fn want_all(&self, replicas: &Replicas) -> SortedSet<PartitionKey> {
         let partitions = replicas.tiered();
         for partition in &partitions {
             // A follower has more records by now, so more copies count for it.
@@ -97,8 +130,17 @@ impl Remote {
             Some(reason) => self.activity.fails(Cause::Partition, reason),
             None => self.activity.works(Cause::Partition),
         }
-        self.inspector.lock().wanted.extend(partitions.iter().map(|partition| (partition.key(), None)));
-        if partitions.is_empty() {
+        let keys: SortedSet<_> = partitions.iter().map(|partition| partition.key()).collect();
+        let mut inspector = self.inspector.lock();
+        keys.iter().for_each(|key| inspector.want(*key));
+        inspector.turns.failing.retain(|key| keys.contains(key));
+        inspector.doubted.retain(|key| keys.contains(key));
+        keys
+    }
+
+    fn look_at_all(&self, folder: &Folder, replicas: &Replicas, now: Now) -> Result<(), StoreError> {
+        let keys = self.want_all(replicas);
+        if keys.is_empty() {
             return Ok(());
         }
         if !self.progress.lock().is_up_to_date(now.mono) {
@@ -109,11 +151,34 @@ impl Remote {
         // An empty folder is left to the first copy: if the nodes do not share it, only one of them takes its own.
         folder.claim(&self.traces(now.mono), false)?;
         let vouched_for = folder.vouched_for()?;
-        if vouched_for.is_some() && vouched_for != self.inspector.lock().vouched_for {
-            partitions.iter().try_for_each(|partition| self.find_all(folder, partition))?;
+        let mut inspector = self.inspector.lock();
+        if std::mem::replace(&mut inspector.vouched_for, vouched_for) != vouched_for && vouched_for.is_some() {
+            keys.iter().for_each(|key| inspector.want(*key));
+            inspector.doubted = keys;
         }
-        self.inspector.lock().vouched_for = vouched_for;
-        partitions.iter().try_for_each(|partition| self.find_lost(folder, partition))
+        Ok(())
+    }
+
+    /// Looks for copies of one partition. With `until`, this continues an earlier look.
+    fn look_at(
+        &self,
+        folder: &Folder,
+        replicas: &Replicas,
+        key: PartitionKey,
+        until: Option<Offset>,
+        now: Now,
+    ) -> Result<(), StoreError> {
+        let Some(partition) = replicas.held(key) else { return Ok(()) };
+        self.continue_leader(&partition);
+        if let Some(until) = until {
+            return self.find_next(folder, &partition, until);
+        }
+        if self.inspector.lock().doubted.contains(&key) {
+            self.find_all(folder, &partition)?;
+            self.inspector.lock().doubted.remove(&key);
+        }
+        self.find_next(folder, &partition, partition.due_to_leave(replicas.steady_now(now)))?;
+        self.find_lost(folder, &partition)
     }
 
     /// Looks for the copies of all segments on the disk, after the store has lost some. So these are copied again now,
@@ -137,7 +202,7 @@ impl Remote {
     }
 
     /// Looks again for the copies that readers have missed.
-    fn find_lost(&self, folder: &Folder, partition: &Arc<Partition>) -> Result<(), StoreError> {
+    fn find_lost(&self, folder: &Folder, partition: &Partition) -> Result<(), StoreError> {
         let (key, view) = (partition.key(), partition.view());
         loop {
             let known = self.known.lock();
@@ -174,7 +239,10 @@ impl Remote {
                     self.show_copied(partition);
                 }
                 if is_due && partition.set_found(&view, end) {
-                    self.inspector.lock().wanted.entry(key).or_insert(Some(until));
+                    let mut inspector = self.inspector.lock();
+                    if inspector.turns.enqueue(key) {
+                        inspector.untils.insert(key, until);
+                    }
                 }
                 Ok(())
             }

@@ -12,9 +12,13 @@ use protocol::{
     sorted::SortedMap,
     types::{Monotonic, Uuid},
 };
+use replication::remote_log::PartitionKey;
 use storage::{RemoteSegment, txn_index::AbortedTxn};
 
-use super::folder::CopyName;
+use super::{
+    folder::CopyName,
+    turns::{Turns, half},
+};
 
 /// How many copies stay open.
 const OPEN_MAX: usize = 512;
@@ -31,9 +35,12 @@ const IDLE_MS: u64 = 60_000;
 /// The pause between two tries to open a copy.
 const RETRY_MS: u64 = 250;
 
+/// A download that takes longer has stalled.
+const STALLED_MS: u64 = 1_000;
+
 /// What a reader needs from the store.
-#[derive(Clone)]
-pub(super) struct Wanted {
+#[derive(Clone, Debug)]
+pub struct Wanted {
     pub(super) copy: CopyName,
     /// If the copy is open, the bytes of it that have to be fetched.
     pub(super) bytes: Option<(Arc<RemoteSegment>, Range<u64>)>,
@@ -120,9 +127,13 @@ pub(super) struct OpenCopies {
     /// These outlive their segments: one read may need the lists of all copies that a long transaction spans.
     aborted: Lru<Arc<[AbortedTxn]>>,
     sweeps_at: Monotonic,
-    wanted: VecDeque<Wanted>,
-    /// What workers are getting now.
-    under_way: Vec<Wanted>,
+    wanted: SortedMap<PartitionKey, VecDeque<Wanted>>,
+    /// The partitions of which something is wanted.
+    turns: Turns,
+    /// What workers are getting now, and since when.
+    under_way: Vec<(Wanted, Monotonic)>,
+    /// How many workers let a replica begin behind its copies now.
+    beginning: usize,
     /// Readers of these get an error, until another try succeeds.
     failed: SortedMap<Uuid, Failed>,
     /// Why the last one failed. The log says so once a minute, however often clients try again.
@@ -163,6 +174,7 @@ impl OpenCopies {
             self.aborted.drop_idle();
             self.failed.retain(|_, failed| *failed != Failed::MayRetry);
             self.failure = None;
+            self.turns.failing.retain(|key| self.wanted.contains_key(key));
         }
         let is_idle = self.segments.entries.is_empty() && self.aborted.entries.is_empty() && self.failed.is_empty();
         let mut due = self.sweeps_at;
@@ -181,24 +193,52 @@ impl OpenCopies {
 
     /// Asks for something. Returns whether a worker has to be woken for it.
     pub(super) fn want(&mut self, wanted: Wanted) -> bool {
-        let is_new = !self.wanted.iter().chain(&self.under_way).any(|other| other.is_same(&wanted));
+        let key = wanted.copy.key;
+        let under_way = self.under_way.iter().map(|(other, _)| other);
+        let is_new = !self.wanted.get(&key).into_iter().flatten().chain(under_way).any(|other| other.is_same(&wanted));
         if is_new {
-            self.wanted.push_back(wanted);
+            self.wanted.entry(key).or_default().push_back(wanted);
+            self.turns.enqueue(key);
         }
         is_new
     }
 
+    /// Whether the store fails for a partition, or takes long.
+    pub(super) fn is_stalled(&self, key: PartitionKey, now: Monotonic) -> bool {
+        let is_late =
+            |(wanted, since): &(Wanted, Monotonic)| wanted.copy.key == key && since.plus_ms(STALLED_MS) <= now;
+        self.turns.failing.contains(&key) || self.under_way.iter().any(is_late)
+    }
+
+    /// Takes one of the workers that may let replicas begin. A replica asks again and again while the store is slow.
+    pub(super) fn take_beginner(&mut self, workers: usize) -> bool {
+        let is_free = self.beginning < half(workers);
+        self.beginning += usize::from(is_free);
+        is_free
+    }
+
+    pub(super) fn return_beginner(&mut self) {
+        self.beginning -= 1;
+    }
+
     /// What a worker should get next, and whether there is more.
-    pub(super) fn begin(&mut self) -> Option<(Wanted, bool)> {
-        let wanted = self.wanted.pop_front()?;
-        self.under_way.push(wanted.clone());
-        Some((wanted, !self.wanted.is_empty()))
+    pub(super) fn begin(&mut self, workers: usize, now: Monotonic) -> Option<(Wanted, bool)> {
+        let key = self.turns.begin(workers, |_, _| true)?;
+        let mut queue = self.wanted.remove(&key).expect("a partition waits only while something is wanted of it");
+        let wanted = queue.pop_front().expect("an empty queue is removed");
+        if !queue.is_empty() {
+            self.wanted.insert(key, queue);
+            self.turns.enqueue(key);
+        }
+        self.under_way.push((wanted.clone(), now));
+        Some((wanted, self.turns.is_awaited()))
     }
 
     /// Takes what a worker has got, or why it has not. `None` means that readers should look for another copy.
     pub(super) fn end(&mut self, wanted: &Wanted, opened: Result<Option<Arc<RemoteSegment>>, String>) {
         let copy = &wanted.copy;
-        self.under_way.retain(|other| !other.is_same(wanted));
+        self.under_way.retain(|(other, _)| !other.is_same(wanted));
+        self.turns.end(copy.key, opened.is_err());
         match opened {
             Ok(None) => {}
             Ok(Some(segment)) => {

@@ -67,7 +67,7 @@ impl Remote {
             return due;
         }
         if let Some(folder) = &self.folder
-            && self.inspector.lock().asks_since.is_some_and(|since| now.since(since) > SILENT)
+            && self.inspector.lock().asks_since().is_some_and(|since| now.since(since) > SILENT)
         {
             self.activity.fails(Cause::Store, format!("{folder} does not answer"));
         }

@@ -1,7 +1,8 @@
 //! Limits on how many bytes a second are copied to the remote store, and read from it.
 //!
 //! A copy or a read that has begun is never slowed down. The next one waits until the average of the last windows is
-//! back at the limit.
+//! back at the limit. What a window has above the limit is a debt that outlives it: one segment may be more than all
+//! windows together allow. Apache Kafka forgets that debt.
 //!
 //! Reads happen while requests are handled, where no clock is at hand. So the worker that opens copies says how many
 //! bytes may be read until it looks again.
@@ -40,7 +41,7 @@ const FETCH: Names = [
 pub(super) struct Limit {
     bytes_per_second: f64,
     window: Duration,
-    /// Older windows are forgotten.
+    /// Of older windows, only the debt remains.
     memory: Duration,
 }
 
@@ -70,12 +71,27 @@ impl Quota {
         }
     }
 
+    /// Takes back bytes that were counted in advance, and have not passed.
+    pub(super) fn refund(&mut self, mut bytes: u64) {
+        for (_, sum) in self.0.iter_mut().rev() {
+            let part = bytes.min(*sum);
+            (*sum, bytes) = (*sum - part, bytes - part);
+        }
+    }
+
     /// How many bytes may pass before the average is above the limit.
     ///
     /// # Errors
     /// It is above the limit. Contains when to ask again.
     pub(super) fn room(&mut self, limit: Limit, now: Monotonic) -> Result<u64, Monotonic> {
-        while self.0.pop_front_if(|(began, _)| now.since(*began) >= limit.memory).is_some() {}
+        while let Some((began, bytes)) = self.0.pop_front_if(|(began, _)| now.since(*began) >= limit.memory) {
+            let (next, later) = self.0.pop_front().unwrap_or((now, 0));
+            let paid = next.since(began).as_secs_f64() * limit.bytes_per_second;
+            let left = later + bytes.saturating_sub(paid as u64);
+            if left > 0 || next < now {
+                self.0.push_front((next, left));
+            }
+        }
         let began = self.0.front().map_or(now, |(began, _)| *began);
         let spent = self.0.iter().map(|(_, bytes)| *bytes).sum::<u64>() as f64;
         let seconds = now.since(began).max(limit.window).as_secs_f64();
@@ -158,17 +174,19 @@ mod tests {
     #[test]
     fn the_average_keeps_to_the_limit() {
         let limit = Limit { bytes_per_second: 100.0, window: Duration::from_secs(1), memory: Duration::from_secs(11) };
-        let (mut quota, begin) = (Quota::default(), Monotonic(5_000_000_000));
-        let (mut now, mut passed) = (begin, 0);
-        for _ in 0..100 {
-            while let Err(until) = quota.room(limit, now) {
-                assert!(until > now, "asking again later has to help");
-                now = until;
+        for size in [70, 5_000] {
+            let (mut quota, begin) = (Quota::default(), Monotonic(5_000_000_000));
+            let (mut now, mut passed) = (begin, 0);
+            for _ in 0..100 {
+                while let Err(until) = quota.room(limit, now) {
+                    assert!(until > now, "asking again later has to help");
+                    now = until;
+                }
+                quota.spend(size, limit, now);
+                passed += size;
             }
-            quota.spend(70, limit, now);
-            passed += 70;
+            let seconds = now.since(begin).as_secs_f64();
+            assert!((passed as f64 / seconds - 100.0).abs() < 5.0, "{passed} bytes in {seconds} s");
         }
-        let seconds = now.since(begin).as_secs_f64();
-        assert!((passed as f64 / seconds - 100.0).abs() < 5.0, "{passed} bytes in {seconds} s");
     }
 }

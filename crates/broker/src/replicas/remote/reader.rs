@@ -4,13 +4,16 @@
 //! wakes the partition's readers. So fetches, share groups and searches by time need no other way to wait. The same
 //! worker fetches the bytes that they need, if the store is on another machine.
 //!
+//! A read only says what it lacks, and the reader [asks for it](Remote::download). A fetch may name a thousand
+//! partitions, and have room for three. What is downloaded for the others would leave the cache before it is read.
+//!
 //! Source: Kafka `RemoteLogManager.read`, `RemoteLogReader`.
 
 use std::sync::Arc;
 
 use protocol::{
     records::{BatchHeader, batch::HEADER_SIZE},
-    types::{Now, Offset, OffsetRange, Timestamp},
+    types::{Monotonic, Now, Offset, OffsetRange, Timestamp},
 };
 use replication::remote_log::{Epochs, PartitionKey};
 use storage::{FileRange, RemoteSegment, RemoteSegmentError, TimestampOffset, disk::read_exact, txn_index::AbortedTxn};
@@ -27,6 +30,9 @@ use crate::{
         partition::{Isolation, LogView, Partition, Read, ReadError, ReadRequest},
     },
 };
+
+/// The config with the number of workers.
+pub(crate) const WORKERS: &str = "remote.log.reader.threads";
 
 /// How much is read at a time to look at the headers of batches.
 const HEADERS_BYTES: u64 = 16 << 10;
@@ -72,14 +78,12 @@ impl Remote {
     fn complete(&self, partition: &Partition, request: &ReadRequest, mut read: Read) -> Result<Read, ReadError> {
         let epochs = partition.view().epochs;
         let Some((copy, until)) = self.serving(partition.key(), &epochs, request.offset)? else { return Ok(read) };
-        let Some(segment) = self.segment(&copy)? else { return Ok(read) };
+        let lacks = |wanted| Ok(Read { missing: Some(Box::new(wanted)), ..read.clone() });
+        let Some(segment) = self.segment(&copy)? else { return lacks(Wanted { copy, bytes: None }) };
         let until = until.min(read.end);
         let found = match segment.read(request.offset, until, u64::try_from(request.max_bytes).unwrap_or(0)) {
             Ok(found) => found,
-            Err(RemoteSegmentError::Far(bytes)) => {
-                self.want(Wanted { copy, bytes: Some((segment, bytes)) });
-                return Ok(read);
-            }
+            Err(RemoteSegmentError::Far(bytes)) => return lacks(Wanted { copy, bytes: Some((segment, bytes)) }),
             Err(error) => return Err(self.fail(&copy, &error)),
         };
         if !request.at_least_one && found.first_len > u64::try_from(request.max_bytes).unwrap_or(0) {
@@ -123,10 +127,10 @@ impl Remote {
         Err(ReadError::Remote)
     }
 
-    /// An open copy. If it is not open, a worker opens it, and wakes the readers of its partition.
+    /// A copy, if it is open. One that has failed is tried again.
     fn segment(&self, copy: &CopyName) -> Result<Option<Arc<RemoteSegment>>, ReadError> {
         let segment = self.open.lock().segment(copy.id);
-        if matches!(segment, Ok(None) | Err(Failed::MayRetry)) {
+        if matches!(segment, Err(Failed::MayRetry)) {
             self.want(Wanted { copy: copy.clone(), bytes: None });
         }
         segment.map_err(|_| ReadError::Remote)
@@ -136,6 +140,25 @@ impl Remote {
         self.open.lock().fail(copy, error.to_string());
         self.opening.notify_one();
         ReadError::Remote
+    }
+
+    /// Lets workers get what the reads of one response lack, as far as the next response has room for it.
+    ///
+    /// # Arguments
+    /// - `missing`: what each read lacks, and the most bytes that it may return.
+    /// - `room`: the bytes of a response, without those that it has from copies. More of these are probably here.
+    pub(crate) fn download(&self, missing: impl IntoIterator<Item = (Box<Wanted>, i64)>, room: i64, now: Monotonic) {
+        // Without the first, partitions whose bytes are fetched ahead would keep the others waiting.
+        let mut room = room.max(1);
+        for (wanted, max_bytes) in missing {
+            if room <= 0 {
+                return;
+            }
+            if !self.open.lock().is_stalled(wanted.copy.key, now) {
+                room -= max_bytes.min(i64::try_from(wanted.copy.size).unwrap_or(i64::MAX));
+            }
+            self.want(*wanted);
+        }
     }
 
     /// Lets a worker open or fetch something. It wakes the readers of the partition then.
@@ -164,7 +187,10 @@ impl Remote {
                     None if copy.has_aborted.is_none() && is_plain(bytes) => return Ok(Some(Vec::new())),
                     None => match self.segment(&copy)? {
                         Some(segment) => Arc::clone(segment.aborted()),
-                        None => return Ok(None),
+                        None => {
+                            self.want(Wanted { copy, bytes: None });
+                            return Ok(None);
+                        }
                     },
                 };
                 let ended = &list[list.partition_point(|entry| entry.last_offset < served.start)..];
@@ -208,7 +234,10 @@ impl Remote {
         while at < view.on_disk.start {
             let Some((copy, until)) = self.serving(key, &view.epochs, at)? else { return Ok(Searched::Opening) };
             if copy.newest >= timestamp {
-                let Some(segment) = self.segment(&copy)? else { return Ok(Searched::Opening) };
+                let Some(segment) = self.segment(&copy)? else {
+                    self.want(Wanted { copy, bytes: None });
+                    return Ok(Searched::Opening);
+                };
                 match segment.offset_for_timestamp(timestamp, at) {
                     Ok(Some(found)) if found.offset < until => return Ok(Searched::Found(found)),
                     Ok(_) => {}
@@ -227,13 +256,18 @@ impl Remote {
     /// Opens or fetches what a reader wants next, or lets a follower begin.
     pub(crate) fn open_next(&self, replicas: &Replicas, now: Now) -> Step {
         let held_until = self.limit_reads(replicas, now);
-        if self.begin_next(replicas, now) {
-            return Step::Again;
+        let workers = self.threads(replicas, WORKERS);
+        if self.open.lock().take_beginner(workers) {
+            let has_begun = self.begin_next(replicas, now);
+            self.open.lock().return_beginner();
+            if has_begun {
+                return Step::Again;
+            }
         }
         let Some(folder) = &self.folder else { return Step::Wait };
         let mut open = self.open.lock();
         let tidies_at = open.tidy(now.mono);
-        let Some((wanted, is_more)) = open.begin() else {
+        let Some((wanted, is_more)) = open.begin(workers, now.mono) else {
             return held_until.into_iter().chain(tidies_at).min().map_or(Step::Wait, Step::Rest);
         };
         drop(open);
