@@ -14,7 +14,8 @@
 //! Events that concern the rest of the node are [`News`]. The thread `metadata` takes them, in order.
 //!
 //! An append that fails leaves the controller ahead of the log, and the node can no longer do its work: it stops and
-//! says why ([`Quorum::trouble`]). A full disk is no such failure: see [`room`].
+//! says why ([`Quorum::trouble`]). A full disk is no such failure: see [`room`]. Neither is a shortage of descriptors.
+//! What raft has decided cannot be refused, so it waits for the end of one ([`wait_in_shortage`]).
 //!
 //! Source: Kafka `KafkaRaftClient`, `KafkaRaftLog`.
 
@@ -29,7 +30,7 @@ use protocol::{
 use raft::{Input, ProposeError, Raft, VoterChange, VoterChangeError, message::Token, snapshot::Retention};
 use storage::{
     Log, SyncJob, SyncScope,
-    disk::{Disk, DiskError, DiskFile},
+    disk::{Disk, DiskError, DiskFile, wait_in_shortage},
 };
 
 use crate::{answer::Promise, notify::Notify, outbox::Outbox};
@@ -209,6 +210,7 @@ impl Quorum {
         values: &[Vec<u8>],
         now: Now,
     ) -> Result<Range<Offset>, AppendFailed> {
+        let _waiting = wait_in_shortage();
         let replica = &mut *self.replica.lock();
         // Before raft assigns the offsets, because that cannot be undone.
         let bytes = values.iter().map(|value| value.len() as u64 + RECORD_OVERHEAD).sum::<u64>() + BATCH_OVERHEAD;
@@ -229,6 +231,7 @@ impl Quorum {
 
     /// The sync to run for appended records, if there are any. Pass its result to [`end_commit`](Self::end_commit).
     pub fn begin_commit(&self) -> Option<SyncJob> {
+        let _waiting = wait_in_shortage();
         let job = self.replica.lock().log.sync_job(SyncScope::Records);
         job.unwrap_or_else(|error| {
             self.failed(AppendFailed::broken(&error));
@@ -246,8 +249,8 @@ impl Quorum {
                 self.step(&mut exchange, Input::Synced { next }, now);
                 true
             }
-            // There was no room for the files beside the records. The thread tries again soon.
-            Err(storage::AppendError::DiskFull) => false,
+            // There was no room or no descriptor for the files beside the records. The thread tries again soon.
+            Err(error) if error.may_pass() => false,
             Err(error) => {
                 self.failed(AppendFailed::broken(&error));
                 false

@@ -423,7 +423,9 @@ impl Worker for JournalSyncer {
                 node.end_sync(&partition, &job, result);
             }
         } else if self.begun.is_empty() {
-            let partitions = node.replicas.syncs.take_up_to(SMALL_SYNCS_MAX);
+            // Each job keeps its segment open.
+            let count_max = SMALL_SYNCS_MAX.min(node.replicas.dirs.limits.journal_segments);
+            let partitions = node.replicas.syncs.take_up_to(count_max);
             if partitions.is_empty() {
                 return Step::Wait;
             }

@@ -15,6 +15,8 @@ use std::{
 
 use parking_lot::Mutex;
 
+use crate::disk::{DiskError, DiskFile};
+
 /// A place for one value.
 #[derive(Debug)]
 pub(crate) struct Slot<T> {
@@ -80,6 +82,80 @@ impl<T: Clone> Cache<T> {
             }
         }
         filled.push_back(Arc::downgrade(slot));
+    }
+}
+
+/// The open segments of a log directory.
+#[derive(Debug)]
+pub(crate) struct SegmentFiles {
+    cache: Cache<Arc<dyn DiskFile>>,
+    /// How many may be open in all, with those that have left the cache but are still in use.
+    open_max: usize,
+    opened: Mutex<Opened>,
+}
+
+/// Files that may still be open.
+#[derive(Debug, Default)]
+struct Opened {
+    files: Vec<Weak<dyn DiskFile>>,
+    /// How many were open at the last count.
+    counted: usize,
+}
+
+impl Opened {
+    fn count(&mut self) -> usize {
+        self.files.retain(|file| file.strong_count() > 0);
+        self.counted = self.files.len();
+        self.counted
+    }
+}
+
+impl SegmentFiles {
+    /// Keeps `cached` files open. Readers may keep `in_use` more open.
+    pub(crate) fn new(cached: usize, in_use: usize) -> Self {
+        let open_max = cached.max(1).saturating_add(in_use.max(1));
+        Self { cache: Cache::new(cached), open_max, opened: Mutex::default() }
+    }
+
+    /// The file in `slot`. If it was empty, `open` fills it.
+    pub(crate) fn get(
+        &self,
+        slot: &Arc<Slot<Arc<dyn DiskFile>>>,
+        open: impl FnOnce() -> Result<Arc<dyn DiskFile>, DiskError>,
+    ) -> Result<Arc<dyn DiskFile>, DiskError> {
+        self.cache.get(slot, || open().inspect(|file| self.note(file)))
+    }
+
+    /// Puts `file` into `slot`.
+    pub(crate) fn put(&self, slot: &Arc<Slot<Arc<dyn DiskFile>>>, file: Arc<dyn DiskFile>) {
+        self.note(&file);
+        self.cache.put(slot, file);
+    }
+
+    fn note(&self, file: &Arc<dyn DiskFile>) {
+        let mut opened = self.opened.lock();
+        if opened.files.len() > 2 * opened.counted {
+            opened.count();
+        }
+        opened.files.push(Arc::downgrade(file));
+    }
+
+    /// Whether readers keep so many files open that no other may be opened for them.
+    pub(crate) fn are_exhausted(&self) -> bool {
+        let mut opened = self.opened.lock();
+        opened.files.len() >= self.open_max && opened.count() >= self.open_max
+    }
+
+    /// Closes the oldest file that is not in use. Returns whether there was one.
+    pub(crate) fn close_one(&self) -> bool {
+        let mut filled = self.cache.filled.lock();
+        let close = |slot: &Weak<Slot<Arc<dyn DiskFile>>>| {
+            let Some(slot) = slot.upgrade() else { return false };
+            // The caller may hold the lock of a slot, so it must not wait for another one.
+            let mut value = slot.value.try_lock();
+            value.as_mut().is_some_and(|value| value.take_if(|file| Arc::strong_count(file) == 1).is_some())
+        };
+        filled.iter().position(close).and_then(|at| filled.remove(at)).is_some()
     }
 }
 

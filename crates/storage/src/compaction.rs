@@ -17,6 +17,7 @@
 //!   to find out what there is to do ([`Log::clean_job`]), and for each group of segments to replace the old ones
 //!   ([`Log::install`], [`Swap::run`], [`Log::swapped`]). If the log was truncated or deleted in the meantime, or
 //!   retention removed segments, the group is discarded.
+//! - It asks for space before each write ([`space`](crate::space)).
 //! - It can be interrupted at any point, even by a power cut ([`swap`]).
 //!
 //! [`filter`], [`transactions`] and [`offset_map`] decide which records to keep. They do not use the disk.
@@ -104,9 +105,9 @@ pub enum CleanError {
     Aborted,
     /// A batch is damaged or inconsistent. Another attempt would fail too.
     Unreadable(Unreadable),
-    /// The disk is full. Another attempt may succeed.
+    /// The new segments would take space that producers need. Another attempt may succeed.
     DiskFull,
-    /// The disk failed, and the log directory is offline until the node restarts.
+    /// The disk failed, or no file could be opened: see [`Log::clean_failed`](crate::Log::clean_failed).
     Disk(DiskError),
 }
 

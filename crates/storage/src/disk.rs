@@ -18,7 +18,9 @@
 use std::{fmt, io, io::IoSlice, ops::Range, os::fd::BorrowedFd, path::Path, path::PathBuf, sync::Arc};
 
 use protocol::bugs;
+use rustix::io::Errno;
 
+mod descriptors;
 #[cfg(feature = "fault")]
 mod fault;
 mod mounted;
@@ -26,6 +28,8 @@ mod os;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use descriptors::is_waiting;
+pub use descriptors::{Descriptors, OpenFileLimits, Waiting, wait_in_shortage};
 #[cfg(feature = "fault")]
 pub use fault::{FaultDisk, FaultRule};
 pub use mounted::MountedDisk;
@@ -52,6 +56,14 @@ impl DiskError {
     #[must_use]
     pub fn is_full(&self) -> bool {
         matches!(self.source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+    }
+
+    /// Whether a file or directory could not be opened for lack of descriptors or memory. Nothing has changed and nothing
+    /// is broken, so a later try may succeed.
+    #[must_use]
+    pub fn is_shortage(&self) -> bool {
+        matches!(self.operation, "open" | "list")
+            && matches!(Errno::from_io_error(&self.source), Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM))
     }
 
     /// Whether there is no such file or directory.
@@ -183,6 +195,16 @@ pub trait Disk: Send + Sync + fmt::Debug {
     ///
     /// This also excludes Apache Kafka: Java's `FileChannel.tryLock` is a POSIX record lock.
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError>;
+
+    /// How many files and sockets the process may have open.
+    fn open_files_max(&self) -> usize {
+        usize::MAX
+    }
+
+    /// The cached files that this disk closes in a shortage; `None` if its files take no descriptors.
+    fn descriptors(&self) -> Option<&Descriptors> {
+        None
+    }
 }
 
 /// A file system with everything on it.

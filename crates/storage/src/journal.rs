@@ -36,12 +36,12 @@ use std::{
 use parking_lot::Mutex;
 use protocol::{
     bugs,
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{Offset, Uuid},
 };
 
 use crate::{
-    disk::{Disk, DiskError, DiskFile, Open, read_exact, read_file},
+    disk::{Disk, DiskError, DiskFile, Open, read_exact, read_file, wait_in_shortage},
     names::{DirName, Kind, parse_dir_name},
     sealed::{seal, unsealed},
     shared::Shared,
@@ -56,8 +56,10 @@ const GROWTH: u64 = 16;
 const GROUP_BYTES: u64 = 1 << 20;
 /// Where groups of entries can begin.
 const BLOCK: usize = 4096;
-/// The most segments that a file may name, because they stay open until they are synced.
-const SEGMENTS_MAX: usize = 512;
+/// The most segments that a file may name, however many files the process may open.
+pub(crate) const SEGMENTS_MAX: usize = 512;
+/// The most segments that a start keeps open while it copies.
+const REPLAYED_MAX: usize = 16;
 /// The longest tail. Syncing the segment itself is cheaper than writing more than that.
 pub(crate) const TAIL_BYTES_MAX: u64 = 32 << 10;
 /// Length, checksum, base offset, position, and length of the directory's name.
@@ -81,8 +83,10 @@ impl Tail {
 }
 
 /// The journal of a log directory. See the [module](self).
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Journal {
+    /// The most segments that a file may name, because they stay open until they are synced.
+    segments_max: usize,
     state: Mutex<State>,
     /// Whether there was no room at the last write, and no file was released since.
     is_full: AtomicBool,
@@ -169,6 +173,10 @@ impl File {
 }
 
 impl Journal {
+    pub(crate) fn new(segments_max: usize) -> Self {
+        Self { segments_max: segments_max.max(1), state: Mutex::default(), is_full: AtomicBool::new(false) }
+    }
+
     /// Makes the tails durable, in the journal if there is room.
     pub(crate) fn write(&self, shared: &Shared, mut tails: &[Tail]) -> Result<(), DiskError> {
         while !tails.is_empty() {
@@ -177,7 +185,7 @@ impl Journal {
                 size += tail.size();
                 size <= GROUP_BYTES
             };
-            let (group, rest) = tails.split_at(tails.iter().take_while(fits).count().clamp(1, SEGMENTS_MAX));
+            let (group, rest) = tails.split_at(tails.iter().take_while(fits).count().clamp(1, self.segments_max));
             // The next group can be written while this one is synced.
             let written = {
                 let mut state = self.state.lock();
@@ -232,21 +240,30 @@ impl Journal {
     /// limits how much a start has to copy, and how long deleted segments stay open.
     pub(crate) fn turn(&self, shared: &Shared) -> Result<(), DiskError> {
         let mut state = self.state.lock();
-        if state.current().count > 0 { state.turn(shared, 0).map(drop) } else { Ok(()) }
+        if state.current().count == 0 || state.turn(shared, 0)? || state.must_stay(shared) {
+            return Ok(());
+        }
+        // The disk is too full. Deleted segments must not stay open because of that, or they would keep their space.
+        drop(state);
+        self.sync_and_remove(shared)
     }
 
     /// Call this before a change to these segments other than an append. If the journal names one of them, this syncs
     /// all named segments and removes the journal. Waits for the disk.
     pub(crate) fn settle(&self, shared: &Shared, dir: &Path, bases: RangeInclusive<Offset>) -> Result<(), DiskError> {
         let dir = dir.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        let unsynced = {
+        let is_named = {
             let state = self.state.lock();
             let mut named = state.files.iter().filter_map(|file| file.segments.get(dir)).flatten();
-            if !named.any(|named| bases.contains(&named.base)) || bugs::on("journal-outlives-segment") {
-                return Ok(());
-            }
-            state.files.iter().flat_map(File::unsynced).cloned().collect::<Vec<_>>()
+            named.any(|named| bases.contains(&named.base))
         };
+        if is_named && !bugs::on("journal-outlives-segment") { self.sync_and_remove(shared) } else { Ok(()) }
+    }
+
+    fn sync_and_remove(&self, shared: &Shared) -> Result<(), DiskError> {
+        // Once the files have lost their names, nothing may be written to them.
+        let _waiting = wait_in_shortage();
+        let unsynced: Vec<_> = self.state.lock().files.iter().flat_map(File::unsynced).cloned().collect();
         // Without the lock, for which all small syncs wait. Then little is left to sync.
         unsynced.iter().try_for_each(|file| file.sync())?;
         let mut state = self.state.lock();
@@ -295,7 +312,7 @@ impl State {
     fn write(&mut self, shared: &Shared, tails: &[Tail]) -> Result<Option<Written>, DiskError> {
         let size = tails.iter().map(Tail::size).sum::<u64>().next_multiple_of(BLOCK as u64);
         let current = self.current();
-        let fits = current.end + size <= current.limit && current.count + tails.len() <= SEGMENTS_MAX;
+        let fits = current.end + size <= current.limit && current.count + tails.len() <= shared.journal.segments_max;
         if !(current.number > 0 && fits || self.turn(shared, size)?) {
             return Ok(None);
         }
@@ -327,20 +344,25 @@ impl State {
         }
     }
 
+    /// Whether the other file is still needed. If a sync has failed, it may have the only good copy.
+    fn must_stay(&self, shared: &Shared) -> bool {
+        self.other().unsynced().next().is_some() || shared.offline().is_some()
+    }
+
     /// Continues in the other file, with room for at least `size` bytes. Returns `false` if that file is still needed,
-    /// or if the disk is full.
+    /// or if space or a descriptor is missing.
     fn turn(&mut self, shared: &Shared, size: u64) -> Result<bool, DiskError> {
         let Some(incarnation) = shared.incarnation() else { return Ok(false) };
-        // If a sync has failed, the other file may have the only good copy.
-        if self.other().unsynced().next().is_some() || shared.offline().is_some() {
+        let room = (BLOCK as u64 + size).next_power_of_two();
+        let limit = (2 * self.limit).max(room).clamp(*FILE_BYTES.start(), *FILE_BYTES.end());
+        if self.must_stay(shared) || limit > self.other().limit && !shared.space.has_spare(2 * limit) {
             return Ok(false);
         }
         let number = self.number + 1;
         let next = &mut self.files[Self::index(number)];
         let Ok(file) = next.handle(shared, number) else { return Ok(false) };
         let mut header = seal(&format!("milena.journal 1 {incarnation} {number}")).into_bytes();
-        let room = (BLOCK as u64 + size).next_power_of_two();
-        self.limit = (2 * self.limit).max(room).clamp(*FILE_BYTES.start(), *FILE_BYTES.end());
+        self.limit = limit;
         (next.end, next.limit) = (0, self.limit);
         // The second half is for the copy that a start makes. Errors other than a full disk are left to the write
         // below.
@@ -358,7 +380,10 @@ impl State {
             Err(error) => return Err(error),
         }
         if !next.is_named {
-            shared.disk.sync_dir(&shared.root)?;
+            match shared.disk.sync_dir(&shared.root) {
+                Err(error) if error.is_shortage() => return Ok(false),
+                synced => synced?,
+            }
             next.is_named = true;
         }
         // Not earlier: until the header is synced, a start would use the old content.
@@ -455,6 +480,7 @@ pub(crate) fn replay(disk: &dyn Disk, root: &Path, incarnation: Uuid) -> Result<
     let mut parsed: Vec<_> = files.iter().filter_map(|bytes| Some((parse(incarnation, bytes)?, bytes))).collect();
     parsed.sort_unstable_by_key(|(number, _)| *number);
     let mut segments: SortedMap<PathBuf, Option<Arc<dyn DiskFile>>> = SortedMap::new();
+    let mut written = SortedSet::new();
     for (number, bytes) in parsed {
         let mut at = BLOCK;
         while let Some(rest) = bytes.get(at..).filter(|rest| !rest.is_empty()) {
@@ -474,6 +500,10 @@ pub(crate) fn replay(disk: &dyn Disk, root: &Path, incarnation: Uuid) -> Result<
                         Err(error) if error.is_missing() => None,
                         Err(error) => return Err(error),
                     };
+                    if segments.len() == REPLAYED_MAX {
+                        segments.clear();
+                    }
+                    written.extend(file.is_some().then(|| path.clone()));
                     segments.insert(path, file.clone());
                     file
                 }
@@ -485,7 +515,9 @@ pub(crate) fn replay(disk: &dyn Disk, root: &Path, incarnation: Uuid) -> Result<
             }
         }
     }
-    segments.values().flatten().try_for_each(|file| file.sync())?;
+    drop(segments);
+    // Linux reports a lost write to a new handle too, if no other handle has reported it.
+    written.iter().try_for_each(|path| disk.open(path, Open::Existing)?.sync())?;
     remove(disk, root)
 }
 
@@ -532,7 +564,7 @@ mod tests {
         let root = Path::new("/data");
         disk.create_dir(root).unwrap();
         disk.sync_dir(Path::new("/")).unwrap();
-        let shared = Shared::new(Arc::new(disk.clone()), root.to_owned(), 10, 10);
+        let shared = Shared::new(Arc::new(disk.clone()), root.to_owned(), crate::LogDirLimits::default());
         shared.books.lock().manifest.incarnation = Uuid([7; 16]);
         let manifest = write_file(disk, &root.join("milena.manifest"), b"").unwrap();
         shared.books.lock().manifest_file = Some((manifest, 0));
@@ -564,7 +596,7 @@ mod tests {
     fn a_journal_that_found_no_room_at_first_is_there_after_a_power_cut() {
         let disk = FaultDisk::new(1);
         let (shared, tails) = with_tails::<2>(&disk);
-        let journal = Journal::default();
+        let journal = Journal::new(SEGMENTS_MAX);
         // There is room for the name, but not for the first block.
         disk.fill_after(1, 1);
         journal.write(&shared, &tails[..1]).unwrap();
@@ -581,7 +613,7 @@ mod tests {
     fn a_write_that_was_lost_is_reported_to_all_who_rely_on_it() {
         let disk = FaultDisk::new(1);
         let (shared, tails) = with_tails::<2>(&disk);
-        let journal = Journal::default();
+        let journal = Journal::new(SEGMENTS_MAX);
         let write = |tail: &Tail| journal.state.lock().write(&shared, std::slice::from_ref(tail)).unwrap().unwrap();
         let [first, second] = tails.each_ref().map(write);
         fail_sync(&disk, "milena.journal");
@@ -594,7 +626,7 @@ mod tests {
         for is_log_first in [true, false] {
             let disk = FaultDisk::new(1);
             let (shared, [tail]) = with_tails::<1>(&disk);
-            let journal = Journal::default();
+            let journal = Journal::new(SEGMENTS_MAX);
             journal.write(&shared, std::slice::from_ref(&tail)).unwrap();
             journal.turn(&shared).unwrap();
             fail_sync(&disk, "orders-0");

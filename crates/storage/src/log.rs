@@ -23,7 +23,8 @@
 //!
 //! A failed write or sync takes the whole log directory offline ([`AppendError::Offline`]) and is never retried,
 //! because the content of the disk is unknown then. A full disk is not a failure: the file is truncated after its last
-//! complete batch, and appends are refused until there is space.
+//! complete batch, and appends are refused until there is space. Neither is a file that cannot be opened at the moment
+//! ([`AppendError::Shortage`]).
 //!
 //! The first append creates the directory. The other state in it ([`epochs`](crate::epochs),
 //! [`producer_state`](crate::producer_state)) is kept in memory, and written by the sync that makes the batches

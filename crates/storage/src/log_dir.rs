@@ -31,8 +31,8 @@ use crate::{
     LogConfig, PARTITION_METADATA,
     checkpoint::{Checkpoint, parse_copy, parse_offsets},
     disk::{
-        Disk, DiskError, DiskLock, FileSystem, LockError, Open, OsDisk, pass_missing, read_file, replace_file,
-        temporary_path, write_file,
+        Disk, DiskError, DiskLock, FileSystem, LockError, Open, OpenFileLimits, OsDisk, pass_missing, read_file,
+        replace_file, temporary_path, wait_in_shortage, write_file,
     },
     journal,
     log::{Damage, DeletedDir, Log, OpenError, OpenInput, OpenWarning, StoppedLog},
@@ -54,7 +54,7 @@ pub use moves::{Assigned, SettledMoves, UnfinishedMove, settle_moves};
 
 const LOCK: &str = ".lock";
 const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
-/// If there is less space than this, a start uses the reserve.
+/// If there is less space than this, a start or a stop uses the reserve.
 const START_BYTES: u64 = 16 << 20;
 /// If there are more files than this, the whole file system is synced instead.
 const SINGLE_SYNCS_MAX: usize = 64;
@@ -62,16 +62,33 @@ const SINGLE_SYNCS_MAX: usize = 64;
 /// How much a log directory may keep open or in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogDirLimits {
-    /// Open segment files: at most half of what the process may open; the rest is for sockets. Readers that are still
-    /// sending keep their files open in addition.
+    /// Segment files that stay open.
     pub open_files: usize,
+    /// How many more may be open because readers are still sending from them.
+    pub files_of_readers: usize,
+    /// The segments that a file of the journal may name. They stay open until they are synced.
+    pub journal_segments: usize,
     /// Indexes of sealed segments in memory.
     pub indexes: usize,
 }
 
+impl LogDirLimits {
+    /// The share of each of `dirs` log directories.
+    #[must_use]
+    pub fn share(limits: OpenFileLimits, dirs: usize) -> Self {
+        let share = |all: usize| (all / dirs.max(1)).max(1);
+        Self {
+            open_files: share(limits.segments),
+            files_of_readers: share(limits.responses),
+            journal_segments: share(limits.journals).min(journal::SEGMENTS_MAX),
+            indexes: share(256),
+        }
+    }
+}
+
 impl Default for LogDirLimits {
     fn default() -> Self {
-        Self { open_files: 4096, indexes: 256 }
+        Self::share(OpenFileLimits::of(usize::MAX), 1)
     }
 }
 
@@ -210,11 +227,8 @@ impl LogDir {
             LockError::Disk(error) => LogDirError::Disk(error),
         })?;
         let file_system = disk.file_system(path)?;
-        let shared = Arc::new(Shared::new(disk, path.to_owned(), limits.open_files, limits.indexes));
-        // A start needs space for what it writes.
-        if shared.disk.space(path)?.0 < START_BYTES {
-            shared.release_reserve();
-        }
+        let shared = Arc::new(Shared::new(disk, path.to_owned(), limits));
+        shared.make_room(START_BYTES);
         let mut dir = Self {
             shared,
             meta,
@@ -297,6 +311,7 @@ impl LogDir {
     pub fn forget_clean_shutdown(&self) -> Result<(), DiskError> {
         let mut has_marker = self.has_marker.lock();
         if *has_marker {
+            let _waiting = wait_in_shortage();
             // Sync this before anything is appended: if the marker came back, it would hide a torn tail.
             self.shared.disk.unlink(&self.shared.root.join(CLEAN_SHUTDOWN))?;
             self.shared.disk.sync_dir(&self.shared.root)?;
@@ -441,8 +456,9 @@ impl LogDir {
     pub fn set_aside(&self, partition: &TopicPartition, unique: Uuid) -> Result<PathBuf, DiskError> {
         let (disk, root) = (&*self.shared.disk, &self.shared.root);
         let to = root.join(stray_dir_name(partition, unique));
+        let _waiting = wait_in_shortage();
         self.shared.record(Change::Removed(partition))?;
-        disk.rename(&root.join(partition.to_string()), &to)?;
+        self.shared.with_reserve(|| disk.rename(&root.join(partition.to_string()), &to))?;
         disk.sync_dir(root)?;
         for kind in Checkpoint::ALL {
             self.shared.set_checkpoint(kind, partition, None);
@@ -484,8 +500,7 @@ impl LogDir {
         let (from, dir) = (partition.to_string(), deleted_dir_name(partition, unique));
         let [from, dir] = [from, dir].map(|name| self.shared.root.join(name));
         self.shared.record(Change::Removed(partition))?;
-        self.shared.with_reserve(|| self.shared.disk.rename(&from, &dir))?;
-        Ok(Some(DeletedDir { shared: Arc::clone(&self.shared), dir }))
+        DeletedDir::of(&self.shared, &from, dir)
     }
 
     /// Starts a manifest for this incarnation in the directory of the metadata log. From now on our own files are used.
@@ -634,7 +649,7 @@ impl LogDir {
     ///
     /// # Errors
     /// [`OpenError`]: the partition is offline, and has all its records. If [the disk is full](OpenError::is_full),
-    /// call this again once there is space.
+    /// or [no file can be opened](OpenError::is_shortage), call this again later.
     pub fn open_log(
         &self,
         partition: &TopicPartition,
@@ -649,6 +664,7 @@ impl LogDir {
         if promised {
             return Err(OpenError::Missing { dir: self.shared.root.join(partition.to_string()) });
         }
+        let _waiting = if exists { self.shared.begin_steps()? } else { wait_in_shortage() };
         if !is_metadata(partition) {
             self.forget_clean_shutdown()?;
         }
@@ -737,10 +753,15 @@ impl LogDir {
     /// Writes the file of a checkpoint even if nothing has changed. This shows whether the directory is still writable.
     ///
     /// # Errors
-    /// The disk failed, and the directory is now offline, unless the disk is only full.
+    /// The disk failed, and the directory is now offline, unless only space or a descriptor was missing.
     pub fn write_checkpoint(&self, kind: Checkpoint) -> Result<(), DiskError> {
         self.shared.books.lock().unsaved.insert(kind);
         self.shared.save(kind)
+    }
+
+    /// Releases the reserve if the files of a clean stop may need it. Call this before the logs are stopped.
+    pub fn make_room_to_stop(&self) {
+        self.shared.make_room(START_BYTES);
     }
 
     /// Ends the use of the directory after a clean stop: syncs what the logs left, writes the checkpoints and the
@@ -753,6 +774,7 @@ impl LogDir {
     /// # Errors
     /// The disk failed, or the directory was already offline. The next start then recovers.
     pub fn close(&self, stopped: Vec<StoppedLog>, broker_epoch: i64) -> Result<(), DiskError> {
+        let _waiting = wait_in_shortage();
         self.sync_and_close(&stopped, broker_epoch).inspect_err(|_| self.shared.note_lost_writes())
     }
 
@@ -820,6 +842,6 @@ impl LogDir {
     }
 }
 
-fn is_metadata(partition: &TopicPartition) -> bool {
+pub(crate) fn is_metadata(partition: &TopicPartition) -> bool {
     partition.topic == "__cluster_metadata"
 }

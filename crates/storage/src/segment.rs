@@ -56,7 +56,7 @@ pub(crate) struct Segment {
     /// How much space is allocated for the file; less than `size` if none was requested.
     pub(crate) allocated: u64,
     file: Arc<Slot<Arc<dyn DiskFile>>>,
-    /// The open file, until it has its final name.
+    /// The open file, until it has its final name, or as long as it is the active segment of the metadata log.
     pinned: Option<Arc<dyn DiskFile>>,
     index: Index,
     /// The positions of the last few batches in the active segment.
@@ -246,9 +246,24 @@ impl Segment {
         }
     }
 
-    /// Keeps the file open until it has its final name. Until then, the segment does not count as stored.
+    /// Keeps the file open, whatever the cache does.
     pub(crate) fn pin(&mut self, file: Arc<dyn DiskFile>) {
         self.pinned = Some(file);
+    }
+
+    /// Leaves the file of a segment that is no longer active to the cache.
+    pub(crate) fn seal(&mut self) {
+        self.pinned = None;
+    }
+
+    /// The cache slot of the file.
+    pub(crate) fn slot(&self) -> Arc<Slot<Arc<dyn DiskFile>>> {
+        Arc::clone(&self.file)
+    }
+
+    /// Whether the file can be used without opening it.
+    pub(crate) fn is_open(&self) -> bool {
+        self.pinned.is_some() || !self.file.is_empty()
     }
 
     /// Called when the file and its indexes have their final names.
@@ -266,7 +281,7 @@ impl Segment {
 
     /// What compaction needs to read the segment, which ends before `next`.
     pub(crate) fn source(&self, next: Offset) -> Source {
-        Source { base: self.base, next, size: self.size, touched: self.touched, file: Arc::clone(&self.file) }
+        Source { base: self.base, next, size: self.size, touched: self.touched, file: self.slot() }
     }
 
     pub(crate) fn file(&self, shared: &Shared, dir: &Path) -> Result<Arc<dyn DiskFile>, DiskError> {

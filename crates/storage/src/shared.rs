@@ -17,12 +17,13 @@ use protocol::{
 };
 
 use crate::{
-    cache::Cache,
+    LogDirLimits, MetaProperties,
+    cache::{Cache, SegmentFiles},
     checkpoint::{Checkpoint, format_offsets, seal_copy},
-    disk::{Disk, DiskError, DiskFile, Open, replace_file},
+    disk::{Disk, DiskError, DiskFile, Open, Waiting, is_waiting, replace_file, wait_in_shortage},
     index::SegmentIndex,
     journal::Journal,
-    log::Damage,
+    log::{AppendError, Damage},
     manifest::{Change, Manifest},
     names::{FileName, Kind, parse_file_name},
     scan::chain::Hole,
@@ -39,7 +40,7 @@ pub(crate) struct Shared {
     /// The log directory.
     pub(crate) root: PathBuf,
     /// Open segment files.
-    pub(crate) files: Cache<Arc<dyn DiskFile>>,
+    pub(crate) files: Arc<SegmentFiles>,
     /// Indexes of sealed segments.
     pub(crate) indexes: Cache<Arc<SegmentIndex>>,
     /// Aborted transactions of sealed segments.
@@ -123,17 +124,21 @@ pub(crate) struct Books {
 }
 
 impl Shared {
-    pub(crate) fn new(disk: Arc<dyn Disk>, root: PathBuf, open_files_max: usize, indexes_max: usize) -> Self {
+    pub(crate) fn new(disk: Arc<dyn Disk>, root: PathBuf, limits: LogDirLimits) -> Self {
+        let files = Arc::new(SegmentFiles::new(limits.open_files, limits.files_of_readers));
+        if let Some(descriptors) = disk.descriptors() {
+            descriptors.add(&files);
+        }
         Self {
             disk,
             root,
-            files: Cache::new(open_files_max),
-            indexes: Cache::new(indexes_max),
-            aborted: Cache::new(indexes_max),
+            files,
+            indexes: Cache::new(limits.indexes),
+            aborted: Cache::new(limits.indexes),
             books: Mutex::default(),
             saving: Mutex::default(),
             damage: Mutex::default(),
-            journal: Journal::default(),
+            journal: Journal::new(limits.journal_segments),
             space: Space::new(),
             recovered: Recovered::default(),
             offline: OnceLock::new(),
@@ -157,12 +162,49 @@ impl Shared {
         reason.clone()
     }
 
+    /// Converts the error of an operation that has changed nothing. Unless only space or a descriptor was missing, this
+    /// takes the directory offline.
+    pub(crate) fn refusal(&self, error: &DiskError) -> AppendError {
+        match () {
+            () if error.is_full() => AppendError::DiskFull,
+            () if error.is_shortage() => AppendError::Shortage(error.to_string().into()),
+            () => AppendError::Offline(self.fail(error)),
+        }
+    }
+
+    /// Begins work that cannot stop halfway. As long as it holds the result, it waits in a shortage.
+    ///
+    /// # Errors
+    /// There is a shortage already, and the thread has not agreed to wait. The work must not begin.
+    pub(crate) fn begin_steps(&self) -> Result<Waiting, DiskError> {
+        if !is_waiting()
+            && let Err(error) = self.disk.open(&self.root.join(MetaProperties::FILE_NAME), Open::ReadOnly)
+            && error.is_shortage()
+        {
+            return Err(error);
+        }
+        Ok(wait_in_shortage())
+    }
+
+    /// Whether `bytes` are free, if necessary after the reserve was released.
+    pub(crate) fn make_room(&self, bytes: u64) -> bool {
+        // If the disk cannot even tell, the write will show what is wrong.
+        let is_short = || self.disk.space(&self.root).is_ok_and(|(free, _)| free < bytes);
+        !is_short() || self.release_reserve() && !is_short()
+    }
+
+    /// About how much space it takes to write a checkpoint and its copy, and a few small files.
+    pub(crate) fn checkpoint_bytes(&self) -> u64 {
+        (16 << 10) + 256 * self.books.lock().dirs.len() as u64
+    }
+
     /// Tells the next start that the page cache may hold bytes that the disk lacks and that no sync will write: after a
     /// failed write, Linux marks them as written. That start writes them again.
     ///
     /// The file needs no sync, because a power cut empties the page cache too.
     pub(crate) fn note_lost_writes(&self) {
         self.has_lost_writes.store(true, Ordering::Release);
+        let _waiting = wait_in_shortage();
         // If even this fails, the file system has to be mounted again, which empties the page cache.
         let _ = self.with_reserve(|| self.disk.open(&self.root.join(LOST_WRITES), Open::OrCreate));
     }
@@ -359,7 +401,7 @@ impl Shared {
         });
         if let Err(error) = &saved {
             self.books.lock().unsaved.insert(kind);
-            if !error.is_full() {
+            if !error.is_full() && !error.is_shortage() {
                 self.fail(error);
             }
         }

@@ -15,6 +15,10 @@
 //! between, appended bytes are counted, so that producers cannot use up the reserve between two checks. Metadata and
 //! the node's own topics are not counted, because the reserve is for them ([`LogConfig::headroom`](crate::LogConfig)).
 //!
+//! Work that can wait stops earlier than producers: moves between directories, the growth of the journal and
+//! `preallocate` leave twice the reserve. So does compaction, unless little more is free: then it may use half of what
+//! producers have left, because it frees space in the end.
+//!
 //! The file exists because other programs can use the rest of the disk, but not this part. It has no content and only
 //! occupies space. If an operation that must not fail finds the disk full, the file is deleted and the operation tried
 //! once more. It is created again when there is space.
@@ -25,7 +29,7 @@ use std::{
     path::Path,
     sync::{
         Arc,
-        atomic::{AtomicI64, AtomicU8, Ordering},
+        atomic::{AtomicI64, AtomicU8, AtomicU64, Ordering},
     },
 };
 
@@ -98,6 +102,8 @@ pub struct SpaceStatus {
 pub(crate) struct Space {
     /// How much producers may still append before the next check.
     left: AtomicI64,
+    /// The size of the reserve at the last check.
+    reserve_bytes: AtomicU64,
     level: AtomicU8,
     reserve: Mutex<Option<Arc<dyn DiskFile>>>,
 }
@@ -107,14 +113,44 @@ const THROTTLE_MS_MAX: u64 = 1000;
 
 impl Space {
     pub(crate) fn new() -> Self {
-        Self { left: AtomicI64::new(i64::MAX), level: AtomicU8::new(0), reserve: Mutex::default() }
+        Self {
+            left: AtomicI64::new(i64::MAX),
+            reserve_bytes: AtomicU64::new(0),
+            level: AtomicU8::new(0),
+            reserve: Mutex::default(),
+        }
     }
 
     /// Counts `bytes` for a producer's batch; `false` if it must be refused.
     pub(crate) fn take(&self, bytes: u64) -> bool {
-        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-        let taken = |left: i64| if left >= bytes { Some(left - bytes) } else { None };
+        self.take_above(bytes, 0)
+    }
+
+    /// Counts `bytes` if producers have at least `floor` left afterwards.
+    pub(crate) fn take_above(&self, bytes: u64, floor: u64) -> bool {
+        let [bytes, floor] = [bytes, floor].map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
+        let taken = |left: i64| Some(left - bytes).filter(|left| *left >= floor);
         self.left.fetch_update(Ordering::AcqRel, Ordering::Acquire, taken).is_ok()
+    }
+
+    /// Takes back bytes that were counted, after their file was deleted.
+    pub(crate) fn give_back(&self, bytes: u64) {
+        let given = |left: i64| Some(left.saturating_add_unsigned(bytes));
+        _ = self.left.fetch_update(Ordering::AcqRel, Ordering::Acquire, given);
+    }
+
+    fn left(&self) -> u64 {
+        self.left.load(Ordering::Acquire).unsigned_abs()
+    }
+
+    /// Whether `bytes` can be written without slowing producers down.
+    pub(crate) fn has_spare(&self, bytes: u64) -> bool {
+        self.left() >= bytes.saturating_add(self.reserve_bytes.load(Ordering::Acquire))
+    }
+
+    /// What a compaction that begins now leaves to producers.
+    pub(crate) fn floor_of_compaction(&self) -> u64 {
+        self.reserve_bytes.load(Ordering::Acquire).min(self.left() / 2)
     }
 
     /// Checks the free space, and creates or releases the reserve, which is `reserve` bytes, or less on a small disk.
@@ -131,6 +167,7 @@ impl Space {
         let left = if level == SpaceLevel::ReadOnly { 0 } else { free - reserve.min(free) };
         let left = if reserve == 0 { i64::MAX } else { i64::try_from(left).unwrap_or(i64::MAX) };
         self.left.store(left, Ordering::Release);
+        self.reserve_bytes.store(reserve, Ordering::Release);
         self.level.store(level as u8, Ordering::Release);
         let throttle_ms = match level {
             SpaceLevel::Backpressure => THROTTLE_MS_MAX * (2 * reserve - free) / reserve,

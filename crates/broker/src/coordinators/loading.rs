@@ -8,7 +8,7 @@ use protocol::{
     records::{ControlRecordType, RecordBatch},
     types::Offset,
 };
-use storage::WalkError;
+use storage::{WalkError, disk::wait_in_shortage};
 
 use crate::replicas::partition::Partition;
 
@@ -23,6 +23,8 @@ pub(super) fn load<C: Coordinator>(mut core: C, partition: &Partition) -> Result
 
 /// Replays the log from `from` on. Returns the offset up to which the coordinator knows the log then.
 pub(super) fn replay<C: Coordinator>(core: &mut C, partition: &Partition, from: Offset) -> Result<Offset, WalkError> {
+    // A coordinator that fails to load serves nobody until the next leader epoch.
+    let _waiting = wait_in_shortage();
     partition.walk_from(from, |batch| replay_batch(core, batch))
 }
 

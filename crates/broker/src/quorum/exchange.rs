@@ -19,7 +19,7 @@ use raft::{
 };
 use storage::{
     DiskError,
-    disk::{FileRange, Open, read_exact, read_file, replace_file},
+    disk::{FileRange, Open, read_exact, read_file, replace_file, wait_in_shortage},
 };
 
 use super::{AppendFailed, News, Quorum, Replica, contacts::Contact, load::SNAPSHOT_BYTES_MAX, messages::refused};
@@ -138,6 +138,7 @@ impl Quorum {
         if effects.is_empty() {
             return;
         }
+        let _waiting = wait_in_shortage();
         let mut effects = VecDeque::from(effects);
         while let Some(effect) = effects.pop_front() {
             let done = match effect {

@@ -406,6 +406,7 @@ impl Quorum {
         end: Offset,
         each: impl FnMut(&RecordBatch<'_>) -> Result<(), String>,
     ) -> Result<(), LoadError> {
+        let _waiting = storage::disk::wait_in_shortage();
         let read = |at, bytes| {
             let found = self.replica.lock().log.read(at, bytes, end, true)?;
             Ok::<_, storage::ReadError>(found.map(|found| found.range))

@@ -11,7 +11,7 @@ use protocol::{
     types::{Now, Offset},
 };
 use raft::{Input, Snapshot, SnapshotId, snapshot::SnapshotFile};
-use storage::disk::{DiskError, read_file, write_file};
+use storage::disk::{DiskError, read_file, wait_in_shortage, write_file};
 
 use super::{AppendFailed, Quorum};
 use crate::published::Published;
@@ -20,6 +20,8 @@ impl Quorum {
     /// Writes a snapshot of the published metadata if one is due, and removes what is covered and old.
     pub fn snapshot_if_wanted(&self, published: &Published, now: Now) {
         let due = self.replica.lock().snapshot_wanted;
+        // Nobody waits for a snapshot, and the next one may not be due for long.
+        let _waiting = wait_in_shortage();
         if due && let Err(error) = self.snapshot(published, now) {
             tracing::error!(%error, "cannot write a metadata snapshot");
         }
@@ -47,6 +49,10 @@ impl Quorum {
         }
         let bytes = writer.finish();
         let (path, part) = (self.dir.join(id.file_name()), self.dir.join(id.part_name()));
+        if self.disk.space(&self.dir)?.0 < bytes.len() as u64 {
+            // It would take the last byte from commits, and be useless.
+            return Err(DiskError::new("write", &part, std::io::ErrorKind::StorageFull));
+        }
         if let Err(error) = write_file(&*self.disk, &part, &bytes).and_then(|file| file.sync()) {
             // Part of a snapshot is useless, and takes space.
             self.disk.unlink(&part).ok();

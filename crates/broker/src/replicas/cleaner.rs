@@ -4,7 +4,10 @@
 //! do, it rests for `log.cleaner.backoff.ms`. [`storage::compaction`] does the actual cleaning.
 //!
 //! A partition with a damaged batch cannot be cleaned. The cleaner skips it until the node restarts, and the metrics
-//! show it with the reason. A full disk only delays the cleaning.
+//! show it with the reason.
+//!
+//! Only the cleaning itself shows how much space the new segments take. If they do not fit, the cleaner skips that log
+//! until clearly more space is free, or for ten minutes, and cleans the others.
 //!
 //! Source: Kafka `LogCleaner`, `LogCleanerManager`.
 
@@ -29,6 +32,9 @@ use crate::{
 
 /// The name of this work.
 pub const NAME: &str = "cleaner";
+
+/// How long to skip a log whose new segments did not fit, if no more space is free. Its keys may repeat by then.
+const TOO_LARGE_MS: u64 = 600_000;
 
 /// The settings of the cleaner. All of them can change while it runs.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -86,10 +92,20 @@ struct LastClean {
     overdue_ms: i64,
 }
 
+/// When to try again to clean a log whose new segments did not fit.
+#[derive(Clone, Copy, Debug)]
+struct TooLarge {
+    /// As soon as more than this many bytes are free.
+    free: u64,
+    /// At this time in any case.
+    until: Monotonic,
+}
+
 #[derive(Debug, Default)]
 struct State {
     running: SortedSet<Key>,
     uncleanable: SortedMap<Key, CleanFailure>,
+    too_large: SortedMap<Key, TooLarge>,
     failure: Option<CleanFailure>,
     last_run: Option<Monotonic>,
     dirtiest_ratio: f64,
@@ -231,15 +247,23 @@ impl Worker {
                     bytes_kept: cleaned.bytes_kept,
                     overdue_ms,
                 };
-                replicas.cleaner.state.lock().last.insert(self.index, last);
+                let mut state = replicas.cleaner.state.lock();
+                state.last.insert(self.index, last);
+                state.too_large.remove(&key(&partition));
             }
             Err(CleanError::Aborted) => tracing::debug!(partition = %name, "stopped a compaction"),
             Err(CleanError::DiskFull) => {
-                self.rests_until = now.mono.plus_ms(replicas.cleaner_config().backoff_ms);
-                failure = Some((CleanError::DiskFull.to_string(), false));
+                let free = partition.dir().map_or(0, |dir| u64::try_from(dir.disk_bytes().0).unwrap_or(0));
+                let again = TooLarge { free: free.saturating_add(free / 8), until: now.mono.plus_ms(TOO_LARGE_MS) };
+                if replicas.cleaner.state.lock().too_large.insert(key(&partition), again).is_none() {
+                    failure = Some(("the disk has too little space for its new segments".to_owned(), false));
+                }
             }
             Err(CleanError::Unreadable(error)) => failure = Some((error.to_string(), true)),
-            Err(CleanError::Disk(error)) => failure = Some((partition.clean_failed(error).to_string(), false)),
+            Err(CleanError::Disk(error)) => {
+                self.rests_until = now.mono.plus_ms(replicas.cleaner_config().backoff_ms);
+                failure = Some((partition.clean_failed(error).to_string(), false));
+            }
         }
         let mut state = replicas.cleaner.state.lock();
         state.running.remove(&key(&partition));
@@ -309,13 +333,17 @@ fn find(replicas: &Replicas, now: Now, config: &CleanerConfig) -> Option<Running
     }
     let wall = replicas.steady_now(now);
     let mut compacted = replicas.topics.partitions();
-    // Compaction needs space before it frees any.
-    let has_room =
-        |partition: &Partition| partition.dir().is_some_and(|dir| dir.space.status().level != SpaceLevel::ReadOnly);
-    compacted.retain(|one| one.config().topic.cleanup_compact && !one.is_offline() && has_room(one));
+    compacted.retain(|one| one.config().topic.cleanup_compact && !one.is_offline());
     {
         let mut state = replicas.cleaner.state.lock();
         state.last_run = Some(now.mono);
+        state.too_large.retain(|(topic_id, _), _| replicas.topics.by_id(*topic_id).is_some());
+        // Compaction needs space before it frees any.
+        compacted.retain(|one| {
+            let Some(space) = one.dir().map(|dir| dir.space.status()) else { return false };
+            let may_fit = |again: &TooLarge| space.free > again.free || now.mono >= again.until;
+            space.level != SpaceLevel::ReadOnly && state.too_large.get(&key(one)).is_none_or(may_fit)
+        });
         compacted.retain(|one| !state.running.contains(&key(one)) && !state.uncleanable.contains_key(&key(one)));
     }
     let mut dirtiest_ratio: f64 = 0.0;

@@ -70,7 +70,10 @@ impl Replicas {
             // Before metadata.version 17, the controller does not know directories.
             let may = |directories: &[Uuid]| !directories.is_empty() && !directories.contains(&directory::LOST);
             if known(&partition).is_some_and(|known| may(&known.directories)) {
-                tracing::warn!(?partition, "the disk is full: other replicas go on without the one of this broker");
+                tracing::warn!(
+                    ?partition,
+                    "no space or no descriptor: other replicas go on without the one of this broker"
+                );
                 partition.set_gives_way(true);
                 let key = (partition.topic_id(), partition.index());
                 self.places.add(key.0, key.1, directory::LOST);

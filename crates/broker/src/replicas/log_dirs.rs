@@ -40,6 +40,7 @@ use protocol::{
 };
 use storage::{
     Assigned, Checkpoint, DeletedDir, Disk, DiskError, Holding, LogDir, LogDirError, LogDirLimits, MetaProperties,
+    disk::OpenFileLimits,
     log_dir::{self, read_meta_properties},
 };
 
@@ -144,6 +145,8 @@ pub struct LogDirs {
     metadata: Arc<DataDir>,
     /// Whether one of `data` is new or unused, and so may have replaced a directory that is gone.
     has_newcomer: AtomicBool,
+    /// What each directory may keep open.
+    pub limits: LogDirLimits,
 }
 
 impl LogDirs {
@@ -163,9 +166,7 @@ impl LogDirs {
         let mut unusable = SortedMap::new();
         check_ensemble(&**disk, config, chance, &mut unusable)?;
         let all = config.all_log_dirs();
-        let defaults = LogDirLimits::default();
-        let limits =
-            LogDirLimits { open_files: defaults.open_files / all.len(), indexes: defaults.indexes / all.len() };
+        let limits = LogDirLimits::share(OpenFileLimits::of(disk.open_files_max()), all.len());
         let (mut opened, mut leftovers) = (SortedMap::new(), Vec::new());
         for &path in all.iter().filter(|path| !unusable.contains_key(**path)).collect::<Vec<_>>() {
             match LogDir::open(Arc::clone(disk), Path::new(path), BrokerId(config.node_id), None, limits) {
@@ -176,7 +177,7 @@ impl LogDirs {
                     leftovers.extend(dir.take_leftovers());
                     opened.insert(path, Arc::new(DataDir::new(dir)));
                 }
-                Err(LogDirError::Disk(error)) if path != config.metadata_log_dir => {
+                Err(LogDirError::Disk(error)) if path != config.metadata_log_dir && !error.is_shortage() => {
                     unusable.insert(path, error.to_string());
                 }
                 Err(error) => return Err(error),
@@ -193,7 +194,10 @@ impl LogDirs {
         }
         let unusable = unusable.into_iter().map(|(path, reason)| Unusable { name: absolute(Path::new(path)), reason });
         let metadata = Arc::clone(&opened[config.metadata_log_dir.as_str()]);
-        Ok((Self { data, unusable: unusable.collect(), metadata, has_newcomer: AtomicBool::new(false) }, leftovers))
+        Ok((
+            Self { data, unusable: unusable.collect(), metadata, has_newcomer: AtomicBool::new(false), limits },
+            leftovers,
+        ))
     }
 
     /// Starts a manifest in each directory. From now on, Milena's own files are used: see [`LogDir::begin`].
@@ -432,7 +436,11 @@ fn check_ensemble<'c>(
 /// Whether a node starts without a directory that has this error.
 #[must_use]
 pub fn is_only_offline(config: &ServerConfig, path: &str, error: &LogDirError) -> bool {
-    path != config.metadata_log_dir && matches!(error, LogDirError::Disk(_) | LogDirError::MetaProperties { .. })
+    path != config.metadata_log_dir
+        && match error {
+            LogDirError::Disk(error) => !error.is_shortage(),
+            other => matches!(other, LogDirError::MetaProperties { .. }),
+        }
 }
 
 /// Directories by their paths, with what was found there.

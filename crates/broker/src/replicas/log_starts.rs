@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use protocol::ErrorCode;
-use storage::Checkpoint;
+use storage::{Checkpoint, disk::wait_in_shortage};
 
 use crate::{
     answer::{Promise, Ticket, promise},
@@ -81,6 +81,8 @@ impl LogStarts {
             waiting.remove(0)
         };
         let starts: Vec<_> = followers.iter().map(|partition| partition.log_start()).collect();
+        // Followers report their starts also after a failure.
+        let _waiting = wait_in_shortage();
         let saved = dir.log_dir.save_checkpoint(Checkpoint::LogStart).map_err(|error| {
             tracing::error!(%error, "cannot write where logs begin");
             ErrorCode::KAFKA_STORAGE_ERROR

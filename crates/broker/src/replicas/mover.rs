@@ -14,7 +14,7 @@
 //! | another target is asked for, or the current directory | the copy is removed |
 //! | the topic is deleted | the copy is deleted too |
 //! | the node stops or dies | the next start goes on with the copy |
-//! | the target disk is full | the move waits |
+//! | the target disk has so little space that producers would be slowed down | the move waits |
 //! | the target directory fails | the move ends, and the partition stays where it was |
 //! | the current directory fails | the partition is offline; the next start goes on |
 //! | a part of the log is damaged | the move ends, and the node's log says why |
@@ -446,8 +446,11 @@ fn failed(replicas: &Replicas, work: Work, error: CopyError, now: Now) -> Next {
     let (partition, to) = (&work.partition, &work.to.name);
     match error {
         CopyError::Target(AppendError::DiskFull) => {
-            tracing::warn!(?partition, to, "a move is waiting because its target disk is full");
+            tracing::warn!(?partition, to, "a move is waiting because a disk is too full");
             Next::Go(Some(work), now.mono.plus_ms(DISK_FULL_MS))
+        }
+        CopyError::Source(ReadError::Shortage(_)) | CopyError::Target(AppendError::Shortage(_)) => {
+            Next::Go(Some(work), now.mono.plus_ms(NAP_MS))
         }
         // The partition was deleted, or its directory has failed. Wait until that is handled elsewhere.
         CopyError::Source(ReadError::Offline(_)) => Next::Go(Some(work), now.mono.plus_ms(NAP_MS)),

@@ -5,7 +5,7 @@
 //! Opening a log after a kill takes a little space. If there is none, not even in the reserve, the partition is offline
 //! until there is. The directory notes that, and [`Replicas::open_late`] tries one log after the other again: as soon
 //! as more space is free than at the last try, and every 30 seconds. Requests do not try, because each would read the
-//! log up to that point again.
+//! log up to that point again. A log that finds no descriptor waits in the same way, but only for a second.
 //!
 //! A log whose files are gone begins empty as soon as another replica leads and nobody counts on this one. Until then it
 //! is offline, because an empty log could be elected, and would empty the others.
@@ -91,6 +91,12 @@ impl LogOpener {
                         "the disk is too full to open a log: this partition, and perhaps others, are offline until there is \
                          space. Delete topics, or files that are not Milena's; the logs are then opened without a restart"
                     );
+                }
+                Err(NotOpened::NoSpace)
+            }
+            Err(error) if error.is_shortage() => {
+                if dir.space.lacks_descriptors() {
+                    tracing::warn!(partition = %id, %error, "cannot open a log at the moment; the node tries again");
                 }
                 Err(NotOpened::NoSpace)
             }
@@ -197,7 +203,7 @@ impl Replicas {
                 if late.iter().any(|partition| partition.dir().is_some_and(|its| Arc::ptr_eq(&its, dir))) {
                     dir.space.is_too_little();
                 } else {
-                    tracing::info!(dir = dir.name, "there was space to open all logs");
+                    tracing::info!(dir = dir.name, "all logs that had to wait are open");
                 }
             }
         }

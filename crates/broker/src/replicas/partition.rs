@@ -33,6 +33,7 @@ use storage::{
     Checkpoint, CleanJob, CleanLimits, Cleanable, Cleaned, Damage, DeletedDir, DiskError, Installed, Log, LogConfig,
     RetiredSegments, Scrub, ScrubCursor, StoppedLog, SyncScope,
     compaction::CleanedGroup,
+    disk::wait_in_shortage,
     producer_state::{Producer, SequenceError},
 };
 
@@ -87,7 +88,9 @@ impl AppendError {
             storage::AppendError::Sequence(error) => sequence_error(error),
             storage::AppendError::OutOfPlace { .. } => ErrorCode::UNKNOWN_SERVER_ERROR,
             storage::AppendError::Malformed(_) => ErrorCode::CORRUPT_MESSAGE,
-            storage::AppendError::DiskFull | storage::AppendError::Offline(_) => ErrorCode::KAFKA_STORAGE_ERROR,
+            storage::AppendError::DiskFull | storage::AppendError::Shortage(_) | storage::AppendError::Offline(_) => {
+                ErrorCode::KAFKA_STORAGE_ERROR
+            }
         }
     }
 }
@@ -118,7 +121,7 @@ pub type Opener = Box<dyn Fn(&PartitionConfig) -> Result<Log, NotOpened> + Send>
 /// Why the log of a partition is not open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotOpened {
-    /// The disk is full.
+    /// The disk is full, or the process has no descriptor to spare.
     NoSpace,
     /// Its files are gone, and it may not begin empty yet.
     Missing,
@@ -260,7 +263,7 @@ impl Partition {
         self.open()
     }
 
-    /// Whether the log is closed because the disk had no space to open it.
+    /// Whether the log is closed because there was no space or no descriptor to open it.
     /// [`Replicas::open_late`](crate::replicas::Replicas) tries again.
     #[must_use]
     pub fn needs_space(&self) -> bool {
@@ -355,6 +358,7 @@ impl Partition {
         // Records that survived a kill in the page cache may have been committed. Sync them now, or readers see the
         // high watermark fall. Only requests for this partition wait for that.
         if inner.role.wants_sync() {
+            let _waiting = wait_in_shortage();
             let synced = match inner.log.sync_job(SyncScope::Records) {
                 Ok(Some(job)) => {
                     let result = job.run();

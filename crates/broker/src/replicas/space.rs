@@ -31,6 +31,8 @@ struct Watched {
     status: SpaceStatus,
     /// Set after the disk had no space to open a log.
     shut: Option<Shut>,
+    /// Whether it was a descriptor that the last log lacked.
+    lacks_descriptors: bool,
 }
 
 /// When to try again to open a log.
@@ -67,7 +69,17 @@ impl SpaceWatch {
 
     /// Notes that the disk had no space to open a log. Returns whether that is news.
     pub(super) fn is_too_little(&self) -> bool {
+        self.shut(false)
+    }
+
+    /// Notes that there was no descriptor to open a log. Returns whether that is news.
+    pub(super) fn lacks_descriptors(&self) -> bool {
+        self.shut(true)
+    }
+
+    fn shut(&self, lacks_descriptors: bool) -> bool {
         let mut watched = self.watched.lock();
+        watched.lacks_descriptors = lacks_descriptors;
         let is_news = watched.shut.is_none();
         watched.shut.get_or_insert_default();
         is_news
@@ -77,7 +89,8 @@ impl SpaceWatch {
     pub(super) fn is_still_too_little(&self, free: u64, now: Monotonic) {
         let mut watched = self.watched.lock();
         watched.status.free = free;
-        watched.shut = Some(Shut { free, until: now.plus_ms(TRY_AGAIN_MS) });
+        let pause_ms = if watched.lacks_descriptors { LOOK_MS } else { TRY_AGAIN_MS };
+        watched.shut = Some(Shut { free, until: now.plus_ms(pause_ms) });
     }
 
     /// Notes that the disk has space for all logs.

@@ -90,6 +90,8 @@ impl Node {
     /// # Errors
     /// Something could not be written. The next start then recovers as after a crash.
     pub fn close(&self, now: Now) -> Result<(), CloseError> {
+        let _waiting = storage::disk::wait_in_shortage();
+        self.replicas.dirs.all().filter(|dir| !dir.is_offline()).for_each(|dir| dir.log_dir.make_room_to_stop());
         self.leave_alone(now);
         if let Some(reason) = self.trouble() {
             return Err(CloseError::Append(AppendFailed::Broken(reason)));

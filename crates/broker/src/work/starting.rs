@@ -17,7 +17,7 @@ use std::sync::{Arc, atomic::Ordering};
 
 use metadata::config::ServerConfig;
 use protocol::types::Now;
-use storage::Disk;
+use storage::{Disk, disk::wait_in_shortage};
 
 use crate::node::{Node, OpenError};
 
@@ -40,6 +40,7 @@ impl Node {
 
     /// Completes the start of a node that needs no other node.
     fn start_alone(&self, now: Now) -> Result<(), OpenError> {
+        let _waiting = wait_in_shortage();
         while !self.is_up() {
             self.keep_in_touch(now);
             let goes_on = self.is_up()
@@ -64,6 +65,8 @@ impl Node {
         if self.is_up() || self.start.failed.lock().is_some() {
             return;
         }
+        // A step of the start is not repeated, and a directory that it cannot read would be offline.
+        let _waiting = wait_in_shortage();
         if let Err(error) = self.try_to_go_on(now) {
             tracing::error!(%error, "the node cannot start");
             *self.start.failed.lock() = Some(error);

@@ -19,7 +19,7 @@ use super::{
     swap::{CLEANED, suffixed},
 };
 use crate::{
-    disk::{DiskError, DiskFile, Open, write_file},
+    disk::{DiskFile, Open, write_file},
     index::{OFFSET_ENTRY_SIZE, TIME_ENTRY_SIZE, relative},
     names::Kind,
     segment::Segment,
@@ -73,6 +73,9 @@ pub(crate) struct GroupWriter {
     /// The bytes of the last segment in `made` that have not been written yet.
     buffer: Vec<u8>,
     buffer_max: usize,
+    /// How much space it leaves to producers, and how much it has taken.
+    floor: u64,
+    taken: u64,
 }
 
 impl GroupWriter {
@@ -87,6 +90,8 @@ impl GroupWriter {
             made: Vec::new(),
             buffer: Vec::new(),
             buffer_max,
+            floor: input.floor,
+            taken: 0,
         }
     }
 
@@ -129,7 +134,7 @@ impl GroupWriter {
                 || times + 1 >= (entries_max / TIME_ENTRY_SIZE).max(1))
     }
 
-    fn begin(&mut self) -> Result<(), DiskError> {
+    fn begin(&mut self) -> Result<(), CleanError> {
         self.flush()?;
         let first = self.sources.first().expect("a group has a segment");
         let base = self.made.last().map_or(first.base, |last| last.segment.next);
@@ -141,9 +146,14 @@ impl GroupWriter {
         Ok(())
     }
 
-    fn flush(&mut self) -> Result<(), DiskError> {
+    fn flush(&mut self) -> Result<(), CleanError> {
         let Some(last) = self.made.last().filter(|_| !self.buffer.is_empty()) else { return Ok(()) };
-        let position = last.segment.size - self.buffer.len() as u64;
+        let bytes = self.buffer.len() as u64;
+        if !self.shared.space.take_above(bytes, self.floor) {
+            return Err(CleanError::DiskFull);
+        }
+        self.taken += bytes;
+        let position = last.segment.size - bytes;
         last.file.write_at(position, &mut [IoSlice::new(&self.buffer)])?;
         self.buffer.clear();
         Ok(())
@@ -185,5 +195,6 @@ impl GroupWriter {
         let bases: Vec<_> = self.made.iter().map(|made| made.segment.base).collect();
         // The index files are only created when the group is complete, but that may have failed.
         discard(&self.shared, &self.dir, &bases);
+        self.shared.space.give_back(self.taken);
     }
 }

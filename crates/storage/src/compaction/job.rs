@@ -61,6 +61,8 @@ pub(crate) struct JobInput {
     pub(crate) sources: Vec<Source>,
     /// All transactions with records in the cleaned part have their marker below this offset.
     pub(crate) high_watermark: Offset,
+    /// How much space it leaves to producers.
+    pub(crate) floor: u64,
     pub(crate) last_writes: SortedMap<ProducerId, LastWrite>,
 }
 

@@ -35,7 +35,7 @@ use protocol::{bugs, types::Offset};
 
 use crate::{
     checkpoint::Checkpoint,
-    disk::{Disk, DiskError, Open, pass_missing},
+    disk::{Disk, DiskError, Open, pass_missing, wait_in_shortage},
     log::RetiredSegments,
     names::{FileName, Kind, parse_file_name},
     scan::{Step, Walk},
@@ -107,7 +107,7 @@ impl Swap {
         if !matches!(*stage, Stage::Decided) {
             return Ok(None);
         }
-        let disk = &*shared.disk;
+        let (disk, _waiting) = (&*shared.disk, wait_in_shortage());
         let rename = |kind: Kind, base: Offset, from: &str, to: &str| {
             let path = kind.path(dir, base);
             // On a full disk, the directory may have no space for a longer name.

@@ -14,6 +14,9 @@
 //! ([`FaultDisk::stop_after`]). A disk that keeps its history ([`FaultDisk::keep_history`]) can later be restored to
 //! its state before each change. Each such state can be forked ([`FaultDisk::fork`]), so that a test can try every kind
 //! of death at every moment ([`FaultDisk::crash_by`]). Contents are shared until they change, so a fork is cheap.
+//!
+//! The process can have a limit on open files ([`FaultDisk::set_open_files_max`]), and the machine can run short of them
+//! ([`FaultDisk::run_short`]).
 
 use std::{
     io::{self, IoSlice},
@@ -28,11 +31,13 @@ use std::{
 use parking_lot::Mutex;
 use protocol::sorted::SortedMap;
 
-use super::{Disk, DiskError, DiskFile, DiskLock, Entry, FileSystem, LockError, Open, Result};
+use super::{Descriptors, Disk, DiskError, DiskFile, DiskLock, Entry, FileSystem, LockError, Open, Result};
 
 mod platter;
+mod process;
 
 use platter::{Dir, DirChange, File, FileChange, Inode};
+use process::{Descriptor, Process};
 
 /// Operations that will fail with an IO error.
 #[derive(Clone, Debug, Default)]
@@ -49,7 +54,7 @@ pub struct FaultRule {
 
 /// A disk in memory. Clones are the same disk.
 #[derive(Clone, Debug)]
-pub struct FaultDisk(Arc<Mutex<State>>);
+pub struct FaultDisk(Arc<Mutex<State>>, Arc<Process>);
 
 #[derive(Clone, Debug)]
 struct State {
@@ -83,7 +88,7 @@ impl FaultDisk {
     /// An empty disk with the root directory `/`. `seed` determines everything that is random.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        Self(Arc::new(Mutex::new(State {
+        Self::of(State {
             chance: seed,
             life: 0,
             inodes: SortedMap::from([(0, Inode::Dir(Dir::default()))]),
@@ -98,7 +103,11 @@ impl FaultDisk {
             stop_at: None,
             torn: false,
             history: None,
-        })))
+        })
+    }
+
+    fn of(state: State) -> Self {
+        Self(Arc::new(Mutex::new(state)), Arc::default())
     }
 
     /// Cuts the power and restores it: see the module's header. Planned faults are forgotten.
@@ -119,6 +128,7 @@ impl FaultDisk {
             }
         }
         state.end_life();
+        self.1.end();
     }
 
     /// A copy of the disk in its current state, which then changes independently. Handles stay with the original.
@@ -126,7 +136,7 @@ impl FaultDisk {
     pub fn fork(&self) -> Self {
         let mut state = self.0.lock().clone();
         state.history = None;
-        Self(Arc::new(Mutex::new(state)))
+        Self::of(state)
     }
 
     /// From now on, keeps the state before each change.
@@ -150,6 +160,7 @@ impl FaultDisk {
     /// faults are forgotten.
     pub fn kill(&self) {
         self.0.lock().end_life();
+        self.1.end();
     }
 
     /// Plans errors.
@@ -160,6 +171,22 @@ impl FaultDisk {
     /// Limits the total size of all files to `bytes`.
     pub fn set_capacity(&self, bytes: u64) {
         self.0.lock().capacity = bytes;
+    }
+
+    /// Limits the files that the process has open. This survives a death.
+    pub fn set_open_files_max(&self, max: usize) {
+        self.1.set_max(max);
+    }
+
+    /// Lets the process open `after` more files. Then other programs take so many that it can have only `left` files
+    /// open, until [`end_shortage`](Self::end_shortage) or its death.
+    pub fn run_short(&self, after: u64, left: usize) {
+        self.1.run_short(after, left);
+    }
+
+    /// Ends what [`run_short`](Self::run_short) began.
+    pub fn end_shortage(&self) {
+        self.1.end_shortage();
     }
 
     /// Allows `changes` more changes. Then the disk is full for the next `times` operations that need space; a write is
@@ -258,7 +285,7 @@ impl State {
             self.take_room(operation, path)?;
         }
         if let Some(mut history) = self.history.take() {
-            history.push(FaultDisk(Arc::new(Mutex::new(self.clone()))));
+            history.push(FaultDisk::of(self.clone()));
             self.history = Some(history);
         }
         self.changes += 1;
@@ -341,6 +368,7 @@ impl State {
 
 impl Disk for FaultDisk {
     fn open(&self, path: &Path, open: Open) -> Result<Arc<dyn DiskFile>> {
+        let descriptor = self.1.take("open", path)?;
         let state = &mut *self.0.lock();
         state.check("open", path)?;
         let failed = |kind: io::ErrorKind| Err(DiskError::new("open", path, kind));
@@ -366,10 +394,12 @@ impl Disk for FaultDisk {
             }
             _ => return failed(io::ErrorKind::IsADirectory),
         };
-        Ok(Arc::new(FaultFile { disk: self.clone(), inode, life: state.life, path: path.to_owned(), seen }))
+        let (life, path) = (state.life, path.to_owned());
+        Ok(Arc::new(FaultFile { disk: self.clone(), inode, life, path, seen, _descriptor: descriptor }))
     }
 
     fn list(&self, dir: &Path) -> Result<Vec<Entry>> {
+        self.1.take("list", dir)?;
         let state = &mut *self.0.lock();
         state.check("list", dir)?;
         let Some(listed) = state.dir(dir) else { return Err(DiskError::new("list", dir, io::ErrorKind::NotFound)) };
@@ -436,6 +466,7 @@ impl Disk for FaultDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> Result<()> {
+        self.1.take("open", dir)?;
         let state = &mut *self.0.lock();
         state.change("sync", dir)?;
         let Some(synced) = state.dir(dir) else { return Err(DiskError::new("sync", dir, io::ErrorKind::NotFound)) };
@@ -466,6 +497,14 @@ impl Disk for FaultDisk {
             return Err(LockError::Held { by: None });
         }
         Ok(Box::new(FaultLock { disk: self.clone(), inode, life }))
+    }
+
+    fn open_files_max(&self) -> usize {
+        self.1.max()
+    }
+
+    fn descriptors(&self) -> Option<&Descriptors> {
+        Some(&self.1.descriptors)
     }
 }
 
@@ -526,6 +565,7 @@ struct FaultFile {
     path: PathBuf,
     /// How many failed syncs of the file this handle knows.
     seen: AtomicU64,
+    _descriptor: Descriptor,
 }
 
 impl FaultFile {

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{Disk, DiskFile, DiskLock, Entry, FileSystem, LockError, Open, Result};
+use super::{Descriptors, Disk, DiskFile, DiskLock, Entry, FileSystem, LockError, Open, Result};
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -71,5 +71,13 @@ impl Disk for MountedDisk {
 
     fn lock(&self, path: &Path) -> std::result::Result<Box<dyn DiskLock>, LockError> {
         self.of(path).lock(path)
+    }
+
+    fn open_files_max(&self) -> usize {
+        self.own.open_files_max()
+    }
+
+    fn descriptors(&self) -> Option<&Descriptors> {
+        self.own.descriptors()
     }
 }

@@ -6,6 +6,7 @@ use std::{
     os::fd::{AsFd, BorrowedFd, OwnedFd},
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use parking_lot::Mutex;
@@ -13,10 +14,10 @@ use protocol::sorted::SortedSet;
 use rustix::{
     fs::{FallocateFlags, FlockOperation, Mode, OFlags},
     io::Errno,
-    process::{Flock, FlockType},
+    process::{Flock, FlockType, Resource, getrlimit},
 };
 
-use super::{Disk, DiskError, DiskFile, DiskLock, Entry, FileSystem, LockError, Open, Result};
+use super::{Descriptors, Disk, DiskError, DiskFile, DiskLock, Entry, FileSystem, LockError, Open, Result};
 
 /// The file system of this machine.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,9 +28,22 @@ pub struct OsDisk;
 /// each other too.
 static LOCKED: Mutex<SortedSet<(u64, u64)>> = Mutex::new(SortedSet::new());
 
+/// All log directories of the process share its limit on open files.
+static DESCRIPTORS: Descriptors = Descriptors::new();
+
 fn open_fd(path: &Path, flags: OFlags) -> Result<OwnedFd> {
-    rustix::fs::open(path, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o644))
-        .map_err(|error| DiskError::new("open", path, error))
+    let open = || {
+        rustix::fs::open(path, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o644))
+            .map_err(|error| DiskError::new("open", path, error))
+    };
+    DESCRIPTORS.open(open, pause)
+}
+
+/// Gives others the time to close files.
+#[allow(clippy::disallowed_methods, reason = "the system does not tell when a descriptor is free")]
+fn pause() -> bool {
+    std::thread::sleep(Duration::from_millis(20));
+    true
 }
 
 impl OsDisk {
@@ -62,7 +76,7 @@ impl Disk for OsDisk {
     fn list(&self, dir: &Path) -> Result<Vec<Entry>> {
         let failed = |error: io::Error| DiskError::new("list", dir, error);
         let mut entries = Vec::new();
-        for entry in fs::read_dir(dir).map_err(failed)? {
+        for entry in DESCRIPTORS.open(|| fs::read_dir(dir).map_err(failed), pause)? {
             let entry = entry.map_err(failed)?;
             let is_dir = entry.file_type().map_err(failed)?.is_dir();
             if let Ok(name) = entry.file_name().into_string() {
@@ -129,6 +143,14 @@ impl Disk for OsDisk {
         let key = (stat.st_dev, stat.st_ino);
         locked.insert(key);
         Ok(Box::new(OsLock { key, fd: Some(fd) }))
+    }
+
+    fn open_files_max(&self) -> usize {
+        getrlimit(Resource::Nofile).current.and_then(|max| usize::try_from(max).ok()).unwrap_or(usize::MAX)
+    }
+
+    fn descriptors(&self) -> Option<&Descriptors> {
+        Some(&DESCRIPTORS)
     }
 }
 

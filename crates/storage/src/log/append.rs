@@ -15,7 +15,7 @@ use protocol::{
 use super::{Log, sync::Sealed};
 use crate::{
     checkpoint::Checkpoint,
-    disk::{DiskError, write_file},
+    disk::{DiskError, wait_in_shortage, write_file},
     epochs,
     index::{OFFSET_ENTRY_SIZE, TIME_ENTRY_SIZE, relative},
     producer_state::{AppendOrigin, Marker, SequenceError, Staged},
@@ -53,8 +53,18 @@ pub enum AppendError {
     Malformed(BatchError),
     /// The disk is full. Kafka code 56, which clients retry.
     DiskFull,
+    /// The process cannot open a file at the moment. Kafka code 56, which clients retry.
+    Shortage(Arc<str>),
     /// The disk has failed, or the log was deleted or stopped. Kafka code 56.
     Offline(Arc<str>),
+}
+
+impl AppendError {
+    /// Whether only space or a descriptor was missing, so that the same may succeed later.
+    #[must_use]
+    pub fn may_pass(&self) -> bool {
+        matches!(self, Self::DiskFull | Self::Shortage(_))
+    }
 }
 
 impl fmt::Display for AppendError {
@@ -64,6 +74,7 @@ impl fmt::Display for AppendError {
             Self::OutOfPlace { base, expected } => write!(f, "a batch at offset {base}, where {expected} is next"),
             Self::Malformed(error) => error.fmt(f),
             Self::DiskFull => f.write_str("no space is left on the disk"),
+            Self::Shortage(reason) => f.write_str(reason),
             Self::Offline(reason) => write!(f, "the log is offline: {reason}"),
         }
     }
@@ -120,10 +131,10 @@ impl Log {
     }
 
     /// Makes sure that `bytes` more can be appended even if the disk is full by then: some decisions cannot be undone.
-    /// For logs with [`headroom`](crate::LogConfig::headroom).
+    /// For logs with [`headroom`](crate::LogConfig::headroom). The active segment stays open from now on.
     ///
     /// # Errors
-    /// [`AppendError::DiskFull`] or [`AppendError::Offline`]. Nothing has changed then.
+    /// The disk is full or has failed, or no file can be opened. Nothing has changed then.
     pub fn ensure_room(&mut self, bytes: u64, now: Timestamp) -> Result<(), AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
         let is_full = |active: &Segment| active.size + bytes > u64::from(self.config.segment_bytes);
@@ -131,23 +142,20 @@ impl Log {
             self.roll(self.end, now)?;
         }
         let active = self.segments.last_mut().expect("one was begun");
-        if active.size + bytes > active.allocated {
-            let size = active.size + bytes + ALLOCATE_AHEAD;
-            let shared = &self.shared;
-            let allocated = active.file(shared, &self.dir).and_then(|file| {
+        let shared = &self.shared;
+        let file = active.file(shared, &self.dir).map_err(|error| shared.refusal(&error))?;
+        active.pin(Arc::clone(&file));
+        let exact = active.size + bytes;
+        if exact > active.allocated {
+            let size = exact + ALLOCATE_AHEAD;
+            let allocated = shared.with_reserve(|| {
                 // If necessary, allocate exactly what is needed.
-                let exact = active.size + bytes;
-                shared.with_reserve(|| {
-                    file.allocate(size).map(|()| size).or_else(|error| match error.is_full() {
-                        true => file.allocate(exact).map(|()| exact),
-                        false => Err(error),
-                    })
+                file.allocate(size).map(|()| size).or_else(|error| match error.is_full() {
+                    true => file.allocate(exact).map(|()| exact),
+                    false => Err(error),
                 })
             });
-            active.allocated = allocated.map_err(|error| match error.is_full() {
-                true => AppendError::DiskFull,
-                false => AppendError::Offline(shared.fail(&error)),
-            })?;
+            active.allocated = allocated.map_err(|error| shared.refusal(&error))?;
         }
         Ok(())
     }
@@ -203,7 +211,7 @@ impl Log {
                     outcomes.push(Ok(appended));
                 }
                 Err(error) => {
-                    if matches!(error, AppendError::DiskFull | AppendError::Offline(_)) && failed.is_none() {
+                    if (error.may_pass() || matches!(error, AppendError::Offline(_))) && failed.is_none() {
                         // The group before this batch was not written either.
                         take_back(&mut outcomes, &mut planned, &group, &error);
                         group = Group::default();
@@ -219,7 +227,9 @@ impl Log {
             take_back(&mut outcomes, &mut planned, &group, &error);
         }
         if matches!(origin, AppendOrigin::Client(_)) {
-            for (batch, _) in batches.iter().zip(&outcomes).filter(|(_, at)| matches!(at, Err(AppendError::DiskFull))) {
+            for (batch, _) in
+                batches.iter().zip(&outcomes).filter(|(_, at)| at.as_ref().is_err_and(AppendError::may_pass))
+            {
                 self.refuse(batch, now);
             }
         }
@@ -270,7 +280,11 @@ impl Log {
     fn allow_gaps(&mut self) -> Result<(), AppendError> {
         if !self.may_have_gaps() {
             self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, Some(self.start));
-            self.shared.save(Checkpoint::Cleaner).map_err(|error| self.refused(error))?;
+            if let Err(error) = self.shared.save(Checkpoint::Cleaner) {
+                // The next try has to save it again.
+                self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, None);
+                return Err(self.shared.refusal(&error));
+            }
         }
         if let Some(active) = self.segments.last_mut() {
             active.gaps = true;
@@ -374,16 +388,21 @@ impl Log {
     /// Seals the active segment and starts a new one at `base`.
     pub(super) fn roll(&mut self, base: Offset, now: Timestamp) -> Result<(), AppendError> {
         let reserve = self.config.preallocate.then_some(u64::from(self.config.segment_bytes));
+        let reserve = reserve.filter(|bytes| self.shared.space.has_spare(*bytes) && self.shared.space.take(*bytes));
+        let is_replaced = self.segments.last().is_some_and(|active| active.size == 0 && !active.is_damaged());
+        // The segment before one that is removed must not become the active one.
+        let _waiting = is_replaced.then(wait_in_shortage);
         if self.segments.is_empty() {
-            self.make_dir().map_err(|error| self.refused(error))?;
-        } else if self.segments.last().is_some_and(|active| active.size == 0 && !active.is_damaged()) {
-            self.remove_active().map_err(|error| self.refused(error))?;
+            self.make_dir().map_err(|error| self.shared.refusal(&error))?;
+        } else if is_replaced {
+            self.remove_active().map_err(|error| self.shared.refusal(&error))?;
         }
         let create = || Segment::create(&self.shared, &self.dir, base, now, reserve);
         let segment = if self.config.headroom { self.shared.with_reserve(create) } else { create() };
-        let mut segment = segment.map_err(|error| self.refused(error))?;
+        let mut segment = segment.map_err(|error| self.shared.refusal(&error))?;
         segment.gaps = self.may_have_gaps();
-        if let Some(active) = self.segments.last() {
+        if let Some(active) = self.segments.last_mut() {
+            active.seal();
             let producers = Some(self.producers.to_snapshot());
             self.sync.sealed.push(Sealed { base: active.base, next: base, producers });
         }
@@ -417,16 +436,10 @@ impl Log {
         Ok(())
     }
 
-    /// Converts a disk error. Only for errors that leave the content of the log unchanged.
-    fn refused(&self, error: DiskError) -> AppendError {
-        if error.is_full() { AppendError::DiskFull } else { AppendError::Offline(self.shared.fail(&error)) }
-    }
-
     /// Writes the group at the end of the active segment, and empties it.
     fn write(&mut self, group: &mut Group<'_>, now: Timestamp) -> Result<(), AppendError> {
         let (Some(active), false) = (self.segments.last_mut(), group.batches.is_empty()) else { return Ok(()) };
-        let file = active.file(&self.shared, &self.dir);
-        let file = file.map_err(|error| AppendError::Offline(self.shared.fail(&error)))?;
+        let file = active.file(&self.shared, &self.dir).map_err(|error| self.shared.refusal(&error))?;
         let write = || {
             let mut slices = group.slices();
             match file.write_at(active.size, &mut slices) {
@@ -436,12 +449,7 @@ impl Log {
             }
         };
         let written = if self.config.headroom { self.shared.with_reserve(write) } else { write() };
-        if let Err(error) = written {
-            return Err(match error.is_full() {
-                true => AppendError::DiskFull,
-                false => AppendError::Offline(self.shared.fail(&error)),
-            });
-        }
+        written.map_err(|error| self.shared.refusal(&error))?;
         active.touched = now;
         for batch in &group.batches {
             active.note(&batch.header, self.config.index_interval_bytes);

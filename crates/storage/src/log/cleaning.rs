@@ -52,7 +52,7 @@ impl Log {
         }
         let first_dirty = self.first_dirty();
         let bound = self.clean_bound(first_dirty, now, high_watermark);
-        let bound = bound.map_err(|error| AppendError::Offline(self.shared.fail(&error)))?;
+        let bound = bound.map_err(|error| self.shared.refusal(&error))?;
         let (mut clean_bytes, mut dirty_bytes) = (0, 0);
         for segment in self.segments.iter().filter(|segment| segment.base < bound) {
             if self.next_of(segment) <= first_dirty {
@@ -62,7 +62,7 @@ impl Log {
             }
         }
         let overdue_ms = self.overdue_ms(first_dirty, bound, now);
-        let overdue_ms = overdue_ms.map_err(|error| AppendError::Offline(self.shared.fail(&error)))?;
+        let overdue_ms = overdue_ms.map_err(|error| self.shared.refusal(&error))?;
         let ratio_min = self.config.min_cleanable_ratio;
         Ok(Some(Cleanable { first_dirty, bound, clean_bytes, dirty_bytes, overdue_ms, ratio_min }))
     }
@@ -157,6 +157,7 @@ impl Log {
             what,
             sources: self.segments.iter().map(|segment| segment.source(self.next_of(segment))).collect(),
             high_watermark,
+            floor: self.shared.space.floor_of_compaction(),
             last_writes: LastWrite::all(&self.producers),
         };
         Ok(Some(CleanJob::new(input, limits)))
@@ -221,9 +222,10 @@ impl Log {
         job.cleaned
     }
 
-    /// Ends a cleaning during which the disk failed. The log directory is offline until the node restarts.
+    /// Ends a cleaning during which the disk failed. Unless only a descriptor was missing, the log directory is offline
+    /// until the node restarts.
     pub fn clean_failed(&mut self, error: &DiskError) -> AppendError {
-        AppendError::Offline(self.shared.fail(error))
+        self.shared.refusal(error)
     }
 
     /// Ends the current cleaning because the log will be truncated. Segments that it has installed get their final

@@ -35,7 +35,7 @@ const UNSYNCED_BYTES_MAX: u64 = 64 << 20;
 pub enum CopyError {
     /// The log cannot be read: its disk failed, a part of it is damaged, or it was deleted or stopped.
     Source(ReadError),
-    /// The copy cannot be written. After [`AppendError::DiskFull`] it may work later.
+    /// The copy cannot be written. It [may work later](AppendError::may_pass).
     Target(AppendError),
 }
 
@@ -64,7 +64,7 @@ impl From<AppendError> for CopyError {
 
 impl From<TruncateError> for CopyError {
     fn from(error: TruncateError) -> Self {
-        Self::Target(AppendError::Offline(error.to_string().into()))
+        Self::Target(error.into())
     }
 }
 
@@ -76,6 +76,8 @@ pub struct FutureLog {
     pub(super) is_known: bool,
     /// Set once it is on disk, with this start.
     pub(super) settled: Option<Offset>,
+    /// Where it still has to be truncated.
+    pub(super) cut_to: Option<Offset>,
     unsynced: u64,
     /// The batch at this offset could not be read: either it was being truncated, or it is damaged.
     suspect: Option<Offset>,
@@ -85,7 +87,7 @@ impl FutureLog {
     pub(crate) fn new(mut log: Log, is_known: bool) -> Self {
         // An earlier run may have ended before a sync.
         (log.sync.names_changed, log.sync.dir_made) = (log.has_dir(), log.has_dir());
-        Self { log, is_known, settled: None, unsynced: 0, suspect: None }
+        Self { log, is_known, settled: None, cut_to: None, unsynced: 0, suspect: None }
     }
 
     /// The end of the copy.
@@ -112,6 +114,7 @@ impl FutureLog {
         match step.what {
             What::Nothing | What::Wait => {}
             What::Restart { at, cleaned, snapshot } => {
+                let _waiting = self.log.begin_cut()?;
                 self.settled = None;
                 // Do this before there are gaps.
                 let (shared, partition) = (&self.log.shared, &self.log.partition);
@@ -125,8 +128,10 @@ impl FutureLog {
                 self.is_known = true;
             }
             What::Cut(to) => {
-                self.settled = None;
+                // The log tells of a truncation only once, so the copy must remember it until it has followed.
+                (self.settled, self.cut_to) = (None, Some(to));
                 self.log.truncate_to(to)?;
+                self.cut_to = None;
             }
             What::Append(range) => copied = self.append(&range, now)?,
             What::Skip(to) => {
@@ -151,6 +156,9 @@ impl FutureLog {
     }
 
     fn append(&mut self, range: &FileRange, now: Timestamp) -> Result<u64, CopyError> {
+        if !self.log.shared.space.has_spare(range.len) {
+            return Err(AppendError::DiskFull.into());
+        }
         // If the file was truncated in the meantime, it is too short or has other content.
         let bytes = range.read().unwrap_or_default();
         let mut rest = &bytes[..];
@@ -175,10 +183,7 @@ impl FutureLog {
     }
 
     fn on_disk<T>(&self, result: Result<T, DiskError>) -> Result<T, AppendError> {
-        result.map_err(|error| match error.is_full() {
-            true => AppendError::DiskFull,
-            false => AppendError::Offline(self.log.shared.fail(&error)),
-        })
+        result.map_err(|error| self.log.shared.refusal(&error))
     }
 
     /// Syncs the copy if there is much unsynced data or a segment is full, and removes segments that the log no longer

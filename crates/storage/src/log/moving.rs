@@ -37,7 +37,9 @@ use protocol::{
 };
 
 use super::{AppendError, CopyError, DeletedDir, FileRange, FutureLog, Log, ReadError};
-use crate::{checkpoint::Checkpoint, manifest::Change, names::Kind, scan::Found, shared::Shared};
+use crate::{
+    checkpoint::Checkpoint, disk::wait_in_shortage, manifest::Change, names::Kind, scan::Found, shared::Shared,
+};
 
 /// The most that may be copied under the log's lock.
 const TAIL_BYTES_MAX: u32 = 256 << 10;
@@ -136,6 +138,7 @@ impl Switch {
     ///
     /// If its directory fails, that goes offline, and the new log continues.
     pub fn run(&self) {
+        let _waiting = wait_in_shortage();
         if self.old.is_some()
             && let Err(error) = self.from.sync_names()
         {
@@ -152,6 +155,7 @@ impl Switch {
     /// [`AppendError::Offline`]: the new log's directory is offline until the node restarts.
     pub fn finish(self) -> Result<Option<DeletedDir>, AppendError> {
         if self.has_dir {
+            let _waiting = wait_in_shortage();
             let synced = self.to.disk.sync_dir(&self.to.root);
             let noted = synced.and_then(|()| self.to.record(Change::Durable(&self.partition)));
             noted.map_err(|error| AppendError::Offline(self.to.fail(&error)))?;
@@ -180,7 +184,7 @@ impl Log {
     /// The same as [`Log::read`]. A damaged log cannot be moved.
     pub fn copy_step(&mut self, future: &mut FutureLog, bytes_max: u32) -> Result<CopyStep, ReadError> {
         self.check_open().map_err(ReadError::Offline)?;
-        let cut = self.moving.cut_to.take().filter(|to| *to < future.end());
+        let cut = self.moving.cut_to.take().into_iter().chain(future.cut_to).min().filter(|to| *to < future.end());
         let what = match cut {
             Some(to) => What::Cut(to),
             None => self.next_step(future, bytes_max)?,
@@ -324,13 +328,16 @@ impl Log {
         assert!(future.log.durable() >= self.durable(), "what was promised to be durable stays so");
         let unique = future.log.future.expect("a copy has its id");
         let cleaned = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition);
-        let old = match self.delete(unique) {
+        let old = match self.yield_to_copy(unique) {
             Ok(old) => old,
             Err(AppendError::Offline(reason)) => {
                 let error = Some(CopyError::Source(ReadError::Offline(reason)));
                 return Err(SwitchError { future: Box::new(future), error });
             }
-            Err(error) => unreachable!("a rename needs no room: {error}"),
+            Err(error) => {
+                self.let_sync();
+                return Err(SwitchError { future: Box::new(future), error: Some(error.into()) });
+            }
         };
         let FutureLog { mut log, .. } = future;
         log.shared.set_checkpoint(Checkpoint::Cleaner, &log.partition, cleaned);
@@ -356,6 +363,7 @@ impl Log {
     pub fn switched(&mut self) -> Result<(), AppendError> {
         self.moving = MoveState::default();
         self.check_open().map_err(AppendError::Offline)?;
+        let _waiting = wait_in_shortage();
         self.take_name().map_err(|error| AppendError::Offline(self.shared.fail(&error)))
     }
 }

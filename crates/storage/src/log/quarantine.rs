@@ -191,7 +191,11 @@ impl Log {
         self.shared.take_damage_of(&self.partition);
         let file = self.quarantine_file();
         if file.lines != lines {
-            file.write()?;
+            match file.write() {
+                // The log can be read without it, and the damage is found again.
+                Err(error) if error.is_full() => {}
+                written => written?,
+            }
         }
         damage.drain(..).for_each(|damage| warnings.push(OpenWarning::Damaged(damage)));
         Ok(())

@@ -10,7 +10,7 @@ use protocol::{
 
 use super::{Damage, DiskError, FileRange, Log};
 use crate::{
-    disk::read_exact,
+    disk::{is_waiting, read_exact},
     scan::{Flaw, chain::Hole},
     segment::{Place, Segment},
 };
@@ -32,6 +32,8 @@ pub enum ReadError {
         /// The batch's base offset.
         base: Offset,
     },
+    /// The process cannot open a file at the moment. Kafka code 56.
+    Shortage(Arc<str>),
     /// The disk has failed, or the log was deleted or stopped. Kafka code 56.
     Offline(Arc<str>),
 }
@@ -42,6 +44,7 @@ impl fmt::Display for ReadError {
             Self::OutOfRange { start, end } => write!(f, "the log holds the offsets {start} to {end}"),
             Self::Damaged(damage) => damage.fmt(f),
             Self::Corrupt { base } => write!(f, "the batch at offset {base} is corrupt"),
+            Self::Shortage(reason) => f.write_str(reason),
             Self::Offline(reason) => write!(f, "the log is offline: {reason}"),
         }
     }
@@ -121,6 +124,10 @@ impl Log {
         for segment in &self.segments[first..] {
             if segment.base >= until {
                 break;
+            }
+            // The range keeps its file open, and one response may have thousands of ranges.
+            if !segment.is_open() && !is_waiting() && self.shared.files.are_exhausted() {
+                return Err(ReadError::Shortage("responses that are not sent yet keep too many files open".into()));
             }
             let place = self.on_disk(segment.locate(&self.shared, &self.dir, offset))?;
             self.check_damage(segment, offset, place)?;
@@ -276,9 +283,12 @@ impl Log {
         Ok(bytes)
     }
 
-    /// Takes the directory offline after a disk error.
+    /// Takes the directory offline after a disk error, unless only a descriptor was missing.
     pub(super) fn on_disk<T>(&self, result: Result<T, DiskError>) -> Result<T, ReadError> {
-        result.map_err(|error| ReadError::Offline(self.shared.fail(&error)))
+        result.map_err(|error| match error.is_shortage() {
+            true => ReadError::Shortage(error.to_string().into()),
+            false => ReadError::Offline(self.shared.fail(&error)),
+        })
     }
 }
 

@@ -34,7 +34,7 @@ use protocol::{
 };
 
 use super::{
-    AppendError, DiskError, Log,
+    AppendError, DiskError, Log, TruncateError,
     cleaning::CleaningState,
     moving::MoveState,
     sync::{Sealed, SyncState},
@@ -196,7 +196,11 @@ impl Log {
             // The remaining records had been deleted before the rest of the log was lost.
             let (start, now) = (self.start, input.now);
             return self.truncate_fully(start, now).map_err(|error| {
-                OpenError::Disk(DiskError::new("restart", &self.dir, std::io::Error::other(error.to_string())))
+                let source = match error {
+                    TruncateError::NotNow(AppendError::DiskFull) => std::io::ErrorKind::StorageFull.into(),
+                    error => std::io::Error::other(error.to_string()),
+                };
+                OpenError::Disk(DiskError::new("restart", &self.dir, source))
             });
         }
         self.load_quarantine(warnings)?;

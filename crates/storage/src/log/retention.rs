@@ -5,9 +5,16 @@
 //! be truncated. Their files are first renamed to `*.deleted`, and deleted a while later, so that readers can finish.
 //! Both happen without the log's lock.
 //!
+//! A rename may need a block for the directory. If the disk has none, not even in the reserve, the files are deleted at
+//! once. Readers that have them open can still finish.
+//!
 //! Source: Kafka `UnifiedLog.deleteOldSegments`, `UnifiedLog.truncateTo`, `LocalLog.deleteSegmentFiles`.
 
-use std::{fmt, path::PathBuf, sync::Arc};
+use std::{
+    fmt,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use protocol::{
     bugs,
@@ -18,9 +25,10 @@ use super::{AppendError, DiskError, Log};
 use crate::{
     active_index,
     checkpoint::Checkpoint,
-    disk::{Disk, pass_missing},
+    disk::{Disk, Waiting, pass_missing, wait_in_shortage},
     epochs,
-    names::{Kind, deleted_dir_name},
+    log_dir::is_metadata,
+    names::{FileName, Kind, deleted_dir_name, parse_file_name},
     producer_state::{OWN_FILE_NAME, ProducerStates},
     segment::Segment,
     shared::Shared,
@@ -56,10 +64,19 @@ impl RetiredSegments {
     /// # Errors
     /// The disk failed. Missing files are ignored.
     pub fn rename(&self) -> Result<(), DiskError> {
+        // The log has forgotten these segments, so nobody would try again.
+        let _waiting = wait_in_shortage();
         if self.is_tiered {
-            self.shared.save(Checkpoint::LogStart)?;
+            match self.shared.save(Checkpoint::LogStart) {
+                // A restart then finds an earlier start, in the old file or in the leader epochs.
+                Err(error) if error.is_full() => {}
+                saved => saved?,
+            }
         }
-        self.each(|disk, path, deleted| self.shared.with_reserve(|| disk.rename(&path, &deleted)))?;
+        self.each(|disk, path, deleted| match self.shared.with_reserve(|| disk.rename(&path, &deleted)) {
+            Err(error) if error.is_full() => disk.unlink(&path),
+            renamed => renamed,
+        })?;
         pass_missing(self.shared.disk.sync_dir(&self.dir))
     }
 
@@ -93,14 +110,37 @@ pub struct DeletedDir {
 }
 
 impl DeletedDir {
+    /// Renames the directory `from` to `dir`. If there is no space for that, deletes it at once and returns `None`.
+    pub(crate) fn of(shared: &Arc<Shared>, from: &Path, dir: PathBuf) -> Result<Option<Self>, DiskError> {
+        let disk = &*shared.disk;
+        match shared.with_reserve(|| disk.rename(from, &dir)) {
+            Err(error) if error.is_full() => {}
+            renamed => return renamed.map(|()| Some(Self { shared: Arc::clone(shared), dir })),
+        }
+        let _waiting = wait_in_shortage();
+        for entry in disk.list(from)? {
+            pass_missing(disk.unlink(&from.join(&entry.name)))?;
+            // The oldest segment goes first, so that a power cut leaves a log without gaps.
+            if matches!(parse_file_name(&entry.name), FileName::Segment(_, Kind::Log)) {
+                disk.sync_dir(from)?;
+            }
+        }
+        disk.remove_dir(from).map(|()| None)
+    }
+
     /// Deletes the directory and everything in it.
     ///
     /// # Errors
     /// The disk failed. The next start deletes the rest.
     pub fn remove(self) -> Result<(), DiskError> {
         let disk = &*self.shared.disk;
+        let _waiting = wait_in_shortage();
         // Otherwise a power cut could bring the directory back under its old name, with only some of its files.
-        self.shared.sync_vacated()?;
+        match self.shared.sync_vacated() {
+            // The checkpoints can wait until another directory gets the name.
+            Err(error) if error.is_full() && error.path != self.shared.root => disk.sync_dir(&self.shared.root)?,
+            synced => synced?,
+        }
         for entry in disk.list(&self.dir)? {
             disk.unlink(&self.dir.join(entry.name))?;
         }
@@ -116,6 +156,8 @@ pub enum TruncateError {
         /// The end of the log.
         end: Offset,
     },
+    /// Space or a descriptor is missing at the moment. Nothing has changed. Kafka code 56.
+    NotNow(AppendError),
     /// The disk has failed, or the log was deleted or stopped. Kafka code 56.
     Offline(Arc<str>),
 }
@@ -124,12 +166,23 @@ impl fmt::Display for TruncateError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::OutOfRange { end } => write!(f, "the log ends at {end}"),
+            Self::NotNow(error) => error.fmt(f),
             Self::Offline(reason) => write!(f, "the log is offline: {reason}"),
         }
     }
 }
 
 impl std::error::Error for TruncateError {}
+
+impl From<TruncateError> for AppendError {
+    fn from(error: TruncateError) -> Self {
+        match error {
+            TruncateError::NotNow(error) => error,
+            TruncateError::Offline(reason) => Self::Offline(reason),
+            TruncateError::OutOfRange { .. } => Self::Offline(error.to_string().into()),
+        }
+    }
+}
 
 impl Log {
     /// Moves the start of the log to `to`, unless it is already there or further (DeleteRecords).
@@ -159,7 +212,7 @@ impl Log {
     /// old one.
     ///
     /// # Errors
-    /// [`AppendError::Offline`], or [`AppendError::DiskFull`] if a new segment cannot be created.
+    /// [`AppendError::Offline`]. Or space or a descriptor is missing, and no segment can go without it.
     pub fn retire_segments(
         &mut self,
         now: Timestamp,
@@ -167,9 +220,18 @@ impl Log {
     ) -> Result<Option<RetiredSegments>, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
         let count = self.count_retired(now, high_watermark, self.found);
-        let mut count = count.map_err(|error| AppendError::Offline(self.shared.fail(&error)))?;
+        let mut count = count.map_err(|error| self.shared.refusal(&error))?;
         if count > 0 && count == self.segments.len() {
-            self.roll(self.end.plus(-i64::from(bugs::on("empty-log-goes-back"))), now)?;
+            let base = self.end.plus(-i64::from(bugs::on("empty-log-goes-back")));
+            let rolled = match self.roll(base, now) {
+                Err(AppendError::DiskFull) if self.shared.release_reserve() => self.roll(base, now),
+                rolled => rolled,
+            };
+            match rolled {
+                // The older segments make room for the next try.
+                Err(error) if error.may_pass() && count > 1 => count -= 1,
+                rolled => rolled?,
+            }
         }
         while count > 0 && !self.segments[..count].iter().all(Segment::is_stored) {
             count -= 1;
@@ -242,19 +304,29 @@ impl Log {
     /// again, empty, where it starts.
     ///
     /// # Errors
-    /// Only [`TruncateError::Offline`].
+    /// [`TruncateError::NotNow`], [`TruncateError::Offline`].
     pub fn truncate_to(&mut self, to: Offset) -> Result<(), TruncateError> {
         self.check_open().map_err(TruncateError::Offline)?;
         if self.start < self.local_start() && to < self.local_start() {
-            let to = to.min(self.start);
+            let (to, _waiting) = (to.min(self.start), self.begin_cut()?);
             return self.restart(to).map_err(|error| TruncateError::Offline(self.shared.fail(&error)));
         }
         if to < self.end {
+            let _waiting = self.begin_cut()?;
             let cut = self.batch_start(to).and_then(|to| self.cut(to));
             return cut.map_err(|error| TruncateError::Offline(self.shared.fail(&error)));
         }
         self.sync.epochs_changed |= self.epochs.truncate_end(self.end);
         Ok(())
+    }
+
+    /// Checks that a truncation has the space and the descriptors that it needs, because it cannot stop halfway.
+    pub(super) fn begin_cut(&self) -> Result<Waiting, TruncateError> {
+        // The quorum cannot take a refusal, so its log has to try.
+        if !is_metadata(&self.partition) && !self.shared.make_room(self.shared.checkpoint_bytes()) {
+            return Err(TruncateError::NotNow(AppendError::DiskFull));
+        }
+        self.shared.begin_steps().map_err(|error| TruncateError::NotNow(self.shared.refusal(&error)))
     }
 
     /// The base offset of the batch that contains `offset`, or `offset` if none does.
@@ -267,9 +339,10 @@ impl Log {
     /// Removes all records and continues the log at `at`: a snapshot has everything before.
     ///
     /// # Errors
-    /// Only [`TruncateError::Offline`].
+    /// [`TruncateError::NotNow`], [`TruncateError::Offline`].
     pub fn truncate_fully(&mut self, at: Offset, now: Timestamp) -> Result<(), TruncateError> {
         self.check_open().map_err(TruncateError::Offline)?;
+        let _waiting = self.begin_cut()?;
         self.restart(at).map_err(|error| TruncateError::Offline(self.shared.fail(&error)))?;
         match self.roll(at, now) {
             Err(AppendError::Offline(reason)) => Err(TruncateError::Offline(reason)),
@@ -329,7 +402,7 @@ impl Log {
             .list(&self.dir)
             .or_else(|error| if error.is_missing() { Ok(vec![]) } else { Err(error) })?
         {
-            if let crate::names::FileName::Segment(offset, Kind::Snapshot) = crate::names::parse_file_name(&entry.name)
+            if let FileName::Segment(offset, Kind::Snapshot) = parse_file_name(&entry.name)
                 && offset > to
             {
                 self.shared.disk.unlink(&self.dir.join(entry.name))?;
@@ -411,19 +484,37 @@ impl Log {
     /// Source: Kafka `LogManager.asyncDelete`.
     pub fn delete(&mut self, unique: Uuid) -> Result<Option<DeletedDir>, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
+        self.close_for_deletion();
+        if !self.has_dir() {
+            return Ok(None);
+        }
+        let deleted = self.shared.root.join(deleted_dir_name(&self.partition, unique));
+        let renamed = self.note_dir_removed().and_then(|()| DeletedDir::of(&self.shared, &self.dir, deleted));
+        renamed.map_err(|error| AppendError::Offline(self.shared.fail(&error)))
+    }
+
+    /// Like [`delete`](Self::delete), for a log that its copy replaces. Only the new name shows a restart that the copy
+    /// counts, so the log stays as it is if there is no space for that.
+    pub(super) fn yield_to_copy(&mut self, unique: Uuid) -> Result<Option<DeletedDir>, AppendError> {
+        if !self.has_dir() {
+            return self.delete(unique);
+        }
+        self.check_open().map_err(AppendError::Offline)?;
+        self.cancel_sync();
+        let dir = self.shared.root.join(deleted_dir_name(&self.partition, unique));
+        let renamed = self.shared.with_reserve(|| self.shared.disk.rename(&self.dir, &dir));
+        renamed.map_err(|error| self.shared.refusal(&error))?;
+        self.close_for_deletion();
+        self.note_dir_removed().map_err(|error| AppendError::Offline(self.shared.fail(&error)))?;
+        Ok(Some(DeletedDir { shared: self.shared.clone(), dir }))
+    }
+
+    fn close_for_deletion(&mut self) {
         self.cancel_cleaning();
         self.closed = Some("it was deleted".into());
         self.cancel_sync();
         for kind in Checkpoint::ALL {
             self.shared.set_checkpoint(kind, &self.partition, None);
         }
-        if !self.has_dir() {
-            return Ok(None);
-        }
-        let deleted = self.shared.root.join(deleted_dir_name(&self.partition, unique));
-        let renamed = self.note_dir_removed();
-        let renamed = renamed.and_then(|()| self.shared.with_reserve(|| self.shared.disk.rename(&self.dir, &deleted)));
-        renamed.map_err(|error| AppendError::Offline(self.shared.fail(&error)))?;
-        Ok(Some(DeletedDir { shared: self.shared.clone(), dir: deleted }))
     }
 }

@@ -29,8 +29,9 @@ use protocol::{
 use super::{AppendError, Log};
 use crate::{
     active_index,
+    cache::Slot,
     checkpoint::Checkpoint,
-    disk::{Disk, DiskError, DiskFile, Open, pass_missing, replace_file, temporary_path, write_file},
+    disk::{Disk, DiskError, DiskFile, Open, pass_missing, replace_file, temporary_path, wait_in_shortage, write_file},
     epochs,
     journal::{TAIL_BYTES_MAX, Tail},
     manifest::Change,
@@ -131,7 +132,8 @@ pub struct SyncJob {
 #[derive(Debug)]
 struct SealedFiles {
     sealed: Sealed,
-    file: Arc<dyn DiskFile>,
+    /// Not open yet: after a kill, a log may have more of these than the process may open.
+    file: Arc<Slot<Arc<dyn DiskFile>>>,
     index: IndexFiles,
 }
 
@@ -191,7 +193,10 @@ impl SyncJob {
     fn run_once(&self) -> Result<(), DiskError> {
         let disk = &*self.shared.disk;
         for SealedFiles { sealed, file, index } in &self.sealed {
-            file.sync()?;
+            self.shared
+                .files
+                .get(file, || disk.open(&Kind::Log.path(&self.dir, sealed.base), Open::Existing))?
+                .sync()?;
             for (path, bytes) in index.files(&self.dir, sealed.base) {
                 put_index(disk, &path, bytes)?.iter().try_for_each(|file| file.sync())?;
             }
@@ -296,7 +301,7 @@ impl Log {
     /// done. Also `None` while another log replaces this one: call this again after that.
     ///
     /// # Errors
-    /// [`AppendError::Offline`].
+    /// [`AppendError::Offline`], or [`AppendError::Shortage`]: call this again later.
     pub fn sync_job(&mut self, scope: SyncScope) -> Result<Option<SyncJob>, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
         let dirty = self.sync.durable < self.end || !self.sync.sealed.is_empty();
@@ -304,14 +309,14 @@ impl Log {
         if self.sync.running || self.moving.holds_syncs || !(dirty || state_dirty) {
             return Ok(None);
         }
-        self.job(scope).map(Some).map_err(|error| AppendError::Offline(self.shared.fail(&error)))
+        self.job(scope).map(Some).map_err(|error| self.shared.refusal(&error))
     }
 
     /// The same as [`Log::sync_job`] for [`SyncScope::Records`], if only a little was appended since the last sync. The
     /// log's own files are not on disk after such a job, so call [`Log::sync_job`] now and then too.
     ///
     /// # Errors
-    /// [`AppendError::Offline`].
+    /// The same as [`Log::sync_job`].
     pub fn small_sync_job(&mut self) -> Result<SmallSync, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
         let sync = &self.sync;
@@ -331,8 +336,7 @@ impl Log {
         if !is_small || self.future.is_some() || !self.shared.journal.has_room() {
             return Ok(SmallSync::Large);
         }
-        let file = active.file(&self.shared, &self.dir);
-        let file = file.map_err(|error| AppendError::Offline(self.shared.fail(&error)))?;
+        let file = active.file(&self.shared, &self.dir).map_err(|error| self.shared.refusal(&error))?;
         let tail = Tail { dir: Arc::clone(&sync.dir_name), base, positions: position..active.size, file };
         Ok(SmallSync::Job(Box::new(SyncJob { tail: Some(tail), ..self.begin_job() })))
     }
@@ -363,18 +367,19 @@ impl Log {
     }
 
     fn job(&mut self, scope: SyncScope) -> Result<SyncJob, DiskError> {
-        let mut sealed = Vec::new();
-        for seal in mem::take(&mut self.sync.sealed) {
-            let Ok(at) = self.segments.binary_search_by_key(&seal.base, |segment| segment.base) else { continue };
-            let file = self.segments[at].file(&self.shared, &self.dir)?;
-            if let Some(index) = self.segments[at].index_files() {
-                sealed.push(SealedFiles { sealed: seal, file, index });
-            }
-        }
+        // First, because nothing may have changed if it fails.
         let active = match self.segments.last() {
             Some(active) if self.sync.durable < self.end => Some(active.file(&self.shared, &self.dir)?),
             _ => None,
         };
+        let mut sealed = Vec::new();
+        for seal in mem::take(&mut self.sync.sealed) {
+            let Ok(at) = self.segments.binary_search_by_key(&seal.base, |segment| segment.base) else { continue };
+            let file = self.segments[at].slot();
+            if let Some(index) = self.segments[at].index_files() {
+                sealed.push(SealedFiles { sealed: seal, file, index });
+            }
+        }
         // The state of producers in a sealed segment must be in our own file before the segment can be cleaned or
         // deleted, even if it was already synced at the start.
         let grown = scope == SyncScope::Checkpoint && self.sync.durable < self.end;
@@ -403,30 +408,27 @@ impl Log {
     ///
     /// # Errors
     /// [`AppendError::Offline`] if the job failed: the log directory is offline until the node restarts.
-    /// [`AppendError::DiskFull`] if there was no space for the files beside the records: nothing is lost, and the next
-    /// job repeats everything.
+    /// [`AppendError::DiskFull`] or [`AppendError::Shortage`] if there was no space for the files beside the records, or
+    /// no descriptor: nothing is lost, and the next job repeats everything.
     pub fn sync_done(&mut self, job: &SyncJob, result: Result<(), DiskError>) -> Result<Offset, AppendError> {
         if !Arc::ptr_eq(&job.shared, &self.shared) {
             // The log has moved to another directory. What is durable there counts once its name is durable.
             if let Err(error) = result {
-                job.shared.fail(&error);
+                job.shared.refusal(&error);
             }
             return Ok(Offset::ZERO);
         }
         self.sync.running = false;
         let is_stale = job.generation != self.sync.generation && !bugs::on("stale-sync-counts");
-        let is_full = result.as_ref().is_err_and(DiskError::is_full);
-        if is_stale || is_full {
+        let result = result.map_err(|error| self.shared.refusal(&error));
+        if is_stale || result.as_ref().is_err_and(AppendError::may_pass) {
             self.take_back(job);
         } else if let Some(part) = &job.index {
             self.sync.indexed = Some(part.written);
         } else if !job.sealed.is_empty() {
             self.sync.indexed = None;
         }
-        if is_full {
-            return Err(AppendError::DiskFull);
-        }
-        result.map_err(|error| AppendError::Offline(self.shared.fail(&error)))?;
+        result?;
         if !is_stale {
             self.sync.reached = job.reached;
             self.sync.journaled = self.sync.journaled.max(job.end);
@@ -492,6 +494,7 @@ impl Log {
     /// [`AppendError::Offline`]: this is not a clean stop, and the next start recovers.
     pub fn stop(&mut self) -> Result<StoppedLog, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
+        let _waiting = wait_in_shortage();
         let stopped = self.write_clean().map_err(|error| AppendError::Offline(self.shared.fail(&error)))?;
         self.closed = Some("it was stopped".into());
         Ok(stopped)

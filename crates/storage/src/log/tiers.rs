@@ -244,6 +244,7 @@ impl Log {
         self.check_open().map_err(AppendError::Offline)?;
         epochs.truncate_start(start);
         epochs.truncate_end(at);
+        let _waiting = self.begin_cut()?;
         let offline = |log: &Self, error: DiskError| AppendError::Offline(log.shared.fail(&error));
         let written = self.restart(start).and_then(|()| self.make_dir()).and_then(|()| {
             let disk = &*self.shared.disk;

@@ -15,7 +15,7 @@ use super::LogDir;
 use crate::{
     LogConfig,
     checkpoint::Checkpoint,
-    disk::{DiskError, write_file},
+    disk::{DiskError, wait_in_shortage, write_file},
     log::{DeletedDir, FutureLog, Log, OpenError, OpenWarning},
     manifest::Change,
     names::{can_be_moved, deleted_dir_name, future_dir_name},
@@ -153,6 +153,7 @@ impl LogDir {
         if self.has_future(partition) {
             return Ok(());
         }
+        let _waiting = wait_in_shortage();
         // These offsets belong to a log that was here before.
         for kind in Checkpoint::ALL {
             self.shared.set_checkpoint(kind, partition, None);
@@ -189,6 +190,7 @@ impl LogDir {
         unique: Uuid,
         now: Timestamp,
     ) -> Result<FutureLog, OpenError> {
+        let _waiting = wait_in_shortage();
         self.forget_clean_shutdown()?;
         // The log handles retention, and the copy removes the same segments.
         let config = LogConfig { delete_old_segments: false, headroom: false, ..*config };
@@ -219,8 +221,7 @@ impl LogDir {
         let root = &self.shared.root;
         let dir = root.join(deleted_dir_name(partition, unique));
         let copy = root.join(future_dir_name(partition, unique));
-        self.shared.with_reserve(|| self.shared.disk.rename(&copy, &dir))?;
-        Ok(Some(DeletedDir { shared: self.shared.clone(), dir }))
+        DeletedDir::of(&self.shared, &copy, dir)
     }
 
     /// Turns a copy into the log of its partition.

@@ -20,7 +20,7 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Now, Offset},
 };
 use replication::follower::{self, EpochEnd, Next, Position, session::Wanted};
-use storage::{CopyEnd, TruncateError};
+use storage::CopyEnd;
 
 use super::{Follows, Inner, Partition, PartitionConfig, State, Term, role::Role};
 
@@ -293,7 +293,7 @@ impl Partition {
             // The leader's log begins in the middle of a batch, because of DeleteRecords.
             appended = match inner.log.truncate_fully(*base, now.wall) {
                 Ok(()) => inner.log.append_placed(records, now.wall),
-                Err(error) => Err(offline(error)),
+                Err(error) => Err(error.into()),
             };
         }
         // Also after an error: some batches may have been written.
@@ -356,24 +356,17 @@ impl Partition {
         let end = inner.log.end();
         if let Role::Follower { high_watermark, .. } = &mut inner.role {
             *high_watermark = match next {
-                Next::StartAt(at) => at.min(end),
+                Next::StartAt(at) if truncated.is_ok() => at.min(end),
                 _ => (*high_watermark).min(end),
             };
         }
         match truncated {
             Ok(()) => (Fetched::Truncated(lost), Follows { woken: inner.waiters.take_all(), ..Follows::default() }),
             Err(error) => {
-                let error = offline(error);
+                let error = storage::AppendError::from(error);
                 self.failed(inner, error.clone());
                 (Fetched::BackOff(Why::Log(error)), Follows::default())
             }
         }
-    }
-}
-
-fn offline(error: TruncateError) -> storage::AppendError {
-    match error {
-        TruncateError::Offline(reason) => storage::AppendError::Offline(reason),
-        TruncateError::OutOfRange { .. } => storage::AppendError::Offline(error.to_string().into()),
     }
 }

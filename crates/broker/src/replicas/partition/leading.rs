@@ -246,6 +246,7 @@ impl Partition {
             storage::TruncateError::OutOfRange { end } => {
                 storage::ReadError::OutOfRange { start: inner.log.start(), end }
             }
+            storage::TruncateError::NotNow(error) => storage::ReadError::Shortage(error.to_string().into()),
             storage::TruncateError::Offline(reason) => storage::ReadError::Offline(reason),
         })?;
         inner.waiters.note();

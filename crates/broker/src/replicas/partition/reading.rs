@@ -131,9 +131,10 @@ impl ReadError {
         match self {
             Self::Log(storage::ReadError::OutOfRange { .. }) | Self::EpochOutOfRange => ErrorCode::OFFSET_OUT_OF_RANGE,
             Self::Log(storage::ReadError::Corrupt { .. }) => ErrorCode::CORRUPT_MESSAGE,
-            Self::Log(storage::ReadError::Offline(_) | storage::ReadError::Damaged(_)) | Self::Remote => {
-                ErrorCode::KAFKA_STORAGE_ERROR
-            }
+            Self::Log(
+                storage::ReadError::Offline(_) | storage::ReadError::Shortage(_) | storage::ReadError::Damaged(_),
+            )
+            | Self::Remote => ErrorCode::KAFKA_STORAGE_ERROR,
             Self::Moved { .. } => ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE,
             Self::Opening => ErrorCode::REQUEST_TIMED_OUT,
             Self::NotLeader => ErrorCode::NOT_LEADER_OR_FOLLOWER,

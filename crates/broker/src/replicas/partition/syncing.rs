@@ -24,8 +24,9 @@ impl Partition {
     #[must_use]
     pub fn is_sync_due(&self, now: Now) -> bool {
         let inner = self.inner();
-        // Check the role too: the last sync may have found no space for what it writes beside the records.
-        inner.log.sync_due(now.wall) || inner.role.wants_sync()
+        // Check the role too: the last sync may have found no space for what it writes beside the records, or no
+        // descriptor.
+        inner.log.sync_due(now.wall) || self.must_sync_again(&inner)
     }
 
     /// Lets the next sync write a checkpoint too, which makes the next start quick.
@@ -111,7 +112,7 @@ impl Partition {
                 follows
             }
             Err(error) => {
-                let again = error != AppendError::DiskFull && inner.role.wants_sync();
+                let again = !error.may_pass() && inner.role.wants_sync();
                 self.failed(inner, error);
                 Follows { sync: again && !self.is_offline(), ..Follows::default() }
             }

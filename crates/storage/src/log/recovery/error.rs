@@ -30,6 +30,12 @@ impl OpenError {
         // After a failed sync, the content of the disk is unknown.
         matches!(self, Self::Disk(error) if error.is_full() && error.operation != "sync")
     }
+
+    /// Whether the process could not open a file at the moment, so that the log can be opened later.
+    #[must_use]
+    pub fn is_shortage(&self) -> bool {
+        matches!(self, Self::Disk(error) if error.is_shortage())
+    }
 }
 
 impl fmt::Display for OpenError {
