@@ -27,7 +27,7 @@ use prometheus_client::{
 };
 use tokio::sync::Semaphore;
 
-use crate::net::{Shared, certificates, listener};
+use crate::net::{Shared, certificates, listener, seats::Seats};
 
 mod coordinators;
 mod formats;
@@ -59,8 +59,9 @@ pub async fn serve(socket: tokio::net::TcpListener, shared: Arc<Shared>) -> std:
     )));
     let scrapes = Semaphore::new(SCRAPES_MAX);
     let certificates = Arc::clone(&shared.certificates);
+    let (seats, clock) = (Seats::new(shared.connection_limits.of_http), shared.clock);
     let pages = Arc::new(move |request: &Request| page(request, &registry, &scrapes, &shared));
-    pages::serve(socket, pages, move || certificates.of(certificates::HTTP)).await
+    pages::serve(socket, seats, clock, pages, move || certificates.of(certificates::HTTP)).await
 }
 
 fn page(request: &Request, registry: &Registry, scrapes: &Semaphore, shared: &Shared) -> Response {

@@ -5,6 +5,7 @@
 //! [`pipeline`](broker::pipeline). Everything between a request and its response is plain functions on the [`Node`].
 //!
 //! - [`listener`]: binds ports, accepts connections, and limits their number.
+//! - [`seats`]: keeps connections within the limit on open files.
 //! - [`connection`]: the task that serves a connection.
 //! - [`output`]: writes responses, and sends file ranges with `sendfile`.
 //! - [`tls`]: decrypts and encrypts, on listeners with TLS.
@@ -32,6 +33,7 @@ pub mod listener;
 pub mod names;
 mod output;
 pub mod peers;
+pub mod seats;
 mod tls;
 
 pub use listener::{BindError, Listener};
@@ -51,12 +53,27 @@ pub struct Shared {
     pub strangers: Arc<buffers::Buffers>,
     /// The limits for each connection.
     pub limits: Limits,
+    /// How many connections the limit on open files allows.
+    pub connection_limits: ConnectionLimits,
+    /// The seats that all listeners for clients share.
+    pub seats_of_clients: Arc<seats::Seats>,
     /// The number of open connections.
     pub connections: AtomicUsize,
     /// The same by listener.
     pub of_listeners: Mutex<SortedMap<Arc<str>, Connections>>,
     /// The threads that serve clients.
     pub clients: tokio::runtime::Handle,
+}
+
+/// How many connections the limit on open files allows.
+#[derive(Clone, Copy, Debug)]
+pub struct ConnectionLimits {
+    /// To all listeners for clients together.
+    pub of_clients: usize,
+    /// To each listener that only nodes use.
+    pub of_nodes: usize,
+    /// To the HTTP listener.
+    pub of_http: usize,
 }
 
 /// The connections of a listener.

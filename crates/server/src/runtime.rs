@@ -40,10 +40,12 @@ use crate::{
         buffers::Buffers,
         certificates::{CertificateError, Certificates},
         host, peers,
+        seats::Seats,
     },
 };
 
 mod obstacles;
+mod open_files;
 mod stores;
 mod threads;
 
@@ -280,7 +282,7 @@ impl Server {
         let clock = Clock::start();
         let certificates = Arc::new(Certificates::read(&config)?);
         let disks = Disks::new(&config)?;
-        raise_open_files();
+        let connection_limits = open_files::raise(&config)?;
         let runtimes = Runtimes::new()?;
         let entered = runtimes.nodes.enter();
         let bound = bind_all(&mut config)?;
@@ -312,6 +314,8 @@ impl Server {
             buffers: Buffers::new(budget).into(),
             strangers: Buffers::new(STRANGERS_BYTES).into(),
             limits,
+            connection_limits,
+            seats_of_clients: Seats::new(connection_limits.of_clients),
             connections: AtomicUsize::new(0),
             of_listeners: Mutex::default(),
             clients: runtimes.clients.handle().clone(),
@@ -426,6 +430,7 @@ impl Server {
             };
             let [terminate, interrupt] = self.signals.insert(signals);
             let mut check = tokio::time::interval(Duration::from_millis(500));
+            let mut open_files = open_files::Watch::default();
             tokio::pin!(event);
             loop {
                 tokio::select! {
@@ -434,6 +439,7 @@ impl Server {
                     _ = interrupt.recv() => return Ok(Some(End::Asked)),
                     () = self.asked.notified() => return Ok(Some(End::Asked)),
                     _ = check.tick() => {
+                        open_files.look(self.shared.clock.now().mono);
                         if let Some(reason) = self.shared.node.trouble() {
                             return Ok(Some(End::Trouble(reason)));
                         }
@@ -461,16 +467,6 @@ impl Server {
         self.disks.stop();
         self.threads.stop();
         self.shared.node.close(self.shared.clock.now())
-    }
-}
-
-/// Raises the limit on open files as far as the system allows.
-fn raise_open_files() {
-    use rustix::process::{Resource, getrlimit, setrlimit};
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    if let Err(error) = setrlimit(Resource::Nofile, limit) {
-        tracing::debug!(%error, "cannot raise the limit on open files");
     }
 }
 

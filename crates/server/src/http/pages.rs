@@ -1,12 +1,14 @@
 //! Accepts clients of the HTTP listener.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, sync::Arc};
 
 use ::http::{PATIENCE, Request, Response, exchange};
 use tls::rustls::ServerConfig;
-use tokio::{
-    net::TcpListener,
-    time::{sleep, timeout},
+use tokio::{net::TcpListener, task::JoinSet, time::timeout};
+
+use crate::{
+    net::seats::{self, Seat, Seats},
+    runtime::Clock,
 };
 
 /// Creates the page for a request.
@@ -16,33 +18,43 @@ pub(super) type Pages = dyn Fn(&Request) -> Response + Send + Sync;
 /// one.
 pub(super) async fn serve(
     socket: TcpListener,
+    seats: Arc<Seats>,
+    clock: Clock,
     pages: Arc<Pages>,
     tls: impl Fn() -> Option<Arc<ServerConfig>>,
 ) -> io::Result<()> {
+    let mut tasks = JoinSet::new();
     loop {
-        match socket.accept().await {
-            Ok((stream, _)) => {
-                let (pages, tls) = (Arc::clone(&pages), tls());
-                tokio::spawn(async move {
-                    let answer = async |request| pages(&request);
-                    let answered = match tls {
-                        None => exchange(stream, answer).await,
-                        Some(config) => match timeout(PATIENCE, tls::accept(stream, config)).await {
-                            Ok(Ok(stream)) => exchange(stream, answer).await,
-                            Ok(Err(error)) => Err(error),
-                            Err(late) => Err(late.into()),
-                        },
-                    };
-                    if let Err(error) = answered {
-                        tracing::debug!(%error, "an HTTP client left early");
-                    }
-                });
-            }
+        let stream = match socket.accept().await {
+            Ok((stream, _)) => stream,
             // The client is gone already, or there are too many open files for now.
             Err(error) => {
                 tracing::debug!(%error, "cannot accept an HTTP connection");
-                sleep(Duration::from_millis(100)).await;
+                seats::make_way().await;
+                continue;
             }
-        }
+        };
+        let (pages, tls) = (Arc::clone(&pages), tls());
+        let serve = |mut seat: Seat| async move {
+            let answer = |request| {
+                seat.note_request();
+                let page = pages(&request);
+                // A client that does not take its page must not keep the seat.
+                seat.note_idle(clock.now().mono);
+                std::future::ready(page)
+            };
+            let answered = match tls {
+                None => exchange(stream, answer).await,
+                Some(config) => match timeout(PATIENCE, tls::accept(stream, config)).await {
+                    Ok(Ok(stream)) => exchange(stream, answer).await,
+                    Ok(Err(error)) => Err(error),
+                    Err(late) => Err(late.into()),
+                },
+            };
+            if let Err(error) = answered {
+                tracing::debug!(%error, "an HTTP client left early");
+            }
+        };
+        seats.admit("milena.http.listener", &mut tasks, clock.now().mono, serve).await;
     }
 }

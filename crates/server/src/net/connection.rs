@@ -34,6 +34,7 @@ use super::{
     Shared,
     buffers::{Buffer, Buffers, OverBudget, READ_SIZE},
     output::{Output, Progress, bring_in},
+    seats::Seat,
     tls::{Failure, Tls},
 };
 use broker::{
@@ -110,10 +111,11 @@ struct Connection {
     active: Monotonic,
     /// The client has closed its sending side.
     input_closed: bool,
+    seat: Seat,
 }
 
 /// Serves a connection until it ends.
-pub async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>) {
+pub async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, seat: Seat) {
     let _ = stream.set_nodelay(true);
     let active = shared.clock.now().mono;
     let tls = match shared.certificates.of(&peer.listener).map(Tls::new).transpose() {
@@ -140,6 +142,7 @@ pub async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>) {
         opened: active,
         active,
         input_closed: false,
+        seat,
     };
     let end = connection.run().await;
     connection.close(&end).await;
@@ -260,6 +263,9 @@ impl Connection {
                 NextFrame::Incomplete { .. } | NextFrame::Whole(_) => break,
             }
         }
+        if done > 0 && !self.is_stranger() {
+            self.seat.note_request();
+        }
         self.buffer.consume(done);
         self.admit(was_stranger);
         if self.pipeline.closing().is_some() {
@@ -321,6 +327,9 @@ impl Connection {
             }
             if self.pipeline.is_ready() || self.can_start_next() {
                 return Poll::Ready(Ok(()));
+            }
+            if self.pipeline.is_empty() {
+                self.seat.note_idle(now.mono);
             }
             if self.wants_input()
                 && let Poll::Ready(read) =

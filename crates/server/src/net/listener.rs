@@ -7,9 +7,9 @@ use std::{
     fmt, io,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs},
     sync::{Arc, atomic::Ordering},
-    time::Duration,
 };
 
+use metadata::config::ServerConfig;
 use parking_lot::Mutex;
 use protocol::sorted::SortedMap;
 use socket2::{Domain, Protocol, Socket, Type};
@@ -18,7 +18,10 @@ use tokio::{
     task::JoinSet,
 };
 
-use super::{Shared, connection};
+use super::{
+    Shared, connection,
+    seats::{self, Seat, Seats},
+};
 use broker::{published::ConnectionsMax, request::Peer};
 
 /// How many connections may wait to be accepted. With the usual 1,024, a storm of reconnecting clients runs into the
@@ -141,17 +144,18 @@ impl Accepting {
         let mut tasks = JoinSet::new();
         let places = Arc::new(Mutex::new(Places::default()));
         // Clients that take all connections must not keep out other nodes that have a listener to themselves.
-        let config = &shared.node.config;
-        let is_for_nodes =
-            self.is_controller || config.listeners.len() > 1 && *self.name == *config.inter_broker_listener_name;
+        let is_for_nodes = self.is_controller || is_for_nodes(&shared.node.config, &self.name);
+        let seats = match is_for_nodes {
+            true => Seats::new(shared.connection_limits.of_nodes),
+            false => Arc::clone(&shared.seats_of_clients),
+        };
         loop {
-            while tasks.try_join_next().is_some() {}
             let (stream, address) = match self.socket.accept().await {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    // Most likely, there are too many open files. Connections that end will free some.
-                    tracing::warn!(listener = %self.name, %error, "cannot accept a connection");
-                    tokio::time::sleep(Duration::from_millis(100)).await;
+                    if !seats::make_way().await {
+                        tracing::warn!(listener = %self.name, %error, "cannot accept a connection");
+                    }
                     continue;
                 }
             };
@@ -164,13 +168,21 @@ impl Accepting {
                 continue;
             };
             let peer = Peer::new(address, Arc::clone(&self.name), self.is_controller);
-            tasks.spawn(serve(stream, peer, Arc::clone(&shared), place));
+            let serve = |seat| serve(stream, peer, Arc::clone(&shared), place, seat);
+            if !seats.admit(&self.name, &mut tasks, shared.clock.now().mono, serve).await {
+                tracing::debug!(%address, listener = %self.name, "connection refused: all others are in use");
+            }
         }
     }
 }
 
-async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, place: Place) {
-    connection::serve(stream, peer, shared).await;
+/// Whether a listener of the broker is only for other brokers.
+pub(crate) fn is_for_nodes(config: &ServerConfig, listener: &str) -> bool {
+    config.listeners.len() > 1 && *listener == *config.inter_broker_listener_name
+}
+
+async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, place: Place, seat: Seat) {
+    connection::serve(stream, peer, shared, seat).await;
     drop(place);
 }
 

@@ -17,5 +17,6 @@ mod limits;
 mod listeners;
 mod logins;
 mod metrics;
+mod open_files;
 mod peers;
 mod processes;

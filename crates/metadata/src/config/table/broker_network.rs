@@ -50,7 +50,8 @@ configs! { pub(super) static NETWORK, Kafka:
         "The longest wait for a connection the broker opens, after repeated failures.";
     "max.connections", Int, "2147483647", AtLeast(0), ClusterWide, Works,
         "The most connections that the broker accepts at a time, over all listeners. Other brokers and controllers can \
-         still connect to listeners of their own. `listener.name.<listener>.max.connections` limits one listener.";
+         still connect to listeners of their own. `listener.name.<listener>.max.connections` limits one listener. \
+         The limit on open files may allow fewer.";
     "max.connections.per.ip", Int, "2147483647", AtLeast(0), ClusterWide, Works,
         "The most connections that the broker accepts at a time from one address. A change at run time does not apply to \
          the listener of a controller.";

@@ -1,0 +1,246 @@
+//! Keeps connections from taking the descriptors that the logs need, and idle ones from keeping others out.
+//!
+//! Each connection takes a [`Seat`]. The listeners for clients share their [`Seats`]. Each listener for nodes and the
+//! HTTP listener have their own. When all are taken, a new connection gets the seat of
+//!
+//! 1. the oldest *silent* connection, which has not logged in and sent a request yet, if there are many of those;
+//! 2. or else a connection that has been idle for some seconds;
+//! 3. or else the oldest silent one.
+//!
+//! If there is none, the new connection is closed. Kafka's clients connect again when they need to.
+//!
+//! Source: Kafka `Processor.closeExcessConnections`, which closes the least recently used connection.
+
+use std::{
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use protocol::{sorted::SortedMap, types::Monotonic};
+use storage::{Disk, OsDisk, disk::Descriptors};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    task::{AbortHandle, JoinSet},
+    time::{sleep, timeout},
+};
+
+/// So many silent connections may be clients that have only just connected.
+const NEWCOMERS: usize = 16;
+
+/// After this long, a connection counts as idle. Group members and brokers send heartbeats more often.
+const IDLE_MS: u64 = 5000;
+
+/// How many connections to look at for an idle one. The next search goes on where this one has ended.
+const SEARCHED_MAX: usize = 1024;
+
+/// How long to wait for the seat of a connection that is being closed.
+const CLOSING: Duration = Duration::from_secs(1);
+
+/// How often to log that all seats are taken.
+const WARNED_EVERY_MS: u64 = 60_000;
+
+/// Stands for the time since which a connection is idle, while it has a request in progress.
+const BUSY: u64 = u64::MAX;
+
+/// The connections that some listeners may have. See the [module](self).
+#[derive(Debug)]
+pub struct Seats {
+    count: usize,
+    free: Arc<Semaphore>,
+    taken: Mutex<Taken>,
+}
+
+/// The connections by their numbers, which rise.
+#[derive(Debug, Default)]
+struct Taken {
+    silent: SortedMap<u64, Arc<Holder>>,
+    heard: SortedMap<u64, Arc<Holder>>,
+    last_number: u64,
+    /// Where the next search for an idle connection begins.
+    searched: u64,
+    warns_at: Monotonic,
+}
+
+#[derive(Debug)]
+struct Holder {
+    idle_since: AtomicU64,
+    task: OnceLock<AbortHandle>,
+}
+
+/// The place of a connection, until it is dropped.
+#[derive(Debug)]
+pub struct Seat {
+    seats: Arc<Seats>,
+    number: u64,
+    holder: Arc<Holder>,
+    is_silent: bool,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Seats {
+    /// Seats for `count` connections, or at least for two.
+    #[must_use]
+    pub fn new(count: usize) -> Arc<Self> {
+        let count = count.clamp(2, Semaphore::MAX_PERMITS);
+        Arc::new(Self { count, free: Arc::new(Semaphore::new(count)), taken: Mutex::default() })
+    }
+
+    /// Runs a new connection of `listener` in `tasks`. Returns `false` if there is no seat for it.
+    pub async fn admit<F: Future<Output = ()> + Send + 'static>(
+        self: &Arc<Self>,
+        listener: &str,
+        tasks: &mut JoinSet<()>,
+        now: Monotonic,
+        serve: impl FnOnce(Seat) -> F,
+    ) -> bool {
+        while tasks.try_join_next().is_some() {}
+        let permit = match Arc::clone(&self.free).try_acquire_owned() {
+            Ok(permit) => Some(permit),
+            Err(_) if self.close_one(listener, now) => {
+                timeout(CLOSING, Arc::clone(&self.free).acquire_owned()).await.ok().and_then(Result::ok)
+            }
+            Err(_) => None,
+        };
+        let Some(permit) = permit else { return false };
+        let holder = Arc::new(Holder { idle_since: AtomicU64::new(now.0), task: OnceLock::new() });
+        let number = {
+            let taken = &mut *self.taken.lock();
+            taken.last_number += 1;
+            taken.silent.insert(taken.last_number, Arc::clone(&holder));
+            taken.last_number
+        };
+        let seat =
+            Seat { seats: Arc::clone(self), number, holder: Arc::clone(&holder), is_silent: true, _permit: permit };
+        _ = holder.task.set(tasks.spawn(serve(seat)));
+        true
+    }
+
+    /// Closes the connection that is missed least. Returns whether there was one.
+    fn close_one(&self, listener: &str, now: Monotonic) -> bool {
+        let mut taken = self.taken.lock();
+        if now >= taken.warns_at {
+            taken.warns_at = now.plus_ms(WARNED_EVERY_MS);
+            tracing::warn!(
+                listener,
+                connections = self.count,
+                "the limit on open files allows no more connections: new ones replace idle ones, or are refused"
+            );
+        }
+        let task = taken.take_missed_least(now).and_then(|holder| holder.task.get().cloned());
+        drop(taken);
+        task.inspect(AbortHandle::abort).is_some()
+    }
+}
+
+impl Taken {
+    fn take_missed_least(&mut self, now: Monotonic) -> Option<Arc<Holder>> {
+        let idle = if self.silent.len() <= NEWCOMERS { self.find_idle(now) } else { None };
+        match idle {
+            Some(number) => self.heard.remove(&number),
+            None => self.silent.pop_first().map(|(_, holder)| holder),
+        }
+    }
+
+    fn find_idle(&mut self, now: Monotonic) -> Option<u64> {
+        let (later, earlier) = (self.heard.range(self.searched..), self.heard.range(..self.searched));
+        for (number, holder) in later.chain(earlier).take(SEARCHED_MAX) {
+            self.searched = number + 1;
+            let since = holder.idle_since.load(Ordering::Relaxed);
+            if since != BUSY && Monotonic(since).plus_ms(IDLE_MS) <= now {
+                return Some(*number);
+            }
+        }
+        None
+    }
+}
+
+impl Seat {
+    /// Notes that a client who has logged in has sent a request.
+    pub fn note_request(&mut self) {
+        self.holder.idle_since.store(BUSY, Ordering::Relaxed);
+        if std::mem::take(&mut self.is_silent) {
+            let mut taken = self.seats.taken.lock();
+            taken.silent.remove(&self.number);
+            taken.heard.insert(self.number, Arc::clone(&self.holder));
+        }
+    }
+
+    /// Notes that no request is in progress.
+    pub fn note_idle(&self, now: Monotonic) {
+        self.holder.idle_since.store(now.0, Ordering::Relaxed);
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        let taken = &mut *self.seats.taken.lock();
+        if self.is_silent { &mut taken.silent } else { &mut taken.heard }.remove(&self.number);
+    }
+}
+
+/// Prepares for the next try after a connection could not be accepted, most likely for lack of a descriptor. Returns
+/// whether a cached file was closed for it; if not, this has waited a while.
+pub(crate) async fn make_way() -> bool {
+    let is_closed = OsDisk.descriptors().is_some_and(Descriptors::close_one);
+    if !is_closed {
+        sleep(Duration::from_millis(100)).await;
+    }
+    is_closed
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    /// Connections that last until they are closed.
+    struct Crowd {
+        seats: Arc<Seats>,
+        tasks: JoinSet<()>,
+        open: Vec<oneshot::Sender<()>>,
+    }
+
+    impl Crowd {
+        async fn add(&mut self, at_ms: u64, act: impl FnOnce(&mut Seat)) -> bool {
+            let (open, closed) = oneshot::channel();
+            self.open.push(open);
+            let serve = |mut seat| {
+                act(&mut seat);
+                async move {
+                    _ = closed.await;
+                    drop(seat);
+                }
+            };
+            self.seats.admit("test", &mut self.tasks, at(at_ms), serve).await
+        }
+
+        fn open(&self) -> Vec<usize> {
+            (0..self.open.len()).filter(|at| !self.open[*at].is_closed()).collect()
+        }
+    }
+
+    fn at(ms: u64) -> Monotonic {
+        Monotonic::default().plus_ms(ms)
+    }
+
+    #[tokio::test]
+    async fn a_newcomer_replaces_a_silent_or_idle_connection_but_never_one_that_works() {
+        let mut crowd = Crowd { seats: Seats::new(3), tasks: JoinSet::new(), open: Vec::new() };
+        let answered = |seat: &mut Seat| {
+            seat.note_request();
+            seat.note_idle(at(0));
+        };
+        assert!(crowd.add(0, Seat::note_request).await && crowd.add(0, answered).await && crowd.add(0, |_| ()).await);
+        assert!(crowd.add(1, Seat::note_request).await);
+        assert_eq!(crowd.open(), [0, 1, 3], "the silent one has gone");
+        assert!(!crowd.add(2, |_| ()).await, "none has been idle for long");
+        assert!(crowd.add(IDLE_MS, Seat::note_request).await);
+        assert_eq!(crowd.open(), [0, 3, 5]);
+        assert!(!crowd.add(10 * IDLE_MS, |_| ()).await, "all wait for responses");
+    }
+}
