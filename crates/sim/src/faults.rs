@@ -19,6 +19,7 @@ use crate::{
 mod balancing;
 mod cluster;
 mod losses;
+mod open_files;
 mod operators;
 mod store;
 
@@ -34,6 +35,9 @@ impl World {
         }
         let host = self.faults.usize(..self.hosts.len());
         if self.hosts[host].node.is_none() || self.hosts[host].dying.is_some() {
+            return Ok(());
+        }
+        if self.open_files_fault(host) {
             return Ok(());
         }
         if self.store_fault(host) || self.is_cluster() && (self.hosts[host].is_paused || self.cluster_fault(host)) {

@@ -94,6 +94,8 @@ pub(crate) struct History {
     pub(crate) a_disk_failed: bool,
     /// Whether a disk was ever full, so that records may have been refused.
     pub(crate) a_disk_was_full: bool,
+    /// Whether nodes may lack descriptors, so that requests may be refused.
+    pub(crate) files_are_scarce: bool,
     /// Whether the remote store has ever failed, so that old records may have been out of reach.
     pub(crate) the_store_failed: bool,
     /// Whether the cluster was restored from that store, so that leader epochs may have gone back.
@@ -164,9 +166,13 @@ impl History {
     pub(crate) fn may_refuse(&self, code: ErrorCode) -> bool {
         match code {
             ErrorCode::FENCED_LEADER_EPOCH => true,
-            ErrorCode::KAFKA_STORAGE_ERROR => self.a_disk_failed || self.a_disk_was_full || self.the_store_failed,
+            ErrorCode::KAFKA_STORAGE_ERROR => {
+                self.a_disk_failed || self.a_disk_was_full || self.the_store_failed || self.files_are_scarce
+            }
             ErrorCode::NOT_LEADER_OR_FOLLOWER if self.has_tiers => true,
-            ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::NOT_COORDINATOR => self.a_disk_failed || self.is_cluster,
+            ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::NOT_COORDINATOR => {
+                self.a_disk_failed || self.is_cluster || self.files_are_scarce
+            }
             _ => self.is_cluster && MOVING.contains(&code),
         }
     }

@@ -104,6 +104,8 @@ pub(crate) struct Host {
     pub(crate) worst: Death,
     /// One of its log directories has failed since its node started, or will soon.
     pub(crate) a_disk_failed: bool,
+    /// How many files its process may have open.
+    open_files_max: usize,
     /// Its disk is full.
     pub(crate) is_full: bool,
     /// There is no power: nobody even refuses a connection.
@@ -176,6 +178,7 @@ impl Host {
             dying: None,
             worst: Death::Stop,
             a_disk_failed: false,
+            open_files_max: Self::draw_open_files_max(options, settings),
             is_full: false,
             is_off: false,
             is_paused: false,
@@ -257,6 +260,8 @@ impl Host {
             self.worst = Death::PowerCut;
         }
         self.acts();
+        // The disk may be a new one.
+        self.disk.set_open_files_max(self.open_files_max);
         let (disk, seed) = (self.all_disks(), self.rng.u64(..));
         let node = Node::open(self.config.clone(), disk, seed, self.now(time_ns));
         let node = node.map_err(|error| format!("the node does not start: {error}"))?;

@@ -53,6 +53,9 @@ struct Args {
     /// Lets nodes go by ACLs, and gives and takes away the right of a client.
     #[arg(long)]
     acls: bool,
+    /// Lets the nodes open few files, and at times none.
+    #[arg(long)]
+    open_files: bool,
     /// Gives the nodes a known bug, by the name that `protocol::bugs::on` has for it.
     #[arg(long)]
     bug: Option<String>,
@@ -83,6 +86,7 @@ fn main() -> Result<()> {
         restores: args.restores,
         moves: args.moves,
         acls: args.acls,
+        open_files: args.open_files,
         verbose: args.verbose,
     };
     if args.verbose {

@@ -28,13 +28,14 @@ impl fmt::Display for Failure {
         let restores = if options.restores { " --restores" } else { "" };
         let moves = if options.moves { " --moves" } else { "" };
         let acls = if options.acls { " --acls" } else { "" };
+        let files = if options.open_files { " --open-files" } else { "" };
         let power = if options.power_cuts { "" } else { " --no-power-cuts" };
         let disks = if options.lost_disks || options.hosts == 1 { "" } else { " --no-lost-disks" };
         let room = if options.full_disks || options.hosts == 1 { "" } else { " --no-full-disks" };
         write!(
             f,
             "seed {seed}: {what}\nreplay: cargo run -p milena-sim -- --seed {seed}{hosts} --steps {}\
-             {crowd}{tiers}{restores}{moves}{acls}{power}{disks}{room} --verbose",
+             {crowd}{tiers}{restores}{moves}{acls}{files}{power}{disks}{room} --verbose",
             options.steps
         )
     }

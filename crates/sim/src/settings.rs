@@ -46,6 +46,8 @@ pub struct Options {
     pub moves: bool,
     /// Whether the nodes go by ACLs, which change for one of the clients.
     pub acls: bool,
+    /// Whether the nodes may open few files, and at times none.
+    pub open_files: bool,
     /// Whether each event is printed.
     pub verbose: bool,
 }
@@ -63,6 +65,7 @@ impl Default for Options {
             restores: false,
             moves: false,
             acls: false,
+            open_files: false,
             verbose: false,
         }
     }

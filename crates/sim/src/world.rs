@@ -21,6 +21,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, Uuid},
 };
+use storage::disk::wait_in_shortage;
 
 use crate::{
     checks::Checks,
@@ -79,6 +80,8 @@ pub(crate) enum Event {
     Leave { host: usize, life: u64 },
     /// Disks that were full have room again.
     Room { hosts: Range<usize> },
+    /// Other programs have closed their files.
+    Descriptors { host: usize },
     /// A process that was paused goes on.
     Resume { host: usize, life: u64 },
     /// The command that balances the cluster looks at it.
@@ -252,6 +255,7 @@ impl World {
             let quirks = self.hosts.iter().map(|host| host.quirks).collect::<Vec<_>>();
             self.note(format_args!("{quirks:?}"));
         }
+        self.history.files_are_scarce = self.options.open_files;
         self.set_up()?;
         if self.is_cluster() {
             // Nothing has gone wrong yet, and the nodes had much to say to each other.
@@ -344,9 +348,13 @@ impl World {
         self.time_ns = self.time_ns.max(time);
         self.steps += u64::from(self.hosts.iter().any(|host| host.node.is_some()) && !self.work.needs_calm());
         self.pass(event)?;
+        // Checks read the logs of the nodes, and must not fail for lack of a descriptor.
+        let waiting = wait_in_shortage();
         self.compare_risen()?;
         self.compare_leaders()?;
+        drop(waiting);
         let outgoing = self.settle()?;
+        self.check_open_files()?;
         for host in 0..self.hosts.len() {
             if let Some(death) = self.hosts[host].is_dead() {
                 self.die(host, death);
@@ -362,6 +370,7 @@ impl World {
         if let Some(violation) = self.history.violation() {
             return Err(violation.to_owned());
         }
+        let _waiting = wait_in_shortage();
         self.checks.after_event(&mut self.hosts)?;
         self.check_copies()?;
         self.check_in_sync()
@@ -420,6 +429,7 @@ impl World {
             Event::Room { hosts } => hosts.for_each(|host| self.make_room(host)),
             Event::Leave { host, life } if life == self.hosts[host].life => self.leave(host)?,
             Event::Resume { host, life } if life == self.hosts[host].life => self.resume(host),
+            Event::Descriptors { host } => self.end_shortage(host),
             Event::Balance => self.balance()?,
             Event::MendStore { fault } => self.end_store_fault(fault),
             Event::Call { .. } | Event::Deadline { .. } | Event::Leave { .. } | Event::Resume { .. } => {}

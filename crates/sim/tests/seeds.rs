@@ -58,6 +58,13 @@ fn a_right_that_is_taken_away_soon_admits_nobody() {
 }
 
 #[test]
+fn a_shortage_of_open_files_is_no_failed_disk() {
+    let options = Options { open_files: true, ..Options::default() };
+    check(seeds(0, 4), options);
+    check(seeds(0, 1), Options { hosts: 3, ..options });
+}
+
+#[test]
 fn every_record_stays_readable_while_old_segments_move_to_a_folder() {
     check(seeds(0, 2), Options { tiers: true, ..Options::default() });
     check(seeds(36, 1), Options { hosts: 3, tiers: true, ..Options::default() });

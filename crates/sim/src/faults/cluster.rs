@@ -132,6 +132,7 @@ impl World {
         for host in 0..self.hosts.len() {
             self.resume(host);
             self.make_room(host);
+            self.end_shortage(host);
         }
         while let Some(&(from, to)) = self.cuts.first() {
             self.mend(from, to)?;

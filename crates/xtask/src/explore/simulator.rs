@@ -23,6 +23,7 @@ const MODES: &[&str] = &[
     "--hosts 1 --tiers",
     "--hosts 1 --restores",
     "--hosts 1 --acls",
+    "--hosts 1 --open-files",
     "--hosts 2 --restores",
     "--hosts 3",
     "--hosts 3 --no-power-cuts",
@@ -31,6 +32,8 @@ const MODES: &[&str] = &[
     "--hosts 3 --tiers",
     "--hosts 3 --restores",
     "--hosts 3 --acls",
+    "--hosts 3 --open-files",
+    "--hosts 3 --open-files --tiers",
     "--hosts 4 --moves",
     "--hosts 5",
 ];
