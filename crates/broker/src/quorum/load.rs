@@ -362,6 +362,7 @@ impl Quorum {
         let log_start = self.replica.lock().log.start();
         let (mut mark, mut image, mut delta) = (mark, (*image).clone(), Delta::default());
         if log_start > mark.end {
+            let _waiting = storage::disk::wait_in_shortage();
             let old = std::mem::take(&mut image);
             (mark, image) = load_snapshot(&*self.disk, &self.dir, |_, _| Ok(()))?;
             delta = Delta::between(&old, &image);
