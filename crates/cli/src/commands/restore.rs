@@ -1,6 +1,6 @@
 //! `--restore`, of `milena dev` and `milena format`: new nodes begin with the tiered topics in a remote store.
 
-use std::{fs, path::Path};
+use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
 use broker::{
@@ -26,11 +26,6 @@ pub(super) fn find(config: &ServerConfig, cluster_id: Option<&str>) -> Result<Re
         bail!(Usage("--restore: set milena.remote.storage to the folder with the copies".to_owned()));
     };
     refuse_data(config)?;
-    if folder.contains("://") {
-        // What an object store sends is written to files in there first.
-        let home = &config.log_dirs[0];
-        fs::create_dir_all(home).with_context(|| format!("cannot create {home}"))?;
-    }
     let (disks, readers) = (runtime::Disks::new(config)?, Threads::new(|line| eprintln!("{line}")));
     let found = Restorable::find(&*disks.all, Path::new(folder), config.remote_layout, cluster_id, &readers);
     let found = found.with_context(|| format!("cannot restore topics from {folder}"))?;

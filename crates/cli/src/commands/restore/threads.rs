@@ -13,7 +13,7 @@ use std::{
 use broker::replicas::remote::folder::restore::{Readers, Stage};
 use storage::DiskError;
 
-/// How many things are read at once. Each takes a connection and a few files.
+/// How many things are read at once. Each takes a connection, and up to 2 MiB of the cache of an object store.
 const THREADS: usize = 32;
 
 /// How often to say how far it is. A quick restore says nothing.

@@ -216,8 +216,11 @@ fn walk(
 ) -> Result<bool, DiskError> {
     while position + HEADER_SIZE as u64 <= size {
         let mut bytes = [0; HEADER_SIZE];
-        file.bring_in(position, HEADER_SIZE as u64)?;
-        read_exact(file, position, &mut bytes)?;
+        // In a small cache, other readers may push the bytes out again before they are read.
+        while let Err(error) = read_exact(file, position, &mut bytes) {
+            let far = error.far_bytes().ok_or(error)?;
+            file.bring_in(far.start, far.end - far.start)?;
+        }
         let Ok(header) = BatchHeader::read(&bytes) else { return Ok(false) };
         each(&header);
         position += header.size() as u64;
