@@ -87,7 +87,7 @@ fn transactions_end_as_a_whole_and_each_record_is_copied_once_whatever_happens_m
 #[test]
 fn no_consumer_gets_a_record_whose_commit_is_lost_by_a_restore_or_with_all_replicas() {
     for hosts in 1..=3 {
-        check(seeds(0, 2), Options { hosts, steps: 1500, restores: true, ..Options::default() });
+        check(seeds(0, 2), Options { hosts, steps: 1500 * hosts as u64, restores: true, ..Options::default() });
     }
 }
 
@@ -143,7 +143,7 @@ fn some_run_finds_each_known_bug() {
 fn some_run_finds_a_transaction_that_is_not_aborted_behind_the_last_copy() {
     let options = Options { steps: 1500, restores: true, ..Options::default() };
     find("restore-forgets-transactions", 0, options);
-    find("lost-markers-are-awaited", 0, Options { hosts: 2, ..options });
+    find("lost-markers-are-awaited", 0, Options { hosts: 2, steps: 3000, ..options });
 }
 
 /// Looks for a seed from `first` on that fails with a bug, and passes without it.
