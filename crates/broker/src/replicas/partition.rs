@@ -617,7 +617,13 @@ impl Partition {
     pub fn delete(&self, unique: Uuid, code: ErrorCode) -> (Result<Option<DeletedDir>, AppendError>, Follows) {
         let mut inner = self.inner();
         let deleted = inner.log.delete(unique);
-        (deleted.map_err(AppendError::Log), inner.refuse_all(code))
+        let follows = inner.refuse_all(code);
+        // Requests that wait elsewhere still have this partition, and must not take it for one that has failed.
+        if !bugs::on("deleted-replica-leads") {
+            (inner.term.is_leader, inner.role) =
+                (false, Role::Follower { high_watermark: inner.role.high_watermark() });
+        }
+        (deleted.map_err(AppendError::Log), follows)
     }
 }
 

@@ -24,10 +24,14 @@ use crate::{
         a_folder_that_is_not_mounted_is_not_taken_for_a_new_one,
         copies_survive_a_power_cut_although_the_first_attempt_failed,
     },
-    transaction_failover::a_leader_that_has_lost_a_marker_gets_it_again,
+    transaction_failover::{
+        a_batch_that_waits_while_its_replica_moves_away_is_sent_to_the_new_leader,
+        a_leader_that_has_lost_a_marker_gets_it_again,
+    },
 };
 
-const BUGS: [(&str, fn()); 18] = [
+const BUGS: [(&str, fn()); 19] = [
+    ("deleted-replica-leads", a_batch_that_waits_while_its_replica_moves_away_is_sent_to_the_new_leader),
     ("restart-cuts-to-high-watermark", a_follower_that_starts_again_keeps_what_it_does_not_know_to_be_committed),
     ("epoch-begins-with-first-record", a_leader_knows_its_epoch_before_it_has_a_record_of_it),
     ("other-records-count", a_follower_with_other_records_commits_nothing),

@@ -5,6 +5,7 @@ use protocol::{
     api::Request,
     messages::{
         add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic},
+        alter_partition_reassignments::{AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic},
         create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
         describe_transactions::DescribeTransactionsRequest,
         end_txn::EndTxnRequest,
@@ -96,13 +97,16 @@ fn began(cluster: &mut Cluster, coordinator: usize, leaders: &[usize]) -> InitPr
     producer
 }
 
+fn first_batch(producer: &InitProducerIdResponse, partition: i32) -> ProduceRequest<'static> {
+    let batch = BatchBuilder::new(Compression::NONE);
+    let mut batch = batch.producer(producer.producer_id, producer.producer_epoch, 0).transactional();
+    batch.append(START.wall, None, Some(b"v"), &[]);
+    ProduceRequest { transactional_id: Some("tx".into()), ..produce_request(-1, &[("t", partition, batch.build())]) }
+}
+
 fn write(cluster: &mut Cluster, producer: &InitProducerIdResponse, leaders: &[usize]) {
     for (&leader, partition) in leaders.iter().zip(0..) {
-        let batch = BatchBuilder::new(Compression::NONE);
-        let mut batch = batch.producer(producer.producer_id, producer.producer_epoch, 0).transactional();
-        batch.append(START.wall, None, Some(b"v"), &[]);
-        let request = produce_request(-1, &[("t", partition, batch.build())]);
-        let request = ProduceRequest { transactional_id: Some("tx".into()), ..request };
+        let request = first_batch(producer, partition);
         let code = |answer: &protocol::messages::produce::ProduceResponse<'static>| {
             answer.responses[0].partition_responses[0].error_code
         };
@@ -298,4 +302,25 @@ fn a_coordinator_that_was_replaced_unawares_calls_no_open_transaction_committed(
     let second = replace(&mut cluster, first, others);
     begin(&mut cluster, second);
     assert_eq!(cluster.ask(first, 4, &commit_request(&producer)).error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
+}
+
+#[test]
+pub(crate) fn a_batch_that_waits_while_its_replica_moves_away_is_sent_to_the_new_leader() {
+    let (mut cluster, first, others) = with_topic_elsewhere();
+    let producer = init(&mut cluster, first);
+    cluster.pause(first, true);
+    let decides = |cluster: &Cluster| others.into_iter().find(|at| cluster.node(*at).quorum.status().is_active);
+    cluster.until("a controller that is not the coordinator", |cluster| decides(cluster).is_some());
+    cluster.pass(200);
+    let waiting = cluster.begin(others[0], 12, &first_batch(&producer, 0));
+    let replicas = Some(vec![cluster.members[others[1]].id]);
+    let partitions = vec![ReassignablePartition { partition_index: 0, replicas }];
+    let topics = vec![ReassignableTopic { name: "t".into(), partitions }];
+    let request = AlterPartitionReassignmentsRequest { topics, ..Default::default() };
+    cluster.ask(decides(&cluster).expect("there is one"), 0, &request);
+    cluster.until("the replica is gone", |cluster| {
+        cluster.node(others[0]).replicas.topics.by_name("t").is_none_or(|topic| topic.partition(0).is_none())
+    });
+    cluster.pause(first, false);
+    assert_eq!(only_produced(cluster.finish(waiting)).error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
 }
