@@ -510,8 +510,13 @@ impl Raft {
     }
 
     fn may_stand(&self) -> bool {
-        let is_able = !self.is_stopping && (self.has_room || self.is_sole_voter());
-        is_able && (self.is_voter() || self.may_still_be_voter())
+        !self.is_stopping && (self.is_voter() || self.may_still_be_voter())
+    }
+
+    /// Whether this replica could lead `epoch`. If not, it still asks for pre-votes: they tell voters that are
+    /// recovering how long its log is.
+    fn may_lead(&self, epoch: LeaderEpoch) -> bool {
+        (self.has_room || self.is_sole_voter()) && self.is_whole_in(epoch)
     }
 
     /// A number below `bound`, which must not be 0, from this replica's random sequence.
@@ -602,7 +607,7 @@ impl Raft {
 
     fn become_candidate(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let Some(epoch) = self.next_epoch() else { return self.give_up_for_good() };
-        if !self.is_whole_in(epoch) {
+        if !self.may_lead(epoch) {
             return;
         }
         let until = self.election_timeout(now);

@@ -104,7 +104,8 @@ fn metrics(registry: &Registry, request: &Request) -> Response {
 fn health(request: &Request, shared: &Shared) -> Response {
     let node = &shared.node;
     let joining = || (!node.is_up()).then(|| "this node is joining the cluster".to_owned());
-    let out_of_sync = || health::out_of_sync(&node.image(), node.broker_id).filter(|_| request.has("in-sync"));
+    let behind = || node.why_not_counted().or_else(|| health::out_of_sync(&node.image(), node.broker_id));
+    let out_of_sync = || request.has("in-sync").then(behind).flatten();
     match node.trouble().or_else(joining).or_else(out_of_sync) {
         Some(reason) => Response::text(Status::ServiceUnavailable, format!("{reason}\n")),
         // A restart would not bring the store back, so the node counts as well.

@@ -72,6 +72,14 @@ impl Logs {
         self.0.as_ref().and_then(|dirs| read(dirs.metadata())).unwrap_or(none)
     }
 
+    /// Whether its controller began with an empty disk, and has not recovered.
+    pub(crate) fn is_recovering(&self) -> bool {
+        let is_marked = |dir: &Arc<DataDir>| {
+            dir.log_dir.disk().size(&dir.log_dir.path().join("__cluster_metadata-0/milena.recovering")).is_ok()
+        };
+        self.election().epoch == LeaderEpoch(0) || self.0.as_ref().is_some_and(|dirs| is_marked(dirs.metadata()))
+    }
+
     /// How far the metadata log goes.
     pub(crate) fn metadata_reach(&self) -> Reach {
         let dirs = self.0.iter().map(LogDirs::metadata);

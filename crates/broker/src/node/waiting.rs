@@ -1,10 +1,14 @@
 //! Explains to the operator why a node has not joined its cluster yet.
 
 use metadata::config::value::Address;
-use protocol::ErrorCode;
+use protocol::{ErrorCode, types::BrokerId};
 
 use super::Node;
 use crate::{outbox::Destination, quorum::contacts::Contact};
+
+fn nodes(ids: &[BrokerId]) -> String {
+    ids.iter().map(|id| format!("node {id}")).collect::<Vec<_>>().join(" and ")
+}
 
 impl Node {
     /// What this node still needs before it [is up](Self::is_up), with each controller's last answer.
@@ -28,6 +32,15 @@ impl Node {
             Some(code) => format!("the active controller does not register this broker: {code}"),
             None => "there is a controller, and this node has yet to read the metadata and to register".to_owned(),
         }
+    }
+
+    /// Why this node's controller does not count in the quorum yet, if it does not.
+    #[must_use]
+    pub fn why_not_counted(&self) -> Option<String> {
+        Some(match &self.quorum.awaited_voters()?[..] {
+            [] => "this controller began with an empty disk, and does not have all metadata yet".to_owned(),
+            ids => format!("this controller began with an empty disk, and waits to hear from {}", nodes(ids)),
+        })
     }
 
     fn why_no_leader(&self, contacts: impl Iterator<Item = (Destination, Contact)>) -> String {
@@ -55,10 +68,13 @@ impl Node {
         let told = told.into_iter().map(|(address, what)| format!("{address} {what}")).collect::<Vec<_>>().join("; ");
         let advice = match awaited {
             Some(awaited) if !awaited.is_empty() && may_pass => {
-                let ids = awaited.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and node ");
-                format!(
-                    "This controller began with an empty disk, so it votes only once all voters run: start node {ids}"
-                )
+                let ids = nodes(&awaited);
+                format!("This controller began with an empty disk, so it votes only once all voters run: start {ids}")
+            }
+            Some(_) if self.quorum.is_alone() => {
+                "This controller has not read the whole metadata log. If it is the only voter, delete \
+                 __cluster_metadata-0/milena.recovering"
+                    .to_owned()
             }
             _ if !may_pass => "Correct that".to_owned(),
             _ => "More than half of the voters must run, and all of them if the disk of one is empty".to_owned(),

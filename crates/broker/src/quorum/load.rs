@@ -196,6 +196,16 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
     if raft_config.is_recovering {
         tracing::info!("this controller began with an empty disk, and counts once it has heard from all other voters");
     }
+    let ids = |voters: &VoterSet| voters.iter().map(|voter| voter.key.id.0).collect::<Vec<_>>();
+    let (configured, named) = (ids(&static_voters(config)), ids(control.voters()));
+    if !configured.is_empty() && configured != named && !raft_config.is_recovering {
+        tracing::warn!(
+            ?configured,
+            ?named,
+            "the metadata log names other voters than controller.quorum.voters, which would count again after the loss of \
+             this disk: replace it by controller.quorum.bootstrap.servers"
+        );
+    }
     let mut effects = Vec::new();
     let raft = Raft::start(raft_config, control, election, now, &mut effects);
     remove_leftovers(&*disk, &path)?;

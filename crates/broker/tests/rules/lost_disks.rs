@@ -142,9 +142,9 @@ fn a_new_disk_gets_the_metadata_while_another_voter_is_down_and_counts_once_that
     cluster.replace_disk(3);
     cluster.start(3);
     cluster.until("its broker is up", is_agreed);
-    assert_eq!(cluster.node(3).quorum.awaited_voters(), Some(vec![BrokerId(5)]));
+    assert!(cluster.node(3).why_not_counted().is_some_and(|why| why.ends_with("waits to hear from node 5")));
     cluster.start(4);
-    cluster.until("it counts", |cluster| cluster.node(3).quorum.awaited_voters().is_none());
+    cluster.until("it counts", |cluster| cluster.node(3).why_not_counted().is_none());
     (0..2).for_each(|at| cluster.kill(at));
     cluster.until("a cluster of three", is_agreed);
 }

@@ -145,7 +145,9 @@ fn no_controller(picture: &Picture) -> Option<Problem> {
         kind: Kind::NoController,
         what: say!["topics, configs and leaders cannot change, because the cluster has no controller"],
         why,
-        helps: say!["start the controllers: more than half of them have to run. What has a leader still works"],
+        helps: say![
+            "start the controllers: more than half of them have to run, and all if one has a new disk. What has a leader still works"
+        ],
         since: None,
     })
 }
@@ -329,7 +331,7 @@ fn silent_brokers(picture: &Picture, told: &SortedSet<BrokerId>) -> impl Iterato
     })
 }
 
-/// Voters of the quorum that are down, unless they are brokers, which have a problem of their own.
+/// Voters of the quorum that do not fetch, unless they are brokers that are down, which have a problem of their own.
 fn silent_voters(picture: &Picture) -> impl Iterator<Item = Problem> {
     let quorum = picture.quorum.iter();
     let now = quorum.clone().flat_map(|quorum| &quorum.voters).map(|voter| voter.last_fetch.0).max().unwrap_or(0);
@@ -337,7 +339,7 @@ fn silent_voters(picture: &Picture) -> impl Iterator<Item = Problem> {
     let voters = quorum.flat_map(move |quorum| quorum.voters.iter().map(move |voter| (quorum, voter)));
     let silent = voters.filter(move |(quorum, voter)| {
         let is_late = now - voter.last_fetch.0 > VOTER_SILENT_MS;
-        is_late && quorum.leader != Some(voter.id) && !is_broker(voter.id)
+        is_late && quorum.leader != Some(voter.id) && (!is_broker(voter.id) || picture.brokers.state(voter.id) == "up")
     });
     silent.map(move |(quorum, voter)| {
         let id = voter.id;
@@ -347,14 +349,17 @@ fn silent_voters(picture: &Picture) -> impl Iterator<Item = Problem> {
             None => "it has not fetched since the active controller was elected".to_owned(),
         };
         let most = quorum.voters.len() / 2 + 1;
-        Problem {
-            severity: Severity::AtRisk,
-            kind: Kind::ControllerDown,
-            what: say![format!("controller {id} is down")],
-            why: say![why],
-            helps: say![format!("start it: {most} of {} controllers have to run", quorum.voters.len())],
-            since,
-        }
+        let all = quorum.voters.len();
+        let empty = "With a new disk, it counts once all other controllers run, or once it is added as a voter again";
+        let (what, helps) = match is_broker(id) {
+            true => (format!("controller {id} does not count in the quorum"), format!("read its log. {empty}")),
+            false => (
+                format!("controller {id} is down"),
+                format!("start it: {most} of {all} controllers have to run. {empty}"),
+            ),
+        };
+        let (what, why, helps) = (say![what], say![why], say![helps]);
+        Problem { severity: Severity::AtRisk, kind: Kind::ControllerDown, what, why, helps, since }
     })
 }
 

@@ -112,7 +112,7 @@ impl fmt::Display for VoterChangeError {
                 write!(
                     f,
                     "the quorum would have no majority, because {nodes} {ids} no longer {keep} up with the metadata log: \
-                     start {them} first, or remove {them}"
+                     look after {them} first"
                 )
             }
             Self::SameAddress(one, other) => write!(
@@ -208,10 +208,15 @@ impl Raft {
         }
     }
 
-    /// Returns `voters` if a majority of them has fetched within the fetch timeout.
+    /// Returns `voters` if a majority of them has fetched within the fetch timeout, and lags by less than that.
     fn with_majority(&self, now: Now, voters: VoterSet) -> Result<VoterSet, VoterChangeError> {
         let timeout_ms = self.config.timers.fetch_timeout_ms;
-        self.check_majority(&voters, |progress| now.mono < progress.fetched_at.plus_ms(timeout_ms))?;
+        self.check_majority(&voters, |progress| {
+            let lag_ms = progress.fetched.0.abs_diff(progress.caught_up.0);
+            now.mono < progress.fetched_at.plus_ms(timeout_ms)
+                && progress.caught_up != Timestamp::NONE
+                && lag_ms < timeout_ms
+        })?;
         Ok(voters)
     }
 
@@ -300,7 +305,7 @@ impl Raft {
                 if !has_caught_up {
                     return Err(VoterChangeError::NotYet("the node has not caught up with the metadata log"));
                 }
-                Ok(voters.with(voter))
+                self.with_majority(now, voters.with(voter))
             }
             VoterChange::Remove(key) => {
                 let is_known = voters.get(key.id).is_some_and(|voter| voter.key == key);

@@ -22,7 +22,9 @@ impl Raft {
                 .and_then(|()| self.told_of_leader(now, leader, epoch, endpoints, effects))
                 .and_then(|()| self.is_meant(voter)),
             Request::EndQuorumEpoch { leader, epoch, endpoints, successors } => {
-                let heard = self.told_of_leader(now, leader, epoch, endpoints, effects);
+                let named = successors.iter().find(|key| key.id == self.config.local.id);
+                let heard = named.map_or(Ok(()), |key| self.refuse_other_quorum(*key));
+                let heard = heard.and_then(|()| self.told_of_leader(now, leader, epoch, endpoints, effects));
                 heard.map(|()| self.leader_has_resigned(now, leader, &successors))
             }
             // It may have to wait, so it sends its own response.
@@ -57,10 +59,12 @@ impl Raft {
         self.is_local(key).then_some(Answer::Heard).ok_or(ErrorCode::INVALID_VOTER_KEY)
     }
 
-    /// The only voter takes no epoch from a request for an earlier disk of its node. It may have been formatted as a
-    /// quorum of its own by mistake, and would then lead the voters of the old one in the next epoch.
+    /// The only voter takes no epoch from a request for an earlier disk of its node, nor from any request if it is
+    /// configured. It may have become a quorum of its own by mistake, and would then lead the voters of the old one in
+    /// the next epoch.
     pub(super) fn refuse_other_quorum(&self, key: ReplicaKey) -> Result<(), ErrorCode> {
-        if self.is_sole_voter() && !self.is_local(key) { Err(ErrorCode::INVALID_VOTER_KEY) } else { Ok(()) }
+        let is_meant = self.is_local(key) && self.log.voters_offset().is_some();
+        if self.is_sole_voter() && !is_meant { Err(ErrorCode::INVALID_VOTER_KEY) } else { Ok(()) }
     }
 
     pub(super) fn is_local(&self, key: ReplicaKey) -> bool {

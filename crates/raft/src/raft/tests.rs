@@ -462,14 +462,20 @@ fn a_replica_without_room_asks_now_and_then_stays_with_its_leader_and_goes_on_on
 
 #[test]
 fn a_voter_without_room_leaves_elections_to_others_unless_it_is_alone() {
-    let (mut raft, mut effects) = one_of_three(None);
-    raft.note_room(false);
-    raft.step(at(60_000), Input::Timeout, &mut effects);
-    assert_eq!(raft.epoch(), LeaderEpoch(0));
-    assert!(!effects.iter().any(|effect| matches!(effect, Effect::Send { request: message::Request::Vote(_), .. })));
-    raft.note_room(true);
-    raft.step(at(60_001), Input::Timeout, &mut effects);
-    assert!(effects.iter().any(|effect| matches!(effect, Effect::Send { request: message::Request::Vote(_), .. })));
+    for (has_room, epoch) in [(false, 0), (true, 1)] {
+        let (mut raft, mut effects) = one_of_three(None);
+        raft.note_room(has_room);
+        raft.step(at(60_000), Input::Timeout, &mut effects);
+        // Voters that are recovering wait for this request, whoever could lead.
+        let asked = effects.iter().find_map(|effect| match effect {
+            Effect::Send { id, request: message::Request::Vote(_), .. } => Some(*id),
+            _ => None,
+        });
+        let (error, answer) = (protocol::ErrorCode::NONE, message::Answer::Vote { is_granted: true });
+        let response = message::Response { error, epoch: LeaderEpoch(0), leader: None, endpoints: Vec::new(), answer };
+        raft.step(at(60_001), Input::Answered { id: asked.expect("a pre-vote"), response }, &mut effects);
+        assert_eq!(raft.epoch(), LeaderEpoch(epoch));
+    }
 
     let mut alone = Replica::start(Disk::standalone());
     alone.sync();

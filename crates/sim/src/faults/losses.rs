@@ -2,9 +2,10 @@
 //! again, while others are down, after all have died or were stopped one after the other. In place of each there is an
 //! empty one, newly formatted, or an old copy.
 //!
-//! A disk is lost only if what nobody may lose is on another one, too. That is all committed metadata, and each partition
-//! whose records are not compared with what clients know: offsets of groups, transactions, and whatever has one replica.
-//! Voters that the log names also need a majority of disks that are not lost, because only that can replace the others.
+//! A disk is lost only if what nobody may lose is on another one, too. That is all committed metadata, and each
+//! partition whose records are not compared with what clients know: offsets of groups, transactions, and whatever has
+//! one replica. Voters that the log names also need a majority of disks that are not lost, because only that can
+//! replace the others.
 //!
 //! An old copy cannot know what it has forgotten. So it is used only if a majority of the controllers still has all
 //! committed metadata, and if its second vote in an epoch cannot elect a second leader.
@@ -173,7 +174,9 @@ impl World {
         let committed = of_voters.len().checked_sub(majority).map(|least| of_voters[least]);
         let needed = committed.into_iter().fold(reaches[host], Ord::max);
         let whole = left.iter().filter(|other| reaches[**other] >= needed).count();
-        if left.len() < majority || whole == 0 {
+        // An old copy may have a voter's directory, and still be as good as empty.
+        let are_lost = left.iter().filter(|other| self.joins && logs[**other].is_recovering()).count();
+        if left.len() - are_lost < majority || whole == 0 {
             return None;
         }
         // With its disk, a voter forgets for whom it has voted. Nobody may win by its second vote in that epoch, as

@@ -198,4 +198,9 @@ fn a_controller_that_is_no_broker_is_missed_by_the_quorum() {
     });
     let told = told(&picture);
     assert_eq!(told, [(Severity::AtRisk, Kind::ControllerDown, "Controller 13 is down".to_owned())]);
+    // Its broker answers, so it is not down: it may have a new disk.
+    let id = picture.cluster.nodes[0].id;
+    picture.quorum.as_mut().unwrap().voters[2].id = id;
+    let what = format!("Controller {id} does not count in the quorum");
+    assert_eq!(self::told(&picture), [(Severity::AtRisk, Kind::ControllerDown, what)]);
 }
