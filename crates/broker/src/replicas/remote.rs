@@ -36,7 +36,7 @@ use protocol::{
     types::{LeaderEpoch, Monotonic, Offset, Timestamp, Uuid},
 };
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State, metadata_partition};
-use storage::Disk;
+use storage::{Disk, disk::OpenFileLimits};
 
 use super::{Replicas, partition::Partition};
 use crate::notify::Notify;
@@ -166,7 +166,7 @@ impl Remote {
             list_partitions: config.remote_list_partitions,
             list_replicas: config.remote_list_replicas,
             known: Mutex::default(),
-            open: Mutex::default(),
+            open: Mutex::new(OpenCopies::new(OpenFileLimits::of(disk.open_files_max()).copies)),
             progress: Mutex::default(),
             beginners: Mutex::default(),
             reads: Mutex::default(),

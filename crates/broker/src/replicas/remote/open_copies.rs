@@ -20,9 +20,6 @@ use super::{
     turns::{Turns, half},
 };
 
-/// How many copies stay open.
-const OPEN_MAX: usize = 512;
-
 /// The memory for their indexes. Those of a segment of 1 GiB take 1.5 MiB with batches of 16 KiB, and at most 6 MiB.
 const INDEXES_MAX: usize = 512 << 20;
 
@@ -123,6 +120,8 @@ pub(super) enum Failed {
 /// See the [module](self).
 #[derive(Default)]
 pub(super) struct OpenCopies {
+    /// How many copies stay open.
+    open_max: usize,
     segments: Lru<Arc<RemoteSegment>>,
     /// These outlive their segments: one read may need the lists of all copies that a long transaction spans.
     aborted: Lru<Arc<[AbortedTxn]>>,
@@ -141,6 +140,10 @@ pub(super) struct OpenCopies {
 }
 
 impl OpenCopies {
+    pub(super) fn new(open_max: usize) -> Self {
+        Self { open_max, ..Self::default() }
+    }
+
     /// A copy, if it is open.
     pub(super) fn segment(&mut self, id: Uuid) -> Result<Option<Arc<RemoteSegment>>, Failed> {
         self.failed.get(&id).copied().map_or_else(|| Ok(self.segments.get(id)), Err)
@@ -249,7 +252,7 @@ impl OpenCopies {
                     self.aborted.insert(copy.id, aborted, bytes, (usize::MAX, ABORTED_MAX));
                 }
                 let bytes = segment.memory();
-                self.segments.insert(copy.id, segment, bytes, (OPEN_MAX, INDEXES_MAX));
+                self.segments.insert(copy.id, segment, bytes, (self.open_max, INDEXES_MAX));
             }
             Err(reason) => self.fail(copy, reason),
         }
