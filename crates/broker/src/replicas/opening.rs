@@ -7,8 +7,8 @@
 //! as more space is free than at the last try, and every 30 seconds. Requests do not try, because each would read the
 //! log up to that point again. A log that finds no descriptor waits in the same way, but only for a second.
 //!
-//! A log whose files are gone begins empty as soon as another replica leads and nobody counts on this one. Until then it
-//! is offline, because an empty log could be elected, and would empty the others.
+//! A log whose files are gone begins empty as soon as another replica leads and nobody counts on this one. Until then
+//! it is offline, because an empty log could be elected, and would empty the others.
 
 use std::{
     collections::VecDeque,
@@ -35,7 +35,7 @@ use crate::{
     },
 };
 
-/// Whether the replica of `broker` may begin empty: another one leads, and the controller does not count on its records.
+/// Whether the replica of `broker` may begin empty: another one leads, and the controller does not count on this one.
 pub(super) fn may_begin_empty(partition: &PartitionImage, broker: BrokerId) -> bool {
     partition.leader.is_some_and(|leader| leader != broker)
         && !partition.isr.contains(&broker)

@@ -7,7 +7,7 @@ use protocol::{
 
 use super::*;
 use crate::{
-    AppendOrigin, LogDir, LogDirLimits, MetaProperties, OsDisk,
+    AppendOrigin, Checkpoint, LogDir, LogDirLimits, MetaProperties, OsDisk,
     disk::{Disk, FaultDisk, FaultRule, Open, read_file, write_file},
     log_dir::format,
     producer_state::{SequenceError, VerificationGuard},
@@ -692,4 +692,42 @@ fn a_segments_file_may_be_closed_between_any_two_reads() {
     sync(&mut log, SyncScope::Checkpoint);
     assert_eq!(read_all(&log).len(), 50);
     assert_eq!(read_all(&log).len(), 50);
+}
+
+/// A synced log of several segments, with a saved recovery point.
+fn long_log(node: &mut Node) -> Log {
+    let mut log = node.open(small());
+    (0..40).for_each(|_| _ = append(&mut log, &batch(2)).unwrap());
+    sync(&mut log, SyncScope::Checkpoint);
+    node.dir.as_ref().unwrap().save_checkpoint(Checkpoint::RecoveryPoint).unwrap();
+    log
+}
+
+#[test]
+fn a_truncation_without_space_does_not_begin() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = long_log(&mut node);
+    disk.set_capacity(0);
+    assert_eq!(log.truncate_to(Offset(10)), Err(TruncateError::NotNow(AppendError::DiskFull)));
+    assert_eq!((log.end(), log.is_usable()), (Offset(80), true));
+    disk.set_capacity(u64::MAX);
+    assert_eq!((log.truncate_to(Offset(10)), log.end()), (Ok(()), Offset(10)));
+}
+
+#[test]
+fn a_truncation_in_a_shortage_does_not_begin_or_is_completed() {
+    for after in 0..12 {
+        let disk = FaultDisk::new(1);
+        let mut node = Node::new(&disk);
+        let mut log = long_log(&mut node);
+        disk.run_short(after, 0);
+        let cut = log.truncate_to(Offset(10));
+        assert_eq!(matches!(cut, Err(TruncateError::NotNow(AppendError::Shortage(_)))), after == 0, "{cut:?}");
+        let end = Offset(if after == 0 { 80 } else { 10 });
+        assert_eq!((log.end(), log.is_usable()), (end, true));
+        drop(log);
+        disk.crash();
+        assert_eq!(node.open(small()).end(), end);
+    }
 }
