@@ -8,6 +8,7 @@ use metadata::Image;
 use crate::host::{Host, Look};
 
 mod agreement;
+mod backlog;
 mod coordinators;
 mod partitions;
 mod quorum;
@@ -15,6 +16,7 @@ mod replicas;
 mod restarted;
 mod tiers;
 
+pub(crate) use backlog::BACKLOG;
 pub(crate) use restarted::look;
 
 /// What the checks remember from one event to the next.

@@ -31,7 +31,7 @@ struct Args {
     /// Lets disks of a cluster be full for a while, as they are without this option.
     #[arg(long, hide = true)]
     full_disks: bool,
-    /// Gives the disks of a cluster room at all times.
+    /// Gives the disks room at all times.
     #[arg(long, conflicts_with = "full_disks")]
     no_full_disks: bool,
     /// Loses disks of a cluster, replaces them by empty ones and sets them back to old copies, as happens without this

@@ -32,7 +32,7 @@ pub struct Options {
     pub power_cuts: bool,
     /// Whether all clients use transactions and consumer groups. Both take many steps, so less goes wrong.
     pub pipelines: bool,
-    /// Whether the disks of a cluster may be full for a while.
+    /// Whether disks may be full for a while: those of a cluster, and any while the remote store is away.
     pub full_disks: bool,
     /// Whether disks of a cluster are lost, replaced and set back at the worst moments too, and each new leader must
     /// have what any disk still has that was in sync.

@@ -1,10 +1,10 @@
 //! The folder with the remote store: a disk of its own that all hosts share and that outlives them. It fails as the
 //! disk of another machine does.
 //!
-//! A call may fail before it has done anything, or afterwards. The store may refuse all calls, have no room, or lose
-//! its power. A mount may go and come back between any two calls. Meanwhile, the host sees the directory of its own
-//! disk that is beneath. And a process may die in the middle of a change, which then never happens, or happens later,
-//! when others have gone on.
+//! A call may fail before it has done anything, or afterwards. The store may refuse all calls or those for some
+//! partitions, have no room, or lose its power. A mount may go and come back between any two calls. Meanwhile, the host
+//! sees the directory of its own disk that is beneath. And a process may die in the middle of a change, which then
+//! never happens, or happens later, when others have gone on.
 
 use std::{
     fmt,
@@ -24,7 +24,7 @@ use crate::settings::ARCHIVE;
 pub(crate) const COPIES: &str = "kafka-tiered-storage";
 
 /// What is wrong with the store.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Trouble {
     #[default]
     None,
@@ -32,6 +32,8 @@ pub(crate) enum Trouble {
     Flaky(u32),
     /// Every call fails.
     Refuses,
+    /// Every call fails for the partitions whose directories have these names. S3 throttles by prefix.
+    RefusesPartitions(Vec<String>),
 }
 
 /// The process that makes the calls of a host.
@@ -144,7 +146,13 @@ impl Store {
 
     /// Whether copying has ever begun.
     pub(crate) fn has_copies(&self) -> bool {
-        self.disk.list(&Path::new(ARCHIVE).join(COPIES)).is_ok_and(|copies| !copies.is_empty())
+        !self.partitions().is_empty()
+    }
+
+    /// The names of the directories of all partitions.
+    pub(crate) fn partitions(&self) -> Vec<String> {
+        let dirs = self.disk.list(&Path::new(ARCHIVE).join(COPIES)).unwrap_or_default();
+        dirs.into_iter().map(|dir| dir.name).collect()
     }
 
     /// What a new process on a host sees.
@@ -184,7 +192,7 @@ impl Mount {
         caller.unmounted.contains(&(caller.calls - 1))
     }
 
-    fn fate(&self, is_change: bool) -> Fate {
+    fn fate(&self, path: &Path, is_change: bool) -> Fate {
         let State { rng, trouble, callers, .. } = &mut *self.store.state();
         let caller = &mut callers[self.host];
         if caller.is_dead {
@@ -202,7 +210,10 @@ impl Mount {
             Trouble::None => Fate::Done,
             Trouble::Flaky(one_in) if rng.u32(..*one_in) > 0 => Fate::Done,
             Trouble::Flaky(_) => Fate::Failed { is_done: rng.bool() },
-            Trouble::Refuses => Fate::Failed { is_done: false },
+            Trouble::RefusesPartitions(dirs) if !path.iter().any(|name| dirs.iter().any(|dir| name == &**dir)) => {
+                Fate::Done
+            }
+            Trouble::Refuses | Trouble::RefusesPartitions(_) => Fate::Failed { is_done: false },
         }
     }
 
@@ -215,7 +226,7 @@ impl Mount {
     }
 
     fn reach<T>(&self, operation: &'static str, path: &Path, act: impl FnOnce() -> Result<T>) -> Result<T> {
-        let fate = self.fate(false);
+        let fate = self.fate(path, false);
         if matches!(fate, Fate::Done | Fate::Failed { is_done: true }) {
             let done = act();
             if matches!(fate, Fate::Done) {
@@ -244,7 +255,7 @@ impl Mount {
         path: &Path,
         act: impl FnOnce(&FaultDisk) -> Result<()> + Send + 'static,
     ) -> Result<()> {
-        match self.fate(true) {
+        match self.fate(path, true) {
             Fate::Done => return act(&self.store.disk),
             Fate::Failed { is_done: true } => drop(act(&self.store.disk)),
             Fate::Died { is_late: true } => self.store.state().late.push(Late(Box::new(|disk| drop(act(disk))))),

@@ -13,8 +13,10 @@ use crate::{
 impl World {
     /// Compares nodes of a cluster that have just come up.
     pub(crate) fn compare_risen(&mut self) -> Result<(), String> {
-        let hosts = if self.is_cluster() { self.hosts.len() } else { 0 };
-        for host in 0..hosts {
+        if !self.is_cluster() {
+            return self.compare_late(0);
+        }
+        for host in 0..self.hosts.len() {
             let one = &self.hosts[host];
             if !one.is_compared && one.is_dead().is_none() && one.node.as_ref().is_some_and(|node| node.is_up()) {
                 let log_begins_at = one.node.as_ref().map_or(Offset::ZERO, |node| node.quorum.status().log_start);

@@ -67,7 +67,7 @@ impl World {
     }
 
     /// Something else takes all the room on the disks of some hosts, for a while.
-    fn fill_disks(&mut self, hosts: Range<usize>, for_ns: u64) {
+    pub(super) fn fill_disks(&mut self, hosts: Range<usize>, for_ns: u64) {
         self.count(if hosts.len() > 1 { "times that all disks are full" } else { "times that a disk is full" });
         self.history.a_disk_was_full = true;
         for host in hosts.clone() {

@@ -15,17 +15,32 @@ impl World {
     pub(super) fn store_fault(&mut self, host: usize) -> bool {
         let Some(store) = self.store.clone().filter(|_| self.faults.u8(..3) == 0) else { return false };
         self.history.the_store_failed = true;
-        match self.faults.u8(..6) {
+        let limit = if self.faults.u8(..5) == 0 { HOURS_NS } else { pick(&mut self.faults, &DURATIONS_NS) };
+        let duration = self.faults.u64(..limit);
+        match self.faults.u8(..8) {
             0 => {
                 let one_in = pick(&mut self.faults, &[3, 20, 100]);
                 self.note(format_args!("of {one_in} calls of the store, one fails"));
                 self.count("times that the store fails now and then");
                 store.suffer(Trouble::Flaky(one_in));
             }
-            1 => {
+            kind @ (1 | 5) => {
                 self.note(format_args!("the store refuses everything"));
                 self.count("times that the store refuses everything");
                 store.suffer(Trouble::Refuses);
+                if kind == 5 && self.options.full_disks {
+                    // The store may be back before there is room.
+                    let [_, _, limit, _] = DURATIONS_NS;
+                    let for_ns = duration.min(limit) + self.faults.u64(..limit);
+                    self.fill_disks(host..host + 1, for_ns);
+                }
+            }
+            6 => {
+                let mut dirs = store.partitions();
+                dirs.retain(|_| self.faults.bool());
+                self.note(format_args!("the store refuses the partitions {dirs:?}"));
+                self.count("times that the store refuses some partitions");
+                store.suffer(Trouble::RefusesPartitions(dirs));
             }
             2 => {
                 let left = pick(&mut self.faults, &[0, 1_000, 20_000]);
@@ -58,8 +73,6 @@ impl World {
                 self.after(2_000_000_000, Event::Overdue { host, life: self.hosts[host].life });
             }
         }
-        let limit = if self.faults.u8(..5) == 0 { HOURS_NS } else { pick(&mut self.faults, &DURATIONS_NS) };
-        let duration = self.faults.u64(..limit);
         self.after(duration, Event::MendStore { fault: store.next_fault() });
         true
     }

@@ -16,6 +16,7 @@ use protocol::{
 
 use super::{Event, Participant, World};
 use crate::{
+    checks::BACKLOG,
     client::Client,
     clients::{Admin, Auditor, Copier, Guard, Guest, Member, Producer, Reader, Transactor},
     faults::Balancing,
@@ -137,7 +138,13 @@ impl World {
         }
     }
 
-    fn create_topic(&mut self, name: &str, partitions: i32, durability: &str, policy: &str) -> Result<usize, String> {
+    pub(crate) fn create_topic(
+        &mut self,
+        name: &str,
+        partitions: i32,
+        durability: &str,
+        policy: &str,
+    ) -> Result<usize, String> {
         let config = |name: &str, value: &str| CreatableTopicConfig {
             name: name.to_owned().into(),
             value: Some(value.to_owned().into()),
@@ -150,7 +157,7 @@ impl World {
         ];
         configs.extend(min_isr.map(|min_isr| config("min.insync.replicas", &min_isr.to_string())));
         if self.options.tiers && policy == "delete" {
-            let local = pick(&mut self.people, &["0", "0", "3000", "-2"]);
+            let local = if name == BACKLOG { "0" } else { pick(&mut self.people, &["0", "0", "3000", "-2"]) };
             configs.extend([config("remote.storage.enable", "true"), config("local.retention.bytes", local)]);
         }
         let topic = CreatableTopic {
@@ -288,7 +295,10 @@ impl World {
             self.compare_replicas()?;
         }
         self.fetch_all_offsets()?;
-        if self.options.tiers { self.read_all_again() } else { Ok(()) }
+        if self.options.tiers {
+            self.read_all_again()?;
+        }
+        self.check_backlog()
     }
 }
 

@@ -1,0 +1,127 @@
+//! The disks get full while the remote store is away. Once the store is back, the nodes copy the backlog and free their
+//! disks by themselves: nobody makes room for them. A partition that the store still refuses holds up no other.
+//!
+//! This needs a cluster in which nothing else goes wrong, so it comes at the end of a run.
+
+use std::path::Path;
+
+use protocol::{
+    ErrorCode,
+    codec::Records,
+    messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData},
+    records::{BatchBuilder, Compression},
+    types::Uuid,
+};
+use storage::disk::{Disk, Open};
+
+use crate::{
+    host::{Death, Host, true_time},
+    store::Trouble,
+    world::{REST_NS, World, set_up::answer},
+};
+
+/// The topic. It keeps as little as possible on the disks.
+pub(crate) const BACKLOG: &str = "backlog";
+
+/// A record fills any segment.
+const RECORD_BYTES: usize = 21_000;
+
+/// How many records each of the two partitions gets.
+const RECORDS: i64 = 4;
+
+/// The size of a file that stands for all other data. A small disk would have a reserve of a few bytes.
+const BALLAST: u64 = 4 << 20;
+
+impl World {
+    /// See the [module](self).
+    pub(crate) fn check_backlog(&mut self) -> Result<(), String> {
+        // A command that moves replicas needs room.
+        let may = self.options.full_disks && !self.options.moves;
+        let Some(store) = self.store.clone().filter(|_| may && self.faults.u8(..3) == 0) else { return Ok(()) };
+        self.note(format_args!("the store goes away, and the disks get full"));
+        self.count("backlogs on full disks");
+        let topic = self.create_topic(BACKLOG, 2, "power-loss", "delete")?;
+        self.history.topics[topic].is_going = true;
+        let id = self.history.topics[topic].id;
+        self.history.the_store_failed = true;
+        store.suffer(Trouble::Refuses);
+        for partition in (0..RECORDS).flat_map(|_| 0..2) {
+            self.wait_until("a producer can write", |world| world.produce_backlog(id, partition, ErrorCode::NONE))?;
+        }
+
+        self.history.a_disk_was_full = true;
+        self.hosts.iter_mut().for_each(Host::fill_to_reserve);
+        self.wait_until("producers are refused", |world| world.produce_backlog(id, 0, ErrorCode::KAFKA_STORAGE_ERROR))?;
+        if self.faults.bool() {
+            let host = self.faults.usize(..self.hosts.len());
+            self.die(host, Death::Kill);
+            self.start(host)?;
+        }
+
+        if self.faults.bool() {
+            self.note(format_args!("the store is back, but not for {BACKLOG}-0"));
+            store.suffer(Trouble::RefusesPartitions(vec![format!("{BACKLOG}-0-{id}")]));
+            self.wait_until("the other partition leaves the full disks", |world| Ok(world.has_left(1)))?;
+        }
+        self.mend_store();
+        let have_left = |world: &mut Self| Ok(world.has_left(0) && world.has_left(1));
+        self.wait_until("the backlog leaves the full disks", have_left)?;
+        (0..self.hosts.len()).for_each(|host| self.make_room(host));
+        Ok(())
+    }
+
+    fn wait_until(&mut self, what: &str, is_true: impl Fn(&mut Self) -> Result<bool, String>) -> Result<(), String> {
+        let until = self.time_ns + REST_NS;
+        while !is_true(self)? {
+            if self.time_ns > until {
+                let nodes = self.hosts.iter().filter_map(|host| host.node.as_ref());
+                let failures: Vec<_> = nodes.map(|node| node.replicas.remote.activity.failure()).collect();
+                return Err(format!("in vain: {what}; the nodes say {failures:?}"));
+            }
+            self.call_workers();
+            self.let_happen(100_000_000)?;
+        }
+        Ok(())
+    }
+
+    /// Sends a record to the leader of a partition. Returns whether it answers with this code.
+    fn produce_backlog(&mut self, id: Uuid, index: i32, expected: ErrorCode) -> Result<bool, String> {
+        let leads = |host: &Host| {
+            let image = host.node.as_ref()?.image();
+            Some(image.topics.by_id(id)?.partitions.get(&index)?.leader? == host.id())
+        };
+        let Some(host) = self.hosts.iter().position(|host| leads(host) == Some(true)) else { return Ok(false) };
+        let mut batch = BatchBuilder::new(Compression::NONE);
+        batch.append(true_time(self.time_ns).wall, None, Some(&[0; RECORD_BYTES]), &[]);
+        let partition_data = vec![PartitionProduceData { index, records: Some(Records::Bytes(batch.build().into())) }];
+        let topic_data = vec![TopicProduceData { name: BACKLOG.into(), partition_data, ..Default::default() }];
+        let request = ProduceRequest { acks: -1, timeout_ms: 5_000, topic_data, ..Default::default() };
+        let frame = self.ask(host, &request, 9)?;
+        Ok(answer::<ProduceRequest<'_>>(&frame, 9)?.responses[0].partition_responses[0].error_code == expected)
+    }
+
+    /// Whether no disk has a file with the complete segments of a partition any more.
+    fn has_left(&self, index: i32) -> bool {
+        let has_segments = |host: &Host| {
+            let dirs = host.config.log_dirs.iter().map(|dir| Path::new(dir).join(format!("{BACKLOG}-{index}")));
+            let files = dirs.flat_map(|dir| host.disk.list(&dir).unwrap_or_default());
+            files.filter_map(|file| file.name.split_once(".log")?.0.parse::<i64>().ok()).any(|base| base < RECORDS - 1)
+        };
+        !self.hosts.iter().any(has_segments)
+    }
+}
+
+impl Host {
+    /// Leaves as much room as producers do: a little less than the reserve.
+    fn fill_to_reserve(&mut self) {
+        let ballast = self.disk.open(Path::new("/ballast"), Open::Empty);
+        ballast.and_then(|file| file.allocate(BALLAST).and_then(|()| file.sync())).expect("a disk with room");
+        let (free, total) = self.disk.space(Path::new("/")).expect("a disk that runs");
+        let reserve = self.node.as_ref().map_or(0, |node| {
+            u64::try_from(node.published.layers(&node.image()).long("milena.disk.reserve.bytes")).unwrap_or(0)
+        });
+        let used = total - free;
+        self.disk.set_capacity(used + reserve.min(used / 32) * 9 / 10);
+        self.is_full = true;
+    }
+}
