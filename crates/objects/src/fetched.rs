@@ -137,6 +137,13 @@ impl Cache {
         numbers.map(find).collect()
     }
 
+    /// The first of these chunks that is not here, or their end.
+    pub(crate) fn first_missing(&self, segment: SegmentId, numbers: Range<u64>) -> u64 {
+        let mut entries = self.entries.lock();
+        let is_missing = |number: &u64| entries.get(segment, *number).is_none_or(|entry| !entry.chunk.initialized());
+        numbers.clone().find(is_missing).unwrap_or(numbers.end)
+    }
+
     /// A chunk of `len` bytes that a reader needs. If it is new, others make room for it.
     pub(crate) fn find_or_add(&self, segment: SegmentId, number: u64, len: u64) -> Chunk {
         let mut entries = self.entries.lock();

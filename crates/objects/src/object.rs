@@ -163,6 +163,15 @@ impl DiskFile for Object {
         Some(self)
     }
 
+    fn near_len(&self, position: u64, len: u64) -> u64 {
+        let bytes = self.bytes(position, len);
+        let end = match &self.content {
+            Content::Whole(whole) => whole.get().map_or(0, |_| self.size),
+            Content::Segment(id) => self.place.shared.cache.first_missing(*id, chunks(&bytes)) * CHUNK,
+        };
+        end.clamp(bytes.start, bytes.end) - bytes.start
+    }
+
     fn bring_in(&self, position: u64, len: u64) -> Result<()> {
         let (Self { place, size, content }, bytes) = (self, self.bytes(position, len));
         match content {
@@ -185,7 +194,10 @@ impl DiskFile for Object {
                     let tasks: Vec<_> =
                         missing.map(|(chunk, bytes)| place.begin("read", |place| fetch(place, chunk, bytes))).collect();
                     tasks.into_iter().try_for_each(|task| task.wait("read", &place.path))
-                })
+                })?;
+                // This counts as a use. After a slow download, they would otherwise be the first to go.
+                place.shared.cache.find(*id, chunks(&bytes));
+                Ok(())
             }
         }
     }

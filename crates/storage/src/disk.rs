@@ -259,6 +259,11 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Files of the system return themselves. An object store may drop the bytes again if it runs short of memory.
     fn near(self: Arc<Self>, position: u64, len: u64) -> Option<Arc<dyn DiskFile>>;
 
+    /// How many of `len` bytes from `position` on are [near](Self::near), up to the first that is not.
+    fn near_len(&self, _position: u64, len: u64) -> u64 {
+        len
+    }
+
     /// Fetches `len` bytes from `position` on, and waits for them. Does nothing for files of the system.
     fn bring_in(&self, position: u64, len: u64) -> Result<()>;
 }

@@ -1,8 +1,16 @@
 //! Finds records in a segment whose files are not in a log directory, such as a copy in a remote store.
+//!
+//! A call that lacks bytes is repeated once they are fetched, and by then the store's cache may have dropped others. So
+//! no call needs much of the file at once: a search skips what earlier ones have passed, and a read returns what is
+//! here.
 
 use std::{ops::Range, sync::Arc};
 
-use protocol::types::{Offset, Timestamp};
+use parking_lot::Mutex;
+use protocol::{
+    sorted::SortedMap,
+    types::{Offset, Timestamp},
+};
 
 use crate::{
     LogRead, ReadError, TimestampOffset,
@@ -13,8 +21,26 @@ use crate::{
     txn_index::{self, AbortedTxn},
 };
 
-/// The most bytes that a read returns if the first batch is not larger. All of them have to be fetched first.
+#[cfg(test)]
+mod tests;
+
+/// The most bytes that a read returns if the first batch is not larger.
 const READ_MAX: u64 = 16 << 20;
+
+/// The most bytes that a call asks for at once if its batch is not larger. The smallest cache has room for what a
+/// dozen workers fetch.
+const FETCHED_MAX: u64 = 3 << 20;
+
+/// Searches remember what they have passed in blocks of this size.
+const BLOCK: u64 = 1 << 20;
+
+/// The batches from `bytes.start` on that begin in one block.
+#[derive(Clone, Debug)]
+struct Passed {
+    bytes: Range<u64>,
+    last_offset: Offset,
+    newest: Timestamp,
+}
 
 /// A sealed segment, with its indexes in memory. Its methods do not wait for a network: if bytes of the file have to be
 /// fetched first, they return [`RemoteSegmentError::Far`].
@@ -25,6 +51,8 @@ pub struct RemoteSegment {
     file: Arc<dyn DiskFile>,
     index: SegmentIndex,
     aborted: Arc<[AbortedTxn]>,
+    /// By the numbers of the blocks.
+    passed: Mutex<SortedMap<u64, Passed>>,
 }
 
 /// Why a remote segment cannot be read.
@@ -71,10 +99,12 @@ impl RemoteSegment {
         aborted: &[u8],
     ) -> Result<Self, RemoteSegmentError> {
         let size = file.size()?;
-        let index = SegmentIndex::from_bytes(index, times, size).unwrap_or_default();
+        // Each is of use without the other.
+        let offsets = SegmentIndex::from_bytes(index, &[], size).unwrap_or_default().offsets;
+        let index = SegmentIndex { offsets, ..SegmentIndex::from_bytes(&[], times, size).unwrap_or_default() };
         // Without this list, readers would take aborted records for committed ones.
         let aborted = txn_index::from_bytes(aborted).ok_or(RemoteSegmentError::Damaged)?.into();
-        Ok(Self { base, size, file, index, aborted })
+        Ok(Self { base, size, file, index, aborted, passed: Mutex::default() })
     }
 
     /// The transactions whose abort marker is in this segment.
@@ -83,10 +113,13 @@ impl RemoteSegment {
         &self.aborted
     }
 
-    /// The bytes of memory that its indexes take.
+    /// The bytes of memory that it takes.
     #[must_use]
     pub fn memory(&self) -> usize {
-        size_of_val(&self.index.offsets[..]) + size_of_val(&self.index.times[..]) + size_of_val(&*self.aborted)
+        size_of_val(&self.index.offsets[..])
+            + size_of_val(&self.index.times[..])
+            + size_of_val(&*self.aborted)
+            + self.passed.lock().len() * size_of::<Passed>()
     }
 
     /// Fetches bytes of the file, and waits for them.
@@ -97,7 +130,8 @@ impl RemoteSegment {
         self.file.bring_in(bytes.start, bytes.end - bytes.start)
     }
 
-    /// Finds the bytes from `offset` on: at most `max_bytes`, but at least one batch.
+    /// Finds the bytes from `offset` on: at most `max_bytes`, but at least one batch. It ends before the first
+    /// byte that is not fetched yet.
     ///
     /// # Arguments
     /// - `until`: batches that begin at or after this offset are not returned.
@@ -108,14 +142,19 @@ impl RemoteSegment {
         let found = self.locate(offset)?.filter(|found| found.header.base_offset < until);
         let found = found.ok_or(RemoteSegmentError::Damaged)?;
         let (position, first_len) = (found.position, found.end() - found.position);
-        let mut end = self.size.min(position + max_bytes.min(READ_MAX).max(first_len));
+        let len = (self.size - position).min(max_bytes.min(READ_MAX).max(first_len));
+        let mut end = position + self.file.near_len(position, len);
+        if end < found.end() {
+            return Err(RemoteSegmentError::Far(position..position + len.min(FETCHED_MAX).max(first_len)));
+        }
         // Look no further than the range: everything behind it may still have to be fetched.
         let entry = self.index.entry_below(relative(self.base, until).unwrap_or(0));
-        let from = position_of(entry).max(position);
-        if from < end {
-            let is_behind = |found: &Found| found.position >= end || found.header.last_offset() >= until;
-            end = end.min(self.first_batch(from, is_behind)?.map_or(self.size, |next| next.position));
+        let mut at = position_of(entry).max(position);
+        match self.walk(&mut at, end, |last_offset, _| last_offset >= until) {
+            Err(RemoteSegmentError::Far(_)) if at >= found.end() => {}
+            walked => _ = walked?,
         }
+        end = end.min(at);
         let file = Arc::clone(&self.file).near(position, end - position);
         let file = file.ok_or(RemoteSegmentError::Far(position..end))?;
         Ok(LogRead {
@@ -145,8 +184,7 @@ impl RemoteSegment {
         let mut from = start;
         loop {
             let below = self.index.offset_before(timestamp).max(relative(self.base, from).unwrap_or(0));
-            let is_wanted =
-                |Found { header, .. }: &Found| header.max_timestamp >= timestamp && header.last_offset() >= from;
+            let is_wanted = |last_offset, newest| newest >= timestamp && last_offset >= from;
             let Some(found) = self.first_batch(position_of(self.index.entry_below(below)), is_wanted)? else {
                 return Ok(None);
             };
@@ -166,24 +204,63 @@ impl RemoteSegment {
     /// The first batch that has `offset` or a later one.
     fn locate(&self, offset: Offset) -> Result<Option<Found>, RemoteSegmentError> {
         let entry = self.index.entry_below(relative(self.base, offset).unwrap_or(0));
-        self.first_batch(position_of(entry), |found| found.header.last_offset() >= offset)
+        self.first_batch(position_of(entry), |last_offset, _| last_offset >= offset)
     }
 
-    /// The first batch from `position` on that is wanted.
+    /// The first batch from `position` on that is wanted, as in [`walk`](Self::walk).
     fn first_batch(
         &self,
         position: u64,
-        is_wanted: impl Fn(&Found) -> bool,
+        is_wanted: impl Fn(Offset, Timestamp) -> bool,
     ) -> Result<Option<Found>, RemoteSegmentError> {
-        let mut walk = Walk::headers(&*self.file, position, self.size);
-        loop {
-            match walk.step()? {
-                Step::Batch(found) if is_wanted(&found) => return Ok(Some(found)),
-                Step::Batch(_) => {}
-                Step::End => return Ok(None),
-                Step::Flaw(_) => return Err(RemoteSegmentError::Damaged),
+        let mut at = position;
+        self.walk(&mut at, self.size, is_wanted).map_err(|error| match error {
+            // A search that has come far will probably go on, and several chunks take as long as one.
+            RemoteSegmentError::Far(bytes) if at - position >= BLOCK => {
+                RemoteSegmentError::Far(bytes.start..self.size.min(at + FETCHED_MAX).max(bytes.end))
+            }
+            error => error,
+        })
+    }
+
+    /// Moves `at` to the first batch that is wanted, or cannot be read, or does not begin before `end`.
+    ///
+    /// # Arguments
+    /// - `is_wanted`: gets the last offset and the largest timestamp of one or several batches. If it wants a batch, it
+    ///   must also want larger values.
+    fn walk(
+        &self,
+        at: &mut u64,
+        end: u64,
+        is_wanted: impl Fn(Offset, Timestamp) -> bool,
+    ) -> Result<Option<Found>, RemoteSegmentError> {
+        let mut walk = Walk::headers(&*self.file, *at, self.size);
+        while *at < end {
+            let (start, block) = (*at, *at / BLOCK);
+            let known = self.passed.lock().get(&block).filter(|passed| passed.bytes.start <= start).cloned();
+            if let Some(passed) = known.as_ref().filter(|passed| !is_wanted(passed.last_offset, passed.newest)) {
+                *at = passed.bytes.end;
+                walk.jump(*at);
+                continue;
+            }
+            let (mut last_offset, mut newest) = (Offset(i64::MIN), Timestamp(i64::MIN));
+            while *at / BLOCK == block && *at < self.size {
+                if *at >= end {
+                    return Ok(None);
+                }
+                let Step::Batch(found) = walk.step()? else { return Err(RemoteSegmentError::Damaged) };
+                if is_wanted(found.header.last_offset(), found.header.max_timestamp) {
+                    return Ok(Some(found));
+                }
+                last_offset = last_offset.max(found.header.last_offset());
+                newest = newest.max(found.header.max_timestamp);
+                *at = found.end();
+            }
+            if known.is_none() {
+                self.passed.lock().insert(block, Passed { bytes: start..*at, last_offset, newest });
             }
         }
+        Ok(None)
     }
 }
 

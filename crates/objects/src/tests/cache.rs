@@ -103,3 +103,30 @@ fn a_file_that_is_no_segment_stays_while_it_is_open_whatever_others_read() {
     read(&disk, "0.log").unwrap();
     assert!(index.read().unwrap() == content);
 }
+
+#[test]
+fn a_file_says_how_much_of_a_range_is_here() {
+    let (store, disk) = start(4);
+    add(&store, "0.log", 4 * CHUNK as usize - 7);
+    let file = open(&disk, "0.log");
+    [0, 1, 3].into_iter().for_each(|number| file.bring_in(number * CHUNK, 1).unwrap());
+    let asked = [(5, 10), (5, 9 * CHUNK), (2 * CHUNK + 5, CHUNK), (3 * CHUNK, CHUNK), (9 * CHUNK, 1)];
+    assert_eq!(asked.map(|(position, len)| file.near_len(position, len)), [10, 2 * CHUNK - 5, 0, CHUNK - 7, 0]);
+}
+
+#[test]
+fn a_chunk_whose_download_was_slow_stays_until_its_reader_comes() {
+    let (store, disk) = start(3);
+    add(&store, "0.log", 4 * CHUNK as usize);
+    let file = open(&disk, "0.log");
+    file.bring_in(0, 2 * CHUNK).unwrap();
+    std::thread::scope(|threads| {
+        let _silence = store.bucket();
+        threads.spawn(|| file.bring_in(2 * CHUNK, 1).unwrap());
+        super::eventually("it is asked for", || disk.shared.cache.bytes() == 3 * CHUNK);
+        // Other readers go on meanwhile.
+        [0, 1].into_iter().for_each(|number| _ = file.read_at(number * CHUNK, &mut [0]).unwrap());
+    });
+    file.bring_in(3 * CHUNK, 1).unwrap();
+    assert_eq!(here(&file), [1, 2, 3]);
+}

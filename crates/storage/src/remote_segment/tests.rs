@@ -1,0 +1,160 @@
+//! A copy that is larger than the cache of its store.
+
+use std::{io::IoSlice, os::fd::BorrowedFd, path::Path};
+
+use parking_lot::Mutex;
+use protocol::records::{BatchBuilder, Compression};
+
+use super::*;
+use crate::{disk, index::TimeEntry};
+
+const CHUNK: u64 = 1 << 20;
+const BATCHES: u32 = 200;
+/// The chunks of the whole file.
+const CHUNKS: usize = 20;
+/// The chunks in the cache.
+const CACHED: usize = 5;
+
+/// A file of which only the chunks are here that were fetched last.
+#[derive(Debug)]
+struct FarFile {
+    bytes: Vec<u8>,
+    fetched: Mutex<Vec<u64>>,
+}
+
+impl FarFile {
+    fn has(&self, chunk: u64) -> bool {
+        self.fetched.lock().iter().rev().take(CACHED).any(|here| *here == chunk)
+    }
+
+    fn downloads(&self) -> usize {
+        self.fetched.lock().len()
+    }
+}
+
+impl DiskFile for FarFile {
+    fn read_at(&self, position: u64, buffer: &mut [u8]) -> disk::Result<usize> {
+        let len = buffer.len() as u64;
+        if self.near_len(position, len) < len {
+            return Err(DiskError::far(self.path(), position..position + len));
+        }
+        buffer.copy_from_slice(&self.bytes[position as usize..][..len as usize]);
+        Ok(buffer.len())
+    }
+    fn near_len(&self, position: u64, len: u64) -> u64 {
+        let missing = (position / CHUNK..).find(|chunk| !self.has(*chunk)).unwrap();
+        len.min((missing * CHUNK).saturating_sub(position))
+    }
+    fn near(self: Arc<Self>, position: u64, len: u64) -> Option<Arc<dyn DiskFile>> {
+        if self.near_len(position, len) == len { Some(self) } else { None }
+    }
+    fn bring_in(&self, position: u64, len: u64) -> disk::Result<()> {
+        let chunks = position / CHUNK..(position + len).div_ceil(CHUNK);
+        let missing: Vec<_> = chunks.filter(|chunk| !self.has(*chunk)).collect();
+        self.fetched.lock().extend(missing);
+        assert!(self.downloads() < 10 * CHUNKS, "it downloads for ever");
+        Ok(())
+    }
+    fn size(&self) -> disk::Result<u64> {
+        Ok(self.bytes.len() as u64)
+    }
+    fn path(&self) -> &Path {
+        Path::new("0.log")
+    }
+    fn fd(&self) -> Option<BorrowedFd<'_>> {
+        None
+    }
+    fn write_at(&self, _: u64, _: &mut [IoSlice<'_>]) -> disk::Result<()> {
+        unreachable!()
+    }
+    fn sync(&self) -> disk::Result<()> {
+        unreachable!()
+    }
+    fn truncate(&self, _: u64) -> disk::Result<()> {
+        unreachable!()
+    }
+    fn allocate(&self, _: u64) -> disk::Result<()> {
+        unreachable!()
+    }
+}
+
+/// A copy with one record in each batch. The first has the timestamp 1000, the last 2000, and the others their offsets.
+fn open(has_offsets: bool, has_times: bool) -> (RemoteSegment, Arc<FarFile>) {
+    let (mut bytes, mut index, value) = (Vec::new(), SegmentIndex::default(), vec![0; 100 << 10]);
+    let time = |timestamp, relative_offset| TimeEntry { timestamp: Timestamp(timestamp), relative_offset };
+    index.times = vec![time(1000, 0), time(2000, BATCHES - 1)];
+    for relative_offset in 0..BATCHES {
+        if relative_offset > 0 {
+            index.offsets.push(OffsetEntry { relative_offset, position: bytes.len() as u32 });
+        }
+        let entry = index.times.iter().find(|entry| entry.relative_offset == relative_offset);
+        let mut batch = BatchBuilder::new(Compression::NONE).base_offset(Offset(relative_offset.into()));
+        batch.append(entry.map_or(Timestamp(relative_offset.into()), |entry| entry.timestamp), None, Some(&value), &[]);
+        bytes.extend(batch.build());
+    }
+    let file = Arc::new(FarFile { bytes, fetched: Mutex::default() });
+    let or_damaged = |is_whole, bytes| if is_whole { bytes } else { vec![1] };
+    let (offsets, times) = (or_damaged(has_offsets, index.offset_bytes()), or_damaged(has_times, index.time_bytes()));
+    (RemoteSegment::open(Offset(0), Arc::<FarFile>::clone(&file), &offsets, &times, &[]).unwrap(), file)
+}
+
+/// Asks again after each download, as the node does.
+fn finish<T>(copy: &RemoteSegment, ask: impl Fn() -> Result<T, RemoteSegmentError>) -> T {
+    loop {
+        match ask() {
+            Err(RemoteSegmentError::Far(bytes)) => copy.bring_in(&bytes).unwrap(),
+            answer => return answer.unwrap(),
+        }
+    }
+}
+
+fn read(copy: &RemoteSegment, offset: i64, until: i64, max_bytes: u64) -> LogRead {
+    let read = finish(copy, || copy.read(Offset(offset), Offset(until), max_bytes));
+    assert_eq!(read.base, Offset(offset));
+    read
+}
+
+#[test]
+fn a_search_by_time_passes_more_records_than_the_cache_holds() {
+    for (has_offsets, has_times) in [(true, true), (true, false), (false, true)] {
+        let (copy, file) = open(has_offsets, has_times);
+        let search = |timestamp, start| {
+            let found = finish(&copy, || copy.offset_for_timestamp(Timestamp(timestamp), Offset(start)));
+            found.map(|found| found.offset.0)
+        };
+        assert_eq!(search(1500, 0), Some(199));
+        assert!(file.downloads() <= CHUNKS + 1, "{}", file.downloads());
+        // What the first search has passed may be what others look for.
+        let found = [search(500, 0), search(77, 1), search(77, 150), search(2001, 0)];
+        assert_eq!(found, [Some(0), Some(77), Some(150), None]);
+    }
+}
+
+#[test]
+fn a_copy_without_an_offset_index_is_downloaded_once_to_find_its_records() {
+    let (copy, file) = open(false, true);
+    (150..200).for_each(|offset| drop(read(&copy, offset, 200, 1)));
+    assert!(file.downloads() <= CHUNKS + CACHED, "{}", file.downloads());
+    (0..150).rev().step_by(7).for_each(|offset| drop(read(&copy, offset, 200, 1)));
+}
+
+#[test]
+fn a_damaged_time_index_does_not_slow_down_reads() {
+    let (copy, file) = open(true, false);
+    read(&copy, 199, 200, 1);
+    assert_eq!(file.downloads(), 1);
+}
+
+#[test]
+fn a_consumer_that_asks_for_more_than_the_cache_holds_gets_what_is_here() {
+    for has_offsets in [true, false] {
+        let ((copy, file), mut offset) = (open(has_offsets, true), 0);
+        while offset < 190 {
+            let LogRead { range, first_len, .. } = read(&copy, offset, 190, 16 << 20);
+            assert!(range.len >= first_len && range.read().is_ok());
+            offset += (range.len / first_len) as i64;
+        }
+        assert_eq!(offset, 190);
+        assert!(file.downloads() <= CHUNKS, "{}", file.downloads());
+    }
+}
