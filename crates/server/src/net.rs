@@ -63,6 +63,8 @@ pub struct Shared {
     pub of_listeners: Mutex<SortedMap<Arc<str>, Connections>>,
     /// The threads that serve clients.
     pub clients: tokio::runtime::Handle,
+    /// The threads that wait for an object store, for responses whose records have left its cache.
+    pub downloads: tokio::runtime::Handle,
 }
 
 /// How many connections the limit on open files allows.

@@ -56,6 +56,9 @@ use threads::Threads;
 /// The most threads per runtime that read cold data into the page cache for fetches. They start and end as needed.
 const COLD_READS_MAX: usize = 4;
 
+/// The most threads that download records of responses again. Each keeps up to 2 MiB in the cache meanwhile.
+const DOWNLOADS_MAX: usize = 32;
+
 /// Threads that serve other nodes. The only log that they write is the metadata log.
 const NODE_THREADS: usize = 2;
 
@@ -200,6 +203,8 @@ impl From<io::Error> for StartError {
 struct Runtimes {
     clients: Runtime,
     nodes: Runtime,
+    /// Only its blocking threads are used.
+    downloads: Runtime,
 }
 
 impl Runtimes {
@@ -217,6 +222,10 @@ impl Runtimes {
         Ok(Self {
             clients: runtime("clients", threads, COLD_READS_MAX)?,
             nodes: runtime("nodes", NODE_THREADS, COLD_READS_MAX + http::SCRAPES_MAX)?,
+            downloads: Builder::new_current_thread()
+                .thread_name("downloads")
+                .max_blocking_threads(DOWNLOADS_MAX)
+                .build()?,
         })
     }
 }
@@ -319,6 +328,7 @@ impl Server {
             connections: AtomicUsize::new(0),
             of_listeners: Mutex::default(),
             clients: runtimes.clients.handle().clone(),
+            downloads: runtimes.downloads.handle().clone(),
         });
         for controller in controllers {
             runtimes.nodes.spawn(controller.run(Arc::clone(&shared)));
@@ -455,7 +465,7 @@ impl Server {
     /// # Errors
     /// Something could not be written. The next start then recovers as after a crash.
     pub fn stop(mut self) -> Result<(), CloseError> {
-        if let Some(Runtimes { clients, nodes }) = self.runtimes.take() {
+        if let Some(Runtimes { clients, nodes, downloads }) = self.runtimes.take() {
             nodes.block_on(async {
                 while !self.node().leave(self.shared.clock.now()) {
                     tokio::time::sleep(LOOKED_AT_EVERY).await;
@@ -463,6 +473,7 @@ impl Server {
             });
             clients.shutdown_timeout(Duration::from_millis(500));
             nodes.shutdown_timeout(Duration::from_millis(500));
+            downloads.shutdown_background();
         }
         self.disks.stop();
         self.threads.stop();

@@ -290,7 +290,7 @@ impl Connection {
                     },
                     None => self.stream.writable().await?,
                 },
-                Progress::Cold(range) => match tokio::task::spawn_blocking(move || bring_in(&range)).await {
+                Progress::Cold(range) => match bring_in(range, &self.shared.downloads).await {
                     Ok(read) => read?,
                     Err(_) => return Err(End::Closed("the node stops")),
                 },

@@ -22,7 +22,7 @@ use rustix::{
     net::{SendAncillaryBuffer, SendFlags, sendmsg},
 };
 use storage::disk::{FileRange, read_exact};
-use tokio::{io::Interest, net::TcpStream};
+use tokio::{io::Interest, net::TcpStream, runtime::Handle, task::JoinHandle};
 
 use super::{
     buffers::{Buffer, Buffers},
@@ -277,14 +277,19 @@ fn is_cached(range: &FileRange) -> io::Result<bool> {
     }
 }
 
-/// Reads a range into the page cache, or fetches it from an object store. Blocks until it is here.
-///
-/// # Errors
-/// The disk or the store failed.
-pub(super) fn bring_in(range: &FileRange) -> io::Result<()> {
-    let Some(file) = range.file.fd() else {
-        return range.file.bring_in(range.position, range.len).map_err(io::Error::other);
-    };
+/// Reads a range into the page cache, or fetches it from an object store, on another thread. A silent store holds that
+/// thread for minutes, so it gets one of `downloads` and none of those that read disks.
+pub(super) fn bring_in(range: FileRange, downloads: &Handle) -> JoinHandle<io::Result<()>> {
+    match range.file.fd() {
+        Some(_) => tokio::task::spawn_blocking(move || read_into_cache(&range)),
+        None => {
+            downloads.spawn_blocking(move || range.file.bring_in(range.position, range.len).map_err(io::Error::other))
+        }
+    }
+}
+
+fn read_into_cache(range: &FileRange) -> io::Result<()> {
+    let file = descriptor(range)?;
     fadvise(file, range.position, NonZeroU64::new(range.len), Advice::WillNeed)?;
     let mut last = [0];
     retry_on_intr(|| pread(file, &mut last, range.position + range.len - 1))?;
@@ -437,6 +442,22 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_silent_object_store_holds_up_no_read_of_a_disk() {
+        let [runtime, downloads] = [(); 2].map(|()| {
+            tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_time().build().unwrap()
+        });
+        let (_entered, dir) = (runtime.enter(), tempfile::tempdir().unwrap());
+        let local = answer(&dir, 1).0.ranges.remove(0).1;
+        let far = Arc::new(FarFile(Arc::clone(&local.file), Mutex::default()));
+        let silence = far.1.lock();
+        let download = bring_in(FileRange { file: Arc::<FarFile>::clone(&far), ..local.clone() }, downloads.handle());
+        let read = tokio::time::timeout(std::time::Duration::from_secs(120), bring_in(local, downloads.handle()));
+        runtime.block_on(read).expect("it waits for the store").unwrap().unwrap();
+        drop(silence);
+        runtime.block_on(download).unwrap().unwrap();
+    }
+
     /// Whether a range was found not to be in the page cache.
     fn send_after_eviction(runtime: &tokio::runtime::Runtime, answer: (Response, Vec<u8>)) -> bool {
         evict(&answer.0.ranges[0].1);
@@ -463,7 +484,7 @@ mod tests {
                 Progress::Full => runtime.block_on(server.writable()).unwrap(),
                 Progress::Cold(window) => {
                     found_cold = true;
-                    bring_in(&window).unwrap();
+                    runtime.block_on(bring_in(window, runtime.handle())).unwrap().unwrap();
                 }
             }
         }
