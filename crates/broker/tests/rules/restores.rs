@@ -17,11 +17,11 @@ use protocol::{
         write_txn_markers::WriteTxnMarkersRequest,
     },
     records::{BatchBuilder, Compression},
-    types::{BrokerId, Now, Offset, ProducerEpoch, ProducerId},
+    types::{BrokerId, Now, Offset, ProducerEpoch, ProducerId, Uuid},
 };
 use storage::{
     Disk,
-    disk::{FaultDisk, write_file},
+    disk::{FaultDisk, read_file, write_file},
 };
 
 use crate::{
@@ -287,6 +287,47 @@ fn a_restore_names_the_transactions_that_an_earlier_release_has_left_without_an_
     settle(&node);
     let [warning] = &find(&node.disk).warnings[..] else { panic!("{:?}", find(&node.disk).warnings) };
     assert!(warning.contains("the transaction of producer 1 from offset 3 to 7 without an end"), "{warning}");
+}
+
+#[test]
+fn a_restored_node_refuses_aborted_records_whose_txnindex_is_lost() {
+    for is_empty in [false, true] {
+        let node = node_with(&CUT);
+        let file = snapshot(&node, 5).with_extension("txnindex");
+        node.disk.unlink(&file).expect("it has the abort of producer 2");
+        if is_empty {
+            write_file(&node.disk, &file, b"").expect("a file");
+        }
+        let warnings = find(&node.disk).warnings;
+        assert_eq!(restore(node, "/second").fetch_committed(2).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+        assert!(matches!(&warnings[..], [one] if one.starts_with(&*file.to_string_lossy())), "{warnings:?}");
+    }
+}
+
+#[test]
+fn a_restore_takes_aborted_transactions_from_a_second_copy_that_has_its_txnindex() {
+    // The node prefers one of the two by its id.
+    for id in [Uuid([1; 16]), Uuid([0xfe; 16])] {
+        let node = node_with(&CUT);
+        let first = snapshot(&node, 5);
+        let second = first.with_file_name(format!("{:020}-{id}", 5));
+        for extension in ["log", "index", "timeindex", "leader_epoch_checkpoint", "snapshot"] {
+            let bytes = read_file(&node.disk, &first.with_extension(extension), u64::MAX).expect("a complete copy");
+            write_file(&node.disk, &second.with_extension(extension), &bytes).expect("a file");
+        }
+        let mut node = restore(node, "/second");
+        assert_eq!(node.committed(), ["committed", "plain"]);
+    }
+}
+
+#[test]
+fn a_restore_misses_no_txnindex_for_a_marker_that_aborts_nothing() {
+    let node =
+        node_with(&[Write(1, 0, 0, "committed"), Commit(1, 1), Abort(1, 2), Abort(2, 0), Plain("a"), Plain("b")]);
+    // Then only the records say that nothing was open.
+    write_file(&node.disk, &snapshot(&node, 1), b"").expect("a file");
+    assert_eq!(find(&node.disk).warnings, [""; 0]);
+    assert_eq!(restore(node, "/second").committed(), ["committed", "a"]);
 }
 
 /// Three nodes. The third has the only replica, and a new disk since it has copied [`CUT`].

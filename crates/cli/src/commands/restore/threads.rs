@@ -81,6 +81,7 @@ fn progress(stage: Stage, done: usize, count: usize, elapsed: Duration) -> Strin
     let line = match stage {
         Stage::Names => format!("Listed {done} of {count} partitions"),
         Stage::Copies => format!("Read {done} of {count} copies"),
+        Stage::Markers => format!("Looked for aborted transactions in {done} of {count} copies"),
         Stage::Ends => format!("Found the ends of {done} of {count} partitions"),
     };
     match (elapsed.as_millis() * (count - done) as u128).checked_div(done as u128) {

@@ -105,6 +105,8 @@ pub enum Stage {
     Names,
     /// The indexes of each copy.
     Copies,
+    /// The records of the copies that may have lost their `.txnindex`.
+    Markers,
     /// The epochs and producers at the end of each partition.
     Ends,
 }
@@ -194,7 +196,7 @@ impl fmt::Debug for Restorable {
 }
 
 impl Restorable {
-    /// Reads the folder, but not the records in it.
+    /// Reads the folder. It reads all records only of partitions with transactions.
     ///
     /// # Arguments
     /// - `cluster_id`: counts if the folder names no owner, as that of Apache Kafka.

@@ -1,14 +1,20 @@
 //! Finds out from the files of its copies what a partition's log was. The list of copies is lost.
+//!
+//! Only that list said which copies have a `.txnindex`. If one has lost it, readers would take aborted records for
+//! committed ones. So in a partition with transactions, the copies without that file are searched for abort markers.
+//! One that has any is listed as having the file, and the node uses another copy or refuses to read.
 
 use std::{
     io,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
+use metadata::config::server::RemoteLayout;
 use protocol::{
-    records::{BatchHeader, HEADER_SIZE},
-    sorted::SortedSet,
-    types::{LeaderEpoch, Offset, Timestamp, Uuid},
+    records::{BatchHeader, HEADER_SIZE, RecordBatch},
+    sorted::{SortedMap, SortedSet},
+    types::{LeaderEpoch, Offset, ProducerId, Timestamp, Uuid},
 };
 use replication::remote_log::{Copies, Copy, Epochs, Record, State};
 use storage::{
@@ -16,7 +22,7 @@ use storage::{
     disk::{DiskFile, Open, read_exact},
     epochs::LeaderEpochs,
     index::SegmentIndex,
-    producer_state::{SnapshotEntry, read_snapshot},
+    producer_state::{Marker, SnapshotEntry, read_snapshot},
 };
 
 use super::{
@@ -24,12 +30,23 @@ use super::{
     Partition, Readers, Stage,
 };
 
+/// A control batch with more bytes is no marker.
+const MARKER_MAX: usize = 1024;
+
 /// The copies of one partition.
 #[derive(Clone, Copy)]
 struct Files<'a> {
     disk: &'a dyn Disk,
     layout: Layout,
     dir: &'a Path,
+}
+
+/// A copy that has its last file.
+#[derive(Clone, Copy)]
+struct Named {
+    base: Offset,
+    id: Uuid,
+    has_txn_index: bool,
 }
 
 /// Reads what there is of each partition; `None` for one without a complete copy.
@@ -42,16 +59,35 @@ pub(super) fn read_partitions(
 ) -> Result<Vec<Option<Partition>>, DiskError> {
     let files: Vec<_> = dirs.iter().map(|dir| Files { disk, layout, dir: &dir.path }).collect();
     let names = readers.read_all(Stage::Names, &files, Files::complete)?.into_iter().enumerate();
-    let names: Vec<_> = names.flat_map(|(at, names)| names.into_iter().map(move |(base, id)| (at, base, id))).collect();
-    let copies = readers.read_all(Stage::Copies, &names, |&(at, base, id)| {
-        unless_damaged(files[at].copy(base, id), &files[at].stem(base, id))
+    let names: Vec<_> = names.flat_map(|(at, names)| names.into_iter().map(move |named| (at, named))).collect();
+    let copies = readers.read_all(Stage::Copies, &names, |&(at, named)| {
+        unless_damaged(files[at].copy(named), &files[at].stem(named.base, named.id))
     })?;
     let mut found: Vec<_> = files.iter().map(|files| (files, Vec::new())).collect();
-    for ((at, ..), copy) in names.iter().zip(copies) {
+    let mut transactional = SortedSet::new();
+    for ((at, _), copy) in names.iter().zip(copies) {
         match copy {
-            Ok(copy) => found[*at].1.push(copy),
+            Ok((copy, shows_transactions)) => {
+                found[*at].1.push(copy);
+                transactional.extend(shows_transactions.then_some(*at));
+            }
             Err(warning) => warnings.push(warning),
         }
+    }
+    // The producers of a copy may have expired before its end, so its own snapshot is not enough.
+    let doubted = transactional.into_iter().flat_map(|at| (0..found[at].1.len()).map(move |index| (at, index)));
+    let doubted: Vec<_> = doubted.filter(|&(at, index)| found[at].1[index].has_aborted == Some(false)).collect();
+    let aborts = readers
+        .read_all(Stage::Markers, &doubted, |&(at, index)| files[at].aborts(&found[at].1[index], &found[at].1))?;
+    for ((at, index), _) in doubted.into_iter().zip(aborts).filter(|(_, aborts)| *aborts) {
+        let copy = &mut found[at].1[index];
+        copy.has_aborted = Some(true);
+        warnings.push(format!(
+            "{} is missing or empty, but its copy has aborted transactions. Unless another copy has the same records, \
+             consumers get errors until you put the file back or delete the records before {}",
+            files[at].stem(copy.offsets.start, copy.id).with_extension("txnindex").display(),
+            copy.offsets.end
+        ));
     }
     let ends = readers.read_all(Stage::Ends, &found, |(files, copies)| {
         let mut warnings = Vec::new();
@@ -79,18 +115,27 @@ impl Files<'_> {
         self.dir.join(format!("{:020}-{id}", base.0))
     }
 
-    /// The first offsets and the ids of the copies that have their last file.
-    fn complete(&self) -> Result<Vec<(Offset, Uuid)>, DiskError> {
-        let names = self.disk.list(self.dir)?.into_iter().filter_map(|entry| self.layout.parse_file(&entry.name));
-        let last = names.filter(|(_, _, extension)| self.layout.files().last() == Some(extension));
-        Ok(last.map(|(base, id, _)| (base, id)).collect())
+    /// The copies that have their last file.
+    fn complete(&self) -> Result<Vec<Named>, DiskError> {
+        let entries = self.disk.list(self.dir)?;
+        let names = || entries.iter().filter_map(|entry| self.layout.parse_file(&entry.name));
+        let indexed: SortedSet<_> =
+            names().filter(|(.., extension)| *extension == "txnindex").map(|(_, id, _)| id).collect();
+        let last = names().filter(|(_, _, extension)| self.layout.files().last() == Some(extension));
+        Ok(last.map(|(base, id, _)| Named { base, id, has_txn_index: indexed.contains(&id) }).collect())
     }
 
-    /// Reads about a copy. `None` if it is damaged.
-    fn copy(&self, base: Offset, id: Uuid) -> Result<Option<Copy>, DiskError> {
+    /// Reads about a copy, and whether it is a reason to look for lost `.txnindex` files. `None` if it is damaged.
+    fn copy(&self, Named { base, id, has_txn_index }: Named) -> Result<Option<(Copy, bool)>, DiskError> {
         let stem = self.stem(base, id);
-        let parts = self.layout.read(self.disk, &stem, &[Part::Offsets, Part::Times, Part::Aborted, Part::Epochs])?;
-        let [offsets, times, aborted, epochs] = [0, 1, 2, 3].map(|at| parts[at].as_deref().unwrap_or_default());
+        // A manifest says whether there are aborted transactions. Without one, only the snapshot can give a hint.
+        let lacks_list = self.layout.0 == RemoteLayout::Local && !has_txn_index;
+        let third = if lacks_list { Part::Producers } else { Part::Aborted };
+        let parts = self.layout.read(self.disk, &stem, &[Part::Offsets, Part::Times, third, Part::Epochs])?;
+        let [offsets, times, third, epochs] = [0, 1, 2, 3].map(|at| parts[at].as_deref().unwrap_or_default());
+        let is_transactional = |of: &SnapshotEntry| of.coordinator_epoch >= 0 || of.transaction_start.is_some();
+        let shows_transactions = has_txn_index
+            || (lacks_list && read_snapshot(third).is_ok_and(|producers| producers.iter().any(is_transactional)));
         let file = self.disk.open(&stem.with_extension("log"), Open::ReadOnly)?;
         let size = file.size()?;
         let index = SegmentIndex::from_bytes(offsets, times, size).unwrap_or_default();
@@ -98,8 +143,9 @@ impl Files<'_> {
         let position = index.offsets.last().map_or(0, |entry| u64::from(entry.position));
         let mut newest = index.times.last().map_or(Timestamp::NONE, |entry| entry.timestamp);
         let mut end = base;
-        let is_whole = walk(&*file, position, size, |header| {
+        let is_whole = walk(&*file, position, size, |_, header| {
             (end, newest) = (header.next_offset(), newest.max(header.max_timestamp));
+            Ok(())
         })?;
         let Ok(epochs) = LeaderEpochs::from_bytes(epochs) else { return Ok(None) };
         let entries = epochs.entries();
@@ -110,11 +156,62 @@ impl Files<'_> {
             epochs: entries[first..].iter().map(|entry| (entry.epoch, entry.start.max(base))).collect(),
             newest,
             size: u32::try_from(size).unwrap_or(u32::MAX),
-            has_aborted: Some(!aborted.is_empty()),
+            has_aborted: Some(!lacks_list && !third.is_empty()),
             state: State::Copying,
             changed_at: newest,
         };
-        Ok((is_whole && end > base && !copy.epochs.is_empty()).then_some(copy))
+        Ok((is_whole && end > base && !copy.epochs.is_empty()).then_some((copy, shows_transactions)))
+    }
+
+    fn open(&self, copy: &Copy) -> Result<Arc<dyn DiskFile>, DiskError> {
+        self.disk.open(&self.stem(copy.offsets.start, copy.id).with_extension("log"), Open::ReadOnly)
+    }
+
+    /// Whether a marker in a copy aborts records. One of a producer without an open transaction is in no `.txnindex`.
+    fn aborts(&self, copy: &Copy, all: &[Copy]) -> Result<bool, DiskError> {
+        let file = self.open(copy)?;
+        let (mut is_open, mut aborts) = (SortedMap::new(), false);
+        walk(&*file, 0, copy.size.into(), |position, header| {
+            if aborts || !header.attributes.is_transactional() {
+                return Ok(());
+            }
+            let was_open = is_open.insert(header.producer_id, !header.attributes.is_control());
+            if header.attributes.is_control() && was_open != Some(false) {
+                let mut bytes = vec![0; header.size().min(MARKER_MAX)];
+                read(&*file, position, &mut bytes)?;
+                let commits =
+                    RecordBatch::new(&bytes).as_ref().and_then(Marker::of).is_some_and(|marker| marker.commit);
+                aborts = !commits && (was_open.is_some() || self.is_open_before(copy, header.producer_id, all)?);
+            }
+            Ok(())
+        })?;
+        Ok(aborts)
+    }
+
+    /// Whether earlier copies have records of a transaction of `producer` that is open where `copy` begins.
+    fn is_open_before<'a>(&self, mut copy: &'a Copy, producer: ProducerId, all: &'a [Copy]) -> Result<bool, DiskError> {
+        loop {
+            let (at, first_epoch) = (copy.offsets.start, copy.epochs.first().map(|(epoch, _)| *epoch));
+            let epoch = |of: &Copy| of.epochs.iter().rfind(|(_, start)| *start < at).map(|(epoch, _)| *epoch);
+            let before = all.iter().filter(|of| of.offsets.contains(&at.plus(-1)) && epoch(of) <= first_epoch);
+            let Some(before) = before.max_by_key(|of| (epoch(of), of.offsets.end == at)) else { return Ok(false) };
+            if before.offsets.end == at
+                && let Ok((_, producers)) = self.end(before)?
+            {
+                return Ok(producers.iter().any(|of| of.producer_id == producer && of.transaction_start.is_some()));
+            }
+            let mut is_open = None;
+            walk(&*self.open(before)?, 0, before.size.into(), |_, header| {
+                if header.producer_id == producer && header.base_offset < at {
+                    is_open = Some(header.attributes.is_transactional() && !header.attributes.is_control());
+                }
+                Ok(())
+            })?;
+            if let Some(is_open) = is_open {
+                return Ok(is_open);
+            }
+            copy = before;
+        }
     }
 
     /// The epochs and the producers of the log at the end of a copy, or the warning that it is left out.
@@ -178,9 +275,9 @@ impl Files<'_> {
         }
         if !open.is_empty() {
             // The producer may have ended its transaction, and have expired since.
-            let path = self.stem(next.copy.offsets.start, next.copy.id).with_extension("log");
-            walk(&*self.disk.open(&path, Open::ReadOnly)?, 0, next.copy.size.into(), |header| {
+            walk(&*self.open(next.copy)?, 0, next.copy.size.into(), |_, header| {
                 open.retain(|producer| header.base_offset < at || producer.producer_id != header.producer_id);
+                Ok(())
             })?;
         }
         let warning = |producer: &SnapshotEntry| {
@@ -207,23 +304,30 @@ fn listed(found: &[Copy]) -> Copies {
     copies
 }
 
-/// Calls `each` with the headers of the batches from `position` on. Returns whether the last one ends at `size`.
+/// Calls `each` with the positions and headers of the batches from `position` on. Returns whether they end at `size`.
 fn walk(
     file: &dyn DiskFile,
     mut position: u64,
     size: u64,
-    mut each: impl FnMut(&BatchHeader),
+    mut each: impl FnMut(u64, &BatchHeader) -> Result<(), DiskError>,
 ) -> Result<bool, DiskError> {
     while position + HEADER_SIZE as u64 <= size {
         let mut bytes = [0; HEADER_SIZE];
-        // In a small cache, other readers may push the bytes out again before they are read.
-        while let Err(error) = read_exact(file, position, &mut bytes) {
-            let far = error.far_bytes().ok_or(error)?;
-            file.bring_in(far.start, far.end - far.start)?;
-        }
-        let Ok(header) = BatchHeader::read(&bytes) else { return Ok(false) };
-        each(&header);
+        read(file, position, &mut bytes)?;
+        let header = BatchHeader::read(&bytes).ok().filter(|header| position + header.size() as u64 <= size);
+        let Some(header) = header else { return Ok(false) };
+        each(position, &header)?;
         position += header.size() as u64;
     }
     Ok(position == size)
+}
+
+/// Reads bytes, and fetches them first if they are in an object store.
+fn read(file: &dyn DiskFile, position: u64, bytes: &mut [u8]) -> Result<(), DiskError> {
+    // In a small cache, other readers may push the bytes out again before they are read.
+    while let Err(error) = read_exact(file, position, bytes) {
+        let far = error.far_bytes().ok_or(error)?;
+        file.bring_in(far.start, far.end - far.start)?;
+    }
+    Ok(())
 }
