@@ -220,3 +220,35 @@ fn old_records_are_read_while_the_store_does_not_answer_for_other_partitions() {
         assert_eq!(read, Some(numbers(0..1)));
     });
 }
+
+#[test]
+fn a_topic_whose_downloads_get_no_answer_leaves_workers_for_others() {
+    let (node, store) = node(MANY, &TIERED);
+    write(&node, "slow", MANY, 0..2);
+    write(&node, "t", 1, 0..2);
+    settle(&node);
+    store.stall(&node, "remote-opener", ("read", SLOW), |second| {
+        for index in 0..MANY {
+            assert!(node.start(12, &fetch_request(&[("slow", &[fetch_partition(index, 0)])])).is_waiting());
+        }
+        second();
+        let read = (0..4).find_map(|_| {
+            let asked = node.start(12, &fetch_request(&[("t", &[fetch_partition(0, 0)])]));
+            second();
+            Some(values(&bytes(&fetched(node.answer(asked))[0]))).filter(|read| !read.is_empty())
+        });
+        assert_eq!(read, Some(numbers(0..1)));
+    });
+}
+
+#[test]
+fn a_topic_whose_uploads_get_no_answer_leaves_workers_for_others() {
+    let (node, store) = node(MANY, &TIERED);
+    store.stall(&node, "remote-copier", ("open", SLOW), |second| {
+        write(&node, "slow", MANY, 0..2);
+        (0..3).for_each(|_| second());
+        write(&node, "t", 1, 0..4);
+        (0..2).for_each(|_| second());
+        assert_eq!(copies(&node, "t"), 3);
+    });
+}

@@ -47,6 +47,9 @@ const RETRY_GAP_MS: u64 = 1_000;
 /// The pause while the list of copies is being read, or other copies may need the room in the folder.
 const SHORT_REST_MS: u64 = 1_000;
 
+/// A copy that takes longer is slow: 1 GiB at less than 9 MiB a second.
+const SLOW_MS: u64 = 120_000;
+
 /// A segment that is being copied.
 struct Task {
     segment: SealedSegment,
@@ -63,7 +66,7 @@ pub(super) struct Copier {
     /// Copies that wait until a record about them has been written.
     tasks: Vec<Task>,
     /// The partitions that may have a segment to copy. A turn lasts until the copy is complete.
-    turns: Turns,
+    turns: Turns<SLOW_MS>,
     /// The bytes of the segments that are being copied.
     bytes: u64,
     /// When to put all partitions into the queue again.
@@ -128,6 +131,7 @@ impl Remote {
         let Some(folder) = &self.folder else { return Step::Wait };
         let waker = Waker::from(Arc::clone(&self.copying));
         let mut copier = self.copier.lock();
+        copier.turns.tick(now.mono);
         if let Some((task, outcome)) = copier.take_written(&waker) {
             if !copier.tasks.is_empty() {
                 // Another worker may be idle.

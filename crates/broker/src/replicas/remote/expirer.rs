@@ -42,6 +42,9 @@ const ABANDONED_MS: i64 = 3_600_000;
 /// How often to shorten the list of copies.
 const TRIM_EVERY_MS: u64 = 24 * 3_600_000;
 
+/// A deletion that takes longer is slow.
+const SLOW_MS: u64 = 10_000;
+
 /// What to do with a copy next.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
@@ -64,7 +67,7 @@ pub(super) struct Expirer {
     /// Copies whose files have to be deleted. Each round replaces them, too.
     announced: SortedMap<PartitionKey, VecDeque<CopyName>>,
     /// The partitions that have such copies.
-    turns: Turns,
+    turns: Turns<SLOW_MS>,
     /// Copies that wait until a record about them has been written.
     tasks: Vec<(CopyName, Stage, Ticket<()>)>,
     /// The copies whose files workers are deleting now.
@@ -125,6 +128,7 @@ impl Remote {
     pub(crate) fn expire_next(&self, replicas: &Replicas, is_in_doubt: bool, now: Now) -> Step {
         let Some(folder) = &self.folder else { return Step::Wait };
         let mut expirer = self.expirer.lock();
+        expirer.turns.tick(now.mono);
         if expirer.hear(self, &Waker::from(Arc::clone(&self.expiring))) {
             return Step::Again;
         }

@@ -28,13 +28,16 @@ use crate::{
     replicas::{Replicas, partition::Partition},
 };
 
+/// A look that takes longer is slow.
+const SLOW_MS: u64 = 10_000;
+
 /// What the workers share.
 #[derive(Default)]
 pub(super) struct Inspector {
     /// When to look at all partitions again.
     due: Monotonic,
     /// The partitions to look at.
-    turns: Turns,
+    turns: Turns<SLOW_MS>,
     /// Up to where the segments of some of them are due to leave.
     untils: SortedMap<PartitionKey, Offset>,
     /// The partitions that may have lost any of their copies.
@@ -71,6 +74,7 @@ impl Remote {
         let Some(folder) = &self.folder else { return Step::Wait };
         let workers = self.threads(replicas, copier::WORKERS);
         let mut inspector = self.inspector.lock();
+        inspector.turns.tick(now.mono);
         let next = inspector.turns.begin(workers, |_, under_way| under_way == 0);
         if next.is_none() {
             if inspector.asks_since.is_empty() && std::mem::take(&mut inspector.is_all_well) {

@@ -35,6 +35,9 @@ const RETRY_MS: u64 = 250;
 /// A download that takes longer has stalled.
 const STALLED_MS: u64 = 1_000;
 
+/// A partition whose download takes longer is slow, and shares its workers with others that are.
+const SLOW_MS: u64 = 3_000;
+
 /// What a reader needs from the store.
 #[derive(Clone, Debug)]
 pub struct Wanted {
@@ -128,7 +131,7 @@ pub(super) struct OpenCopies {
     sweeps_at: Monotonic,
     wanted: SortedMap<PartitionKey, VecDeque<Wanted>>,
     /// The partitions of which something is wanted.
-    turns: Turns,
+    turns: Turns<SLOW_MS>,
     /// What workers are getting now, and since when.
     under_way: Vec<(Wanted, Monotonic)>,
     /// How many workers let a replica begin behind its copies now.
@@ -226,6 +229,7 @@ impl OpenCopies {
 
     /// What a worker should get next, and whether there is more.
     pub(super) fn begin(&mut self, workers: usize, now: Monotonic) -> Option<(Wanted, bool)> {
+        self.turns.tick(now);
         let key = self.turns.begin(workers, |_, _| true)?;
         let mut queue = self.wanted.remove(&key).expect("a partition waits only while something is wanted of it");
         let wanted = queue.pop_front().expect("an empty queue is removed");
