@@ -242,6 +242,12 @@ impl<C: Kind> Host<C> {
         self.table.read().hosted.keys().copied().collect()
     }
 
+    /// Whether the coordinator of a partition is loaded here, and has not given up.
+    #[must_use]
+    pub fn is_loaded(&self, partition: i32) -> bool {
+        self.shard(partition).is_some_and(|shard| shard.lock().is_loaded())
+    }
+
     /// Asks the coordinator responsible for `id`. The ticket may be answered already.
     pub fn ask(&self, id: &Str<'_>, request: C::Request<'_>, now: Now) -> Ticket<C::Response> {
         self.ask_in(self.partition_of(id).unwrap_or(-1), request, now)

@@ -24,7 +24,7 @@ use coordinator::transaction::{
 use metadata::{Delta, Image, image::LeaderRecoveryState};
 use parking_lot::Mutex;
 use protocol::{
-    ErrorCode,
+    bugs,
     messages::{
         describe_producers::{DescribeProducersRequest, TopicRequest},
         write_txn_markers::WriteTxnMarkersRequest,
@@ -244,9 +244,11 @@ impl State {
         let transactional_id = Arc::clone(&ending.transactional_id);
         let request = Request::Marked { transactional_id, decided: ending.decided };
         let mut answer = host.note_in(decider.0, request, now);
-        // If the record is appended and then lost, the next coordinator starts over.
+        // If the record is appended and then lost, the next coordinator starts over. The error does not say whether
+        // there will be one: a full disk gives NOT_COORDINATOR, too.
         if let Poll::Ready(Ok(Response::Done(Err(error)))) = answer.poll(Waker::noop())
-            && ![ErrorCode::NOT_COORDINATOR, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS].contains(&error)
+            && host.is_loaded(decider.0)
+            && !bugs::on("full-disk-ends-no-transaction")
         {
             tracing::info!(id = %ending.transactional_id, %error, "a transaction is complete, and the log does not take it yet");
             self.again.push_back((now.mono.plus_ms(RETRY_MS), decider, ending));

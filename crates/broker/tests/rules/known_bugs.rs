@@ -28,9 +28,11 @@ use crate::{
         a_batch_that_waits_while_its_replica_moves_away_is_sent_to_the_new_leader,
         a_leader_that_has_lost_a_marker_gets_it_again,
     },
+    transactions::whenever_the_disk_is_full_for_a_moment_a_transaction_is_completed,
 };
 
-const BUGS: [(&str, fn()); 19] = [
+const BUGS: [(&str, fn()); 20] = [
+    ("full-disk-ends-no-transaction", whenever_the_disk_is_full_for_a_moment_a_transaction_is_completed),
     ("deleted-replica-leads", a_batch_that_waits_while_its_replica_moves_away_is_sent_to_the_new_leader),
     ("restart-cuts-to-high-watermark", a_follower_that_starts_again_keeps_what_it_does_not_know_to_be_committed),
     ("epoch-begins-with-first-record", a_leader_knows_its_epoch_before_it_has_a_record_of_it),

@@ -156,6 +156,7 @@ impl Answer {
 }
 
 /// Answers one request.
+#[allow(clippy::disallowed_methods, reason = "a slow store takes real time")]
 fn serve(bucket: &Mutex<Bucket>, stream: impl Read + Write) -> io::Result<()> {
     let mut stream = BufReader::new(stream);
     let request = Request::read(&mut stream)?;

@@ -55,6 +55,7 @@ fn a_node_that_cannot_join_says_what_the_controllers_answer() {
     drop(server);
     assert_eq!(
         told("7", CLUSTER, controller),
-        " refuses connections: nothing listens there. More than half of the voters must run"
+        " refuses connections: nothing listens there. More than half of the voters must run, and all of them if the disk of \
+         one is empty"
     );
 }
