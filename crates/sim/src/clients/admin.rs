@@ -271,6 +271,7 @@ impl Admin {
                 let fact = match answer.error_code {
                     ErrorCode::NONE => {
                         let topic = history.add_topic(&name, answer.topic_id, 1, is_power_loss);
+                        history.facts.created.push(answer.topic_id);
                         history.topics[topic].min_isr = min_isr;
                         Some(answer.topic_id)
                     }
@@ -367,11 +368,12 @@ impl Client for Admin {
         match self.links.on(input, cx) {
             Heard::Nothing | Heard::Leaders => {}
             Heard::Lost(_, mut lost) => {
-                for action in &lost {
-                    if let Action::Alter { name, value } = action
-                        && cx.history.is_cluster
-                    {
-                        cx.history.facts.setting_is_late(name, *value);
+                let is_forwarded = cx.history.is_cluster;
+                for action in lost.iter().filter(|_| is_forwarded) {
+                    match action {
+                        Action::Alter { name, value } => cx.history.facts.setting_is_late(name, *value),
+                        Action::Create { name, .. } => cx.history.facts.late_creations.push(name.clone()),
+                        _ => {}
                     }
                 }
                 self.next = lost.pop().filter(Action::may_be_repeated).or(self.next.take());

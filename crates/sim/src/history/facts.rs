@@ -25,6 +25,10 @@ pub(crate) struct Facts {
     /// By topic: values in requests that were lost on their way. A paused broker may still have such a request, and
     /// forward it to the controller after later ones.
     late: SortedMap<String, Vec<i64>>,
+    /// Likewise, the topics in lost requests to create one. Each may create it once, also after it was deleted.
+    pub(crate) late_creations: Vec<String>,
+    /// The ids of topics whose creation was acknowledged. A late request makes none of these.
+    pub(crate) created: Vec<Uuid>,
 }
 
 impl Facts {
@@ -36,7 +40,14 @@ impl Facts {
         for (name, fact) in &mut self.topics {
             let found = there.get(name).copied();
             match (&*fact, found) {
-                (TopicFact::Absent, Some(id)) => return Err(format!("topic {name} was deleted and is there, id {id}")),
+                (TopicFact::Absent, Some(id)) => {
+                    let late = self.late_creations.iter().position(|late| late == name);
+                    let Some(late) = late.filter(|_| !self.created.contains(&id)) else {
+                        return Err(format!("topic {name} was deleted and is there, id {id}"));
+                    };
+                    self.late_creations.swap_remove(late);
+                    *fact = TopicFact::Present(Some(id));
+                }
                 (TopicFact::Present(known), None) => {
                     return Err(format!("topic {name} (id {known:?}) was acknowledged and is not there"));
                 }

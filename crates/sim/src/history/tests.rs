@@ -104,6 +104,10 @@ fn an_acknowledged_topic_must_not_disappear_nor_a_deleted_one_come_back() {
     assert!(facts.compare_topics(&SortedMap::from([("t".to_owned(), b)]), true).is_err());
     facts.topics.insert("t".to_owned(), TopicFact::Absent);
     assert!(facts.compare_topics(&SortedMap::from([("t".to_owned(), a)]), true).is_err());
+    // A request that comes late makes another topic of that name.
+    (facts.late_creations, facts.created) = (vec!["t".to_owned()], vec![a]);
+    assert!(facts.compare_topics(&SortedMap::from([("t".to_owned(), a)]), true).is_err());
+    assert!(facts.compare_topics(&SortedMap::from([("t".to_owned(), b)]), true).is_ok());
 }
 
 #[test]
