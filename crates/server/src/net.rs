@@ -72,7 +72,7 @@ pub struct Shared {
 pub struct ConnectionLimits {
     /// To all listeners for clients together.
     pub of_clients: usize,
-    /// To each listener that only nodes use.
+    /// To each listener for nodes. That of the brokers may also borrow from clients.
     pub of_nodes: usize,
     /// To the HTTP listener.
     pub of_http: usize,

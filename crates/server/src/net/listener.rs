@@ -146,7 +146,8 @@ impl Accepting {
         // Clients that take all connections must not keep out other nodes that have a listener to themselves.
         let is_for_nodes = self.is_controller || is_for_nodes(&shared.node.config, &self.name);
         let seats = match is_for_nodes {
-            true => Seats::new(shared.connection_limits.of_nodes),
+            true if self.is_controller => Seats::new(shared.connection_limits.of_nodes),
+            true => Seats::borrowing(shared.connection_limits.of_nodes, Arc::clone(&shared.seats_of_clients)),
             false => Arc::clone(&shared.seats_of_clients),
         };
         loop {
@@ -176,7 +177,7 @@ impl Accepting {
     }
 }
 
-/// Whether a listener of the broker is only for other brokers.
+/// Whether a listener of the broker is meant for other brokers. Clients may use it all the same.
 pub(crate) fn is_for_nodes(config: &ServerConfig, listener: &str) -> bool {
     config.listeners.len() > 1 && *listener == *config.inter_broker_listener_name
 }

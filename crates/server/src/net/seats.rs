@@ -1,9 +1,10 @@
 //! Keeps connections from taking the descriptors that the logs need, and idle ones from keeping others out.
 //!
 //! Each connection takes a [`Seat`]. The listeners for clients share their [`Seats`]. Each listener for nodes and the
-//! HTTP listener have their own. When all are taken, a new connection gets the seat of
+//! HTTP listener have their own. Clients may use the listener of the brokers too, so it borrows seats of clients when
+//! its own are taken. When all are taken, a new connection gets the seat of
 //!
-//! 1. the oldest *silent* connection, which has not logged in and sent a request yet, if there are many of those;
+//! 1. the oldest *silent* connection, which has not logged in and sent a request yet, if it has had some seconds;
 //! 2. or else a connection that has been idle for some seconds;
 //! 3. or else the oldest silent one.
 //!
@@ -28,8 +29,8 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// So many silent connections may be clients that have only just connected.
-const NEWCOMERS: usize = 16;
+/// So long a silent connection may be a client that is still logging in.
+const LOGIN_MS: u64 = 3000;
 
 /// After this long, a connection counts as idle. Group members and brokers send heartbeats more often.
 const IDLE_MS: u64 = 5000;
@@ -52,6 +53,8 @@ pub struct Seats {
     count: usize,
     free: Arc<Semaphore>,
     taken: Mutex<Taken>,
+    /// A connection that has a seat of these is one of theirs in every respect.
+    lender: Option<Arc<Self>>,
 }
 
 /// The connections by their numbers, which rise.
@@ -67,6 +70,7 @@ struct Taken {
 
 #[derive(Debug)]
 struct Holder {
+    admitted: Monotonic,
     idle_since: AtomicU64,
     task: OnceLock<AbortHandle>,
 }
@@ -85,8 +89,18 @@ impl Seats {
     /// Seats for `count` connections, or at least for two.
     #[must_use]
     pub fn new(count: usize) -> Arc<Self> {
+        Self::with(count, None)
+    }
+
+    /// The same, with the seats of `lender` in addition.
+    #[must_use]
+    pub fn borrowing(count: usize, lender: Arc<Self>) -> Arc<Self> {
+        Self::with(count, Some(lender))
+    }
+
+    fn with(count: usize, lender: Option<Arc<Self>>) -> Arc<Self> {
         let count = count.clamp(2, Semaphore::MAX_PERMITS);
-        Arc::new(Self { count, free: Arc::new(Semaphore::new(count)), taken: Mutex::default() })
+        Arc::new(Self { count, free: Arc::new(Semaphore::new(count)), taken: Mutex::default(), lender })
     }
 
     /// Runs a new connection of `listener` in `tasks`. Returns `false` if there is no seat for it.
@@ -98,29 +112,35 @@ impl Seats {
         serve: impl FnOnce(Seat) -> F,
     ) -> bool {
         while tasks.try_join_next().is_some() {}
-        let permit = match Arc::clone(&self.free).try_acquire_owned() {
-            Ok(permit) => Some(permit),
-            Err(_) if self.close_one(listener, now) => {
-                timeout(CLOSING, Arc::clone(&self.free).acquire_owned()).await.ok().and_then(Result::ok)
-            }
-            Err(_) => None,
-        };
-        let Some(permit) = permit else { return false };
-        let holder = Arc::new(Holder { idle_since: AtomicU64::new(now.0), task: OnceLock::new() });
+        let Some((seats, permit)) = self.find_seat(listener, now).await else { return false };
+        let holder = Arc::new(Holder { admitted: now, idle_since: AtomicU64::new(now.0), task: OnceLock::new() });
         let number = {
-            let taken = &mut *self.taken.lock();
+            let taken = &mut *seats.taken.lock();
             taken.last_number += 1;
             taken.silent.insert(taken.last_number, Arc::clone(&holder));
             taken.last_number
         };
-        let seat =
-            Seat { seats: Arc::clone(self), number, holder: Arc::clone(&holder), is_silent: true, _permit: permit };
+        let seat = Seat { seats, number, holder: Arc::clone(&holder), is_silent: true, _permit: permit };
         _ = holder.task.set(tasks.spawn(serve(seat)));
         true
     }
 
-    /// Closes the connection that is missed least. Returns whether there was one.
-    fn close_one(&self, listener: &str, now: Monotonic) -> bool {
+    /// A seat that is free, or that another connection has to leave.
+    async fn find_seat(self: &Arc<Self>, listener: &str, now: Monotonic) -> Option<(Arc<Self>, OwnedSemaphorePermit)> {
+        let all = || std::iter::once(self).chain(&self.lender).cloned();
+        let free = all().find_map(|seats| Arc::clone(&seats.free).try_acquire_owned().ok().map(|free| (seats, free)));
+        if free.is_some() {
+            return free;
+        }
+        let seats = all()
+            .find(|seats| seats.close_one(listener, now, |taken| taken.take_unused(now)))
+            .or_else(|| all().find(|seats| seats.close_one(listener, now, Taken::take_silent)))?;
+        let permit = timeout(CLOSING, Arc::clone(&seats.free).acquire_owned()).await.ok()?.ok()?;
+        Some((seats, permit))
+    }
+
+    /// Closes the connection that `take` chooses. Returns whether there was one.
+    fn close_one(&self, listener: &str, now: Monotonic, take: impl FnOnce(&mut Taken) -> Option<Arc<Holder>>) -> bool {
         let mut taken = self.taken.lock();
         if now >= taken.warns_at {
             taken.warns_at = now.plus_ms(WARNED_EVERY_MS);
@@ -130,19 +150,24 @@ impl Seats {
                 "the limit on open files allows no more connections: new ones replace idle ones, or are refused"
             );
         }
-        let task = taken.take_missed_least(now).and_then(|holder| holder.task.get().cloned());
+        let task = take(&mut taken).and_then(|holder| holder.task.get().cloned());
         drop(taken);
         task.inspect(AbortHandle::abort).is_some()
     }
 }
 
 impl Taken {
-    fn take_missed_least(&mut self, now: Monotonic) -> Option<Arc<Holder>> {
-        let idle = if self.silent.len() <= NEWCOMERS { self.find_idle(now) } else { None };
-        match idle {
-            Some(number) => self.heard.remove(&number),
-            None => self.silent.pop_first().map(|(_, holder)| holder),
+    /// A connection that has been silent or idle for some seconds.
+    fn take_unused(&mut self, now: Monotonic) -> Option<Arc<Holder>> {
+        if self.silent.values().next().is_some_and(|oldest| oldest.admitted.plus_ms(LOGIN_MS) <= now) {
+            return self.take_silent();
         }
+        let number = self.find_idle(now)?;
+        self.heard.remove(&number)
+    }
+
+    fn take_silent(&mut self) -> Option<Arc<Holder>> {
+        self.silent.pop_first().map(|(_, holder)| holder)
     }
 
     fn find_idle(&mut self, now: Monotonic) -> Option<u64> {
@@ -231,10 +256,6 @@ mod tests {
     #[tokio::test]
     async fn a_newcomer_replaces_a_silent_or_idle_connection_but_never_one_that_works() {
         let mut crowd = Crowd { seats: Seats::new(3), tasks: JoinSet::new(), open: Vec::new() };
-        let answered = |seat: &mut Seat| {
-            seat.note_request();
-            seat.note_idle(at(0));
-        };
         assert!(crowd.add(0, Seat::note_request).await && crowd.add(0, answered).await && crowd.add(0, |_| ()).await);
         assert!(crowd.add(1, Seat::note_request).await);
         assert_eq!(crowd.open(), [0, 1, 3], "the silent one has gone");
@@ -242,5 +263,41 @@ mod tests {
         assert!(crowd.add(IDLE_MS, Seat::note_request).await);
         assert_eq!(crowd.open(), [0, 3, 5]);
         assert!(!crowd.add(10 * IDLE_MS, |_| ()).await, "all wait for responses");
+    }
+
+    fn answered(seat: &mut Seat) {
+        seat.note_request();
+        seat.note_idle(at(0));
+    }
+
+    #[tokio::test]
+    async fn logins_under_way_replace_idle_connections_and_not_each_other() {
+        let mut crowd = Crowd { seats: Seats::new(40), tasks: JoinSet::new(), open: Vec::new() };
+        for _ in 0..40 {
+            assert!(crowd.add(0, answered).await);
+        }
+        for _ in 0..30 {
+            assert!(crowd.add(IDLE_MS, |_| ()).await);
+        }
+        assert_eq!(crowd.open(), Vec::from_iter(30..70));
+        assert!(crowd.add(2 * IDLE_MS, |_| ()).await);
+        assert_eq!(crowd.open(), Vec::from_iter((30..40).chain(41..71)), "one that stays silent goes first");
+    }
+
+    #[tokio::test]
+    async fn the_listener_of_brokers_borrows_seats_of_clients_and_keeps_its_own() {
+        let of_clients = Seats::new(3);
+        let seats = Seats::borrowing(2, Arc::clone(&of_clients));
+        let mut mixed = Crowd { seats, tasks: JoinSet::new(), open: Vec::new() };
+        let mut clients = Crowd { seats: of_clients, tasks: JoinSet::new(), open: Vec::new() };
+        for _ in 0..5 {
+            assert!(mixed.add(0, answered).await);
+        }
+        assert!(!mixed.add(0, answered).await, "all five are taken");
+        for _ in 0..3 {
+            assert!(clients.add(IDLE_MS, Seat::note_request).await);
+        }
+        assert!(!clients.add(IDLE_MS, Seat::note_request).await);
+        assert_eq!(mixed.open(), [0, 1]);
     }
 }

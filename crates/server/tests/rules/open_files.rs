@@ -48,8 +48,7 @@ fn idle_connections_keep_nobody_out_and_take_nothing_from_the_logs() {
         <[SocketAddr; 3]>::try_from(addresses.collect::<Vec<_>>()).ok()
     });
     let [clients, controller, http] = ports.expect("it has started");
-    let mut producer = Client::to(clients);
-    make_topic(&mut producer);
+    make_topic(&mut Client::to(clients));
 
     let crowd = |address| (0..LIMIT + 20).map(move |_| TcpStream::connect(address).expect("it listens"));
     let idle: Vec<_> = [clients, controller, http].into_iter().flat_map(crowd).collect();
@@ -63,6 +62,7 @@ fn idle_connections_keep_nobody_out_and_take_nothing_from_the_logs() {
     let mut answer = String::new();
     probe.read_to_string(&mut answer).expect("an answer");
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    let mut producer = Client::to(clients);
     // Each batch begins a segment.
     let large = batch(&["x".repeat(600_000).as_str()]);
     for _ in 0..3 {
