@@ -91,7 +91,16 @@ pub(crate) struct SegmentFiles {
     cache: Cache<Arc<dyn DiskFile>>,
     /// How many may be open in all, with those that have left the cache but are still in use.
     open_max: usize,
+    /// How many of those only followers may open.
+    of_followers: usize,
     opened: Mutex<Opened>,
+}
+
+/// Who wants to keep a file open until a response is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reader {
+    Follower,
+    Other,
 }
 
 /// Files that may still be open.
@@ -114,7 +123,7 @@ impl SegmentFiles {
     /// Keeps `cached` files open. Readers may keep `in_use` more open.
     pub(crate) fn new(cached: usize, in_use: usize) -> Self {
         let open_max = cached.max(1).saturating_add(in_use.max(1));
-        Self { cache: Cache::new(cached), open_max, opened: Mutex::default() }
+        Self { cache: Cache::new(cached), open_max, of_followers: in_use / 2, opened: Mutex::default() }
     }
 
     /// The file in `slot`. If it was empty, `open` fills it.
@@ -140,22 +149,32 @@ impl SegmentFiles {
         opened.files.push(Arc::downgrade(file));
     }
 
-    /// Whether readers keep so many files open that no other may be opened for them.
-    pub(crate) fn are_exhausted(&self) -> bool {
-        let mut opened = self.opened.lock();
-        opened.files.len() >= self.open_max && opened.count() >= self.open_max
+    /// Whether another file may be opened for a reader, if necessary after unused ones were closed.
+    pub(crate) fn make_room(&self, reader: Reader) -> bool {
+        let max = self.open_max - if reader == Reader::Follower { 0 } else { self.of_followers };
+        let open = {
+            let mut opened = self.opened.lock();
+            if opened.files.len() < max { opened.files.len() } else { opened.count() }
+        };
+        (max..=open).all(|_| self.close_one())
     }
 
     /// Closes the oldest file that is not in use. Returns whether there was one.
+    ///
+    /// Files with unsynced writes come last: Linux may forget that a write has failed once nobody has the file open.
     pub(crate) fn close_one(&self) -> bool {
         let mut filled = self.cache.filled.lock();
-        let close = |slot: &Weak<Slot<Arc<dyn DiskFile>>>| {
-            let Some(slot) = slot.upgrade() else { return false };
-            // The caller may hold the lock of a slot, so it must not wait for another one.
-            let mut value = slot.value.try_lock();
-            value.as_mut().is_some_and(|value| value.take_if(|file| Arc::strong_count(file) == 1).is_some())
-        };
-        filled.iter().position(close).and_then(|at| filled.remove(at)).is_some()
+        [false, true].into_iter().any(|may_be_dirty| {
+            let may_close =
+                |file: &mut Arc<dyn DiskFile>| Arc::strong_count(file) == 1 && (may_be_dirty || !file.is_dirty());
+            let close = |slot: &Weak<Slot<Arc<dyn DiskFile>>>| {
+                let Some(slot) = slot.upgrade() else { return false };
+                // The caller may hold the lock of a slot, so it must not wait for another one.
+                let mut value = slot.value.try_lock();
+                value.as_mut().is_some_and(|value| value.take_if(may_close).is_some())
+            };
+            filled.iter().position(close).and_then(|at| filled.remove(at)).is_some()
+        })
     }
 }
 

@@ -240,6 +240,11 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Makes the content survive a power cut (`fdatasync`). For the name, use [`Disk::sync_dir`].
     fn sync(&self) -> Result<()>;
 
+    /// Whether something was written with this handle since its last sync.
+    fn is_dirty(&self) -> bool {
+        false
+    }
+
     /// Truncates the file, or extends it with zeros, to `size`.
     fn truncate(&self, size: u64) -> Result<()>;
 

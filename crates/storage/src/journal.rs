@@ -26,7 +26,7 @@
 use std::{
     io::IoSlice,
     ops::{Range, RangeInclusive},
-    path::{Path, PathBuf},
+    path::Path,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -36,7 +36,7 @@ use std::{
 use parking_lot::Mutex;
 use protocol::{
     bugs,
-    sorted::{SortedMap, SortedSet},
+    sorted::SortedMap,
     types::{Offset, Uuid},
 };
 
@@ -58,8 +58,6 @@ const GROUP_BYTES: u64 = 1 << 20;
 const BLOCK: usize = 4096;
 /// The most segments that a file may name, however many files the process may open.
 pub(crate) const SEGMENTS_MAX: usize = 512;
-/// The most segments that a start keeps open while it copies.
-const REPLAYED_MAX: usize = 16;
 /// The longest tail. Syncing the segment itself is cheaper than writing more than that.
 pub(crate) const TAIL_BYTES_MAX: u64 = 32 << 10;
 /// Length, checksum, base offset, position, and length of the directory's name.
@@ -137,18 +135,21 @@ impl File {
     }
 
     /// Records that the file names the segment of this tail. Call it before the write.
-    fn note(&mut self, shared: &Shared, tail: &Tail) {
+    ///
+    /// Returns `false` if the segment cannot be opened. The log's own handle is no substitute: a sync of the journal
+    /// would take the error of a lost write, and the log's next sync would succeed.
+    fn note(&mut self, shared: &Shared, tail: &Tail) -> bool {
         let segments = match self.segments.get_mut(&tail.dir) {
             Some(segments) => segments,
             None => self.segments.entry(Arc::clone(&tail.dir)).or_default(),
         };
         if segments.iter().all(|named| named.base != tail.base) {
             let path = Kind::Log.path(&shared.root.join(&*tail.dir), tail.base);
-            // The process may have too many files open.
-            let file = shared.disk.open(&path, Open::Existing).unwrap_or_else(|_| Arc::clone(&tail.file));
+            let Ok(file) = shared.disk.open(&path, Open::Existing) else { return false };
             segments.push(Named { base: tail.base, unsynced: Some(file) });
             self.count += 1;
         }
+        true
     }
 
     /// A handle to write and sync with. Give it back after the sync.
@@ -308,7 +309,7 @@ impl State {
     /// Writes the tails.
     ///
     /// # Returns
-    /// What to sync; `None` if there is no room.
+    /// What to sync; `None` if there is no room, or no descriptor.
     fn write(&mut self, shared: &Shared, tails: &[Tail]) -> Result<Option<Written>, DiskError> {
         let size = tails.iter().map(Tail::size).sum::<u64>().next_multiple_of(BLOCK as u64);
         let current = self.current();
@@ -319,7 +320,10 @@ impl State {
         let (number, key) = (self.number, self.key);
         let current = &mut self.files[Self::index(number)];
         let Ok(file) = current.handle(shared, number) else { return Ok(None) };
-        tails.iter().for_each(|tail| current.note(shared, tail));
+        if !tails.iter().all(|tail| current.note(shared, tail)) {
+            self.take_back(Written { number, file });
+            return Ok(None);
+        }
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.clear();
         tails.iter().try_for_each(|tail| encode(&mut buffer, key, tail))?;
@@ -479,8 +483,7 @@ pub(crate) fn replay(disk: &dyn Disk, root: &Path, incarnation: Uuid) -> Result<
     }
     let mut parsed: Vec<_> = files.iter().filter_map(|bytes| Some((parse(incarnation, bytes)?, bytes))).collect();
     parsed.sort_unstable_by_key(|(number, _)| *number);
-    let mut segments: SortedMap<PathBuf, Option<Arc<dyn DiskFile>>> = SortedMap::new();
-    let mut written = SortedSet::new();
+    let mut segments: SortedMap<_, Vec<_>> = SortedMap::new();
     for (number, bytes) in parsed {
         let mut at = BLOCK;
         while let Some(rest) = bytes.get(at..).filter(|rest| !rest.is_empty()) {
@@ -490,34 +493,23 @@ pub(crate) fn replay(disk: &dyn Disk, root: &Path, incarnation: Uuid) -> Result<
                 continue;
             };
             at += size;
-            let path = Kind::Log.path(&root.join(entry.dir), entry.base);
-            let file = match segments.get(&path) {
-                Some(file) => file.clone(),
-                None => {
-                    let file = match disk.open(&path, Open::Existing) {
-                        Ok(file) => Some(file),
-                        // The segment was deleted after the write.
-                        Err(error) if error.is_missing() => None,
-                        Err(error) => return Err(error),
-                    };
-                    if segments.len() == REPLAYED_MAX {
-                        segments.clear();
-                    }
-                    written.extend(file.is_some().then(|| path.clone()));
-                    segments.insert(path, file.clone());
-                    file
-                }
-            };
-            if let Some(file) = file
-                && file.size()? >= entry.position
-            {
-                file.write_at(entry.position, &mut [IoSlice::new(entry.content)])?;
-            }
+            segments.entry((entry.dir, entry.base)).or_default().push((entry.position, entry.content));
         }
     }
-    drop(segments);
-    // Linux reports a lost write to a new handle too, if no other handle has reported it.
-    written.iter().try_for_each(|path| disk.open(path, Open::Existing)?.sync())?;
+    // Each segment stays open until it is synced: Linux may forget that a write has failed once nobody has it open.
+    for ((dir, base), entries) in segments {
+        let file = match disk.open(&Kind::Log.path(&root.join(dir), base), Open::Existing) {
+            // The segment was deleted after the write.
+            Err(error) if error.is_missing() => continue,
+            opened => opened?,
+        };
+        for (position, content) in entries {
+            if file.size()? >= position {
+                file.write_at(position, &mut [IoSlice::new(content)])?;
+            }
+        }
+        file.sync()?;
+    }
     remove(disk, root)
 }
 
@@ -639,5 +631,36 @@ mod tests {
             }
             assert!(journal.is_turned());
         }
+    }
+
+    #[test]
+    fn a_start_syncs_each_segment_with_the_handle_that_wrote_it() {
+        let disk = FaultDisk::new(1);
+        let (shared, tails) = with_tails::<20>(&disk);
+        let journal = Journal::new(SEGMENTS_MAX);
+        (0..2).for_each(|_| journal.write(&shared, &tails).unwrap());
+        disk.crash_by(&mut |_| 0);
+        disk.set_open_files_max(4);
+        let path_contains = Some("orders-0".to_owned());
+        disk.fail(FaultRule { operation: Some("open"), path_contains, skip: 1, times: 1 });
+        replay(&disk, &shared.root, Uuid([7; 16])).unwrap();
+        disk.crash_by(&mut |_| 0);
+        (0..20).for_each(|number| assert_eq!(content(&disk, number), b"a record"));
+    }
+
+    #[test]
+    fn without_a_handle_of_its_own_the_journal_leaves_a_segment_out() {
+        let disk = FaultDisk::new(1);
+        let (shared, tails) = with_tails::<2>(&disk);
+        let journal = Journal::new(SEGMENTS_MAX);
+        journal.write(&shared, &tails[..1]).unwrap();
+        disk.run_short(0, 0);
+        journal.write(&shared, &tails[1..]).unwrap();
+        disk.end_shortage();
+        journal.turn(&shared).unwrap();
+        fail_sync(&disk, "orders-1");
+        journal.release().expect("it must not take an error that the log has to see");
+        disk.crash_by(&mut |_| 0);
+        assert_eq!(content(&disk, 1), b"a record");
     }
 }

@@ -19,6 +19,7 @@ use super::{
     swap::{CLEANED, suffixed},
 };
 use crate::{
+    checkpoint::Checkpoint,
     disk::{DiskFile, Open, write_file},
     index::{OFFSET_ENTRY_SIZE, TIME_ENTRY_SIZE, relative},
     names::Kind,
@@ -159,7 +160,7 @@ impl GroupWriter {
         Ok(())
     }
 
-    /// Syncs everything.
+    /// Syncs everything, and saves the checkpoints.
     pub(crate) fn finish(&mut self) -> Result<CleanedGroup, CleanError> {
         if self.made.is_empty() {
             self.begin()?;
@@ -181,6 +182,10 @@ impl GroupWriter {
                 }
             }
         }
+        // Recovery has to know that gaps after the new segments are not a loss. Here, a full disk only ends the
+        // cleaning; the swap could not go back.
+        self.shared.save(Checkpoint::RecoveryPoint)?;
+        self.shared.save(Checkpoint::Cleaner)?;
         Ok(CleanedGroup {
             shared: Arc::clone(&self.shared),
             dir: self.dir.clone(),

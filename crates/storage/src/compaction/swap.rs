@@ -34,7 +34,6 @@ use parking_lot::Mutex;
 use protocol::{bugs, types::Offset};
 
 use crate::{
-    checkpoint::Checkpoint,
     disk::{Disk, DiskError, Open, pass_missing, wait_in_shortage},
     log::RetiredSegments,
     names::{FileName, Kind, parse_file_name},
@@ -116,9 +115,6 @@ impl Swap {
         if let (Some(first), Some(last)) = (old.first(), old.last()) {
             shared.journal.settle(shared, dir, *first..=*last)?;
         }
-        // Recovery has to know that gaps after the new segments are not a loss.
-        shared.save(Checkpoint::RecoveryPoint)?;
-        shared.save(Checkpoint::Cleaner)?;
         for (at, (base, kinds)) in new.iter().enumerate().rev() {
             kinds.iter().try_for_each(|kind| rename(*kind, *base, CLEANED, SWAP))?;
             if at == 0 && new.len() > 1 {

@@ -24,7 +24,7 @@ use std::{
     path::{Component, Path, PathBuf},
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
@@ -187,6 +187,11 @@ impl FaultDisk {
     /// Ends what [`run_short`](Self::run_short) began.
     pub fn end_shortage(&self) {
         self.1.end_shortage();
+    }
+
+    /// Calls `act` once, just before the next file with this in its path is opened. It stands for another thread.
+    pub fn before_open(&self, path_contains: &str, act: impl FnOnce() + Send + 'static) {
+        self.1.before_open(path_contains.to_owned(), Box::new(act));
     }
 
     /// Allows `changes` more changes. Then the disk is full for the next `times` operations that need space; a write is
@@ -394,8 +399,8 @@ impl Disk for FaultDisk {
             }
             _ => return failed(io::ErrorKind::IsADirectory),
         };
-        let (life, path) = (state.life, path.to_owned());
-        Ok(Arc::new(FaultFile { disk: self.clone(), inode, life, path, seen, _descriptor: descriptor }))
+        let (life, path, is_dirty) = (state.life, path.to_owned(), AtomicBool::new(false));
+        Ok(Arc::new(FaultFile { disk: self.clone(), inode, life, path, seen, is_dirty, _descriptor: descriptor }))
     }
 
     fn list(&self, dir: &Path) -> Result<Vec<Entry>> {
@@ -565,6 +570,7 @@ struct FaultFile {
     path: PathBuf,
     /// How many failed syncs of the file this handle knows.
     seen: AtomicU64,
+    is_dirty: AtomicBool,
     _descriptor: Descriptor,
 }
 
@@ -602,6 +608,7 @@ impl FaultFile {
 
 impl DiskFile for FaultFile {
     fn write_at(&self, position: u64, parts: &mut [IoSlice<'_>]) -> Result<()> {
+        self.is_dirty.store(true, Ordering::Relaxed);
         let position = position as usize;
         let mut bytes = Vec::new();
         parts.iter().for_each(|part| bytes.extend_from_slice(part));
@@ -643,6 +650,7 @@ impl DiskFile for FaultFile {
     }
 
     fn sync(&self) -> Result<()> {
+        self.is_dirty.store(false, Ordering::Relaxed);
         let synced = self.change("sync", File::sync);
         let state = &mut *self.disk.0.lock();
         if self.alive(state, "sync").is_err() || state.stopped() {
@@ -658,6 +666,10 @@ impl DiskFile for FaultFile {
             return Err(DiskError::new("sync", &self.path, io::Error::other("an earlier write was lost")));
         }
         synced
+    }
+
+    fn is_dirty(&self) -> bool {
+        self.is_dirty.load(Ordering::Relaxed)
     }
 
     fn truncate(&self, size: u64) -> Result<()> {

@@ -5,7 +5,10 @@ use std::{
     io::IoSlice,
     os::fd::{AsFd, BorrowedFd, OwnedFd},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -32,11 +35,17 @@ static LOCKED: Mutex<SortedSet<(u64, u64)>> = Mutex::new(SortedSet::new());
 static DESCRIPTORS: Descriptors = Descriptors::new();
 
 fn open_fd(path: &Path, flags: OFlags) -> Result<OwnedFd> {
-    let open = || {
-        rustix::fs::open(path, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o644))
-            .map_err(|error| DiskError::new("open", path, error))
-    };
-    DESCRIPTORS.open(open, pause)
+    let open = || rustix::fs::open(path, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o644));
+    DESCRIPTORS.open(|| open().map_err(|error| not_opened(path, flags, error)), pause)
+}
+
+/// Linux may run out of memory after it has created a file. That file has to go: the next try would fail with `EEXIST`,
+/// and a restart would take it for a segment.
+fn not_opened(path: &Path, flags: OFlags, error: Errno) -> DiskError {
+    if error == Errno::NOMEM && flags.contains(OFlags::EXCL) && fs::metadata(path).is_ok_and(|file| file.len() == 0) {
+        _ = fs::remove_file(path);
+    }
+    DiskError::new("open", path, error)
 }
 
 /// Gives others the time to close files.
@@ -70,7 +79,7 @@ impl Disk for OsDisk {
             Open::OrCreate => OFlags::RDWR | OFlags::CREATE,
             Open::Empty => OFlags::RDWR | OFlags::CREATE | OFlags::TRUNC,
         };
-        Ok(Arc::new(OsFile { fd: open_fd(path, flags)?, path: path.to_owned() }))
+        Ok(Arc::new(OsFile { fd: open_fd(path, flags)?, path: path.to_owned(), is_dirty: AtomicBool::new(false) }))
     }
 
     fn list(&self, dir: &Path) -> Result<Vec<Entry>> {
@@ -206,6 +215,7 @@ impl Drop for OsLock {
 struct OsFile {
     fd: OwnedFd,
     path: PathBuf,
+    is_dirty: AtomicBool,
 }
 
 impl OsFile {
@@ -219,6 +229,7 @@ const SLICES_MAX: usize = 1024;
 
 impl DiskFile for OsFile {
     fn write_at(&self, mut position: u64, mut parts: &mut [IoSlice<'_>]) -> Result<()> {
+        self.is_dirty.store(true, Ordering::Relaxed);
         IoSlice::advance_slices(&mut parts, 0);
         while !parts.is_empty() {
             let batch = &parts[..parts.len().min(SLICES_MAX)];
@@ -254,7 +265,12 @@ impl DiskFile for OsFile {
     }
 
     fn sync(&self) -> Result<()> {
+        self.is_dirty.store(false, Ordering::Relaxed);
         rustix::fs::fdatasync(&self.fd).map_err(|error| self.failed("sync", error))
+    }
+
+    fn is_dirty(&self) -> bool {
+        self.is_dirty.load(Ordering::Relaxed)
     }
 
     fn truncate(&self, size: u64) -> Result<()> {
@@ -300,5 +316,19 @@ mod tests {
     fn syncfs_is_believed_only_on_file_systems_that_are_known() {
         // It succeeds there, although nothing can be synced.
         assert!(!OsDisk.file_system(Path::new("/proc")).unwrap().sync().unwrap());
+    }
+
+    #[test]
+    fn a_new_file_that_was_created_but_not_opened_is_removed() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, new) = (directory.path().join("0.log"), OFlags::CREATE | OFlags::EXCL);
+        let stays = |content: &str, flags, error| {
+            fs::write(&path, content).unwrap();
+            not_opened(&path, flags, error);
+            path.exists()
+        };
+        assert!(!stays("", new, Errno::NOMEM));
+        assert!(stays("a record", new, Errno::NOMEM));
+        assert!(stays("", new, Errno::EXIST) && stays("", OFlags::CREATE, Errno::NOMEM));
     }
 }

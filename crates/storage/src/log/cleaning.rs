@@ -146,6 +146,9 @@ impl Log {
         self.cleaning.cancelled = Arc::downgrade(&cancelled);
         // Recovery must know that there may be gaps, even before there are any.
         self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, Some(what.first_dirty));
+        // All segments below the bound are on disk, and above the recovery point a gap would count as a loss.
+        self.sync.durable = self.sync.durable.max(what.bound);
+        self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &self.partition, Some(self.sync.durable));
         let input = JobInput {
             shared: Arc::clone(&self.shared),
             partition: self.partition.clone(),
@@ -182,9 +185,6 @@ impl Log {
         if !is_same {
             return Installed::Stale(group);
         }
-        let next = self.segments[end].base;
-        self.sync.durable = self.sync.durable.max(next);
-        self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &self.partition, Some(self.sync.durable));
         let old = group.sources.iter().map(|source| source.base).collect();
         let new = group.made.iter().map(|made| (made.segment.base, made.kinds.clone())).collect();
         let swap = Swap::new(group.shared, group.dir, old, new, self.config.file_delete_delay_ms);

@@ -10,7 +10,7 @@ use protocol::types::Offset;
 
 use super::{DiskError, Log};
 use crate::{
-    cache::Slot,
+    cache::{Reader, Slot},
     disk::DiskFile,
     index::{SegmentIndex, relative},
     scan::{Step, Walk},
@@ -51,10 +51,14 @@ impl ColdLookup {
 
 impl Log {
     /// What a read of `bytes` at `offset` would have to wait for under the log's lock; `None` if the index is in
-    /// memory.
+    /// memory, or if readers keep too many files open.
     pub fn cold_lookup(&self, offset: Offset, bytes: u64) -> Option<ColdLookup> {
         let segment = &self.segments[self.segment_of(offset)?];
         let index = segment.cold_index()?;
+        // The read would take the open file without asking.
+        if !segment.is_open() && !self.shared.files.make_room(Reader::Other) {
+            return None;
+        }
         Some(ColdLookup {
             shared: Arc::clone(&self.shared),
             dir: self.dir.clone(),

@@ -38,7 +38,8 @@ use protocol::{
 
 use super::{AppendError, CopyError, DeletedDir, FileRange, FutureLog, Log, ReadError};
 use crate::{
-    checkpoint::Checkpoint, disk::wait_in_shortage, manifest::Change, names::Kind, scan::Found, shared::Shared,
+    cache::Reader, checkpoint::Checkpoint, disk::wait_in_shortage, manifest::Change, names::Kind, scan::Found,
+    shared::Shared,
 };
 
 /// The most that may be copied under the log's lock.
@@ -212,7 +213,7 @@ impl Log {
         if future.end() >= self.end {
             return Ok(What::Nothing);
         }
-        let read = self.find(future.end(), bytes_max, self.end, true)?;
+        let read = self.find(future.end(), bytes_max, self.end, true, Reader::Other)?;
         Ok(read.map_or(What::Skip(self.end), |read| What::Append(read.range)))
     }
 
@@ -260,7 +261,7 @@ impl Log {
         if next == Offset::ZERO {
             return Ok(None);
         }
-        let Some(read) = self.find(next.plus(-1), 1, self.end, true)? else { return Ok(None) };
+        let Some(read) = self.find(next.plus(-1), 1, self.end, true, Reader::Other)? else { return Ok(None) };
         let mut bytes = [0; HEADER_SIZE];
         self.on_disk(read.range.file.read_at(read.range.position, &mut bytes))?;
         Ok(Found::read(0, &bytes).ok().map(|found| found.header).filter(|header| header.next_offset() == next))

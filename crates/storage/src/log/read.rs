@@ -10,6 +10,7 @@ use protocol::{
 
 use super::{Damage, DiskError, FileRange, Log};
 use crate::{
+    cache::Reader,
     disk::{is_waiting, read_exact},
     scan::{Flaw, chain::Hole},
     segment::{Place, Segment},
@@ -101,21 +102,42 @@ impl Log {
         until: Offset,
         at_least_one: bool,
     ) -> Result<Option<LogRead>, ReadError> {
+        self.check_range(offset)?;
+        self.find(offset, max_bytes, until, at_least_one, Reader::Other)
+    }
+
+    /// The same for a follower, which can still open files when responses to consumers keep many open.
+    ///
+    /// # Errors
+    /// The same as [`Log::read`].
+    pub fn read_for_follower(
+        &self,
+        offset: Offset,
+        max_bytes: u32,
+        until: Offset,
+        at_least_one: bool,
+    ) -> Result<Option<LogRead>, ReadError> {
+        self.check_range(offset)?;
+        self.find(offset, max_bytes, until, at_least_one, Reader::Follower)
+    }
+
+    fn check_range(&self, offset: Offset) -> Result<(), ReadError> {
         self.check_open().map_err(ReadError::Offline)?;
         let start = self.local_start();
         if offset < start || offset > self.end {
             return Err(ReadError::OutOfRange { start, end: self.end });
         }
-        self.find(offset, max_bytes, until, at_least_one)
+        Ok(())
     }
 
-    /// The same, but also below [`Log::start`] if there are segments.
+    /// Like [`Log::read`], but also below [`Log::start`] if there are segments.
     pub(super) fn find(
         &self,
         offset: Offset,
         max_bytes: u32,
         until: Offset,
         at_least_one: bool,
+        reader: Reader,
     ) -> Result<Option<LogRead>, ReadError> {
         if offset >= until.min(self.end) {
             return Ok(None);
@@ -126,7 +148,7 @@ impl Log {
                 break;
             }
             // The range keeps its file open, and one response may have thousands of ranges.
-            if !segment.is_open() && !is_waiting() && self.shared.files.are_exhausted() {
+            if !segment.is_open() && !is_waiting() && !self.shared.files.make_room(reader) {
                 return Err(ReadError::Shortage("responses that are not sent yet keep too many files open".into()));
             }
             let place = self.on_disk(segment.locate(&self.shared, &self.dir, offset))?;

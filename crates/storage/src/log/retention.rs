@@ -156,7 +156,7 @@ pub enum TruncateError {
         /// The end of the log.
         end: Offset,
     },
-    /// Space or a descriptor is missing at the moment. Nothing has changed. Kafka code 56.
+    /// Space or a descriptor is missing at the moment. The end has not moved. Kafka code 56.
     NotNow(AppendError),
     /// The disk has failed, or the log was deleted or stopped. Kafka code 56.
     Offline(Arc<str>),
@@ -339,16 +339,34 @@ impl Log {
     /// Removes all records and continues the log at `at`: a snapshot has everything before.
     ///
     /// # Errors
-    /// [`TruncateError::NotNow`], [`TruncateError::Offline`].
+    /// [`TruncateError::NotNow`], [`TruncateError::Offline`]. If `at` is not below the end, the start may have moved.
     pub fn truncate_fully(&mut self, at: Offset, now: Timestamp) -> Result<(), TruncateError> {
         self.check_open().map_err(TruncateError::Offline)?;
-        let _waiting = self.begin_cut()?;
+        let _waiting = match self.begin_cut() {
+            Err(TruncateError::NotNow(AppendError::DiskFull)) if at >= self.end => {
+                self.remove_sealed(now)?;
+                self.begin_cut()?
+            }
+            begun => begun?,
+        };
         self.restart(at).map_err(|error| TruncateError::Offline(self.shared.fail(&error)))?;
         match self.roll(at, now) {
             Err(AppendError::Offline(reason)) => Err(TruncateError::Offline(reason)),
             // If the disk is full, the next append creates the segment.
             _ => Ok(()),
         }
+    }
+
+    /// Deletes the segments before the active one as retention does, which needs no space.
+    fn remove_sealed(&mut self, now: Timestamp) -> Result<(), TruncateError> {
+        let Some(start) = self.segments.last().map(|active| active.base) else { return Ok(()) };
+        self.advance_start(start)?;
+        let retired = self.retire_segments(now, start).map_err(|error| match error {
+            AppendError::Offline(reason) => TruncateError::Offline(reason),
+            error => TruncateError::NotNow(error),
+        })?;
+        let removed = retired.map_or(Ok(()), |retired| retired.rename().and_then(|()| retired.remove()));
+        removed.map_err(|error| TruncateError::Offline(self.shared.fail(&error)))
     }
 
     pub(super) fn restart(&mut self, at: Offset) -> Result<(), DiskError> {

@@ -415,7 +415,8 @@ impl Inner {
             });
         }
         let max_bytes = u32::try_from(request.max_bytes.clamp(0, i64::from(i32::MAX))).expect("it is in range");
-        let found = self.log.read(request.offset, max_bytes, until, request.at_least_one)?;
+        let read = if request.follower.is_some() { storage::Log::read_for_follower } else { storage::Log::read };
+        let found = read(&self.log, request.offset, max_bytes, until, request.at_least_one)?;
         // Only the first batch of a response may exceed the limit. Part of a batch is useless to a reader.
         let found = found.filter(|found| request.at_least_one || found.range.len >= found.first_len);
         let aborted = match &found {

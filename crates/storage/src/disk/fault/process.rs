@@ -1,6 +1,6 @@
 //! The open files of the process that uses a [`FaultDisk`](super::FaultDisk), and when it cannot open another one.
 
-use std::{cell::Cell, path::Path, sync::Arc};
+use std::{cell::Cell, fmt, path::Path, sync::Arc};
 
 use parking_lot::Mutex;
 use rustix::io::Errno;
@@ -22,6 +22,19 @@ struct State {
     open: Descriptor,
     max: Option<usize>,
     shortage: Option<Shortage>,
+    interruption: Option<Interruption>,
+}
+
+/// What another thread does just before a file is opened.
+struct Interruption {
+    path_contains: String,
+    act: Box<dyn FnOnce() + Send>,
+}
+
+impl fmt::Debug for Interruption {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Interruption").field("path_contains", &self.path_contains).finish_non_exhaustive()
+    }
 }
 
 #[derive(Debug)]
@@ -49,6 +62,10 @@ impl Process {
         self.state.lock().shortage = None;
     }
 
+    pub(super) fn before_open(&self, path_contains: String, act: Box<dyn FnOnce() + Send>) {
+        self.state.lock().interruption = Some(Interruption { path_contains, act });
+    }
+
     /// The process has died. The next one has the same limit.
     pub(super) fn end(&self) {
         let state = &mut *self.state.lock();
@@ -60,6 +77,11 @@ impl Process {
     /// No time passes on this disk. So a thread that waits in a shortage gets the next descriptor that another program
     /// closes, at once. Waiting does not help against the limit of the process.
     pub(super) fn take(&self, operation: &'static str, path: &Path) -> Result<Descriptor> {
+        let is_due = |next: &mut Interruption| path.to_string_lossy().contains(&next.path_contains);
+        let interruption = self.state.lock().interruption.take_if(is_due);
+        if let Some(interruption) = interruption {
+            (interruption.act)();
+        }
         let has_waited = Cell::new(false);
         let take = || {
             let state = &mut *self.state.lock();

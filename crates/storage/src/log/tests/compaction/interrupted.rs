@@ -173,3 +173,27 @@ fn a_topic_that_is_deleted_while_it_is_cleaned_is_no_fault_of_the_disks() {
     log.delete(Uuid::ONE).unwrap().expect("it had a directory").remove().unwrap();
     assert!(matches!(job.next_group(&mut |_| true), Err(CleanError::Aborted)));
 }
+
+#[test]
+fn a_disk_that_fills_up_when_the_new_segments_are_written_stays_online() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(config());
+    let mut model = Model::default();
+    for key in [5, 1, 2, 1, 2, 3] {
+        append_model(&mut log, &mut model, 0, &[(key, false)]);
+    }
+    roll(&mut log);
+    sync(&mut log, SyncScope::Records);
+    let fill = |log: &mut Log| {
+        // Other logs change the checkpoints all the time.
+        log.shared.set_checkpoint(Checkpoint::RecoveryPoint, &TopicPartition::new("other", 0), Some(Offset(1)));
+        disk.set_capacity(0);
+    };
+    clean_with(&mut log, NOW, limits(9), fill).unwrap();
+    assert!(log.is_usable());
+    disk.set_capacity(u64::MAX);
+    disk.crash();
+    let log = node.open(LogConfig { compact: false, ..config() });
+    assert_eq!(records_of(&log).iter().map(|record| record.offset).collect::<Vec<_>>(), [0, 3, 4, 5]);
+}
