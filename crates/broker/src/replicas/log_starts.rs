@@ -90,7 +90,10 @@ impl LogStarts {
         requests.into_iter().for_each(|promise| promise.keep(saved));
         // Also after a failure: a follower whose disk is full must not keep operators from deleting records.
         for (partition, start) in followers.iter().zip(starts) {
-            partition.start_is_saved(start);
+            if !partition.start_is_saved(start) {
+                // If its own retention has moved the start, nobody else asks for another checkpoint.
+                self.save_of_follower(partition);
+            }
             fetchers.saved(partition);
         }
         true

@@ -509,3 +509,23 @@ fn deleted_records_return_on_no_replica_after_a_power_cut() {
     cluster.until("it knows its topics", |cluster| cluster.node(2).replicas.topics.by_name(TOPIC).is_some());
     assert_eq!(replica(&cluster, 2).log_start(), Offset(2));
 }
+
+#[test]
+fn a_follower_reports_a_start_that_its_own_retention_has_moved_during_a_checkpoint() {
+    let mut cluster = Cluster::new(3, &[]);
+    cluster.until("a cluster of three", is_agreed);
+    create(&mut cluster, 1, &[("internal.segment.bytes", "1"), ("retention.ms", "3600000")]);
+    for value in ["a", "b", "c", "d"] {
+        assert_eq!(produce(&mut cluster, 0, -1, &[value]), ErrorCode::NONE);
+    }
+    cluster.pass(1000);
+    let (follower, mut later) = (replica(&cluster, 2), cluster.now);
+    later.wall.0 = i64::MAX / 2;
+    cluster.members[2].disk.before_open("log-start-offset-checkpoint", move || drop(follower.retire(later)));
+    delete_records(&mut cluster, 0, 1);
+    cluster.pass(100);
+    let follower = replica(&cluster, 2);
+    assert!(follower.log_start() > Offset(1), "retention has come in between");
+    let Continues::At(wanted) = follower.continues() else { panic!("it follows") };
+    assert_eq!(wanted.log_start, follower.log_start());
+}

@@ -202,10 +202,11 @@ impl Partition {
         }
     }
 
-    /// Notes that a checkpoint has this start of the log.
-    pub(in crate::replicas) fn start_is_saved(&self, start: Offset) {
+    /// Notes that a checkpoint has this start of the log. Returns `false` if the start has moved on meanwhile.
+    pub(in crate::replicas) fn start_is_saved(&self, start: Offset) -> bool {
         let mut inner = self.inner();
         inner.saved_start = inner.saved_start.map(|_| start).filter(|start| *start < inner.log.start());
+        inner.saved_start.is_none()
     }
 
     /// Takes the leader's answer to a fetch at `asked`.
@@ -357,6 +358,8 @@ impl Partition {
         if let Role::Follower { high_watermark, .. } = &mut inner.role {
             *high_watermark = match next {
                 Next::StartAt(at) if truncated.is_ok() => at.min(end),
+                // The log may have deleted its first segments to make room.
+                Next::StartAt(_) => (*high_watermark).max(inner.log.start()).min(end),
                 _ => (*high_watermark).min(end),
             };
         }
