@@ -146,7 +146,7 @@ fn ends(
                     ends.push((key, Some(LogEnd { epoch: partition.leader_epoch, offset: partition.offset })));
                 }
                 ErrorCode::KAFKA_STORAGE_ERROR => ends.push((key, None)),
-                // The broker does not know yet that it has a replica.
+                // The broker does not know yet that it has a replica, or cannot open its log yet.
                 _ => {}
             }
         }

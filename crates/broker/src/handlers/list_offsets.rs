@@ -20,7 +20,8 @@
 //!
 //! A debugging client (replica id -2) gets the start and end of this broker's own log, committed or not, even if
 //! another broker leads. For timestamp -1, the leader epoch is then that of the last record, or -1 if there is none.
-//! Controllers compare logs by it.
+//! Controllers compare logs by it, and go on without a replica that answers KAFKA_STORAGE_ERROR. So a log that cannot
+//! be opened yet answers REPLICA_NOT_AVAILABLE.
 //!
 //! A search by time may have to open copies in the remote store. Then the answer waits, at most for the request's
 //! timeout, and partitions that are not done get REQUEST_TIMED_OUT.
@@ -193,8 +194,20 @@ impl Search {
                 let leader_epoch = if self.version < 4 { LeaderEpoch::NONE } else { found.leader_epoch };
                 ListOffsetsPartitionResponse { partition_index, leader_epoch, ..found }
             }
+            Err(ErrorCode::KAFKA_STORAGE_ERROR)
+                if self.replica_id == DEBUGGING
+                    && asked.timestamp.0 == -1
+                    && self.is_online(topic, partition_index) =>
+            {
+                failed(partition_index, ErrorCode::REPLICA_NOT_AVAILABLE)
+            }
             Err(code) => failed(partition_index, code),
         }
+    }
+
+    /// Whether this node has a replica that has not failed. Its log may be closed.
+    fn is_online(&self, topic: &TopicKey, index: i32) -> bool {
+        self.replicas.topics.held(topic, index).is_ok_and(|partition| !partition.is_offline())
     }
 }
 

@@ -69,7 +69,8 @@ impl Replicas {
             }
             // Before metadata.version 17, the controller does not know directories.
             let may = |directories: &[Uuid]| !directories.is_empty() && !directories.contains(&directory::LOST);
-            if known(&partition).is_some_and(|known| may(&known.directories)) {
+            // Without a leader, this replica may have the longest log, and the controller has to wait for it.
+            if known(&partition).is_some_and(|known| known.leader.is_some() && may(&known.directories)) {
                 tracing::warn!(
                     ?partition,
                     "no space or no descriptor: other replicas go on without the one of this broker"

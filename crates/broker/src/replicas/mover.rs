@@ -349,6 +349,8 @@ fn advance(
         Some(work) => work,
         None => match begin(replicas, partition, to, now) {
             Ok(Some(work)) => work,
+            Ok(None) if partition.needs_space() => return Next::Go(None, now.mono.plus_ms(DISK_FULL_MS)),
+            Err(error) if error.is_shortage() => return Next::Go(None, now.mono.plus_ms(NAP_MS)),
             Ok(None) => {
                 stay(replicas, partition);
                 return Next::Over;

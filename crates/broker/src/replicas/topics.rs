@@ -78,6 +78,12 @@ impl Topics {
     /// UNKNOWN_TOPIC_OR_PARTITION; UNKNOWN_TOPIC_ID for an unknown topic id; NOT_LEADER_OR_FOLLOWER if only other nodes
     /// hold the partition; KAFKA_STORAGE_ERROR if the log could not be opened.
     pub fn find(&self, topic: &TopicKey, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
+        let partition = self.held(topic, partition)?;
+        if partition.open() { Ok(partition) } else { Err(ErrorCode::KAFKA_STORAGE_ERROR) }
+    }
+
+    /// Like [`find`](Self::find), but does not open the log.
+    pub(crate) fn held(&self, topic: &TopicKey, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
         let table = self.0.read();
         let topic = match topic {
             // A name that is too long for a topic is not hashed again for each of its partitions.
@@ -87,9 +93,7 @@ impl Topics {
         };
         let index = usize::try_from(partition).map_err(|_| ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
         let held = topic.held.get(index).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-        let partition = held.clone().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
-        drop(table);
-        if partition.open() { Ok(partition) } else { Err(ErrorCode::KAFKA_STORAGE_ERROR) }
+        held.clone().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)
     }
 
     #[must_use]

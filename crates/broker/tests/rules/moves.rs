@@ -185,6 +185,20 @@ fn a_move_is_told_of_until_it_is_over_and_goes_on_after_a_restart() {
 }
 
 #[test]
+fn a_move_waits_for_a_log_that_cannot_be_opened_yet() {
+    let (disk, settings, now) = half_moved().die();
+    // Once the node has read its directories, the next to open `meta.properties` is a log.
+    let (first, second) = (disk.clone(), disk.clone());
+    disk.before_open("quorum-state", move || first.before_open("meta.properties", move || second.run_short(0, 0)));
+    let node = TestNode::open(disk, settings, now).expect("it starts");
+    assert!(node.node.replicas.topics.all_partitions().iter().any(|partition| partition.needs_space()));
+    (0..3).for_each(|_| node.pass_ms(1000));
+    node.disk.end_shortage();
+    (0..3).for_each(|_| node.pass_ms(60_000));
+    assert_eq!((copies(&node), places(&node, "t")), (vec![], vec![Some(vec![2]), Some(vec![0, 1, 3])]));
+}
+
+#[test]
 fn a_partition_that_is_to_be_where_it_is_stays_there_and_its_copy_goes() {
     let node = half_moved();
     node.moves.set(usize::MAX);

@@ -1,12 +1,13 @@
 //! A process that may open few files, or for a while none at all: no disk has failed.
 
+use metadata::MetadataVersion;
 use protocol::ErrorCode;
 use storage::disk::{Disk, FaultDisk};
 
 use crate::{
     batches::{batch, keyed},
-    cluster::Cluster,
-    following::{are_equal, leader, produce, replicated},
+    cluster::{Cluster, is_agreed},
+    following::{are_equal, create, leader, produce, replicated},
     log_dirs::TWO,
     moves::send,
     node::TestNode,
@@ -161,4 +162,35 @@ fn a_cluster_elects_leaders_and_cuts_logs_although_files_run_short() {
     cluster.members[0].disk.end_shortage();
     cluster.until("a leader", |cluster| leader(cluster).is_some());
     cluster.until("equal logs", |cluster| all_run(cluster) && are_equal(cluster, &["before"]));
+}
+
+/// Two replicas lose an acknowledged record in a power cut, and the third cannot open its log for a while.
+fn the_longest_log_opens_late(level: MetadataVersion) {
+    for longest in 0..3 {
+        let mut cluster = Cluster::of_level(level, 3, &[]);
+        cluster.until("a cluster of three", is_agreed);
+        create(&mut cluster, 1, &[]);
+        assert_eq!(produce(&mut cluster, 0, -1, &["acknowledged"]), ErrorCode::NONE);
+        (0..3).for_each(|at| cluster.kill(at));
+        (0..3).filter(|at| *at != longest).for_each(|at| cluster.members[at].disk.crash_by(&mut |_| 0));
+        (0..3).for_each(|at| cluster.start(at));
+        // Opening a log begins with this file. An earlier shortage would keep the node from joining.
+        let disk = cluster.members[longest].disk.clone();
+        cluster.members[longest].disk.before_open("meta.properties", move || disk.run_short(0, 0));
+        cluster.until("a cluster of three", is_agreed);
+        cluster.pass(3000);
+        assert_eq!(leader(&cluster), None, "node {longest} has not said where its log ends");
+        cluster.members[longest].disk.end_shortage();
+        cluster.until("equal logs", |cluster| are_equal(cluster, &["acknowledged"]));
+    }
+}
+
+#[test]
+fn an_unclean_recovery_waits_for_a_log_that_cannot_be_opened_yet() {
+    the_longest_log_opens_late(MetadataVersion::LATEST);
+}
+
+#[test]
+fn an_unclean_recovery_waits_for_it_without_eligible_leader_replicas_too() {
+    the_longest_log_opens_late(MetadataVersion(21));
 }
