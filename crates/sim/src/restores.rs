@@ -115,7 +115,8 @@ impl World {
         }
     }
 
-    /// In steps, of which more nodes need more for a transaction. Some losses come before the nodes have got over the one before.
+    /// In steps, of which more nodes need more for a transaction. Some losses come before the nodes have got over the
+    /// one before.
     fn pause_between_losses(&mut self) -> u64 {
         let most = pick(&mut self.faults, &[300, 3000, 6000, 6000]);
         self.faults.u64(..=most * self.hosts.len() as u64)

@@ -58,8 +58,8 @@ impl DiskError {
         matches!(self.source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
     }
 
-    /// Whether a file or directory could not be opened for lack of descriptors or memory. Nothing has changed and nothing
-    /// is broken, so a later try may succeed.
+    /// Whether a file or directory could not be opened for lack of descriptors or memory. Nothing has changed and
+    /// nothing is broken, so a later try may succeed.
     #[must_use]
     pub fn is_shortage(&self) -> bool {
         matches!(self.operation, "open" | "list")

@@ -467,8 +467,8 @@ impl LogDir {
         Ok(to)
     }
 
-    /// Gives up the records of a partition after [`OpenError::Missing`], so that it can begin empty. What is left of its
-    /// directory is [set aside](Self::set_aside).
+    /// Gives up the records of a partition after [`OpenError::Missing`], so that it can begin empty. What is left of
+    /// its directory is [set aside](Self::set_aside).
     ///
     /// # Errors
     /// The disk failed.

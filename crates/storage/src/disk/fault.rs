@@ -15,8 +15,8 @@
 //! its state before each change. Each such state can be forked ([`FaultDisk::fork`]), so that a test can try every kind
 //! of death at every moment ([`FaultDisk::crash_by`]). Contents are shared until they change, so a fork is cheap.
 //!
-//! The process can have a limit on open files ([`FaultDisk::set_open_files_max`]), and the machine can run short of them
-//! ([`FaultDisk::run_short`]).
+//! The process can have a limit on open files ([`FaultDisk::set_open_files_max`]), and the machine can run short of
+//! them ([`FaultDisk::run_short`]).
 
 use std::{
     io::{self, IoSlice},

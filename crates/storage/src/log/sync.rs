@@ -408,8 +408,8 @@ impl Log {
     ///
     /// # Errors
     /// [`AppendError::Offline`] if the job failed: the log directory is offline until the node restarts.
-    /// [`AppendError::DiskFull`] or [`AppendError::Shortage`] if there was no space for the files beside the records, or
-    /// no descriptor: nothing is lost, and the next job repeats everything.
+    /// [`AppendError::DiskFull`] or [`AppendError::Shortage`] if there was no space for the files beside the records,
+    /// or no descriptor: nothing is lost, and the next job repeats everything.
     pub fn sync_done(&mut self, job: &SyncJob, result: Result<(), DiskError>) -> Result<Offset, AppendError> {
         if !Arc::ptr_eq(&job.shared, &self.shared) {
             // The log has moved to another directory. What is durable there counts once its name is durable.

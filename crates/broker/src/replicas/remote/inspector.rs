@@ -5,8 +5,8 @@
 //! keeps a segment until it has seen the copy. If the copy is missing, it does not count here, and a leader makes
 //! another.
 //!
-//! At every interval, one of the same workers checks the folder, and collects what keeps single partitions from working. So
-//! operators learn of a failure before a consumer does.
+//! At every interval, one of the same workers checks the folder, and collects what keeps single partitions from
+//! working. So operators learn of a failure before a consumer does.
 
 use protocol::{
     bugs,
