@@ -40,6 +40,8 @@ pub(crate) struct Member {
     pub(crate) disk: FaultDisk,
     /// What it has in `/archive` from its next start on, if not the same as the others.
     pub(crate) archive: Option<FaultDisk>,
+    /// How far the wall clock of its workers is ahead.
+    pub(crate) ahead_ms: i64,
     config: ServerConfig,
     running: Option<Running>,
 }
@@ -169,7 +171,7 @@ impl Cluster {
         let voters = if standalone { Voters::Standalone } else { Voters::Elsewhere };
         let disk = FaultDisk::new(id as u64);
         self.format(&disk, &config, voters);
-        self.members.push(Member { id: BrokerId(id), disk, archive: None, config, running: None });
+        self.members.push(Member { id: BrokerId(id), disk, archive: None, ahead_ms: 0, config, running: None });
     }
 
     fn format(&self, disk: &FaultDisk, config: &ServerConfig, voters: Voters) {
@@ -210,7 +212,7 @@ impl Cluster {
         let Member { id, disk, config, .. } = &self.members[at];
         let disk = disk.fork();
         disk.kill();
-        self.members.push(Member { id: *id, disk, archive: None, config: config.clone(), running: None });
+        self.members.push(Member { id: *id, disk, archive: None, ahead_ms: 0, config: config.clone(), running: None });
         self.members.len() - 1
     }
 
@@ -340,7 +342,8 @@ impl Cluster {
     fn work(&mut self) -> bool {
         let mut is_any = false;
         let members = self.members.iter_mut().enumerate().filter(|(at, _)| !self.paused.contains(at));
-        for running in members.filter_map(|(_, member)| member.running.as_mut()) {
+        for (running, ahead_ms) in members.filter_map(|(_, member)| Some((member.running.as_mut()?, member.ahead_ms))) {
+            let now = Now { wall: Timestamp(self.now.wall.0 + ahead_ms), ..self.now };
             let node = Arc::clone(&running.node);
             let state = Some((node.is_up(), node.metadata_offset()));
             let is_news = std::mem::replace(&mut running.counted, state) != state;
@@ -352,7 +355,7 @@ impl Cluster {
                 let has_rung = (work.notify)(&node).take();
                 for hand in crew {
                     if has_rung || hand.is_due(self.now.mono) {
-                        hand.wants = hand.worker.step(&node, self.now, &mut |_, _, _| true);
+                        hand.wants = hand.worker.step(&node, now, &mut |_, _, _| true);
                         is_any |= hand.wants == Step::Again;
                     }
                 }

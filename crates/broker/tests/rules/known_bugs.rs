@@ -18,7 +18,10 @@ use crate::{
         a_restore_aborts_the_transactions_whose_end_was_not_copied,
         the_next_commit_of_a_producer_does_not_count_for_what_was_open_on_the_lost_disk,
     },
-    tiered_clusters::a_replica_with_a_folder_of_its_own_keeps_its_segments_and_says_why,
+    tiered_clusters::{
+        a_leader_whose_clock_is_hours_ahead_copies_its_segments,
+        a_replica_with_a_folder_of_its_own_keeps_its_segments_and_says_why,
+    },
     tiered_retention::a_copy_that_takes_hours_is_not_taken_for_an_abandoned_one,
     tiers::{
         a_folder_that_is_not_mounted_is_not_taken_for_a_new_one,
@@ -31,7 +34,8 @@ use crate::{
     transactions::whenever_the_disk_is_full_for_a_moment_a_transaction_is_completed,
 };
 
-const BUGS: [(&str, fn()); 20] = [
+const BUGS: [(&str, fn()); 21] = [
+    ("clocks-stop-copies", a_leader_whose_clock_is_hours_ahead_copies_its_segments),
     ("full-disk-ends-no-transaction", whenever_the_disk_is_full_for_a_moment_a_transaction_is_completed),
     ("deleted-replica-leads", a_batch_that_waits_while_its_replica_moves_away_is_sent_to_the_new_leader),
     ("restart-cuts-to-high-watermark", a_follower_that_starts_again_keeps_what_it_does_not_know_to_be_committed),

@@ -299,3 +299,18 @@ fn nobody_misses_a_copy_while_the_leader_of_their_metadata_does_not_know_what_is
     cluster.until("it has all copies", |cluster| replica(cluster, at).copied() == Offset(7));
     assert_eq!(read(&mut cluster, at), numbers(0..8));
 }
+
+#[test]
+pub(crate) fn a_leader_whose_clock_is_hours_ahead_copies_its_segments() {
+    let mut cluster = moved(&[("rlmm.config.remote.log.metadata.topic.num.partitions", "1")], 2);
+    let image = cluster.node(0).image();
+    let keeper = image.topics.by_name("__remote_log_metadata").and_then(|topic| topic.partitions[&0].leader);
+    let other = keeper.expect("it has a leader").0 % 3 + 1;
+    reassign(&mut cluster, &[other]);
+    cluster.until("another node leads the topic", |cluster| replicas(cluster) == [other]);
+    let at = other as usize - 1;
+    cluster.members[at].ahead_ms = 2 * 3_600_000;
+    cluster.pass(100);
+    write(&mut cluster, at, 2..4);
+    cluster.until("the new segments are copied", |cluster| local_start(cluster, at) == 3);
+}

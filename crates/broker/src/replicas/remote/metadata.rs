@@ -11,7 +11,7 @@ use std::{sync::Arc, task::Poll, task::Waker};
 use coordinator::group::InternalTopic;
 use metadata::{Image, config::Overrides, image::ConfigResource, topic_name::REMOTE_LOG_METADATA};
 use protocol::{
-    ErrorCode,
+    ErrorCode, bugs,
     codec::Records,
     messages::{
         fetch::{FetchPartition, FetchRequest, FetchTopic},
@@ -431,7 +431,9 @@ impl Progress {
             };
             // Without a producer id: see `Record::written_by`.
             let mut batch = BatchBuilder::new(Compression::NONE);
-            batch.append(now.wall, None, Some(&write.value), &[]);
+            // Without a timestamp, which the leader would refuse if its clock is an hour behind. The value has one.
+            let timestamp = if bugs::on("clocks-stop-copies") { now.wall } else { Timestamp::NONE };
+            batch.append(timestamp, None, Some(&write.value), &[]);
             let partition_data = vec![PartitionProduceData {
                 index: write.partition,
                 records: Some(Records::Bytes(batch.build().into())),
