@@ -378,15 +378,14 @@ fn whenever_a_node_is_killed_the_transaction_ends_as_it_was_decided() {
 
 #[test]
 pub(crate) fn whenever_the_disk_is_full_for_a_moment_a_transaction_is_completed() {
-    for changes in 0..8 {
+    for (changes, times) in (0..24).flat_map(|changes| [(changes, 1), (changes, 2)]) {
         let node = with_transactions(&[("milena.disk.reserve.bytes", "0")]);
         let client = Client::new(&node, 2);
         client.write("a", 0, "one");
-        node.disk.fill_after(changes, 1);
+        node.disk.fill_after(changes, times);
         // The decision itself may find the disk full. Then the client asks again.
-        if node.ask(client.end_version(), &client.end_request(true)).error_code != ErrorCode::NONE {
-            client.end(true);
-        }
+        let commits = |_| node.ask(client.end_version(), &client.end_request(true)).error_code == ErrorCode::NONE;
+        assert!((0..3).any(commits));
         (0..4).for_each(|_| node.pass_ms(500));
         assert_eq!(status(&node), "CompleteCommit", "after {changes} changes");
     }
