@@ -317,6 +317,9 @@ impl Replicas {
                 Ok(status) => dir.space.looked(before, status, dir.log_dir.path()),
                 Err(error) => tracing::warn!(%error, "cannot find out how much space the disk has"),
             }
+            if dir.space.status().level >= storage::SpaceLevel::Backpressure {
+                self.trash.hurry(now);
+            }
         }
     }
 }

@@ -103,7 +103,8 @@ fn metrics(registry: &Registry, request: &Request) -> Response {
 
 fn health(request: &Request, shared: &Shared) -> Response {
     let node = &shared.node;
-    let joining = || (!node.is_up()).then(|| "this node is joining the cluster".to_owned());
+    let more = || node.why_not_counted().map_or_else(String::new, |why| format!(": {why}"));
+    let joining = || (!node.is_up()).then(|| format!("this node is joining the cluster{}", more()));
     let behind = || node.why_not_counted().or_else(|| health::out_of_sync(&node.image(), node.broker_id));
     let out_of_sync = || request.has("in-sync").then(behind).flatten();
     match node.trouble().or_else(joining).or_else(out_of_sync) {

@@ -46,6 +46,15 @@ impl Trash {
         self.notify.notify_one();
     }
 
+    /// Lets all files go without their delay, because a disk needs the space. Reads in progress have theirs open.
+    pub(super) fn hurry(&self, now: Now) {
+        let mut files = self.files.lock();
+        files.iter_mut().for_each(|(at, _)| *at = now.mono);
+        if !files.is_empty() {
+            self.notify.notify_one();
+        }
+    }
+
     /// When the next files can be removed.
     pub(crate) fn due(&self) -> Option<Monotonic> {
         self.files.lock().iter().map(|(at, _)| *at).min()

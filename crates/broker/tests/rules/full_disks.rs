@@ -133,6 +133,19 @@ fn retention_needs_no_space() {
 }
 
 #[test]
+fn deleted_segments_wait_for_their_delay_only_while_there_is_room() {
+    let node = TestNode::with(&SETTINGS[..1]);
+    ten_segments(&node, &[("retention.ms", "1000")]);
+    let waiting = || node.files("t").iter().filter(|name| name.ends_with(".log.deleted")).count();
+    node.pass_ms(300_000);
+    node.pass_ms(2000);
+    assert!(waiting() >= 9, "{:?}", node.files("t"));
+    fill(&node, RESERVE / 2);
+    node.pass_ms(2000);
+    assert_eq!(waiting(), 0);
+}
+
+#[test]
 fn deleted_records_leave_a_full_disk() {
     let node = TestNode::with(SETTINGS);
     ten_segments(&node, &[]);

@@ -44,7 +44,9 @@ impl Log {
 
     /// Starts logging, at the level `default` unless the options say otherwise.
     pub(crate) fn start(&self, default: LevelFilter) {
-        let filter = self.log.as_deref().map_or_else(|| Targets::new().with_default(default), filter);
+        // The library for object stores logs each retry, and names no object. The node reports what fails for good.
+        let usual = || Targets::new().with_default(default).with_target("object_store", default.min(LevelFilter::WARN));
+        let filter = self.log.as_deref().map_or_else(usual, filter);
         let registry = tracing_subscriber::registry().with(filter);
         let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
         let lines = lines.with_ansi(std::io::stderr().is_terminal());

@@ -8,7 +8,10 @@ use protocol::{
 };
 
 use super::{Brokers, Sentence, behind::Lag, sentence::say, words};
-use crate::cluster::{Partition, Topic};
+use crate::{
+    admin::LogDir,
+    cluster::{Partition, Topic},
+};
 
 /// The state of a partition, from good to bad.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,6 +88,16 @@ const WHY: [Why; 9] = [
 ];
 
 impl Why {
+    /// Why the metadata call a replica offline, by the log directories of its broker. Milena also reports a replica as
+    /// lost while its disk is full, and for a moment after that.
+    fn of_offline(dirs: Option<&Vec<LogDir>>) -> Self {
+        match dirs.filter(|dirs| !dirs.is_empty() && dirs.iter().all(|dir| dir.error.is_none())) {
+            Some(dirs) if dirs.iter().any(LogDir::is_crowded) => Self::DiskFull,
+            Some(_) => Self::Behind,
+            None => Self::DiskFailed,
+        }
+    }
+
     /// The reason in JSON.
     pub fn key(self) -> &'static str {
         match self {
@@ -125,7 +138,7 @@ impl Health {
         let leader = partition.leader.filter(|id| !brokers.unreachable.contains(id) && !offline.contains(id));
         let why = |id: &BrokerId| match () {
             () if !brokers.up.contains(id) => Some(Why::Down),
-            () if partition.offline.contains(id) => Some(Why::DiskFailed),
+            () if partition.offline.contains(id) => Some(Why::of_offline(brokers.dirs.get(id))),
             () if offline.contains(id) => Some(Why::LogOffline),
             () if partition.isr.contains(id) && partition.leader != Some(*id) => None,
             () if brokers.unreachable.contains(id) => Some(Why::Unreachable),
@@ -306,6 +319,20 @@ mod tests {
         assert_eq!(health(None, &[3], &[3], &[3], &[]), (State::Offline, reasons));
         let reasons = "broker 1 cannot be reached".to_owned();
         assert_eq!(health(Some(1), &[1, 2, 3], &[], &[], &[1]), (State::Offline, reasons));
+    }
+
+    #[test]
+    fn a_disk_that_works_is_not_called_failed() {
+        let dir = |usable_bytes| LogDir {
+            path: "/data".to_owned(),
+            error: None,
+            total_bytes: Some(100),
+            usable_bytes: Some(usable_bytes),
+            is_cordoned: false,
+            replicas: Vec::new(),
+        };
+        assert_eq!(Why::of_offline(Some(&vec![dir(1)])), Why::DiskFull);
+        assert_eq!(Why::of_offline(Some(&vec![dir(90)])), Why::Behind);
     }
 
     #[test]

@@ -345,6 +345,7 @@ fn silent_voters(picture: &Picture) -> impl Iterator<Item = Problem> {
         let id = voter.id;
         let since = Some(voter.last_fetch).filter(|at| at.0 >= 0);
         let why = match since {
+            _ if is_broker(id) => "the active controller does not see it fetch as a voter".to_owned(),
             Some(at) => format!("its last fetch was {} ago", words::duration((now - at.0).unsigned_abs())),
             None => "it has not fetched since the active controller was elected".to_owned(),
         };
