@@ -285,10 +285,11 @@ pub fn alter(
                     partition.error_message = result.message.map(Into::into);
                 }
             }
+            let has_changes = !done.is_empty();
             let note = |topics, is_done| groups.ask_share(&group_id, ShareBody::Initialized { topics, is_done }, now);
             all(vec![note(&done, true), note(&undone, false)]).map(move |noted| match noted[0] {
                 // The coordinator would initialize new partitions again, without these offsets.
-                ShareResponse::Refused(error, message) => failed(error, message),
+                ShareResponse::Refused(error, message) if has_changes => failed(error, message),
                 _ => AlterShareGroupOffsetsResponse { responses, ..AlterShareGroupOffsetsResponse::default() },
             })
         })
