@@ -49,8 +49,19 @@ struct Inquiry {
     after: Option<PartitionKey>,
     /// Whether the broker was asked for all partitions.
     is_done: bool,
+    /// Whether it has left some of them unanswered since the first page.
+    is_incomplete: bool,
     /// When to ask again for what was not answered.
     retry_at: Option<Monotonic>,
+}
+
+impl Inquiry {
+    /// After the last page, plans another round if an earlier one was not answered.
+    fn end_page(&mut self, now: Monotonic) {
+        if self.is_done && self.is_incomplete {
+            self.retry_at = Some(now.plus_ms(RETRY_MS));
+        }
+    }
 }
 
 /// The questions to all brokers.
@@ -70,11 +81,12 @@ impl Inquiries {
             let Poll::Ready(answer) = asked.poll(now, waker) else { continue };
             let ends = answer.and_then(|answer| ends(&answer, partitions)).unwrap_or_default();
             if ends.len() < partitions.len() || ends.iter().any(|(_, end)| end.is_none()) {
-                inquiry.retry_at = Some(now.plus_ms(RETRY_MS));
+                (inquiry.is_incomplete, inquiry.retry_at) = (true, Some(now.plus_ms(RETRY_MS)));
             }
             controller.note_log_ends(id, *epoch, &ends);
             known.extend(ends.into_iter().map(|(key, _)| key));
             inquiry.asked = None;
+            inquiry.end_page(now);
         }
         known
     }
@@ -88,7 +100,7 @@ impl Inquiries {
         for broker in cluster.brokers.values().filter(|broker| broker.is_active()) {
             let inquiry = self.brokers.entry(broker.id).or_default();
             if is_new || inquiry.retry_at.is_some_and(|at| at <= now) && inquiry.is_done {
-                (inquiry.after, inquiry.is_done) = (None, false);
+                (inquiry.after, inquiry.is_done, inquiry.is_incomplete) = (None, false, false);
             }
             if inquiry.asked.is_some() || inquiry.is_done || inquiry.retry_at.is_some_and(|at| now < at) {
                 continue;
@@ -96,7 +108,10 @@ impl Inquiries {
             inquiry.retry_at = None;
             let partitions = controller.logs_to_compare(broker.id, inquiry.after, LOGS_MAX);
             inquiry.is_done = partitions.len() < LOGS_MAX;
-            let Some((last, _)) = partitions.last() else { continue };
+            let Some((last, _)) = partitions.last() else {
+                inquiry.end_page(now);
+                continue;
+            };
             inquiry.after = Some(*last);
             let destination = Destination::Broker { id: broker.id, purpose: Purpose::LogEnds };
             let mut asked = outbox.ask(destination, question(&partitions), now.plus_ms(ANSWER_MS));

@@ -205,3 +205,31 @@ fn a_node_dies_right_after_it_has_registered_a_new_disk() {
     cluster.until("the only replica was made again", |cluster| is_led(cluster, "alone"));
     assert_nothing_is_lost(&mut cluster);
 }
+
+/// The controller asks for 200 logs at a time.
+#[test]
+fn an_unclean_recovery_asks_again_if_a_whole_page_of_logs_could_not_be_opened() {
+    let mut cluster = Cluster::new(3, &[]);
+    cluster.until("a cluster of three", is_agreed);
+    create(&mut cluster, "t", &[&[1, 2, 3][..]; 200]);
+    cluster.until("all replicas are in sync", are_all_in_sync);
+    cluster.meet();
+    let batches = (0..200).map(|partition| ("t", partition, batch(&["one"]))).collect::<Vec<_>>();
+    let written = cluster.ask(0, 11, &ProduceRequest { timeout_ms: 20_000, ..produce_request(-1, &batches) });
+    let mut written = written.responses.iter().flat_map(|topic| &topic.partition_responses);
+    assert!(written.all(|partition| partition.error_code == ErrorCode::NONE));
+    (0..3).for_each(|at| cluster.kill(at));
+    (0..3).for_each(|at| cluster.start(at));
+    // Opening a log begins with this file.
+    let disk = cluster.members[2].disk.clone();
+    cluster.members[2].disk.before_open("meta.properties", move || disk.run_short(0, 0));
+    cluster.until("a cluster of three", is_agreed);
+    cluster.pass(1500);
+    let led = |cluster: &Cluster| {
+        let image = cluster.node(0).image();
+        image.topics.by_name("t").expect("a topic").partitions.values().filter(|one| one.leader.is_some()).count()
+    };
+    assert_eq!(led(&cluster), 0);
+    cluster.members[2].disk.end_shortage();
+    cluster.until("all partitions have leaders", |cluster| led(cluster) == 200);
+}
