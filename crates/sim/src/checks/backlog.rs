@@ -17,7 +17,7 @@ use storage::disk::{Disk, Open};
 use crate::{
     host::{Death, Host, true_time},
     store::Trouble,
-    world::{REST_NS, World, set_up::answer},
+    world::{Event, REST_NS, World, set_up::answer},
 };
 
 /// The topic. It keeps as little as possible on the disks.
@@ -40,6 +40,8 @@ impl World {
         let Some(store) = self.store.clone().filter(|_| may && self.faults.u8(..3) == 0) else { return Ok(()) };
         self.note(format_args!("the store goes away, and the disks get full"));
         self.count("backlogs on full disks");
+        // The ends of earlier faults would end these, too.
+        drop(self.take_events(|event| matches!(event, Event::Room { .. } | Event::MendStore { .. })));
         let topic = self.create_topic(BACKLOG, 2, "power-loss", "delete")?;
         self.history.topics[topic].is_going = true;
         let id = self.history.topics[topic].id;
