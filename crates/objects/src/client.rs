@@ -78,7 +78,7 @@ impl Client {
         Self { store, timeouts, uplink: Mutex::new(Uplink::new(timeouts.silence)) }
     }
 
-    /// Repeats a request while it gets no answer. `request` is told how long to wait.
+    /// Repeats a request while it gets no answer. `request` receives the time limit.
     async fn repeat<T, F: Future<Output = Result<T>>>(
         &self,
         mut patience: Duration,
@@ -196,7 +196,7 @@ impl Client {
         index: usize,
         bytes: &PutPayload,
     ) -> Result<PartId> {
-        // Without this part, all before it were sent in vain. The library would give up too soon for that, and it
+        // Without this part, all before it are wasted. The library would give up too soon for that, and it
         // repeats a request with the same token, even if that has expired.
         let mut tries = if index == 0 { 1 } else { self.timeouts.tries };
         loop {

@@ -1,7 +1,7 @@
 //! Fetched chunks of segments, in memory. Those that were not used for the longest time make room for new ones.
 //!
 //! An answer to a client does not keep its chunks here. Clients that do not take their answers would then fill any
-//! amount of memory, or leave no room for others. If a chunk goes too early, whoever sends the answer fetches it again,
+//! amount of memory, or leave no room for others. If a chunk goes too early, the connection fetches it again,
 //! as with pages that have left the page cache.
 //!
 //! A chunk counts from the moment that it is asked for. The cache exceeds its limit only if workers wait for more than

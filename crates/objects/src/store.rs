@@ -16,7 +16,7 @@ use object_store::{
 use crate::client::{Store, Timeouts};
 
 /// How often the library repeats a request that the store has refused for now. Readers of other partitions may wait for
-/// that time, too. Whoever asked tries again later anyway.
+/// that time, too. The caller tries again later anyway.
 const RETRIES_MAX: usize = 5;
 
 /// It repeats a request with the same signature, which S3 accepts for 15 minutes.

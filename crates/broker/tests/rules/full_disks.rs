@@ -1,4 +1,4 @@
-//! A disk with little space or none: whoever writes asks for space first, and whoever frees space needs none.
+//! A disk with little space or none: writers ask for space first, and work that frees space needs none.
 
 use std::path::Path;
 

@@ -466,7 +466,7 @@ fn a_voter_without_room_leaves_elections_to_others_unless_it_is_alone() {
         let (mut raft, mut effects) = one_of_three(None);
         raft.note_room(has_room);
         raft.step(at(60_000), Input::Timeout, &mut effects);
-        // Voters that are recovering wait for this request, whoever could lead.
+        // Voters that are recovering wait for this request, also from a voter that cannot lead.
         let asked = effects.iter().find_map(|effect| match effect {
             Effect::Send { id, request: message::Request::Vote(_), .. } => Some(*id),
             _ => None,

@@ -220,7 +220,7 @@ pub fn remote_storage(layers: BrokerLayers<'_>) -> Option<String> {
     ours.or_else(|| kafkas.filter(|_| layers.boolean("remote.log.storage.system.enable")).map(str::to_owned))
 }
 
-/// What Aiven's plugin is told about S3.
+/// The S3 settings of Aiven's plugin.
 pub(super) fn of_s3(layers: BrokerLayers<'_>, name: &str) -> Option<String> {
     let value = of_plugin(layers, "remote.log.storage.manager.impl.prefix", &format!("storage.s3.{name}"));
     value.filter(|value| !value.is_empty()).map(str::to_owned)
