@@ -6,8 +6,7 @@ use anyhow::{Context as _, Result, bail};
 use client::ClusterOptions;
 use metadata::config::{properties::Properties, server::SecurityProtocol};
 use security::{Credentials, Mechanism, jaas::Module, ssl::SslConfig};
-
-use crate::providers;
+use server::providers;
 
 /// What Milena reads from the file, beside the configs of TLS.
 const READ: [&str; 6] =
@@ -21,7 +20,7 @@ pub(crate) fn apply(path: &Path, options: &mut ClusterOptions, names_servers: bo
     let file = path.display();
     let bytes = std::fs::read(path).with_context(|| format!("cannot read {file}"))?;
     let mut properties = Properties::read(&bytes).with_context(|| format!("{file} cannot be read as properties"))?;
-    providers::resolve(&mut properties).with_context(|| file.to_string())?;
+    providers::resolve_for_client(&mut properties).with_context(|| file.to_string())?;
     let unused = apply_to(&properties, options, names_servers).with_context(|| file.to_string())?;
     if !unused.is_empty() {
         eprintln!("warning: {file}: no effect here: {}", unused.join(", "));

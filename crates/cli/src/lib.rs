@@ -13,7 +13,6 @@ mod context;
 mod failure;
 mod format;
 mod input;
-mod providers;
 mod text;
 
 use std::{ffi::OsString, process::ExitCode};

@@ -26,6 +26,7 @@ pub mod def;
 pub mod describe;
 pub mod layers;
 pub mod properties;
+pub mod providers;
 pub mod server;
 pub mod table;
 pub mod topic;

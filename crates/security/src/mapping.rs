@@ -174,6 +174,27 @@ fn compile(pattern: &str) -> Result<Arc<PikeVM>, String> {
     })
 }
 
+/// A regular expression as Java writes it, which must match a whole text.
+#[derive(Clone, Debug)]
+pub struct Pattern(Arc<PikeVM>);
+
+impl Pattern {
+    /// Compiles a pattern.
+    ///
+    /// # Errors
+    /// Why it cannot be used.
+    pub fn new(pattern: &str) -> Result<Self, String> {
+        // By itself first: in the group, `a)|(b` would be valid.
+        compile(pattern).and_then(|_| compile(&format!(r"\A(?:{pattern})\z"))).map(Self)
+    }
+
+    /// Whether it matches the whole text.
+    #[must_use]
+    pub fn matches(&self, text: &str) -> bool {
+        self.0.is_match(&mut self.0.create_cache(), text)
+    }
+}
+
 impl Rule {
     fn replace(pattern: &str, replacement: &str, case: Case) -> Result<Self, MappingError> {
         let compiled = compile(pattern).and_then(|one| Ok((one, compile(&format!(r"\A(?:{pattern})\z"))?)));

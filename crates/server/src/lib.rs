@@ -10,4 +10,5 @@
 
 pub mod http;
 pub mod net;
+pub mod providers;
 pub mod runtime;

@@ -32,6 +32,7 @@ mod web;
 use super::def::{Kind, ResourceType, Status};
 use super::layers::{BrokerLayers, Overrides};
 use super::properties::{Properties, Property};
+use super::providers::FileReferences;
 use super::table::{self, LISTENER_PREFIX};
 use super::value::{self, Address, Voter};
 
@@ -56,6 +57,8 @@ const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareRepl
 pub struct ServerConfig {
     /// The configs set by the file and the command line: the lowest layer of [`BrokerLayers`].
     pub file: Overrides,
+    /// The references in the file. Whoever resolves them for [`file`](Self::file) sets this.
+    pub references: FileReferences,
     /// The node's number.
     pub node_id: i32,
     /// What the node is, from `process.roles`.
@@ -297,6 +300,7 @@ impl ServerConfig {
         let ssl_principals = rules::ssl_principals(layers, listeners.broker.iter().chain(&listeners.controller))?;
         Ok(Self {
             file: layers.file.clone(),
+            references: FileReferences::default(),
             node_id: layers.int("node.id"),
             roles,
             listeners: listeners.broker,

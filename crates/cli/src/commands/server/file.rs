@@ -10,8 +10,9 @@ use metadata::config::{
 };
 use protocol::sorted::SortedSet;
 use security::jaas::JaasFile;
+use server::providers;
 
-use crate::{commands::node, providers};
+use crate::commands::node;
 
 /// The largest file to read. A larger one cannot be a `server.properties`.
 const BYTES_MAX: u64 = 16 << 20;
@@ -36,9 +37,8 @@ pub(super) fn read(path: &Path, overrides: &[(String, String)]) -> Result<Readin
         properties.set(name, value);
     }
     let (mut doubts, mut undecided) = (Vec::new(), Vec::new());
-    if let Err(error) = providers::resolve(&mut properties) {
-        undecided.push(ServerConfigError::Rule(format!("{error:#}")));
-    }
+    let references = providers::resolve_for_node(&mut properties);
+    let references = references.map_err(|error| undecided.push(ServerConfigError::Rule(error.to_string())));
     let dirs = if properties.get("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
     properties.settle(&[dirs, "metadata.log.dir"], |entry, in_java| {
         find_dirs(entry, in_java, &mut doubts).unwrap_or_else(|error| {
@@ -47,6 +47,9 @@ pub(super) fn read(path: &Path, overrides: &[(String, String)]) -> Result<Readin
         })
     });
     let (mut config, mut notices) = ServerConfig::from_properties(&properties);
+    if let (Ok(config), Ok(references)) = (&mut config, references) {
+        config.references = references;
+    }
     if !undecided.is_empty() {
         undecided.extend(config.err().unwrap_or_default());
         config = Err(undecided);
