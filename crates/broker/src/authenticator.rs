@@ -36,9 +36,11 @@ use crate::{
     request::Peer,
 };
 
+mod configs;
 mod logins;
 
-pub use logins::{Counts, Logins, Trial};
+pub use configs::{Driver, SecurityConfigs};
+pub use logins::{Counts, Logins};
 
 /// The largest request before the login. Names and passwords are short.
 pub const FRAME_MAX: usize = 16 * 1024;

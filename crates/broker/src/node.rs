@@ -218,6 +218,9 @@ impl Node {
         let joins = config.roles.controller
             && published.layers(&published.image()).boolean("controller.quorum.auto.join.enable");
         let (mark, image) = loaded.snapshot;
+        // The only voter has read the metadata before any listener opens.
+        let is_early = !quorum.is_alone() && config.needs_security_at_start();
+        let on_disk = is_early.then(|| quorum.with_logged_access(image.clone(), mark.end)).transpose()?;
         published.begin(mark, image);
         let replicas = Arc::new(Replicas::new(
             Arc::clone(&config),
@@ -273,7 +276,7 @@ impl Node {
             metrics: Arc::default(),
             outdated: Outdated::default(),
             authorizer: Authorizer::of_file(&config.file),
-            logins: Logins::new(Arc::clone(&config), Arc::clone(&published)),
+            logins: Logins::new(Arc::clone(&config), Arc::clone(&published), on_disk),
             chance,
             sessions: Arc::new(Mutex::new(FetchSessions::new(config.network.fetch_session_cache_slots as usize))),
             calls: Calls::default(),

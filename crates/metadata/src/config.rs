@@ -15,6 +15,7 @@
 //! - [`table`] lists every config of Kafka 4.3 and our own, and says whether Milena supports it;
 //! - [`value`] parses and checks a single value, [`properties`] a file;
 //! - [`server`] turns a file into the settings of a node, or lists everything that is wrong with it;
+//! - [`providers`] finds references such as `${file:…}`, and [`resolved`] has the values that they name;
 //! - [`describe`] answers DescribeConfigs, and [`topic`] gives a partition its settings;
 //! - [`alter`] decides what AlterConfigs and IncrementalAlterConfigs change.
 //!
@@ -27,6 +28,7 @@ pub mod describe;
 pub mod layers;
 pub mod properties;
 pub mod providers;
+pub mod resolved;
 pub mod server;
 pub mod table;
 pub mod topic;

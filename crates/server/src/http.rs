@@ -107,7 +107,7 @@ fn health(request: &Request, shared: &Shared) -> Response {
     let joining = || (!node.is_up()).then(|| format!("this node is joining the cluster{}", more()));
     let behind = || node.why_not_counted().or_else(|| health::out_of_sync(&node.image(), node.broker_id));
     let out_of_sync = || request.has("in-sync").then(behind).flatten();
-    match node.trouble().or_else(joining).or_else(out_of_sync) {
+    match node.trouble().or_else(|| shared.certificates.closed_listeners()).or_else(joining).or_else(out_of_sync) {
         Some(reason) => Response::text(Status::ServiceUnavailable, format!("{reason}\n")),
         // A restart would not bring the store back, so the node counts as well.
         None => Response::text(Status::Ok, format!("ok\n{}", tiers::warning(node, shared.clock.now().mono))),

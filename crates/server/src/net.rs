@@ -45,6 +45,8 @@ pub struct Shared {
     pub node: Arc<Node>,
     /// The certificates of the listeners.
     pub certificates: Arc<certificates::Certificates>,
+    /// Closes the connections of the controller's listeners, if the configs that admitted them were outdated.
+    pub outdated: Arc<tokio::sync::Notify>,
     /// The clock of this process.
     pub clock: Clock,
     /// The memory for incoming requests.

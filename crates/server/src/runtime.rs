@@ -46,10 +46,12 @@ use crate::{
 
 mod obstacles;
 mod open_files;
+mod renewal;
 mod stores;
 mod threads;
 
 pub use obstacles::{Obstacle, obstacles};
+use renewal::Renewal;
 pub use stores::{Disks, StoreError, check_store};
 use threads::Threads;
 
@@ -235,6 +237,7 @@ pub struct Server {
     shared: Arc<Shared>,
     runtimes: Option<Runtimes>,
     threads: Threads,
+    renewal: Arc<Renewal>,
     disks: Disks,
     listeners: Vec<Bound>,
     /// The listeners for clients. They accept no connections until the node is up.
@@ -308,9 +311,7 @@ impl Server {
         let budget = config.network.queued_max_request_bytes.map_or(REQUEST_BYTES_DEFAULT, |bytes| bytes as usize);
         let node = Arc::new(Node::open(config, Arc::clone(&disks.all), seed(), clock.now())?);
         node.logins.set_secret(secret());
-        let (tried, config) = (Arc::clone(&certificates), Arc::clone(&node.config));
-        node.logins
-            .set_trial(Box::new(move |layers| tried.try_new(&config, layers).map_err(|error| error.to_string())));
+        let renewal = Renewal::begin(&node, &certificates);
 
         let (controllers, closed): (Vec<_>, Vec<_>) = bound.into_iter().partition(Listener::is_controller);
         let listeners = closed.iter().chain(&controllers).map(Bound::of).collect();
@@ -319,6 +320,7 @@ impl Server {
         let shared = Arc::new(Shared {
             node,
             certificates,
+            outdated: Arc::clone(&renewal.outdated),
             clock,
             buffers: Buffers::new(budget).into(),
             strangers: Buffers::new(STRANGERS_BYTES).into(),
@@ -334,7 +336,7 @@ impl Server {
             runtimes.nodes.spawn(controller.run(Arc::clone(&shared)));
         }
         runtimes.nodes.spawn(peers::run(Arc::clone(&shared.node), Arc::clone(&shared.certificates), clock));
-        runtimes.nodes.spawn(Arc::clone(&shared.certificates).watch(Arc::clone(&shared.node), clock));
+        runtimes.nodes.spawn(Arc::clone(&renewal).run(clock));
         let http_address = http.as_ref().map(|(_, address)| *address);
         if let Some((socket, _)) = http {
             let shared = Arc::clone(&shared);
@@ -349,6 +351,7 @@ impl Server {
             shared,
             runtimes: Some(runtimes),
             threads,
+            renewal,
             disks,
             listeners,
             closed,
@@ -358,36 +361,59 @@ impl Server {
         })
     }
 
-    /// Waits until the node is up, then lets clients connect. If the server should stop before that, returns the
-    /// reason.
+    /// Waits until the node is up, then lets clients connect. A listener whose dynamic configs name stores that it
+    /// cannot use opens once it can, and this waits for it. If the server should stop before that, returns the reason.
     ///
     /// # Errors
     /// Another process has taken a port in the meantime, or signals cannot be registered.
     pub fn open(&mut self) -> Result<Option<End>, StartError> {
-        if !self.node().is_up() {
+        let (shared, renewal) = (Arc::clone(&self.shared), Arc::clone(&self.renewal));
+        let Shared { node, certificates, .. } = &*shared;
+        if !node.is_up() {
             tracing::info!("waiting until this node has joined the cluster");
-            let shared = Arc::clone(&self.shared);
-            let up = async {
-                let mut told_at = shared.clock.now().mono;
-                while !shared.node.is_up() {
-                    tokio::time::sleep(LOOKED_AT_EVERY).await;
-                    let now = shared.clock.now().mono;
-                    if now.since(told_at) >= STILL_WAITING {
-                        told_at = now;
-                        tracing::warn!("still waiting: {}", shared.node.still_missing());
-                    }
-                }
-            };
-            if let Some(end) = self.until(up)? {
+        }
+        if let Some(end) = self.wait_for(|_| node.is_up() && renewal.is_current(), || node.still_missing())? {
+            return Ok(Some(end));
+        }
+        let may_open = |listener: &Listener| !certificates.is_closed(listener.name());
+        while !self.closed.is_empty() {
+            let missing = || certificates.why_closed().unwrap_or_default();
+            if let Some(end) = self.wait_for(|closed| closed.iter().any(may_open), missing)? {
                 return Ok(Some(end));
             }
-        }
-        let clients = &self.runtimes.as_ref().expect("they are there until it is stopped").clients;
-        let _entered = clients.enter();
-        for listener in self.closed.drain(..) {
-            clients.spawn(listener.listen()?.run(Arc::clone(&self.shared)));
+            let clients = &self.runtimes.as_ref().expect("they are there until it is stopped").clients;
+            let _entered = clients.enter();
+            for listener in self.closed.extract_if(.., |listener| may_open(listener)) {
+                clients.spawn(listener.listen()?.run(Arc::clone(&shared)));
+            }
         }
         Ok(None)
+    }
+
+    /// Waits for a step of the start, and logs now and then what is `missing`. `is_done` gets the listeners that are
+    /// still closed. Returns the reason if the server should stop before that.
+    fn wait_for(
+        &mut self,
+        is_done: impl Fn(&[Listener]) -> bool,
+        missing: impl Fn() -> String,
+    ) -> Result<Option<End>, io::Error> {
+        if is_done(&self.closed) {
+            return Ok(None);
+        }
+        let (clock, closed) = (self.shared.clock, std::mem::take(&mut self.closed));
+        let end = self.until(async {
+            let mut told_at = clock.now().mono;
+            while !is_done(&closed) {
+                tokio::time::sleep(LOOKED_AT_EVERY).await;
+                let now = clock.now().mono;
+                if now.since(told_at) >= STILL_WAITING {
+                    told_at = now;
+                    tracing::warn!("still waiting: {}", missing());
+                }
+            }
+        });
+        self.closed = closed;
+        end
     }
 
     /// The node that this server runs.

@@ -22,6 +22,7 @@ use security::{
     },
 };
 
+use super::SecurityConfigs;
 use crate::{
     outbox::Destination,
     published::Published,
@@ -39,15 +40,11 @@ pub struct Counts {
     pub ended: u64,
 }
 
-/// Says why the listeners could not use the certificates that configs name.
-pub type Trial = Box<dyn Fn(BrokerLayers<'_>) -> Result<(), String> + Send + Sync>;
-
 /// What all logins of a node share.
 pub struct Logins {
     config: Arc<ServerConfig>,
-    published: Arc<Published>,
-    /// Tries certificates, which the driver can read.
-    trial: OnceLock<Trial>,
+    /// The configs of logins and of TLS.
+    pub configs: SecurityConfigs,
     /// Nonces are made from this secret and a count.
     secret: OnceLock<[u8; 32]>,
     count: AtomicU64,
@@ -64,11 +61,11 @@ impl fmt::Debug for Logins {
 }
 
 impl Logins {
-    pub(crate) fn new(config: Arc<ServerConfig>, published: Arc<Published>) -> Self {
+    /// `on_disk` has the configs and users that count until the node has read the metadata.
+    pub(crate) fn new(config: Arc<ServerConfig>, published: Arc<Published>, on_disk: Option<Image>) -> Self {
         Self {
+            configs: SecurityConfigs::new(Arc::clone(&config), published, on_disk),
             config,
-            published,
-            trial: OnceLock::new(),
             secret: OnceLock::new(),
             count: AtomicU64::new(0),
             counts: Mutex::default(),
@@ -82,16 +79,6 @@ impl Logins {
         _ = self.secret.set(secret);
     }
 
-    /// Sets how to try certificates.
-    pub fn set_trial(&self, trial: Trial) {
-        _ = self.trial.set(trial);
-    }
-
-    /// Whether the listeners could use the certificates that `layers` name.
-    pub(crate) fn try_certificates(&self, layers: BrokerLayers<'_>) -> Result<(), String> {
-        self.trial.get().map_or(Ok(()), |trial| trial(layers))
-    }
-
     /// A new text that nobody can predict.
     #[must_use]
     pub fn nonce(&self) -> String {
@@ -100,8 +87,7 @@ impl Logins {
     }
 
     fn read<R>(&self, f: impl FnOnce(server::Logins<'_>) -> R) -> R {
-        let image = self.published.image();
-        f(self.config.logins(self.published.layers(&image)))
+        f(self.config.logins(self.configs.current().layers()))
     }
 
     /// Whether clients have to log in to a listener.
@@ -126,7 +112,7 @@ impl Logins {
     }
 
     pub(super) fn accounts<'a>(&'a self, listener: &'a str) -> impl Accounts + 'a {
-        AccountsOf { logins: self, listener, image: self.published.image() }
+        AccountsOf { logins: self, listener, image: self.configs.image() }
     }
 
     /// Who this node is at another one; `None` if that wants no login.
@@ -220,7 +206,8 @@ struct AccountsOf<'a> {
 
 impl Accounts for AccountsOf<'_> {
     fn password(&self, user: &str) -> Option<String> {
-        let logins = self.logins.config.logins(self.logins.published.layers(&self.image));
+        let configs = self.logins.configs.current();
+        let logins = self.logins.config.logins(configs.layers());
         logins.module(self.listener, Mechanism::Plain).ok()?.option(&format!("user_{user}")).map(str::to_owned)
     }
 

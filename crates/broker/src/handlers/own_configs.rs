@@ -7,7 +7,7 @@
 
 use metadata::{
     authorizer::{Operation, Resource},
-    config::{BrokerLayers, ResourceType, cordoned_log_dirs},
+    config::{BrokerLayers, ResourceType, cordoned_log_dirs, providers::is_of_security, table},
     controller::Refuse,
     image::ConfigResource,
 };
@@ -91,10 +91,12 @@ pub(crate) fn refuse<Q: ChangesConfigs>(node: &Node, cx: &Context<'_>, request: 
     if cx.envelope.is_some() || !cx.sees(Operation::AlterConfigs, Resource::CLUSTER) {
         return None;
     }
-    let changes = request.of_brokers();
+    let mut changes = request.of_brokers();
     if cx.peer.is_controller {
-        let is_new = changes.iter().any(|change| change.name == CORDONED && adds_cordons(node, change));
-        return is_new.then(|| request.refuse(ErrorCode::INVALID_CONFIG, VIA_CONTROLLER));
+        if changes.iter().any(|change| change.name == CORDONED && adds_cordons(node, change)) {
+            return Some(request.refuse(ErrorCode::INVALID_CONFIG, VIA_CONTROLLER));
+        }
+        changes.retain(|change| change.name != CORDONED);
     }
     let id = node.broker_id.0.to_string();
     let message = try_own(node, changes.into_iter().filter(|change| change.broker == id)).err()?;
@@ -106,9 +108,11 @@ fn try_own(node: &Node, changes: impl Iterator<Item = Change>) -> Result<(), Str
     let image = node.published.image();
     let layers = node.published.layers(&image);
     let mut own = layers.per_broker.clone();
-    let (mut has_certificates, mut has_cordons) = (false, false);
+    let (mut of_security, mut has_cordons) = (Vec::new(), false);
     for Change { name, value, is_appended, .. } in changes {
-        has_certificates |= name.contains(".ssl.");
+        if table::find_broker(&name).is_some_and(is_of_security) {
+            of_security.push(name.clone());
+        }
         has_cordons |= name == CORDONED;
         let old = own.remove(&name).filter(|old| is_appended && !old.is_empty());
         if let Some(value) = value {
@@ -116,8 +120,8 @@ fn try_own(node: &Node, changes: impl Iterator<Item = Change>) -> Result<(), Str
         }
     }
     let layers = BrokerLayers { per_broker: &own, ..layers };
-    if has_certificates {
-        node.logins.try_certificates(layers)?;
+    if !of_security.is_empty() {
+        node.logins.configs.try_new(layers, &of_security)?;
     }
     if has_cordons {
         cordoned_log_dirs(layers).map_err(|error| error.to_string())?;

@@ -12,7 +12,7 @@ use std::{
 
 use metadata::{
     Delta, Image, MetadataRecord,
-    config::ServerConfig,
+    config::{ResourceType, ServerConfig},
     image::{Loader, ReplayError},
     topic_name::CLUSTER_METADATA,
 };
@@ -405,6 +405,28 @@ impl Quorum {
         // The next call reads the open transaction again from its beginning.
         mark.end = loader.transaction_began_at().unwrap_or(mark.end);
         Ok(Some(Committed { mark, image: loader.image().clone(), delta }))
+    }
+
+    /// The image of a snapshot that ends at `from`, with the configs of brokers and the users in the log behind it,
+    /// whether they are committed or not.
+    ///
+    /// # Errors
+    /// The log cannot be read.
+    pub(crate) fn with_logged_access(&self, mut image: Image, from: Offset) -> Result<Image, LoadError> {
+        let mut replay = |_, record: MetadataRecord| match &record {
+            MetadataRecord::Config(config) if config.resource_type != ResourceType::Broker.code() => Ok(()),
+            MetadataRecord::Config(_)
+            | MetadataRecord::UserScramCredential(_)
+            | MetadataRecord::RemoveUserScramCredential(_) => image.replay(record, &mut Delta::default()),
+            _ => Ok(()),
+        };
+        let status = self.status();
+        self.replay(status.log_start.max(from), status.log_end, |batch| {
+            // An invalid record stops the node only once it is committed.
+            _ = replay_batch(&mut replay, batch, from);
+            Ok(())
+        })?;
+        Ok(image)
     }
 
     /// Calls `each` with the batches of the log from one offset to another.

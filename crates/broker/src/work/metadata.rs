@@ -112,6 +112,7 @@ impl Node {
                 || delta.configs_changed.iter().any(|changed| changed.kind == ResourceType::Broker)
             {
                 self.cordon_dirs(now);
+                self.logins.configs.changed();
             }
             // Also while the node starts: it may have stopped before it had deleted their copies.
             let deleted = delta.topics_deleted.keys().chain(&delta.topics_passed);

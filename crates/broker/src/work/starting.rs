@@ -85,6 +85,7 @@ impl Node {
             let incarnation = self.broker.membership.incarnation();
             self.replicas.dirs.begin(registered.map(|last| &**last), &used, incarnation)?;
             self.cordon_dirs(now);
+            self.logins.configs.caught_up();
             self.start.has_begun.store(true, Ordering::Release);
             return Ok(());
         }

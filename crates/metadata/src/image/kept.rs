@@ -80,6 +80,12 @@ impl KeptImage {
         }
     }
 
+    /// Whether both have the same users of SCRAM, with the same passwords.
+    #[must_use]
+    pub fn has_same_users(&self, other: &Self) -> bool {
+        self.scram == other.scram
+    }
+
     pub(super) fn replay_scram(&mut self, record: UserScramCredentialRecord<'static>) {
         self.scram.insert((record.mechanism, record.name.clone()), record);
     }

@@ -3,27 +3,29 @@
 //! They are read at the start, and again when a store or its configs change. New certificates only count if a handshake
 //! with them works. Otherwise the old ones stay, and the log says why.
 //!
+//! A node that starts has no old ones: the operator has replaced those of its file, perhaps to lock somebody out. If it
+//! cannot use the stores of its dynamic configs, that listener is *closed* until it can. The node runs on, so that the
+//! configs can be corrected.
+//!
 //! Source: Kafka `SslFactory`, `DynamicBrokerConfig`.
 
-use std::{
-    fmt,
-    path::Path,
-    sync::Arc,
-    time::{Duration, SystemTime},
-};
+use std::{fmt, path::Path, sync::Arc, time::SystemTime};
 
-use broker::{node::Node, outbox::Destination};
+use broker::outbox::Destination;
 pub(crate) use metadata::config::server::HTTP;
-use metadata::config::{BrokerLayers, ServerConfig};
+use metadata::config::{
+    BrokerLayers, ServerConfig,
+    providers::is_of_tls,
+    resolved::{Resolved, Unresolved, is_for},
+    table::{self, LISTENER_PREFIX},
+};
 use parking_lot::Mutex;
 use protocol::{sorted::SortedMap, types::Timestamp};
 use security::ssl::{KeyStore, SslConfig, SslConfigError, TrustStore};
-use tls::{Acceptor, Connector, TlsError, rustls};
-
-use crate::runtime::Clock;
-
-/// How often to look whether a store has changed.
-const LOOKED_AT_EVERY: Duration = Duration::from_secs(5);
+use tls::{
+    Acceptor, Connector, TlsError,
+    rustls::{self, server::ResolvesServerCertUsingSni},
+};
 
 /// How many days before a certificate expires the log warns.
 const WARN_DAYS: [i64; 3] = [30, 7, 1];
@@ -44,6 +46,10 @@ pub struct CertificateError {
 pub enum Reason {
     /// The configs are.
     Config(SslConfigError),
+    /// A reference in them has no value.
+    Unresolved(Unresolved),
+    /// The HTTP listener does not use TLS, so this config would have no effect.
+    NoHttps(String),
     /// A store is, or what is in it.
     Tls(TlsError),
     /// Nodes that have the old stores, and those that have the new ones, would refuse each other.
@@ -65,6 +71,12 @@ impl fmt::Display for CertificateError {
         write!(f, "listener {listener} cannot use TLS: ")?;
         match reason {
             Reason::Config(error) => error.fmt(f),
+            Reason::Unresolved(error) => error.fmt(f),
+            Reason::NoHttps(config) => write!(
+                f,
+                "it has no key store of its own, so everybody gets the metrics in spite of {config}; remove that config, \
+                 or set {LISTENER_PREFIX}{HTTP}.ssl.keystore.location in the file"
+            ),
             Reason::Tls(error) => error.fmt(f),
             Reason::Apart(error) => {
                 write!(f, "between a node with the new stores and one with the old, {error}; ")?;
@@ -79,6 +91,29 @@ impl fmt::Display for CertificateError {
 
 impl std::error::Error for CertificateError {}
 
+impl Reason {
+    /// The same without paths and other values. With a reference in their place, a client could read a secret here.
+    fn without_values(mut self) -> Self {
+        const HIDDEN: &str = "${…}";
+        match &mut self {
+            Self::Config(SslConfigError::Value { value, .. }) => HIDDEN.clone_into(value),
+            Self::Tls(TlsError::Store { place, .. }) => HIDDEN.clone_into(place),
+            Self::Tls(TlsError::Unreadable { path, .. }) => *path = HIDDEN.into(),
+            _ => {}
+        }
+        self
+    }
+}
+
+/// What the stores of a listener replace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Renew {
+    /// Stores that the operator has replaced before this start. They must not stay.
+    Starting,
+    /// Stores that are in use. They stay unless the new ones may follow them.
+    Running,
+}
+
 /// When a file was last written, and its size; `None` if there is none.
 type Stamp = Option<(SystemTime, u64)>;
 
@@ -92,6 +127,8 @@ struct Kept {
     connector: Connector,
     /// Why newer stores cannot be used, as the log has said.
     refused: Option<String>,
+    /// Whether these stores must not be used either.
+    is_closed: bool,
 }
 
 /// The certificates of this node, by the names of the listeners.
@@ -101,7 +138,7 @@ pub struct Certificates {
 }
 
 impl Certificates {
-    /// Reads the certificates of all listeners that use TLS.
+    /// Reads the certificates that the file names, for all listeners that use TLS.
     ///
     /// # Errors
     /// A store cannot be used, or other nodes would not accept this node's certificate.
@@ -110,12 +147,13 @@ impl Certificates {
         let own = own.map(|listener| (listener.name.as_str(), listener.protocol.has_tls(), true));
         let controllers = (config.controller_listener_name.as_str(), config.controller_protocol.has_tls(), false);
         let layers = BrokerLayers::of_file(&config.file);
-        let store = ["ssl.keystore.location", "ssl.keystore.key"];
-        let http = (HTTP, store.iter().any(|name| layers.listener_text(HTTP, None, name).is_some()), true);
+        let http = (HTTP, config.has_https(), true);
+        check_https(config, config.file.keys())?;
         let mut of = SortedMap::new();
         for (name, _, is_own) in own.chain([controllers, http]).filter(|(_, has_tls, _)| *has_tls) {
             if !of.contains_key(name) {
-                let kept = Kept::read(config, layers, name, is_own);
+                let ssl = config.ssl(layers, name).map_err(Reason::Config);
+                let kept = ssl.and_then(|ssl| Kept::read(config, ssl, name, is_own));
                 let kept = kept.map_err(|reason| CertificateError { listener: name.to_owned(), reason })?;
                 of.insert(name.into(), Mutex::new(kept));
             }
@@ -123,104 +161,168 @@ impl Certificates {
         Ok(Self { of })
     }
 
-    /// What a listener of this node shows to clients; `None` if it does not use TLS.
+    /// Whether no listener uses TLS.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.of.is_empty()
+    }
+
+    /// What a listener of this node shows to clients; `None` if it does not use TLS. If it is closed, it has no
+    /// certificate, and every handshake fails.
     #[must_use]
     pub fn of(&self, listener: &str) -> Option<Arc<rustls::ServerConfig>> {
-        self.of.get(listener)?.lock().acceptor.as_ref().map(|acceptor| Arc::clone(&acceptor.config))
+        let kept = self.of.get(listener)?.lock();
+        let mut config = Arc::clone(&kept.acceptor.as_ref()?.config);
+        if kept.is_closed {
+            Arc::make_mut(&mut config).cert_resolver = Arc::new(ResolvesServerCertUsingSni::new());
+        }
+        Some(config)
     }
 
     /// How to connect to another node; `None` if its listener does not use TLS.
-    #[must_use]
-    pub fn to(&self, destination: Destination, config: &ServerConfig) -> Option<Connector> {
+    ///
+    /// # Errors
+    /// Why that listener is closed.
+    pub fn to(&self, destination: Destination, config: &ServerConfig) -> Result<Option<Connector>, String> {
         let listener = match destination {
             Destination::Broker { .. } => &config.inter_broker_listener_name,
             _ => &config.controller_listener_name,
         };
-        Some(self.of.get(listener.as_str())?.lock().connector.clone())
+        let Some(kept) = self.of.get(listener.as_str()).map(Mutex::lock) else { return Ok(None) };
+        kept.why_closed().map_or_else(|| Ok(Some(kept.connector.clone())), Err)
+    }
+
+    /// Whether a listener has no stores that it may use.
+    #[must_use]
+    pub fn is_closed(&self, listener: &str) -> bool {
+        self.of.get(listener).is_some_and(|kept| kept.lock().is_closed)
+    }
+
+    /// Why a listener is closed, if one is.
+    #[must_use]
+    pub fn why_closed(&self) -> Option<String> {
+        self.of.values().find_map(|kept| kept.lock().why_closed())
+    }
+
+    /// The same for those who have not logged in, without the reason.
+    #[must_use]
+    pub fn closed_listeners(&self) -> Option<String> {
+        let closed = self.of.keys().find(|listener| self.is_closed(listener))?;
+        Some(format!("listener {closed} cannot use TLS; the log says why"))
     }
 
     /// How many milliseconds the certificate of each listener is still valid.
     #[must_use]
     pub fn left_ms(&self, now: Timestamp) -> Vec<(&str, i64)> {
-        let expiry = |kept: &Mutex<Kept>| kept.lock().acceptor.as_ref().map(|acceptor| acceptor.certificate.expires_ms);
+        let expiry = |kept: &Mutex<Kept>| {
+            let kept = kept.lock();
+            kept.acceptor.as_ref().filter(|_| !kept.is_closed).map(|acceptor| acceptor.certificate.expires_ms)
+        };
         self.of.iter().filter_map(|(name, kept)| Some((&**name, expiry(kept)? - now.0))).collect()
     }
 
-    /// Reads stores again that have changed, and warns before certificates expire, until the future is dropped.
-    pub async fn watch(self: Arc<Self>, node: Arc<Node>, clock: Clock) {
-        if self.of.is_empty() {
-            return;
-        }
-        let mut warned = SortedMap::new();
-        loop {
-            for (name, left) in self.left_ms(clock.now().wall) {
-                let due = WARN_DAYS.into_iter().filter(|days| left < days * DAY_MS).min();
-                if due.is_some() && warned.insert(name.to_owned(), due) != Some(due) {
-                    tracing::warn!(listener = name, days = left.div_euclid(DAY_MS), "a certificate expires soon");
-                }
-            }
-            tokio::time::sleep(LOOKED_AT_EVERY).await;
-            let (this, node) = (Arc::clone(&self), Arc::clone(&node));
-            // Files may be on a slow disk.
-            let renewed = tokio::task::spawn_blocking(move || {
-                let image = node.published.image();
-                this.renew(&node.config, node.published.layers(&image));
-            });
-            if renewed.await.is_err() {
-                return;
+    /// Warns before certificates expire. `warned` has the last warning for each listener.
+    pub fn warn_of_expiry(&self, now: Timestamp, warned: &mut SortedMap<String, Option<i64>>) {
+        for (name, left) in self.left_ms(now) {
+            let due = WARN_DAYS.into_iter().filter(|days| left < days * DAY_MS).min();
+            if due.is_some() && warned.insert(name.to_owned(), due) != Some(due) {
+                tracing::warn!(listener = name, days = left.div_euclid(DAY_MS), "a certificate expires soon");
             }
         }
     }
 
-    /// Checks whether the certificates that `layers` name could replace those in use.
+    /// Checks whether the certificates that `configs` name could replace those in use, for the listeners that the
+    /// configs in `changed` are for.
     ///
     /// # Errors
     /// The first that could not.
-    pub fn try_new(&self, node: &ServerConfig, layers: BrokerLayers<'_>) -> Result<(), CertificateError> {
-        for (name, kept) in &self.of {
+    pub fn try_new(&self, node: &ServerConfig, configs: &Resolved, changed: &[String]) -> Result<(), CertificateError> {
+        let changed = || changed.iter().filter(|name| table::find_broker(name).is_some_and(is_of_tls));
+        check_https(node, changed().filter(|name| configs.written().per_broker.contains_key(*name)))?;
+        for (name, kept) in self.of.iter().filter(|(listener, _)| changed().any(|name| is_for(name, listener))) {
             let old = kept.lock().clone();
             // What is in use need not be tried again. Its files may even be broken by now.
-            if node.ssl(layers, name).is_ok_and(|config| config == old.config) {
-                continue;
+            if !ssl(node, configs, name).is_ok_and(|config| config == old.config) {
+                old.next(node, configs, name, Renew::Running)?;
             }
-            let new =
-                Kept::read(node, layers, name, old.acceptor.is_some()).and_then(|new| new.after(&old, node, name));
-            new.map_err(|reason| CertificateError { listener: name.to_string(), reason })?;
         }
         Ok(())
     }
 
-    /// Replaces the certificates whose files or configs have changed. What cannot be used is tried again each time: its
-    /// owner may change, or the day may come from which it is valid.
-    fn renew(&self, node: &ServerConfig, layers: BrokerLayers<'_>) {
+    /// Replaces the certificates whose files or configs have changed, of the listeners for which `how` has an answer.
+    /// What cannot be used is tried again each time: its owner may change, or the day may come from which it is valid.
+    pub fn renew(&self, node: &ServerConfig, configs: &Resolved, how: impl Fn(&str) -> Option<Renew>) {
         for (name, kept) in &self.of {
+            let Some(how) = how(name) else { continue };
             let old = kept.lock().clone();
             let is_same = |current: SslConfig| current == old.config && stamps_of(&current) == old.stamps;
-            if node.ssl(layers, name).is_ok_and(is_same) {
-                kept.lock().refused = None;
+            if ssl(node, configs, name).is_ok_and(is_same) {
+                *kept.lock() = Kept { refused: None, is_closed: false, ..old };
                 continue;
             }
-            let is_own = old.acceptor.is_some();
-            match Kept::read(node, layers, name, is_own).and_then(|new| new.after(&old, node, name)) {
+            match old.next(node, configs, name, how) {
                 Ok(new) => {
                     *kept.lock() = new;
                     tracing::info!(listener = &**name, "new certificates are in use");
                 }
-                Err(reason) => {
-                    let error = CertificateError { listener: name.to_string(), reason }.to_string();
-                    if old.refused.as_ref() != Some(&error) {
-                        tracing::error!(error, "the old certificates stay in use");
-                        kept.lock().refused = Some(error);
+                Err(error) => {
+                    let (error, is_closed) = (error.to_string(), old.is_closed || how == Renew::Starting);
+                    match is_closed {
+                        _ if old.refused.as_ref() == Some(&error) && is_closed == old.is_closed => {}
+                        true => tracing::error!(error, "a listener stays closed until its dynamic configs can be used"),
+                        false => tracing::error!(error, "the old certificates stay in use"),
                     }
+                    *kept.lock() = Kept { refused: Some(error), is_closed, ..old };
                 }
             }
         }
     }
 }
 
+/// Refuses configs of TLS for an HTTP listener without TLS.
+fn check_https<'a>(node: &ServerConfig, mut names: impl Iterator<Item = &'a String>) -> Result<(), CertificateError> {
+    let mut listeners = node.listeners.iter().chain(&node.controller_listeners);
+    // A listener for Kafka's protocol may have the same name.
+    if node.http_listener.is_none() || node.has_https() || listeners.any(|own| own.name.eq_ignore_ascii_case(HTTP)) {
+        return Ok(());
+    }
+    let is_own = |name: &&String| name.starts_with(LISTENER_PREFIX) && is_for(name, HTTP) && name.contains(".ssl.");
+    match names.find(is_own) {
+        Some(name) => Err(CertificateError { listener: HTTP.to_owned(), reason: Reason::NoHttps(name.clone()) }),
+        None => Ok(()),
+    }
+}
+
+/// The configs of a listener.
+fn ssl(node: &ServerConfig, configs: &Resolved, listener: &str) -> Result<SslConfig, Reason> {
+    match configs.missing_for_tls(listener) {
+        Some(missing) => Err(Reason::Unresolved(missing.clone())),
+        None => node.ssl(configs.layers(), listener).map_err(Reason::Config),
+    }
+}
+
 impl Kept {
-    fn read(config: &ServerConfig, layers: BrokerLayers<'_>, listener: &str, is_own: bool) -> Result<Self, Reason> {
-        let ssl = config.ssl(layers, listener).map_err(Reason::Config)?;
+    /// Reads the stores that `configs` name, to replace these.
+    fn next(
+        &self,
+        node: &ServerConfig,
+        configs: &Resolved,
+        listener: &str,
+        how: Renew,
+    ) -> Result<Self, CertificateError> {
+        let new = ssl(node, configs, listener).and_then(|ssl| Self::read(node, ssl, listener, self.acceptor.is_some()));
+        let is_in_use = how == Renew::Running && !self.is_closed;
+        new.and_then(|new| if is_in_use { new.after(self, node, listener) } else { Ok(new) }).map_err(|reason| {
+            let reason = if configs.has_hidden_values(listener) { reason.without_values() } else { reason };
+            CertificateError { listener: listener.to_owned(), reason }
+        })
+    }
+
+    fn why_closed(&self) -> Option<String> {
+        self.is_closed.then(|| self.refused.clone().unwrap_or_default())
+    }
+
+    fn read(config: &ServerConfig, ssl: SslConfig, listener: &str, is_own: bool) -> Result<Self, Reason> {
         // Before the stores, so that a later change is noticed.
         let stamps = stamps_of(&ssl);
         let acceptor = match is_own {
@@ -228,7 +330,7 @@ impl Kept {
             false => None,
         };
         let connector = tls::client(&ssl).map_err(Reason::Tls)?;
-        let kept = Self { config: ssl, stamps, acceptor, connector, refused: None };
+        let kept = Self { config: ssl, stamps, acceptor, connector, refused: None, is_closed: false };
         if is_for_nodes(config, listener) {
             kept.admits(&kept).map_err(Reason::Tls)?;
         }
@@ -290,7 +392,7 @@ fn stamps_of(config: &SslConfig) -> [Stamp; 2] {
 
 #[cfg(test)]
 mod tests {
-    use std::fs::File;
+    use std::{fs::File, time::Duration};
 
     use metadata::config::properties::Properties;
 
@@ -355,7 +457,9 @@ mod tests {
         /// Whether a look at the stores changes the certificate.
         fn is_renewed(&self, certificates: &Certificates) -> bool {
             let before = certificates.of("SSL").unwrap();
-            certificates.renew(&self.config, BrokerLayers::of_file(&self.config.file));
+            let file = BrokerLayers::of_file(&self.config.file);
+            let configs = Resolved::new(&self.config, file, None, &|text| Ok(text.to_owned()));
+            certificates.renew(&self.config, &configs, |_| Some(Renew::Running));
             !Arc::ptr_eq(&before, &certificates.of("SSL").unwrap())
         }
     }

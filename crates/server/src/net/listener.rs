@@ -183,7 +183,12 @@ pub(crate) fn is_for_nodes(config: &ServerConfig, listener: &str) -> bool {
 }
 
 async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, place: Place, seat: Seat) {
-    connection::serve(stream, peer, shared, seat).await;
+    let (outdated, is_controller) = (shared.outdated.notified(), peer.is_controller);
+    tokio::select! {
+        biased;
+        () = outdated, if is_controller => {}
+        () = connection::serve(stream, peer, Arc::clone(&shared), seat) => {}
+    }
     drop(place);
 }
 

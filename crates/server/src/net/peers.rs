@@ -192,13 +192,14 @@ impl Link {
         let Some((host, port)) = self.node.address_of(self.destination) else {
             return Err(io::Error::new(io::ErrorKind::NotFound, "its address is not known").into());
         };
+        let connector = self.certificates.to(self.destination, &self.node.config);
+        let connector = connector.map_err(|reason| Unconnected(NoResponse::NotLoggedIn, io::Error::other(reason)))?;
         let connected = timeout(CONNECT, async {
             let addresses = self.names.addresses(&host, port).await;
             let addresses = addresses.map_err(|error| Unconnected(NoResponse::Unresolved, error))?;
             let stream = TcpStream::connect(&*addresses).await?;
             stream.set_nodelay(true)?;
             let noted = Noted::new(&self.node, stream.local_addr()?);
-            let connector = self.certificates.to(self.destination, &self.node.config);
             let mut stream = Stream::begin(stream, connector.as_ref(), &host).await.map_err(|error| {
                 tracing::warn!(to = %self.destination, %host, "this node cannot use TLS with another one: {error}");
                 Unconnected(NoResponse::NotLoggedIn, error)

@@ -20,3 +20,4 @@ mod metrics;
 mod open_files;
 mod peers;
 mod processes;
+mod reloading;

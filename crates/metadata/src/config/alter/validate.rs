@@ -3,6 +3,8 @@
 use super::{AlterError, Altered, Standing, VALUE_BYTES_MAX, groups, tiers};
 use crate::config::def::{ConfigDef, Mode, ResourceType, Status};
 use crate::config::layers::{BrokerLayers, Overrides};
+use crate::config::providers::{PROVIDERS, has_reference, is_of_security};
+use crate::config::resolved::ONLY_SECURITY;
 use crate::config::server;
 use crate::config::table::{self, LISTENER_PREFIX};
 use crate::config::value::{self, Value};
@@ -117,8 +119,7 @@ fn is_client_pattern(pattern: &str) -> bool {
 /// A config that Milena does not support can only be set to its default, however that is written.
 fn supported(def: &ConfigDef, name: &str, text: &str) -> Result<(), AlterError> {
     let default = def.default.and_then(|default| value::parse(def, default).ok());
-    // References in the file are filled in at the start.
-    let is_fine = matches!(def.status, Status::Works | Status::NotNeeded) && def.name != "config.providers";
+    let is_fine = matches!(def.status, Status::Works | Status::NotNeeded);
     if is_fine || default.is_some() && value::parse(def, text).ok() == default {
         return Ok(());
     }
@@ -128,6 +129,12 @@ fn supported(def: &ConfigDef, name: &str, text: &str) -> Result<(), AlterError> 
 /// Checks a config of one broker, or of all brokers if `is_default`.
 fn broker_config(name: &str, text: &str, is_default: bool, standing: Standing<'_>) -> Result<(), AlterError> {
     let owned = || name.to_owned();
+    // With a provider of its own, a client could make the node read any file.
+    if name.starts_with(PROVIDERS) && !text.trim().is_empty() {
+        return Err(AlterError::BrokerRule {
+            reason: format!("{name}: only the file of a node can have config providers"),
+        });
+    }
     let Some(def) = table::find_broker(name) else {
         // We know all of our own configs. Only a plugin can have others.
         return match name.starts_with("milena.") {
@@ -148,7 +155,11 @@ fn broker_config(name: &str, text: &str, is_default: bool, standing: Standing<'_
         return Err(AlterError::PerBroker { name: owned() });
     }
     threads(def, &value, standing.broker)?;
-    if def.name == "sasl.jaas.config" {
+    if has_reference(text) && !is_of_security(def) {
+        return Err(AlterError::BrokerRule { reason: format!("{name}: {ONLY_SECURITY}") });
+    }
+    // Only the node itself knows what references name.
+    if def.name == "sasl.jaas.config" && !has_reference(text) {
         let reason = |error| AlterError::BrokerRule { reason: format!("{name}: {error}") };
         security::jaas::Module::parse(text).map_err(reason)?;
     }

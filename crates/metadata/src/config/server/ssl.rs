@@ -11,6 +11,20 @@ use crate::config::layers::BrokerLayers;
 pub const HTTP: &str = "http";
 
 impl ServerConfig {
+    /// Whether this node uses TLS or logins before it has read the metadata: with controllers, or for HTTP.
+    #[must_use]
+    pub fn needs_security_at_start(&self) -> bool {
+        let mut protocols = self.controller_listeners.iter().map(|own| own.protocol).chain([self.controller_protocol]);
+        self.has_https() || protocols.any(|protocol| protocol.has_tls() || protocol.has_logins())
+    }
+
+    /// Whether the HTTP listener uses TLS: the file gives it a key store of its own.
+    #[must_use]
+    pub fn has_https(&self) -> bool {
+        let file = BrokerLayers::of_file(&self.file);
+        ["ssl.keystore.location", "ssl.keystore.key"].iter().any(|name| file.listener_text(HTTP, None, name).is_some())
+    }
+
     /// The `ssl.*` configs of a listener. This node also uses them to connect to listeners of that name elsewhere.
     /// `layers` has the configs that were set while the node runs.
     ///

@@ -1,0 +1,430 @@
+//! Stores and JAAS lines that were replaced while a node ran: they stay replaced, and references in them are resolved.
+
+use std::{
+    io::{ErrorKind, Read, Write},
+    net::{SocketAddr, TcpStream},
+    sync::{
+        Arc,
+        atomic::{AtomicU8, Ordering},
+    },
+};
+
+use broker::{
+    format::{self, Format, Voters},
+    notify::Notify,
+};
+use metadata::config::{ResourceType, ServerConfig, properties::Properties};
+use milena_server::{providers, runtime::Server};
+use protocol::{
+    ErrorCode,
+    api::{FRAME_SIZE_LEN, request_frame},
+    messages::{
+        api_versions::ApiVersionsRequest,
+        describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
+        incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest},
+    },
+};
+use security::{
+    Credentials, Mechanism,
+    login::{Login, Next},
+    ssl::SslConfig,
+};
+use storage::disk::OsDisk;
+use tempfile::TempDir;
+use tls::rustls::{ClientConnection, StreamOwned};
+
+use crate::{
+    requests::{CLUSTER, START, new_id},
+    server::{Client, PATIENCE},
+};
+
+/// The ports of the listeners. `ADMIN` has neither TLS nor logins.
+const ADMIN: u16 = 9091;
+const CLIENTS: u16 = 9092;
+const CONTROLLER: u16 = 9093;
+const HTTP: u16 = 9094;
+
+const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+
+/// The files of some nodes. `DIR` stands for their folder in all configs.
+///
+/// There are two CAs, `old` and `new`. `old.ca` trusts the first, `old.pem` is certified by it, and `both.ca` trusts
+/// both. The nodes begin with the first. Providers may read the folder `secrets`.
+struct Cluster {
+    dir: TempDir,
+    /// The addresses of the nodes, without their ids. A node must find its ports free when it starts again.
+    network: String,
+    size: i32,
+    /// The last lines of each node's file.
+    more: String,
+}
+
+impl Cluster {
+    fn new(size: i32, clients: &str, controller: &str, more: &str) -> Self {
+        static CLUSTERS: AtomicU8 = AtomicU8::new(0);
+        let run = std::process::id();
+        let network = format!("127.{}.{}", 128 + CLUSTERS.fetch_add(1, Ordering::Relaxed), run % 256);
+        let protocols = format!("ADMIN:PLAINTEXT,CLIENTS:{clients},CONTROLLER:{controller}");
+        let more = format!("listener.security.protocol.map={protocols}\n{more}");
+        let cluster = Self { dir: TempDir::new().unwrap(), network, size, more };
+        std::fs::create_dir(cluster.dir.path().join("secrets")).unwrap();
+        let both = ["old", "new"].map(|name| {
+            let mut params = rcgen::CertificateParams::default();
+            params.distinguished_name.push(rcgen::DnType::CommonName, name);
+            params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+            let (of_ca, key) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
+            let ca = params.self_signed(&of_ca).unwrap().pem();
+            let own = rcgen::CertificateParams::default().signed_by(&key, &rcgen::Issuer::new(params, of_ca)).unwrap();
+            cluster.write(&format!("{name}.pem"), &(key.serialize_pem() + &own.pem()));
+            cluster.write(&format!("{name}.ca"), &ca);
+            ca
+        });
+        cluster.write("both.ca", &both.concat());
+        cluster
+    }
+
+    fn in_dir(&self, text: &str) -> String {
+        text.replace("DIR", &self.dir.path().display().to_string())
+    }
+
+    /// Replaces a file at once, so that no node sees half of it.
+    fn write(&self, file: &str, text: &str) {
+        let next = self.dir.path().join("next");
+        std::fs::write(&next, text).unwrap();
+        std::fs::rename(next, self.dir.path().join(file)).unwrap();
+    }
+
+    fn read(&self, file: &str) -> String {
+        std::fs::read_to_string(self.dir.path().join(file)).unwrap()
+    }
+
+    fn address(&self, id: i32, port: u16) -> SocketAddr {
+        format!("{}.{id}:{port}", self.network).parse().unwrap()
+    }
+
+    fn config(&self, id: i32) -> ServerConfig {
+        let [admin, clients, controller, http] = [ADMIN, CLIENTS, CONTROLLER, HTTP].map(|port| self.address(id, port));
+        let voters = (1..=self.size).map(|id| format!("{id}@{}", self.address(id, CONTROLLER))).collect::<Vec<_>>();
+        let package = "org.apache.kafka.common.config.provider";
+        let text = format!(
+            "process.roles=broker,controller\nnode.id={id}\nlog.dirs=DIR/{id}\ncontroller.quorum.voters={}\n\
+             listeners=ADMIN://{admin},CLIENTS://{clients},CONTROLLER://{controller}\nmilena.http.listener={http}\n\
+             controller.listener.names=CONTROLLER\ninter.broker.listener.name=ADMIN\n\
+             ssl.keystore.type=PEM\nssl.keystore.location=DIR/old.pem\nssl.endpoint.identification.algorithm=\n\
+             ssl.truststore.type=PEM\nssl.truststore.location=DIR/old.ca\nssl.client.auth=required\n\
+             sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.controller.protocol=PLAIN\n\
+             config.providers=file,dir\nconfig.providers.file.class={package}.FileConfigProvider\n\
+             config.providers.file.param.allowed.paths=DIR/secrets\n\
+             config.providers.dir.class={package}.DirectoryConfigProvider\n{}",
+            voters.join(","),
+            self.more
+        );
+        let mut file = Properties::parse(&self.in_dir(&text)).unwrap();
+        let references = providers::resolve_for_node(&mut file).unwrap();
+        ServerConfig { references, ..ServerConfig::from_properties(&file).0.unwrap() }
+    }
+
+    /// Starts a node. Only its controller's listener is open then.
+    fn start(&self, id: i32) -> Server {
+        let config = self.config(id);
+        let format = Format { cluster_id: CLUSTER, voters: Voters::Elsewhere, records: format::default_records() };
+        if !self.dir.path().join(id.to_string()).exists() {
+            format::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).unwrap();
+        }
+        Server::start(config).unwrap()
+    }
+
+    fn run<const N: usize>(&self, ids: [i32; N]) -> [Server; N] {
+        ids.map(|id| self.start(id)).map(open)
+    }
+
+    /// Sets a config of the broker `id` at the broker `via`.
+    fn set(&self, via: i32, id: i32, name: &str, value: &str) -> Result<(), String> {
+        let config = AlterableConfig {
+            name: name.to_owned().into(),
+            config_operation: 0,
+            value: Some(self.in_dir(value).into()),
+        };
+        let resource = AlterConfigsResource {
+            resource_type: ResourceType::Broker.code(),
+            resource_name: id.to_string().into(),
+            configs: vec![config],
+        };
+        let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+        let answer = Client::to(self.address(via, ADMIN)).ask(1, &request).responses.remove(0);
+        match answer.error_code {
+            ErrorCode::NONE => Ok(()),
+            _ => Err(answer.error_message.unwrap_or_default().to_text().into_owned()),
+        }
+    }
+
+    /// Whether a client with a certificate of one CA, that trusts some CAs, gets an answer.
+    fn admits(&self, id: i32, port: u16, certified_by: &str, trusts: &str) -> bool {
+        let (own, trusted) =
+            (self.in_dir(&format!("DIR/{certified_by}.pem")), self.in_dir(&format!("DIR/{trusts}.ca")));
+        let config = SslConfig::read(|name| match name {
+            "ssl.keystore.type" | "ssl.truststore.type" => Some("PEM"),
+            "ssl.keystore.location" => Some(own.as_str()),
+            "ssl.truststore.location" => Some(trusted.as_str()),
+            "ssl.endpoint.identification.algorithm" => Some(""),
+            _ => None,
+        });
+        let connector = tls::client(&config.unwrap()).unwrap();
+        let connection = ClientConnection::new(Arc::clone(&connector.config), connector.server_name("node")).unwrap();
+        let socket = TcpStream::connect(self.address(id, port)).unwrap();
+        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        let request = match port {
+            HTTP => b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n".to_vec(),
+            _ => request_frame(&ApiVersionsRequest::default(), 0, 1, None).unwrap(),
+        };
+        let mut stream = StreamOwned::new(connection, socket);
+        stream.write_all(&request).and_then(|()| stream.read_exact(&mut [0; 4])).is_ok()
+    }
+
+    /// The connection of a user who could log in.
+    fn log_in(&self, id: i32, port: u16, user: &str, password: &str) -> Option<Client> {
+        let credentials = Credentials::new(Mechanism::Plain, user.to_owned(), self.in_dir(password).into());
+        let (mut login, mut frame) = Login::begin(&credentials, String::new(), 2);
+        let mut client = Client::to(self.address(id, port));
+        loop {
+            client.send(&frame);
+            match login.receive(&client.receive()?[FRAME_SIZE_LEN..]).ok()? {
+                Next::Send(next) => frame = next,
+                Next::Done { .. } => return Some(client),
+            }
+        }
+    }
+}
+
+fn open(mut server: Server) -> Server {
+    until("the node is up", || server.node().is_up());
+    assert_eq!(server.open().unwrap(), None);
+    server
+}
+
+fn stop<const N: usize>(servers: [Server; N]) {
+    std::thread::scope(|scope| {
+        for server in servers {
+            scope.spawn(|| server.stop().unwrap());
+        }
+    });
+}
+
+#[track_caller]
+fn until(what: &str, mut is_true: impl FnMut() -> bool) {
+    let is_soon_true = (0..600).any(|_| {
+        is_true() || {
+            Notify::default().pause(PATIENCE / 600);
+            false
+        }
+    });
+    assert!(is_soon_true, "{what}");
+}
+
+#[test]
+fn a_ca_that_was_removed_is_not_trusted_after_a_restart() {
+    let own = "listener.name.http.ssl.keystore.location=DIR/old.pem\nlistener.name.http.ssl.client.auth=required";
+    let cluster = Cluster::new(1, "SSL", "PLAINTEXT", own);
+    let servers = cluster.run([1]);
+    for listener in ["clients", "http"] {
+        cluster.set(1, 1, &format!("listener.name.{listener}.ssl.truststore.location"), "DIR/new.ca").unwrap();
+        cluster.set(1, 1, &format!("listener.name.{listener}.ssl.keystore.location"), "DIR/new.pem").unwrap();
+    }
+    stop(servers);
+    let servers = cluster.run([1]);
+    for port in [CLIENTS, HTTP] {
+        assert!(!cluster.admits(1, port, "old", "both"), "{port}");
+        assert!(cluster.admits(1, port, "new", "new"), "{port}");
+    }
+    stop(servers);
+}
+
+#[test]
+fn a_finished_change_of_the_ca_between_nodes_survives_a_restart() {
+    let cluster = Cluster::new(3, "SSL", "SSL", "inter.broker.listener.name=CLIENTS");
+    let servers = cluster.run([1, 2, 3]);
+    for (store, file, certified_by, trusts, is_admitted) in [
+        ("truststore", "DIR/both.ca", "new", "old", true),
+        ("keystore", "DIR/new.pem", "new", "new", true),
+        ("truststore", "DIR/new.ca", "old", "new", false),
+    ] {
+        let all = [1, 2, 3].map(|id| [(id, "clients", CLIENTS), (id, "controller", CONTROLLER)]).concat();
+        for (id, listener, _) in &all {
+            cluster.set(*id, *id, &format!("listener.name.{listener}.ssl.{store}.location"), file).unwrap();
+        }
+        for (id, _, port) in all {
+            until(file, || cluster.admits(id, port, certified_by, trusts) == is_admitted);
+        }
+    }
+    stop(servers);
+
+    let first = cluster.start(1);
+    assert!(!cluster.admits(1, CONTROLLER, "old", "both"), "without a quorum, its own disk tells it");
+    assert!(cluster.admits(1, CONTROLLER, "new", "new"));
+    let servers = [first, cluster.start(2), cluster.start(3)].map(open);
+    for id in [1, 2, 3] {
+        assert!(cluster.admits(id, CLIENTS, "new", "new") && !cluster.admits(id, CLIENTS, "old", "both"));
+    }
+    stop(servers);
+}
+
+#[test]
+fn a_controller_closes_what_it_admitted_before_it_knew_of_a_change() {
+    let name = "listener.name.controller.plain.sasl.jaas.config";
+    let line = |users: &str| format!("{PLAIN} username=\"node\" password=\"n\" user_node=\"n\" {users};");
+    let cluster = Cluster::new(3, "PLAINTEXT", "SASL_PLAINTEXT", &format!("{name}={}", line("user_ann=\"a\"")));
+    let [first, second, third] = cluster.run([1, 2, 3]);
+    cluster.set(3, 3, name, &line("user_bob=\"b\"")).unwrap();
+    until("it knows", || cluster.log_in(3, CONTROLLER, "bob", "b").is_some());
+    stop([third]);
+    until("the others go on", || cluster.set(1, 3, name, &line("user_eve=\"e\"")).is_ok());
+    stop([first, second]);
+
+    let third = cluster.start(3);
+    assert!(cluster.log_in(3, CONTROLLER, "ann", "a").is_none(), "its own disk tells it");
+    let mut bob = cluster.log_in(3, CONTROLLER, "bob", "b").expect("it cannot know better");
+    let servers = [cluster.start(1), cluster.start(2), third].map(open);
+    bob.assert_closed("the metadata had replaced that line");
+    assert!(cluster.log_in(3, CONTROLLER, "bob", "b").is_none() && cluster.log_in(3, CONTROLLER, "eve", "e").is_some());
+    stop(servers);
+}
+
+#[test]
+fn a_listener_stays_closed_until_its_own_store_can_be_read() {
+    let cluster = Cluster::new(1, "SSL", "SSL", "");
+    let servers = cluster.run([1]);
+    cluster.write("own.ca", &cluster.read("both.ca"));
+    for listener in ["clients", "controller"] {
+        cluster.set(1, 1, &format!("listener.name.{listener}.ssl.truststore.location"), "DIR/own.ca").unwrap();
+    }
+    stop(servers);
+    cluster.write("own.ca", "damaged");
+
+    let server = cluster.start(1);
+    assert!(!cluster.admits(1, CONTROLLER, "old", "old"), "the store of the file does not count");
+    let opening = std::thread::spawn(|| open(server));
+    until("other listeners open", || TcpStream::connect(cluster.address(1, ADMIN)).is_ok());
+    let mut health = String::new();
+    let mut probe = TcpStream::connect(cluster.address(1, HTTP)).unwrap();
+    probe.write_all(b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+    probe.read_to_string(&mut health).unwrap();
+    assert!(health.starts_with("HTTP/1.1 503") && health.contains("listener CLIENTS"), "{health}");
+    assert_eq!(TcpStream::connect(cluster.address(1, CLIENTS)).unwrap_err().kind(), ErrorKind::ConnectionRefused);
+
+    cluster.write("own.ca", &cluster.read("both.ca"));
+    let server = opening.join().unwrap();
+    assert!(cluster.admits(1, CLIENTS, "new", "old"));
+    until("the controller's, too", || cluster.admits(1, CONTROLLER, "new", "old"));
+    stop([server]);
+}
+
+#[test]
+fn the_text_of_a_reference_is_never_a_password() {
+    let (name, reference) = ("listener.name.clients.plain.sasl.jaas.config", "${file:DIR/secrets/users:app}");
+    let cluster = Cluster::new(1, "SASL_PLAINTEXT", "PLAINTEXT", &format!("{name}={PLAIN} user_ann=\"a\";"));
+    let gets_in = |user, password| cluster.log_in(1, CLIENTS, user, password).is_some();
+    let line = format!("{PLAIN} user_app=\"{reference}\";");
+    let servers = cluster.run([1]);
+    cluster.write("secrets/users", "app=first");
+    cluster.set(1, 1, name, &line).unwrap();
+    assert!(!gets_in("app", reference) && gets_in("app", "first"));
+    let image = servers[0].node().image();
+    assert_eq!(servers[0].node().published.layers(&image).per_broker[name], cluster.in_dir(&line));
+
+    cluster.write("secrets/users", "app=second");
+    cluster.set(1, 1, name, &line).unwrap();
+    until("the same reference renews it", || gets_in("app", "second"));
+    cluster.write("secrets/users", "");
+    assert!(cluster.set(1, 1, name, &line).unwrap_err().contains("no line app="));
+    assert!(gets_in("app", "second"), "the last value stays");
+
+    stop(servers);
+    let servers = cluster.run([1]);
+    assert!(!gets_in("app", reference) && !gets_in("app", "") && !gets_in("ann", "a"));
+    cluster.write("secrets/users", &format!("app=third\nline={PLAIN} user_app=\"fourth\";"));
+    until("the periodic check reads it", || gets_in("app", "third"));
+    cluster.set(1, 1, name, "${file:DIR/secrets/users:line}").unwrap();
+    assert!(gets_in("app", "fourth"));
+    stop(servers);
+}
+
+#[test]
+fn certificates_that_references_name_are_renewed() {
+    let references = [("key", "${dir:DIR/secrets:tls.key}"), ("certificate.chain", "${dir:DIR/secrets:tls.crt}")];
+    let references = references.map(|(name, value)| (format!("listener.name.clients.ssl.keystore.{name}"), value));
+    let lines = references.each_ref().map(|(name, value)| format!("{name}={value}\n")).concat();
+    let cluster = Cluster::new(1, "SSL", "PLAINTEXT", &format!("{lines}listener.name.clients.ssl.keystore.location="));
+    let renew = |ca: &str| {
+        let both = cluster.read(&format!("{ca}.pem"));
+        let (key, certificate) = both.split_at(both.find("-----BEGIN CERTIFICATE").unwrap());
+        cluster.write("secrets/tls.key", key);
+        cluster.write("secrets/tls.crt", certificate);
+    };
+    renew("old");
+    let servers = cluster.run([1]);
+    renew("new");
+    until("in the file", || cluster.admits(1, CLIENTS, "old", "new"));
+    references.iter().for_each(|(name, value)| cluster.set(1, 1, name, value).unwrap());
+    renew("old");
+    until("in the metadata", || cluster.admits(1, CLIENTS, "old", "old"));
+    stop(servers);
+}
+
+#[test]
+fn whoever_alters_configs_reads_nothing_through_references() {
+    let cluster = Cluster::new(1, "SASL_SSL", "PLAINTEXT", "");
+    let secret = "hidden-value";
+    cluster.write("outside", &format!("key={secret}"));
+    cluster
+        .write("secrets/values", &cluster.in_dir(&format!("key={secret}\nstore=DIR/{secret}.ca\njunk=DIR/{secret}")));
+    cluster.write(&format!("{secret}.ca"), &cluster.read("new.ca"));
+    cluster.write(secret, "no store");
+    let servers = cluster.run([1]);
+    let set = |name: &str, value: &str| cluster.set(1, 1, &format!("listener.name.clients.{name}"), value);
+    let (allowed, jaas) = ("${file:DIR/secrets/values:key}", "plain.sasl.jaas.config");
+    for (name, value, reason) in [
+        ("ssl.truststore.location", allowed, "cannot read"),
+        ("ssl.truststore.location", "${file:DIR/secrets/values:junk}", "cannot use TLS"),
+        ("ssl.truststore.type", allowed, "use JKS"),
+        ("ssl.enabled.protocols", allowed, "use TLSv1.2"),
+        (jaas, allowed, "not valid"),
+        (jaas, &format!("{allowed} required;"), "not valid"),
+        (jaas, &format!("{PLAIN} user_a=\"${{file:DIR/outside:key}}\";"), "allowed.paths"),
+        (jaas, &format!("{PLAIN} user_a=\"${{env:HOME}}\";"), "lacks that provider"),
+    ] {
+        let message = set(name, value).expect_err(value);
+        assert!(message.contains(reason) && !message.contains(secret), "{name}={value}: {message}");
+    }
+    for (name, value) in [
+        ("config.providers", "env"),
+        ("config.providers.file.param.allowed.paths", "/"),
+        ("max.connections.per.ip.overrides", allowed),
+    ] {
+        cluster.set(1, 1, name, value).expect_err(name);
+    }
+
+    let store = "${file:DIR/secrets/values:store}";
+    set("ssl.truststore.location", store).unwrap();
+    let resource = DescribeConfigsResource {
+        resource_type: ResourceType::Broker.code(),
+        resource_name: "1".into(),
+        ..DescribeConfigsResource::default()
+    };
+    let request = DescribeConfigsRequest { resources: vec![resource], include_synonyms: true, ..Default::default() };
+    let described = format!("{:?}", Client::to(cluster.address(1, ADMIN)).ask(4, &request));
+    assert!(described.contains(&cluster.in_dir(store)) && !described.contains(secret));
+    stop(servers);
+}
+
+#[test]
+fn the_metrics_are_not_open_if_configs_ask_for_certificates() {
+    let name = "listener.name.http.ssl.client.auth";
+    let cluster = Cluster::new(1, "PLAINTEXT", "PLAINTEXT", "");
+    let servers = cluster.run([1]);
+    let advice = "listener.name.http.ssl.keystore.location";
+    assert!(cluster.set(1, 1, name, "required").unwrap_err().contains(advice));
+    stop(servers);
+    let cluster = Cluster { more: format!("{}\n{name}=required", cluster.more), ..cluster };
+    let message = Server::start(cluster.config(1)).unwrap_err().to_string();
+    assert!(message.contains(name) && message.contains(advice), "{message}");
+}
