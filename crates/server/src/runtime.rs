@@ -372,12 +372,13 @@ impl Server {
         if !node.is_up() {
             tracing::info!("waiting until this node has joined the cluster");
         }
-        if let Some(end) = self.wait_for(|_| node.is_up() && renewal.is_current(), || node.still_missing())? {
+        let missing = || certificates.why_closed().unwrap_or_else(|| node.still_missing());
+        if let Some(end) = self.wait_for(|_| node.is_up() && renewal.is_current(), missing)? {
             return Ok(Some(end));
         }
+        // The only voter is up even with a listener that must stay closed. Its configs can be corrected at the others.
         let may_open = |listener: &Listener| !certificates.is_closed(listener.name());
         while !self.closed.is_empty() {
-            let missing = || certificates.why_closed().unwrap_or_default();
             if let Some(end) = self.wait_for(|closed| closed.iter().any(may_open), missing)? {
                 return Ok(Some(end));
             }

@@ -6,7 +6,10 @@
 //!
 //! Source: Kafka `DynamicBrokerConfig.readDynamicBrokerConfigsFromSnapshot`, which reads only the snapshot.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{
+    Arc, OnceLock,
+    atomic::{AtomicBool, Ordering},
+};
 
 use metadata::{
     Image,
@@ -45,6 +48,7 @@ pub struct SecurityConfigs {
     /// The configs and users in this node's own log, until it has read the metadata.
     on_disk: Mutex<Option<Arc<Image>>>,
     was_behind: OnceLock<bool>,
+    holds_broker: AtomicBool,
     resolved: Mutex<Option<Arc<Resolved>>>,
 }
 
@@ -57,6 +61,7 @@ impl SecurityConfigs {
             driver: OnceLock::new(),
             on_disk,
             was_behind: OnceLock::new(),
+            holds_broker: AtomicBool::new(false),
             resolved: Mutex::default(),
         }
     }
@@ -97,6 +102,16 @@ impl SecurityConfigs {
     #[must_use]
     pub fn was_behind(&self) -> Option<bool> {
         self.was_behind.get().copied()
+    }
+
+    /// Says whether the broker must wait with its registration. With a listener that cannot open, it would lead
+    /// partitions that nobody reaches there. Returns whether that has changed.
+    pub fn hold_broker(&self, holds: bool) -> bool {
+        self.holds_broker.swap(holds, Ordering::AcqRel) != holds
+    }
+
+    pub(crate) fn holds_broker(&self) -> bool {
+        self.holds_broker.load(Ordering::Acquire)
     }
 
     /// The configs that count. Only the first call after a change reads what references name.

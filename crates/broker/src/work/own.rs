@@ -42,7 +42,7 @@ fn begin(node: &Node, outgoing: &OutgoingRequest, is_controller: bool, now: Now)
 impl Node {
     /// Whether this node has a broker that may talk to the controller.
     pub(super) fn talks(&self) -> bool {
-        self.config.roles.broker && self.may_join()
+        self.config.roles.broker && self.may_join() && (self.is_up() || !self.logins.configs.holds_broker())
     }
 
     /// Sends the broker's requests to the controller, and handles the responses. Requests to this same node are handled

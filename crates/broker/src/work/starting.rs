@@ -3,6 +3,7 @@
 //! | until | the node |
 //! |---|---|
 //! | it has read all metadata committed before its start | only takes part in the quorum |
+//! | its listeners can use their dynamic configs | does not register as a broker, unless it is the only voter |
 //! | it is registered and unfenced, and its own metadata say so | sends heartbeats |
 //! | it has opened its partitions | is up: clients may connect |
 //!

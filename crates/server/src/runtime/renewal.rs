@@ -112,6 +112,14 @@ impl Renewal {
     }
 
     fn look(&self) {
+        self.apply();
+        let is_closed = self.node.config.listeners.iter().any(|own| self.certificates.is_closed(&own.name));
+        if self.node.logins.configs.hold_broker(is_closed || !self.is_current()) {
+            self.node.quorum.notify().notify_one();
+        }
+    }
+
+    fn apply(&self) {
         let (config, configs) = (&self.node.config, &self.node.logins.configs);
         // In this order, the configs are those of the cluster if the node has caught up.
         let was_behind = configs.was_behind();

@@ -23,6 +23,7 @@ use protocol::{
         describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
         incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest},
     },
+    types::BrokerId,
 };
 use security::{
     Credentials, Mechanism,
@@ -43,6 +44,8 @@ const ADMIN: u16 = 9091;
 const CLIENTS: u16 = 9092;
 const CONTROLLER: u16 = 9093;
 const HTTP: u16 = 9094;
+
+const HEALTH: &[u8] = b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n";
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 
@@ -174,11 +177,19 @@ impl Cluster {
         let socket = TcpStream::connect(self.address(id, port)).unwrap();
         socket.set_read_timeout(Some(PATIENCE)).unwrap();
         let request = match port {
-            HTTP => b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n".to_vec(),
+            HTTP => HEALTH.to_vec(),
             _ => request_frame(&ApiVersionsRequest::default(), 0, 1, None).unwrap(),
         };
         let mut stream = StreamOwned::new(connection, socket);
         stream.write_all(&request).and_then(|()| stream.read_exact(&mut [0; 4])).is_ok()
+    }
+
+    /// The response of `/health`, without TLS.
+    fn health(&self, id: i32) -> String {
+        let (mut probe, mut response) = (TcpStream::connect(self.address(id, HTTP)).unwrap(), String::new());
+        probe.write_all(HEALTH).unwrap();
+        probe.read_to_string(&mut response).unwrap();
+        response
     }
 
     /// The connection of a user who could log in.
@@ -304,10 +315,7 @@ fn a_listener_stays_closed_until_its_own_store_can_be_read() {
     assert!(!cluster.admits(1, CONTROLLER, "old", "old"), "the store of the file does not count");
     let opening = std::thread::spawn(|| open(server));
     until("other listeners open", || TcpStream::connect(cluster.address(1, ADMIN)).is_ok());
-    let mut health = String::new();
-    let mut probe = TcpStream::connect(cluster.address(1, HTTP)).unwrap();
-    probe.write_all(b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
-    probe.read_to_string(&mut health).unwrap();
+    let health = cluster.health(1);
     assert!(health.starts_with("HTTP/1.1 503") && health.contains("listener CLIENTS"), "{health}");
     assert_eq!(TcpStream::connect(cluster.address(1, CLIENTS)).unwrap_err().kind(), ErrorKind::ConnectionRefused);
 
@@ -316,6 +324,32 @@ fn a_listener_stays_closed_until_its_own_store_can_be_read() {
     assert!(cluster.admits(1, CLIENTS, "new", "old"));
     until("the controller's, too", || cluster.admits(1, CONTROLLER, "new", "old"));
     stop([server]);
+}
+
+#[test]
+fn a_broker_with_a_closed_listener_does_not_join_until_its_config_is_corrected() {
+    let name = "listener.name.clients.ssl.truststore.location";
+    let cluster = Cluster::new(3, "SSL", "PLAINTEXT", "");
+    let [first, second, third] = cluster.run([1, 2, 3]);
+    stop([third]);
+    until("the others go on", || cluster.set(1, 3, name, "DIR/none.ca").is_ok());
+    let registration = || first.node().image().cluster.broker(BrokerId(3)).unwrap().epoch;
+    let last = registration();
+
+    let third = cluster.start(3);
+    until("it has read the config", || cluster.health(3).contains("listener CLIENTS"));
+    // Meanwhile, it would have registered.
+    for round in 0..20 {
+        let value = (1_000_000 + round).to_string();
+        until("it is set", || cluster.set(1, 3, "log.retention.bytes", &value).is_ok());
+        let node = third.node();
+        until("it follows", || node.published.layers(&node.image()).text("log.retention.bytes") == Some(&value));
+    }
+    assert!(registration() == last && !third.node().is_up());
+    cluster.set(1, 3, name, "DIR/new.ca").unwrap();
+    let third = open(third);
+    assert!(cluster.admits(3, CLIENTS, "new", "old") && !cluster.admits(3, CLIENTS, "old", "old"));
+    stop([first, second, third]);
 }
 
 #[test]
