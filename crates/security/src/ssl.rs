@@ -16,6 +16,8 @@ pub struct SslConfig {
     pub key_store: Option<KeyStore>,
     /// Whose certificates are good. Without it, those that the system trusts.
     pub trust_store: Option<TrustStore>,
+    /// The file with the lists of revoked certificates.
+    pub revocation_lists: Option<PathBuf>,
     /// The versions of TLS, at least one.
     pub versions: Vec<Version>,
     /// Java's names of the cipher suites that may be used. If there are none, all may.
@@ -94,6 +96,9 @@ impl fmt::Display for SslConfigError {
 
 impl std::error::Error for SslConfigError {}
 
+/// The config for lists of revoked certificates. Apache Kafka has none.
+pub const CRL: &str = "milena.ssl.crl.location";
+
 const KEY_STORE_TYPE: &str = "ssl.keystore.type";
 const KEY_STORE: &str = "ssl.keystore.location";
 const KEY_STORE_PASSWORD: &str = "ssl.keystore.password";
@@ -141,6 +146,7 @@ impl SslConfig {
         Ok(Self {
             key_store: key_store(get)?,
             trust_store: trust_store(get)?,
+            revocation_lists: get(CRL).filter(|path| !path.is_empty()).map(PathBuf::from),
             versions: versions(list("ssl.enabled.protocols").unwrap_or_default(), get("ssl.protocol"))?,
             cipher_suites: list("ssl.cipher.suites").unwrap_or_default().into_iter().map(str::to_owned).collect(),
             client_auth,

@@ -1,106 +1,79 @@
 //! What is in an X.509 certificate, of any version.
 //!
-//! `webpki` reads only version 3, and Java takes version 1 as well.
+//! What Java cannot read is not read here either.
 //!
-//! Source: RFC 5280, section 4.1.
+//! Source: RFC 5280, section 4.1; Java's `X509CertInfo`.
 
 use std::{
     collections::BTreeSet,
     net::{Ipv4Addr, Ipv6Addr},
 };
 
-use rustls::{
-    CertificateError,
-    pki_types::{ServerName, UnixTime},
-};
+use rustls::pki_types::ServerName;
 
 use crate::{
-    der::{Reader, tag},
-    name,
+    der::{self, Reader, Value, tag},
+    extension::{self, ALTERNATIVE_NAMES, BASIC_CONSTRAINTS, Extensions, kind},
+    name::{self, Canonical},
+    signature::Signed,
 };
 
-const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 0x13];
-const KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x0f];
-const ALTERNATIVE_NAMES: &[u8] = &[0x55, 0x1d, 0x11];
-const PURPOSES: &[u8] = &[0x55, 0x1d, 0x25];
-const ANY_PURPOSE: &[u8] = &[0x55, 0x1d, 0x25, 0];
-
-/// Which end shows a certificate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    Server,
-    Client,
-}
-
-impl Purpose {
-    fn id(self) -> &'static [u8] {
-        match self {
-            Self::Server => &[0x2b, 6, 1, 5, 5, 7, 3, 1],
-            Self::Client => &[0x2b, 6, 1, 5, 5, 7, 3, 2],
-        }
-    }
-}
-
-/// The fields of a certificate, as they are in it.
-#[derive(Clone, Copy, Debug)]
+/// The fields of a certificate.
+#[derive(Clone, Debug)]
 pub(crate) struct Certificate<'a> {
-    /// What is signed.
-    pub(crate) signed: &'a [u8],
-    /// With which algorithm, without the sequence around it.
-    pub(crate) algorithm: &'a [u8],
-    pub(crate) signature: &'a [u8],
-    /// 1 or 3.
-    pub(crate) version: u8,
+    pub(crate) signed: Signed<'a>,
+    /// 1 to 3.
+    pub(crate) version: usize,
+    /// Without zeros before it.
+    pub(crate) serial: &'a [u8],
     pub(crate) issuer: &'a [u8],
     pub(crate) subject: &'a [u8],
+    /// The issuer and the subject, as they are compared.
+    pub(crate) issued_by: Canonical,
+    pub(crate) name: Canonical,
     /// In seconds since 1970.
     pub(crate) valid_from: i64,
     pub(crate) valid_until: i64,
     /// The public key with its algorithm.
     pub(crate) key: &'a [u8],
-    extensions: Reader<'a>,
-}
-
-/// A name that is not in the subject.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum AlternativeName<'a> {
-    Dns(&'a [u8]),
-    Ip(&'a [u8]),
-    Other(&'a [u8]),
+    pub(crate) extensions: Extensions<'a>,
 }
 
 impl<'a> Certificate<'a> {
     pub(crate) fn read(der: &'a [u8]) -> Option<Self> {
-        let mut outer = Reader::new(der).enter(tag::SEQUENCE)?;
-        let signed = outer.value(tag::SEQUENCE)?;
-        let algorithm = outer.take(tag::SEQUENCE)?;
-        let signature = outer.take(tag::BIT_STRING)?.strip_prefix(&[0])?;
-
-        let mut inner = Reader::new(signed.content);
+        let signed = Signed::read(der)?;
+        let mut inner = Reader::new(signed.message).enter(tag::SEQUENCE)?;
         let version = match inner.enter(tag::explicit(0)) {
-            Some(mut version) => version.take(tag::INTEGER)?.first()?.checked_add(1)?,
+            Some(mut version) => der::count(version.take(tag::INTEGER)?).filter(|version| *version < 3)? + 1,
             None => 1,
         };
-        inner.take(tag::INTEGER)?;
-        inner.take(tag::SEQUENCE)?;
+        let serial = der::magnitude(inner.take(tag::INTEGER)?);
+        inner.take(tag::SEQUENCE).filter(|algorithm| signed.has_algorithm(algorithm))?;
         let issuer = inner.value(tag::SEQUENCE)?.whole;
         let mut validity = inner.enter(tag::SEQUENCE)?;
-        let (valid_from, valid_until) = (time(&mut validity)?, time(&mut validity)?);
+        let (valid_from, valid_until) = (time(validity.next()?)?, time(validity.next()?)?);
         let subject = inner.value(tag::SEQUENCE)?.whole;
         let key = inner.value(tag::SEQUENCE)?.whole;
-        inner.value(0x81);
-        inner.value(0x82);
+        if version > 1 {
+            inner.value(tag::implicit(1));
+            inner.value(tag::implicit(2));
+        }
         let extensions = match inner.enter(tag::explicit(3)) {
-            Some(mut extensions) => extensions.enter(tag::SEQUENCE)?,
-            None => Reader::new(&[]),
+            Some(mut extensions) if version == 3 => Extensions::read(extensions.enter(tag::SEQUENCE)?)?,
+            Some(_) => return None,
+            None => Extensions::default(),
         };
-        Some(Self {
-            signed: signed.whole,
-            algorithm,
-            signature,
+        let (issued_by, name) = (Canonical::of(issuer)?, Canonical::of(subject)?);
+        let has_name = !name.is_empty() || extensions.get(ALTERNATIVE_NAMES).is_some_and(|names| names.is_critical);
+        let is_whole = inner.is_empty() && validity.is_empty() && !issued_by.is_empty() && has_name;
+        is_whole.then_some(Self {
+            signed,
             version,
+            serial,
             issuer,
             subject,
+            issued_by,
+            name,
             valid_from,
             valid_until,
             key,
@@ -108,85 +81,46 @@ impl<'a> Certificate<'a> {
         })
     }
 
-    /// All extensions, each with its id and whether it is critical.
-    fn extensions(&self) -> impl Iterator<Item = (&'a [u8], bool, Reader<'a>)> {
-        let mut extensions = self.extensions;
-        std::iter::from_fn(move || {
-            let mut extension = extensions.enter(tag::SEQUENCE)?;
-            let id = extension.take(tag::OID)?;
-            let is_critical = extension.take(tag::BOOLEAN).is_some_and(|value| value != [0]);
-            Some((id, is_critical, extension.enter(tag::OCTET_STRING)?))
-        })
+    /// The subject, for messages.
+    pub(crate) fn title(&self) -> String {
+        name::title(self.subject)
     }
 
-    fn extension(&self, wanted: &[u8]) -> Option<Reader<'a>> {
-        self.extensions().find(|(id, ..)| *id == wanted).map(|(.., content)| content)
+    pub(crate) fn is_self_issued(&self) -> bool {
+        self.issued_by == self.name
     }
 
     pub(crate) fn is_marked_as_authority(&self) -> bool {
-        let constraints = self.extension(BASIC_CONSTRAINTS).and_then(|mut content| content.enter(tag::SEQUENCE));
+        let constraints = self.extensions.get(BASIC_CONSTRAINTS);
+        let constraints = constraints.and_then(|mut extension| extension.content.enter(tag::SEQUENCE));
         constraints.and_then(|mut constraints| constraints.take(tag::BOOLEAN)).is_some_and(|value| value != [0])
     }
 
-    /// Whether it may sign other certificates. In version 1, only a self-signed one may.
-    pub(crate) fn is_authority(&self) -> bool {
-        if self.version == 1 {
-            return self.issuer == self.subject;
-        }
-        // The bit 5 is `keyCertSign`. The first byte of a bit string counts the unused ones.
-        let may_sign = |mut usage: Reader<'_>| {
-            usage.take(tag::BIT_STRING).and_then(|bits| bits.get(1)).is_some_and(|bits| bits & 0x04 != 0)
-        };
-        self.is_marked_as_authority() && self.extension(KEY_USAGE).is_none_or(may_sign)
+    /// The names that are not in the subject. The tag of each is its [`kind`].
+    pub(crate) fn alternative_names(&self) -> Vec<Value<'a>> {
+        let names = self.extensions.get(ALTERNATIVE_NAMES).and_then(|mut names| names.content.enter(tag::SEQUENCE));
+        let mut names = names.unwrap_or(Reader::new(&[]));
+        std::iter::from_fn(|| names.next()).collect()
     }
 
-    pub(crate) fn is_valid_at(&self, now: UnixTime) -> Result<(), CertificateError> {
-        let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-        if now < self.valid_from {
-            Err(CertificateError::NotValidYet)
-        } else if now > self.valid_until {
-            Err(CertificateError::Expired)
-        } else {
-            Ok(())
-        }
-    }
-
-    /// Whether this end of a connection may show it. An unknown extension that is critical forbids any use.
-    pub(crate) fn is_good_for(&self, purpose: Purpose) -> bool {
-        let known = [BASIC_CONSTRAINTS, KEY_USAGE, ALTERNATIVE_NAMES, PURPOSES];
-        let is_named = |mut purposes: Reader<'_>| {
-            let mut purposes = purposes.enter(tag::SEQUENCE).unwrap_or(Reader::new(&[]));
-            std::iter::from_fn(|| purposes.take(tag::OID)).any(|id| id == purpose.id() || id == ANY_PURPOSE)
-        };
-        self.extensions().all(|(id, is_critical, _)| !is_critical || known.contains(&id))
-            && self.extension(PURPOSES).is_none_or(is_named)
-    }
-
-    fn alternative_names(&self) -> Vec<AlternativeName<'a>> {
-        let names = self.extension(ALTERNATIVE_NAMES).and_then(|mut names| names.enter(tag::SEQUENCE));
-        let (mut names, mut found) = (names.unwrap_or(Reader::new(&[])), Vec::new());
-        while let Some(name) = names.next() {
-            found.push(match name.tag {
-                0x82 => AlternativeName::Dns(name.content),
-                0x87 => AlternativeName::Ip(name.content),
-                _ => AlternativeName::Other(name.whole),
-            });
-        }
-        found
+    /// Whether it has alternative names, and Java can read all of them.
+    pub(crate) fn has_readable_names(&self) -> bool {
+        let names = self.extensions.find(ALTERNATIVE_NAMES, |content| content.enter(tag::SEQUENCE)?.each(Reader::next));
+        names.flatten().is_some_and(|names| !names.is_empty() && names.into_iter().all(extension::is_readable))
     }
 
     /// The alternative names, to be read and compared.
     pub(crate) fn names(&self) -> BTreeSet<String> {
         let names = self.alternative_names().into_iter();
         names
-            .map(|name| match name {
-                AlternativeName::Dns(name) => format!("DNS:{}", String::from_utf8_lossy(name)),
-                AlternativeName::Ip(bytes) => match (<[u8; 4]>::try_from(bytes), <[u8; 16]>::try_from(bytes)) {
+            .map(|name| match (name.tag, name.content) {
+                (kind::DNS, name) => format!("DNS:{}", String::from_utf8_lossy(name)),
+                (kind::IP, bytes) => match (<[u8; 4]>::try_from(bytes), <[u8; 16]>::try_from(bytes)) {
                     (Ok(v4), _) => format!("IP:{}", Ipv4Addr::from(v4)),
                     (_, Ok(v6)) => format!("IP:{}", Ipv6Addr::from(v6)),
                     _ => format!("IP:{bytes:02x?}"),
                 },
-                AlternativeName::Other(der) => format!("other:{}", name::hex(der)),
+                _ => format!("other:{}", name::hex(name.whole)),
             })
             .collect()
     }
@@ -215,13 +149,11 @@ impl<'a> Certificate<'a> {
                     std::net::IpAddr::V4(address) => bytes == address.octets(),
                     std::net::IpAddr::V6(address) => bytes == address.octets(),
                 };
-                names.iter().any(|name| matches!(name, AlternativeName::Ip(bytes) if fits(bytes)))
+                names.iter().any(|name| name.tag == kind::IP && fits(name.content))
             }
             ServerName::DnsName(host) => {
-                let mut dns = names.iter().filter_map(|name| match name {
-                    AlternativeName::Dns(name) => Some(String::from_utf8_lossy(name).into_owned()),
-                    _ => None,
-                });
+                let dns = names.iter().filter(|name| name.tag == kind::DNS);
+                let mut dns = dns.map(|name| String::from_utf8_lossy(name.content));
                 match dns.next() {
                     Some(first) => std::iter::once(first).chain(dns).any(|name| covers(&name, host.as_ref())),
                     None => name::common_name(self.subject).is_some_and(|name| covers(&name, host.as_ref())),
@@ -244,8 +176,7 @@ fn covers(name: &str, host: &str) -> bool {
 }
 
 /// A time as seconds since 1970.
-fn time(reader: &mut Reader<'_>) -> Option<i64> {
-    let value = reader.next()?;
+pub(crate) fn time(value: Value<'_>) -> Option<i64> {
     let digits = std::str::from_utf8(value.content).ok()?.strip_suffix('Z')?;
     if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
@@ -260,7 +191,12 @@ fn time(reader: &mut Reader<'_>) -> Option<i64> {
     };
     let part = |at: usize| rest[at..at + 2].parse::<i64>().ok();
     let (month, day, hour, minute, second) = (part(0)?, part(2)?, part(4)?, part(6)?, part(8)?);
-    if !(1..=12).contains(&month) {
+    let days_in_month = match month {
+        2 => 28 + i64::from(year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)),
+        4 | 6 | 9 | 11 => 30,
+        _ => 31,
+    };
+    if !(1..=12).contains(&month) || !(1..=days_in_month).contains(&day) || hour > 23 || minute > 59 || second > 59 {
         return None;
     }
     // Years begin in March here, so that a leap day is the last one.
@@ -289,7 +225,7 @@ mod tests {
             (tag::GENERALIZED_TIME, "2024022912000aZ", None),
         ] {
             let der = [&[kind, text.len() as u8][..], text.as_bytes()].concat();
-            assert_eq!(time(&mut Reader::new(&der)), seconds, "{text}");
+            assert_eq!(time(Reader::new(&der).next().unwrap()), seconds, "{text}");
         }
     }
 

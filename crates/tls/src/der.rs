@@ -7,10 +7,16 @@ pub(crate) mod tag {
     pub(crate) const BIT_STRING: u8 = 0x03;
     pub(crate) const OCTET_STRING: u8 = 0x04;
     pub(crate) const OID: u8 = 0x06;
+    pub(crate) const ENUMERATED: u8 = 0x0a;
     pub(crate) const UTC_TIME: u8 = 0x17;
     pub(crate) const GENERALIZED_TIME: u8 = 0x18;
     pub(crate) const SEQUENCE: u8 = 0x30;
     pub(crate) const SET: u8 = 0x31;
+
+    /// `[number]`, in place of the tag of a plain value.
+    pub(crate) const fn implicit(number: u8) -> u8 {
+        0x80 | number
+    }
 
     /// `[number]`, around other values.
     pub(crate) const fn explicit(number: u8) -> u8 {
@@ -75,6 +81,22 @@ impl<'a> Reader<'a> {
     pub(crate) fn enter(&mut self, tag: u8) -> Option<Reader<'a>> {
         Some(Reader(self.take(tag)?))
     }
+
+    /// All that is left, if `read` can read it piece by piece.
+    pub(crate) fn each<T>(mut self, mut read: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+        std::iter::from_fn(|| (!self.is_empty()).then(|| read(&mut self))).collect()
+    }
+}
+
+/// An integer without the zeros before it. Not every CA writes as few as it should.
+pub(crate) fn magnitude(integer: &[u8]) -> &[u8] {
+    &integer[integer.iter().take_while(|byte| **byte == 0).count()..]
+}
+
+/// An integer that counts something: Java has 32 bits for it, and it is not negative.
+pub(crate) fn count(integer: &[u8]) -> Option<usize> {
+    let is_count = integer.len() <= 4 && *integer.first()? < 0x80;
+    is_count.then(|| integer.iter().fold(0, |count, byte| count << 8 | usize::from(*byte)))
 }
 
 /// Writes a value with these contents, one after the other.

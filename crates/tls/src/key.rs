@@ -11,17 +11,18 @@ use std::sync::Arc;
 use rustls::{crypto::KeyProvider, pki_types::PrivateKeyDer, sign::SigningKey};
 
 use crate::{
-    der::{Reader, tag, write},
+    der::{Reader, magnitude, tag, write},
     store::Problem,
 };
 
-const RSA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 1];
+pub(crate) const RSA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 1];
 const DSA: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x38, 4, 1];
-const EC: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 2, 1];
-const ED25519: &[u8] = &[0x2b, 0x65, 0x70];
+pub(crate) const EC: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 2, 1];
+pub(crate) const ED25519: &[u8] = &[0x2b, 0x65, 0x70];
 
 /// The curves that `ring` has, with the bytes of a private key.
-const CURVES: &[(&[u8], usize)] = &[(&[0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7], 32), (&[0x2b, 0x81, 4, 0, 0x22], 48)];
+pub(crate) const CURVES: &[(&[u8], usize)] =
+    &[(&[0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7], 32), (&[0x2b, 0x81, 4, 0, 0x22], 48)];
 
 /// Reads a key. `public` is the public key in its certificate.
 pub(crate) fn load(key: &[u8], public: &[u8], provider: &dyn KeyProvider) -> Result<Arc<dyn SigningKey>, Problem> {
@@ -64,8 +65,12 @@ pub(crate) fn load(key: &[u8], public: &[u8], provider: &dyn KeyProvider) -> Res
 fn rsa_bits(private: &[u8]) -> Option<usize> {
     let mut numbers = Reader::new(private).enter(tag::SEQUENCE)?;
     numbers.take(tag::INTEGER)?;
-    let modulus = numbers.take(tag::INTEGER)?;
-    let modulus = &modulus[modulus.iter().take_while(|byte| **byte == 0).count()..];
+    bits(numbers.take(tag::INTEGER)?)
+}
+
+/// The size of an RSA key.
+pub(crate) fn bits(modulus: &[u8]) -> Option<usize> {
+    let modulus = magnitude(modulus);
     Some(modulus.len() * 8 - modulus.first()?.leading_zeros() as usize)
 }
 
@@ -73,8 +78,7 @@ fn rsa_bits(private: &[u8]) -> Option<usize> {
 fn with_public_key(private: &[u8], length: usize, public: &[u8]) -> Option<Vec<u8>> {
     let mut reader = Reader::new(private).enter(tag::SEQUENCE)?;
     reader.take(tag::INTEGER)?;
-    let number = reader.take(tag::OCTET_STRING)?;
-    let number = &number[number.iter().take_while(|byte| **byte == 0).count()..];
+    let number = magnitude(reader.take(tag::OCTET_STRING)?);
     let number = [&vec![0; length.checked_sub(number.len())?], number].concat();
     let public = write(tag::explicit(1), &[&write(tag::BIT_STRING, &[public])]);
     Some(write(tag::SEQUENCE, &[&write(tag::INTEGER, &[&[1]]), &write(tag::OCTET_STRING, &[&number]), &public]))

@@ -27,27 +27,34 @@ use std::{
 use rustls::{
     ClientConfig, ClientConnection, ConfigBuilder, NamedGroup, ServerConfig, ServerConnection, SupportedCipherSuite,
     WantsVerifier,
+    client::Resumption,
     crypto::{CryptoProvider, ring},
     pki_types::{CertificateDer, ServerName},
+    server::NoServerSessionStorage,
     sign::{CertifiedKey, SingleCertAndKey},
     version::{TLS12, TLS13},
 };
-use security::ssl::{ClientAuth, SslConfig, Version};
+use security::ssl::{CRL, ClientAuth, SslConfig, Version};
 
 mod certificate;
 mod der;
 mod explain;
+mod extension;
 mod jks;
 mod key;
 mod locked;
 mod name;
+mod path;
 mod pem;
 mod pkcs12;
+mod revocation;
+mod signature;
 mod store;
 mod stream;
 mod verifier;
 
 pub use explain::explain;
+pub use revocation::{ListFile, ListProblem};
 pub use rustls;
 pub use store::Problem;
 pub use stream::{Stream, accept};
@@ -59,6 +66,22 @@ pub struct Acceptor {
     pub config: Arc<ServerConfig>,
     /// The certificate that clients see.
     pub certificate: Certificate,
+    /// `None` if it asks for no certificates.
+    verifier: Option<Arc<Verifier>>,
+}
+
+impl Acceptor {
+    /// The file of revoked certificates, if it has one and asks clients for theirs.
+    #[must_use]
+    pub fn lists(&self) -> Option<&ListFile> {
+        self.verifier.as_ref()?.lists.as_deref()
+    }
+
+    /// Whether the certificates with which a client got in are revoked by now.
+    #[must_use]
+    pub fn has_revoked(&self, chain: &[CertificateDer<'_>]) -> bool {
+        self.verifier.as_ref().is_some_and(|verifier| verifier.has_revoked(chain))
+    }
 }
 
 impl fmt::Debug for Acceptor {
@@ -92,6 +115,12 @@ impl fmt::Debug for Connector {
 }
 
 impl Connector {
+    /// The file of revoked certificates, if it has one.
+    #[must_use]
+    pub fn lists(&self) -> Option<&ListFile> {
+        self.verifier.lists.as_deref()
+    }
+
     /// The name that a server's certificate must have, for a host name or an address.
     ///
     /// What is neither of both becomes the address 0.0.0.0, which no certificate has.
@@ -116,6 +145,8 @@ pub enum TlsError {
     Unreadable { path: PathBuf, error: io::ErrorKind, user: String },
     /// A file or config whose content is of no use.
     Store { place: String, problem: Problem },
+    /// A file of revoked certificates that is of no use.
+    Lists { path: PathBuf, problem: ListProblem },
     /// None of `ssl.cipher.suites` is there for the versions of TLS.
     CipherSuites,
     /// The system has no random numbers.
@@ -138,6 +169,7 @@ impl fmt::Display for TlsError {
             }
             Self::Unreadable { path, error, .. } => write!(f, "cannot read {}: {error}", path.display()),
             Self::Store { place, problem } => write!(f, "{place}: {problem}"),
+            Self::Lists { path, problem } => write!(f, "{CRL}={}: {problem}", path.display()),
             Self::CipherSuites => f.write_str("none of ssl.cipher.suites can be used with ssl.enabled.protocols"),
             Self::Random => f.write_str("the system has no random numbers"),
             Self::ByServer(error) => write!(f, "the server refuses the client: {}", explain(error)),
@@ -175,11 +207,7 @@ fn begin<Side: rustls::ConfigSide>(
 }
 
 fn verifier(config: &SslConfig, provider: &CryptoProvider) -> Result<Arc<Verifier>, TlsError> {
-    let mut verifier =
-        Verifier::new(store::trusted(config.trust_store.as_ref())?, provider.signature_verification_algorithms);
-    verifier.client_auth = config.client_auth;
-    verifier.checks_host_names = config.checks_host_names;
-    Ok(Arc::new(verifier))
+    Verifier::new(config, provider.signature_verification_algorithms).map(Arc::new)
 }
 
 /// Reads the stores of a listener.
@@ -194,14 +222,22 @@ pub fn server(config: &SslConfig) -> Result<Acceptor, TlsError> {
     let own = store::certified_key(config.key_store.as_ref().ok_or(TlsError::NoKeyStore)?, provider.key_provider)?;
     let certificate = describe(&own).ok_or(TlsError::NoKeyStore)?;
     let builder = begin(ServerConfig::builder_with_provider(Arc::clone(&provider)), config)?;
-    let builder = match config.client_auth {
-        ClientAuth::None => builder.with_no_client_auth(),
-        _ => builder.with_client_cert_verifier(verifier(config, &provider)?),
+    let verifier = (config.client_auth != ClientAuth::None).then(|| verifier(config, &provider)).transpose()?;
+    let builder = match &verifier {
+        None => builder.with_no_client_auth(),
+        Some(verifier) => builder.with_client_cert_verifier(Arc::clone(verifier) as _),
     };
     let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
-    // Clients keep their sessions themselves, encrypted. Only old ones, such as Java 8, need a place here.
-    config.ticketer = ring::Ticketer::new().map_err(|_| TlsError::Random)?;
-    Ok(Acceptor { config: Arc::new(config), certificate })
+    if verifier.is_some() {
+        // rustls does not judge the certificate of a resumed session, and gives it new tickets. So a client could come
+        // back for ever, with a certificate that is revoked or has expired.
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+    } else {
+        // Clients keep their sessions themselves, encrypted. Only old ones, such as Java 8, need a place here.
+        config.ticketer = ring::Ticketer::new().map_err(|_| TlsError::Random)?;
+    }
+    Ok(Acceptor { config: Arc::new(config), certificate, verifier })
 }
 
 fn describe(own: &CertifiedKey) -> Option<Certificate> {
@@ -220,13 +256,15 @@ pub fn client(config: &SslConfig) -> Result<Connector, TlsError> {
     let verifier = verifier(config, &provider)?;
     let builder = begin(ClientConfig::builder_with_provider(Arc::clone(&provider)), config)?;
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::clone(&verifier) as _);
-    let config = match &config.key_store {
+    let mut config = match &config.key_store {
         None => builder.with_no_client_auth(),
         Some(store) => {
             let own = store::certified_key(store, provider.key_provider)?;
             builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)))
         }
     };
+    // In a resumed session, the certificate of the server would not be judged.
+    config.resumption = Resumption::disabled();
     Ok(Connector { config: Arc::new(config), verifier })
 }
 
@@ -245,8 +283,6 @@ pub fn subject(certificate: &CertificateDer<'_>) -> Option<String> {
 /// One end refuses the other.
 pub fn trial(server: &Acceptor, client: &Connector, host: Option<&str>) -> Result<(), TlsError> {
     let mut config = ClientConfig::clone(&client.config);
-    // A session of before would say nothing about the certificates.
-    config.resumption = rustls::client::Resumption::disabled();
     if host.is_none() {
         let mut verifier = Verifier::clone(&client.verifier);
         verifier.checks_host_names = false;

@@ -1,4 +1,5 @@
 //! The subject of a certificate as text, exactly as Java writes it, because ACLs and `super.users` compare it.
+//! Names of CAs are compared in [another form](Canonical).
 //!
 //! Source: RFC 2253; Java's `X500Principal.getName`, `AVA.toRFC2253String`.
 
@@ -6,7 +7,11 @@ use std::fmt::Write;
 
 use crate::der::{Reader, Value, tag};
 
-const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
+pub(crate) const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
+pub(crate) const MAIL: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 1];
+
+/// How much of a name a message shows.
+const TITLE_CHARS_MAX: usize = 200;
 
 /// The attributes that have a short name. Java writes all others as numbers.
 const KEYWORDS: &[(&[u8], &str)] = &[
@@ -48,6 +53,83 @@ pub(crate) fn write(name: &[u8]) -> Option<String> {
     Some(parts.join(","))
 }
 
+/// A name for a message: one line, and not too long.
+pub(crate) fn title(name: &[u8]) -> String {
+    let text = write(name).filter(|text| !text.is_empty()).unwrap_or_else(|| "(no subject)".to_owned());
+    text.chars().take(TITLE_CHARS_MAX).map(|c| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c }).collect()
+}
+
+/// The id of an attribute, and its value.
+type Attribute<'a> = (&'a [u8], Value<'a>);
+
+/// The parts of a name, each with at least one attribute.
+pub(crate) fn parts(name: &[u8]) -> Option<Vec<Vec<Attribute<'_>>>> {
+    let mut parts = Reader::new(name);
+    parts.enter(tag::SEQUENCE)?.each(|parts| parts.enter(tag::SET)?.each(attribute).filter(|part| !part.is_empty()))
+}
+
+/// The texts of the attributes with this id. Here, Java also reads a UniversalString.
+pub(crate) fn texts(part: &[Attribute<'_>], wanted: &[u8]) -> Vec<String> {
+    let universal = |value: Value<'_>| {
+        let (units, _) = value.content.as_chunks();
+        (value.tag == 0x1c).then(|| units.iter().filter_map(|unit| char::from_u32(u32::from_be_bytes(*unit))).collect())
+    };
+    part.iter()
+        .filter(|(id, _)| *id == wanted)
+        .filter_map(|(_, value)| text(*value).or_else(|| universal(*value)))
+        .collect()
+}
+
+/// A name as it is compared: without regard to case, to further blanks, and to the two usual types of strings. Java
+/// also decomposes characters, so names outside ASCII that differ here may be the same there.
+///
+/// Source: Java's `AVA.toRFC2253CanonicalString`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Canonical(Vec<Vec<(Vec<u8>, Compared)>>);
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Compared {
+    Text(String),
+    Bytes(Vec<u8>),
+}
+
+impl Canonical {
+    pub(crate) fn of(name: &[u8]) -> Option<Self> {
+        let compared = |(id, value): Attribute<'_>| {
+            let is_text = matches!(value.tag, 0x0c | 0x13) && KEYWORDS.iter().any(|(known, _)| *known == id);
+            let value = match text(value).filter(|_| is_text) {
+                Some(text) => {
+                    let words = text.trim_matches(|c| c <= ' ').split(' ').filter(|word| !word.is_empty());
+                    Compared::Text(words.collect::<Vec<_>>().join(" ").to_uppercase().to_lowercase())
+                }
+                None => Compared::Bytes(value.whole.to_vec()),
+            };
+            (id.to_vec(), value)
+        };
+        let sorted = |part: Vec<Attribute<'_>>| {
+            let mut part: Vec<_> = part.into_iter().map(compared).collect();
+            part.sort_unstable();
+            part
+        };
+        Some(Self(parts(name)?.into_iter().map(sorted).collect()))
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether its first parts are those of `base`; `None` if only characters outside ASCII may tell them apart.
+    pub(crate) fn begins_with(&self, base: &Self) -> Option<bool> {
+        if self.0.starts_with(&base.0) {
+            return Some(true);
+        }
+        let is_plain = |(_, value): &(Vec<u8>, Compared)| !matches!(value, Compared::Text(text) if !text.is_ascii());
+        let mut pairs = self.0.iter().zip(&base.0);
+        let differs = pairs.any(|(own, other)| own != other && own.iter().chain(other).all(is_plain));
+        (differs || self.0.len() < base.0.len()).then_some(false)
+    }
+}
+
 /// The last CN in a name.
 pub(crate) fn common_name(name: &[u8]) -> Option<String> {
     let (mut last, mut reader) = (None, Reader::new(name).enter(tag::SEQUENCE)?);
@@ -61,9 +143,9 @@ pub(crate) fn common_name(name: &[u8]) -> Option<String> {
     last
 }
 
-fn attribute<'a>(attributes: &mut Reader<'a>) -> Option<(&'a [u8], Value<'a>)> {
+fn attribute<'a>(attributes: &mut Reader<'a>) -> Option<Attribute<'a>> {
     let mut attribute = attributes.enter(tag::SEQUENCE)?;
-    Some((attribute.take(tag::OID)?, attribute.next()?))
+    Some((attribute.take(tag::OID)?, attribute.next()?)).filter(|_| attribute.is_empty())
 }
 
 /// A value, if Java takes its type for text. Java 17 reads all types as UTF-8, which damages some names. This is what
@@ -100,7 +182,7 @@ fn escape(text: &str) -> String {
 }
 
 /// An object identifier: `2.5.4.3`.
-fn numbers(id: &[u8]) -> Option<String> {
+pub(crate) fn numbers(id: &[u8]) -> Option<String> {
     let (mut text, mut number) = (String::new(), 0_u128);
     for byte in id {
         number = number.checked_mul(128)? | u128::from(byte & 0x7f);

@@ -113,19 +113,30 @@ fn a_host_name_may_be_in_the_cn() {
     assert!(tls::trial(&server, &client, Some("one.example")).is_err());
 }
 
-/// Java clients keep their sessions as tickets, and so does rustls.
-#[test]
-fn a_second_connection_resumes_the_session() {
-    let (server, client) = (server(ONE).unwrap(), client(TRUST).unwrap());
-    let mut kinds = Vec::new();
-    for _ in 0..2 {
+/// How a client that keeps its sessions connects for the second time.
+fn second_handshake(server: &Acceptor) -> rustls::HandshakeKind {
+    let mut client = client(&[ONE, TRUST].concat()).unwrap();
+    std::sync::Arc::make_mut(&mut client.config).resumption = rustls::client::Resumption::default();
+    let kinds = [(); 2].map(|()| {
         let name = client.server_name("one.example");
         let mut client = rustls::ClientConnection::new(client.config.clone(), name).unwrap();
         let mut server = rustls::ServerConnection::new(server.config.clone()).unwrap();
         connect(&mut client, &mut server);
-        kinds.push(server.handshake_kind().unwrap());
+        server.handshake_kind().unwrap()
+    });
+    kinds[1]
+}
+
+/// A resumed session would let in a certificate that has expired or was revoked since.
+#[test]
+fn sessions_are_only_resumed_where_clients_show_no_certificate() {
+    use rustls::HandshakeKind::{Full, Resumed};
+    for version in ["TLSv1.2", "TLSv1.3"] {
+        for (auth, kind) in [("none", Resumed), ("requested", Full), ("required", Full)] {
+            let more = [("ssl.client.auth", auth), ("ssl.enabled.protocols", version)];
+            assert_eq!(second_handshake(&server(&[ONE, TRUST, &more].concat()).unwrap()), kind, "{more:?}");
+        }
     }
-    assert_eq!(kinds, [rustls::HandshakeKind::Full, rustls::HandshakeKind::Resumed]);
 }
 
 /// Sends everything that both ends have to say, and returns how many bytes the server keeps.

@@ -127,9 +127,10 @@ pub fn find_broker(name: &str) -> Option<&'static ConfigDef> {
 
 /// Whether a broker config has an effect under the prefix of a listener.
 pub fn works_for_a_listener(def: &ConfigDef) -> bool {
-    const WORKING: [&str; 7] = [
+    const WORKING: [&str; 8] = [
         "connections.max.reauth.ms",
         "max.connections",
+        "milena.ssl.crl.location",
         "sasl.enabled.mechanisms",
         "sasl.jaas.config",
         "ssl.allow.dn.changes",

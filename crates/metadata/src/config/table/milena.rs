@@ -29,6 +29,9 @@ configs! { pub(super) static BROKER, Milena:
         "How fast the logs are read in the background to verify their checksums; 0 turns this off.";
     "milena.scrub.interval.ms", Long, "604800000", AtLeast(0), ClusterWide, Works,
         "How long after the start of one such pass over all logs the next one starts.";
+    "milena.ssl.crl.location", String, "", Any, PerListener, Works,
+        "File with lists of revoked certificates, as PEM or DER; empty for none. Every CA of a chain needs its list in \
+         it. It is read again when it changes.";
     "milena.web.hosts", List, "", Any, ReadOnly, Works,
         "More names under which browsers may open the console. Addresses, `localhost` and the machine's own name always \
          work.";
