@@ -1,8 +1,8 @@
 //! The lists of revoked certificates in the file of `milena.ssl.crl.location`.
 //!
 //! Nobody gets in because a list is missing: each CA of a path needs a complete list that it has signed. All its lists
-//! count together, so their order and age do not matter. A list past its `nextUpdate` stays in force, with a warning: to
-//! refuse everybody would stop a cluster because a job has failed.
+//! count together, so their order and age do not matter. A list past its `nextUpdate` stays in force, with a warning:
+//! to refuse everybody would stop a cluster because a job has failed.
 //!
 //! The file is read again on its own, apart from the stores. So a key store that cannot be used holds back no list.
 //!

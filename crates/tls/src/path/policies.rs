@@ -1,7 +1,7 @@
 //! Certificate policies: a CA may require that all certificates below it share a policy.
 //!
-//! The RFC builds a tree, which can grow exponentially. Kafka asks for no certain policy, so it only matters whether the
-//! tree is empty, and its lowest level says that.
+//! The RFC builds a tree, which can grow exponentially. Kafka asks for no certain policy, so it only matters whether
+//! the tree is empty, and its lowest level says that.
 //!
 //! Source: RFC 5280, sections 6.1.3 to 6.1.5; Java's `PolicyChecker`.
 
