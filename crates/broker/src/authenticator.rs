@@ -48,6 +48,12 @@ pub const FRAME_MAX: usize = 16 * 1024;
 /// How long a login may take, a TLS handshake included.
 pub const LOGIN_MS: u64 = 30_000;
 
+/// The reason for closing a connection after a failed login, which [`Logins`] has logged.
+pub const FAILED: &str = "a login has failed";
+
+/// The same for a client that has not even tried.
+pub const NO_LOGIN: &str = "a request before the login";
+
 /// How often a client may ask for versions before its login. Once is enough, and once more if the first version was too
 /// new.
 const VERSIONS_MAX: u8 = 3;
@@ -135,7 +141,7 @@ impl Authenticator {
             | (State::Exchanges { .. }, ApiKey::SASL_AUTHENTICATE | ApiKey::API_VERSIONS) => {}
             (_, key) => {
                 logins.note_stranger(peer, key, now);
-                return Some(self.close("a request before the login"));
+                return Some(self.close(NO_LOGIN));
             }
         }
         let Some(api) = Api::of(header.api_key).filter(|api| api.has_version(header.api_version)) else {
@@ -281,7 +287,7 @@ impl Authenticator {
         self.state = State::Over;
         logins.failed(peer, reason, now);
         let late = Late { response, at: now.mono.plus_ms(logins.failure_delay_ms()) };
-        Answer::Last(Box::new(late), "a login has failed")
+        Answer::Last(Box::new(late), FAILED)
     }
 }
 

@@ -4,8 +4,10 @@
 //! each complete request to [`dispatch`](broker::dispatch), and writes the responses in the order of the
 //! [`pipeline`](broker::pipeline). Everything between a request and its response is plain functions on the [`Node`].
 //!
-//! - [`listener`]: binds ports, accepts connections, and limits their number.
+//! - [`listener`]: binds ports, and accepts connections.
+//! - [`places`]: keeps connections within `max.connections` and `max.connections.per.ip`.
 //! - [`seats`]: keeps connections within the limit on open files.
+//! - [`unfinished`]: which client without a login gives way at a limit, and the memory of such clients.
 //! - [`connection`]: the task that serves a connection.
 //! - [`output`]: writes responses, and sends file ranges with `sendfile`.
 //! - [`tls`]: decrypts and encrypts, on listeners with TLS.
@@ -33,8 +35,10 @@ pub mod listener;
 pub mod names;
 mod output;
 pub mod peers;
+pub mod places;
 pub mod seats;
 mod tls;
+pub mod unfinished;
 
 pub use listener::{BindError, Listener};
 
@@ -51,8 +55,12 @@ pub struct Shared {
     pub clock: Clock,
     /// The memory for incoming requests.
     pub buffers: Arc<buffers::Buffers>,
-    /// The same for clients before their login.
+    /// The same for clients before their login. It has no budget: [`unfinished::LoginMemory`] limits what they hold.
     pub strangers: Arc<buffers::Buffers>,
+    /// The budget for unfinished logins that all listeners for clients share.
+    pub logins_of_clients: Arc<unfinished::LoginMemory>,
+    /// The connections that count for `max.connections`.
+    pub places: Arc<places::Places>,
     /// The limits for each connection.
     pub limits: Limits,
     /// How many connections the limit on open files allows.

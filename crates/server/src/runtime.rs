@@ -41,6 +41,7 @@ use crate::{
         certificates::{CertificateError, Certificates},
         host, peers,
         seats::Seats,
+        unfinished::LoginMemory,
     },
 };
 
@@ -323,7 +324,9 @@ impl Server {
             outdated: Arc::clone(&renewal.outdated),
             clock,
             buffers: Buffers::new(budget).into(),
-            strangers: Buffers::new(STRANGERS_BYTES).into(),
+            strangers: Buffers::new(usize::MAX).into(),
+            logins_of_clients: LoginMemory::new(STRANGERS_BYTES),
+            places: Arc::default(),
             limits,
             connection_limits,
             seats_of_clients: Seats::new(connection_limits.of_clients),

@@ -2,6 +2,7 @@
 
 use std::{
     fmt,
+    net::IpAddr,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
@@ -28,6 +29,9 @@ use crate::{
     published::Published,
     request::{LogLimit, Peer},
 };
+
+/// How much of a reason or a subject is logged.
+const LOGGED_CHARS_MAX: usize = 300;
 
 /// How many logins a listener has seen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -155,11 +159,14 @@ impl Logins {
     ///
     /// # Errors
     /// No rule of `ssl.principal.mapping.rules` fits.
-    pub fn certified(&self, peer: &mut Peer, subject: Option<&str>) -> Result<(), &'static str> {
+    pub fn certified(&self, peer: &mut Peer, subject: Option<&str>, now: Now) -> Result<(), &'static str> {
         if let Some(subject) = subject {
             let rules = self.config.ssl_principals.get(&*peer.listener);
             let Some(name) = rules.and_then(|rules| rules.apply(subject)) else {
-                tracing::info!(address = %peer.address, subject, "no rule of ssl.principal.mapping.rules fits a client");
+                if self.may_log(peer.address.ip(), now) {
+                    let (address, subject) = (peer.address, cut(subject));
+                    tracing::info!(%address, subject, "no rule of ssl.principal.mapping.rules fits a client");
+                }
                 return Err("no rule of ssl.principal.mapping.rules fits its certificate");
             };
             peer.log_in(Principal::user(&name));
@@ -172,12 +179,19 @@ impl Logins {
         self.count(peer, |counts| counts.ended += 1);
     }
 
+    /// Whether there may be another log line about a connection from `address`. Every line that a client can cause
+    /// without a login has to ask.
+    #[must_use]
+    pub fn may_log(&self, address: IpAddr, now: Now) -> bool {
+        self.log_limit.allows(&address.to_string(), now.mono)
+    }
+
     /// Counts a login or a TLS handshake that has failed, and logs it, but not too often.
     pub fn failed(&self, peer: &Peer, reason: &str, now: Now) {
         self.count(peer, |counts| counts.failed += 1);
         let (address, listener) = (peer.address, &peer.listener);
-        if self.log_limit.allows(&address.ip().to_string(), now.mono) {
-            tracing::info!(%address, %listener, reason, "a login has failed");
+        if self.may_log(address.ip(), now) {
+            tracing::info!(%address, %listener, reason = cut(reason), "a login has failed");
         }
     }
 
@@ -185,7 +199,7 @@ impl Logins {
     pub(super) fn note_stranger(&self, peer: &Peer, api: ApiKey, now: Now) {
         self.count(peer, |counts| counts.failed += 1);
         let (address, listener, protocol) = (peer.address, &peer.listener, self.config.protocol_of(&peer.listener));
-        if self.log_limit.allows(&address.ip().to_string(), now.mono) {
+        if self.may_log(address.ip(), now) {
             tracing::warn!(
                 %address,
                 %listener,
@@ -194,6 +208,14 @@ impl Logins {
                 protocol.name()
             );
         }
+    }
+}
+
+/// The start of a text that a client may have chosen, for the log.
+fn cut(text: &str) -> String {
+    match text.char_indices().nth(LOGGED_CHARS_MAX) {
+        Some((end, _)) => format!("{}… ({} bytes)", &text[..end], text.len()),
+        None => text.to_owned(),
     }
 }
 

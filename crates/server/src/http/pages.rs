@@ -1,4 +1,7 @@
 //! Accepts clients of the HTTP listener.
+//!
+//! It has few seats, which also limit the memory of its TLS handshakes. A client without a certificate never logs in,
+//! so its seat stays that of an unfinished login: clients that take no pages cannot keep a health check out.
 
 use std::{io, sync::Arc};
 
@@ -7,7 +10,10 @@ use tls::rustls::ServerConfig;
 use tokio::{net::TcpListener, task::JoinSet, time::timeout};
 
 use crate::{
-    net::seats::{self, Seat, Seats},
+    net::{
+        seats::{self, Seat, Seats},
+        unfinished::Handle,
+    },
     runtime::Clock,
 };
 
@@ -25,8 +31,8 @@ pub(super) async fn serve(
 ) -> io::Result<()> {
     let mut tasks = JoinSet::new();
     loop {
-        let stream = match socket.accept().await {
-            Ok((stream, _)) => stream,
+        let (stream, address) = match socket.accept().await {
+            Ok(accepted) => accepted,
             // The client is gone already, or there are too many open files for now.
             Err(error) => {
                 tracing::debug!(%error, "cannot accept an HTTP connection");
@@ -36,17 +42,16 @@ pub(super) async fn serve(
         };
         let (pages, tls) = (Arc::clone(&pages), tls());
         let serve = |mut seat: Seat| async move {
-            let answer = |request| {
-                seat.note_request();
-                let page = pages(&request);
-                // A client that does not take its page must not keep the seat.
-                seat.note_idle(clock.now().mono);
-                std::future::ready(page)
-            };
+            let answer = |request| std::future::ready(pages(&request));
             let answered = match tls {
                 None => exchange(stream, answer).await,
                 Some(config) => match timeout(PATIENCE, tls::accept(stream, config)).await {
-                    Ok(Ok(stream)) => exchange(stream, answer).await,
+                    Ok(Ok(stream)) => {
+                        if stream.get_ref().1.peer_certificates().is_some() {
+                            seat.note_login();
+                        }
+                        exchange(stream, answer).await
+                    }
                     Ok(Err(error)) => Err(error),
                     Err(late) => Err(late.into()),
                 },
@@ -54,7 +59,9 @@ pub(super) async fn serve(
             if let Err(error) = answered {
                 tracing::debug!(%error, "an HTTP client left early");
             }
+            drop(seat);
         };
-        seats.admit("milena.http.listener", &mut tasks, clock.now().mono, serve).await;
+        let handle = Handle::new(address.ip().to_canonical(), clock.now().mono);
+        seats.admit("milena.http.listener", &mut tasks, &handle, serve).await;
     }
 }

@@ -25,7 +25,7 @@ use protocol::{
     types::Monotonic,
 };
 use tokio::{
-    io::{AsyncRead, ReadBuf},
+    io::{AsyncRead, AsyncWriteExt as _, ReadBuf},
     net::TcpStream,
     time::Sleep,
 };
@@ -34,11 +34,13 @@ use super::{
     Shared,
     buffers::{Buffer, Buffers, OverBudget, READ_SIZE},
     output::{Output, Progress, bring_in},
+    places::Place,
     seats::Seat,
     tls::{Failure, Tls},
+    unfinished::{Handle, LoginMemory},
 };
 use broker::{
-    authenticator::{self, Authenticator, LOGIN_MS},
+    authenticator::{self, Authenticator, FAILED, LOGIN_MS, NO_LOGIN},
     dispatch::{OUTDATED, receive},
     pipeline::Pipeline,
     request::Peer,
@@ -52,6 +54,26 @@ const DRAIN_MAX: usize = 128 * 1024;
 
 /// How much is read at once from a client that has not logged in. The requests of a login are smaller.
 const LOGIN_SIZE: usize = 1024;
+
+/// How much of a TLS handshake is not counted as memory. rustls keeps what a client sends beyond the usual, such as
+/// padding in its hello or in its certificates.
+const USUAL_HANDSHAKE: usize = 8 * 1024;
+
+/// How long a client may take to read why its handshake has failed. If the connection were closed at once, it might
+/// only see a reset, and try again for ever.
+const LINGER: std::time::Duration = std::time::Duration::from_secs(1);
+
+const TRIES_TLS: &str = "the client uses TLS, but the listener does not: change its security.protocol";
+
+/// What a connection counts for.
+#[derive(Debug)]
+pub struct Admitted {
+    pub(super) handle: Arc<Handle>,
+    pub(super) seat: Seat,
+    pub(super) place: Place,
+    /// The budget for what it holds before its login.
+    pub(super) memory: Arc<LoginMemory>,
+}
 
 /// Why a connection ended.
 enum End {
@@ -111,16 +133,27 @@ struct Connection {
     active: Monotonic,
     /// The client has closed its sending side.
     input_closed: bool,
-    seat: Seat,
+    admitted: Admitted,
+    /// Which budget has its buffers. The state of its login cannot tell: that also changes when the connection fails.
+    counts_as_stranger: bool,
+    /// The bytes that were received during the TLS handshake.
+    handshake_bytes: usize,
+    /// The bytes that [`Admitted::memory`] counts for it.
+    login_bytes: usize,
 }
 
 /// Serves a connection until it ends.
-pub async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, seat: Seat) {
+pub async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, admitted: Admitted) {
     let _ = stream.set_nodelay(true);
     let active = shared.clock.now().mono;
     let tls = match shared.certificates.of(&peer.listener).map(Tls::new).transpose() {
         Ok(tls) => tls.map(Box::new),
-        Err(error) => return tracing::error!(listener = %peer.listener, %error, "TLS does not start"),
+        Err(error) => {
+            if shared.node.logins.may_log(peer.address.ip(), shared.clock.now()) {
+                tracing::error!(listener = %peer.listener, %error, "TLS does not start");
+            }
+            return;
+        }
     };
     shared.connections.fetch_add(1, Ordering::Relaxed);
     {
@@ -142,21 +175,30 @@ pub async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, seat: Sea
         opened: active,
         active,
         input_closed: false,
-        seat,
+        admitted,
+        counts_as_stranger: false,
+        handshake_bytes: 0,
+        login_bytes: 0,
     };
+    connection.counts_as_stranger = connection.is_stranger();
     let end = connection.run().await;
-    connection.close(&end).await;
     let address = connection.peer.address;
-    match end {
+    match &end {
         End::Finished => tracing::trace!(%address, "connection ended"),
         End::Idle => tracing::debug!(%address, "closed an idle connection"),
-        End::Closed(reason @ OUTDATED) => tracing::debug!(%address, reason, "connection closed"),
-        End::Closed(reason) => tracing::info!(%address, reason, "connection closed"),
+        // The log has a line about these already.
+        End::Closed(reason @ (OUTDATED | FAILED | NO_LOGIN)) => tracing::debug!(%address, reason, "connection closed"),
+        End::Closed(reason) => {
+            if shared.node.logins.may_log(address.ip(), shared.clock.now()) {
+                tracing::info!(%address, reason, "connection closed");
+            }
+        }
         End::Tls(failure) => {
             shared.node.logins.failed(&connection.peer, &failure.to_string(), shared.clock.now());
         }
         End::Io(error) => tracing::debug!(%address, %error, "connection lost"),
     }
+    connection.close(&end).await;
 }
 
 impl Drop for Connection {
@@ -170,6 +212,7 @@ impl Drop for Connection {
         for buffer in self.held() {
             buffers.give_back(buffer);
         }
+        self.note_login_bytes(0);
         self.shared.connections.fetch_sub(1, Ordering::Relaxed);
         if let Some(connections) = self.shared.of_listeners.lock().get_mut(&self.peer.listener) {
             connections.open -= 1;
@@ -181,6 +224,7 @@ impl Connection {
     async fn run(&mut self) -> End {
         loop {
             self.start_requests();
+            self.count_login();
             while let Some(response) = self.pipeline.pop() {
                 if let Err(error) = self.output.push(response) {
                     return End::Io(error);
@@ -204,6 +248,18 @@ impl Connection {
         }
     }
 
+    /// Lets a client that tries TLS read how its handshake ends. Closing a socket with unread bytes would reset it.
+    async fn close(&mut self, end: &End) {
+        if self.close_sealed(end) || matches!(end, End::Closed(TRIES_TLS)) {
+            let Self { stream, .. } = self;
+            let read_on = async {
+                stream.shutdown().await?;
+                tokio::io::copy(stream, &mut tokio::io::sink()).await
+            };
+            _ = tokio::time::timeout(LINGER, read_on).await;
+        }
+    }
+
     fn is_handshaking(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.is_handshaking())
     }
@@ -213,13 +269,38 @@ impl Connection {
         self.is_handshaking() || self.authenticator.as_ref().is_some_and(|authenticator| !authenticator.is_done())
     }
 
-    /// Counts its buffers among those of clients that have logged in, if it just did.
-    fn admit(&mut self, was_stranger: bool) {
-        if was_stranger && !self.is_stranger() {
+    /// Counts it and its buffers among those of clients that have logged in, if it just did.
+    fn admit(&mut self) {
+        if self.counts_as_stranger && !self.is_stranger() {
+            self.counts_as_stranger = false;
             let shared = Arc::clone(&self.shared);
             for buffer in self.held() {
                 shared.buffers.take_over(buffer, &shared.strangers);
             }
+            self.note_login_bytes(0);
+            self.admitted.place.note_login();
+            if self.authenticator.is_some() || self.tls.as_ref().is_some_and(|tls| !tls.certificates().is_empty()) {
+                self.admitted.seat.note_login();
+            }
+        }
+    }
+
+    /// Counts the memory of an unfinished login. Call it before the task waits.
+    fn count_login(&mut self) {
+        if self.counts_as_stranger {
+            let buffers: usize = self.held().map(|buffer| buffer.capacity()).sum();
+            self.note_login_bytes(buffers + self.handshake_bytes.saturating_sub(USUAL_HANDSHAKE));
+        }
+    }
+
+    fn note_login_bytes(&mut self, bytes: usize) {
+        if std::mem::replace(&mut self.login_bytes, bytes) == bytes {
+            return;
+        }
+        let (now, address) = (self.shared.clock.now(), self.peer.address);
+        let closed = self.admitted.memory.note(&self.admitted.handle, bytes, now.mono);
+        if closed > 0 && self.shared.node.logins.may_log(address.ip(), now) {
+            tracing::info!(%address, closed, "unfinished logins take all their memory: a new one replaces older ones");
         }
     }
 
@@ -234,9 +315,9 @@ impl Connection {
         if self.is_stranger() { max.min(authenticator::FRAME_MAX) } else { max }
     }
 
-    /// The budget that its buffer is from.
+    /// Where its buffers are from.
     fn buffers(&self) -> Arc<Buffers> {
-        Arc::clone(if self.is_stranger() { &self.shared.strangers } else { &self.shared.buffers })
+        Arc::clone(if self.counts_as_stranger { &self.shared.strangers } else { &self.shared.buffers })
     }
 
     /// Whether the next request is complete and may be started now.
@@ -248,12 +329,9 @@ impl Connection {
     /// Starts all complete requests that may be started.
     fn start_requests(&mut self) {
         let mut done = 0;
-        let was_stranger = self.is_stranger();
         while self.pipeline.closing().is_none() {
             match next_frame(&self.buffer.bytes()[done..], self.frame_max()) {
-                NextFrame::Refused { size } if tries_tls(size) => {
-                    self.pipeline.close("the client uses TLS, but the listener does not: change its security.protocol");
-                }
+                NextFrame::Refused { size } if tries_tls(size) => self.pipeline.close(TRIES_TLS),
                 NextFrame::Refused { .. } => self.pipeline.close("a frame of that size is not accepted"),
                 NextFrame::Whole(frame) if self.pipeline.may_start(frame) => {
                     done += FRAME_SIZE_LEN + frame.len();
@@ -264,10 +342,10 @@ impl Connection {
             }
         }
         if done > 0 && !self.is_stranger() {
-            self.seat.note_request();
+            self.admitted.seat.note_request();
         }
         self.buffer.consume(done);
-        self.admit(was_stranger);
+        self.admit();
         if self.pipeline.closing().is_some() {
             let buffers = self.buffers();
             buffers.give_back(&mut self.buffer);
@@ -329,7 +407,7 @@ impl Connection {
                 return Poll::Ready(Ok(()));
             }
             if self.pipeline.is_empty() {
-                self.seat.note_idle(now.mono);
+                self.admitted.seat.note_idle(now.mono);
             }
             if self.wants_input()
                 && let Poll::Ready(read) =
@@ -400,14 +478,7 @@ impl Connection {
             if self.stream.poll_read_ready(cx)?.is_pending() {
                 return self.rest();
             }
-            let buffers = self.buffers();
-            // Clients that send half a request and wait cannot keep out those that want to log in.
-            let is_login = self.is_stranger() && self.buffer.is_empty();
-            if is_login {
-                buffers.grow_anyway(&mut self.buffer, room);
-            } else {
-                buffers.grow(&mut self.buffer, room)?;
-            }
+            self.buffers().grow(&mut self.buffer, room)?;
             let room = self.buffer.room();
             let most = room.len().min(most);
             let mut into = ReadBuf::new(&mut room[..most]);
@@ -437,6 +508,7 @@ impl Connection {
         for buffer in self.held() {
             buffers.settle(buffer);
         }
+        self.count_login();
         Poll::Pending
     }
 }

@@ -5,13 +5,11 @@
 
 use std::{
     fmt, io,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs},
-    sync::{Arc, atomic::Ordering},
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs},
+    sync::Arc,
 };
 
 use metadata::config::ServerConfig;
-use parking_lot::Mutex;
-use protocol::sorted::SortedMap;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -19,14 +17,19 @@ use tokio::{
 };
 
 use super::{
-    Shared, connection,
-    seats::{self, Seat, Seats},
+    Shared,
+    connection::{self, Admitted},
+    seats::{self, Seats},
+    unfinished::{Handle, LoginMemory},
 };
-use broker::{published::ConnectionsMax, request::Peer};
+use broker::request::Peer;
 
 /// How many connections may wait to be accepted. With the usual 1,024, a storm of reconnecting clients runs into the
 /// kernel's one-second retries.
 const BACKLOG: i32 = 4096;
+
+/// The memory for the unfinished logins at each listener for nodes. That of a node takes a few KiB.
+const NODE_LOGINS_BYTES: usize = 8 * 1024 * 1024;
 
 /// A bound socket that does not listen yet: the port is taken, but connections are refused.
 #[derive(Debug)]
@@ -142,7 +145,6 @@ impl Accepting {
     /// Accepts and serves connections until the future is dropped.
     pub async fn run(self, shared: Arc<Shared>) {
         let mut tasks = JoinSet::new();
-        let places = Arc::new(Mutex::new(Places::default()));
         // Clients that take all connections must not keep out other nodes that have a listener to themselves.
         let is_for_nodes = self.is_controller || is_for_nodes(&shared.node.config, &self.name);
         let seats = match is_for_nodes {
@@ -150,6 +152,8 @@ impl Accepting {
             true => Seats::borrowing(shared.connection_limits.of_nodes, Arc::clone(&shared.seats_of_clients)),
             false => Arc::clone(&shared.seats_of_clients),
         };
+        let memory =
+            if is_for_nodes { LoginMemory::new(NODE_LOGINS_BYTES) } else { Arc::clone(&shared.logins_of_clients) };
         loop {
             let (stream, address) = match self.socket.accept().await {
                 Ok(accepted) => accepted,
@@ -162,15 +166,22 @@ impl Accepting {
             };
             // Sockets for both IPv4 and IPv6 report IPv4 clients with IPv6 addresses.
             let address = SocketAddr::new(address.ip().to_canonical(), address.port());
-            let all = if is_for_nodes { 0 } else { shared.connections.load(Ordering::Relaxed) };
-            let max = shared.node.published.connections_max(&self.name);
-            let Some(place) = Place::take(&places, address.ip(), all, max) else {
-                tracing::info!(%address, listener = %self.name, "connection refused: there are too many");
+            let now = shared.clock.now();
+            let (handle, max) =
+                (Handle::new(address.ip(), now.mono), shared.node.published.connections_max(&self.name));
+            let needs_login = shared.node.logins.are_needed(&self.name) || shared.certificates.of(&self.name).is_some();
+            let Some(place) = shared.places.take(&self.name, is_for_nodes, max, &handle, needs_login) else {
+                if shared.node.logins.may_log(address.ip(), now) {
+                    tracing::info!(%address, listener = %self.name, "connection refused: there are too many");
+                }
                 continue;
             };
             let peer = Peer::new(address, Arc::clone(&self.name), self.is_controller);
-            let serve = |seat| serve(stream, peer, Arc::clone(&shared), place, seat);
-            if !seats.admit(&self.name, &mut tasks, shared.clock.now().mono, serve).await {
+            let serve = |seat| {
+                let admitted = Admitted { handle: Arc::clone(&handle), seat, place, memory: Arc::clone(&memory) };
+                serve(stream, peer, Arc::clone(&shared), admitted)
+            };
+            if !seats.admit(&self.name, &mut tasks, &handle, serve).await {
                 tracing::debug!(%address, listener = %self.name, "connection refused: all others are in use");
             }
         }
@@ -182,53 +193,12 @@ pub(crate) fn is_for_nodes(config: &ServerConfig, listener: &str) -> bool {
     config.listeners.len() > 1 && *listener == *config.inter_broker_listener_name
 }
 
-async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, place: Place, seat: Seat) {
+async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, admitted: Admitted) {
     let (outdated, is_controller) = (shared.outdated.notified(), peer.is_controller);
     tokio::select! {
         biased;
         () = outdated, if is_controller => {}
-        () = connection::serve(stream, peer, Arc::clone(&shared), seat) => {}
-    }
-    drop(place);
-}
-
-/// The connections of a listener, by address.
-#[derive(Debug, Default)]
-struct Places {
-    taken: usize,
-    of_address: SortedMap<IpAddr, usize>,
-}
-
-/// Counts a connection until it is dropped.
-struct Place {
-    places: Arc<Mutex<Places>>,
-    address: IpAddr,
-}
-
-impl Place {
-    /// `None` if there are too many connections. `all` of them count for `max.connections`.
-    fn take(places: &Arc<Mutex<Places>>, address: IpAddr, all: usize, max: ConnectionsMax) -> Option<Self> {
-        let mut counts = places.lock();
-        let of_address = counts.of_address.get(&address).copied().unwrap_or(0);
-        if all >= max.total || counts.taken >= max.of_listener || of_address >= max.of_address {
-            return None;
-        }
-        counts.taken += 1;
-        counts.of_address.insert(address, of_address + 1);
-        Some(Self { places: Arc::clone(places), address })
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        let mut counts = self.places.lock();
-        counts.taken -= 1;
-        if let Some(count) = counts.of_address.get_mut(&self.address) {
-            *count -= 1;
-            if *count == 0 {
-                counts.of_address.remove(&self.address);
-            }
-        }
+        () = connection::serve(stream, peer, Arc::clone(&shared), admitted) => {}
     }
 }
 

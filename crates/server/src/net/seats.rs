@@ -6,7 +6,7 @@
 //!
 //! 1. the oldest *silent* connection, which has not logged in and sent a request yet, if it has had some seconds;
 //! 2. or else a connection that has been idle for some seconds;
-//! 3. or else the oldest silent one.
+//! 3. or else the silent one that [has to give way](super::unfinished).
 //!
 //! If there is none, the new connection is closed. Kafka's clients connect again when they need to.
 //!
@@ -14,7 +14,7 @@
 
 use std::{
     sync::{
-        Arc, OnceLock,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -25,12 +25,11 @@ use protocol::{sorted::SortedMap, types::Monotonic};
 use storage::{Disk, OsDisk, disk::Descriptors};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
-    task::{AbortHandle, JoinSet},
+    task::JoinSet,
     time::{sleep, timeout},
 };
 
-/// So long a silent connection may be a client that is still logging in.
-const LOGIN_MS: u64 = 3000;
+use super::unfinished::{Handle, Unfinished};
 
 /// After this long, a connection counts as idle. Group members and brokers send heartbeats more often.
 const IDLE_MS: u64 = 5000;
@@ -60,9 +59,8 @@ pub struct Seats {
 /// The connections by their numbers, which rise.
 #[derive(Debug, Default)]
 struct Taken {
-    silent: SortedMap<u64, Arc<Holder>>,
+    silent: Unfinished,
     heard: SortedMap<u64, Arc<Holder>>,
-    last_number: u64,
     /// Where the next search for an idle connection begins.
     searched: u64,
     warns_at: Monotonic,
@@ -70,16 +68,14 @@ struct Taken {
 
 #[derive(Debug)]
 struct Holder {
-    admitted: Monotonic,
+    handle: Arc<Handle>,
     idle_since: AtomicU64,
-    task: OnceLock<AbortHandle>,
 }
 
 /// The place of a connection, until it is dropped.
 #[derive(Debug)]
 pub struct Seat {
     seats: Arc<Seats>,
-    number: u64,
     holder: Arc<Holder>,
     is_silent: bool,
     _permit: OwnedSemaphorePermit,
@@ -108,20 +104,14 @@ impl Seats {
         self: &Arc<Self>,
         listener: &str,
         tasks: &mut JoinSet<()>,
-        now: Monotonic,
+        handle: &Arc<Handle>,
         serve: impl FnOnce(Seat) -> F,
     ) -> bool {
         while tasks.try_join_next().is_some() {}
-        let Some((seats, permit)) = self.find_seat(listener, now).await else { return false };
-        let holder = Arc::new(Holder { admitted: now, idle_since: AtomicU64::new(now.0), task: OnceLock::new() });
-        let number = {
-            let taken = &mut *seats.taken.lock();
-            taken.last_number += 1;
-            taken.silent.insert(taken.last_number, Arc::clone(&holder));
-            taken.last_number
-        };
-        let seat = Seat { seats, number, holder: Arc::clone(&holder), is_silent: true, _permit: permit };
-        _ = holder.task.set(tasks.spawn(serve(seat)));
+        let Some((seats, permit)) = self.find_seat(listener, handle.opened).await else { return false };
+        let holder = Arc::new(Holder { handle: Arc::clone(handle), idle_since: AtomicU64::new(handle.opened.0) });
+        seats.taken.lock().silent.insert(handle);
+        handle.runs_in(tasks.spawn(serve(Seat { seats, holder, is_silent: true, _permit: permit })));
         true
     }
 
@@ -134,13 +124,13 @@ impl Seats {
         }
         let seats = all()
             .find(|seats| seats.close_one(listener, now, |taken| taken.take_unused(now)))
-            .or_else(|| all().find(|seats| seats.close_one(listener, now, Taken::take_silent)))?;
+            .or_else(|| all().find(|seats| seats.close_one(listener, now, |taken| taken.silent.take(now))))?;
         let permit = timeout(CLOSING, Arc::clone(&seats.free).acquire_owned()).await.ok()?.ok()?;
         Some((seats, permit))
     }
 
     /// Closes the connection that `take` chooses. Returns whether there was one.
-    fn close_one(&self, listener: &str, now: Monotonic, take: impl FnOnce(&mut Taken) -> Option<Arc<Holder>>) -> bool {
+    fn close_one(&self, listener: &str, now: Monotonic, take: impl FnOnce(&mut Taken) -> Option<Arc<Handle>>) -> bool {
         let mut taken = self.taken.lock();
         if now >= taken.warns_at {
             taken.warns_at = now.plus_ms(WARNED_EVERY_MS);
@@ -150,24 +140,19 @@ impl Seats {
                 "the limit on open files allows no more connections: new ones replace idle ones, or are refused"
             );
         }
-        let task = take(&mut taken).and_then(|holder| holder.task.get().cloned());
+        let handle = take(&mut taken);
         drop(taken);
-        task.inspect(AbortHandle::abort).is_some()
+        handle.inspect(|handle| handle.close()).is_some()
     }
 }
 
 impl Taken {
     /// A connection that has been silent or idle for some seconds.
-    fn take_unused(&mut self, now: Monotonic) -> Option<Arc<Holder>> {
-        if self.silent.values().next().is_some_and(|oldest| oldest.admitted.plus_ms(LOGIN_MS) <= now) {
-            return self.take_silent();
-        }
-        let number = self.find_idle(now)?;
-        self.heard.remove(&number)
-    }
-
-    fn take_silent(&mut self) -> Option<Arc<Holder>> {
-        self.silent.pop_first().map(|(_, holder)| holder)
+    fn take_unused(&mut self, now: Monotonic) -> Option<Arc<Handle>> {
+        self.silent.take_overdue(now).or_else(|| {
+            let number = self.find_idle(now)?;
+            self.heard.remove(&number).map(|holder| Arc::clone(&holder.handle))
+        })
     }
 
     fn find_idle(&mut self, now: Monotonic) -> Option<u64> {
@@ -187,10 +172,15 @@ impl Seat {
     /// Notes that a client who has logged in has sent a request.
     pub fn note_request(&mut self) {
         self.holder.idle_since.store(BUSY, Ordering::Relaxed);
+        self.note_login();
+    }
+
+    /// Notes that the client has shown who it is, also if it has sent no request yet.
+    pub fn note_login(&mut self) {
         if std::mem::take(&mut self.is_silent) {
             let mut taken = self.seats.taken.lock();
-            taken.silent.remove(&self.number);
-            taken.heard.insert(self.number, Arc::clone(&self.holder));
+            taken.silent.remove(&self.holder.handle);
+            taken.heard.insert(self.holder.handle.number, Arc::clone(&self.holder));
         }
     }
 
@@ -203,7 +193,11 @@ impl Seat {
 impl Drop for Seat {
     fn drop(&mut self) {
         let taken = &mut *self.seats.taken.lock();
-        if self.is_silent { &mut taken.silent } else { &mut taken.heard }.remove(&self.number);
+        if self.is_silent {
+            taken.silent.remove(&self.holder.handle);
+        } else {
+            taken.heard.remove(&self.holder.handle.number);
+        }
     }
 }
 
@@ -241,7 +235,8 @@ mod tests {
                     drop(seat);
                 }
             };
-            self.seats.admit("test", &mut self.tasks, at(at_ms), serve).await
+            let handle = Handle::new([127, 0, 0, 1].into(), at(at_ms));
+            self.seats.admit("test", &mut self.tasks, &handle, serve).await
         }
 
         fn open(&self) -> Vec<usize> {
