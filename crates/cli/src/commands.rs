@@ -24,15 +24,16 @@ pub(crate) mod user;
 pub(crate) mod wire;
 
 /// Warns that a list is not complete, if some partitions of the topic that it comes from have no leader.
-async fn warn_of_offline(admin: &client::Admin, topic: &str, what: &str) -> anyhow::Result<()> {
+async fn warn_of_offline(admin: &client::Admin, program: &str, topic: &str, what: &str) -> anyhow::Result<()> {
     let topics = admin.topics(Some(&[topic])).await?;
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let offline = partitions.filter(|partition| partition.leader.is_none()).count();
     if offline > 0 {
         let has = if offline == 1 { "has" } else { "have" };
         let offline = crate::text::counted(offline as i64, "partition");
-        eprintln!(
-            "warning: some {what} may be missing: {offline} of {topic} {has} no leader; see `milena cluster describe`"
+        crate::terminal::note!(
+            "warning: some {what} may be missing: {offline} of {topic} {has} no leader; \
+             see `{program} cluster describe`"
         );
     }
     Ok(())

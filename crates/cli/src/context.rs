@@ -10,11 +10,11 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use clap::{Args, ValueEnum};
-use client::{Admin, Cluster, ClusterOptions};
+use client::{Admin, Cluster, ClusterOptions, escape};
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::{client_file, failure, text::Table};
+use crate::{client_file, failure, terminal, text::Table};
 
 /// The options of every command that talks to a cluster.
 #[derive(Clone, Debug, Args)]
@@ -103,7 +103,7 @@ pub(crate) async fn kept(
     options: ClusterOptions,
     command: impl AsyncFnOnce(&mut Context) -> Result<()>,
 ) -> Result<String, String> {
-    let out = Out { json: true, bold: false, sink: Sink::Kept(Vec::new()) };
+    let out = Out { json: true, bold: false, program: terminal::program(None, None), sink: Sink::Kept(Vec::new()) };
     let mut context = Context { options, connected: RefCell::default(), out };
     command(&mut context).await.map_err(|error| failure::in_json(&error).to_string())?;
     match context.out.sink {
@@ -125,9 +125,12 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
     if let Some(file) = &shared.command_config
         && let Err(error) = client_file::apply(file, &mut options, shared.bootstrap_server.is_none())
     {
-        return failure::report(Err(error), json);
+        return if json { failure::report(Err(error), json) } else { failure::report_lines(Err(error)) };
     }
-    let mut context = Context { options, connected: RefCell::default(), out: Out::new(json) };
+    let servers = shared.bootstrap_server.as_ref().map(|options| &options.bootstrap[..]);
+    let file = shared.command_config.as_ref().map(|file| file.to_string_lossy());
+    let out = Out { program: terminal::program(servers, file.as_deref()), ..Out::new(json) };
+    let mut context = Context { options, connected: RefCell::default(), out };
     let result = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Err(error) => Err(error).context("cannot start"),
         Ok(runtime) => runtime.block_on(async {
@@ -137,7 +140,7 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
             result.map_err(|error| failure::because_of(clashes, error))
         }),
     };
-    failure::report(result, json)
+    failure::report_as(&context.out.program, result, json)
 }
 
 /// Waits for Ctrl-C or SIGTERM.
@@ -164,10 +167,12 @@ impl Sink {
     }
 }
 
-/// The output of a command.
+/// The output of a command. Only [`bytes`](Self::bytes) prints control characters as they are.
 pub(crate) struct Out {
     json: bool,
     bold: bool,
+    /// How a command begins that this one suggests.
+    pub(crate) program: String,
     sink: Sink,
 }
 
@@ -176,7 +181,7 @@ impl Out {
     pub(crate) fn new(json: bool) -> Self {
         let stdout = io::stdout();
         let bold = stdout.is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-        Self { json, bold, sink: Sink::Stdout(BufWriter::new(stdout.lock())) }
+        Self { json, bold, program: terminal::program(None, None), sink: Sink::Stdout(BufWriter::new(stdout.lock())) }
     }
 
     /// Whether JSON is wanted.
@@ -186,14 +191,26 @@ impl Out {
 
     /// Prints a line.
     pub(crate) fn line(&mut self, line: impl AsRef<str>) -> io::Result<()> {
-        let writer = self.sink.writer();
-        writer.write_all(line.as_ref().trim_end().as_bytes())?;
-        writer.write_all(b"\n")
+        self.line_keeping(line.as_ref(), &[])
+    }
+
+    /// The same, but the control characters in `kept` are not escaped.
+    pub(crate) fn line_keeping(&mut self, line: &str, kept: &[char]) -> io::Result<()> {
+        writeln!(self.sink.writer(), "{}", escape::controls_except(line, kept).trim_end())
+    }
+
+    /// Prints a line that suggests commands, each between backticks.
+    pub(crate) fn advice(&mut self, line: impl AsRef<str>) -> io::Result<()> {
+        self.line(escape::with_program(line.as_ref(), &self.program))
     }
 
     /// Prints a title, in bold on a terminal.
     pub(crate) fn title(&mut self, title: &str) -> io::Result<()> {
-        if self.bold { self.line(format!("\x1b[1m{title}\x1b[0m")) } else { self.line(title) }
+        if self.bold {
+            writeln!(self.sink.writer(), "\x1b[1m{}\x1b[0m", escape::controls(title))
+        } else {
+            self.line(title)
+        }
     }
 
     /// Prints a table, indented by `indent` spaces. An empty table prints nothing.
@@ -207,7 +224,7 @@ impl Out {
 
     /// Prints JSON over several lines.
     pub(crate) fn json(&mut self, value: &Value) -> io::Result<()> {
-        self.line(format!("{value:#}"))
+        self.line_keeping(&format!("{value:#}"), &['\n'])
     }
 
     /// Prints bytes as they are.

@@ -8,6 +8,7 @@ use client::{
     cluster::{Clash, ClusterError},
     connection::{CallError, ConnectError},
     consumer::ConsumeError,
+    escape,
     group::GroupError,
     producer::ProduceError,
 };
@@ -17,6 +18,8 @@ use metadata::{
 };
 use protocol::ErrorCode;
 use serde_json::{Value, json};
+
+use crate::terminal;
 
 const FAILED: u8 = 1;
 const USAGE: u8 = 2;
@@ -34,22 +37,58 @@ impl fmt::Display for Usage {
 
 impl std::error::Error for Usage {}
 
+/// An error that names several things, each on a line of its own.
+#[derive(Debug)]
+pub(crate) struct Listed {
+    pub(crate) title: String,
+    pub(crate) items: Vec<String>,
+}
+
+impl fmt::Display for Listed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.title)?;
+        self.items.iter().try_for_each(|item| write!(f, "\n  {}", escape::controls(item)))
+    }
+}
+
+impl std::error::Error for Listed {}
+
 /// Prints the error, if there is one, and returns the exit code.
 pub(crate) fn report(result: Result<()>, json: bool) -> ExitCode {
+    report_as("milena", result, json)
+}
+
+/// The same for a command that talks to a cluster. The commands that it suggests begin with `program`.
+pub(crate) fn report_as(program: &str, result: Result<()>, json: bool) -> ExitCode {
+    print(result, |error| match json {
+        true => escape::controls(&in_json(error).to_string()).into_owned(),
+        false => escape::with_program(&in_words(error, &[]), program),
+    })
+}
+
+/// The same for an error about the user's own files and options, which may have several lines.
+pub(crate) fn report_lines(result: Result<()>) -> ExitCode {
+    print(result, |error| in_words(error, &['\n']))
+}
+
+fn print(result: Result<()>, show: impl FnOnce(&Error) -> String) -> ExitCode {
     let Err(error) = result else { return ExitCode::SUCCESS };
     // The reader has closed the pipe, as `head` does.
     if error.chain().any(|e| e.downcast_ref::<io::Error>().is_some_and(|e| e.kind() == io::ErrorKind::BrokenPipe)) {
         return ExitCode::SUCCESS;
     }
-    if json {
-        eprintln!("{}", in_json(&error));
-    } else {
-        eprintln!("error: {error:#}");
-        if let Some(hint) = hint(&error) {
-            eprintln!("  {hint}");
-        }
-    }
+    terminal::to_stderr(&(show(&error) + "\n"));
     ExitCode::from(exit_code(&error))
+}
+
+/// The error and its hint for people. Of the control characters in it, only those in `kept` are not escaped.
+fn in_words(error: &Error, kept: &[char]) -> String {
+    let cause = |cause: &(dyn std::error::Error + 'static)| match cause.is::<Listed>() {
+        true => cause.to_string(),
+        false => escape::controls_except(&cause.to_string(), kept).into_owned(),
+    };
+    let hint = hint(error).map(|hint| format!("\n  {hint}")).unwrap_or_default();
+    format!("error: {}{hint}", error.chain().map(cause).collect::<Vec<_>>().join(": "))
 }
 
 /// The error for programs.

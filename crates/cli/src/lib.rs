@@ -1,10 +1,14 @@
 //! `milena`: broker, controller and command line in one binary.
 //!
 //! Each command is a file in [`commands`], with its options and its output. They share little: [`context`] (the cluster
-//! and the output format), [`text`] (tables and numbers), and [`failure`] (hints and exit codes).
+//! and the output format), [`text`] (tables and numbers), [`terminal`] (warnings and questions), and [`failure`]
+//! (hints and exit codes).
 //!
 //! It is a library with a `main.rs` of a few lines, because cargo starts to compile a library before its dependencies
 //! are complete, but a program only afterwards.
+
+// `eprintln!` would let a name from a client control the terminal: use `terminal::note!`.
+#![warn(clippy::print_stderr)]
 
 mod ask;
 mod client_file;
@@ -13,6 +17,7 @@ mod context;
 mod failure;
 mod format;
 mod input;
+mod terminal;
 mod text;
 
 use std::{ffi::OsString, process::ExitCode};
@@ -104,9 +109,9 @@ fn command_first(mut words: Vec<OsString>) -> Vec<OsString> {
 #[must_use]
 pub fn main() -> ExitCode {
     match Cli::parse_from(command_first(std::env::args_os().collect())).command {
-        Command::Dev(command) => failure::report(commands::dev::run(&command), false),
-        Command::Server(command) => failure::report(commands::server::run(&command), false),
-        Command::Format(command) => failure::report(commands::format::run(&command), false),
+        Command::Dev(command) => failure::report_lines(commands::dev::run(&command)),
+        Command::Server(command) => failure::report_lines(commands::server::run(&command)),
+        Command::Format(command) => failure::report_lines(commands::format::run(&command)),
         Command::Topic(command) => context::run(&command.shared, async |c| commands::topic::run(c, &command).await),
         Command::Config(command) => context::run(&command.shared, async |c| commands::config::run(c, &command).await),
         Command::Produce(command) => context::run(&command.shared, async |c| commands::produce::run(c, &command).await),

@@ -1,5 +1,6 @@
 //! Tables and numbers for people.
 
+use client::escape;
 pub(crate) use client::report::words::{count, counted, duration, ranges, size};
 
 /// How the cells of a column are aligned.
@@ -33,7 +34,7 @@ impl Table {
     pub(crate) fn row(&mut self, cells: impl Into<Vec<String>>) {
         let cells = cells.into();
         assert_eq!(cells.len(), self.columns.len(), "a cell for each column");
-        self.rows.push(cells);
+        self.rows.push(cells.iter().map(|cell| escape::controls(cell).into_owned()).collect());
     }
 
     /// The header and the rows; nothing if there are no rows.
@@ -97,10 +98,16 @@ pub(crate) fn or_dash(thing: Option<impl ToString>) -> String {
     thing.map_or_else(|| "-".to_owned(), |thing| thing.to_string())
 }
 
-/// Breaks text at spaces into lines of at most `width` characters; only a single word may be longer.
+/// Breaks text at spaces into lines of at most `width` characters; only a single word may be longer. A command
+/// between backticks is one word: a part of it, copied alone, could do something else.
 pub(crate) fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
-    for word in text.split_whitespace() {
+    let mut rest = text.trim_start();
+    while !rest.is_empty() {
+        let command = rest.starts_with("`milena ").then(|| rest[1..].find('`')).flatten().map_or(0, |end| end + 1);
+        let end = rest[command..].find(char::is_whitespace).map_or(rest.len(), |end| command + end);
+        let word = &rest[..end];
+        rest = rest[end..].trim_start();
         match lines.last_mut() {
             Some(line) if line.chars().count() + 1 + word.chars().count() <= width => {
                 line.push(' ');
@@ -149,5 +156,6 @@ mod tests {
     fn text_is_broken_at_spaces() {
         assert_eq!(wrap("one two  three\nfour", 9), ["one two", "three", "four"]);
         assert_eq!(wrap("incomprehensible", 4), ["incomprehensible"]);
+        assert_eq!(wrap("run `milena a 'b  c'`. Then wait", 9), ["run", "`milena a 'b  c'`.", "Then wait"]);
     }
 }

@@ -18,6 +18,7 @@ pub mod admin;
 pub mod cluster;
 pub mod connection;
 pub mod consumer;
+pub mod escape;
 pub mod group;
 pub mod instant;
 pub mod partitioner;

@@ -239,19 +239,20 @@ fn topic(name: &str) -> Html {
 }
 
 fn group(id: &str) -> Html {
-    html!("<a href=\"{}\">{}</a>", link("/console/group", &[("id", id)]), id)
+    html!("<bdi><a href=\"{}\">{}</a></bdi>", link("/console/group", &[("id", id)]), id)
 }
 
-/// A sentence with links to what it names.
-fn sentence(sentence: &Sentence) -> Html {
+/// A sentence with links to what it names. The commands in it begin with `program`.
+fn sentence(sentence: &Sentence, program: &str) -> Html {
     let mut whole = Html::default();
     sentence.pieces(|part, text| {
         whole.push(match part {
+            Some(Part::Name(_)) => html!("<bdi>{}</bdi>", text),
             Some(Part::Topics(_)) => topic(text),
             Some(Part::Groups(_)) => group(text),
             Some(Part::Brokers(_)) => html!("<a href=\"/console/brokers\">{}</a>", text),
             // Commands are between backticks.
-            _ => text
+            _ => client::escape::with_program(text, program)
                 .split('`')
                 .enumerate()
                 .map(|(i, part)| match i % 2 {

@@ -1,6 +1,9 @@
-//! HTML in which text stays text: [`html!`](crate::html!) escapes each argument that is not HTML itself.
+//! HTML in which text stays text: [`html!`](crate::html!) escapes each argument that is not HTML itself, and
+//! shows its control characters.
 
 use std::fmt::{self, Display, Write as _};
+
+use client::escape;
 
 /// Text that is HTML.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,7 +59,7 @@ macro_rules! text {
     ($($kind:ty),*) => {
         $(impl Show for $kind {
             fn show(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(Escape(f), "{self}")
+                Escape(f, &[]).write_fmt(format_args!("{self}"))
             }
         })*
     };
@@ -70,12 +73,23 @@ impl<T: Show + ?Sized> Show for &T {
     }
 }
 
-/// Escapes all that is written to it.
-struct Escape<'a, 'f>(&'a mut fmt::Formatter<'f>);
+/// Text whose line breaks and tabs belong to it, such as the value of a record.
+#[derive(Debug)]
+pub struct Lines<'a>(pub &'a str);
+
+impl Show for Lines<'_> {
+    fn show(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Escape(f, &['\n', '\r', '\t']).write_str(self.0)
+    }
+}
+
+/// Escapes all that is written to it, except these control characters.
+struct Escape<'a, 'f>(&'a mut fmt::Formatter<'f>, &'static [char]);
 
 impl fmt::Write for Escape<'_, '_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
-        let mut rest = text;
+        let text = escape::controls_except(text, self.1);
+        let mut rest = &*text;
         while let Some(at) = rest.find(['&', '<', '>', '"', '\'']) {
             self.0.write_str(&rest[..at])?;
             self.0.write_str(match rest.as_bytes()[at] {

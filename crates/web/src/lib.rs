@@ -36,6 +36,8 @@ pub const READ_RATE: u64 = 64 * 1024 * 1024;
 pub struct Options {
     /// How to connect to the cluster.
     pub cluster: ClusterOptions,
+    /// How the commands begin that pages suggest, such as `milena -b kafka:9092`.
+    pub program: String,
     /// The names under which browsers may open the console, beside addresses and `localhost`.
     pub hosts: Vec<String>,
     /// Whether it shows records. Only people on this machine should see them.

@@ -1,12 +1,21 @@
 //! Accepts browsers.
 
-use std::{io, net::IpAddr, rc::Rc, sync::Arc, time::Duration};
+use std::{cell::RefCell, io, net::IpAddr, rc::Rc, sync::Arc, time::Duration};
 
 use http::{Request, Response};
-use tokio::{net::TcpListener, sync::Semaphore, task::spawn_local, time::sleep};
+use protocol::sorted::SortedMap;
+use tokio::{
+    net::TcpListener,
+    sync::Semaphore,
+    task::{AbortHandle, spawn_local},
+    time::{Instant, sleep, timeout_at},
+};
 
-/// The most connections at once. Others wait to be accepted.
+/// The most connections at once. Another one replaces the oldest that has sent no request, or else waits.
 const CONNECTIONS_MAX: usize = 64;
+
+/// For so long, a connection without a request may be a browser that is about to send it.
+const SILENT_MAX: Duration = Duration::from_secs(1);
 
 /// What browsers may do with a page: use our own style and script, and nothing else.
 const PROTECTION: [(&str, &str); 4] = [
@@ -29,25 +38,43 @@ pub(crate) async fn serve<F: Future<Output = Response> + 'static>(
     answer: impl Fn(Request) -> F + 'static,
 ) -> io::Result<()> {
     let (answer, places) = (Rc::new(answer), Arc::new(Semaphore::new(CONNECTIONS_MAX)));
+    // The connections without a request, by their numbers, and when each may be replaced.
+    let silent = Rc::new(RefCell::new(SortedMap::<u64, (Instant, AbortHandle)>::new()));
+    let mut number = 0;
     loop {
-        let place = Arc::clone(&places).acquire_owned().await.map_err(io::Error::other)?;
-        match socket.accept().await {
-            Ok((stream, _)) => {
-                let answer = Rc::clone(&answer);
-                spawn_local(async move {
-                    let protected = async |request| {
-                        let mut response = answer(request).await;
-                        response.headers.extend(PROTECTION.map(|(name, value)| (name, value.to_owned())));
-                        response
-                    };
-                    // It does not matter if a client leaves early.
-                    _ = http::exchange(stream, protected).await;
-                    drop(place);
-                });
-            }
+        let Ok((stream, _)) = socket.accept().await else {
             // The client is gone already, or there are too many open files for now.
-            Err(_) => sleep(Duration::from_millis(100)).await,
-        }
+            sleep(Duration::from_millis(100)).await;
+            continue;
+        };
+        let place = loop {
+            let oldest = silent.borrow().first_key_value().map(|(number, (until, _))| (*number, *until));
+            let free = Arc::clone(&places).acquire_owned();
+            let Some((oldest, until)) = oldest else { break free.await };
+            if let Ok(place) = timeout_at(until, free).await {
+                break place;
+            }
+            let replaced = silent.borrow_mut().remove(&oldest);
+            if let Some((_, task)) = replaced {
+                task.abort();
+                break Arc::clone(&places).acquire_owned().await;
+            }
+        };
+        let (place, answer, others) = (place.map_err(io::Error::other)?, Rc::clone(&answer), Rc::clone(&silent));
+        number += 1;
+        let task = spawn_local(async move {
+            let protected = async |request| {
+                others.borrow_mut().remove(&number);
+                let mut response = answer(request).await;
+                response.headers.extend(PROTECTION.map(|(name, value)| (name, value.to_owned())));
+                response
+            };
+            // It does not matter if a client leaves early.
+            _ = http::exchange(stream, protected).await;
+            others.borrow_mut().remove(&number);
+            drop(place);
+        });
+        silent.borrow_mut().insert(number, (Instant::now() + SILENT_MAX, task.abort_handle()));
     }
 }
 

@@ -4,6 +4,7 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use client::{
     admin::{LogDir, Quorum, QuorumReplica},
+    escape,
     report::{
         Missing, Picture, Problem,
         health::{State, alike, summary},
@@ -122,16 +123,17 @@ pub(crate) async fn run(context: &mut Context, command: &Cluster) -> Result<()> 
 /// Prints the problems, or that there are none. A cluster is well only if all brokers say so.
 fn tell(out: &mut Out, problems: &[Problem], missing: &[Missing]) -> Result<()> {
     let paragraph = |out: &mut Out, text: &str| -> Result<()> {
-        text::wrap(text, WIDTH - 4).iter().try_for_each(|line| out.line(format!("    {line}")))?;
+        text::wrap(&escape::controls(text), WIDTH - 4).iter().try_for_each(|line| out.line(format!("    {line}")))?;
         Ok(())
     };
     for Problem { severity, what, why, helps, .. } in problems {
         let what = format!("{severity}: {what}");
-        for (i, line) in text::wrap(&what, WIDTH - 2).iter().enumerate() {
+        for (i, line) in text::wrap(&escape::controls(&what), WIDTH - 2).iter().enumerate() {
             out.title(&format!("{}{line}", if i == 0 { "" } else { "  " }))?;
         }
         paragraph(out, &format!("{why}."))?;
-        paragraph(out, &format!("{helps}."))?;
+        let helps = escape::with_program(&format!("{helps}."), &out.program);
+        paragraph(out, &helps)?;
         out.line("")?;
     }
     if missing.is_empty() {

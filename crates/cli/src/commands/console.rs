@@ -48,11 +48,13 @@ pub(crate) async fn run(context: &mut Context, command: &Console) -> Result<()> 
     if context.out.is_json() {
         context.out.json(&json!({ "url": url(address) }))?;
     } else {
-        context.out.line(format!("The console is at {}\nCtrl-C stops it.", url(address)))?;
+        context.out.line(format!("The console is at {}", url(address)))?;
+        context.out.line("Ctrl-C stops it.")?;
     }
     context.out.flush()?;
+    let options = web::Options { program: context.out.program.clone(), ..options(context.options(), address) };
     tokio::select! {
-        ended = web::serve(socket, options(context.options(), address)) => Ok(ended?),
+        ended = web::serve(socket, options) => Ok(ended?),
         asked = tokio::signal::ctrl_c() => Ok(asked?),
     }
 }
@@ -61,6 +63,7 @@ pub(crate) async fn run(context: &mut Context, command: &Console) -> Result<()> 
 fn options(cluster: &ClusterOptions, address: SocketAddr) -> web::Options {
     web::Options {
         cluster: cluster.clone(),
+        program: crate::terminal::program(Some(&cluster.bootstrap), None),
         hosts: vec![server::net::host::canonical_name()],
         shows_records: address.ip().is_loopback(),
         read_rate: web::READ_RATE,

@@ -27,6 +27,7 @@ use crate::{
     failure::Usage,
     format::{self, Format},
     instant,
+    terminal::note,
 };
 
 /// How long one poll may take. This also limits how soon a rebalance is noticed.
@@ -158,7 +159,7 @@ pub(crate) async fn run(context: &mut Context, command: &Consume) -> Result<()> 
     if let Some(Start::At(OffsetSpec::Timestamp(time))) = command.offset
         && io::stderr().is_terminal()
     {
-        eprintln!("From {} on:", instant::show(time));
+        note!("From {} on:", instant::show(time));
     }
     let cluster = context.cluster_for_records().await?;
     let mut printer = Printer { left: command.max_records, format: &command.format };

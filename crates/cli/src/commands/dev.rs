@@ -9,6 +9,7 @@ use std::{
 use anyhow::{Context as _, Result, bail};
 use broker::format::{self, Format, FormatError, Voters};
 use clap::Args;
+use client::escape::for_shell;
 use metadata::config::{
     ServerConfig,
     server::Dev as DevConfig,
@@ -20,7 +21,7 @@ use storage::{OsDisk, log_dir::read_meta_properties};
 use tracing_subscriber::filter::LevelFilter;
 
 use super::{console, node, restore};
-use crate::failure::Usage;
+use crate::{failure::Usage, terminal::note};
 use remote::Remote;
 use secure::Secure;
 
@@ -198,7 +199,7 @@ impl Drop for Dir {
         if self.ephemeral
             && let Err(error) = std::fs::remove_dir_all(&self.path)
         {
-            eprintln!("cannot delete {}: {error}", self.path.display());
+            note!("cannot delete {}: {error}", self.path.display());
         }
     }
 }
@@ -264,16 +265,6 @@ fn program() -> String {
     for_shell(&std::env::args().next().unwrap_or_else(|| "milena".to_owned()))
 }
 
-/// Quotes a word for a shell, if necessary.
-fn for_shell(word: &str) -> String {
-    let is_plain = |c: char| c.is_alphanumeric() || "/._-+:,@%".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
-}
-
 fn is_local(address: IpAddr) -> bool {
     address.is_loopback() || address.is_unspecified()
 }
@@ -281,16 +272,4 @@ fn is_local(address: IpAddr) -> bool {
 /// A path as a person would write it.
 fn shown(path: &Path) -> String {
     if path.is_absolute() { path.display().to_string() } else { format!("./{}", path.display()) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::for_shell;
-
-    #[test]
-    fn a_path_can_be_copied_into_a_shell_whatever_it_is_called() {
-        assert_eq!(for_shell("/data/node-1"), "/data/node-1");
-        assert_eq!(for_shell("/my data/$x"), "'/my data/$x'");
-        assert_eq!(for_shell("it's"), r"'it'\''s'");
-    }
 }

@@ -106,7 +106,8 @@ struct Printer {
 impl Printer {
     /// Prints `text`, or `object` if JSON is wanted.
     fn line(&mut self, text: impl FnOnce() -> String, object: impl FnOnce() -> Value) -> Result<()> {
-        Ok(if self.out.is_json() { self.out.line(object().to_string()) } else { self.out.line(text()) }?)
+        let line = if self.out.is_json() { object().to_string() } else { text() };
+        Ok(self.out.line_keeping(&line, &['\t'])?)
     }
 
     /// Reports a problem.

@@ -72,7 +72,7 @@ pub(crate) async fn run(context: &mut Context, command: &Group) -> Result<()> {
 
 async fn list(context: &mut Context, admin: &Admin) -> Result<()> {
     let groups = admin.list_groups().await?;
-    super::warn_of_offline(admin, "__consumer_offsets", "groups").await?;
+    super::warn_of_offline(admin, &context.out.program, "__consumer_offsets", "groups").await?;
     if context.out.is_json() {
         let group = |group: &client::admin::GroupListing| {
             json!({
@@ -86,7 +86,7 @@ async fn list(context: &mut Context, admin: &Admin) -> Result<()> {
         return Ok(context.out.json(&json!({ "groups": groups }))?);
     }
     if groups.is_empty() {
-        return Ok(context.out.line("There are no groups. `milena consume TOPIC --group GROUP` creates one.")?);
+        return Ok(context.out.advice("There are no groups. `milena consume TOPIC --group GROUP` creates one.")?);
     }
     let mut table = Table::new(&["GROUP", "STATE", "TYPE", "OF"]);
     for group in groups {
@@ -148,7 +148,7 @@ async fn describe(context: &mut Context, admin: &Admin, groups: &[String]) -> Re
     if context.out.is_json() {
         context.out.json(&json!({ "groups": all }))?;
     } else if ids.is_empty() {
-        context.out.line("There are no groups. `milena consume TOPIC --group GROUP` creates one.")?;
+        context.out.advice("There are no groups. `milena consume TOPIC --group GROUP` creates one.")?;
     }
     Ok(())
 }

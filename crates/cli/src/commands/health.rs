@@ -33,7 +33,7 @@ pub(super) fn problem(problem: &Problem) -> Value {
     for Sentence(parts) in [&problem.what, &problem.why] {
         for part in parts {
             match part {
-                Part::Text(_) => {}
+                Part::Text(_) | Part::Name(_) => {}
                 Part::Topics(names) => topics.extend(names),
                 Part::Groups(names) => groups.extend(names),
                 Part::Brokers(ids) => brokers.extend(ids.iter().map(|id| id.0)),

@@ -12,6 +12,12 @@ use tracing_subscriber::{
     util::SubscriberInitExt,
 };
 
+mod lines;
+
+use lines::{EscapedFields, EscapedJson};
+
+use crate::terminal::note;
+
 /// The options for the node's own log, which goes to standard error.
 #[derive(Debug, Args)]
 pub(crate) struct Log {
@@ -51,8 +57,10 @@ impl Log {
         let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
         let lines = lines.with_ansi(std::io::stderr().is_terminal());
         match self.log_format {
-            LogFormat::Text => registry.with(lines.with_target(false)).init(),
-            LogFormat::Json => registry.with(lines.json().flatten_event(true)).init(),
+            LogFormat::Text => registry.with(lines.with_target(false).fmt_fields(EscapedFields)).init(),
+            LogFormat::Json => {
+                registry.with(lines.json().flatten_event(true).with_writer(|| EscapedJson(std::io::stderr()))).init()
+            }
         }
     }
 }
@@ -78,7 +86,7 @@ pub(crate) fn run(mut server: Server, when_up: impl FnOnce(&Server)) -> Result<(
     };
     match &end {
         Ok(End::Asked) => tracing::info!("stopping"),
-        Ok(End::Trouble(reason)) => eprintln!("error: {reason}"),
+        Ok(End::Trouble(reason)) => note!("error: {reason}"),
         Err(_) => {}
     }
     let stopped = server.stop();
@@ -109,7 +117,7 @@ fn filter(text: &str) -> Targets {
     for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
         match part.parse::<Targets>() {
             Ok(parsed) => parts.push(parsed),
-            Err(error) => eprintln!("milena: ignoring '{part}' in --log: {error}"),
+            Err(error) => note!("milena: ignoring '{part}' in --log: {error}"),
         }
     }
     let mut filter = Targets::new();

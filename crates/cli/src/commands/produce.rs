@@ -31,6 +31,7 @@ use crate::{
     context::{Context, Shared, stopped},
     failure::Usage,
     input::Lines,
+    terminal::note,
     text,
 };
 
@@ -279,7 +280,7 @@ fn open(command: &Produce) -> Result<Lines> {
         None => {
             let stdin = io::stdin();
             if stdin.is_terminal() && !command.quiet {
-                eprintln!("Each line becomes a record. Press Ctrl-D to end.");
+                note!("Each line becomes a record. Press Ctrl-D to end.");
             }
             Ok(if command.as_is { Lines::as_they_are(stdin) } else { Lines::of_text(stdin) })
         }

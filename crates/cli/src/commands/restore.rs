@@ -12,7 +12,7 @@ use protocol::types::BrokerId;
 use server::runtime;
 use storage::{OsDisk, log_dir::read_meta_properties};
 
-use crate::{failure::Usage, text};
+use crate::{failure::Usage, terminal::note, text};
 use threads::Threads;
 
 mod threads;
@@ -26,7 +26,7 @@ pub(super) fn find(config: &ServerConfig, cluster_id: Option<&str>) -> Result<Re
         bail!(Usage("--restore: set milena.remote.storage to the folder with the copies".to_owned()));
     };
     refuse_data(config)?;
-    let (disks, readers) = (runtime::Disks::new(config)?, Threads::new(|line| eprintln!("{line}")));
+    let (disks, readers) = (runtime::Disks::new(config)?, Threads::new(|line| note!("{line}")));
     let found = Restorable::find(&*disks.all, Path::new(folder), config.remote_layout, cluster_id, &readers);
     let found = found.with_context(|| format!("cannot restore topics from {folder}"))?;
     if let Some(wanted) = cluster_id.filter(|id| *id != found.cluster_id) {
@@ -35,7 +35,7 @@ pub(super) fn find(config: &ServerConfig, cluster_id: Option<&str>) -> Result<Re
             "--restore: {folder} belongs to the cluster {id}, not to {wanted}; use --cluster-id {id}"
         )));
     }
-    found.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+    found.warnings.iter().for_each(|warning| note!("warning: {warning}"));
     Ok(found)
 }
 
@@ -75,7 +75,7 @@ pub(super) fn format(
 pub(super) fn report(found: &Restorable) -> String {
     let line = |topic: &Summary| {
         let partitions = text::counted(i64::from(topic.partitions), "partition");
-        let name = &topic.name;
+        let name = client::escape::controls(&topic.name);
         let aborted = |Aborted { partition, producer_id, start }: &Aborted| {
             format!(
                 "  {name}-{partition}: the transaction of producer {producer_id} from offset {start} on is aborted, \

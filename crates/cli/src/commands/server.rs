@@ -57,7 +57,7 @@ fn parse_override(text: &str) -> Result<(String, String), String> {
 
 /// How to format a new directory. If other directories of the node are formatted, this one may have lost its disk.
 fn format_hint(file: &Path, config: &ServerConfig) -> String {
-    let file = file.display();
+    let file = client::escape::for_shell(&file.to_string_lossy());
     let cluster_id = |dir: &String| {
         let meta = std::fs::read_to_string(Path::new(dir).join("meta.properties")).ok()?;
         Some(meta.lines().find_map(|line| line.strip_prefix("cluster.id="))?.trim().to_owned())

@@ -23,6 +23,7 @@ use server::runtime;
 
 use crate::{
     context::{Context, Shared},
+    terminal::note,
     text::{self, Table},
 };
 
@@ -91,7 +92,7 @@ pub(crate) async fn run(context: &mut Context, command: &Storage) -> Result<()> 
     let mut told_at = Instant::now();
     let progress = |done: usize, all: usize| {
         if told_at.elapsed() >= PROGRESS {
-            eprintln!("looked at {} of {}", text::count(done as i64), copies(all));
+            note!("looked at {} of {}", text::count(done as i64), copies(all));
             told_at = Instant::now();
         }
     };

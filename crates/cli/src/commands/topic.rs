@@ -256,7 +256,7 @@ async fn list(context: &mut Context, admin: &Admin, internal: bool) -> Result<()
         return Ok(context.out.json(&json!({ "topics": topics.iter().map(topic).collect::<Vec<_>>() }))?);
     }
     if topics.is_empty() {
-        return Ok(context.out.line("There are no topics yet. `milena topic create NAME` creates one.")?);
+        return Ok(context.out.advice("There are no topics yet. `milena topic create NAME` creates one.")?);
     }
     let mut table = Table::new(&["TOPIC", ">PARTITIONS", ">REPLICAS", "HEALTH"]);
     for topic in &topics {
@@ -370,7 +370,7 @@ async fn describe(context: &mut Context, admin: &Admin, names: &[String]) -> Res
     if context.out.is_json() {
         context.out.json(&json!({ "topics": all }))?;
     } else if topics.is_empty() {
-        context.out.line("There are no topics yet. `milena topic create NAME` creates one.")?;
+        context.out.advice("There are no topics yet. `milena topic create NAME` creates one.")?;
     }
     Ok(())
 }

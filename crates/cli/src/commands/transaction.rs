@@ -140,7 +140,7 @@ async fn list(context: &mut Context, admin: &Admin, states: &[State]) -> Result<
     let states = states.iter().filter_map(State::to_possible_value).collect::<Vec<_>>();
     let names = states.iter().map(|state| state.get_name()).collect::<Vec<_>>();
     let listed = admin.list_transactions(&names, &SortedSet::new()).await?;
-    super::warn_of_offline(admin, "__transaction_state", "transactional ids").await?;
+    super::warn_of_offline(admin, &context.out.program, "__transaction_state", "transactional ids").await?;
     if context.out.is_json() {
         let one = |one: &client::admin::TransactionListing| {
             json!({

@@ -146,3 +146,30 @@ fn new_records_appear_until_the_page_is_closed() {
         _ = until(&format!("round-{round}"));
     }
 }
+
+#[test]
+fn a_name_cannot_reverse_the_text_of_a_page() {
+    let node = Node::start();
+    node.ok_with(&["produce", "orders"], "\u{202e}a\n");
+    node.ok(&["consume", "orders", "--group", "g\u{202e}\x1b"]);
+    let console = Console::of(&node);
+    for (path, text) in [
+        ("/console/groups", r">g\u202e\x1b</a></bdi>"),
+        ("/console/group?id=g%E2%80%AE%1B", r"<h1>g\u202e\x1b</h1>"),
+        ("/console/records?topics=orders", r"<bdi>\u202ea</bdi>"),
+    ] {
+        let page = console.page(path, "localhost");
+        assert!(page.contains(text) && !page.contains(['\u{202e}', '\x1b']), "{path}: {page}");
+    }
+}
+
+#[test]
+fn silent_connections_keep_no_browser_out() {
+    let node = Node::start();
+    let console = Console::of(&node);
+    let mut silent = (0..64).map(|_| TcpStream::connect(&console.address).unwrap()).collect::<Vec<_>>();
+    assert!(console.page("/console/console.css", "localhost").starts_with("HTTP/1.1 200"));
+    // Only the oldest one has gone.
+    write!(silent[1], "GET /console/console.css HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+    assert_eq!([0, 1].map(|at| silent[at].read(&mut [0]).unwrap_or(0)), [0, 1]);
+}

@@ -47,11 +47,12 @@ fn write_late(node: &Node, id: &str, producer: (i64, i16), sequence: i32, topic:
     });
 }
 
-/// The command in `said` that begins like this.
-fn command<'a>(said: &'a str, start: &str) -> Vec<&'a str> {
-    let line = said.lines().map(str::trim).find(|line| line.starts_with(start));
-    let line = line.unwrap_or_else(|| panic!("no {start:?} in {said}"));
-    line.split_whitespace().skip(1).collect()
+/// The command in `said` with this name, for this topic.
+fn command<'a>(said: &'a str, name: &str, topic: &str) -> Vec<&'a str> {
+    // It begins with `milena -b ADDRESS`.
+    let mut lines = said.lines().map(|line| line.split_whitespace().skip(3).collect::<Vec<_>>());
+    let found = lines.find(|words| words.join(" ").starts_with(name) && words.contains(&topic));
+    found.unwrap_or_else(|| panic!("no {name} for {topic} in {said}"))
 }
 
 fn committed(node: &Node, topic: &str) -> String {
@@ -87,22 +88,26 @@ fn no_advice_drops_records_that_were_committed() {
     let found = node.json(&["transaction", "find-hanging"]);
     let decided = |i: usize| found["transactions"][i]["decided"].clone();
     assert_eq!([decided(0), decided(1), decided(2)], [json!("committed"), json!("aborted"), json!(null)]);
-    assert!(!said.contains("transaction abort kept") && !said.contains("transaction commit orders"), "{said}");
+    let advises = |name: &str, topic: &str| said.lines().any(|line| line.contains(name) && line.contains(topic));
+    assert!(!advises("transaction abort", " kept ") && !advises("transaction commit", " orders "), "{said}");
 
-    let commit = command(&said, "milena transaction commit kept");
+    let commit = command(&said, "transaction commit", "kept");
     let abort = commit.iter().map(|word| if *word == "commit" { "abort" } else { word }).collect::<Vec<_>>();
     let (_, refused) = node.fails(&abort);
-    assert!(refused.contains("it was committed, so use `milena transaction commit`"), "{refused}");
+    assert!(
+        refused.contains("it was committed, so use `milena") && refused.contains(" transaction commit`"),
+        "{refused}"
+    );
     assert_eq!(committed(&node, "kept"), "a\n");
     node.ok(&commit);
     assert_eq!(committed(&node, "kept"), "a\nb\n");
 
     node.ok_with(&["produce", "orders"], "f\n");
-    node.ok(&command(&said, "milena transaction abort orders"));
+    node.ok(&command(&said, "transaction abort", "orders"));
     assert_eq!(committed(&node, "orders"), "f\n");
 
-    assert_eq!(node.ok(&command(&said, "milena consume unclear")), "e\n", "first look at the records");
-    node.ok(&command(&said, "milena transaction commit unclear"));
+    assert_eq!(node.ok(&command(&said, "consume", "unclear")), "e\n", "first look at the records");
+    node.ok(&command(&said, "transaction commit", "unclear"));
     assert_eq!(committed(&node, "unclear"), "e\n");
     assert_eq!(node.ok(&["transaction", "find-hanging"]), "No transaction hangs.\n");
 }

@@ -13,7 +13,7 @@ const COMMITTED: [&str; 4] = ["consume", "orders", "--isolation", "read_committe
 /// `milena produce orders` with a transactional id. Its first line is written, and its input still open.
 pub(super) fn begin(node: &Node, id: &str, line: &str) -> Child {
     let mut producer = Command::new(MILENA)
-        .args(["produce", "orders", "--transactional-id", id, "-b", &node.address])
+        .args(["produce", "orders", &format!("--transactional-id={id}"), "-b", &node.address])
         .stdin(Stdio::piped())
         .stderr(Stdio::piped())
         .stdout(Stdio::null())

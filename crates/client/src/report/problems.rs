@@ -14,7 +14,7 @@ use super::{
     sentence::say,
     stores, words,
 };
-use crate::admin::LogDir;
+use crate::{admin::LogDir, escape::operands};
 
 /// How bad a problem is, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -449,8 +449,12 @@ fn transactions(picture: &Picture) -> impl Iterator<Item = Problem> {
     picture.transactions.iter().map(|transaction| {
         let age = transaction.started.map(|began| (picture.taken_at.0 - began.0).unsigned_abs());
         let groups = waiting(picture, &transaction.partitions).map(|group| group.id.clone()).collect::<Vec<_>>();
-        let mut what =
-            say![format!("transaction {} has been open for {}", transaction.id, words::duration(age.unwrap_or(0))),];
+        let mut what = say![
+            "transaction ",
+            Part::Name(transaction.id.clone()),
+            " has been open for ",
+            words::duration(age.unwrap_or(0))
+        ];
         what.add(match groups.is_empty() {
             true => say!["consumers with read_committed get no further"],
             false => say!["groups that wait for it: ", Part::Groups(groups)],
@@ -460,7 +464,10 @@ fn transactions(picture: &Picture) -> impl Iterator<Item = Problem> {
             kind: Kind::TransactionOpen,
             what,
             why: say![format!("its producer {} has not ended it", transaction.producer_id)],
-            helps: say![format!("if the producer is gone: `milena transaction terminate {}`", transaction.id)],
+            helps: say![format!(
+                "if the producer is gone: `milena transaction terminate {}`",
+                operands(&[&transaction.id])
+            )],
             since: transaction.started,
         }
     })
@@ -481,7 +488,7 @@ fn slow_groups(picture: &Picture) -> Vec<Problem> {
     ];
     let some = reasons.into_iter().filter(|(groups, _)| !groups.is_empty());
     let problem = |(groups, why): (Vec<&SlowGroup>, &str)| {
-        let first = groups[0].id.clone();
+        let first = operands(&[&groups[0].id]);
         let ids = groups.iter().map(|group| group.id.clone()).collect::<Vec<_>>();
         let (group, are) = if ids.len() == 1 { ("group ", " is") } else { ("groups ", " are") };
         Problem {

@@ -12,6 +12,8 @@ const NAMES_MAX: usize = 5;
 pub enum Part {
     /// Words.
     Text(String),
+    /// A name that a client has chosen, and that no page is about.
+    Name(String),
     /// Topics, by name.
     Topics(Vec<String>),
     /// Groups, by id.
@@ -49,6 +51,7 @@ impl Part {
     fn pieces(&self, mut piece: impl FnMut(bool, &str)) {
         match self {
             Self::Text(text) => piece(false, text),
+            Self::Name(name) => piece(true, name),
             Self::Topics(names) | Self::Groups(names) => list(names, NAMES_MAX, &mut piece),
             Self::Brokers(ids) => {
                 piece(false, if ids.len() == 1 { "broker " } else { "brokers " });

@@ -130,7 +130,7 @@ pub(super) async fn page(of: &Arc<State>, id: &str) -> Result<Page, Failure> {
     if !described.rebalances.is_empty() {
         let line = |one: &client::admin::Rebalance| {
             let took = one.took_ms.map_or_else(|| "not over yet".to_owned(), |ms| format!("took {}", ago(ms as i64)));
-            html!("<li>{}: {} <span class=\"quiet\">{}</span></li>", time(one.began), one.cause, took)
+            html!("<li>{}: <bdi>{}</bdi> <span class=\"quiet\">{}</span></li>", time(one.began), one.cause, took)
         };
         main.push(html!(
             "<h2>Last rebalances</h2><ul>{}</ul>",

@@ -21,7 +21,7 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
     if count == 0 && missing.is_empty() {
         main.push(html!("<p><span class=\"state well\">● well</span> Every broker has answered.</p>"));
     }
-    main.extend(problems.iter().map(problem));
+    main.extend(problems.iter().map(|one| problem(one, &state.options.program)));
     if !missing.is_empty() {
         main.push(unanswered(missing));
     }
@@ -29,7 +29,7 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
     Ok(Page::live(title, main))
 }
 
-fn problem(problem: &Problem) -> Html {
+fn problem(problem: &Problem, program: &str) -> Html {
     let Problem { severity, what, why, helps, since, .. } = problem;
     let class = match severity {
         Severity::Stopped => "stopped",
@@ -44,9 +44,9 @@ fn problem(problem: &Problem) -> Html {
         class,
         severity.to_string(),
         since,
-        sentence(what),
-        sentence(why),
-        sentence(helps),
+        sentence(what, program),
+        sentence(why, program),
+        sentence(helps, program),
     )
 }
 

@@ -299,7 +299,7 @@ fn record(record: &ConsumedRecord, decode: Decode) -> Html {
         .iter()
         .map(|(name, value)| html!("<span class=\"header\">{}: {}</span> ", text(name), part(value, "null")));
     let content = match decoded {
-        Some(text) => html!("{} ", text),
+        Some(text) => html!("<bdi>{}</bdi> ", html::Lines(&text)),
         None => html!("<b>{}</b> {} ", part(&record.key, "no key"), part(&record.value, "deleted (null)")),
     };
     html!(
@@ -317,7 +317,7 @@ fn record(record: &ConsumedRecord, decode: Decode) -> Html {
 fn text(bytes: &[u8]) -> Html {
     let is_text = |text: &&str| text.chars().all(|c| !c.is_control() || matches!(c, '\n' | '\r' | '\t'));
     match std::str::from_utf8(bytes).ok().filter(is_text) {
-        Some(text) => html!("{}", text),
+        Some(text) => html!("<bdi>{}</bdi>", html::Lines(text)),
         None => {
             const SHOWN: usize = 64;
             let hex = bytes.iter().take(SHOWN).map(|byte| format!("{byte:02x}")).collect::<String>();
@@ -358,7 +358,7 @@ mod tests {
 
     #[test]
     fn bytes_that_are_no_text_are_digits() {
-        assert_eq!(text("a<b\n".as_bytes()).into_text(), "a&lt;b\n");
+        assert_eq!(text("a<b\n".as_bytes()).into_text(), "<bdi>a&lt;b\n</bdi>");
         assert_eq!(text(&[0, 255]).into_text(), "<span class=\"quiet\">bytes</span> 00ff");
     }
 }

@@ -162,7 +162,10 @@ fn show(context: &mut Context, survey: &Survey, plan: &Plan, limit: u64) -> Resu
         (0, 0) => "There is nothing to move: the brokers are balanced, or no move would help.".to_owned(),
         (0, _) => format!("The plan only {}.", led()),
         (_, 0) => format!("The plan {costs}."),
-        (..) => format!("The plan {costs}.\nIt also {}.", led()),
+        (..) => {
+            out.line(format!("The plan {costs}."))?;
+            format!("It also {}.", led())
+        }
     };
     Ok(out.line(line)?)
 }

@@ -17,7 +17,7 @@ use protocol::{
 };
 use serde_json::json;
 
-use crate::{context::Context, text};
+use crate::{context::Context, terminal::note, text};
 
 /// How long voters have to ask for metadata, which they do twice a second. One that has died a moment ago does not.
 const VOTER_SILENCE: Duration = Duration::from_secs(3);
@@ -75,7 +75,7 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, id: BrokerId, wait
             Ok(losses) => {
                 heard_at = Instant::now();
                 if !std::mem::replace(&mut has_told, true) {
-                    eprintln!("Waiting: {}", losses.reason());
+                    note!("Waiting: {}", losses.reason());
                 }
             }
             // While a controller restarts, there may be none for a moment.

@@ -30,7 +30,7 @@ use super::{
     progress::{Progress, STANDS_STILL},
     survey::disk,
 };
-use crate::{context::Context, text};
+use crate::{context::Context, terminal::note, text};
 
 /// A replica may be listed in its old directory for a moment after the copy has replaced it.
 const LISTED_FOR: Duration = Duration::from_secs(5);
@@ -77,7 +77,7 @@ pub(super) async fn run(
     cordoned.push(path);
     match cordon::close_dirs(admin, broker, &cordoned).await {
         Err(AdminError::Refused(refusal)) => {
-            eprintln!("Warning: {path} can still get new partitions, until you stop the broker: {refusal}");
+            note!("Warning: {path} can still get new partitions, until you stop the broker: {refusal}");
         }
         result => result?,
     }
@@ -100,7 +100,8 @@ pub(super) async fn run(
         }))?);
     }
     context.out.line(format!("{path} has no partitions of broker {broker} now."))?;
-    context.out.line(format!("To use it again, run `milena cluster drain {broker} --dir {path} --undo`."))?;
+    let path = client::escape::for_shell(path);
+    context.out.advice(format!("To use it again, run `milena cluster drain {broker} --dir {path} --undo`."))?;
     Ok(())
 }
 

@@ -17,7 +17,7 @@ use super::{
     survey::Survey,
     written::{Written, warn_of_busy},
 };
-use crate::{ask, context::Context, failure::Usage, text};
+use crate::{ask, context::Context, failure::Usage, terminal::note, text};
 
 /// Between two changes of many partitions, clients have the brokers to themselves.
 const BREATH: Duration = Duration::from_millis(100);
@@ -63,7 +63,7 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Drain) -
             return Ok(context.out.json(&json!({ "returned_brokers": numbers(&ids) }))?);
         }
         context.out.line(format!("{brokers} can get new partitions again."))?;
-        return Ok(context.out.line("`milena cluster balance` moves replicas there.")?);
+        return Ok(context.out.advice("`milena cluster balance` moves replicas there.")?);
     }
 
     let mut survey = Survey::take(admin, &ids).await?;
@@ -110,7 +110,7 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Drain) -
     for id in ids.iter().filter(|id| !survey.cordoned.contains(*id)) {
         match cordon::close(admin, *id).await {
             Err(AdminError::Refused(refusal)) => {
-                eprintln!("Warning: broker {id} can still get new partitions, until you stop it: {refusal}");
+                note!("Warning: broker {id} can still get new partitions, until you stop it: {refusal}");
             }
             result => result?,
         }
@@ -126,8 +126,10 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Drain) -
     let (have, it) = if ids.len() == 1 { ("has", "it") } else { ("have", "them") };
     context.out.line(format!("{brokers} {have} no partitions now."))?;
     let stop = if ids.iter().any(|id| survey.up.contains(id)) { format!("stop {it} and ") } else { String::new() };
-    context.out.line(format!("To remove {it} for good, {stop}run `milena cluster remove {}`.", ids[0]))?;
-    Ok(context.out.line(format!("To use {it} again, run `milena cluster drain {} --undo`.", list.replace(',', " ")))?)
+    context.out.advice(format!("To remove {it} for good, {stop}run `milena cluster remove {}`.", ids[0]))?;
+    Ok(context
+        .out
+        .advice(format!("To use {it} again, run `milena cluster drain {} --undo`.", list.replace(',', " ")))?)
 }
 
 fn numbers(ids: &[BrokerId]) -> Vec<i32> {

@@ -309,9 +309,9 @@ pub(super) fn name_unmoved(unmoved: &SortedMap<TopicPartition, String>) -> Resul
     if unmoved.is_empty() {
         return Ok(());
     }
-    let named = unmoved.iter().take(NAMED_MAX).map(|(name, why)| format!("\n  {name}: {why}"));
+    let named = unmoved.iter().take(NAMED_MAX).map(|(name, why)| format!("{name}: {why}"));
     let count = text::counted(unmoved.len() as i64, "partition");
-    bail!("{count} could not be moved:{}", named.collect::<String>());
+    bail!(crate::failure::Listed { title: format!("{count} could not be moved:"), items: named.collect() });
 }
 
 /// Stops moving these partitions. Returns how many had not ended by themselves.

@@ -1,7 +1,7 @@
 //! How far the moves are, on standard error: one line that changes on a terminal, and a line a minute elsewhere.
 
 use std::{
-    io::{self, IsTerminal as _, Write as _},
+    io::{self, IsTerminal as _},
     time::Duration,
 };
 
@@ -12,7 +12,10 @@ use protocol::{
 };
 use tokio::time::Instant;
 
-use crate::text;
+use crate::{
+    terminal::{self, note},
+    text,
+};
 
 /// After this time in milliseconds without any progress, a copy is hopeless.
 pub(super) const STANDS_STILL: u64 = 600_000;
@@ -92,11 +95,10 @@ impl Progress {
     pub(super) fn show(&mut self, cluster: &Cluster, plan: &Plan) {
         let line = self.line(cluster, plan);
         if io::stderr().is_terminal() {
-            eprint!("\r\x1b[K{line}");
-            _ = io::stderr().flush();
+            terminal::to_stderr(&format!("\r\x1b[K{}", client::escape::controls(&line)));
             self.is_shown = true;
         } else if self.written.elapsed() >= LINE_EVERY {
-            eprintln!("{line}");
+            note!("{line}");
             self.written = Instant::now();
         }
     }
@@ -104,7 +106,7 @@ impl Progress {
     /// Removes the line from the terminal.
     pub(super) fn clear(&mut self) {
         if std::mem::take(&mut self.is_shown) {
-            eprint!("\r\x1b[K");
+            terminal::to_stderr("\r\x1b[K");
         }
     }
 }

@@ -9,7 +9,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::{cordon, survey::Survey};
-use crate::{context::Context, text};
+use crate::{context::Context, terminal::note, text};
 
 /// The cluster counts a broker that was killed as up until its session ends. That takes 9 seconds by default.
 const SESSION_MAX: Duration = Duration::from_secs(30);
@@ -50,8 +50,9 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, id: BrokerId) -> R
     // A later broker with the same id would inherit it, and it cannot be changed without one.
     if let Err(error) = cordon::lift(admin, id).await {
         let AdminError::Refused(refusal) = error else { return Err(error.into()) };
-        eprintln!("Warning: if a new broker gets the id {id}, it first needs `milena cluster drain {id} --undo`,");
-        eprintln!("because the config that keeps partitions away could not be deleted: {refusal}");
+        let program = &context.out.program;
+        note!("Warning: if a new broker gets the id {id}, it first needs `{program} cluster drain {id} --undo`,");
+        note!("because the config that keeps partitions away could not be deleted: {refusal}");
     }
     let result = admin.unregister_broker(id).await;
     removed(context, id, result)

@@ -16,7 +16,7 @@ use protocol::{
     types::{Offset, Timestamp, TopicPartition},
 };
 
-use crate::{instant, text};
+use crate::{instant, terminal::note, text};
 
 const HOUR_MS: i64 = 3_600_000;
 /// The records of a new log may all be from the last second.
@@ -95,8 +95,6 @@ pub(super) fn warn_of_busy(plan: &Plan, cluster: &Cluster, limit: u64) {
     let written = copied.map(|(name, _)| (cluster.partitions[name].written, name));
     if let Some((written, name)) = written.max().filter(|(written, _)| *written > limit / 2) {
         let (rate, needed) = (text::size(written as i64), (2 * written).div_ceil(1 << 20));
-        eprintln!(
-            "Warning: producers write {rate}/s to {name}, so its copy may never end. Use --max {needed}MiB or more."
-        );
+        note!("Warning: producers write {rate}/s to {name}, so its copy may never end. Use --max {needed}MiB or more.");
     }
 }

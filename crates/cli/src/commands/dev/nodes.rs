@@ -38,6 +38,7 @@ use super::{Dev, Dir, Remote, for_shell, program, shown};
 use crate::{
     commands::{console, restore},
     failure::Usage,
+    terminal::note,
 };
 
 /// How often to check whether the nodes are up, or have died.
@@ -332,7 +333,7 @@ fn stop(nodes: &mut [Node]) {
         thread::sleep(LOOKED_AT_EVERY);
     }
     for mut process in processes {
-        eprintln!("process {} does not stop, and is killed", process.id());
+        note!("process {} does not stop, and is killed", process.id());
         let _ = process.kill().and_then(|()| process.wait());
     }
 }

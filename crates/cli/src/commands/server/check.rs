@@ -42,7 +42,7 @@ pub(super) fn run(command: &Server) -> Result<()> {
     lines.extend(running.map(|running| format!("  note     {running}")));
     let mut out = Out::new(false);
     // Even if the reader closes the output early, the exit code shows whether there are errors.
-    match out.line(lines.join("\n")).and_then(|()| out.flush()) {
+    match out.line_keeping(&lines.join("\n"), &['\n']).and_then(|()| out.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => return Err(error.into()),
         _ => {}
     }

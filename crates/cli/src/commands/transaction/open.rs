@@ -5,6 +5,7 @@ use anyhow::Result;
 use client::{
     Admin,
     admin::{OpenTransaction, TransactionDescription},
+    escape::operands,
 };
 use protocol::{
     sorted::{SortedMap, SortedSet},
@@ -52,10 +53,11 @@ impl Found {
         }
     }
 
-    /// The command that ends it this way.
+    /// The arguments of the command that ends it this way.
     fn command(&self, decision: Decision) -> String {
         let OpenTransaction { partition: TopicPartition { topic, partition }, start, .. } = &self.open;
-        format!("milena transaction {} {topic} {partition} --start-offset {start}", decision.verb())
+        let place = operands(&[topic, &partition.to_string()]);
+        format!("transaction {} --start-offset {start} {place}", decision.verb())
     }
 }
 
@@ -105,12 +107,12 @@ pub(super) async fn find_where(
 
 /// Explains how to end the transactions that hold readers back for long.
 pub(crate) fn advise(out: &mut Out, found: &[Found], indent: usize) -> Result<()> {
-    let indent = " ".repeat(indent);
+    let (indent, program) = (" ".repeat(indent), out.program.clone());
     let mut say = |title: &str, commands: &[String]| -> Result<()> {
         if !commands.is_empty() {
             out.line("")?;
             out.line(format!("{indent}{title}"))?;
-            commands.iter().try_for_each(|command| out.line(format!("{indent}  {command}")))?;
+            commands.iter().try_for_each(|command| out.line(format!("{indent}  {program} {command}")))?;
         }
         Ok(())
     };
@@ -118,7 +120,7 @@ pub(crate) fn advise(out: &mut Out, found: &[Found], indent: usize) -> Result<()
     let ongoing = found.iter().filter(|one| one.is_long()).filter_map(|one| one.owner.as_ref());
     let ongoing = ongoing.filter(|owner| owner.state == ONGOING);
     let owners = ongoing.map(|owner| owner.id.as_str()).collect::<SortedSet<_>>();
-    let terminate = owners.iter().map(|id| format!("milena transaction terminate {id}")).collect::<Vec<_>>();
+    let terminate = owners.iter().map(|id| format!("transaction terminate {}", operands(&[id]))).collect::<Vec<_>>();
     say("To abort a transaction whose producer is gone, without waiting for its timeout:", &terminate)?;
     let hanging = |decision: Option<Decision>| {
         found.iter().filter(move |one| one.owner.is_none() && one.decision == decision).collect::<Vec<_>>()
@@ -131,7 +133,7 @@ pub(crate) fn advise(out: &mut Out, found: &[Found], indent: usize) -> Result<()
     let unclear = hanging(None);
     let look = |one: &&Found| {
         let OpenTransaction { partition: TopicPartition { topic, partition }, start, .. } = &one.open;
-        format!("milena consume {topic} --partition {partition} --offset {start}")
+        format!("consume --partition {partition} --offset {start} {}", operands(&[topic]))
     };
     let title = "No coordinator ends these, and they may have been committed. Look at their records:";
     say(title, &unclear.iter().map(look).collect::<Vec<_>>())?;
