@@ -11,6 +11,8 @@ use protocol::records::{Compression, CompressionType, legacy::Crc32};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+#[path = "commands/access.rs"]
+mod access;
 #[path = "commands/balance.rs"]
 mod balance;
 #[path = "../../protocol/src/records/legacy/build.rs"]
@@ -23,6 +25,8 @@ mod groups;
 mod hanging;
 #[path = "commands/many.rs"]
 mod many;
+#[path = "commands/names.rs"]
+mod names;
 #[path = "commands/nodes.rs"]
 mod nodes;
 #[path = "commands/restarts.rs"]
@@ -257,7 +261,12 @@ fn topics_and_configs_are_changed_and_shown() {
 fn a_failure_says_what_to_do_and_has_its_exit_code() {
     let node = Node::start();
     let (code, text) = node.fails(&["consume", "nothing-here"]);
-    assert!(code == 1 && text.contains("no topic 'nothing-here'") && text.contains("milena topic list"), "{text}");
+    assert!(
+        code == 1
+            && text.contains("no topic 'nothing-here'")
+            && text.contains(&format!("`milena -b {} topic list`", node.address)),
+        "{text}"
+    );
     node.ok(&["topic", "create", "orders"]);
     let (code, text) = node.fails(&["topic", "create", "orders"]);
     assert!(code == 1 && text.contains("TOPIC_ALREADY_EXISTS"), "{text}");

@@ -19,8 +19,11 @@ use serde_json::{Value, json};
 use crate::{
     context::{Context, Shared},
     failure::Usage,
+    terminal::note,
     text::{Table, counted},
 };
+
+mod advice;
 
 /// Who may do what: access control lists
 ///
@@ -217,7 +220,17 @@ pub(crate) async fn run(context: &mut Context, command: &Acl) -> Result<()> {
         Action::Add { who, right, deny } => {
             let entries = entries(who, right, *deny)?;
             with_hint(context.admin().await?.create_acls(&entries).await)?;
-            show(context, &entries)
+            show(context, &entries)?;
+            context.out.flush()?;
+            if let Some((warnings, commands)) = advice::slips(who, right, *deny) {
+                warnings.iter().for_each(|warning| note!("warning: {warning}"));
+                note!("  `acl remove` with the same arguments removes what was added.");
+                if !commands.is_empty() {
+                    note!("  You may have meant:");
+                    commands.iter().for_each(|command| note!("    {} {command}", context.out.program));
+                }
+            }
+            Ok(())
         }
         Action::Remove { who, right, deny, all } => {
             let admin = context.admin().await?;
@@ -225,11 +238,23 @@ pub(crate) async fn run(context: &mut Context, command: &Acl) -> Result<()> {
                 true => with_hint(admin.acls(Some(&who.principal)).await)?,
                 false => entries(who, right, *deny)?,
             };
+            // Read before the change: afterwards, the user may lack the right, or a broker may lag.
+            let mut left = with_hint(admin.acls(None).await)?;
+            left.retain(|acl| !entries.contains(acl));
+            let mut warnings = advice::still_allowed(&entries, &left)?;
+            if *all
+                && who.principal != EVERYONE
+                && left.iter().any(|acl| acl.principal == EVERYONE && acl.permission == Permission::Allow.code())
+            {
+                warnings.push(format!("{} may still do what ACLs allow {EVERYONE}", who.principal));
+            }
             let removed = if entries.is_empty() { 0 } else { with_hint(admin.delete_acls(&entries).await)? };
             match context.out.is_json() {
                 true => context.out.json(&json!({ "removed": removed }))?,
                 false => context.out.line(format!("Removed {}", counted(removed as i64, "ACL")))?,
             }
+            context.out.flush()?;
+            warnings.iter().for_each(|warning| note!("warning: {warning}"));
             Ok(())
         }
         Action::List { principal } => {
@@ -302,29 +327,47 @@ fn show(context: &mut Context, entries: &[AclEntry]) -> Result<()> {
     Ok(context.out.table(&table, 0)?)
 }
 
+/// ACLs in the form in which brokers decide by them.
+struct Acls<'a> {
+    entries: &'a [AclEntry],
+    image: Image,
+}
+
+impl<'a> Acls<'a> {
+    fn of(entries: &'a [AclEntry]) -> Result<Self> {
+        let mut image = Image::default();
+        for (number, acl) in (1u128..).zip(entries) {
+            let record = Record {
+                id: Uuid(number.to_be_bytes()),
+                resource_type: acl.resource_type,
+                resource_name: acl.resource_name.clone().into(),
+                pattern_type: acl.pattern_type,
+                principal: acl.principal.clone().into(),
+                host: acl.host.clone().into(),
+                operation: acl.operation,
+                permission_type: acl.permission,
+            };
+            image.replay(record.into(), &mut Delta::default()).context("the ACLs of this cluster cannot be read")?;
+        }
+        Ok(Self { entries, image })
+    }
+
+    /// The entry that a record of the image was made from.
+    fn entry(&self, acl: &Record) -> Option<&'a AclEntry> {
+        self.entries.get(usize::try_from(u128::from_be_bytes(acl.id.0)).ok()? - 1)
+    }
+}
+
 /// Decides as the brokers do, from the same ACLs.
 async fn check(context: &mut Context, admin: &Admin, who: &Who, wanted: &[Wanted]) -> Result<()> {
     let entries = with_hint(admin.acls(None).await)?;
-    let mut image = Image::default();
-    for (number, acl) in (1u128..).zip(&entries) {
-        let record = Record {
-            id: Uuid(number.to_be_bytes()),
-            resource_type: acl.resource_type,
-            resource_name: acl.resource_name.clone().into(),
-            pattern_type: acl.pattern_type,
-            principal: acl.principal.clone().into(),
-            host: acl.host.clone().into(),
-            operation: acl.operation,
-            permission_type: acl.permission,
-        };
-        image.replay(record.into(), &mut Delta::default()).context("the ACLs of this cluster cannot be read")?;
-    }
+    let acls = Acls::of(&entries)?;
     let from = who.from.map_or_else(|| "an address that no ACL names".to_owned(), host);
     let asker = Asker { principal: &who.principal, host: &from };
     let (mut lines, mut results) = (Vec::new(), Vec::new());
     for (operation, kind, name) in wanted {
         let resource = Resource { kind: *kind, name };
-        let verdict = image.acls.decide(asker, *operation, resource, false);
+        let verdict = acls.image.acls.decide(asker, *operation, resource, false);
         let on = if *kind == ResourceKind::Cluster {
             "the cluster".to_owned()
         } else {
@@ -334,10 +377,7 @@ async fn check(context: &mut Context, admin: &Admin, who: &Who, wanted: &[Wanted
         let verb = if verdict.is_allowed { "may" } else { "may not" };
         let what = format!("{} {verb} {} {on}{place}", who.principal, operation.word());
         let why = match &verdict.rule {
-            Rule::Acl(acl) => {
-                let entry = entries.iter().zip(1u128..).find(|(_, number)| Uuid(number.to_be_bytes()) == acl.id);
-                entry.map(|(entry, _)| sentence(entry)).unwrap_or_default()
-            }
+            Rule::Acl(acl) => acls.entry(acl).map(sentence).unwrap_or_default(),
             _ => closest(&entries, who, *operation, resource).map_or_else(
                 || "no ACL allows it".to_owned(),
                 |acl| format!("no ACL allows it. The closest one: {}", sentence(acl)),

@@ -2,14 +2,19 @@
 
 use std::io::{self, BufRead as _, IsTerminal as _};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use clap::{Args, Subcommand, ValueEnum};
-use client::admin::{ScramChange, ScramUser};
+use client::{
+    Admin,
+    admin::{AdminError, ScramChange, ScramUser},
+};
+use protocol::ErrorCode;
 use security::sasl::scram::{Hash, nonce};
 use serde_json::json;
 
 use crate::{
     context::{Context, Shared},
+    terminal,
     text::Table,
 };
 
@@ -54,9 +59,9 @@ enum Action {
 
 #[derive(Clone, Copy, Debug, Args)]
 struct OfMechanism {
-    /// The mechanism with which the user logs in
-    #[arg(long, value_name = "NAME", default_value = "scram-sha-512", ignore_case = true)]
-    mechanism: Mechanism,
+    /// Only the password for this mechanism [default: all that the user has; `add` always sets scram-sha-512]
+    #[arg(long, value_name = "NAME", ignore_case = true)]
+    mechanism: Option<Mechanism>,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -68,41 +73,19 @@ enum Mechanism {
 }
 
 impl OfMechanism {
-    fn hash(self) -> Hash {
-        match self.mechanism {
+    fn hash(self) -> Option<Hash> {
+        self.mechanism.map(|mechanism| match mechanism {
             Mechanism::ScramSha256 => Hash::Sha256,
             Mechanism::ScramSha512 => Hash::Sha512,
-        }
+        })
     }
 }
 
 /// Runs the command.
 pub(crate) async fn run(context: &mut Context, command: &User) -> Result<()> {
     match &command.action {
-        Action::Add { name, mechanism, rounds } => {
-            let (hash, password) = (mechanism.hash(), read_password(name)?);
-            let admin = context.admin().await?;
-            let salt = new_salt()?;
-            let salted = hash.salt(&password, &salt, *rounds);
-            let change = ScramChange::Set { salt, salted, rounds: *rounds };
-            admin.alter_scram_user(name, hash, change).await.with_context(|| format!("user '{name}'"))?;
-            if context.out.is_json() {
-                context.out.json(&json!({ "user": name, "mechanism": hash.mechanism() }))?;
-            } else {
-                context.out.line(format!("{name} can log in now. A client needs these lines:"))?;
-                for line in client_lines(name, hash, context.uses_tls()) {
-                    context.out.line(format!("  {line}"))?;
-                }
-            }
-        }
-        Action::Remove { name, mechanism } => {
-            let admin = context.admin().await?;
-            let removed = admin.alter_scram_user(name, mechanism.hash(), ScramChange::Delete).await;
-            removed.with_context(|| format!("user '{name}'"))?;
-            if !context.out.is_json() {
-                context.out.line(format!("Removed {name}"))?;
-            }
-        }
+        Action::Add { name, mechanism, rounds } => add(context, name, mechanism.hash(), *rounds).await?,
+        Action::Remove { name, mechanism } => remove(context, name, mechanism.hash()).await?,
         Action::List => {
             let users = context.admin().await?.scram_users().await?;
             if context.out.is_json() {
@@ -122,6 +105,92 @@ pub(crate) async fn run(context: &mut Context, command: &User) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Sets a password. One request cannot change a user twice, so each mechanism takes one.
+async fn add(context: &mut Context, name: &str, only: Option<Hash>, rounds: u32) -> Result<()> {
+    let (hash, password) = (only.unwrap_or(Hash::Sha512), read_password(name)?);
+    let admin = context.admin().await?;
+    let others = other_mechanisms(&admin, name, hash).await?;
+    let (changed, kept) = if only.is_some() { (Vec::new(), others) } else { (others, Vec::new()) };
+    let changed = [vec![hash], changed].concat();
+    for (done, hash) in changed.iter().enumerate() {
+        let salt = new_salt()?;
+        let change = ScramChange::Set { salted: hash.salt(&password, &salt, rounds), salt, rounds };
+        let result = admin.alter_scram_user(name, *hash, change).await;
+        result.with_context(|| halfway(name, "changed", &changed[..done], *hash))?;
+    }
+    warn_of_kept(name, &kept);
+    if context.out.is_json() {
+        let all = changed.iter().map(|hash| hash.mechanism()).collect::<Vec<_>>();
+        return Ok(context.out.json(&json!({ "user": name, "mechanism": hash.mechanism(), "mechanisms": all }))?);
+    }
+    if changed.len() > 1 {
+        context.out.line(format!("Set the password for {}.", in_words(&changed)))?;
+    }
+    context.out.line(format!("{name} can log in now. A client needs these lines:"))?;
+    let lines = client_lines(name, hash, context.uses_tls());
+    Ok(lines.iter().try_for_each(|line| context.out.line(format!("  {line}")))?)
+}
+
+/// Removes passwords. The controller is asked for each mechanism, because the list of a broker may lag.
+async fn remove(context: &mut Context, name: &str, only: Option<Hash>) -> Result<()> {
+    let admin = context.admin().await?;
+    let kept = match only {
+        Some(hash) => other_mechanisms(&admin, name, hash).await?,
+        None => Vec::new(),
+    };
+    let mut removed = Vec::new();
+    for hash in only.map_or_else(|| vec![Hash::Sha512, Hash::Sha256], |hash| vec![hash]) {
+        match admin.alter_scram_user(name, hash, ScramChange::Delete).await {
+            Ok(()) => removed.push(hash),
+            Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::RESOURCE_NOT_FOUND => {}
+            Err(error) => return Err(error).context(halfway(name, "removed", &removed, hash)),
+        }
+    }
+    warn_of_kept(name, &kept);
+    if removed.is_empty() {
+        let mechanism = only.map_or("SCRAM", Hash::mechanism);
+        bail!("user '{name}' has no password for {mechanism}; users of PLAIN are in the files of the brokers");
+    }
+    if context.out.is_json() {
+        return Ok(());
+    }
+    context.out.line(match kept.is_empty() {
+        true => format!("Removed {name}"),
+        false => format!("Removed the password of {name} for {}", in_words(&removed)),
+    })?;
+    context.out.line("Its open connections stay, at most for connections.max.reauth.ms if that is set.")?;
+    Ok(context.out.line("If the JAAS config of a broker has this user too, it can still log in by PLAIN.")?)
+}
+
+/// The mechanisms beside `hash` for which a user has a password.
+async fn other_mechanisms(admin: &Admin, name: &str, hash: Hash) -> Result<Vec<Hash>> {
+    let users = admin.scram_users().await.with_context(|| format!("user '{name}'"))?;
+    Ok(users.iter().filter(|user| user.name == name && user.mechanism != hash).map(|user| user.mechanism).collect())
+}
+
+fn warn_of_kept(name: &str, kept: &[Hash]) {
+    if !kept.is_empty() {
+        let kept = in_words(kept);
+        terminal::note!("warning: {name} keeps its password for {kept}; without --mechanism, this applies to all");
+    }
+}
+
+/// How far a command has come when its request for `failed` fails.
+fn halfway(name: &str, verb: &str, done: &[Hash], failed: Hash) -> String {
+    match done {
+        [] => format!("user '{name}'"),
+        _ => format!(
+            "user '{name}': {verb} the password for {}, but the old one may still work for {}",
+            in_words(done),
+            failed.mechanism()
+        ),
+    }
+}
+
+fn in_words(hashes: &[Hash]) -> String {
+    hashes.iter().map(|hash| hash.mechanism()).collect::<Vec<_>>().join(" and ")
 }
 
 /// A new salt for a password.
@@ -149,7 +218,7 @@ fn client_lines(name: &str, hash: Hash, uses_tls: bool) -> [String; 3] {
 fn read_password(name: &str) -> Result<String> {
     let input = io::stdin();
     let _hidden = if input.is_terminal() {
-        eprint!("Password for {name}: ");
+        terminal::prompt(&format!("Password for {name}: "));
         Hidden::begin()
     } else {
         None
@@ -177,6 +246,6 @@ impl Hidden {
 impl Drop for Hidden {
     fn drop(&mut self) {
         _ = rustix::termios::tcsetattr(io::stdin(), rustix::termios::OptionalActions::Flush, &self.0);
-        eprintln!();
+        terminal::to_stderr("\n");
     }
 }
