@@ -185,6 +185,8 @@ impl Authenticator {
         let mechanisms = enabled.iter().map(|mechanism| mechanism.name().into()).collect();
         let mut response = SaslHandshakeResponse { error_code: ErrorCode::NONE, mechanisms };
         match chosen.filter(|mechanism| last.is_none_or(|last| last == *mechanism)) {
+            // Without an error: clients give up after a failed login, but connect again after this.
+            Some(mechanism) if !logins.knows_users(mechanism) => self.close("this node has not read its users yet"),
             Some(mechanism) => {
                 let server = Server::new(mechanism, logins.nonce());
                 self.state = State::Exchanges { mechanism, server, are_requests: to.version > 0, since: now.mono };

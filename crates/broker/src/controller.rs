@@ -17,7 +17,7 @@
 use std::{collections::VecDeque, net::SocketAddr, sync::Arc};
 
 use metadata::{
-    Controller, Delta, MetadataRecord, Outcome,
+    Controller, Delta, Image, MetadataRecord, Outcome,
     config::ServerConfig,
     controller::{
         Circumstances, Decide, Refuse, Sessions, Timetable, bootstrap::ActivationError, unclean_recovery::UNWRITTEN_MS,
@@ -390,6 +390,12 @@ impl QuorumController {
                 self.quorum.failed(error);
             }
         }
+    }
+
+    /// The metadata that the next decision builds on, committed or not. `None` while another node leads.
+    #[must_use]
+    pub fn image(&self) -> Option<Arc<Image>> {
+        self.active.lock().as_ref().map(|active| Arc::new(active.controller.image().clone()))
     }
 
     /// Whether the controller is active.

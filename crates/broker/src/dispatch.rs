@@ -5,11 +5,18 @@
 //! that clients can find out what a node speaks: a version that is too new is answered in version 0 with error 35
 //! (KIP-511).
 //!
+//! With an authorizer, a node serves only super users until it has read the metadata. Others lose their connection at
+//! the first request that may need a right: they try again after that, and would give up after a denial.
+//!
 //! [`SERVED`] says which listeners serve an API.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    sync::Arc,
+};
 
 use metadata::{
+    Image,
     authorizer::{Operation, Resource},
     controller::Refuse,
 };
@@ -58,7 +65,14 @@ pub fn receive(
 /// Handles one request. `frame` comes without its size.
 #[must_use]
 pub fn dispatch(node: &Node, peer: &Peer, frame: &[u8], now: Now) -> Answer {
-    match try_dispatch(node, peer, false, frame, now) {
+    dispatch_by(node, &|| node.image(), peer, frame, now)
+}
+
+/// Like [`dispatch`], with the sender's rights by `image`. The metadata can change at any time after a thread has taken
+/// the image, so tests pass an older one.
+#[must_use]
+pub fn dispatch_by(node: &Node, image: &dyn Fn() -> Arc<Image>, peer: &Peer, frame: &[u8], now: Now) -> Answer {
+    match try_dispatch(node, Some(image), peer, frame, now) {
         Ok(answer) => answer,
         Err(error) => {
             tracing::debug!(address = %peer.address, %error, "cannot decode a request");
@@ -75,13 +89,20 @@ pub(crate) fn dispatch_own(node: &Node, is_controller: bool, frame: &[u8], now: 
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let listener = if is_controller { "CONTROLLER" } else { node.config.inter_broker_listener_name.as_str() };
     let peer = Peer::new(address, listener.into(), is_controller);
-    try_dispatch(node, &peer, true, frame, now).unwrap_or_else(|error| {
+    try_dispatch(node, None, &peer, frame, now).unwrap_or_else(|error| {
         tracing::error!(%error, "this node cannot read its own request");
         Answer::Close("a request cannot be read")
     })
 }
 
-fn try_dispatch(node: &Node, peer: &Peer, is_own: bool, frame: &[u8], now: Now) -> Result<Answer, DecodeError> {
+/// `image` has the sender's rights. It is `None` for this node's own requests, which need none.
+fn try_dispatch(
+    node: &Node,
+    image: Option<&dyn Fn() -> Arc<Image>>,
+    peer: &Peer,
+    frame: &[u8],
+    now: Now,
+) -> Result<Answer, DecodeError> {
     let mut reader = Reader::new(frame);
     let mut header = RequestHeader::decode_start(&mut reader)?;
     let api = match Api::of(header.api_key) {
@@ -102,15 +123,48 @@ fn try_dispatch(node: &Node, peer: &Peer, is_own: bool, frame: &[u8], now: Now) 
     let to = Addressed { api, version, correlation_id: header.correlation_id };
     let is_between_nodes = || api.key == ApiKey::API_VERSIONS || SERVED.contains(&(api.key, On::Controller));
     // A node may do everything on itself. Its connections do not show that: two can have the same address.
-    let rights = node.authorizer.as_ref().filter(|_| !is_own);
-    let rights = rights.map(|authorizer| Rights::new(authorizer, node.image(), peer, api.name, now.mono));
-    let is_own = is_own || peer.is_controller && is_between_nodes() && node.outbox.is_own_connection(&peer.address);
+    let rights = match image.map(|image| rights_of(node, image, peer, api, now)) {
+        Some(Ok(rights)) => rights,
+        Some(Err(NotLoaded)) => return Ok(Answer::Close(NOT_LOADED)),
+        None => None,
+    };
+    let is_own =
+        image.is_none() || peer.is_controller && is_between_nodes() && node.outbox.is_own_connection(&peer.address);
     let room = Room::new(node.settings.answer_bytes_max);
     let cx = Context { to, client_id: header.client_id, peer, is_own, frame, envelope: None, room, rights };
     if !is_own {
         node.metrics.requests.count(header.api_key);
     }
     route(node, &cx, &mut reader, now)
+}
+
+const NOT_LOADED: &str = "this node serves only super users until it has read the metadata";
+
+/// This node has not read the ACLs yet.
+struct NotLoaded;
+
+/// The rights of a request's sender; `None` without an authorizer.
+fn rights_of(
+    node: &Node,
+    image: &dyn Fn() -> Arc<Image>,
+    peer: &Peer,
+    api: &Api,
+    now: Now,
+) -> Result<Option<Rights>, NotLoaded> {
+    let Some(authorizer) = &node.authorizer else { return Ok(None) };
+    let is_loaded = node.published.is_loaded();
+    let rights = Rights::new(authorizer, image(), peer, api.name, now.mono);
+    let is_of_voter = matches!(api.key, ApiKey::VOTE | ApiKey::BEGIN_QUORUM_EPOCH | ApiKey::END_QUORUM_EPOCH);
+    // Also while the cluster runs, so that its operator learns of it before all controllers have stopped.
+    if is_of_voter && (!is_loaded || rights.is_node()) {
+        authorizer.note_voter(peer);
+    }
+    let is_open = matches!(api.key, ApiKey::API_VERSIONS | ApiKey::SASL_HANDSHAKE | ApiKey::SASL_AUTHENTICATE);
+    if is_loaded || is_open || authorizer.is_super_user(&peer.principal.to_string()) {
+        Ok(Some(rights))
+    } else {
+        Err(NotLoaded)
+    }
 }
 
 /// Decodes a request and calls its handler.
@@ -254,7 +308,10 @@ where
     R: Body + Send + 'static,
 {
     let request = codec::decode_from::<Q>(reader, cx.version())?;
-    let handler = |node: &Node, cx: &Context<'_>, request: Q, now| match check(node, cx, request) {
+    // The controller's metadata are ahead of the published ones.
+    let rights =
+        || cx.rights.as_ref().map(|of| node.controller.image().map_or_else(|| of.clone(), |image| of.by(image)));
+    let handler = |node: &Node, cx: &Context<'_>, request: Q, now| match check(node, cx, rights().as_ref(), request) {
         Checked::Whole(request) => handler(node, cx, request, now),
         Checked::Part(request, add) => handler(node, cx, request, now).map(|decision| decision.map(add)),
         Checked::Refused(response) => Ok(response).into(),
@@ -304,10 +361,9 @@ fn open_envelope(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: No
             frame,
             envelope: Some(cx.to),
             room: Room::new(node.settings.answer_bytes_max),
-            rights: node
-                .authorizer
-                .as_ref()
-                .map(|authorizer| Rights::new(authorizer, node.image(), &peer, api.name, now.mono)),
+            // After this error, the broker asks again.
+            rights: rights_of(node, &|| node.image(), &peer, api, now)
+                .map_err(|NotLoaded| ErrorCode::NOT_CONTROLLER)?,
         };
         route_forwarded(node, &cx, &mut reader, now).map_err(unsupported)
     });

@@ -5,10 +5,18 @@
 //! says which versions it serves, how it behaves where Apache Kafka's documentation is silent, and what is still
 //! missing.
 
+use std::sync::Arc;
+
 use ::metadata::Image;
 use protocol::{ErrorCode, types::BrokerId};
+use replication::fetch_session::TopicKey;
 
-use crate::{coordinators::groups::Client, node::Node, request::Context};
+use crate::{
+    coordinators::groups::Client,
+    node::Node,
+    replicas::{Replicas, partition::Partition},
+    request::{Context, Rights},
+};
 
 impl Context<'_> {
     /// The client, as coordinators need it.
@@ -21,7 +29,36 @@ impl Context<'_> {
             rights: self.rights.as_ref(),
         }
     }
+
+    /// The metadata to answer from: those that the sender's rights follow from.
+    fn image(&self, node: &Node) -> Arc<Image> {
+        self.rights.as_ref().map_or_else(|| node.image(), |rights| Arc::clone(rights.image()))
+    }
 }
+
+/// The partition that a request names, if its topic is the one that `rights` know by that name or id. The replicas
+/// follow the metadata a moment later, so they may still have a deleted topic, or already have a newer one.
+///
+/// # Errors
+/// As for [`Topics::find`](crate::replicas::topics::Topics::find).
+fn find(
+    replicas: &Replicas,
+    rights: Option<&Rights>,
+    topic: &TopicKey,
+    index: i32,
+) -> Result<Arc<Partition>, ErrorCode> {
+    let Some(rights) = rights else { return replicas.topics.find(topic, index) };
+    let (known, unknown) = match topic {
+        TopicKey::Id(id) => (rights.topic_name(*id).ok().map(|_| *id), ErrorCode::UNKNOWN_TOPIC_ID),
+        TopicKey::Name(name) => (rights.image().topics.id(name), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+    };
+    let found = replicas.topics.find(&TopicKey::Id(known.ok_or(unknown)?), index);
+    found.map_err(|error| if error == ErrorCode::UNKNOWN_TOPIC_ID { unknown } else { error })
+}
+
+/// The error and its message for a question about metadata that this node has not read yet. Only a controller is asked
+/// so early, and clients turn to another one after this error.
+const NOT_LOADED: (ErrorCode, &str) = (ErrorCode::NOT_CONTROLLER, "this controller has not read the metadata yet");
 
 /// The broker that clients of a listener should send controller requests to. Any broker forwards them, so it is this
 /// one, or another while this one is fenced.

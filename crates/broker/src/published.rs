@@ -6,7 +6,7 @@ use std::{
     fmt,
     sync::{
         Arc,
-        atomic::{AtomicI64, Ordering},
+        atomic::{AtomicBool, AtomicI64, Ordering},
     },
 };
 
@@ -85,6 +85,7 @@ pub struct Published {
     file: Overrides,
     image: ArcSwap<Image>,
     offset: AtomicI64,
+    is_loaded: AtomicBool,
     /// Where `image` ends. Locked while both change.
     mark: Mutex<Mark>,
     fenced: Mutex<SortedMap<BrokerId, Fenced>>,
@@ -105,7 +106,16 @@ impl Published {
     #[must_use]
     pub fn new(node_id: i32, incarnation_id: Uuid, file: Overrides) -> Self {
         let (image, mark, fenced) = (ArcSwap::default(), Mutex::default(), Mutex::default());
-        Self { node_id, incarnation_id, file, image, offset: AtomicI64::new(0), mark, fenced }
+        Self {
+            node_id,
+            incarnation_id,
+            file,
+            image,
+            offset: AtomicI64::new(0),
+            is_loaded: AtomicBool::new(false),
+            mark,
+            fenced,
+        }
     }
 
     #[must_use]
@@ -165,6 +175,18 @@ impl Published {
         self.image.store(Arc::new(image));
         self.offset.store(mark.end.0, Ordering::Release);
         *at = mark;
+    }
+
+    /// Whether the image has all that was committed before this node started. Until then it is empty or an old
+    /// snapshot: what it lacks may exist, and what it has may be gone. Ask this before taking the image.
+    #[must_use]
+    pub fn is_loaded(&self) -> bool {
+        self.is_loaded.load(Ordering::Acquire)
+    }
+
+    /// Notes that the image [is loaded](Self::is_loaded). It stays so.
+    pub(crate) fn note_loaded(&self) {
+        self.is_loaded.store(true, Ordering::Release);
     }
 
     /// The current image.

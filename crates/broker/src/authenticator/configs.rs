@@ -76,6 +76,11 @@ impl SecurityConfigs {
         self.on_disk.lock().clone().unwrap_or_else(|| self.published.image())
     }
 
+    /// Whether this node has read the metadata.
+    pub(super) fn is_loaded(&self) -> bool {
+        self.published.is_loaded()
+    }
+
     /// Notes that configs of brokers were set.
     pub(crate) fn changed(&self) {
         if let Some(driver) = self.driver.get() {

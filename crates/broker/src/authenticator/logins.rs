@@ -106,6 +106,11 @@ impl Logins {
         self.read(|logins| logins.enabled(listener).iter().filter_map(|name| Mechanism::from_name(name)).collect())
     }
 
+    /// Whether this node knows the users of a mechanism. Those of SCRAM are in the metadata.
+    pub(super) fn knows_users(&self, mechanism: Mechanism) -> bool {
+        mechanism == Mechanism::Plain || self.configs.is_loaded()
+    }
+
     pub(super) fn lifetime_ms(&self, listener: &str, mechanism: Mechanism) -> Option<u64> {
         self.read(|logins| logins.lifetime_ms(listener, mechanism))
     }

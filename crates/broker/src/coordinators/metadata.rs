@@ -74,13 +74,15 @@ impl Current {
         let version = self.version.load(Ordering::Acquire);
         let names_version = self.names_version.load(Ordering::Acquire);
         let offset = self.published.offset();
+        let image = self.published.image();
         Snapshot {
             version,
             names_version,
             offset,
             may_match: rights.is_some() || !self.is_guarded,
-            rights: rights.cloned(),
-            image: self.published.image(),
+            // Groups remember which topics match by the version of the ACLs in `image`.
+            rights: rights.map(|rights| rights.by(Arc::clone(&image))),
+            image,
             published: Arc::clone(&self.published),
             defaults: Arc::clone(&self.defaults),
         }

@@ -42,6 +42,9 @@ pub fn describe(
     if let Err(message) = filter.check() {
         return refused(ErrorCode::INVALID_REQUEST, message);
     }
+    if !node.published.is_loaded() {
+        return refused(super::NOT_LOADED.0, super::NOT_LOADED.1);
+    }
     let image = node.image();
     let mut resources = SortedMap::<_, Vec<AclDescription<'static>>>::new();
     for acl in image.acls.iter().filter(|acl| filter.finds(acl)) {

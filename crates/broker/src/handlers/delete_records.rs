@@ -40,7 +40,7 @@ use crate::{
 /// Answers DeleteRecords.
 pub fn handle(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: DeleteRecordsRequest<'_>,
     now: Now,
 ) -> Reply<DeleteRecordsResponse<'static>> {
@@ -57,7 +57,7 @@ pub fn handle(
             } else if name == REMOTE_LOG_METADATA && node.replicas.remote.is_needed(&node.image()) {
                 Err(ErrorCode::POLICY_VIOLATION)
             } else {
-                delete(node, &key, asked.partition_index, asked.offset)
+                delete(node, cx, &key, asked.partition_index, asked.offset)
             };
             let mut result =
                 DeleteRecordsPartitionResult { partition_index: asked.partition_index, ..Default::default() };
@@ -135,8 +135,14 @@ impl Wait for Waiting {
     }
 }
 
-fn delete(node: &Node, topic: &TopicKey, partition: i32, before: Offset) -> Result<Deleted, ErrorCode> {
-    let partition = node.replicas.topics.find(topic, partition)?;
+fn delete(
+    node: &Node,
+    cx: &Context<'_>,
+    topic: &TopicKey,
+    partition: i32,
+    before: Offset,
+) -> Result<Deleted, ErrorCode> {
+    let partition = super::find(&node.replicas, cx.rights.as_ref(), topic, partition)?;
     let config = partition.config();
     if config.topic.cleanup_compact && !config.topic.cleanup_delete {
         return Err(ErrorCode::POLICY_VIOLATION);

@@ -16,7 +16,7 @@ use protocol::{
 use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
 
 /// From this version on clients know TOPIC_DELETION_DISABLED.
-const DISABLED_SINCE: i16 = 3;
+pub(super) const DISABLED_SINCE: i16 = 3;
 
 /// Answers DeleteTopics.
 pub fn handle(

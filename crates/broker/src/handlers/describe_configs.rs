@@ -95,7 +95,10 @@ fn entries(
     cx: &Context<'_>,
     resource: &DescribeConfigsResource<'_>,
 ) -> Result<Vec<describe::Entry>, (ErrorCode, &'static str)> {
-    let image = node.image();
+    if !node.published.is_loaded() {
+        return Err(super::NOT_LOADED);
+    }
+    let image = cx.image(node);
     let name = resource.resource_name.to_text();
     if let Some(code) = refused(cx, resource.resource_type, &name) {
         return Err((code, code.message()));

@@ -29,7 +29,7 @@ pub fn handle(
         let key = key.map_err(|_| ErrorCode::INVALID_TOPIC_EXCEPTION);
         let producers = |index| {
             let key = key.as_ref().map_err(|code| (*code, code.message()))?;
-            let producers = producers(node, key, index, now).map_err(|code| (code, code.message()))?;
+            let producers = producers(node, cx, key, index, now).map_err(|code| (code, code.message()))?;
             let has_room = cx.room.take(size_of_val(&*producers));
             if has_room { Ok(producers) } else { Err((ErrorCode::INVALID_REQUEST, Room::FULL)) }
         };
@@ -49,8 +49,14 @@ pub fn handle(
     DescribeProducersResponse { throttle_time_ms: 0, topics: topics.collect() }.into()
 }
 
-fn producers(node: &Node, topic: &TopicKey, index: i32, now: Now) -> Result<Vec<ProducerState>, ErrorCode> {
-    let partition = node.replicas.topics.find(topic, index)?;
+fn producers(
+    node: &Node,
+    cx: &Context<'_>,
+    topic: &TopicKey,
+    index: i32,
+    now: Now,
+) -> Result<Vec<ProducerState>, ErrorCode> {
+    let partition = super::find(&node.replicas, cx.rights.as_ref(), topic, index)?;
     let states = partition.producers(now).into_iter().map(|(producer_id, producer)| ProducerState {
         producer_id,
         producer_epoch: producer.epoch.0.into(),

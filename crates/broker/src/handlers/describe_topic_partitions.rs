@@ -34,7 +34,7 @@ pub fn handle(
     request: DescribeTopicPartitionsRequest<'_>,
     _: Now,
 ) -> Reply<DescribeTopicPartitionsResponse<'static>> {
-    let image = node.image();
+    let image = cx.image(node);
     let (first_topic, first_partition) = match &request.cursor {
         Some(cursor) => (cursor.topic_name.to_text().into_owned(), cursor.partition_index),
         None => (String::new(), 0),
@@ -77,15 +77,15 @@ pub fn handle(
             response.topics.push(DescribeTopicPartitionsResponseTopic { error_code, ..unknown(name) });
             continue;
         }
+        let all = metadata::AUTHORIZED_TOPIC;
+        let topic_authorized_operations =
+            cx.rights.as_ref().map_or(all, |rights| rights.operations(Resource::topic(&name), all));
         let Some(topic) = image.topics.by_name(&name) else {
-            response.topics.push(unknown(name));
+            response.topics.push(DescribeTopicPartitionsResponseTopic { topic_authorized_operations, ..unknown(name) });
             continue;
         };
         let mut described = describe(topic, from, left, &image.cluster, &cx.peer.listener);
-        if let Some(rights) = &cx.rights {
-            described.topic_authorized_operations =
-                rights.operations(Resource::topic(&name), described.topic_authorized_operations);
-        }
+        described.topic_authorized_operations = topic_authorized_operations;
         left -= described.partitions.len();
         let next = from + described.partitions.len() as i32;
         response.topics.push(described);
@@ -140,6 +140,6 @@ fn describe(
         topic_id: topic.id,
         is_internal: topic_name::is_internal(&topic.name),
         partitions: partitions.collect(),
-        topic_authorized_operations: metadata::AUTHORIZED_TOPIC,
+        ..DescribeTopicPartitionsResponseTopic::default()
     }
 }

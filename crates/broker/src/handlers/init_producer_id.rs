@@ -23,6 +23,11 @@ use protocol::{
 
 use crate::{answer::Reply, node::Node, request::Context};
 
+/// An answer without a producer.
+pub(super) fn refused(error_code: ErrorCode) -> InitProducerIdResponse {
+    InitProducerIdResponse { error_code, producer_epoch: ProducerEpoch::NONE, ..InitProducerIdResponse::default() }
+}
+
 /// Answers InitProducerId.
 pub fn handle(
     node: &Node,
@@ -30,7 +35,6 @@ pub fn handle(
     request: InitProducerIdRequest<'_>,
     now: Now,
 ) -> Reply<InitProducerIdResponse> {
-    let refused = |error_code| InitProducerIdResponse { error_code, ..InitProducerIdResponse::default() };
     let given = |producer: Producer| InitProducerIdResponse {
         producer_id: producer.id,
         producer_epoch: producer.epoch,

@@ -52,7 +52,7 @@ use crate::{
         Replicas,
         partition::{FetchWaiter, Isolation, Partition},
     },
-    request::Context,
+    request::{Context, Rights},
 };
 
 /// The replica id of a client that inspects logs instead of consuming them.
@@ -71,8 +71,8 @@ pub fn handle(
         1 => Some(Isolation::Committed),
         _ => None,
     };
-    let replica_id = request.replica_id;
-    let search = Search { replicas: Arc::clone(&node.replicas), version: cx.version(), isolation, replica_id };
+    let (replica_id, rights) = (request.replica_id, cx.rights.clone());
+    let search = Search { replicas: Arc::clone(&node.replicas), rights, version: cx.version(), isolation, replica_id };
     let response = search.answer(&request);
     if !is_incomplete(&response) {
         return response.into();
@@ -98,6 +98,7 @@ fn is_incomplete(response: &ListOffsetsResponse<'_>) -> bool {
 /// What the answer depends on besides the request.
 struct Search {
     replicas: Arc<Replicas>,
+    rights: Option<Rights>,
     version: i16,
     isolation: Option<Isolation>,
     replica_id: BrokerId,
@@ -185,7 +186,7 @@ impl Search {
         waiter: Option<&Arc<FetchWaiter>>,
     ) -> ListOffsetsPartitionResponse {
         let partition_index = asked.partition_index;
-        let found = self.replicas.topics.find(topic, partition_index).and_then(|partition| {
+        let found = super::find(&self.replicas, self.rights.as_ref(), topic, partition_index).and_then(|partition| {
             waiter.into_iter().for_each(|waiter| partition.register(waiter, 0, false));
             find(&partition, self.version, (self.isolation, self.replica_id), asked)
         });

@@ -54,7 +54,7 @@ pub fn handle(
     now: Now,
 ) -> Reply<MetadataResponse<'static>> {
     let version = cx.version();
-    let image = node.image();
+    let image = cx.image(node);
     let with_operations = request.include_topic_authorized_operations;
     let all = match &request.topics {
         None => true,
@@ -95,7 +95,7 @@ pub fn handle(
             } else if let Some(topic) = image.topics.by_name(&text) {
                 answered.known(topic);
             } else if topic_name::check(&text).is_err() {
-                answered.failed(ErrorCode::INVALID_TOPIC_EXCEPTION, Some(name.clone().into_owned()), Uuid::ZERO);
+                answered.missing(ErrorCode::INVALID_TOPIC_EXCEPTION, &name);
             } else if may_create
                 && !cx.sees(Operation::Create, Resource::CLUSTER)
                 && !cx.may(Operation::Create, Resource::topic(&text))
@@ -110,7 +110,7 @@ pub fn handle(
                 {
                     new.insert(text.into_owned());
                 }
-                answered.failed(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Some(name.clone().into_owned()), Uuid::ZERO);
+                answered.missing(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, &name);
             }
         }
     }
@@ -163,12 +163,15 @@ impl Wait for Held {
         }
         let image = self.published.image();
         let Self { listener, version, with_operations, rights, .. } = self;
+        let rights = rights.as_ref().map(|rights| rights.renewed(Arc::clone(&image), now.mono));
         let (version, with_operations, rights) = (*version, *with_operations, rights.as_ref());
         let teller = Teller { image: &image, listener, version, with_operations, rights };
         let mut response = std::mem::take(&mut self.response);
         response.brokers = teller.brokers();
         for told in response.topics.iter_mut().filter(|told| told.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) {
-            if let Some(topic) = told.name.as_ref().and_then(|name| image.topics.by_name(&name.to_text())) {
+            if let Some(topic) = told.name.as_ref().and_then(|name| image.topics.by_name(&name.to_text()))
+                && teller.may_describe(topic)
+            {
                 *told = teller.topic(topic);
             }
         }
@@ -210,6 +213,13 @@ impl Answered<'_> {
     fn known(&mut self, topic: &TopicImage) {
         self.ids.insert(topic.id);
         self.topics.push(self.teller.topic(topic));
+    }
+
+    /// Adds a name that the client may describe, and that no topic has.
+    fn missing(&mut self, error_code: ErrorCode, name: &Str<'_>) {
+        self.failed(error_code, Some(name.clone().into_owned()), Uuid::ZERO);
+        let told = self.topics.last_mut().expect("it was just added");
+        told.topic_authorized_operations = self.teller.operations(&name.to_text());
     }
 
     fn failed(&mut self, error_code: ErrorCode, name: Option<Str<'static>>, topic_id: Uuid) {

@@ -18,7 +18,7 @@ use crate::{answer::Reply, node::Node, request::Context};
 /// Answers OffsetForLeaderEpoch.
 pub fn handle(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: OffsetForLeaderEpochRequest<'_>,
     _: Now,
 ) -> Reply<OffsetForLeaderEpochResponse<'static>> {
@@ -26,14 +26,14 @@ pub fn handle(
         let key = TopicKey::Name(topic.topic.to_text().into());
         OffsetForLeaderTopicResult {
             topic: topic.topic.clone().into_owned(),
-            partitions: topic.partitions.iter().map(|asked| end_of(node, &key, asked)).collect(),
+            partitions: topic.partitions.iter().map(|asked| end_of(node, cx, &key, asked)).collect(),
         }
     });
     OffsetForLeaderEpochResponse { throttle_time_ms: 0, topics: topics.collect() }.into()
 }
 
-fn end_of(node: &Node, key: &TopicKey, asked: &OffsetForLeaderPartition) -> EpochEndOffset {
-    let found = node.replicas.topics.find(key, asked.partition).and_then(|partition| {
+fn end_of(node: &Node, cx: &Context<'_>, key: &TopicKey, asked: &OffsetForLeaderPartition) -> EpochEndOffset {
+    let found = super::find(&node.replicas, cx.rights.as_ref(), key, asked.partition).and_then(|partition| {
         partition.check_leader(asked.current_leader_epoch).map_err(|error| error.code())?;
         Ok(partition.end_of_epoch(asked.leader_epoch))
     });

@@ -59,7 +59,7 @@ use crate::{
         Replicas,
         partition::{AppendError, Committed, Partition},
     },
-    request::Context,
+    request::{Context, Rights},
 };
 
 mod verifying;
@@ -75,6 +75,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: ProduceRequest<'_>, now: N
         acks: request.acks,
         is_admin: cx.client_id.as_ref().is_some_and(|id| *id == "__admin_client"),
         transactional_id: request.transactional_id.as_ref(),
+        rights: cx.rights.as_ref(),
     };
     let mut answering = Answering { acks: asks.acks, ..Answering::default() };
     let mut firsts = Vec::new();
@@ -132,6 +133,7 @@ struct Asks<'a> {
     acks: i16,
     is_admin: bool,
     transactional_id: Option<&'a Str<'a>>,
+    rights: Option<&'a Rights>,
 }
 
 /// Up to this many partitions are compared with each other, which allocates nothing.
@@ -282,7 +284,7 @@ fn write(
     if !matches!(asks.acks, -1..=1) {
         return Err(Refusal::Early(ErrorCode::INVALID_REQUIRED_ACKS));
     }
-    let partition = node.replicas.topics.find(topic, index).map_err(Refusal::Early)?;
+    let partition = super::find(&node.replicas, asks.rights, topic, index).map_err(Refusal::Early)?;
     if is_internal(partition.topic()) && !asks.is_admin {
         return Err(Refusal::Early(ErrorCode::INVALID_TOPIC_EXCEPTION));
     }

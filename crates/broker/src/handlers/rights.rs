@@ -4,6 +4,10 @@
 //! is taken out, the handler answers the rest, and then the refused parts get their errors. So handlers know nothing of
 //! rights, except where a request asks for "all", or waits: those get the [`Rights`] from the context.
 //!
+//! A check sees only the image of its [`Rights`]. A topic that is not there is taken out as well, unless the sender has
+//! the right for its name: the handler may know the topic already, or still. For the same reason, handlers
+//! [find](super::find) only partitions of that image.
+//!
 //! An API without an implementation of [`Guarded`] does not compile.
 //!
 //! Source: the `authorize…` calls in Kafka's `KafkaApis` and `ControllerApis`.
@@ -11,7 +15,10 @@
 use std::ops::Deref;
 
 use metadata::authorizer::{Operation, Resource};
-use protocol::types::Str;
+use protocol::{
+    ErrorCode,
+    types::{Str, Uuid},
+};
 
 use crate::{
     answer::Reply,
@@ -50,7 +57,8 @@ pub(crate) trait Guarded<R>: Sized {
 /// What a check depends on.
 pub(crate) struct Checks<'a> {
     rights: &'a Rights,
-    node: &'a Node,
+    /// `delete.topic.enable`
+    deletes_topics: bool,
     version: i16,
     /// Whether the request came to a controller's listener.
     is_controller: bool,
@@ -69,6 +77,15 @@ impl Checks<'_> {
         self.may(operation, Resource::topic(&name.to_text()))
     }
 
+    /// Checks a topic that a request gives by name, or from the version `by_id` on by id.
+    fn check_named(&self, operation: Operation, name: &Str<'_>, id: Uuid, by_id: i16) -> Result<(), ErrorCode> {
+        if self.version >= by_id {
+            self.check_topic_id(operation, id)
+        } else {
+            self.check_topic(operation, &name.to_text())
+        }
+    }
+
     fn may_group(&self, operation: Operation, id: &Str<'_>) -> bool {
         self.may(operation, Resource::group(&id.to_text()))
     }
@@ -83,12 +100,18 @@ impl Checks<'_> {
 }
 
 /// Checks a request, if there is an authorizer.
-pub(crate) fn check<Q: Guarded<R>, R>(node: &Node, cx: &Context<'_>, request: Q) -> Checked<Q, R> {
-    match &cx.rights {
+pub(crate) fn check<Q: Guarded<R>, R>(
+    node: &Node,
+    cx: &Context<'_>,
+    rights: Option<&Rights>,
+    request: Q,
+) -> Checked<Q, R> {
+    match rights {
         None => Checked::Whole(request),
         Some(rights) => {
             let is_controller = cx.peer.is_controller && cx.envelope.is_none();
-            request.check(&Checks { rights, node, version: cx.version(), is_controller })
+            let deletes_topics = node.config.logs.delete_topics;
+            request.check(&Checks { rights, deletes_topics, version: cx.version(), is_controller })
         }
     }
 }
@@ -99,7 +122,7 @@ where
     Q: Guarded<R>,
     R: 'static,
 {
-    match check(node, cx, request) {
+    match check(node, cx, cx.rights.as_ref(), request) {
         Checked::Whole(request) => handler(request),
         Checked::Part(request, add) => match handler(request) {
             Reply::None => Reply::Close("a request without an answer was refused in part"),
@@ -129,6 +152,13 @@ fn part<Q, R: 'static, T: Send + 'static>(
 /// Takes out what is not allowed.
 fn take_refused<T>(items: &mut Vec<T>, mut may: impl FnMut(&T) -> bool) -> Vec<T> {
     items.extract_if(.., |item| !may(item)).collect()
+}
+
+/// Takes out what fails a check, each with its error.
+fn take_failed<T>(items: &mut Vec<T>, mut check: impl FnMut(&T) -> Result<(), ErrorCode>) -> Vec<(T, ErrorCode)> {
+    let mut errors = Vec::new();
+    let failed = take_refused(items, |item| check(item).map_err(|error| errors.push(error)).is_ok());
+    failed.into_iter().zip(errors).collect()
 }
 
 /// Requests that are allowed or refused as a whole, with an error next to nothing else.

@@ -14,7 +14,7 @@ use std::{
     task::{Poll, Waker},
 };
 
-use metadata::authorizer::{Operation, Resource};
+use metadata::authorizer::Operation;
 use protocol::{
     ErrorCode,
     codec::Records,
@@ -202,16 +202,9 @@ impl Fetching {
         let is_due = now.mono >= self.deadline;
         let (mut found, mut led) = (Vec::new(), Vec::new());
         let rights = self.rights.as_ref().map(|rights| rights.renewed(self.published.image(), now.mono));
-        let may_read = |topic| {
-            let name = rights.as_ref().and_then(|rights| Some((rights, rights.topic_name(topic)?)));
-            name.is_none_or(|(rights, name)| rights.may(Operation::Read, Resource::topic(&name)))
-        };
         for key in &self.partitions {
-            if !may_read(key.0) {
-                found.push((*key, Found::Failed(ErrorCode::TOPIC_AUTHORIZATION_FAILED)));
-                continue;
-            }
-            match self.shares.find(&self.member.group, *key, now) {
+            let allowed = rights.as_ref().map_or(Ok(()), |rights| rights.check_topic_id(Operation::Read, key.0));
+            match allowed.and_then(|()| self.shares.find(&self.member.group, *key, now)) {
                 Ok(share) => {
                     share.partition.register(waiter, 0, false);
                     led.push((*key, share));
@@ -219,7 +212,9 @@ impl Fetching {
                 Err(error) => found.push((*key, Found::Failed(error))),
             }
         }
-        let mut is_urgent = is_due || !found.is_empty();
+        // A refusal waits for the partitions that the member may read. Asking again would not change it.
+        let is_refusal = |found: &Found| matches!(found, Found::Failed(ErrorCode::TOPIC_AUTHORIZATION_FAILED));
+        let mut is_urgent = is_due || led.is_empty() || !found.iter().all(|(_, found)| is_refusal(found));
         if self.min_bytes > 1 && !is_urgent {
             let ahead = led.iter().filter_map(|(_, share)| share.bytes_ahead(&self.settings));
             let ahead = ahead.fold(0i64, i64::saturating_add);

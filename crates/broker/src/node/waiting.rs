@@ -16,7 +16,9 @@ impl Node {
     pub fn still_missing(&self) -> String {
         let contacts = self.quorum.contacts();
         let Some(leader) = self.quorum.leader() else {
-            return self.why_no_leader(contacts.iter().map(|(destination, contact)| (*destination, *contact)));
+            let why = self.why_no_leader(contacts.iter().map(|(destination, contact)| (*destination, *contact)));
+            let advice = self.authorizer.as_ref().and_then(|authorizer| authorizer.advice());
+            return why + &advice.map_or_else(String::new, |advice| format!(". Also, {advice}"));
         };
         let destination = Destination::Quorum(leader);
         if let Some(contact) = contacts.get(&destination).filter(|contact| !matches!(contact, Contact::Names(_))) {

@@ -6,42 +6,85 @@ use protocol::{sorted::SortedMap, types::Monotonic};
 /// The most lines in a second, for one client and for all.
 const LINES_MAX: (u32, u32) = (10, 100);
 
+/// The most clients in a second whose lines are counted apart. Each can cause one more line, with its count.
+const CLIENTS_MAX: usize = 200;
+
+/// The lines about one client in a second.
+#[derive(Clone, Copy, Debug, Default)]
+struct Lines {
+    written: u32,
+    left_out: u64,
+}
+
 #[derive(Debug, Default)]
 struct Second {
     /// Which second it is.
     at: u64,
-    lines: u32,
-    of: SortedMap<String, u32>,
-    left_out: u64,
+    written: u32,
+    of: SortedMap<String, Lines>,
+    /// The lines left out about clients beyond [`CLIENTS_MAX`].
+    of_others: u64,
 }
 
+/// Logs how many lines about a client were left out. `None` stands for all that were not counted apart.
+type Report = fn(Option<&str>, u64);
+
 /// Counts the log lines of this second.
-#[derive(Debug, Default)]
-pub struct LogLimit(Mutex<Second>);
+#[derive(Debug)]
+pub struct LogLimit {
+    second: Mutex<Second>,
+    report: Report,
+}
+
+impl Default for LogLimit {
+    fn default() -> Self {
+        Self::new(|client, count| tracing::info!(client, count, "too many lines in a second: some were left out"))
+    }
+}
 
 impl LogLimit {
-    /// Whether there may be another line about `client`. After a second with too many, logs how many were left out.
+    pub(super) fn new(report: Report) -> Self {
+        Self { second: Mutex::default(), report }
+    }
+
+    /// Whether there may be another line about `client`. If not, it is counted.
     pub fn allows(&self, client: &str, now: Monotonic) -> bool {
-        let (at, second) = (now.0 / 1_000_000_000, &mut *self.0.lock());
-        if second.at != at {
-            if second.left_out > 0 {
-                tracing::info!(count = second.left_out, "more lines like the next one were left out");
-            }
-            *second = Second { at, ..Second::default() };
+        self.tick(now);
+        let second = &mut *self.second.lock();
+        if second.of.len() >= CLIENTS_MAX && !second.of.contains_key(client) {
+            second.of_others += 1;
+            return false;
         }
-        let is_full = second.lines >= LINES_MAX.1 || second.of.get(client).is_some_and(|lines| *lines >= LINES_MAX.0);
+        let lines = second.of.entry(client.to_owned()).or_default();
+        let is_full = second.written >= LINES_MAX.1 || lines.written >= LINES_MAX.0;
         if is_full {
-            second.left_out += 1;
+            lines.left_out += 1;
         } else {
-            second.lines += 1;
-            *second.of.entry(client.to_owned()).or_default() += 1;
+            (second.written, lines.written) = (second.written + 1, lines.written + 1);
         }
         !is_full
+    }
+
+    /// Once a second is over, logs how many of its lines were left out.
+    pub fn tick(&self, now: Monotonic) {
+        let (at, mut second) = (now.0 / 1_000_000_000, self.second.lock());
+        // A request that has waited brings an earlier time.
+        if at <= second.at {
+            return;
+        }
+        let over = std::mem::replace(&mut *second, Second { at, ..Second::default() });
+        drop(second);
+        let counts = over.of.iter().map(|(client, lines)| (Some(client.as_str()), lines.left_out));
+        for (client, count) in counts.chain([(None, over.of_others)]).filter(|(_, count)| *count > 0) {
+            (self.report)(client, count);
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::cell::RefCell;
+
     use super::*;
 
     #[test]
@@ -49,8 +92,23 @@ mod tests {
         let (limit, now) = (LogLimit::default(), Monotonic(5_000_000_000));
         let lines = |client: &str, now| (0..50).filter(|_| limit.allows(client, now)).count();
         assert_eq!((lines("a", now), lines("b", now)), (10, 10));
+        assert_eq!(lines("a", Monotonic(4_000_000_000)), 0, "an earlier time begins nothing");
         let others: usize = (0..50).map(|client| lines(&client.to_string(), now)).sum();
         assert_eq!(others, 80);
         assert_eq!(lines("a", Monotonic(6_000_000_000)), 10, "the next second begins anew");
+    }
+
+    #[test]
+    fn every_line_is_written_or_counted_and_the_counts_are_few() {
+        thread_local!(static COUNTS: RefCell<Vec<(Option<String>, u64)>> = RefCell::default());
+        let limit =
+            LogLimit::new(|client, count| COUNTS.with_borrow_mut(|all| all.push((client.map(Into::into), count))));
+        let lines = |client: usize| (0..12).filter(|_| limit.allows(&client.to_string(), Monotonic(0))).count() as u64;
+        let written = (0..1000).map(lines).sum::<u64>();
+        limit.tick(Monotonic(1_000_000_000));
+        let counts = COUNTS.take();
+        assert_eq!(written + counts.iter().map(|(_, count)| count).sum::<u64>(), 12_000);
+        assert_eq!(counts.len(), CLIENTS_MAX + 1);
+        assert_eq!((&counts[0], &counts[CLIENTS_MAX]), (&(Some("0".to_owned()), 2), &(None, 800 * 12)));
     }
 }

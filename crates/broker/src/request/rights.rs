@@ -1,5 +1,8 @@
 //! What the sender of a request may do.
 //!
+//! ACLs name topics, and requests often give only their ids. So [`Rights`] keep the image that they judge by, and grant
+//! nothing for an id that it lacks.
+//!
 //! Source: Kafka `AuthHelper`, `StandardAuthorizer`.
 
 use std::sync::Arc;
@@ -9,12 +12,17 @@ use metadata::{
     authorizer::{self, Asker, EVERYONE, Operation, Resource, ResourceKind, Rule, Verdict},
     config::Overrides,
 };
+use parking_lot::Mutex;
 use protocol::{
+    ErrorCode,
     sorted::SortedSet,
     types::{Monotonic, Uuid},
 };
 
 use super::{LogLimit, Peer};
+
+/// The most principals that the advice on `super.users` names.
+const VOTERS_MAX: usize = 8;
 
 /// The configs of the authorizer. The ACLs are in the metadata.
 #[derive(Debug)]
@@ -23,6 +31,8 @@ pub struct Authorizer {
     /// `allow.everyone.if.no.acl.found`
     by_default: bool,
     log_limit: LogLimit,
+    /// Principals that have spoken as voters, and are no super users.
+    voters: Mutex<SortedSet<String>>,
 }
 
 impl Authorizer {
@@ -35,7 +45,14 @@ impl Authorizer {
         Some(Arc::new(Self {
             super_users: super_users.filter(|user| !user.is_empty()).map(str::to_owned).collect(),
             by_default: text("allow.everyone.if.no.acl.found").is_some_and(|text| text.eq_ignore_ascii_case("true")),
-            log_limit: LogLimit::default(),
+            log_limit: LogLimit::new(|principal, count| {
+                let principal = principal.map_or_else(|| "other principals".to_owned(), printable);
+                tracing::info!(
+                    target: "kafka.authorizer.logger",
+                    "denials of {principal} that were not logged: {count}"
+                );
+            }),
+            voters: Mutex::default(),
         }))
     }
 
@@ -44,6 +61,42 @@ impl Authorizer {
     pub fn is_super_user(&self, principal: &str) -> bool {
         self.super_users.contains(principal)
     }
+
+    /// Logs how many denials of the last second were not logged.
+    pub(crate) fn tick(&self, now: Monotonic) {
+        self.log_limit.tick(now);
+    }
+
+    /// Notes who speaks as a voter, and warns once if that is no super user.
+    pub(crate) fn note_voter(&self, peer: &Peer) {
+        let principal = &peer.names().principal;
+        let is_new = !self.is_super_user(principal) && {
+            let mut voters = self.voters.lock();
+            voters.len() < VOTERS_MAX && voters.insert(printable(principal))
+        };
+        if is_new && let Some(advice) = self.advice() {
+            tracing::warn!("{advice}");
+        }
+    }
+
+    /// What to add to `super.users`, if a voter is missing there.
+    pub(crate) fn advice(&self) -> Option<String> {
+        let voters = self.voters.lock().iter().cloned().collect::<Vec<_>>();
+        let line = self.super_users.iter().chain(&voters).map(String::as_str).collect::<Vec<_>>().join(";");
+        (!voters.is_empty()).then(|| {
+            format!(
+                "super.users lacks {}, who took part in an election. A controller serves only super users until it has \
+                 read the metadata, so controllers that are none cannot start together. If that is how your \
+                 controllers log in, write this line into the file of each: super.users={line}",
+                voters.join(" and ")
+            )
+        })
+    }
+}
+
+/// A name from a client must not begin a line of its own in the log.
+fn printable(name: &str) -> String {
+    name.replace(char::is_control, "?")
 }
 
 /// A client's principal and address, as ACLs name them.
@@ -87,6 +140,18 @@ impl Rights {
         Self { image, now, ..self.clone() }
     }
 
+    /// The rights of the same client by other metadata, for an action that uses those.
+    #[must_use]
+    pub fn by(&self, image: Arc<Image>) -> Self {
+        self.renewed(image, self.now)
+    }
+
+    /// The metadata that these rights follow from.
+    #[must_use]
+    pub fn image(&self) -> &Arc<Image> {
+        &self.image
+    }
+
     /// Who has these rights: the principal and its address.
     #[must_use]
     pub fn owner(&self) -> String {
@@ -109,13 +174,13 @@ impl Rights {
     pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let verdict = self.decide(operation, resource);
         if !verdict.is_allowed && self.authorizer.log_limit.allows(&self.names.principal, self.now) {
-            // Tools search for exactly these words. A name from a request must not begin a line of its own.
-            let name = resource.name.replace(char::is_control, "?");
+            // Tools search for exactly these words.
+            let name = printable(resource.name);
             tracing::info!(
                 target: "kafka.authorizer.logger",
                 "Principal = {} is Denied operation = {} from host = {} on resource = {}:LITERAL:{name} for request = {} \
                  with resourceRefCount = 1 based on rule {}",
-                self.names.principal,
+                printable(&self.names.principal),
                 operation.name(),
                 self.names.host,
                 resource.kind.word(),
@@ -163,9 +228,27 @@ impl Rights {
         asked.filter(|operation| self.sees(**operation, resource)).map(bit).sum()
     }
 
-    /// The name of a topic. Without one, no ACL is about it.
-    #[must_use]
-    pub fn topic_name(&self, id: Uuid) -> Option<Arc<str>> {
-        self.image.topics.by_id(id).map(|topic| Arc::clone(&topic.name))
+    /// The name of a topic, by which ACLs know it.
+    ///
+    /// # Errors
+    /// UNKNOWN_TOPIC_ID. That is the answer, even if another part of this node knows the topic already, or still.
+    pub fn topic_name(&self, id: Uuid) -> Result<&str, ErrorCode> {
+        self.image.topics.by_id(id).map(|topic| &*topic.name).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)
+    }
+
+    /// Checks that the client may do something with a topic. Logs a denial.
+    ///
+    /// # Errors
+    /// TOPIC_AUTHORIZATION_FAILED.
+    pub fn check_topic(&self, operation: Operation, name: &str) -> Result<(), ErrorCode> {
+        self.may(operation, Resource::topic(name)).then_some(()).ok_or(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+    }
+
+    /// The same for a topic's id.
+    ///
+    /// # Errors
+    /// UNKNOWN_TOPIC_ID or TOPIC_AUTHORIZATION_FAILED.
+    pub fn check_topic_id(&self, operation: Operation, id: Uuid) -> Result<(), ErrorCode> {
+        self.check_topic(operation, self.topic_name(id)?)
     }
 }

@@ -43,6 +43,9 @@ impl Node {
         }
         let compare_at = self.controller.compare_logs(&self.outbox, now, &self.quorum.waker());
         self.controller.tick(now);
+        if let Some(authorizer) = &self.authorizer {
+            authorizer.tick(now.mono);
+        }
         let role = if self.talks() { self.broker.poll_timeout() } else { None };
         let due = [
             self.quorum.poll_timeout(),

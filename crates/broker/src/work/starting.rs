@@ -2,7 +2,7 @@
 //!
 //! | until | the node |
 //! |---|---|
-//! | it has read all metadata committed before its start | only takes part in the quorum |
+//! | it has read all metadata committed before its start | only takes part in the quorum, and serves only super users |
 //! | its listeners can use their dynamic configs | does not register as a broker, unless it is the only voter |
 //! | it is registered and unfenced, and its own metadata say so | sends heartbeats |
 //! | it has opened its partitions | is up: clients may connect |
@@ -87,6 +87,7 @@ impl Node {
             self.replicas.dirs.begin(registered.map(|last| &**last), &used, incarnation)?;
             self.cordon_dirs(now);
             self.logins.configs.caught_up();
+            self.published.note_loaded();
             self.start.has_begun.store(true, Ordering::Release);
             return Ok(());
         }

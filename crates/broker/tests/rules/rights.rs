@@ -4,22 +4,27 @@ use protocol::{
     ErrorCode,
     messages::{
         create_acls::{AclCreation, CreateAclsRequest},
+        create_topics::{CreatableTopic, CreateTopicsRequest},
         delete_acls::{DeleteAclsFilter, DeleteAclsRequest},
         describe_acls::DescribeAclsRequest,
         fetch::FetchRequest,
+        init_producer_id::InitProducerIdRequest,
         list_groups::ListGroupsRequest,
         metadata::{MetadataRequest, MetadataRequestTopic},
     },
-    types::BrokerId,
+    types::{BrokerId, ProducerEpoch, ProducerId},
 };
 
 use crate::{
     batches::batch,
+    logged::logged,
     node::{Got, TestNode},
     requests::{fetch_partition, fetch_request, only_fetched, produce_request},
 };
 
 mod messages;
+mod races;
+mod starting;
 mod table;
 
 const AUTHORIZER: (&str, &str) = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
@@ -29,6 +34,7 @@ const TOPIC: i8 = 2;
 const LITERAL: i8 = 3;
 const READ: i8 = 3;
 const WRITE: i8 = 4;
+const CREATE: i8 = 5;
 const DESCRIBE: i8 = 8;
 const ALLOW: i8 = 3;
 
@@ -130,7 +136,45 @@ fn a_client_cannot_pass_for_a_node() {
     let mut node = node();
     allow(&mut node, "ann", READ, "orders");
     let follower = FetchRequest { replica_id: BrokerId(7), ..fetch_request(&[("orders", &[fetch_partition(0, 0)])]) };
-    assert_eq!(only_fetched(node.ask(11, &follower)).error_code, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    let refused = only_fetched(node.ask(11, &follower));
+    assert_eq!(refused.error_code, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    assert!(refused.records.is_some_and(|records| records.as_bytes().is_empty()), "some clients cannot parse null");
+}
+
+#[test]
+fn a_refused_producer_gets_neither_an_id_nor_an_epoch() {
+    let mut node = node();
+    node.log_in("ann");
+    let refused = node.ask(4, &InitProducerIdRequest { transactional_id: None, ..InitProducerIdRequest::default() });
+    assert_eq!(refused.error_code, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+    assert_eq!((refused.producer_id, refused.producer_epoch), (ProducerId::NONE, ProducerEpoch::NONE));
+}
+
+#[test]
+fn a_new_topic_has_an_empty_list_of_configs_for_a_user_who_may_not_see_them() {
+    let mut node = node();
+    allow(&mut node, "ann", CREATE, "new");
+    let topic = CreatableTopic { name: "new".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+    let created = node.ask(7, &CreateTopicsRequest { topics: vec![topic], ..Default::default() }).topics.remove(0);
+    assert_eq!((created.error_code, created.configs), (ErrorCode::NONE, Some(Vec::new())));
+}
+
+#[test]
+fn denials_beyond_the_limit_of_the_log_are_counted_for_each_principal() {
+    let mut node = node();
+    let mut deny = || {
+        for (user, denials) in [("ann", 25), ("bob", 11), ("eve", 10)] {
+            node.log_in(user);
+            (0..denials).for_each(|_| _ = node.ask(12, &metadata(Some(&["bills"]))));
+        }
+        node.pass_ms(1000);
+    };
+    // `tracing` switches a line off if it is first reached in another test's thread, while this one listens.
+    deny();
+    let lines = logged(deny);
+    assert_eq!(lines.iter().filter(|line| line.contains("is Denied")).count(), 30);
+    let counts = lines.iter().filter_map(|line| line.strip_prefix("INFO message=denials of ")).collect::<Vec<_>>();
+    assert_eq!(counts, ["User:ann that were not logged: 15", "User:bob that were not logged: 1"]);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::{
     task::{Poll, Waker},
 };
 
-use metadata::authorizer::{Operation, Resource};
+use metadata::authorizer::Operation;
 use parking_lot::Mutex;
 use protocol::{
     ErrorCode,
@@ -24,7 +24,7 @@ use storage::{disk::FileRange, txn_index::AbortedTxn};
 
 use crate::{
     answer::{Broken, Wait, WithRanges},
-    handlers::leaders::Leaders,
+    handlers::{find, leaders::Leaders},
     metrics::Metrics,
     replicas::{
         Replicas,
@@ -147,13 +147,11 @@ impl Outcome {
     }
 }
 
-/// Whether a consumer may read a topic. Nobody needs a right to learn that an id is unknown.
-fn may_read(rights: &Rights, topic: &TopicKey) -> bool {
+/// Checks that a consumer may read a topic.
+fn check_read(rights: &Rights, topic: &TopicKey) -> Result<(), ErrorCode> {
     match topic {
-        TopicKey::Name(name) => rights.may(Operation::Read, Resource::topic(name)),
-        TopicKey::Id(id) => {
-            rights.topic_name(*id).is_none_or(|name| rights.may(Operation::Read, Resource::topic(&name)))
-        }
+        TopicKey::Name(name) => rights.check_topic(Operation::Read, name),
+        TopicKey::Id(id) => rights.check_topic_id(Operation::Read, *id),
     }
 }
 
@@ -182,12 +180,13 @@ impl Waiting {
         let (mut missing, mut room) = (Vec::new(), left);
         let rights = self.rights.as_ref().map(|rights| rights.renewed(replicas.published.image(), now));
         for (at, (slot, wanted)) in self.partitions.iter().enumerate() {
-            if rights.as_ref().is_some_and(|rights| !may_read(rights, &wanted.topic)) {
-                attempt.urgent = true;
-                attempt.outcomes.push(Outcome::failed(ErrorCode::TOPIC_AUTHORIZATION_FAILED, true));
-                continue;
-            }
-            let outcome = match replicas.topics.find(&wanted.topic, wanted.partition) {
+            let allowed = rights.as_ref().map_or(Ok(()), |rights| check_read(rights, &wanted.topic));
+            let outcome = match allowed.and_then(|()| find(replicas, rights.as_ref(), &wanted.topic, wanted.partition))
+            {
+                Err(code @ ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
+                    attempt.urgent = true;
+                    Outcome::failed(code, true)
+                }
                 // The partition exists, but its leader is elsewhere or it is out of use: waiting would not help.
                 Err(code @ (ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::KAFKA_STORAGE_ERROR)) => {
                     attempt.urgent = true;

@@ -1,7 +1,7 @@
 //! Requests of groups and about them.
 
 use metadata::authorizer::{
-    Operation::{self, ClusterAction, Delete, Describe, Read},
+    Operation::{ClusterAction, Delete, Describe, Read},
     Resource,
 };
 use protocol::{
@@ -37,7 +37,7 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Offset, Str, Uuid},
 };
 
-use super::{Checked, Checks, Guarded, part, take_refused, whole};
+use super::{Checked, Checks, Guarded, part, take_failed, take_refused, whole};
 use crate::request::Rights;
 
 const REFUSED: ErrorCode = ErrorCode::GROUP_AUTHORIZATION_FAILED;
@@ -233,32 +233,18 @@ impl Guarded<FindCoordinatorResponse<'static>> for FindCoordinatorRequest<'_> {
     }
 }
 
-impl Checks<'_> {
-    /// The name of a topic that a request gives by name, or from `by_id` on by id. `None` if the id is unknown.
-    fn name_of<'a>(&self, name: &'a Str<'a>, id: Uuid, by_id: i16) -> Option<Str<'a>> {
-        match self.version >= by_id {
-            true => self.topic_name(id).map(|name| name.to_string().into()),
-            false => Some(name.borrowed()),
-        }
-    }
-
-    fn may_topic_of(&self, operation: Operation, name: &Str<'_>, id: Uuid, by_id: i16) -> bool {
-        self.name_of(name, id, by_id).is_none_or(|name| self.may_topic(operation, &name))
-    }
-}
-
 /// From this version on, offsets are committed and fetched by the ids of topics.
 const OFFSETS_BY_ID: i16 = 10;
 
 impl Guarded<OffsetCommitResponse<'static>> for OffsetCommitRequest<'_> {
     fn check(mut self, by: &Checks<'_>) -> Checked<Self, OffsetCommitResponse<'static>> {
         let may_group = by.may_group(Read, &self.group_id);
-        let may = |topic: &OffsetCommitRequestTopic<'_>| {
-            may_group && by.may_topic_of(Read, &topic.name, topic.topic_id, OFFSETS_BY_ID)
+        let check = |topic: &OffsetCommitRequestTopic<'_>| match may_group {
+            true => by.check_named(Read, &topic.name, topic.topic_id, OFFSETS_BY_ID),
+            false => Err(REFUSED),
         };
-        let refused = take_refused(&mut self.topics, may);
-        let error_code = if may_group { TOPIC_REFUSED } else { REFUSED };
-        let refused = refused.into_iter().map(|topic| OffsetCommitResponseTopic {
+        let refused = take_failed(&mut self.topics, check);
+        let refused = refused.into_iter().map(|(topic, error_code)| OffsetCommitResponseTopic {
             name: topic.name.into_owned(),
             topic_id: topic.topic_id,
             partitions: topic
@@ -335,11 +321,8 @@ impl Guarded<OffsetFetchResponse<'static>> for OffsetFetchRequest<'_> {
         let add = move |mut response: OffsetFetchResponse<'static>| {
             for (group, refused) in response.groups.iter_mut().zip(of_groups) {
                 match refused {
-                    None => group.topics.retain(|topic| {
-                        let name =
-                            rights.topic_name(topic.topic_id).map_or(topic.name.borrowed(), |n| n.to_string().into());
-                        rights.may(Describe, Resource::topic(&name.to_text()))
-                    }),
+                    // The coordinator names each topic, also for versions that send only its id.
+                    None => group.topics.retain(|topic| rights.may(Describe, Resource::topic(&topic.name.to_text()))),
                     Some(refused) if group.error_code.is_none() => group.topics.extend(refused),
                     Some(_) => {}
                 }
@@ -357,11 +340,11 @@ fn refused_topics(
     by: &Checks<'_>,
 ) -> Option<Vec<OffsetFetchResponseTopics<'static>>> {
     let topics = group.topics.as_mut()?;
-    let refused = take_refused(topics, |topic| by.may_topic_of(Describe, &topic.name, topic.topic_id, OFFSETS_BY_ID));
-    let refused = refused.into_iter().map(|topic| OffsetFetchResponseTopics {
+    let refused = take_failed(topics, |topic| by.check_named(Describe, &topic.name, topic.topic_id, OFFSETS_BY_ID));
+    let refused = refused.into_iter().map(|(topic, code)| OffsetFetchResponseTopics {
         name: topic.name.into_owned(),
         topic_id: topic.topic_id,
-        partitions: topic.partition_indexes.iter().map(|index| refused_offset(*index, TOPIC_REFUSED)).collect(),
+        partitions: topic.partition_indexes.iter().map(|index| refused_offset(*index, code)).collect(),
     });
     Some(refused.collect())
 }

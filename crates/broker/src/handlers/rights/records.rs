@@ -6,6 +6,7 @@ use metadata::{
 };
 use protocol::{
     ErrorCode,
+    codec::Records,
     messages::{
         delete_records::{
             DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopicResult,
@@ -23,7 +24,7 @@ use protocol::{
     types::{BrokerId, Offset},
 };
 
-use super::{Checked, Checks, Guarded, part, take_refused};
+use super::{Checked, Checks, Guarded, part, take_failed, take_refused};
 use crate::answer::{Throttled, WithRanges};
 
 const REFUSED: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
@@ -41,24 +42,19 @@ impl Guarded<Throttled<ProduceResponse<'static>>> for ProduceRequest<'_> {
         let in_transaction = batches.any(|data| data.records.as_ref().is_some_and(|r| is_transactional(r.as_bytes())));
         let may_transact =
             !in_transaction || self.transactional_id.as_ref().is_some_and(|id| by.may_transact(Write, id));
-        let code = if may_transact { REFUSED } else { ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED };
-        let may = |topic: &TopicProduceData<'_>| {
-            let name = match by.version >= 13 {
-                // Nobody has a right to an unknown id, and nobody needs one to learn that it is unknown.
-                true => match by.topic_name(topic.topic_id) {
-                    Some(name) => name.to_string().into(),
-                    None => return true,
-                },
-                false => topic.name.borrowed(),
-            };
+        let check = |topic: &TopicProduceData<'_>| {
+            if !may_transact {
+                return Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+            }
+            let name = if by.version >= 13 { by.topic_name(topic.topic_id)?.into() } else { topic.name.to_text() };
             // Nodes keep the list of copies in the remote store there.
-            name == *REMOTE_LOG_METADATA && by.is_node() || by.may_topic(Write, &name)
+            if name == REMOTE_LOG_METADATA && by.is_node() { Ok(()) } else { by.check_topic(Write, &name) }
         };
-        let refused = take_refused(&mut self.topic_data, |topic| may_transact && may(topic));
+        let refused = take_failed(&mut self.topic_data, check);
         if self.acks == 0 && self.topic_data.is_empty() && !refused.is_empty() {
             return Checked::Closed("a produce with acks=0 was refused");
         }
-        let refused = refused.into_iter().map(|topic| TopicProduceResponse {
+        let refused = refused.into_iter().map(|(topic, code)| TopicProduceResponse {
             name: topic.name.into_owned(),
             topic_id: topic.topic_id,
             partition_responses: topic
@@ -96,6 +92,7 @@ impl Guarded<WithRanges<FetchResponse<'static>>> for FetchRequest<'_> {
                     partition_index: partition.partition,
                     error_code: code,
                     high_watermark: Offset::NONE,
+                    records: Some(Records::default()),
                     ..PartitionData::default()
                 })
                 .collect(),

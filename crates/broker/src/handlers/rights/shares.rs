@@ -25,22 +25,47 @@ use protocol::{
         },
         share_fetch::{PartitionData, ShareFetchRequest, ShareFetchResponse, ShareFetchableTopicResponse},
     },
+    sorted::SortedMap,
     types::{LeaderEpoch, Offset, Uuid},
 };
 
-use super::{Checked, Checks, Guarded, part, take_refused};
+use super::{Checked, Checks, Guarded, part, take_failed, take_refused};
 use crate::answer::WithRanges;
 
 const REFUSED: ErrorCode = ErrorCode::GROUP_AUTHORIZATION_FAILED;
 const TOPIC_REFUSED: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
 
-/// Whether a member may read a topic. Nobody needs a right to learn that an id is unknown.
-fn may_read(by: &Checks<'_>, topic: Uuid) -> bool {
-    by.topic_name(topic).is_none_or(|name| by.may(Read, Resource::topic(&name)))
+/// Adds the errors of acknowledgements that were taken out of a request: by topic and partition.
+fn add_refused(response: &mut ShareFetchResponse<'static>, refused: SortedMap<Uuid, SortedMap<i32, ErrorCode>>) {
+    let mut places = response.responses.iter().zip(0..).map(|(of, at)| (of.topic_id, at)).collect::<SortedMap<_, _>>();
+    // Java takes what became of the acknowledgements only from their own error.
+    let refuse = |of: &mut PartitionData<'static>, code: ErrorCode, is_failed: bool| {
+        (of.acknowledge_error_code, of.acknowledge_error_message) = (code, Some(code.message().into()));
+        if is_failed {
+            (of.error_code, of.error_message) = (code, Some(code.message().into()));
+        }
+    };
+    for (topic_id, mut codes) in refused {
+        let at = places.remove(&topic_id).unwrap_or_else(|| {
+            response.responses.push(ShareFetchableTopicResponse { topic_id, partitions: Vec::new() });
+            response.responses.len() - 1
+        });
+        let partitions = &mut response.responses[at].partitions;
+        for partition in partitions.iter_mut() {
+            if let Some(code) = codes.remove(&partition.partition_index) {
+                let is_failed = partition.error_code.is_error();
+                refuse(partition, code, is_failed);
+            }
+        }
+        for (partition_index, code) in codes {
+            let mut partition = PartitionData { partition_index, ..PartitionData::default() };
+            refuse(&mut partition, code, true);
+            partitions.push(partition);
+        }
+    }
 }
 
-/// Only topics whose records are acknowledged are checked here. Sessions remember the others, so they are checked where
-/// they are read.
+/// Only acknowledgements are checked here. Sessions remember partitions, so those are checked where they are read.
 impl Guarded<WithRanges<ShareFetchResponse<'static>>> for ShareFetchRequest<'_> {
     fn check(mut self, by: &Checks<'_>) -> Checked<Self, WithRanges<ShareFetchResponse<'static>>> {
         if let Some(group) = &self.group_id
@@ -50,30 +75,26 @@ impl Guarded<WithRanges<ShareFetchResponse<'static>>> for ShareFetchRequest<'_> 
             let message = ShareFetchResponse { error_code: REFUSED, error_message, ..ShareFetchResponse::default() };
             return Checked::Refused(WithRanges { message, ranges: Vec::new() });
         }
-        let refused = take_refused(&mut self.topics, |topic| {
-            topic.partitions.iter().all(|of| of.acknowledgement_batches.is_empty()) || may_read(by, topic.topic_id)
-        });
-        let refused = refused.into_iter().map(|topic| ShareFetchableTopicResponse {
-            topic_id: topic.topic_id,
-            partitions: topic
-                .partitions
-                .iter()
-                .map(|of| {
-                    // Java takes what became of the acknowledgements only from their own error.
-                    let acknowledges = !of.acknowledgement_batches.is_empty();
-                    PartitionData {
-                        partition_index: of.partition_index,
-                        error_code: TOPIC_REFUSED,
-                        error_message: Some(TOPIC_REFUSED.message().into()),
-                        acknowledge_error_code: if acknowledges { TOPIC_REFUSED } else { ErrorCode::NONE },
-                        acknowledge_error_message: acknowledges.then(|| TOPIC_REFUSED.message().into()),
-                        ..PartitionData::default()
-                    }
-                })
-                .collect(),
-        });
-        let refused = refused.collect();
-        part(self, refused, |response| &mut response.message.responses)
+        let mut refused = SortedMap::<_, SortedMap<_, _>>::new();
+        for topic in &mut self.topics {
+            let mut said = topic.partitions.iter_mut().filter(|of| !of.acknowledgement_batches.is_empty()).peekable();
+            if said.peek().is_some()
+                && let Err(code) = by.check_topic_id(Read, topic.topic_id)
+            {
+                for partition in said {
+                    partition.acknowledgement_batches.clear();
+                    refused.entry(topic.topic_id).or_default().insert(partition.partition_index, code);
+                }
+            }
+        }
+        if refused.is_empty() {
+            return Checked::Whole(self);
+        }
+        let add = move |mut response: WithRanges<ShareFetchResponse<'static>>| {
+            add_refused(&mut response.message, refused);
+            response
+        };
+        Checked::Part(self, Box::new(add))
     }
 }
 
@@ -86,16 +107,16 @@ impl Guarded<ShareAcknowledgeResponse<'static>> for ShareAcknowledgeRequest<'_> 
             let response = ShareAcknowledgeResponse { error_code: REFUSED, error_message, ..Default::default() };
             return Checked::Refused(response);
         }
-        let refused = take_refused(&mut self.topics, |topic| may_read(by, topic.topic_id));
-        let refused = refused.into_iter().map(|topic| ShareAcknowledgeTopicResponse {
+        let refused = take_failed(&mut self.topics, |topic| by.check_topic_id(Read, topic.topic_id));
+        let refused = refused.into_iter().map(|(topic, error_code)| ShareAcknowledgeTopicResponse {
             topic_id: topic.topic_id,
             partitions: topic
                 .partitions
                 .iter()
                 .map(|of| AcknowledgedPartition {
                     partition_index: of.partition_index,
-                    error_code: TOPIC_REFUSED,
-                    error_message: Some(TOPIC_REFUSED.message().into()),
+                    error_code,
+                    error_message: Some(error_code.message().into()),
                     ..AcknowledgedPartition::default()
                 })
                 .collect(),

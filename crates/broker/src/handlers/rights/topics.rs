@@ -6,6 +6,7 @@ use metadata::{
         Resource,
     },
     config::ResourceType,
+    controller::delete_topics::DeleteTopicError,
     topic_name::CLUSTER_METADATA,
 };
 use protocol::{
@@ -22,6 +23,7 @@ use protocol::{
 };
 
 use super::{Checked, Checks, Guarded, part, take_refused};
+use crate::handlers::delete_topics::DISABLED_SINCE;
 
 const REFUSED: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
 
@@ -54,7 +56,7 @@ impl Guarded<CreateTopicsResponse<'static>> for CreateTopicsRequest<'_> {
             for topic in response.topics.iter_mut().filter(|topic| topic.error_code.is_none()) {
                 if !rights.sees(DescribeConfigs, Resource::topic(&topic.name.to_text())) {
                     topic.topic_config_error_code = REFUSED;
-                    (topic.configs, topic.num_partitions, topic.replication_factor) = (None, -1, -1);
+                    (topic.configs, topic.num_partitions, topic.replication_factor) = (Some(Vec::new()), -1, -1);
                 }
             }
             response.topics.extend(refused);
@@ -64,38 +66,45 @@ impl Guarded<CreateTopicsResponse<'static>> for CreateTopicsRequest<'_> {
     }
 }
 
-/// Why a topic is not deleted: the name that the client may know.
-fn refuse_deletion(by: &Checks<'_>, topic: &DeleteTopicState<'_>) -> Option<Option<Str<'static>>> {
-    let image = by.node.image();
-    if topic.topic_id.is_zero() {
-        let name = topic.name.as_ref()?;
-        let (sees, may) = (by.may_topic(Describe, name), by.may_topic(Delete, name));
-        let is_missing = image.topics.by_name(&name.to_text()).is_none();
-        return (!(sees && (may || is_missing))).then(|| Some(name.clone().into_owned()));
+/// The answer for a topic that is not deleted.
+fn refuse_deletion(by: &Checks<'_>, topic: &DeleteTopicState<'_>) -> Option<DeletableTopicResult<'static>> {
+    let answer = |name: Option<&Str<'_>>, error_code, message: String| DeletableTopicResult {
+        name: name.map(|name| name.clone().into_owned()),
+        topic_id: topic.topic_id,
+        error_code,
+        error_message: Some(message.into()),
+    };
+    let failed = |error: DeleteTopicError| {
+        let is_too_new = error == DeleteTopicError::Disabled && by.version < DISABLED_SINCE;
+        let code = if is_too_new { ErrorCode::INVALID_REQUEST } else { error.code() };
+        Some(answer(topic.name.as_ref(), code, error.to_string()))
+    };
+    let refused = |name: Option<&Str<'_>>| Some(answer(name, REFUSED, REFUSED.message().to_owned()));
+    match (&topic.name, topic.topic_id) {
+        (None, Uuid::ZERO) => failed(DeleteTopicError::Unnamed),
+        (Some(_), id) if !id.is_zero() => failed(DeleteTopicError::NameAndId),
+        _ if !by.deletes_topics => failed(DeleteTopicError::Disabled),
+        (Some(name), _) => match (by.may_topic(Describe, name), by.may_topic(Delete, name)) {
+            (true, true) => None,
+            (true, false) if by.image().topics.id(&name.to_text()).is_none() => failed(DeleteTopicError::UnknownName),
+            _ => refused(Some(name)),
+        },
+        (None, id) => {
+            let Ok(name) = by.topic_name(id) else { return failed(DeleteTopicError::UnknownId) };
+            let name = Str::from(name.to_owned());
+            let (sees, may) = (by.may_topic(Describe, &name), by.may_topic(Delete, &name));
+            if may { None } else { refused(sees.then_some(&name)) }
+        }
     }
-    let name = Str::from(by.topic_name(topic.topic_id)?.to_string());
-    let (sees, may) = (by.may_topic(Describe, &name), by.may_topic(Delete, &name));
-    (!may).then(|| Some(name).filter(|_| sees))
 }
 
 impl Guarded<DeleteTopicsResponse<'static>> for DeleteTopicsRequest<'_> {
     fn check(mut self, by: &Checks<'_>) -> Checked<Self, DeleteTopicsResponse<'static>> {
-        if by.sees(Delete, Resource::CLUSTER) || !by.node.config.logs.delete_topics {
+        if by.sees(Delete, Resource::CLUSTER) {
             return Checked::Whole(self);
         }
         let mut refused = Vec::new();
-        let mut may = |topic: &DeleteTopicState<'_>| match refuse_deletion(by, topic) {
-            None => true,
-            Some(name) => {
-                refused.push(DeletableTopicResult {
-                    name,
-                    topic_id: topic.topic_id,
-                    error_code: REFUSED,
-                    error_message: Some(REFUSED.message().into()),
-                });
-                false
-            }
-        };
+        let mut may = |topic: &DeleteTopicState<'_>| refuse_deletion(by, topic).map(|no| refused.push(no)).is_none();
         self.topic_names.retain(|name| may(&DeleteTopicState { name: Some(name.borrowed()), topic_id: Uuid::ZERO }));
         self.topics.retain(|topic| may(topic));
         part(self, refused, |response| &mut response.responses)

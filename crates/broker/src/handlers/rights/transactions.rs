@@ -31,13 +31,13 @@ use protocol::{
 };
 
 use super::{Checked, Checks, Guarded, part, take_refused, whole};
+use crate::handlers::init_producer_id;
 
 const REFUSED: ErrorCode = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
 
 impl Guarded<InitProducerIdResponse> for InitProducerIdRequest<'_> {
     fn check(self, by: &Checks<'_>) -> Checked<Self, InitProducerIdResponse> {
-        let refused =
-            |error_code| Checked::Refused(InitProducerIdResponse { error_code, ..InitProducerIdResponse::default() });
+        let refused = |error_code| Checked::Refused(init_producer_id::refused(error_code));
         match &self.transactional_id {
             Some(id) if !by.may_transact(Write, id) => refused(REFUSED),
             Some(id) if self.enable2_pc && !by.may_transact(TwoPhaseCommit, id) => refused(REFUSED),

@@ -140,17 +140,19 @@ impl Fill<'_> {
     }
 }
 
+/// A user, as an Envelope names it.
+pub(super) fn principal(user: &str) -> Vec<u8> {
+    let data = DefaultPrincipalData { r#type: "User".into(), name: user.into(), token_authenticated: false };
+    stored::prefixed(0, &data, 0).expect("it is short")
+}
+
 fn bytes(word: &str) -> Vec<u8> {
     const ATTRIBUTES: usize = 21;
     match word {
         "batch" => batch(&["a"]),
         "transactional-batch" => patched(&batch(&["a"]), ATTRIBUTES, &[0, 0x10]),
         "localhost" => vec![127, 0, 0, 1],
-        "principal" => {
-            let data =
-                DefaultPrincipalData { r#type: "User".into(), name: "nobody".into(), token_authenticated: false };
-            stored::prefixed(0, &data, 0).expect("it is short")
-        }
+        "principal" => principal("nobody"),
         // A ListPartitionReassignments, without its size.
         "request" => vec![0, 46, 0, 0, 0, 0, 0, 1, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0],
         word => word.into(),

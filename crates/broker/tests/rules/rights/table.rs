@@ -9,6 +9,7 @@ use protocol::{
     codec::{self, Reader, Writer},
     messages::create_acls::{AclCreation, CreateAclsRequest},
     registry,
+    schema::MessageSchema,
     types::Uuid,
 };
 
@@ -37,12 +38,12 @@ struct Answer {
     expected: Vec<(RangeInclusive<i16>, &'static str)>,
 }
 
-fn range(text: &str) -> Option<RangeInclusive<i16>> {
+pub(super) fn range(text: &str) -> Option<RangeInclusive<i16>> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     Some(first.parse().ok()?..=last.parse().ok()?)
 }
 
-fn api(name: &str) -> &'static Api {
+pub(super) fn api(name: &str) -> &'static Api {
     api::APIS.iter().find(|api| api.name == name).unwrap_or_else(|| panic!("there is no {name}"))
 }
 
@@ -87,37 +88,52 @@ fn story(paragraph: &'static str) -> Story {
     story
 }
 
-fn stories() -> Vec<Story> {
-    let lines = include_str!("table.txt").lines().filter(|line| !line.trim_start().starts_with('#'));
+/// The paragraphs of a file, without its comments.
+pub(super) fn paragraphs(file: &str) -> impl Iterator<Item = &'static str> + use<> {
+    let lines = file.lines().filter(|line| !line.trim_start().starts_with('#'));
     // A line that begins further right continues the one before.
     let text: &'static str = lines.collect::<Vec<_>>().join("\n").replace("\n      ", " ").leak();
-    text.split("\n\n").map(str::trim).filter(|paragraph| !paragraph.is_empty()).map(story).collect()
+    text.split("\n\n").map(str::trim).filter(|paragraph| !paragraph.is_empty())
 }
 
 /// The id of the topic `ghost`, which does not exist.
-const GHOST: Uuid = Uuid([7; 16]);
+pub(super) const GHOST: Uuid = Uuid([7; 16]);
+
+fn schema(api: &Api, kind: &str) -> &'static MessageSchema {
+    registry::find(&format!("{}{kind}", api.name)).expect("a message").schema
+}
+
+/// The frame of a request that is written as text.
+pub(super) fn frame(api: &Api, version: i16, request: &str, id_of: &dyn Fn(&str) -> Uuid) -> Vec<u8> {
+    let mut message = (schema(api, "Request").body.new)();
+    messages::Fill { version, id_of }.fill(&mut *message, &messages::parse(request), 0);
+    let mut writer = Writer::new();
+    let header =
+        RequestHeader { api_key: api.key, api_version: version, correlation_id: 1, client_id: Some("tester".into()) };
+    codec::encode(&header, &mut writer, api.request_header_version(version)).expect("a header");
+    schema(api, "Request").encode(&*message, &mut writer, version).expect("a request");
+    let body = writer.into_bytes();
+    [&(body.len() as i32).to_be_bytes()[..], &body].concat()
+}
+
+/// The errors in an answer, which comes without its size.
+pub(super) fn show(api: &Api, version: i16, answer: &[u8], name_of: &dyn Fn(Uuid) -> String) -> String {
+    let mut reader = Reader::new(answer);
+    let _: ResponseHeader = codec::decode_from(&mut reader, api.response_header_version(version)).expect("a header");
+    let answer = schema(api, "Response").decode(&mut reader, version).expect("an answer");
+    messages::errors(&*answer, version, name_of).join(", ")
+}
 
 /// Sends a request that is written as text, and shows the answer.
-fn ask(node: &TestNode, api: &Api, version: i16, request: &str) -> String {
+pub(super) fn ask(node: &TestNode, api: &Api, version: i16, request: &str) -> String {
     let image = node.node.image();
     let id_of = |name: &str| match name {
         "__cluster_metadata" => Uuid::ONE,
         name => image.topics.by_name(name).map_or(GHOST, |topic| topic.id),
     };
-    let schema = |kind| registry::find(&format!("{}{kind}", api.name)).expect("a message").schema;
-    let mut message = (schema("Request").body.new)();
-    messages::Fill { version, id_of: &id_of }.fill(&mut *message, &messages::parse(request), 0);
-    let mut writer = Writer::new();
-    let header =
-        RequestHeader { api_key: api.key, api_version: version, correlation_id: 1, client_id: Some("tester".into()) };
-    codec::encode(&header, &mut writer, api.request_header_version(version)).expect("a header");
-    schema("Request").encode(&*message, &mut writer, version).expect("a request");
-    let body = writer.into_bytes();
-    let frame = [&(body.len() as i32).to_be_bytes()[..], &body].concat();
-    let Got::Frame(frame) = node.exchange_frame(&frame) else { return "closed".to_owned() };
-    let mut reader = Reader::new(&frame[api::FRAME_SIZE_LEN..]);
-    let _: ResponseHeader = codec::decode_from(&mut reader, api.response_header_version(version)).expect("a header");
-    let answer = schema("Response").decode(&mut reader, version).expect("an answer");
+    let Got::Frame(frame) = node.exchange_frame(&frame(api, version, request, &id_of)) else {
+        return "closed".to_owned();
+    };
     let image = node.node.image();
     let name_of = |id: Uuid| match id {
         Uuid::ZERO => "no id".to_owned(),
@@ -125,11 +141,11 @@ fn ask(node: &TestNode, api: &Api, version: i16, request: &str) -> String {
         GHOST => "ghost".to_owned(),
         id => image.topics.by_id(id).map_or("another", |topic| &topic.name).to_owned(),
     };
-    messages::errors(&*answer, version, &name_of).join(", ")
+    show(api, version, &frame[api::FRAME_SIZE_LEN..], &name_of)
 }
 
 /// Adds an ACL such as `READ topic orders`.
-fn allow(node: &TestNode, user: &str, right: &str) {
+pub(super) fn allow(node: &TestNode, user: &str, right: &str) {
     let words = right.split(' ').collect::<Vec<_>>();
     let operation = Operation::ALL.iter().find(|operation| operation.name() == words[0]);
     let kind = match words[1] {
@@ -164,7 +180,21 @@ const SETTINGS: &[(&str, &str)] = &[
     ("group.share.assignment.interval.ms", "0"),
 ];
 
-/// A node that is asked on one of its listeners, with the topics `orders` and `bills`.
+/// A node with the topics `orders` and `bills`, and with all coordinators. The super user `root` is logged in.
+pub(super) fn node(settings: &[(&'static str, &'static str)]) -> TestNode {
+    let mut node = TestNode::with(&[SETTINGS, settings].concat());
+    node.log_in("root");
+    node.topic("orders", 1, &[]);
+    node.topic("bills", 1, &[]);
+    // The first request for a coordinator creates its topic.
+    for keys in ["keyType: 0, coordinatorKeys: g", "keyType: 1, coordinatorKeys: tx"] {
+        ask(&node, api("FindCoordinator"), 6, keys);
+    }
+    ask(&node, api("FindCoordinator"), 6, "keyType: 2, coordinatorKeys: \"g:BwcHBwcHBwcHBwcHBwcHBw:0\"");
+    node
+}
+
+/// A node that is asked on one of its listeners.
 struct Stage {
     node: TestNode,
     is_controller: bool,
@@ -174,15 +204,7 @@ struct Stage {
 
 impl Stage {
     fn new(settings: &[(&'static str, &'static str)], is_controller: bool) -> Self {
-        let mut node = TestNode::with(&[SETTINGS, settings].concat());
-        node.log_in("root");
-        node.topic("orders", 1, &[]);
-        node.topic("bills", 1, &[]);
-        // The first request for a coordinator creates its topic.
-        for keys in ["keyType: 0, coordinatorKeys: g", "keyType: 1, coordinatorKeys: tx"] {
-            ask(&node, api("FindCoordinator"), 6, keys);
-        }
-        ask(&node, api("FindCoordinator"), 6, "keyType: 2, coordinatorKeys: \"g:BwcHBwcHBwcHBwcHBwcHBw:0\"");
+        let node = node(settings);
         let node = if is_controller { node.on_controller() } else { node };
         Self { node, is_controller, users: 0 }
     }
@@ -227,7 +249,7 @@ impl Stage {
     }
 }
 
-fn serves(on: On, is_controller: bool) -> bool {
+pub(super) fn serves(on: On, is_controller: bool) -> bool {
     on == On::Both || is_controller == (on == On::Controller)
 }
 
@@ -235,7 +257,7 @@ fn serves(on: On, is_controller: bool) -> bool {
 fn each_right_admits_to_what_it_is_for_and_to_nothing_else() {
     let (mut wrong, mut told) = (Vec::new(), Vec::new());
     let mut stages = [false, true].map(|is_controller| Stage::new(&[], is_controller));
-    for story in stories() {
+    for story in paragraphs(include_str!("table.txt")).map(story) {
         let (key, on) = SERVED.iter().find(|(key, _)| *key == story.api.key).expect("an API that is served");
         for shared in &mut stages {
             let is_controller = shared.is_controller;

@@ -1,0 +1,110 @@
+//! What a controller lets users do before it has read the metadata.
+
+use std::net::SocketAddr;
+
+use broker::{
+    answer::Answer,
+    authenticator::Authenticator,
+    dispatch::{dispatch, receive},
+    request::{Peer, Principal},
+};
+use protocol::{api::FRAME_SIZE_LEN, types::Uuid};
+
+use super::{
+    AUTHORIZER,
+    table::{self, api},
+};
+use crate::cluster::{Cluster, is_agreed};
+
+const OPEN: (&str, &str) = ("allow.everyone.if.no.acl.found", "true");
+
+fn peer() -> Peer {
+    Peer::new(SocketAddr::from(([127, 0, 0, 1], 50_000)), "CONTROLLER".into(), true)
+}
+
+/// The errors in the answer of the first controller, if that comes at once.
+fn ask(cluster: &Cluster, user: &str, name: &str, version: i16, request: &str) -> String {
+    let frame = table::frame(api(name), version, request, &|_| Uuid::ONE);
+    match dispatch(cluster.node(0), &peer().with(Principal::user(user)), &frame[FRAME_SIZE_LEN..], cluster.now) {
+        Answer::Now(response) => {
+            let frame = response.into_bytes().expect("it has no files");
+            table::show(api(name), version, &frame[FRAME_SIZE_LEN..], &|_| String::new())
+        }
+        Answer::Close(_) => "closed".to_owned(),
+        _ => "later".to_owned(),
+    }
+}
+
+/// Three nodes that have all been killed. Only the first runs again.
+fn restarted() -> Cluster {
+    let mechanisms = ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256");
+    let mut cluster = Cluster::new(3, &[AUTHORIZER, OPEN, ("super.users", "User:ANONYMOUS"), mechanisms]);
+    cluster.until("all are up", is_agreed);
+    (0..3).for_each(|at| cluster.kill(at));
+    cluster.start(0);
+    cluster.pass(100);
+    cluster
+}
+
+fn start_the_others(cluster: &mut Cluster) {
+    (1..3).for_each(|at| cluster.start(at));
+    cluster.until("all are up again", is_agreed);
+}
+
+const CONFIGS: &str = "resources: {resourceType: 4, resourceName: 1}";
+const ACLS: &str = "resourceTypeFilter: 1, resourceNameFilter: null, principalFilter: null, hostFilter: null, \
+                    operation: 1, permissionType: 1";
+
+#[test]
+fn only_super_users_pass_until_the_metadata_are_read() {
+    let mut cluster = restarted();
+    let vote = "topics: {topicName: __cluster_metadata, partitions: {replicaEpoch: 500, replicaId: 2, \
+                lastOffsetEpoch: 499, lastOffset: 9999}}";
+    assert_eq!(ask(&cluster, "viewer", "Vote", 0, vote), "closed");
+    assert_eq!(ask(&cluster, "viewer", "DescribeConfigs", 4, CONFIGS), "closed");
+    assert_eq!(ask(&cluster, "viewer", "ApiVersions", 0, ""), "0", "it needs no right");
+    let envelope = "requestData: request, requestPrincipal: principal, clientHostAddress: localhost";
+    assert_eq!(ask(&cluster, "ANONYMOUS", "Envelope", 0, envelope), "41", "the broker asks again");
+    start_the_others(&mut cluster);
+    assert_eq!(ask(&cluster, "viewer", "DescribeConfigs", 4, CONFIGS), "1 0");
+}
+
+#[test]
+fn a_controller_does_not_say_that_there_are_no_acls_or_configs_before_it_has_read_them() {
+    let mut cluster = restarted();
+    let answers = |cluster: &Cluster| {
+        [ask(cluster, "ANONYMOUS", "DescribeAcls", 3, ACLS), ask(cluster, "ANONYMOUS", "DescribeConfigs", 4, CONFIGS)]
+    };
+    assert_eq!(answers(&cluster), ["41", "1 41"]);
+    start_the_others(&mut cluster);
+    assert_eq!(answers(&cluster), ["0", "1 0"]);
+}
+
+#[test]
+fn no_login_by_scram_is_judged_before_its_users_are_read() {
+    let mut cluster = restarted();
+    let goes_on = |cluster: &Cluster, mechanism: &str| {
+        let frame = table::frame(api("SaslHandshake"), 1, &format!("mechanism: {mechanism}"), &|_| Uuid::ZERO);
+        let (login, frame) = (&mut Authenticator::new(cluster.now.mono), &frame[FRAME_SIZE_LEN..]);
+        matches!(receive(cluster.node(0), &mut peer(), Some(login), frame, cluster.now), Answer::Now(_))
+    };
+    assert!(goes_on(&cluster, "PLAIN") && !goes_on(&cluster, "SCRAM-SHA-256"));
+    start_the_others(&mut cluster);
+    assert!(goes_on(&cluster, "SCRAM-SHA-256"));
+}
+
+#[test]
+fn controllers_that_are_no_super_users_say_which_line_they_need() {
+    let mut cluster = Cluster::new(3, &[AUTHORIZER, OPEN, ("super.users", "User:admin")]);
+    cluster.pass(5_000);
+    let told = cluster.running().map(|(_, node)| (node.quorum.leader(), node.still_missing()));
+    for (leader, why) in told {
+        assert!(leader.is_none() && why.contains("super.users=User:admin;User:ANONYMOUS"), "{leader:?}: {why}");
+    }
+    for at in 0..3 {
+        cluster.reconfigure(at, |config| {
+            config.file.insert("super.users".to_owned(), "User:admin;User:ANONYMOUS".to_owned());
+        });
+    }
+    cluster.until("all are up", is_agreed);
+}
