@@ -6,7 +6,7 @@ use security::jaas::{JaasFile, Module};
 pub fn run(input: &[u8]) {
     let text = String::from_utf8_lossy(input);
     let module = super::decoding("a module", text.len(), || Module::parse(&text));
-    let file = super::decoding("a file", text.len(), || JaasFile::parse(&text));
+    let file = super::decoding("a file", text.len(), || JaasFile::parse(&text, &|name| Some(name.to_owned())));
     assert!(module.is_err() || file.is_err(), "a module is no section");
 }
 
@@ -14,7 +14,7 @@ pub fn run(input: &[u8]) {
 pub fn seeds() -> Vec<Vec<u8>> {
     let module = r#"org.apache.kafka.common.security.plain.PlainLoginModule required
         username=node password="a \"b\"; \\ \101" /* the next one */ user_node='n1' // and a last one
-        user_app="a1";"#;
+        user_app="a${b.c}1";"#;
     let file =
         format!("KafkaServer {{\n{module}\n}};\r\n\"a.KafkaServer\" {{ a.Module optional x=y; b.C sufficient; }};");
     vec![module.into(), file.into()]

@@ -4,13 +4,27 @@ use std::{path::Path, time::Duration};
 
 use anyhow::{Context as _, Result, bail};
 use client::ClusterOptions;
-use metadata::config::{properties::Properties, server::SecurityProtocol};
-use security::{Credentials, Mechanism, jaas::Module, ssl::SslConfig};
+use metadata::config::{
+    properties::{Properties, Property, has_name},
+    server::SecurityProtocol,
+    table,
+};
+use security::{
+    Credentials, Mechanism,
+    jaas::{self, Module},
+    secret,
+    ssl::{CRL, SslConfig},
+};
 use server::providers;
+
+use crate::{java, small_file, terminal::note};
 
 /// What Milena reads from the file, beside the configs of TLS.
 const READ: [&str; 6] =
     ["bootstrap.servers", "client.id", "request.timeout.ms", "sasl.jaas.config", "sasl.mechanism", "security.protocol"];
+
+/// The configs of clients whose names do not look like names, because they have no dot.
+const WORDS: [&str; 2] = ["acks", "retries"];
 
 /// What the configs of TLS begin with.
 const SSL: &str = "ssl.";
@@ -18,21 +32,50 @@ const SSL: &str = "ssl.";
 /// Applies the file to `options`: its servers, too, if the command line names none.
 pub(crate) fn apply(path: &Path, options: &mut ClusterOptions, names_servers: bool) -> Result<()> {
     let file = path.display();
-    let bytes = std::fs::read(path).with_context(|| format!("cannot read {file}"))?;
+    let bytes = small_file::read(path)?;
     let mut properties = Properties::read(&bytes).with_context(|| format!("{file} cannot be read as properties"))?;
     providers::resolve_for_client(&mut properties).with_context(|| file.to_string())?;
-    let unused = apply_to(&properties, options, names_servers).with_context(|| file.to_string())?;
+    for (place, what) in properties.nameless(is_nameless) {
+        note!("warning: {file}: {place}: {what}");
+    }
+    let java = java::Options::of_tool();
+    let unused = apply_to(&properties, &java, options, names_servers).with_context(|| file.to_string())?;
+    if options.connect.tls.is_some() {
+        for option in java.not_followed(java::Uses { tls: true, crl: properties.get(CRL).is_some() }) {
+            note!("warning: {option}");
+        }
+    }
     if !unused.is_empty() {
-        eprintln!("warning: {file}: no effect here: {}", unused.join(", "));
+        note!("warning: {file}: no effect here: {}", unused.join(", "));
     }
     Ok(())
 }
 
+fn is_nameless(entry: &Property) -> bool {
+    let key = entry.key.as_str();
+    !has_name(key, &entry.value) && !READ.contains(&key) && !WORDS.contains(&key) && table::find_broker(key).is_none()
+}
+
 /// Returns the configs that have no effect.
-fn apply_to<'a>(properties: &'a Properties, options: &mut ClusterOptions, names_servers: bool) -> Result<Vec<&'a str>> {
+fn apply_to<'a>(
+    properties: &'a Properties,
+    java: &java::Options,
+    options: &mut ClusterOptions,
+    names_servers: bool,
+) -> Result<Vec<&'a str>> {
     let text = |name: &str| properties.get(name).map(str::trim).filter(|text| !text.is_empty());
+    for Property { key, value, .. } in properties.iter() {
+        let is_misplaced = match table::find_broker(key) {
+            Some(def) => def.is_misplaced_secret(value),
+            None => READ.contains(&key.as_str()) && secret::may_be_in(value),
+        };
+        if is_misplaced {
+            bail!("{key}: {}", secret::IN_A_VALUE);
+        }
+    }
+    let named = properties.iter().filter(|entry| !is_nameless(entry));
     let mut unused: Vec<&str> =
-        properties.iter().map(|property| property.key.as_str()).filter(|name| !READ.contains(name)).collect();
+        named.map(|property| property.key.as_str()).filter(|name| !READ.contains(name)).collect();
     let protocol = text("security.protocol").unwrap_or("PLAINTEXT").to_ascii_uppercase();
     let Some(protocol) = SecurityProtocol::from_name(&protocol) else {
         bail!("security.protocol: there is no {protocol}; use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")
@@ -48,40 +91,36 @@ fn apply_to<'a>(properties: &'a Properties, options: &mut ClusterOptions, names_
         options.connect.request_timeout = options.connect.request_timeout.min(Duration::from_millis(ms));
     }
     match protocol.has_logins() {
-        true => options.connect.login = Some(credentials(properties)?.into()),
+        true => options.connect.login = Some(credentials(properties, java)?.into()),
         false => unused.extend(["sasl.jaas.config", "sasl.mechanism"].iter().filter(|name| text(name).is_some())),
     }
     if protocol.has_tls() {
-        unused.retain(|name| !name.starts_with(SSL));
-        let config = SslConfig::read(|name| properties.get(name))?;
+        unused.retain(|name| !name.starts_with(SSL) && *name != CRL);
+        let mut config = SslConfig::read(|name| properties.get(name))?;
+        config.trust_store = config.trust_store.or_else(|| java.trust_store());
         options.connect.tls = Some(tls::client(&config)?);
     }
     Ok(unused)
 }
 
-fn credentials(properties: &Properties) -> Result<Credentials> {
+fn credentials(properties: &Properties, java: &java::Options) -> Result<Credentials> {
     let name = properties.get("sasl.mechanism").unwrap_or("GSSAPI").trim();
     let mechanism = Mechanism::from_name(name).with_context(|| {
         format!("sasl.mechanism: Milena does not have {name}; use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
     })?;
-    let example = || {
-        let package = if mechanism == Mechanism::Plain { "plain" } else { "scram" };
-        format!(
-            "sasl.jaas.config=org.apache.kafka.common.security.{package}.{} required username=\"NAME\" \
-             password=\"PASSWORD\";",
-            mechanism.login_module()
-        )
-    };
-    let text = properties
-        .get("sasl.jaas.config")
-        .with_context(|| format!("it does not say who you are; add {}", example()))?;
-    let module = Module::parse(text).context("sasl.jaas.config")?;
-    match (module.option("username"), module.option("password")) {
-        (Some(user), Some(password)) if module.short_class() == mechanism.login_module() => {
-            Ok(Credentials::new(mechanism, user.to_owned(), password.into()))
+    let (modules, place) = match properties.get("sasl.jaas.config") {
+        Some(text) => (vec![Module::parse(text).context("sasl.jaas.config")?], "sasl.jaas.config"),
+        None => {
+            let modules = java.jaas_file()?.section("KafkaClient").unwrap_or_default().to_vec();
+            (modules, "section KafkaClient of the JAAS file")
         }
-        _ => bail!("sasl.jaas.config does not fit {mechanism}; write {}", example()),
-    }
+    };
+    modules.iter().try_for_each(Module::is_known).context(place)?;
+    jaas::credentials(&modules, mechanism).with_context(|| {
+        let class = mechanism.login_module();
+        let line = format!("sasl.jaas.config={class} required username=\"NAME\" password=\"PASSWORD\";");
+        format!("it does not say who you are; write {line}")
+    })
 }
 
 #[cfg(test)]
@@ -91,7 +130,10 @@ mod tests {
     fn read(text: &str) -> Result<(ClusterOptions, Vec<String>)> {
         let mut options = ClusterOptions::bootstrap("localhost:9092")?;
         let properties = Properties::parse(text)?;
-        let unused = apply_to(&properties, &mut options, true)?.into_iter().map(str::to_owned).collect();
+        let unused = apply_to(&properties, &java::Options::default(), &mut options, true)?
+            .into_iter()
+            .map(str::to_owned)
+            .collect();
         Ok((options, unused))
     }
 
@@ -112,9 +154,9 @@ mod tests {
             (text.replace("SASL_PLAINTEXT", "TLS"), "there is no TLS"),
             (text.replace("SASL_PLAINTEXT", "SASL_SSL") + "ssl.truststore.location=/nowhere.jks", "/nowhere.jks"),
             (text.replace("=PLAIN\n", "=GSSAPI\n"), "does not have GSSAPI"),
-            (text.replace("=PLAIN\n", "=SCRAM-SHA-256\n"), "does not fit SCRAM-SHA-256"),
+            (text.replace("org.apache.kafka.common", "com.example"), "cannot run com.example."),
             (text.replace("sasl.jaas", "x"), "it does not say who you are"),
-            (text.replace(" password=\"secret\"", ""), "does not fit PLAIN"),
+            (text.replace(" password=\"secret\"", ""), "it does not say who you are"),
         ] {
             let error = format!("{:#}", read(&text).map(|_| ()).unwrap_err());
             assert!(error.contains(reason) && !error.contains("secret"), "{error}");

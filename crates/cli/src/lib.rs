@@ -17,8 +17,11 @@ mod context;
 mod failure;
 mod format;
 mod input;
+mod java;
+mod small_file;
 mod terminal;
 mod text;
+mod usage;
 
 use std::{ffi::OsString, process::ExitCode};
 
@@ -108,7 +111,9 @@ fn command_first(mut words: Vec<OsString>) -> Vec<OsString> {
 /// Runs the command that this process was started with, and returns its exit code.
 #[must_use]
 pub fn main() -> ExitCode {
-    match Cli::parse_from(command_first(std::env::args_os().collect())).command {
+    let words = command_first(std::env::args_os().collect());
+    let cli = Cli::try_parse_from(&words).unwrap_or_else(|error| usage::without_secrets(error, &words).exit());
+    match cli.command {
         Command::Dev(command) => failure::report_lines(commands::dev::run(&command)),
         Command::Server(command) => failure::report_lines(commands::server::run(&command)),
         Command::Format(command) => failure::report_lines(commands::format::run(&command)),

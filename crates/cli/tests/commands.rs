@@ -33,6 +33,8 @@ mod nodes;
 mod restarts;
 #[path = "commands/secure.rs"]
 mod secure;
+#[path = "commands/settings.rs"]
+mod settings;
 #[path = "commands/share_groups.rs"]
 mod share_groups;
 #[path = "commands/tiers.rs"]

@@ -16,12 +16,14 @@
 //! - [`value`] parses and checks a single value, [`properties`] a file;
 //! - [`server`] turns a file into the settings of a node, or lists everything that is wrong with it;
 //! - [`providers`] finds references such as `${file:…}`, and [`resolved`] has the values that they name;
+//! - [`access`] refuses the configs that decide who gets in, and that Milena cannot follow;
 //! - [`describe`] answers DescribeConfigs, and [`topic`] gives a partition its settings;
 //! - [`alter`] decides what AlterConfigs and IncrementalAlterConfigs change.
 //!
 //! Milena never ignores a config silently: [`def::Status`] says what happens to a config that has no effect yet.
 //! `docs/configuration.md` is generated from the table.
 
+pub mod access;
 pub mod alter;
 pub mod def;
 pub mod describe;

@@ -8,13 +8,29 @@
 //! };
 //! ```
 //!
-//! A config such as `sasl.jaas.config` has one module without a section around it.
+//! A config such as `sasl.jaas.config` has one module without a section around it. Only in a file, `${name}` in a value
+//! stands for a system property.
 //!
-//! Source: Kafka `JaasConfig`; Java's `ConfigFile` and `StreamTokenizer`.
+//! Source: Kafka `JaasConfig`, `JaasContext`; Java's `ConfigFile`, `PropertyExpander` and `StreamTokenizer`.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
-use crate::Secret;
+use crate::{Credentials, Mechanism, Secret, secret};
+
+/// The class of the login module for PLAIN.
+pub const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
+
+/// The class of the login module for SCRAM.
+pub const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
+
+/// The modules for mechanisms that Milena lacks. They have no say in a login by PLAIN or SCRAM.
+const OF_OTHER_MECHANISMS: [&str; 2] = [
+    "com.sun.security.auth.module.Krb5LoginModule",
+    "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
+];
+
+/// The values of system properties, by name.
+pub type SystemProperties<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// One login module with its options.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,10 +47,17 @@ impl Module {
         self.options.iter().rev().find(|(key, _)| key == name).map(|(_, value)| value.reveal())
     }
 
-    /// The name of the class without its package.
-    #[must_use]
-    pub fn short_class(&self) -> &str {
-        self.class.rsplit('.').next().unwrap_or_default()
+    /// Checks that Milena knows what the class does.
+    ///
+    /// # Errors
+    /// It is a plugin. That could replace the whole check of passwords, whatever its name is.
+    pub fn is_known(&self) -> Result<(), JaasError> {
+        let class = self.class.as_str();
+        if [PLAIN, SCRAM].contains(&class) || OF_OTHER_MECHANISMS.contains(&class) {
+            return Ok(());
+        }
+        let class = if secret::is_like_a_name(class) { class } else { "its login module" };
+        Err(JaasError(format!("Milena has no plugins, so it cannot run {class}; it has {PLAIN} and {SCRAM}")))
     }
 
     /// The module in the value of a config.
@@ -43,7 +66,7 @@ impl Module {
     /// The text is not valid, or has no module, or several.
     pub fn parse(text: &str) -> Result<Self, JaasError> {
         let mut tokens = Tokens::of(text);
-        let module = module(&mut tokens)?;
+        let module = module(&mut tokens, None)?;
         match tokens.next()? {
             None => Ok(module),
             Some(_) => Err(JaasError("it must have one login module, which ends with a semicolon".to_owned())),
@@ -51,47 +74,48 @@ impl Module {
     }
 }
 
+/// The password with which a user may log in by PLAIN: the one in the first module for PLAIN that has the user.
+#[must_use]
+pub fn password<'a>(modules: &'a [Module], user: &str) -> Option<&'a str> {
+    let option = format!("user_{user}");
+    modules.iter().filter(|module| module.class == PLAIN).find_map(|module| module.option(&option))
+}
+
+/// As whom to log in elsewhere. The modules for PLAIN and SCRAM serve both mechanisms; that of `mechanism` comes first.
+#[must_use]
+pub fn credentials(modules: &[Module], mechanism: Mechanism) -> Option<Credentials> {
+    let of = |class: &'static str| modules.iter().filter(move |module| module.class == class);
+    [mechanism.login_module(), PLAIN, SCRAM].into_iter().flat_map(of).find_map(|module| {
+        Some(Credentials::new(mechanism, module.option("username")?.to_owned(), module.option("password")?.into()))
+    })
+}
+
 /// The sections of a JAAS file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JaasFile(Vec<(String, Vec<Module>)>);
 
 impl JaasFile {
-    /// Reads a whole file.
+    /// Reads a whole file, and fills in the system properties.
     ///
     /// # Errors
-    /// The text is not valid.
-    pub fn parse(text: &str) -> Result<Self, JaasError> {
-        let (mut tokens, mut sections) = (Tokens::of(text), Vec::new());
-        while let Some(token) = tokens.next()? {
-            let (Token::Word(name) | Token::Quoted(name)) = token else {
-                return Err(expected("the name of a section such as KafkaServer", Some(&token)));
-            };
-            let opening = tokens.next()?;
-            if opening != Some(Token::Sign('{')) {
-                return Err(expected(&format!("{{ after {name}"), opening.as_ref()));
-            }
-            let mut modules = Vec::new();
-            while tokens.peek()? != Some(Token::Sign('}')) {
-                modules.push(module(&mut tokens)?);
-            }
-            tokens.next()?;
-            let end = tokens.next()?;
-            if end != Some(Token::Sign(';')) {
-                return Err(expected(&format!("; after the }} of {name}"), end.as_ref()));
-            }
-            sections.push((name, modules));
-        }
-        Ok(Self(sections))
+    /// The text is not valid, or needs a property that is not set. The message begins with the line.
+    pub fn parse(text: &str, properties: SystemProperties<'_>) -> Result<Self, JaasError> {
+        let mut tokens = Tokens::of(text);
+        sections(&mut tokens, properties).map(Self).map_err(|JaasError(error)| {
+            let line = text[..text.len() - tokens.rest.len()].trim_end().lines().count().max(1);
+            JaasError(format!("line {line}: {error}"))
+        })
     }
 
-    /// The modules in a section.
+    /// The modules in a section. For Java, a section without modules is not there.
     #[must_use]
     pub fn section(&self, name: &str) -> Option<&[Module]> {
-        self.0.iter().find(|(section, _)| section == name).map(|(_, modules)| modules.as_slice())
+        let found = self.0.iter().find(|(section, modules)| section == name && !modules.is_empty());
+        found.map(|(_, modules)| modules.as_slice())
     }
 }
 
-/// What is wrong with a JAAS text. It never contains the value of an option.
+/// What is wrong with a JAAS text. It never contains the value of an option, nor a word that may be a part of one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JaasError(String);
 
@@ -103,17 +127,80 @@ impl fmt::Display for JaasError {
 
 impl std::error::Error for JaasError {}
 
+/// Replaces each `${name}` by that system property, and `${/}` by a slash. `${{…}}` stays as it is.
+///
+/// # Errors
+/// A property is not set, or nothing is left of the text.
+pub fn expand(text: &str, properties: SystemProperties<'_>) -> Result<String, JaasError> {
+    let (mut expanded, mut rest) = (String::new(), text);
+    while let Some((before, after)) = rest.split_once("${") {
+        let is_text = after.starts_with('{');
+        let Some((name, after)) = after.split_once(if is_text { "}}" } else { "}" }) else { break };
+        expanded.push_str(before);
+        match name {
+            _ if is_text => expanded.extend(["${", name, "}}"]),
+            "/" => expanded.push('/'),
+            _ => expanded.push_str(&properties(name).ok_or_else(|| {
+                let name = if secret::is_like_a_name(name) { name } else { "NAME" };
+                JaasError(format!("${{{name}}} stands for a system property; add -D{name}=… to KAFKA_OPTS"))
+            })?),
+        }
+        rest = after;
+    }
+    expanded.push_str(rest);
+    match expanded.is_empty() && !text.is_empty() {
+        true => Err(JaasError("its system property is empty".to_owned())),
+        false => Ok(expanded),
+    }
+}
+
 fn expected(what: &str, found: Option<&Token>) -> JaasError {
-    // A word may be a part of a password.
+    // A word or a sign may be a part of a password.
     let found = match found {
-        None => "its end".to_owned(),
-        Some(Token::Sign(sign)) => format!("'{sign}'"),
-        Some(Token::Word(_) | Token::Quoted(_)) => "a word".to_owned(),
+        None => "its end",
+        Some(Token::Sign(_)) => "a sign",
+        Some(Token::Word(_) | Token::Quoted(_)) => "a word",
     };
     JaasError(format!("expected {what}, but found {found}"))
 }
 
-fn module(tokens: &mut Tokens<'_>) -> Result<Module, JaasError> {
+fn sections(
+    tokens: &mut Tokens<'_>,
+    properties: SystemProperties<'_>,
+) -> Result<Vec<(String, Vec<Module>)>, JaasError> {
+    let (mut sections, mut names) = (Vec::new(), BTreeSet::new());
+    while let Some(token) = tokens.next()? {
+        let (Token::Word(name) | Token::Quoted(name)) = token else {
+            return Err(expected("the name of a section such as KafkaServer", Some(&token)));
+        };
+        if !names.insert(name.clone()) {
+            return Err(JaasError("an earlier section has the same name".to_owned()));
+        }
+        let opening = tokens.next()?;
+        if opening != Some(Token::Sign('{')) {
+            return Err(expected("{ after the name of the section", opening.as_ref()));
+        }
+        let mut modules = Vec::new();
+        while tokens.peek()? != Some(Token::Sign('}')) {
+            modules.push(module(tokens, Some(properties))?);
+        }
+        tokens.next()?;
+        let end = tokens.next()?;
+        if end != Some(Token::Sign(';')) {
+            return Err(expected("; after the } of the section", end.as_ref()));
+        }
+        sections.push((name, modules));
+    }
+    Ok(sections)
+}
+
+/// An option as a message may call it. An unknown name may be the rest of a password that lacks its quotes.
+fn called(name: &str) -> &str {
+    let is_user = name.starts_with("user_") && !name.contains(|c: char| c == '=' || c.is_whitespace());
+    if is_user || ["username", "password"].contains(&name) { name } else { "an option" }
+}
+
+fn module(tokens: &mut Tokens<'_>, properties: Option<SystemProperties<'_>>) -> Result<Module, JaasError> {
     let class = match tokens.next()? {
         Some(Token::Word(class) | Token::Quoted(class)) => class,
         other => return Err(expected("the class of a login module", other.as_ref())),
@@ -123,23 +210,31 @@ fn module(tokens: &mut Tokens<'_>) -> Result<Module, JaasError> {
             if ["required", "requisite", "sufficient", "optional"].contains(&flag.to_ascii_lowercase().as_str()) => {}
         other => return Err(expected("'required' after the class of the login module", other.as_ref())),
     }
-    let mut options = Vec::new();
+    let mut options: Vec<(String, Secret)> = Vec::new();
     loop {
-        let name = match tokens.next()? {
+        let after_last = |error: JaasError| match options.last() {
+            Some((last, _)) => JaasError(format!("{error}; is the value of {} in double quotes?", called(last))),
+            None => error,
+        };
+        let name = match tokens.next().map_err(after_last)? {
             Some(Token::Sign(';')) => return Ok(Module { class, options }),
-            Some(Token::Word(name)) => name,
+            Some(Token::Word(name) | Token::Quoted(name)) => name,
             None => return Err(JaasError("a login module must end with a semicolon".to_owned())),
-            other => return Err(expected("an option or a semicolon", other.as_ref())),
+            other => return Err(after_last(expected("an option or a semicolon", other.as_ref()))),
         };
         let equals = tokens.next()?;
         if equals != Some(Token::Sign('=')) {
-            return Err(expected(&format!("= after the option {name}"), equals.as_ref()));
+            return Err(after_last(expected(&format!("= after {}", called(&name)), equals.as_ref())));
         }
-        match tokens.next() {
-            Ok(Some(Token::Word(value) | Token::Quoted(value))) => options.push((name, value.into())),
-            Ok(other) => return Err(expected(&format!("the value of {name}"), other.as_ref())),
-            Err(JaasError(error)) => return Err(JaasError(format!("the value of {name}: {error}"))),
-        }
+        let in_value = |JaasError(error)| JaasError(format!("the value of {}: {error}", called(&name)));
+        let value = match (tokens.next().map_err(in_value)?, properties) {
+            (Some(Token::Word(value) | Token::Quoted(value)), None) => value,
+            (Some(Token::Word(value) | Token::Quoted(value)), Some(properties)) => {
+                expand(&value, properties).map_err(in_value)?
+            }
+            (other, _) => return Err(expected(&format!("the value of {}", called(&name)), other.as_ref())),
+        };
+        options.push((name, value.into()));
     }
 }
 
@@ -243,7 +338,7 @@ mod tests {
             username=node password="a \"b\"; \\ c" /* the next one */ user_node="n1" // and a last one
             user_app='a1';"#;
         let module = Module::parse(text).unwrap();
-        assert_eq!(module.short_class(), "PlainLoginModule");
+        assert_eq!(module.class, PLAIN);
         let options = ["username", "password", "user_node", "user_app", "user_nobody"].map(|name| module.option(name));
         assert_eq!(options, [Some("node"), Some("a \"b\"; \\ c"), Some("n1"), Some("a1"), None]);
         assert!(!format!("{module:?}").contains("n1"), "it would appear in a log");
@@ -257,7 +352,10 @@ mod tests {
             ("a.Module required username=\"x\"", "must end with a semicolon"),
             ("a.Module required password=1234;", "the value of password: put it in double quotes"),
             ("a.Module required password=\"secret;", "a quote is not closed"),
-            ("a.Module required password secret;", "= after the option password, but found a word"),
+            ("a.Module required password secret;", "= after password, but found a word"),
+            ("a.Module required user_a=top secret;", "is the value of user_a in double quotes?"),
+            ("a.Module required user_a=top secret=;", "the value of an option"),
+            ("a.Module required \"user_a=secret\";", "= after an option"),
             ("a.Module required; b.Module required;", "must have one login module"),
         ] {
             let error = Module::parse(text).unwrap_err().to_string();
@@ -269,10 +367,34 @@ mod tests {
     fn a_file_has_sections() {
         let text = "/* Kafka */\r\nKafkaServer {\r\n  a.Module required user_a=\"1\";\r\n};\r\nclients.KafkaServer {\n  \
                     b.Module required;\n  c.Module optional x=y;\n};\n";
-        let file = JaasFile::parse(text).unwrap();
+        let file = JaasFile::parse(text, &|_| None).unwrap();
         assert_eq!(file.section("KafkaServer").unwrap()[0].option("user_a"), Some("1"));
         assert_eq!(file.section("clients.KafkaServer").unwrap().len(), 2);
         assert!(file.section("Client").is_none());
-        assert!(JaasFile::parse("KafkaServer {\n a.Module required;\n}").is_err(), "Java wants a semicolon");
+        let error = |text| JaasFile::parse(text, &|_| None).unwrap_err().to_string();
+        assert!(error("KafkaServer {\n a.Module required;\n}").starts_with("line 3: expected ;"));
+        assert!(error("A { a.B required; };\nA { a.B required; };").starts_with("line 2: an earlier section"));
+        assert!(JaasFile::parse("A { };", &|_| None).unwrap().section("A").is_none());
+    }
+
+    #[test]
+    fn system_properties_are_filled_in_as_java_does_it() {
+        let properties = |name: &str| match name {
+            "a.b" => Some("${x}".to_owned()),
+            "empty" => Some(String::new()),
+            _ => None,
+        };
+        for (text, expanded) in [
+            ("<${a.b}${/}${empty}>", "<${x}/>"),
+            ("${{a.b}}${a.b}", "${{a.b}}${x}"),
+            ("$a ${a.b", "$a ${a.b"),
+            ("", ""),
+        ] {
+            assert_eq!(expand(text, &properties).unwrap(), expanded);
+        }
+        for (text, named) in [("${c.d}", "-Dc.d="), ("pa${secret}", "-DNAME="), ("${empty}", "is empty")] {
+            let error = expand(text, &properties).unwrap_err().to_string();
+            assert!(error.contains(named) && !error.contains("secret"), "{text}: {error}");
+        }
     }
 }

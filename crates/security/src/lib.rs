@@ -8,6 +8,7 @@
 //! - [`login`]: the client's end, with Kafka's requests around the messages of the mechanism.
 //! - [`mapping`]: from the subject of a certificate to a principal.
 //! - [`jaas`]: the format in which Java programs keep users and passwords.
+//! - [`secret`]: text that no message may repeat.
 //! - [`ssl`]: what the configs `ssl.*` say.
 //!
 //! Source: Kafka `org.apache.kafka.common.security`.
@@ -17,7 +18,7 @@ pub mod login;
 pub mod mapping;
 pub mod principal;
 pub mod sasl;
-mod secret;
+pub mod secret;
 pub mod ssl;
 
 pub use login::Credentials;

@@ -39,12 +39,12 @@ impl Mechanism {
         Self::ALL.into_iter().find(|mechanism| mechanism.name() == name)
     }
 
-    /// The class of its login module in JAAS, without the package.
+    /// The class of its login module in JAAS.
     #[must_use]
     pub fn login_module(self) -> &'static str {
         match self {
-            Self::Plain => "PlainLoginModule",
-            Self::Scram(_) => "ScramLoginModule",
+            Self::Plain => crate::jaas::PLAIN,
+            Self::Scram(_) => crate::jaas::SCRAM,
         }
     }
 }

@@ -125,7 +125,7 @@ impl SslConfig {
         if let Some(class) = get("ssl.engine.factory.class").filter(|class| {
             // The second one only logs more.
             let known = ["", "DefaultSslEngineFactory", "CommonNameLoggingSslEngineFactory"];
-            !known.contains(&class.rsplit('.').next().unwrap_or_default())
+            !known.contains(&class.strip_prefix("org.apache.kafka.common.security.ssl.").unwrap_or(class))
         }) {
             return Err(value("ssl.engine.factory.class", class, "Milena runs no Java; remove the config"));
         }

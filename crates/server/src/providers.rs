@@ -27,7 +27,7 @@ use metadata::config::{
     table,
 };
 use protocol::sorted::SortedMap;
-use security::mapping::Pattern;
+use security::{mapping::Pattern, secret};
 
 /// The largest file with values.
 const BYTES_MAX: u64 = 1 << 20;
@@ -181,14 +181,18 @@ impl Providers {
             let option = |option: &str| configs.get(&format!("{PROVIDERS}.{name}.{option}")).map(|text| text.trim());
             let paths = option("param.allowed.paths").filter(|paths| !paths.is_empty());
             let allowed = AllowedPaths(paths.map(|paths| list(paths).map(PathBuf::from).collect()));
-            match option("class").unwrap_or_default().rsplit('.').next().unwrap_or_default() {
+            let class = option("class").unwrap_or_default();
+            match class.strip_prefix("org.apache.kafka.common.config.provider.").unwrap_or(class) {
                 "FileConfigProvider" => Ok(Provider::File(allowed)),
                 "DirectoryConfigProvider" => Ok(Provider::Directory(allowed)),
                 "EnvVarConfigProvider" => match option("param.allowlist.pattern").map(Pattern::new).transpose() {
                     Ok(pattern) => Ok(Provider::EnvVar(pattern)),
                     Err(reason) => Err(ResolveError::Pattern { provider: name.to_owned(), reason }),
                 },
-                other => Err(ResolveError::Class { provider: name.to_owned(), class: other.to_owned() }),
+                _ => {
+                    let class = if secret::may_be_in(class) { "[hidden]" } else { class };
+                    Err(ResolveError::Class { provider: name.to_owned(), class: class.to_owned() })
+                }
             }
         };
         names.map(|name| Ok((name.to_owned(), provider(name)?))).collect::<Result<_, _>>().map(Self)

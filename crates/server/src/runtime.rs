@@ -146,6 +146,8 @@ pub enum StartError {
     Open(OpenError),
     /// The remote store of tiered topics cannot be used.
     Store(StoreError),
+    /// The metadata have configs for this node that decide who gets in, and that Milena cannot follow.
+    Configs(Vec<String>),
     /// The system refused threads or descriptors.
     System(io::Error),
 }
@@ -157,6 +159,11 @@ impl fmt::Display for StartError {
             Self::Certificate(error) => error.fmt(f),
             Self::Open(error) => error.fmt(f),
             Self::Store(error) => error.fmt(f),
+            Self::Configs(refused) => write!(
+                f,
+                "this node has dynamic configs that Milena cannot follow; start it as before, and remove them:\n  {}",
+                refused.join("\n  ")
+            ),
             Self::System(error) => write!(f, "the system refused: {error}"),
         }
     }
@@ -368,7 +375,8 @@ impl Server {
     /// cannot use opens once it can, and this waits for it. If the server should stop before that, returns the reason.
     ///
     /// # Errors
-    /// Another process has taken a port in the meantime, or signals cannot be registered.
+    /// A dynamic config that decides who gets in cannot be followed, another process has taken a port in the meantime,
+    /// or signals cannot be registered.
     pub fn open(&mut self) -> Result<Option<End>, StartError> {
         let (shared, renewal) = (Arc::clone(&self.shared), Arc::clone(&self.renewal));
         let Shared { node, certificates, .. } = &*shared;
@@ -378,6 +386,10 @@ impl Server {
         let missing = || certificates.why_closed().unwrap_or_else(|| node.still_missing());
         if let Some(end) = self.wait_for(|_| node.is_up() && renewal.is_current(), missing)? {
             return Ok(Some(end));
+        }
+        let refused = metadata::config::access::refused_in_metadata(node.published.layers(&node.image()));
+        if !refused.is_empty() {
+            return Err(StartError::Configs(refused));
         }
         // The only voter is up even with a listener that must stay closed. Its configs can be corrected at the others.
         let may_open = |listener: &Listener| !certificates.is_closed(listener.name());

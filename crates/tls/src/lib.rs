@@ -40,6 +40,7 @@ mod certificate;
 mod der;
 mod explain;
 mod extension;
+mod host;
 mod jks;
 mod key;
 mod locked;
@@ -54,6 +55,7 @@ mod stream;
 mod verifier;
 
 pub use explain::explain;
+pub use host::is_for_host;
 pub use revocation::{ListFile, ListProblem};
 pub use rustls;
 pub use store::Problem;

@@ -235,7 +235,7 @@ impl Accounts for AccountsOf<'_> {
     fn password(&self, user: &str) -> Option<String> {
         let configs = self.logins.configs.current();
         let logins = self.logins.config.logins(configs.layers());
-        logins.module(self.listener, Mechanism::Plain).ok()?.option(&format!("user_{user}")).map(str::to_owned)
+        logins.password(self.listener, user)
     }
 
     fn keys(&self, hash: Hash, user: &str) -> Option<Keys> {

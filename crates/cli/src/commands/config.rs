@@ -9,6 +9,7 @@ use client::{
     admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource, ResourceType},
 };
 use metadata::config::{ConfigDef, table};
+use security::secret;
 use serde_json::{Value, json};
 
 use crate::{
@@ -138,6 +139,7 @@ pub(crate) async fn run(context: &mut Context, command: &Config) -> Result<()> {
                 return Err(Usage("say what to change: --set, --unset, --append or --subtract".to_owned()).into());
             }
             let resource = resource(*kind, name)?;
+            check_values(&changes)?;
             check_names(&resource, &changes)?;
             let admin = context.admin().await?;
             admin.alter_configs(&resource, &changes, *dry_run).await.with_context(|| about(&resource))?;
@@ -150,6 +152,20 @@ pub(crate) async fn run(context: &mut Context, command: &Config) -> Result<()> {
             Ok(())
         }
     }
+}
+
+/// Refuses a secret in the value of a config that is not for secrets: the broker would store it, or repeat it in an
+/// error. `kafka-configs` takes several configs with commas between them, so people try that here.
+fn check_values(changes: &[ConfigChange]) -> Result<(), Usage> {
+    for ConfigChange { name, value, .. } in changes {
+        if secret::may_be_in(name) {
+            return Err(Usage("a name seems to have a key or a password in it, and is not shown".to_owned()));
+        }
+        if table::find_broker(name).zip(value.as_deref()).is_some_and(|(def, value)| def.is_misplaced_secret(value)) {
+            return Err(Usage(format!("{name}: {}", secret::IN_A_VALUE)));
+        }
+    }
+    Ok(())
 }
 
 /// Refuses misspelt broker configs. Brokers accept every name, because it may belong to a plugin, and ignore unknown

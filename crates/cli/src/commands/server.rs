@@ -11,6 +11,7 @@ use tracing_subscriber::filter::LevelFilter;
 use super::{console::OfNode, node};
 
 mod check;
+mod doubts;
 mod file;
 
 pub(crate) use file::read_config;

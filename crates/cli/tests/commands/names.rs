@@ -10,11 +10,7 @@ use std::{
 
 use protocol::{api::request_frame, messages::sasl_handshake::SaslHandshakeRequest};
 
-use super::{
-    MILENA, Node,
-    access::Secured,
-    transactions::begin,
-};
+use super::{MILENA, Node, access::Secured, transactions::begin};
 
 const NAME: &str = "g\x1b[2K\rX\n  FAKE\u{202e}";
 const SHOWN: &str = r"g\x1b[2K\rX\n  FAKE\u202e";

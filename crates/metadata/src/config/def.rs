@@ -32,6 +32,14 @@ impl ConfigDef {
         self.kind == Kind::Password
     }
 
+    /// Whether a value has a secret in it that a message would repeat, because this config is not for secrets. Milena
+    /// repeats no text of a config without effect, such as a URL with a token.
+    pub fn is_misplaced_secret(&self, value: &str) -> bool {
+        let is_unread =
+            self.status == Status::NoEffectYet && matches!((self.kind, self.valid), (Kind::String, Valid::Any));
+        !self.is_sensitive() && !is_unread && security::secret::may_be_in(value)
+    }
+
     /// Whether only a restart changes it.
     pub fn is_read_only(&self) -> bool {
         self.mode == Mode::ReadOnly

@@ -12,6 +12,7 @@
 
 use super::def::{ConfigDef, Origin, ResourceType};
 use super::layers::{BrokerLayers, Overrides};
+use super::properties::has_name;
 use super::table::{self, LISTENER_PREFIX};
 use super::value;
 
@@ -174,8 +175,11 @@ pub fn describe_broker(broker: BrokerLayers<'_>) -> Vec<Entry> {
         .iter()
         .map(|def| broker_entry(broker, def.name, broker.value(def.name).map(|value| value.to_string())))
         .collect();
-    let mut others: Vec<&String> =
-        [broker.file, broker.cluster_default, broker.per_broker].into_iter().flat_map(Overrides::keys).collect();
+    // An unknown name in the file may be a line of a secret.
+    let of_file =
+        broker.file.iter().filter(|(name, value)| has_name(name, value) || table::find_broker(name).is_some());
+    let dynamic = broker.cluster_default.keys().chain(broker.per_broker.keys());
+    let mut others: Vec<&String> = of_file.map(|(name, _)| name).chain(dynamic).collect();
     others.retain(|name| !known.iter().any(|def| def.name == name.as_str()));
     others.sort();
     others.dedup();

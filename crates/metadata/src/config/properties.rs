@@ -17,6 +17,8 @@ mod encoding;
 
 use std::fmt;
 
+use security::secret;
+
 /// The entries of a file, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Properties {
@@ -34,6 +36,12 @@ pub struct Property {
     pub in_java: Option<String>,
     /// The line on which it begins, counted from 1; `None` if it does not come from a file.
     pub line: Option<usize>,
+}
+
+/// Whether a message may repeat the key of an entry although it is unknown. A line of a secret that has lost the
+/// backslash in front of it is an entry, too.
+pub fn has_name(key: &str, value: &str) -> bool {
+    secret::is_like_a_name(key) && !value.is_empty()
 }
 
 /// A `\u` without four hexadecimal digits.
@@ -119,6 +127,35 @@ impl Properties {
     /// Lets `keep` change each entry, and decide whether it stays.
     pub fn edit(&mut self, keep: impl FnMut(&mut Property) -> bool) {
         self.entries.retain_mut(keep);
+    }
+
+    /// Where the entries are whose keys no message may repeat, and what they seem to be. Neighbours come together.
+    pub fn nameless(&self, is_nameless: impl Fn(&Property) -> bool) -> Vec<(String, String)> {
+        let mut found = Vec::new();
+        let mut before: Option<&Property> = None;
+        for run in self.entries.chunk_by(|a, b| is_nameless(a) && is_nameless(b) && b.line.is_some()) {
+            let (first, last) = (&run[0], &run[run.len() - 1]);
+            let pem = before.replace(last).filter(|entry| entry.value.contains("-----BEGIN"));
+            if !is_nameless(first) {
+                continue;
+            }
+            let place = match (first.line, last.line) {
+                (Some(first), Some(last)) if first < last => format!("lines {first} to {last}"),
+                (Some(line), _) => format!("line {line}"),
+                (None, _) => "the command line".to_owned(),
+            };
+            let what = match pem.and_then(|entry| entry.line) {
+                Some(line) if first.line.is_some() => {
+                    format!("the rest of the PEM of line {line}; end each of its lines but the last with a backslash")
+                }
+                _ if run.iter().any(|entry| entry.key.starts_with("-----BEGIN")) => {
+                    "this is PEM, not a config, and is ignored".to_owned()
+                }
+                _ => "no known config, so ignored; not shown, because it may be a part of a secret".to_owned(),
+            };
+            found.push((place, what));
+        }
+        found
     }
 
     /// The entries in order, including duplicates.

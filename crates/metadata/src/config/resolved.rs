@@ -162,7 +162,7 @@ fn is_module(node: &ServerConfig, name: &str, value: &str) -> bool {
     match prefixes.next().and_then(|mechanism| Mechanism::from_name(&mechanism.to_ascii_uppercase())) {
         Some(mechanism) => {
             let alone = Overrides::from([(name.to_owned(), value.to_owned())]);
-            node.logins(BrokerLayers::of_file(&alone)).module(listener, mechanism).is_ok()
+            node.logins(BrokerLayers::of_file(&alone)).modules(listener, mechanism).is_ok()
         }
         None => Module::parse(value).is_ok(),
     }

@@ -8,7 +8,7 @@
 //! | a config that Milena does not support yet | a [`Notice`], or an error if ignoring it would be unsafe ([`Status`]) |
 //! | misspelt, or a config of topics or groups | an error with the right name |
 //! | removed from Kafka, or for one of its plugins | a notice that says so |
-//! | any other | a notice |
+//! | any other | a notice; it has only the line if the name may be a part of a secret |
 //!
 //! A file that needs a missing feature is refused with a message that names the feature.
 //!
@@ -16,10 +16,11 @@
 
 use std::{fmt, sync::Arc};
 
-use protocol::sorted::SortedMap;
-use security::{jaas::JaasFile, mapping};
+use protocol::sorted::{SortedMap, SortedSet};
+use security::{jaas::JaasFile, mapping, secret, ssl::TrustStore};
 
 mod dev;
+mod doubts;
 mod error;
 mod listeners;
 mod logins;
@@ -29,9 +30,10 @@ mod rules;
 mod ssl;
 mod web;
 
+use super::access::{self, Verdict};
 use super::def::{Kind, ResourceType, Status};
 use super::layers::{BrokerLayers, Overrides};
-use super::properties::{Properties, Property};
+use super::properties::{Properties, Property, has_name};
 use super::providers::FileReferences;
 use super::table::{self, LISTENER_PREFIX};
 use super::value::{self, Address, Voter};
@@ -81,6 +83,8 @@ pub struct ServerConfig {
     pub ssl_principals: SortedMap<String, mapping::Rules>,
     /// The file with users and passwords, which [`with_logins`](Self::with_logins) sets.
     pub jaas_file: Arc<JaasFile>,
+    /// The trust store of listeners whose configs name none. Without it, they trust what the system trusts.
+    pub default_trust_store: Option<TrustStore>,
     /// From `controller.quorum.voters`.
     pub quorum_voters: Vec<Voter>,
     /// From `controller.quorum.bootstrap.servers`.
@@ -263,6 +267,7 @@ impl ServerConfig {
             }
             file.insert(property.key.clone(), property.value.clone());
         }
+        hide_nameless(properties, &mut notices);
         // If only one of the names is given, it also sets the other. `broker.id` may be negative by itself.
         for (one, other) in [("node.id", "broker.id"), ("broker.id", "node.id")] {
             let is_given = |property: &&Property| property.key == one && file.get(one) == Some(&property.value);
@@ -285,6 +290,7 @@ impl ServerConfig {
         let config = Self::read(BrokerLayers::of_file(&file)).map_err(|error| broken.push(error));
         broken.retain(|rule| !unfit.iter().any(|name| rule.to_string().contains(name)));
         errors.extend(broken);
+        notices.extend(config.iter().flat_map(Self::doubts));
         match config {
             Ok(config) if errors.is_empty() => (Ok(config), notices),
             _ => (Err(errors), notices),
@@ -312,6 +318,7 @@ impl ServerConfig {
             controller_protocol: listeners.controller_protocol,
             ssl_principals,
             jaas_file: Arc::default(),
+            default_trust_store: None,
             quorum_voters: voters(layers),
             quorum_bootstrap_servers: layers
                 .list("controller.quorum.bootstrap.servers")
@@ -361,12 +368,28 @@ const OF_TIERS: [&str; 5] = [
 fn check_property(property: &Property, notices: &mut Vec<Notice>) -> Result<(), ServerConfigError> {
     let Property { key, value, in_java, line } = property;
     let mut notice = |about| notices.push(Notice { line: *line, name: key.clone(), about });
+    let refuse = |reason: &str| {
+        let line = line.map(|line| format!("line {line}: ")).unwrap_or_default();
+        Err(ServerConfigError::Rule(format!("{line}{key}: {reason}")))
+    };
+    match access::verdict(key, value) {
+        Some(Verdict::BuiltIn) => return Ok(()),
+        Some(Verdict::Refused(reason)) => return refuse(&format!("{reason}; remove the line")),
+        Some(Verdict::Ignored(reason)) => {
+            notice(About::Other(reason));
+            return Ok(());
+        }
+        None => {}
+    }
     let Some(def) = table::find_broker(key) else {
         if !OF_TIERS.contains(&key.as_str()) {
             notice(stranger(key, *line)?);
         }
         return Ok(());
     };
+    if def.is_misplaced_secret(value) {
+        return refuse(secret::IN_A_VALUE);
+    }
     let hint = notice::stray(value).filter(|_| def.kind != Kind::Password);
     let parsed = value::parse(def, value).map_err(|error| ServerConfigError::Invalid { line: *line, error, hint })?;
     let default = def.default.and_then(|text| value::parse(def, text).ok());
@@ -374,9 +397,6 @@ fn check_property(property: &Property, notices: &mut Vec<Notice>) -> Result<(), 
     let has_effect = !of_a_listener || table::works_for_a_listener(def);
     match def.status {
         _ if default.as_ref() == Some(&parsed) => {}
-        _ if key == "sasl.jaas.config" => notice(About::Other(
-            "ignored; listeners read listener.name.<listener>.<mechanism>.sasl.jaas.config".to_owned(),
-        )),
         Status::WouldBreakAPromise => {
             return Err(ServerConfigError::NotSupportedYet { name: key.clone(), line: *line, default: def.default });
         }
@@ -386,10 +406,22 @@ fn check_property(property: &Property, notices: &mut Vec<Notice>) -> Result<(), 
     if let Some(hint) = hint {
         notice(About::Stray(hint));
     }
-    if let Some(in_java) = in_java.clone().filter(|_| !def.is_sensitive()) {
+    if let Some(in_java) = in_java.clone().filter(|_| !def.is_sensitive() && !secret::may_be_in(value)) {
         notice(About::Encoding { written: value.clone(), in_java });
     }
     Ok(())
+}
+
+/// Replaces the notices about unknown names that may be parts of a secret by notices about their lines.
+fn hide_nameless(properties: &Properties, notices: &mut Vec<Notice>) {
+    let unknown = notices.iter().filter(|notice| matches!(notice.about, About::Unknown { .. }));
+    let unknown: SortedSet<&str> = unknown.map(|notice| notice.name.as_str()).collect();
+    let nameless =
+        properties.iter().filter(|entry| !has_name(&entry.key, &entry.value) && unknown.contains(entry.key.as_str()));
+    let nameless: SortedSet<&str> = nameless.map(|entry| entry.key.as_str()).collect();
+    notices.retain(|notice| !nameless.contains(notice.name.as_str()));
+    let places = properties.nameless(|entry| nameless.contains(entry.key.as_str())).into_iter();
+    notices.extend(places.map(|(name, what)| Notice { line: None, name, about: About::Other(what) }));
 }
 
 /// Explains a name that is not a broker config. Fails if the name must be a mistake.

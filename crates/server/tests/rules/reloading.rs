@@ -23,6 +23,7 @@ use protocol::{
         describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
         incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest},
     },
+    stored::metadata::ConfigRecord,
     types::BrokerId,
 };
 use security::{
@@ -461,4 +462,20 @@ fn the_metrics_are_not_open_if_configs_ask_for_certificates() {
     let cluster = Cluster { more: format!("{}\n{name}=required", cluster.more), ..cluster };
     let message = Server::start(cluster.config(1)).unwrap_err().to_string();
     assert!(message.contains(name) && message.contains(advice), "{message}");
+}
+
+#[test]
+fn a_plugin_that_apache_kafka_has_left_in_the_metadata_stops_the_start() {
+    let cluster = Cluster::new(1, "PLAINTEXT", "PLAINTEXT", "");
+    let name = "listener.name.clients.plain.sasl.server.callback.handler.class";
+    let (resource_type, value) = (ResourceType::Broker.code(), Some("com.example.Hashes".into()));
+    let mut records = format::default_records();
+    records.push(ConfigRecord { resource_type, resource_name: "1".into(), name: name.into(), value }.into());
+    let format = Format { cluster_id: CLUSTER, voters: Voters::Elsewhere, records };
+    format::format(&OsDisk, &cluster.config(1), &format, true, &mut new_id, START.wall).unwrap();
+    let mut server = cluster.start(1);
+    let error = server.open().unwrap_err().to_string();
+    assert!(error.contains(name), "{error}");
+    assert!(TcpStream::connect(cluster.address(1, CLIENTS)).is_err());
+    stop([server]);
 }

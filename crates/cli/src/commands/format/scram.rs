@@ -20,28 +20,32 @@ pub(super) fn records(texts: &[String]) -> Result<Vec<MetadataRecord>> {
     texts.iter().map(|text| record(text).map_err(|reason| Usage(format!("--add-scram: {reason}")).into())).collect()
 }
 
+const FIELDS: &str = "it can have name, password, iterations, salt and saltedpassword; put a value with a comma in \
+                      double quotes";
+
+/// An error repeats nothing of the text: any part of it may belong to the password.
 fn record(text: &str) -> Result<MetadataRecord, String> {
     let example = "write SCRAM-SHA-512=[name=ann,password=…]";
     let (mechanism, rest) = text.split_once('=').ok_or(example)?;
     let hash = match Mechanism::from_name(mechanism.trim()) {
         Some(Mechanism::Scram(hash)) => hash,
-        _ => return Err(format!("there is no mechanism {mechanism}; use SCRAM-SHA-256 or SCRAM-SHA-512")),
+        _ => return Err(format!("the mechanism must be SCRAM-SHA-256 or SCRAM-SHA-512; {example}")),
     };
     let fields = rest.trim().strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).ok_or(example)?;
     let (mut name, mut password, mut rounds) = (None, None, ROUNDS_MIN);
     let (mut salt, mut salted) = (None, None);
     for field in fields_of(fields) {
-        let (key, value) = field.split_once('=').ok_or(example)?;
+        let (key, value) = field.split_once('=').ok_or(FIELDS)?;
         let value = value.trim();
         let value = value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value).to_owned();
         let bytes = || crate::format::from_base64(&value).ok_or_else(|| format!("{} is not valid base64", key.trim()));
         match key.trim() {
             "name" => name = Some(value),
             "password" => password = Some(value),
-            "iterations" => rounds = value.parse().map_err(|_| format!("iterations: {value} is not a number"))?,
+            "iterations" => rounds = value.parse().map_err(|_| "iterations is not a number")?,
             "salt" => salt = Some(bytes()?),
             "saltedpassword" => salted = Some(bytes()?),
-            other => return Err(format!("there is no '{other}'; {example}")),
+            _ => return Err(FIELDS.to_owned()),
         }
     }
     let name = name.filter(|name| !name.is_empty()).ok_or("it needs a name")?;
@@ -94,11 +98,11 @@ mod tests {
         assert!(record("SCRAM-SHA-512=[name=ann,password=x]").is_ok());
         for (text, reason) in [
             ("ann", "write SCRAM-SHA-512="),
-            ("PLAIN=[name=ann,password=x]", "no mechanism PLAIN"),
+            ("PLAIN=[name=ann,password=x]", "the mechanism must be"),
             ("SCRAM-SHA-512=[password=x]", "needs a name"),
             ("SCRAM-SHA-512=[name=ann]", "needs a password"),
             ("SCRAM-SHA-512=[name=ann,password=x,iterations=5]", "from 4096"),
-            ("SCRAM-SHA-512=[name=ann,password=x,colour=red]", "no 'colour'"),
+            ("SCRAM-SHA-512=[name=ann,password=x,colour=red]", "it can have name"),
             ("SCRAM-SHA-512=[name=ann,salt=%,saltedpassword=x]", "base64"),
         ] {
             assert!(record(text).unwrap_err().contains(reason), "{text}");

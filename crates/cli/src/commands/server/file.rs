@@ -1,21 +1,20 @@
 //! Reads a `server.properties` as people write it, finds its directories, and collects warnings about it.
 
-use std::{fs::File, io::Read as _, path::Path};
+use std::path::Path;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use metadata::config::{
-    Notice, ServerConfig,
+    BrokerLayers, Notice, ServerConfig,
     properties::{Properties, Property},
-    server::{About, ServerConfigError},
+    server::{About, Listener, ServerConfigError},
+    value::InvalidValue,
 };
 use protocol::sorted::SortedSet;
-use security::jaas::JaasFile;
+use security::{Mechanism, jaas::JaasFile};
 use server::providers;
 
-use crate::commands::node;
-
-/// The largest file to read. A larger one cannot be a `server.properties`.
-const BYTES_MAX: u64 = 16 << 20;
+use super::doubts;
+use crate::{commands::node, java, small_file, terminal::note};
 
 /// The result of reading a file.
 pub(super) struct Reading {
@@ -28,15 +27,13 @@ pub(super) struct Reading {
 /// Reads the file at `path`. `overrides` replace its settings.
 pub(super) fn read(path: &Path, overrides: &[(String, String)]) -> Result<Reading> {
     let file = path.display();
-    let mut bytes = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
-    read.with_context(|| format!("cannot read {file}"))?;
-    ensure!(bytes.len() as u64 <= BYTES_MAX, "{file} is larger than 16 MiB: it is no server.properties");
+    let bytes = small_file::read(path)?;
     let mut properties = Properties::read(&bytes).with_context(|| format!("{file} cannot be read as properties"))?;
     for (name, value) in overrides {
         properties.set(name, value);
     }
     let (mut doubts, mut undecided) = (Vec::new(), Vec::new());
+    let written = properties.clone();
     let references = providers::resolve_for_node(&mut properties);
     let references = references.map_err(|error| undecided.push(ServerConfigError::Rule(error.to_string())));
     let dirs = if properties.get("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
@@ -50,6 +47,14 @@ pub(super) fn read(path: &Path, overrides: &[(String, String)]) -> Result<Readin
     if let (Ok(config), Ok(references)) = (&mut config, references) {
         config.references = references;
     }
+    for error in config.as_mut().err().into_iter().flatten() {
+        // A value from a provider is a secret, so the message has the reference instead.
+        if let ServerConfigError::Invalid { line, error: InvalidValue::Value { name, value, .. }, .. } = error
+            && let Some(entry) = written.iter().find(|entry| entry.line == *line && entry.key.ends_with(name.as_str()))
+        {
+            value.clone_from(&entry.value);
+        }
+    }
     if !undecided.is_empty() {
         undecided.extend(config.err().unwrap_or_default());
         config = Err(undecided);
@@ -60,30 +65,54 @@ pub(super) fn read(path: &Path, overrides: &[(String, String)]) -> Result<Readin
 }
 
 impl Reading {
-    /// Checks what logins need, too. Only a node that starts needs that.
-    pub(super) fn with_logins(self) -> Result<Self> {
+    /// Adds what only a node that starts needs: logins, the options of the JVM, and a look at the files that it names.
+    pub(super) fn for_start(self) -> Self {
         let Self { config, mut notices } = self;
-        let config = match config {
-            Ok(config) => config.with_logins(jaas_file()?).map(|(config, more)| {
-                notices.extend(more);
-                config
-            }),
-            errors => errors,
-        };
-        Ok(Self { config, notices })
+        let config = config.and_then(|config| with_options(config, &java::Options::of_node())).map(|(config, more)| {
+            notices.extend(more.into_iter().chain(doubts::of(&config)));
+            config
+        });
+        Self { config, notices }
     }
 }
 
-/// The JAAS file that `KAFKA_OPTS` names, as operators of Apache Kafka set it.
-fn jaas_file() -> Result<JaasFile> {
-    let options = std::env::var("KAFKA_OPTS").unwrap_or_default();
-    let mut words = options.split_whitespace().map(|word| word.trim_matches(['"', '\'']));
-    let Some(path) = words.find_map(|word| word.strip_prefix("-Djava.security.auth.login.config=")) else {
-        return Ok(JaasFile::default());
+/// Follows the options of the JVM, or refuses them, and checks the logins.
+fn with_options(
+    mut config: ServerConfig,
+    options: &java::Options,
+) -> Result<(ServerConfig, Vec<Notice>), Vec<ServerConfigError>> {
+    let rule = |error: anyhow::Error| ServerConfigError::Rule(format!("{error:#}"));
+    let own = config.listeners.iter().chain(&config.controller_listeners);
+    let own = own.map(|Listener { name, protocol, .. }| (name.clone(), *protocol));
+    let listeners: Vec<_> =
+        own.chain([(config.controller_listener_name.clone(), config.controller_protocol)]).collect();
+    let with_tls: Vec<_> = listeners.iter().filter(|(_, protocol)| protocol.has_tls()).collect();
+    let with_logins: Vec<_> = listeners.iter().filter(|(_, protocol)| protocol.has_logins()).collect();
+    // Configs of TLS that are not valid get an error of their own.
+    let has_crl = |listener: &str| {
+        config.ssl(BrokerLayers::of_file(&config.file), listener).ok().is_none_or(|ssl| ssl.revocation_lists.is_some())
     };
-    let path = path.strip_prefix("file:").unwrap_or(path).trim_matches(['"', '\'', '=']);
-    let text = std::fs::read(path).with_context(|| format!("cannot read {path}, which KAFKA_OPTS names"))?;
-    JaasFile::parse(&String::from_utf8_lossy(&text)).with_context(|| path.to_owned())
+    let uses = java::Uses { tls: !with_tls.is_empty(), crl: with_tls.iter().all(|(name, _)| has_crl(name)) };
+    let mut errors = Vec::new();
+    if uses.tls || !with_logins.is_empty() {
+        errors.extend(options.not_followed(uses).into_iter().map(ServerConfigError::Rule));
+    }
+    config.default_trust_store = options.trust_store();
+    let jaas_file = if with_logins.is_empty() { Ok(JaasFile::default()) } else { options.jaas_file() };
+    let (config, notices) = match jaas_file.map_err(|error| vec![rule(error)]).and_then(|file| config.with_logins(file))
+    {
+        Ok(checked) => checked,
+        Err(more) => return Err([errors, more].concat()),
+    };
+    let logins = config.logins(BrokerLayers::of_file(&config.file));
+    for (listener, _) in with_logins {
+        for mechanism in logins.enabled(listener).iter().filter_map(|name| Mechanism::from_name(name)) {
+            let modules = logins.modules(listener, mechanism).unwrap_or_default();
+            errors.extend(modules.iter().filter_map(|module| options.allow_module(&module.class).err()).map(rule));
+        }
+    }
+    errors.dedup();
+    if errors.is_empty() { Ok((config, notices)) } else { Err(errors) }
 }
 
 /// The settings in the file. Prints warnings to standard error.
@@ -93,7 +122,7 @@ pub(crate) fn read_config(path: &Path, overrides: &[(String, String)]) -> Result
 
 /// The same for a node that starts.
 pub(super) fn read_for_start(path: &Path, overrides: &[(String, String)]) -> Result<ServerConfig> {
-    settings(read(path, overrides)?.with_logins()?, path)
+    settings(read(path, overrides)?.for_start(), path)
 }
 
 fn settings(reading: Reading, path: &Path) -> Result<ServerConfig> {
@@ -105,7 +134,7 @@ fn settings(reading: Reading, path: &Path) -> Result<ServerConfig> {
             let alike = notices.iter().filter(|notice| notice.about.to_string() == about);
             let mut names: Vec<&str> = alike.map(|notice| notice.name.as_str()).collect();
             names.dedup();
-            eprintln!("warning: {}: {about}", names.join(", "));
+            note!("warning: {}: {about}", names.join(", "));
         }
     }
     config.map_err(|errors| node::config_errors(&errors, Some(&path.display())))

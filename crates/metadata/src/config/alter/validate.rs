@@ -1,6 +1,9 @@
 //! Checks the configs that a resource would have after a change.
 
+use security::{Mechanism, jaas::Module, secret};
+
 use super::{AlterError, Altered, Standing, VALUE_BYTES_MAX, groups, tiers};
+use crate::config::access::{self, Verdict};
 use crate::config::def::{ConfigDef, Mode, ResourceType, Status};
 use crate::config::layers::{BrokerLayers, Overrides};
 use crate::config::providers::{PROVIDERS, has_reference, is_of_security};
@@ -88,6 +91,7 @@ fn resource_config(resource: ResourceType, name: &str, text: &str) -> Result<(),
         return Err(AlterError::UnknownName { resource, name: name.to_owned() });
     };
     match value::parse(def, text) {
+        Err(_) if def.is_misplaced_secret(text) => Err(refused(name, secret::IN_A_VALUE)),
         Ok(Value::List(patterns)) if resource == ResourceType::ClientMetrics && name == "match" => {
             match patterns.into_iter().find(|pattern| !is_client_pattern(pattern)) {
                 Some(pattern) => Err(AlterError::MetricsPattern { pattern }),
@@ -126,6 +130,10 @@ fn supported(def: &ConfigDef, name: &str, text: &str) -> Result<(), AlterError> 
     Err(AlterError::NotSupportedYet { name: name.to_owned(), default: def.default })
 }
 
+fn refused(name: &str, reason: &str) -> AlterError {
+    AlterError::Conflict { reason: format!("{name}: {reason}") }
+}
+
 /// Checks a config of one broker, or of all brokers if `is_default`.
 fn broker_config(name: &str, text: &str, is_default: bool, standing: Standing<'_>) -> Result<(), AlterError> {
     let owned = || name.to_owned();
@@ -135,11 +143,18 @@ fn broker_config(name: &str, text: &str, is_default: bool, standing: Standing<'_
             reason: format!("{name}: only the file of a node can have config providers"),
         });
     }
+    let verdict = match access::verdict(name, text) {
+        Some(Verdict::Ignored(reason) | Verdict::Refused(reason)) => Err(refused(name, &reason)),
+        Some(Verdict::BuiltIn) | None => Ok(()),
+    };
     let Some(def) = table::find_broker(name) else {
+        if ["allow.everyone.if.no.acl.found", "super.users"].contains(&name) {
+            return Err(AlterError::ReadOnly { name: owned() });
+        }
         // We know all of our own configs. Only a plugin can have others.
         return match name.starts_with("milena.") {
             true => Err(AlterError::UnknownName { resource: ResourceType::Broker, name: owned() }),
-            false => Ok(()),
+            false => verdict,
         };
     };
     let of_a_listener = name.starts_with(LISTENER_PREFIX);
@@ -148,6 +163,9 @@ fn broker_config(name: &str, text: &str, is_default: bool, standing: Standing<'_
     }
     if def.mode == Mode::PerListener && !of_a_listener {
         return Err(AlterError::ListenerPrefixMissing { name: owned() });
+    }
+    if def.is_misplaced_secret(text) {
+        return Err(refused(name, secret::IN_A_VALUE));
     }
     let resource = ResourceType::Broker;
     let value = value::parse(def, text).map_err(|error| AlterError::Invalid { resource, error })?;
@@ -158,10 +176,21 @@ fn broker_config(name: &str, text: &str, is_default: bool, standing: Standing<'_
     if has_reference(text) && !is_of_security(def) {
         return Err(AlterError::BrokerRule { reason: format!("{name}: {ONLY_SECURITY}") });
     }
-    // Only the node itself knows what references name.
-    if def.name == "sasl.jaas.config" && !has_reference(text) {
+    if def.name == "sasl.jaas.config" {
         let reason = |error| AlterError::BrokerRule { reason: format!("{name}: {error}") };
-        security::jaas::Module::parse(text).map_err(reason)?;
+        match Module::parse(text) {
+            // Only the node itself knows what references name.
+            Err(_) if has_reference(text) => {}
+            module => module.and_then(|module| module.is_known()).map_err(reason)?,
+        }
+    }
+    verdict?;
+    if let ("sasl.enabled.mechanisms", Value::List(names)) = (def.name, &value)
+        && let Some(lacking) = names.iter().find(|name| Mechanism::from_name(name).is_none())
+        && of_a_listener
+        && !has_reference(text)
+    {
+        return Err(refused(name, &format!("Milena does not have {lacking}")));
     }
     if of_a_listener && table::works_for_a_listener(def) {
         return Ok(());

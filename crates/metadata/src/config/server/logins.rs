@@ -1,6 +1,6 @@
 //! Logins: which mechanisms a listener accepts, who may log in there, and who this node is at others.
 //!
-//! The login module of a mechanism is in the first of these places that has one:
+//! The login modules of a mechanism are in the first of these places that has any:
 //!
 //! 1. the config `listener.name.<listener>.<mechanism>.sasl.jaas.config`, in lower case;
 //! 2. the JAAS file, section `<listener>.KafkaServer`;
@@ -10,11 +10,11 @@
 //!
 //! Source: Kafka `JaasContext.loadServerContext`, `ChannelBuilders`, `SaslServerAuthenticator`.
 
-use std::fmt;
+use std::{borrow::Cow, fmt};
 
 use security::{
     Credentials, Mechanism,
-    jaas::{JaasFile, Module},
+    jaas::{self, JaasFile, Module},
 };
 
 use super::{About, Notice, SecurityProtocol, ServerConfig, ServerConfigError};
@@ -42,7 +42,7 @@ impl fmt::Display for LoginConfigError {
 
 impl std::error::Error for LoginConfigError {}
 
-impl Logins<'_> {
+impl<'a> Logins<'a> {
     /// The value of a config for a listener, or for all.
     fn text(&self, listener: &str, name: &str) -> Option<&str> {
         self.layers.listener_text(listener, None, name).or_else(|| self.layers.text(name))
@@ -63,33 +63,33 @@ impl Logins<'_> {
         own.or_else(|| self.text(listener, name)).and_then(|text| text.trim().parse().ok()).filter(|ms| *ms > 0)
     }
 
-    /// The login module of a mechanism.
+    /// The login modules of a mechanism. As in Apache Kafka, they need not be of that mechanism.
     ///
     /// # Errors
-    /// There is none, or it is not valid. The message names the config to set.
-    pub fn module(&self, listener: &str, mechanism: Mechanism) -> Result<Module, LoginConfigError> {
-        let prefix = format!("listener.name.{}.{}", listener.to_lowercase(), mechanism.name().to_lowercase());
-        let class = mechanism.login_module();
+    /// There is none, or one is not valid, or a plugin. The message names the config or section.
+    pub fn modules(&self, listener: &str, mechanism: Mechanism) -> Result<Cow<'a, [Module]>, LoginConfigError> {
+        let config = jaas_config(listener, mechanism);
         if let Some(text) = self.layers.listener_text(listener, Some(mechanism.name()), "sasl.jaas.config") {
-            let wrong = |what: String| LoginConfigError(format!("{prefix}.sasl.jaas.config: {what}"));
-            let module = Module::parse(text).map_err(|error| wrong(error.to_string()))?;
-            return match module.short_class() == class {
-                true => Ok(module),
-                false => Err(wrong(format!("{mechanism} needs {class}, not {}", module.short_class()))),
-            };
+            let module = Module::parse(text).and_then(|module| module.is_known().map(|()| vec![module].into()));
+            return module.map_err(|error| LoginConfigError(format!("{config}: {error}")));
         }
-        let sections = [format!("{}.KafkaServer", listener.to_lowercase()), "KafkaServer".to_owned()];
-        let modules = sections.iter().find_map(|section| self.jaas_file.section(section)).unwrap_or_default();
-        modules.iter().find(|module| module.short_class() == class).cloned().ok_or_else(|| {
-            let (package, users) = match mechanism {
-                Mechanism::Plain => ("plain", " user_NAME=\"PASSWORD\""),
-                Mechanism::Scram(_) => ("scram", ""),
-            };
-            LoginConfigError(format!(
-                "listener {listener} uses {mechanism}, but nothing says who may log in; add \
-                 {prefix}.sasl.jaas.config=org.apache.kafka.common.security.{package}.{class} required{users};"
-            ))
-        })
+        for section in [format!("{}.KafkaServer", listener.to_lowercase()), "KafkaServer".to_owned()] {
+            let Some(modules) = self.jaas_file.section(&section) else { continue };
+            let known = modules.iter().try_for_each(Module::is_known);
+            known.map_err(|error| LoginConfigError(format!("section {section} of the JAAS file: {error}")))?;
+            return Ok(modules.into());
+        }
+        let users = if mechanism == Mechanism::Plain { " user_NAME=\"PASSWORD\"" } else { "" };
+        Err(LoginConfigError(format!(
+            "listener {listener} uses {mechanism}, but nothing says who may log in; add {config}={} required{users};",
+            mechanism.login_module()
+        )))
+    }
+
+    /// The password with which a user may log in to a listener by PLAIN.
+    #[must_use]
+    pub fn password(&self, listener: &str, user: &str) -> Option<String> {
+        jaas::password(&self.modules(listener, Mechanism::Plain).ok()?, user).map(str::to_owned)
     }
 
     /// Who this node is at a listener of other nodes.
@@ -104,17 +104,19 @@ impl Logins<'_> {
         let mechanism = self.layers.text(name).unwrap_or_default().trim();
         let mechanism = Mechanism::from_name(mechanism)
             .ok_or_else(|| LoginConfigError(format!("{name}: Milena does not have {mechanism}; {INSTEAD}")))?;
-        let module = self.module(listener, mechanism)?;
-        match (module.option("username"), module.option("password")) {
-            (Some(user), Some(password)) => Ok(Credentials::new(mechanism, user.to_owned(), password.into())),
-            _ => Err(LoginConfigError(format!(
-                "nothing says who this node is at listener {listener}; add username=\"NAME\" password=\"PASSWORD\" to \
-                 listener.name.{}.{}.sasl.jaas.config",
-                listener.to_lowercase(),
-                mechanism.name().to_lowercase()
-            ))),
-        }
+        jaas::credentials(&self.modules(listener, mechanism)?, mechanism).ok_or_else(|| {
+            LoginConfigError(format!(
+                "nothing says who this node is at listener {listener}; add username=\"NAME\" password=\"PASSWORD\" \
+                 to {}",
+                jaas_config(listener, mechanism)
+            ))
+        })
     }
+}
+
+/// The name of the config with the login module of a mechanism.
+fn jaas_config(listener: &str, mechanism: Mechanism) -> String {
+    format!("listener.name.{listener}.{mechanism}.sasl.jaas.config").to_lowercase()
 }
 
 impl ServerConfig {
@@ -137,21 +139,20 @@ impl ServerConfig {
             }
             for mechanism in enabled {
                 match Mechanism::from_name(&mechanism) {
-                    Some(mechanism) => {
-                        errors.extend(logins.module(name, mechanism).err().map(|error| error.to_string()))
-                    }
+                    Some(mechanism) => match logins.modules(name, mechanism) {
+                        Err(error) => errors.push(error.to_string()),
+                        Ok(all) if mechanism == Mechanism::Plain && all.iter().all(|m| m.class != jaas::PLAIN) => {
+                            let text =
+                                format!("nobody can log in to {name} by PLAIN, because it has no {}", jaas::PLAIN);
+                            notices.push(warning(jaas_config(name, mechanism), text));
+                        }
+                        Ok(_) => {}
+                    },
                     None => errors.push(format!(
                         "sasl.enabled.mechanisms: Milena does not have {mechanism}, which listener {name} would use; \
                          {INSTEAD}"
                     )),
                 }
-            }
-            for class in
-                CALLBACKS.iter().filter(|class| logins.text(name, class).is_some_and(|class| !class.is_empty()))
-            {
-                errors.push(format!(
-                    "{class}: Milena has no plugins, and without this one listener {name} would let in others"
-                ));
             }
         }
         let others = [
@@ -173,16 +174,20 @@ impl ServerConfig {
                             own.mechanism
                         ));
                     }
-                    let known = logins.module(listener, Mechanism::Plain).ok();
-                    let knows = |module: &Module| module.option(&format!("user_{}", own.user)).is_some();
-                    if is_here && own.mechanism == Mechanism::Plain && !known.is_some_and(|module| knows(&module)) {
-                        let about = format!(
-                            "this node logs in as {0} {text}, but does not know that user itself: add user_{0}=\"PASSWORD\"",
-                            own.user
-                        );
-                        let name = format!("listener.name.{}.plain.sasl.jaas.config", listener.to_lowercase());
-                        notices.push(Notice { line: None, name, about: About::Other(about) });
+                    let user = &own.user;
+                    let doubt = match logins.password(listener, user) {
+                        _ if !is_here || own.mechanism != Mechanism::Plain => None,
+                        None => Some(format!("does not know that user itself: add user_{user}=\"PASSWORD\"")),
+                        Some(password) if password != own.password.reveal() => Some(format!(
+                            "password differs from user_{user}, so nodes with this file refuse each other"
+                        )),
+                        Some(_) => None,
+                    };
+                    if let Some(doubt) = doubt {
+                        let text = format!("this node logs in as {user} {text}, but {doubt}");
+                        notices.push(warning(jaas_config(listener, Mechanism::Plain), text));
                     }
+                    notices.extend(self.doubt_about_controller(user).filter(|_| !for_brokers));
                     // The users of SCRAM are in the log that the voters must agree on first.
                     let voters = self.quorum_voters.len().max(self.quorum_bootstrap_servers.len());
                     if !for_brokers && self.roles.controller && voters > 1 && own.mechanism != Mechanism::Plain {
@@ -222,5 +227,6 @@ impl ServerConfig {
     }
 }
 
-/// Plugins that decide who may log in.
-const CALLBACKS: [&str; 2] = ["sasl.server.callback.handler.class", "sasl.login.callback.handler.class"];
+fn warning(name: String, text: String) -> Notice {
+    Notice { line: None, name, about: About::Other(text) }
+}

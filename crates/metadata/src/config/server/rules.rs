@@ -67,6 +67,11 @@ pub(super) fn check(layers: BrokerLayers<'_>, notices: &mut Vec<Notice>) -> Vec<
         format!("group.share.persister.class.name must be {SHARE_PERSISTER} or unset: Milena has no plugins"),
     );
     check_network(layers, &mut broken);
+    let overrides = layers.string("max.connections.per.ip.overrides").unwrap_or_default();
+    broken.unless(
+        layers.int("max.connections.per.ip") != 0 || overrides.is_empty(),
+        "max.connections.per.ip.overrides is not supported yet, so max.connections.per.ip=0 would keep out everybody",
+    );
     let (min, max) = ("log.cleaner.min.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms");
     broken.unless(layers.long(min) <= layers.long(max), format!("{min} must be at most {max}"));
     let heartbeat = layers.int("broker.heartbeat.interval.ms");

@@ -32,10 +32,12 @@ impl ServerConfig {
     /// They contradict each other, or one is missing. The message names it.
     pub fn ssl(&self, layers: BrokerLayers<'_>, listener: &str) -> Result<SslConfig, SslConfigError> {
         let is_own = listener == HTTP || self.protocol_of(listener).has_logins();
-        SslConfig::read(|name| {
+        let mut config = SslConfig::read(|name| {
             let own = layers.listener_text(listener, None, name);
             // Where clients log in, and for the metrics, a certificate is only asked for if that listener says so.
             if name == "ssl.client.auth" && is_own { own } else { own.or_else(|| layers.text(name)) }
-        })
+        })?;
+        config.trust_store = config.trust_store.or_else(|| self.default_trust_store.clone());
+        Ok(config)
     }
 }

@@ -56,7 +56,8 @@ configs! { pub(super) static NETWORK, Kafka:
         "The most connections that the broker accepts at a time from one address. A change at run time does not apply to \
          the listener of a controller.";
     "max.connections.per.ip.overrides", String, "", Any, ClusterWide, NoEffectYet,
-        "Limits for single addresses that replace `max.connections.per.ip`: `host:count` pairs.";
+        "Limits for single addresses that replace `max.connections.per.ip`: `host:count` pairs. A count of 0 \
+         is refused.";
     "max.connection.creation.rate", Int, "2147483647", AtLeast(0), ClusterWide, NoEffectYet,
         "New connections accepted per second, over all listeners.";
     "connections.max.idle.ms", Long, "600000", Any, ReadOnly, Works,

@@ -5,7 +5,7 @@
 use super::prelude::*;
 
 configs! { pub(super) static SASL, Kafka:
-    "sasl.client.callback.handler.class", Class, none, Any, ReadOnly, NoEffectYet,
+    "sasl.client.callback.handler.class", Class, none, Any, ReadOnly, WouldBreakAPromise,
         "Plugin class for the broker's own SASL logins.";
     "sasl.enabled.mechanisms", List, "GSSAPI", AnyList, PerBroker, Works,
         "Mechanisms offered to clients.";
@@ -23,9 +23,9 @@ configs! { pub(super) static SASL, Kafka:
         "Random share added to the time of a ticket renewal.";
     "sasl.kerberos.ticket.renew.window.factor", Double, "0.8", Any, PerBroker, NoEffectYet,
         "Share of a ticket's life after which it is renewed.";
-    "sasl.login.callback.handler.class", Class, none, Any, ReadOnly, NoEffectYet,
+    "sasl.login.callback.handler.class", Class, none, Any, ReadOnly, WouldBreakAPromise,
         "Plugin class for logins.";
-    "sasl.login.class", Class, none, Any, ReadOnly, NoEffectYet,
+    "sasl.login.class", Class, none, Any, ReadOnly, WouldBreakAPromise,
         "Plugin class that performs logins.";
     "sasl.login.connect.timeout.ms", Int, none, Any, ReadOnly, NoEffectYet,
         "How long connecting to an identity provider may take.";
@@ -101,7 +101,7 @@ configs! { pub(super) static SASL, Kafka:
         "Claim that holds a token's subject.";
     "sasl.oauthbearer.token.endpoint.url", String, none, Any, ReadOnly, NoEffectYet,
         "Where tokens are issued.";
-    "sasl.server.callback.handler.class", Class, none, Any, ReadOnly, NoEffectYet,
+    "sasl.server.callback.handler.class", Class, none, Any, ReadOnly, WouldBreakAPromise,
         "Plugin class that checks credentials.";
     "sasl.server.max.receive.size", Int, "524288", Any, ReadOnly, NoEffectYet,
         "The largest SASL message accepted.";

@@ -20,7 +20,7 @@ configs! { pub(super) static SECURITY, Kafka:
         "How long a delegation token lasts before it must be renewed.";
     "delegation.token.expiry.check.interval.ms", Long, "3600000", AtLeast(1), ReadOnly, NoEffectYet,
         "How often expired delegation tokens are removed.";
-    "security.providers", String, none, Any, ReadOnly, NoEffectYet,
+    "security.providers", String, none, Any, ReadOnly, WouldBreakAPromise,
         "Java security providers to register.";
 }
 
@@ -62,7 +62,7 @@ configs! { pub(super) static TLS, Kafka:
     "ssl.secure.random.implementation", String, none, Any, PerBroker, NotNeeded,
         "Java's source of random numbers, which only Java needs.";
     "ssl.trustmanager.algorithm", String, "PKIX", Any, PerBroker, NotNeeded,
-        "Java's trust manager algorithm, which only Java needs.";
+        "Java's trust manager algorithm, which only Java needs. That of a plugin is refused.";
     "ssl.truststore.certificates", Password, none, Any, PerListener, Works,
         "Trusted certificates themselves, as PEM.";
     "ssl.truststore.location", String, none, Any, PerListener, Works,

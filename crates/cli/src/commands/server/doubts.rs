@@ -1,0 +1,45 @@
+//! Warnings about a `server.properties` that need a look at the files that it names.
+
+use std::path::Path;
+
+use metadata::config::{
+    BrokerLayers, Notice, ServerConfig,
+    server::{About, SecurityProtocol},
+};
+use security::ssl::ClientAuth;
+
+/// The warnings. A store that cannot be read causes none here: it stops the start.
+pub(super) fn of(config: &ServerConfig) -> Vec<Notice> {
+    let mut doubts = Vec::new();
+    let mut doubt = |name: &str, text| doubts.push(Notice { line: None, name: name.into(), about: About::Other(text) });
+    let layers = BrokerLayers::of_file(&config.file);
+    let advertised = config.advertised_listeners.iter().chain(&config.advertised_controller_listeners);
+    // Without a host, a listener advertises the name of the machine.
+    for listener in advertised.filter(|listener| listener.protocol.has_tls() && !listener.host.is_empty()) {
+        let ssl = config.ssl(layers, &listener.name).ok().filter(|ssl| ssl.checks_host_names);
+        if ssl.is_some_and(|ssl| tls::is_for_host(&ssl, &listener.host) == Some(false)) {
+            let text = format!(
+                "the certificate of listener {} is not for {}, so those who connect refuse it; advertise a name that \
+                 it has, or get one with that name",
+                listener.name, listener.host
+            );
+            doubt("advertised.listeners", text);
+        }
+    }
+    let folder = config.remote_storage.as_deref().filter(|store| config.roles.broker && !store.contains("://"));
+    if let Some(folder) = folder.filter(|folder| !Path::new(folder).is_dir()) {
+        doubt("milena.remote.storage", format!("there is no folder {folder}; mount or create it"));
+    }
+    doubts.extend(certified_user(config).and_then(|user| config.doubt_about_controller(&user)));
+    doubts
+}
+
+/// As whom controllers know this node by its certificate.
+fn certified_user(config: &ServerConfig) -> Option<String> {
+    let listener = &config.controller_listener_name;
+    let ssl = config.ssl(BrokerLayers::of_file(&config.file), listener).ok()?;
+    if config.controller_protocol != SecurityProtocol::Ssl || ssl.client_auth == ClientAuth::None {
+        return None;
+    }
+    config.ssl_principals.get(listener)?.apply(&tls::server(&ssl).ok()?.certificate.subject)
+}

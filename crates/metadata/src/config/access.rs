@@ -1,0 +1,136 @@
+//! Configs that decide who gets in. Each works as in Apache Kafka, or is refused by name: none is dropped.
+//!
+//! Apache Kafka reads such a config in up to three forms: `NAME`, `listener.name.LISTENER.NAME`, and
+//! `listener.name.LISTENER.MECHANISM.NAME`. The same [`verdict`] holds for a file, for a change at run time, and for
+//! what Apache Kafka has left in the metadata. It does not ask whether the listener or the mechanism is in use, because
+//! a mechanism can be enabled while the node runs.
+//!
+//! Source: Kafka `AbstractConfig.valuesWithPrefixOverride`, `SaslChannelBuilder`, `LoginManager`.
+
+use security::jaas::Module;
+
+use super::layers::BrokerLayers;
+use super::table::{self, LISTENER_PREFIX};
+use super::value;
+
+/// What becomes of a config for which its row in the table does not say enough.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// It names a class of Apache Kafka, and Milena does what that class does.
+    BuiltIn,
+    /// It lets nobody in and keeps nobody out, for this reason.
+    Ignored(String),
+    /// Milena cannot follow it, for this reason.
+    Refused(String),
+}
+
+/// The configs that name Java code which decides who gets in, or as whom, with the classes that Milena stands for.
+/// Those are in the package [`KAFKA`].
+const PLUGINS: [(&str, &[&str]); 7] = [
+    ("principal.builder.class", &["authenticator.DefaultKafkaPrincipalBuilder"]),
+    ("sasl.client.callback.handler.class", &["authenticator.SaslClientCallbackHandler"]),
+    ("sasl.login.callback.handler.class", &["authenticator.AbstractLogin$DefaultLoginCallbackHandler"]),
+    ("sasl.login.class", &["authenticator.DefaultLogin"]),
+    ("sasl.server.callback.handler.class", &["plain.internals.PlainServerCallbackHandler"]),
+    ("security.providers", &[]),
+    ("ssl.engine.factory.class", &["ssl.DefaultSslEngineFactory", "ssl.CommonNameLoggingSslEngineFactory"]),
+];
+
+const KAFKA: &str = "org.apache.kafka.common.security.";
+
+/// The names of the trust managers that come with Java. Any other belongs to a plugin.
+const TRUST_MANAGERS: [&str; 5] = ["PKIX", "SunPKIX", "SunX509", "X509", "X.509"];
+
+/// The mechanisms in the names of configs: first those that Milena has, then those that no listener can enable.
+const MECHANISMS: [&str; 5] = ["plain", "scram-sha-256", "scram-sha-512", "gssapi", "oauthbearer"];
+
+const JAAS: &str = "sasl.jaas.config";
+
+/// What stands in front of the name of a config.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Prefix<'a> {
+    pub(super) listener: Option<&'a str>,
+    mechanism: Option<&'a str>,
+}
+
+impl<'a> Prefix<'a> {
+    /// `None` if `key` is no form of the config `name`. The name of a listener may have dots.
+    pub(super) fn of(key: &'a str, name: &str) -> Option<Self> {
+        if key == name {
+            return Some(Self::default());
+        }
+        let prefix = key.strip_prefix(LISTENER_PREFIX)?.strip_suffix(name)?.strip_suffix('.')?;
+        let is_mechanism = |word: &str| MECHANISMS.iter().any(|mechanism| mechanism.eq_ignore_ascii_case(word));
+        Some(match prefix.rsplit_once('.').filter(|(_, last)| is_mechanism(last)) {
+            Some((listener, mechanism)) => Self { listener: Some(listener), mechanism: Some(mechanism) },
+            None => Self { listener: Some(prefix), mechanism: None },
+        })
+    }
+
+    /// The mechanism, if it is one that Milena lacks.
+    fn lacking(self) -> Option<&'a str> {
+        self.mechanism.filter(|mechanism| MECHANISMS[3..].contains(mechanism))
+    }
+}
+
+/// The verdict on a config; `None` if its row in the table says what becomes of it.
+pub(super) fn verdict(key: &str, value: &str) -> Option<Verdict> {
+    let value = value.trim();
+    let lacking = |prefix: Prefix<'_>| {
+        Some(Verdict::Ignored(format!("ignored; Milena does not have {}", prefix.lacking()?.to_ascii_uppercase())))
+    };
+    for (name, built_in) in PLUGINS {
+        let Some(prefix) = Prefix::of(key, name) else { continue };
+        // The handler of PLAIN would refuse every login by SCRAM.
+        let fits = name != "sasl.server.callback.handler.class" || prefix.mechanism.is_none_or(|m| m == "plain");
+        if value.is_empty() || fits && value.strip_prefix(KAFKA).is_some_and(|class| built_in.contains(&class)) {
+            return Some(Verdict::BuiltIn);
+        }
+        let reason = "Milena has no plugins, and without this one it could let in others";
+        return lacking(prefix).or_else(|| Some(Verdict::Refused(reason.to_owned())));
+    }
+    if Prefix::of(key, "ssl.trustmanager.algorithm").is_some()
+        && !value.is_empty()
+        && !TRUST_MANAGERS.iter().any(|name| name.eq_ignore_ascii_case(value))
+    {
+        return Some(Verdict::Refused("Milena has no plugins, and judges certificates only by PKIX".to_owned()));
+    }
+    let is_zero = |entry: &str| entry.rsplit(':').next().is_some_and(|count| count.trim().parse() == Ok(0));
+    if key == "max.connections.per.ip.overrides" && value.split(',').any(is_zero) {
+        return Some(Verdict::Refused("not supported yet, so an address with the limit 0 would get in".to_owned()));
+    }
+    let def = table::find_broker(key).filter(|def| table::works_for_a_listener(def))?;
+    let prefix = Prefix::of(key, def.name)?;
+    let write = |name: String| Some(Verdict::Ignored(format!("ignored, as in Apache Kafka; write {name}")));
+    match (prefix.listener, prefix.mechanism) {
+        (listener, None) if def.name == JAAS => {
+            write(format!("{LISTENER_PREFIX}{}.<mechanism>.{JAAS}", listener.unwrap_or("<listener>").to_lowercase()))
+        }
+        (Some(listener), Some(_)) if ![JAAS, "connections.max.reauth.ms"].contains(&def.name) => {
+            write(format!("{LISTENER_PREFIX}{}.{}", listener.to_lowercase(), def.name))
+        }
+        _ if key.bytes().any(|byte| byte.is_ascii_uppercase()) => write(key.to_ascii_lowercase()),
+        _ => lacking(prefix),
+    }
+}
+
+/// The configs in the metadata that decide who gets in, and that Milena cannot follow: a sentence for each. Only
+/// another program can have written them.
+#[must_use]
+pub fn refused_in_metadata(layers: BrokerLayers<'_>) -> Vec<String> {
+    let file = BrokerLayers::of_file(layers.file);
+    let reason = |key: &str, text: &str| match verdict(key, text) {
+        Some(Verdict::Refused(reason)) => Some(reason),
+        Some(_) => None,
+        None if Prefix::of(key, JAAS).is_some() => Module::parse(text).ok()?.is_known().err().map(|e| e.to_string()),
+        None if ["listeners", "listener.security.protocol.map"].contains(&key) => {
+            let differs = value::parse(table::find_broker(key)?, text).ok() != file.value(key);
+            differs.then(|| "it differs from the file, and Milena takes its listeners only from there".to_owned())
+        }
+        None => None,
+    };
+    // What one broker has set replaces what is set for all.
+    let of_all = layers.cluster_default.iter().filter(|(key, _)| !layers.per_broker.contains_key(*key));
+    let set = layers.per_broker.iter().chain(of_all);
+    set.filter_map(|(key, text)| Some(format!("{key}: {}", reason(key, text)?))).collect()
+}

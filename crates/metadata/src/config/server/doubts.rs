@@ -1,0 +1,81 @@
+//! Warnings about well-formed values that name nothing that can exist, or that contradict another line of the file.
+
+use super::{About, HTTP, Notice, ServerConfig, listeners::parse_protocol_map};
+use crate::config::{access::Prefix, layers::BrokerLayers, table};
+
+const SUPER_USERS: &str = "super.users";
+
+fn notice(name: &str, text: String) -> Notice {
+    Notice { line: None, name: name.to_owned(), about: About::Other(text) }
+}
+
+impl ServerConfig {
+    /// The warnings that need nothing but the file.
+    pub(super) fn doubts(&self) -> Vec<Notice> {
+        let mut doubts: Vec<Notice> = self.misspelt_super_users().into_iter().collect();
+        // Nodes often share a file, so a listener of another node is no mistake.
+        let map = BrokerLayers::of_file(&self.file).string("listener.security.protocol.map").unwrap_or_default();
+        let map = parse_protocol_map(&map).unwrap_or_default();
+        let own = self.controller_listeners.iter().map(|listener| listener.name.as_str());
+        let known: Vec<&str> = map.keys().map(String::as_str).chain(own).collect();
+        for key in self.file.keys() {
+            let listener = table::find_broker(key).and_then(|def| Prefix::of(key, def.name)?.listener);
+            let Some(listener) = listener else { continue };
+            let mut all = known.iter().copied().chain([HTTP, self.controller_listener_name.as_str()]);
+            if !all.any(|name| name.eq_ignore_ascii_case(listener)) {
+                let text = format!("ignored; listener.security.protocol.map has no {}", listener.to_uppercase());
+                doubts.push(notice(key, text));
+            }
+        }
+        doubts
+    }
+
+    /// The entries of `super.users`; `None` without an authorizer.
+    fn super_users(&self) -> Option<Vec<&str>> {
+        self.file.get("authorizer.class.name").filter(|class| !class.trim().is_empty())?;
+        let entries = self.file.get(SUPER_USERS).into_iter().flat_map(|text| text.split(';'));
+        Some(entries.map(str::trim).filter(|entry| !entry.is_empty()).collect())
+    }
+
+    /// Every principal of Milena is `User:NAME`, so no other entry can match.
+    fn misspelt_super_users(&self) -> Option<Notice> {
+        let written = self.super_users()?;
+        let meant = meant(&written);
+        (meant != written).then(|| {
+            let text = "each entry begins with User: and semicolons separate them, or it matches nobody";
+            notice(SUPER_USERS, format!("{text}; write {SUPER_USERS}={}", meant.join(";")))
+        })
+    }
+
+    /// A warning if this node is a controller, and the user as whom others know it is no super user.
+    #[must_use]
+    pub fn doubt_about_controller(&self, user: &str) -> Option<Notice> {
+        let mut users = meant(&self.super_users().filter(|_| self.roles.controller)?);
+        let own = format!("User:{user}");
+        if users.contains(&own) {
+            return None;
+        }
+        let text = format!("controllers would refuse each other, because this one is {own} and no super user");
+        users.push(own);
+        Some(notice(SUPER_USERS, format!("{text}; write {SUPER_USERS}={}", users.join(";"))))
+    }
+}
+
+/// The principals that entries of `super.users` stand for. The subject of a certificate has commas, too.
+fn meant(entries: &[&str]) -> Vec<String> {
+    let after_kind = |text: &str| {
+        let (kind, name) = text.split_once(':')?;
+        kind.trim().eq_ignore_ascii_case("user").then(|| name.trim_start().to_owned())
+    };
+    let mut users: Vec<String> = Vec::new();
+    for entry in entries {
+        for (index, part) in entry.split(',').enumerate() {
+            match (after_kind(part), users.last_mut()) {
+                (Some(name), _) => users.push(format!("User:{name}")),
+                (None, Some(last)) if index > 0 => last.extend([",", part]),
+                (None, _) => users.push(format!("User:{part}")),
+            }
+        }
+    }
+    users
+}
