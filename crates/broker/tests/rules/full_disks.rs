@@ -15,6 +15,7 @@ use crate::{
     node::TestNode,
     requests::DIR,
     topics::{delete, delete_records_request},
+    transactional_produce::marker,
 };
 
 const RESERVE: u64 = 20_000;
@@ -182,4 +183,18 @@ fn a_node_stops_cleanly_and_starts_when_only_its_reserve_is_left() {
     ten_segments(&node, &[]);
     fill(&node, 0);
     assert_eq!(node.restart().all_values("t", 0).len(), 10);
+}
+
+#[test]
+fn the_end_of_a_transaction_gets_the_reserve() {
+    for has_records in [false, true] {
+        let node = TestNode::with(SETTINGS);
+        node.topic("t", 1, &[]);
+        if has_records {
+            node.produced("t", batch(&["one"]));
+        }
+        fill(&node, 0);
+        let written = node.ask(1, &marker("t", 0, 0, true));
+        assert_eq!(written.markers[0].topics[0].partitions[0].error_code, ErrorCode::NONE, "records: {has_records}");
+    }
 }

@@ -351,7 +351,8 @@ impl Log {
                 // Avoid a roll after a gap if possible: recovery treats unsynced segments with a gap between them as a
                 // torn log.
                 let meets = relative(self.end, header.last_offset()).is_some();
-                self.roll(if meets { self.end } else { header.base_offset }, now)?;
+                let base = if meets { self.end } else { header.base_offset };
+                if is_needed { self.roll_with_reserve(base, now) } else { self.roll(base, now) }?;
             }
         }
         group.bytes += planned.bytes.len() as u64;
@@ -387,6 +388,18 @@ impl Log {
 
     /// Seals the active segment and starts a new one at `base`.
     pub(super) fn roll(&mut self, base: Offset, now: Timestamp) -> Result<(), AppendError> {
+        if self.config.headroom { self.roll_with_reserve(base, now) } else { self.try_roll(base, now) }
+    }
+
+    /// The same for what must not stop: on a full disk, it releases the reserve and tries once more.
+    pub(super) fn roll_with_reserve(&mut self, base: Offset, now: Timestamp) -> Result<(), AppendError> {
+        match self.try_roll(base, now) {
+            Err(AppendError::DiskFull) if self.shared.release_reserve() => self.try_roll(base, now),
+            rolled => rolled,
+        }
+    }
+
+    fn try_roll(&mut self, base: Offset, now: Timestamp) -> Result<(), AppendError> {
         let reserve = self.config.preallocate.then_some(u64::from(self.config.segment_bytes));
         let reserve = reserve.filter(|bytes| self.shared.space.has_spare(*bytes) && self.shared.space.take(*bytes));
         let is_replaced = self.segments.last().is_some_and(|active| active.size == 0 && !active.is_damaged());
@@ -397,8 +410,7 @@ impl Log {
         } else if is_replaced {
             self.remove_active().map_err(|error| self.shared.refusal(&error))?;
         }
-        let create = || Segment::create(&self.shared, &self.dir, base, now, reserve);
-        let segment = if self.config.headroom { self.shared.with_reserve(create) } else { create() };
+        let segment = Segment::create(&self.shared, &self.dir, base, now, reserve);
         let mut segment = segment.map_err(|error| self.shared.refusal(&error))?;
         segment.gaps = self.may_have_gaps();
         if let Some(active) = self.segments.last_mut() {
@@ -448,7 +460,8 @@ impl Log {
                 written => written,
             }
         };
-        let written = if self.config.headroom { self.shared.with_reserve(write) } else { write() };
+        let is_needed = self.config.headroom || group.batches.iter().any(|batch| batch.marker.is_some());
+        let written = if is_needed { self.shared.with_reserve(write) } else { write() };
         written.map_err(|error| self.shared.refusal(&error))?;
         active.touched = now;
         for batch in &group.batches {

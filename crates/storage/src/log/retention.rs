@@ -223,11 +223,7 @@ impl Log {
         let mut count = count.map_err(|error| self.shared.refusal(&error))?;
         if count > 0 && count == self.segments.len() {
             let base = self.end.plus(-i64::from(bugs::on("empty-log-goes-back")));
-            let rolled = match self.roll(base, now) {
-                Err(AppendError::DiskFull) if self.shared.release_reserve() => self.roll(base, now),
-                rolled => rolled,
-            };
-            match rolled {
+            match self.roll_with_reserve(base, now) {
                 // The older segments make room for the next try.
                 Err(error) if error.may_pass() && count > 1 => count -= 1,
                 rolled => rolled?,

@@ -412,6 +412,20 @@ fn a_failed_write_or_sync_takes_the_directory_out_of_use_for_good() {
 }
 
 #[test]
+fn the_first_batch_of_an_internal_topic_gets_the_reserve() {
+    for left in 0..300 {
+        let disk = FaultDisk::new(1);
+        let mut node = Node::new(&disk);
+        let mut log = node.open(LogConfig { headroom: true, ..small() });
+        node.dir.as_ref().unwrap().look_at_space(20_000).unwrap();
+        let (free, total) = disk.space(Path::new(ROOT)).unwrap();
+        disk.set_capacity(total - free + left);
+        assert!(append(&mut log, &batch(1)).is_ok(), "{left} bytes are free");
+        sync(&mut log, SyncScope::Records);
+    }
+}
+
+#[test]
 fn a_log_that_began_on_a_full_disk_names_its_topic() {
     let mut refused = 0;
     for full_at in 0.. {
