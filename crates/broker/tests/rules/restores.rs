@@ -228,15 +228,23 @@ fn a_second_restore_hides_them_whether_the_markers_of_the_first_were_copied_or_n
 }
 
 #[test]
-fn a_second_restore_gives_out_other_producer_ids_than_the_first() {
+fn each_restore_gives_out_other_producer_ids_than_those_before() {
     let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
     let id = |node: &TestNode| {
         let answers = (0..10).map(|_| node.ask(4, &request)).inspect(|_| node.pass_ms(100));
         answers.filter(|answer| answer.error_code == ErrorCode::NONE).map(|answer| answer.producer_id).min()
     };
-    let node = restore(node_with(&CUT), "/second");
-    let first = id(&node).expect("an id");
-    assert!(id(&restore(node, "/third")).expect("an id").0 >= first.0 + 1000);
+    let mut node = restore(node_with(&CUT), "/second");
+    let mut last = id(&node).expect("an id");
+    // The copies have a producer of the first restore, and stay the same from then on.
+    node.write(&[Write(last.0, 0, 0, "copied"), Commit(last.0, 1), Plain("not copied")]);
+    settle(&node);
+    for dir in ["/third", "/fourth"] {
+        node = restore(node, dir);
+        let next = id(&node).expect("an id");
+        assert!(next.0 >= last.0 + 1000, "{next:?} after {last:?}");
+        last = next;
+    }
 }
 
 #[test]

@@ -67,6 +67,9 @@ const BATCH: usize = 1000;
 /// The lost records may have had later producer ids than the copies.
 const SKIPPED_PRODUCER_IDS: i64 = 1_000_000;
 
+/// More producer ids than a cluster uses in a millisecond: one block.
+const PRODUCER_IDS_PER_MS: i64 = 1000;
+
 /// Why nothing can be restored.
 #[derive(Debug)]
 pub enum RestoreError {
@@ -274,8 +277,12 @@ impl Restorable {
         let partitions = self.topics.values().flat_map(|topic| topic.partitions.values());
         let last = partitions.filter_map(|partition| partition.last_producer).max();
         // A new producer must not get the id of one that is still running. No copy may have the ids that were given out
-        // since an earlier restore, but they have risen more slowly than the milliseconds.
-        let next_producer_id = last.map_or(0, |last| last.0).saturating_add(SKIPPED_PRODUCER_IDS).max(now.0);
+        // since an earlier restore, so the clock decides, unless it is behind the copies.
+        let by_clock = now.0.saturating_mul(PRODUCER_IDS_PER_MS);
+        let next_producer_id = match last.filter(|last| last.0 >= by_clock) {
+            Some(last) => last.0.saturating_add(SKIPPED_PRODUCER_IDS),
+            None => by_clock,
+        };
         records.push(ProducerIdsRecord { broker_id: brokers[0], broker_epoch: -1, next_producer_id }.into());
         records
     }
