@@ -18,7 +18,7 @@ use crate::{
     batches::{parse, sequenced, values},
     cluster::{Cluster, is_agreed},
     following::{TOPIC, create, leader, produce, replica},
-    requests::{bytes, fetch_partition, fetch_request, only_fetched, only_produced, produce_request},
+    requests::{START, bytes, fetch_partition, fetch_request, only_fetched, only_produced, produce_request},
     tiers::{SETTINGS, TIERED, changed_configs},
 };
 
@@ -313,4 +313,16 @@ pub(crate) fn a_leader_whose_clock_is_hours_ahead_copies_its_segments() {
     cluster.pass(100);
     write(&mut cluster, at, 2..4);
     cluster.until("the new segments are copied", |cluster| local_start(cluster, at) == 3);
+}
+
+/// Apache Kafka deletes a segment by its latest timestamp, so records without one would go with older ones.
+#[test]
+fn the_records_about_copies_have_the_time_of_their_writing() {
+    let mut cluster = moved(&[("rlmm.config.remote.log.metadata.topic.num.partitions", "1")], 2);
+    let image = cluster.node(0).image();
+    let keeper = image.topics.by_name("__remote_log_metadata").and_then(|topic| topic.partitions[&0].leader);
+    let request = fetch_request(&[("__remote_log_metadata", &[fetch_partition(0, 0)])]);
+    let fetched = only_fetched(cluster.ask(keeper.expect("it has a leader").0 as usize - 1, 12, &request));
+    let times: Vec<_> = parse(&bytes(&fetched)).iter().map(|batch| batch.max_timestamp).collect();
+    assert!(!times.is_empty() && times.iter().all(|time| *time >= START.wall), "{times:?}");
 }

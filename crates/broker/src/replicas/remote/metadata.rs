@@ -76,6 +76,8 @@ struct Write {
     since: Monotonic,
     /// Why it was not written the last time.
     refusal: Option<String>,
+    /// Whether the leader has refused its timestamp, because one of the two clocks is wrong.
+    is_time_refused: bool,
     promise: Promise<()>,
 }
 
@@ -106,6 +108,7 @@ impl Remote {
             way: Way::Due(now.mono),
             since: now.mono,
             refusal: None,
+            is_time_refused: false,
             promise,
         });
         drop(progress);
@@ -411,7 +414,9 @@ impl Progress {
         for write in &mut self.writes {
             if let Way::Asked(asked) = &mut write.way {
                 let Poll::Ready(answer) = asked.poll(now.mono, waker) else { continue };
-                write.way = match answer.map_err(|error| error.to_string()).and_then(|answer| written_at(&answer)) {
+                let result = answer.map_err(|error| error.to_string()).and_then(|answer| written_at(&answer));
+                write.is_time_refused |= result == Ok(Err(ErrorCode::INVALID_TIMESTAMP));
+                write.way = match result.and_then(|written| written.map_err(|code| code.message().to_owned())) {
                     Ok(offset) => Way::Written(offset),
                     Err(error) => {
                         tracing::debug!(%error, "cannot write about a copy yet");
@@ -431,8 +436,9 @@ impl Progress {
             };
             // Without a producer id: see `Record::written_by`.
             let mut batch = BatchBuilder::new(Compression::NONE);
-            // Without a timestamp, which the leader would refuse if its clock is an hour behind. The value has one.
-            let timestamp = if bugs::on("clocks-stop-copies") { now.wall } else { Timestamp::NONE };
+            // The value has a time of its own. This one is for Apache Kafka, which deletes segments by it.
+            let has_no_time = write.is_time_refused && !bugs::on("clocks-stop-copies");
+            let timestamp = if has_no_time { Timestamp::NONE } else { now.wall };
             batch.append(timestamp, None, Some(&write.value), &[]);
             let partition_data = vec![PartitionProduceData {
                 index: write.partition,
@@ -493,11 +499,11 @@ fn ask_for_offsets(
 }
 
 /// The offset of a record that was written.
-fn written_at(answer: &RawResponse) -> Result<Offset, String> {
+fn written_at(answer: &RawResponse) -> Result<Result<Offset, ErrorCode>, String> {
     let response = answer.read::<ProduceRequest<'_>>().map_err(|error| error.to_string())?;
     match response.responses.first().and_then(|topic| topic.partition_responses.first()) {
-        Some(result) if result.error_code == ErrorCode::NONE => Ok(result.base_offset),
-        Some(result) => Err(result.error_code.message().to_owned()),
+        Some(result) if result.error_code == ErrorCode::NONE => Ok(Ok(result.base_offset)),
+        Some(result) => Ok(Err(result.error_code)),
         None => Err(NoResponse::Unreadable.to_string()),
     }
 }
