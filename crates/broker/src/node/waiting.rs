@@ -15,7 +15,9 @@ impl Node {
     #[must_use]
     pub fn still_missing(&self) -> String {
         let contacts = self.quorum.contacts();
-        let Some(leader) = self.quorum.leader() else {
+        // A voter that is recovering does not lead, whatever it remembers.
+        let is_stuck = self.quorum.is_alone() && self.quorum.awaited_voters().is_some();
+        let Some(leader) = self.quorum.leader().filter(|leader| !is_stuck || *leader != self.broker_id) else {
             let why = self.why_no_leader(contacts.iter().map(|(destination, contact)| (*destination, *contact)));
             let advice = self.authorizer.as_ref().and_then(|authorizer| authorizer.advice());
             return why + &advice.map_or_else(String::new, |advice| format!(". Also, {advice}"));

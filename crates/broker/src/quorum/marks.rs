@@ -7,7 +7,7 @@
 //!
 //! An old copy of a disk cannot know that it is old, and may elect a leader that lacks committed records. A node that
 //! has them then stops, and keeps them. `milena.committed` is not synced: a lower offset is true as well. Apache Kafka
-//! has neither file, and both remain true while it runs on the directory.
+//! has neither file. If it runs on the directory, they may become outdated, but only toward more caution.
 
 use std::{io::IoSlice, path::Path, sync::Arc};
 

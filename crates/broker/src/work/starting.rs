@@ -33,7 +33,8 @@ impl Node {
     /// A log directory is unusable. The message says what to do about it.
     pub fn open(config: ServerConfig, disk: Arc<dyn Disk>, seed: u64, now: Now) -> Result<Self, OpenError> {
         let node = Self::assemble(config, disk, seed, now)?;
-        if node.quorum.is_alone() {
+        // A log that is only partly read may name this node as the only voter.
+        if node.quorum.is_alone() && node.quorum.awaited_voters().is_none() {
             node.start_alone(now)?;
         }
         Ok(node)

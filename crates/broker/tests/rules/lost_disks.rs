@@ -1,5 +1,7 @@
 //! Disks of a cluster that are lost, replaced or given up: a replica that has less never empties one that has more.
 
+use std::path::Path;
+
 use protocol::{
     ErrorCode,
     messages::{
@@ -8,6 +10,7 @@ use protocol::{
     },
     types::{BrokerId, LeaderEpoch},
 };
+use storage::disk::{Disk, Open};
 
 use crate::{
     batches::batch,
@@ -132,6 +135,25 @@ fn voters_with_new_disks_wait_for_the_one_that_has_the_metadata() {
         (1..3).for_each(|at| cluster.start(at));
         cluster.until("a controller without node 1", |cluster| cluster.controller().is_some());
     }
+}
+
+/// Apache Kafka has made it the only voter, and has left the file.
+#[test]
+fn the_only_voter_names_the_file_that_keeps_it_from_leading() {
+    let mut cluster = Cluster::of_one();
+    cluster.until("a cluster of one", is_agreed);
+    let dir = Path::new(&cluster.node(0).config.metadata_log_dir).to_owned();
+    let mark = dir.join("__cluster_metadata-0/milena.recovering");
+    cluster.stop(0);
+    cluster.members[0].disk.open(&mark, Open::New).expect("a disk");
+    cluster.start(0);
+    cluster.pass(5000);
+    let missing = cluster.node(0).still_missing();
+    assert!(missing.ends_with("delete __cluster_metadata-0/milena.recovering"), "{missing}");
+    cluster.kill(0);
+    cluster.members[0].disk.unlink(&mark).expect("it is there");
+    cluster.start(0);
+    cluster.until("a cluster of one again", is_agreed);
 }
 
 #[test]
