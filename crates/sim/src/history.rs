@@ -94,6 +94,8 @@ pub(crate) struct History {
     pub(crate) a_disk_failed: bool,
     /// Whether a disk was ever full, so that records may have been refused.
     pub(crate) a_disk_was_full: bool,
+    /// Whether a full disk has ever had no reserve left either, so that commits may have been refused.
+    pub(crate) a_reserve_ran_out: bool,
     /// Whether nodes may lack descriptors, so that requests may be refused.
     pub(crate) files_are_scarce: bool,
     /// Whether the remote store has ever failed, so that old records may have been out of reach.
@@ -170,6 +172,8 @@ impl History {
                 self.a_disk_failed || self.a_disk_was_full || self.the_store_failed || self.files_are_scarce
             }
             ErrorCode::NOT_LEADER_OR_FOLLOWER if self.has_tiers => true,
+            // As in Apache Kafka, a coordinator that cannot write says that it is none.
+            ErrorCode::NOT_COORDINATOR if self.a_reserve_ran_out => true,
             ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::NOT_COORDINATOR => {
                 self.a_disk_failed || self.is_cluster || self.files_are_scarce
             }

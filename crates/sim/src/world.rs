@@ -355,6 +355,7 @@ impl World {
         drop(waiting);
         let outgoing = self.settle()?;
         self.check_open_files()?;
+        self.watch_reserves();
         for host in 0..self.hosts.len() {
             if let Some(death) = self.hosts[host].is_dead() {
                 self.die(host, death);

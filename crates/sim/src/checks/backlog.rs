@@ -32,6 +32,9 @@ const RECORDS: i64 = 4;
 /// The size of a file that stands for all other data. A small disk would have a reserve of a few bytes.
 const BALLAST: u64 = 4 << 20;
 
+/// The leader's own disk is full, or so many full replicas have given way that too few are in sync.
+const REFUSED: [ErrorCode; 2] = [ErrorCode::KAFKA_STORAGE_ERROR, ErrorCode::NOT_ENOUGH_REPLICAS];
+
 impl World {
     /// See the [module](self).
     pub(crate) fn check_backlog(&mut self) -> Result<(), String> {
@@ -48,12 +51,12 @@ impl World {
         self.history.the_store_failed = true;
         store.suffer(Trouble::Refuses);
         for partition in (0..RECORDS).flat_map(|_| 0..2) {
-            self.wait_until("a producer can write", |world| world.produce_backlog(id, partition, ErrorCode::NONE))?;
+            self.wait_until("a producer can write", |world| world.produce_backlog(id, partition, &[ErrorCode::NONE]))?;
         }
 
         self.history.a_disk_was_full = true;
         self.hosts.iter_mut().for_each(Host::fill_to_reserve);
-        self.wait_until("producers are refused", |world| world.produce_backlog(id, 0, ErrorCode::KAFKA_STORAGE_ERROR))?;
+        self.wait_until("producers are refused", |world| world.produce_backlog(id, 0, &REFUSED))?;
         if self.faults.bool() {
             let host = self.faults.usize(..self.hosts.len());
             self.die(host, Death::Kill);
@@ -78,7 +81,7 @@ impl World {
             if self.time_ns > until {
                 let nodes = self.hosts.iter().filter_map(|host| host.node.as_ref());
                 let failures: Vec<_> = nodes.map(|node| node.replicas.remote.activity.failure()).collect();
-                return Err(format!("in vain: {what}; the nodes say {failures:?}"));
+                return Err(format!("timed out waiting until {what}; the nodes say {failures:?}"));
             }
             self.call_workers();
             self.let_happen(100_000_000)?;
@@ -86,8 +89,8 @@ impl World {
         Ok(())
     }
 
-    /// Sends a record to the leader of a partition. Returns whether it answers with this code.
-    fn produce_backlog(&mut self, id: Uuid, index: i32, expected: ErrorCode) -> Result<bool, String> {
+    /// Sends a record to the leader of a partition. Returns whether it answers with one of these codes.
+    fn produce_backlog(&mut self, id: Uuid, index: i32, expected: &[ErrorCode]) -> Result<bool, String> {
         let leads = |host: &Host| {
             let image = host.node.as_ref()?.image();
             Some(image.topics.by_id(id)?.partitions.get(&index)?.leader? == host.id())
@@ -99,7 +102,9 @@ impl World {
         let topic_data = vec![TopicProduceData { name: BACKLOG.into(), partition_data, ..Default::default() }];
         let request = ProduceRequest { acks: -1, timeout_ms: 5_000, topic_data, ..Default::default() };
         let frame = self.ask(host, &request, 9)?;
-        Ok(answer::<ProduceRequest<'_>>(&frame, 9)?.responses[0].partition_responses[0].error_code == expected)
+        let code = answer::<ProduceRequest<'_>>(&frame, 9)?.responses[0].partition_responses[0].error_code;
+        self.note(format_args!("a record for {BACKLOG}-{index} gets {code:?}"));
+        Ok(expected.contains(&code))
     }
 
     /// Whether no disk has a file with the complete segments of a partition any more.

@@ -2,13 +2,16 @@
 
 use std::{ops::Range, path::Path};
 
-use storage::disk::Disk;
+use storage::{disk::Disk, space::RESERVE_FILE};
 
 use super::{Balancing, Death, Operators, Outage, World, pick};
 use crate::world::Event;
 
 /// How long it takes: from less than anybody notices to longer than a broker's session.
 pub(super) const DURATIONS_NS: [u64; 4] = [20_000_000, 1_000_000_000, 4_000_000_000, 20_000_000_000];
+
+/// No batch that a coordinator writes for the simulator's clients is larger.
+const COMMIT_BYTES_MAX: u64 = 1000;
 
 impl World {
     /// Something happens that needs several hosts. Returns whether it was chosen.
@@ -79,6 +82,15 @@ impl World {
             self.note(format_args!("host {host}: the disk is full but for {left} bytes"));
         }
         self.after(for_ns, Event::Room { hosts });
+    }
+
+    /// Notes when the only host has no byte left, and no reserve that it could give up.
+    pub(crate) fn watch_reserves(&mut self) {
+        let [host] = &self.hosts[..] else { return };
+        let has_reserve = |dir: &String| host.disk.size(&Path::new(dir).join(RESERVE_FILE)).is_ok();
+        self.history.a_reserve_ran_out |= host.is_full
+            && host.disk.space(Path::new("/")).is_ok_and(|(free, _)| free < COMMIT_BYTES_MAX)
+            && !host.config.log_dirs.iter().all(has_reserve);
     }
 
     /// There is room on a disk.
