@@ -12,6 +12,11 @@
 //!
 //! Source: RFC 5280, section 6.1; Java's `PKIXValidator`, `PKIXCertPathValidator`, `EndEntityChecker`.
 
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
 use rustls::pki_types::CertificateDer;
 
 use crate::{
@@ -65,6 +70,8 @@ pub(crate) enum Purpose {
 pub(crate) struct Trusted {
     pub(crate) der: CertificateDer<'static>,
     pub(crate) subject: Canonical,
+    /// Whether the log says that it has expired. Anybody can show it, also without its key, so once is enough.
+    pub(crate) has_warned: Arc<AtomicBool>,
 }
 
 /// What a chain is judged by.
@@ -82,11 +89,11 @@ impl Rules<'_> {
     /// Judges the certificate of the other end, which has also sent `others`.
     pub(crate) fn judge(&self, der: &CertificateDer<'_>, others: &[CertificateDer<'_>]) -> Result<(), Refusal> {
         let own = Certificate::read(der).ok_or(Refusal::Damaged)?;
-        if self.trusted.iter().any(|trusted| trusted.der == *der) {
+        if let Some(trusted) = self.trusted.iter().find(|trusted| trusted.der == *der) {
             if self.lists.is_some_and(|lists| lists.name_trusted(&own)) {
                 return Err(Refusal::Revoked);
             }
-            if self.check_time(&own).is_err() {
+            if self.check_time(&own).is_err() && !trusted.has_warned.swap(true, Ordering::Relaxed) {
                 let subject = own.title();
                 tracing::warn!(
                     "the certificate of {subject} has expired; it is accepted, because the trust store has it"

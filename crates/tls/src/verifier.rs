@@ -47,7 +47,7 @@ impl Verifier {
         for der in store::trusted(config.trust_store.as_ref())? {
             let Some(certificate) = Certificate::read(&der) else { continue };
             subjects.push(DistinguishedName::from(certificate.subject.to_vec()));
-            trusted.push(Trusted { subject: certificate.name, der });
+            trusted.push(Trusted { subject: certificate.name, der, has_warned: Arc::default() });
         }
         // Java clients look for the issuer of their certificate in this list, and a self-signed one is its own issuer.
         // An empty list means that any certificate will do.
