@@ -191,6 +191,11 @@ impl Logins {
         self.log_limit.allows(&address.to_string(), now.mono)
     }
 
+    /// Logs how many lines of the last second were left out.
+    pub(crate) fn tick(&self, now: Now) {
+        self.log_limit.tick(now.mono);
+    }
+
     /// Counts a login or a TLS handshake that has failed, and logs it, but not too often.
     pub fn failed(&self, peer: &Peer, reason: &str, now: Now) {
         self.count(peer, |counts| counts.failed += 1);

@@ -43,6 +43,7 @@ impl Node {
         }
         let compare_at = self.controller.compare_logs(&self.outbox, now, &self.quorum.waker());
         self.controller.tick(now);
+        self.logins.tick(now);
         if let Some(authorizer) = &self.authorizer {
             authorizer.tick(now.mono);
         }

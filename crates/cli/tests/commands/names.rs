@@ -10,7 +10,11 @@ use std::{
 
 use protocol::{api::request_frame, messages::sasl_handshake::SaslHandshakeRequest};
 
-use super::{MILENA, Node, access::Secured, transactions::begin};
+use super::{
+    MILENA, Node,
+    access::{Secured, wait_until},
+    transactions::begin,
+};
 
 const NAME: &str = "g\x1b[2K\rX\n  FAKE\u{202e}";
 const SHOWN: &str = r"g\x1b[2K\rX\n  FAKE\u202e";
@@ -77,5 +81,9 @@ fn a_client_without_a_login_cannot_fill_the_log() {
     let written =
         || lines().iter().filter(|line| line.contains("address=127.0.0.1:") && line.contains("reason=")).count();
     assert!(written() as u64 <= 10 * (began.elapsed().as_secs() + 2), "{} lines", written());
+    let count =
+        |line: &String| line.split_once("left out")?.1.split_once("count=")?.1.split(' ').next()?.parse::<usize>().ok();
+    // Each try is either in the log, or counted there.
+    wait_until(&log, || written() + lines().iter().filter_map(count).sum::<usize>() == TRIES);
     assert!(lines().iter().all(|line| line.len() < 2000 && !line.contains(['\x1b', '\u{202e}'])));
 }
