@@ -48,6 +48,10 @@ pub(crate) fn apply(path: &Path, options: &mut ClusterOptions, names_servers: bo
     if !unused.is_empty() {
         note!("warning: {file}: no effect here: {}", unused.join(", "));
     }
+    let lists = options.connect.tls.as_ref().and_then(tls::Connector::lists);
+    if let Some(warning) = lists.and_then(|lists| lists.outdated(server::runtime::Clock::start().now().wall.0)) {
+        note!("warning: {warning}");
+    }
     Ok(())
 }
 
