@@ -56,6 +56,7 @@ mod verifier;
 
 pub use explain::explain;
 pub use host::is_for_host;
+use path::Purpose;
 pub use revocation::{ListFile, ListProblem};
 pub use rustls;
 pub use store::Problem;
@@ -82,7 +83,7 @@ impl Acceptor {
     /// Whether the certificates with which a client got in are revoked by now.
     #[must_use]
     pub fn has_revoked(&self, chain: &[CertificateDer<'_>]) -> bool {
-        self.verifier.as_ref().is_some_and(|verifier| verifier.has_revoked(chain))
+        self.verifier.as_ref().is_some_and(|verifier| verifier.has_revoked(chain, Purpose::Client))
     }
 }
 
@@ -121,6 +122,12 @@ impl Connector {
     #[must_use]
     pub fn lists(&self) -> Option<&ListFile> {
         self.verifier.lists.as_deref()
+    }
+
+    /// Whether the certificates that a server has shown are revoked by now.
+    #[must_use]
+    pub fn has_revoked(&self, chain: &[CertificateDer<'_>]) -> bool {
+        self.verifier.has_revoked(chain, Purpose::Server)
     }
 
     /// The name that a server's certificate must have, for a host name or an address.

@@ -7,7 +7,7 @@ use std::{
     task::{Context, Poll},
 };
 
-use rustls::ServerConfig;
+use rustls::{ServerConfig, pki_types::CertificateDer};
 use tokio::{
     io::{AsyncRead, AsyncWrite, BufReader, ReadBuf},
     net::TcpStream,
@@ -43,6 +43,15 @@ impl Stream {
             None => error,
         })?;
         Ok(Self::Tls(Box::new(stream)))
+    }
+
+    /// The certificates of the server, its own first. Empty without TLS.
+    #[must_use]
+    pub fn certificates(&self) -> &[CertificateDer<'static>] {
+        match self {
+            Self::Plain(_) => &[],
+            Self::Tls(stream) => stream.get_ref().1.peer_certificates().unwrap_or_default(),
+        }
     }
 }
 

@@ -74,10 +74,10 @@ impl Verifier {
             .judge(der, others)
     }
 
-    /// Whether a client's chain is revoked. It may have expired since it got in, and that must not hide it.
-    pub(crate) fn has_revoked(&self, chain: &[CertificateDer<'_>]) -> bool {
+    /// Whether the chain of an open connection is revoked. It may have expired by now, and that must not hide it.
+    pub(crate) fn has_revoked(&self, chain: &[CertificateDer<'_>], purpose: Purpose) -> bool {
         let Some((own, others)) = chain.split_first().filter(|_| self.lists.is_some()) else { return false };
-        matches!(self.judge(own, others, None, Purpose::Client), Err(Refusal::Revoked | Refusal::RevokedAuthority(_)))
+        matches!(self.judge(own, others, None, purpose), Err(Refusal::Revoked | Refusal::RevokedAuthority(_)))
     }
 
     fn check_tls12(&self, message: &[u8], der: &CertificateDer<'_>, signed: &DigitallySignedStruct) -> Checked {

@@ -7,9 +7,20 @@
 //! cannot use the stores of its dynamic configs, that listener is *closed* until it can. The node runs on, so that the
 //! configs can be corrected.
 //!
+//! Lists of revoked certificates are read apart from the stores, and without a handshake to try them: a list counts
+//! even if it names this node. Open connections [notice](ListsSeen) new lists when they next have something to do.
+//!
 //! Source: Kafka `SslFactory`, `DynamicBrokerConfig`.
 
-use std::{fmt, path::Path, sync::Arc, time::SystemTime};
+use std::{
+    fmt,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::SystemTime,
+};
 
 use broker::outbox::Destination;
 pub(crate) use metadata::config::server::HTTP;
@@ -23,8 +34,8 @@ use parking_lot::Mutex;
 use protocol::{sorted::SortedMap, types::Timestamp};
 use security::ssl::{KeyStore, SslConfig, SslConfigError, TrustStore};
 use tls::{
-    Acceptor, Connector, TlsError,
-    rustls::{self, server::ResolvesServerCertUsingSni},
+    Acceptor, Connector, ListFile, TlsError,
+    rustls::{self, pki_types::CertificateDer, server::ResolvesServerCertUsingSni},
 };
 
 /// How many days before a certificate expires the log warns.
@@ -98,7 +109,7 @@ impl Reason {
         match &mut self {
             Self::Config(SslConfigError::Value { value, .. }) => HIDDEN.clone_into(value),
             Self::Tls(TlsError::Store { place, .. }) => HIDDEN.clone_into(place),
-            Self::Tls(TlsError::Unreadable { path, .. }) => *path = HIDDEN.into(),
+            Self::Tls(TlsError::Unreadable { path, .. } | TlsError::Lists { path, .. }) => *path = HIDDEN.into(),
             _ => {}
         }
         self
@@ -117,6 +128,10 @@ pub enum Renew {
 /// When a file was last written, and its size; `None` if there is none.
 type Stamp = Option<(SystemTime, u64)>;
 
+/// Which lists of revoked certificates a connection was last judged by. To compare it costs a request no lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ListsSeen(u64);
+
 /// What one listener uses.
 #[derive(Clone, Debug)]
 struct Kept {
@@ -127,6 +142,8 @@ struct Kept {
     connector: Connector,
     /// Why newer stores cannot be used, as the log has said.
     refused: Option<String>,
+    /// The same for its file of revoked certificates.
+    refused_lists: Option<String>,
     /// Whether these stores must not be used either.
     is_closed: bool,
 }
@@ -135,6 +152,8 @@ struct Kept {
 #[derive(Debug, Default)]
 pub struct Certificates {
     of: SortedMap<Box<str>, Mutex<Kept>>,
+    /// How often a listener has got other lists of revoked certificates. It grows after they are in use.
+    lists_changed: AtomicU64,
 }
 
 impl Certificates {
@@ -158,7 +177,7 @@ impl Certificates {
                 of.insert(name.into(), Mutex::new(kept));
             }
         }
-        Ok(Self { of })
+        Ok(Self { of, lists_changed: AtomicU64::new(0) })
     }
 
     /// Whether no listener uses TLS.
@@ -184,12 +203,44 @@ impl Certificates {
     /// # Errors
     /// Why that listener is closed.
     pub fn to(&self, destination: Destination, config: &ServerConfig) -> Result<Option<Connector>, String> {
-        let listener = match destination {
-            Destination::Broker { .. } => &config.inter_broker_listener_name,
-            _ => &config.controller_listener_name,
-        };
-        let Some(kept) = self.of.get(listener.as_str()).map(Mutex::lock) else { return Ok(None) };
+        let Some(kept) = self.of.get(listener_of(destination, config)).map(Mutex::lock) else { return Ok(None) };
         kept.why_closed().map_or_else(|| Ok(Some(kept.connector.clone())), Err)
+    }
+
+    /// The lists of now. A connection asks for this before it asks for its certificates.
+    pub(super) fn lists_seen(&self) -> ListsSeen {
+        ListsSeen(self.lists_changed.load(Ordering::Acquire))
+    }
+
+    /// Whether the certificates of a client were revoked since it was last judged.
+    pub(super) fn has_revoked_client(
+        &self,
+        listener: &str,
+        chain: &[CertificateDer<'_>],
+        seen: &mut ListsSeen,
+    ) -> bool {
+        let acceptor = self.with_newer_lists(listener, seen).and_then(|kept| kept.acceptor);
+        acceptor.is_some_and(|acceptor| acceptor.has_revoked(chain))
+    }
+
+    /// The same for another node, to which this one has connected.
+    pub(super) fn has_revoked_node(
+        &self,
+        destination: Destination,
+        config: &ServerConfig,
+        chain: &[CertificateDer<'_>],
+        seen: &mut ListsSeen,
+    ) -> bool {
+        self.with_newer_lists(listener_of(destination, config), seen)
+            .is_some_and(|kept| kept.connector.has_revoked(chain))
+    }
+
+    fn with_newer_lists(&self, listener: &str, seen: &mut ListsSeen) -> Option<Kept> {
+        let now = self.lists_seen();
+        if std::mem::replace(seen, now) == now {
+            return None;
+        }
+        Some(self.of.get(listener)?.lock().clone())
     }
 
     /// Whether a listener has no stores that it may use.
@@ -221,12 +272,18 @@ impl Certificates {
         self.of.iter().filter_map(|(name, kept)| Some((&**name, expiry(kept)? - now.0))).collect()
     }
 
-    /// Warns before certificates expire. `warned` has the last warning for each listener.
+    /// Warns before certificates expire, and once a day about an outdated list. `warned` has the last warnings.
     pub fn warn_of_expiry(&self, now: Timestamp, warned: &mut SortedMap<String, Option<i64>>) {
         for (name, left) in self.left_ms(now) {
             let due = WARN_DAYS.into_iter().filter(|days| left < days * DAY_MS).min();
             if due.is_some() && warned.insert(name.to_owned(), due) != Some(due) {
                 tracing::warn!(listener = name, days = left.div_euclid(DAY_MS), "a certificate expires soon");
+            }
+        }
+        let today = Some(now.0 / DAY_MS);
+        for warning in self.of.values().filter_map(|kept| kept.lock().connector.lists()?.outdated(now.0)) {
+            if warned.insert(warning.clone(), today) != Some(today) {
+                tracing::warn!("{warning}");
             }
         }
     }
@@ -253,6 +310,7 @@ impl Certificates {
     /// What cannot be used is tried again each time: its owner may change, or the day may come from which it is valid.
     pub fn renew(&self, node: &ServerConfig, configs: &Resolved, how: impl Fn(&str) -> Option<Renew>) {
         for (name, kept) in &self.of {
+            self.renew_lists(name, kept);
             let Some(how) = how(name) else { continue };
             let old = kept.lock().clone();
             let is_same = |current: SslConfig| current == old.config && stamps_of(&current) == old.stamps;
@@ -263,6 +321,7 @@ impl Certificates {
             match old.next(node, configs, name, how) {
                 Ok(new) => {
                     *kept.lock() = new;
+                    self.lists_changed.fetch_add(1, Ordering::Release);
                     tracing::info!(listener = &**name, "new certificates are in use");
                 }
                 Err(error) => {
@@ -276,6 +335,28 @@ impl Certificates {
                 }
             }
         }
+    }
+
+    /// Reads the revoked certificates of a listener again, if their file has changed.
+    fn renew_lists(&self, listener: &str, kept: &Mutex<Kept>) {
+        let old = kept.lock().clone();
+        let files = old.acceptor.as_ref().and_then(Acceptor::lists).into_iter().chain(old.connector.lists());
+        let results: Vec<_> = files.map(ListFile::renew).collect();
+        let is_new = results.contains(&Ok(true));
+        if is_new {
+            self.lists_changed.fetch_add(1, Ordering::Release);
+        }
+        let refused = results.into_iter().find_map(Result::err).map(|error| error.to_string());
+        match &refused {
+            Some(error) if refused != old.refused_lists => {
+                tracing::error!(listener, error, "the old lists of revoked certificates stay in use");
+            }
+            None if is_new || old.refused_lists.is_some() => {
+                tracing::info!(listener, "the newest lists of revoked certificates are in use");
+            }
+            _ => {}
+        }
+        kept.lock().refused_lists = refused;
     }
 }
 
@@ -330,7 +411,8 @@ impl Kept {
             false => None,
         };
         let connector = tls::client(&ssl).map_err(Reason::Tls)?;
-        let kept = Self { config: ssl, stamps, acceptor, connector, refused: None, is_closed: false };
+        let kept =
+            Self { config: ssl, stamps, acceptor, connector, refused: None, refused_lists: None, is_closed: false };
         if is_for_nodes(config, listener) {
             kept.admits(&kept).map_err(Reason::Tls)?;
         }
@@ -368,6 +450,14 @@ impl Kept {
             }
         }
         Ok(self)
+    }
+}
+
+/// The listener whose configs count for a connection to another node.
+fn listener_of(destination: Destination, config: &ServerConfig) -> &str {
+    match destination {
+        Destination::Broker { .. } => &config.inter_broker_listener_name,
+        _ => &config.controller_listener_name,
     }
 }
 

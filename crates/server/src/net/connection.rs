@@ -33,6 +33,7 @@ use tokio::{
 use super::{
     Shared,
     buffers::{Buffer, Buffers, OverBudget, READ_SIZE},
+    certificates::ListsSeen,
     output::{Output, Progress, bring_in},
     places::Place,
     seats::Seat,
@@ -117,6 +118,7 @@ struct Connection {
     stream: TcpStream,
     /// `None` on a listener without TLS.
     tls: Option<Box<Tls>>,
+    lists_seen: ListsSeen,
     peer: Peer,
     /// `None` if the listener has no logins. In a box, because most connections of a large cluster are idle.
     authenticator: Option<Box<Authenticator>>,
@@ -146,6 +148,7 @@ struct Connection {
 pub async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, admitted: Admitted) {
     let _ = stream.set_nodelay(true);
     let active = shared.clock.now().mono;
+    let lists_seen = shared.certificates.lists_seen();
     let tls = match shared.certificates.of(&peer.listener).map(Tls::new).transpose() {
         Ok(tls) => tls.map(Box::new),
         Err(error) => {
@@ -164,6 +167,7 @@ pub async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, admitted:
     let mut connection = Connection {
         stream,
         tls,
+        lists_seen,
         authenticator: shared.node.logins.are_needed(&peer.listener).then(|| Box::new(Authenticator::new(active))),
         peer,
         shared: Arc::clone(&shared),
@@ -223,6 +227,9 @@ impl Drop for Connection {
 impl Connection {
     async fn run(&mut self) -> End {
         loop {
+            if self.is_revoked() {
+                return End::Closed("its certificate is revoked");
+            }
             self.start_requests();
             self.count_login();
             while let Some(response) = self.pipeline.pop() {

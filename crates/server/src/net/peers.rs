@@ -38,7 +38,10 @@ use tokio::{
 };
 
 use crate::{
-    net::{certificates::Certificates, names::Names},
+    net::{
+        certificates::{Certificates, ListsSeen},
+        names::Names,
+    },
     runtime::Clock,
 };
 
@@ -120,6 +123,7 @@ struct Connected {
     versions: Versions,
     /// When to connect again, because the login ends soon.
     renew_at: Option<Monotonic>,
+    lists_seen: ListsSeen,
     _noted: Noted,
 }
 
@@ -192,6 +196,7 @@ impl Link {
         let Some((host, port)) = self.node.address_of(self.destination) else {
             return Err(io::Error::new(io::ErrorKind::NotFound, "its address is not known").into());
         };
+        let lists_seen = self.certificates.lists_seen();
         let connector = self.certificates.to(self.destination, &self.node.config);
         let connector = connector.map_err(|reason| Unconnected(NoResponse::NotLoggedIn, io::Error::other(reason)))?;
         let connected = timeout(CONNECT, async {
@@ -210,7 +215,7 @@ impl Link {
                 return Err(Unconnected(NoResponse::NoController, error));
             }
             let renew_at = self.log_in(&mut stream, &versions).await?;
-            Ok(Connected { stream, versions, renew_at, _noted: noted })
+            Ok(Connected { stream, versions, renew_at, lists_seen, _noted: noted })
         });
         connected.await.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into()))
     }
@@ -262,6 +267,12 @@ impl Link {
         first: OutgoingRequest,
         under_way: &mut VecDeque<UnderWay>,
     ) -> Result<Infallible, End> {
+        let (chain, mut seen) = (connected.stream.certificates().to_vec(), connected.lists_seen);
+        let mut check_certificate =
+            || match self.certificates.has_revoked_node(self.destination, &self.node.config, &chain, &mut seen) {
+                true => Err(io::Error::other("its certificate is revoked")),
+                false => Ok(()),
+            };
         let (mut reader, mut writer) = tokio::io::split(connected.stream);
         let mut received = Vec::new();
         let mut to_send = Some(first);
@@ -274,6 +285,7 @@ impl Link {
                             metrics.bytes_out.add(frame.len() as u64);
                         }
                         under_way.push_back((outgoing.correlation_id, version, outgoing.deadline));
+                        check_certificate()?;
                         let left = outgoing.deadline.since(self.clock.now().mono);
                         let send = async {
                             writer.write_all(&frame).await?;
@@ -300,6 +312,7 @@ impl Link {
                     if read? == 0 {
                         return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
                     }
+                    check_certificate()?;
                     self.take_answers(&mut received, under_way)?;
                 }
                 () = async { match renewal { Some(left) => sleep(left).await, None => pending().await } } => {}

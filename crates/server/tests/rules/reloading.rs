@@ -53,7 +53,8 @@ const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule req
 /// The files of some nodes. `DIR` stands for their folder in all configs.
 ///
 /// There are two CAs, `old` and `new`. `old.ca` trusts the first, `old.pem` is certified by it, and `both.ca` trusts
-/// both. The nodes begin with the first. Providers may read the folder `secrets`.
+/// both. `old.crl` is its empty list, and `old-revoked.crl` revokes `old.pem`. The nodes begin with the first CA.
+/// Providers may read the folder `secrets`.
 struct Cluster {
     dir: TempDir,
     /// The addresses of the nodes, without their ids. A node must find its ports free when it starts again.
@@ -78,7 +79,11 @@ impl Cluster {
             params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
             let (of_ca, key) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
             let ca = params.self_signed(&of_ca).unwrap().pem();
-            let own = rcgen::CertificateParams::default().signed_by(&key, &rcgen::Issuer::new(params, of_ca)).unwrap();
+            let (issuer, mut own) = (rcgen::Issuer::new(params, of_ca), rcgen::CertificateParams::default());
+            own.serial_number = Some(7.into());
+            let own = own.signed_by(&key, &issuer).unwrap();
+            cluster.write(&format!("{name}.crl"), &list(&issuer, &[]));
+            cluster.write(&format!("{name}-revoked.crl"), &list(&issuer, &[7]));
             cluster.write(&format!("{name}.pem"), &(key.serialize_pem() + &own.pem()));
             cluster.write(&format!("{name}.ca"), &ca);
             ca
@@ -164,6 +169,10 @@ impl Cluster {
 
     /// Whether a client with a certificate of one CA, that trusts some CAs, gets an answer.
     fn admits(&self, id: i32, port: u16, certified_by: &str, trusts: &str) -> bool {
+        is_answered(&mut self.connect(id, port, certified_by, trusts), port)
+    }
+
+    fn connect(&self, id: i32, port: u16, certified_by: &str, trusts: &str) -> Sealed {
         let (own, trusted) =
             (self.in_dir(&format!("DIR/{certified_by}.pem")), self.in_dir(&format!("DIR/{trusts}.ca")));
         let config = SslConfig::read(|name| match name {
@@ -177,12 +186,7 @@ impl Cluster {
         let connection = ClientConnection::new(Arc::clone(&connector.config), connector.server_name("node")).unwrap();
         let socket = TcpStream::connect(self.address(id, port)).unwrap();
         socket.set_read_timeout(Some(PATIENCE)).unwrap();
-        let request = match port {
-            HTTP => HEALTH.to_vec(),
-            _ => request_frame(&ApiVersionsRequest::default(), 0, 1, None).unwrap(),
-        };
-        let mut stream = StreamOwned::new(connection, socket);
-        stream.write_all(&request).and_then(|()| stream.read_exact(&mut [0; 4])).is_ok()
+        StreamOwned::new(connection, socket)
     }
 
     /// The response of `/health`, without TLS.
@@ -206,6 +210,38 @@ impl Cluster {
             }
         }
     }
+}
+
+type Sealed = StreamOwned<ClientConnection, TcpStream>;
+
+fn is_answered(stream: &mut Sealed, port: u16) -> bool {
+    let mut start = [0; FRAME_SIZE_LEN];
+    if port == HTTP {
+        return stream.write_all(HEALTH).and_then(|()| stream.read_exact(&mut start)).is_ok();
+    }
+    let request = request_frame(&ApiVersionsRequest::default(), 0, 1, None).unwrap();
+    stream.write_all(&request).and_then(|()| stream.read_exact(&mut start)).is_ok()
+        && stream.read_exact(&mut vec![0; u32::from_be_bytes(start) as usize]).is_ok()
+}
+
+/// A list of revoked certificates, as PEM.
+fn list(issuer: &rcgen::Issuer<'_, rcgen::KeyPair>, serials: &[u64]) -> String {
+    let (this_update, next_update) = (rcgen::date_time_ymd(2020, 1, 1), rcgen::date_time_ymd(4000, 1, 1));
+    let revoked = |serial: &u64| rcgen::RevokedCertParams {
+        serial_number: (*serial).into(),
+        revocation_time: this_update,
+        reason_code: None,
+        invalidity_date: None,
+    };
+    let params = rcgen::CertificateRevocationListParams {
+        this_update,
+        next_update,
+        crl_number: 1.into(),
+        issuing_distribution_point: None,
+        revoked_certs: serials.iter().map(revoked).collect(),
+        key_identifier_method: rcgen::KeyIdMethod::Sha256,
+    };
+    params.signed_by(issuer).unwrap().pem().unwrap()
 }
 
 fn open(mut server: Server) -> Server {
@@ -249,6 +285,45 @@ fn a_ca_that_was_removed_is_not_trusted_after_a_restart() {
         assert!(cluster.admits(1, port, "new", "new"), "{port}");
     }
     stop(servers);
+}
+
+#[test]
+fn a_certificate_that_is_revoked_loses_its_connections() {
+    let more = "ssl.truststore.location=DIR/both.ca\nmilena.ssl.crl.location=DIR/lists\n\
+                listener.name.controller.milena.ssl.crl.location=\n\
+                listener.name.http.ssl.keystore.location=DIR/old.pem\nlistener.name.http.ssl.client.auth=required";
+    let cluster = Cluster::new(1, "SSL", "SSL", more);
+    let revoking = cluster.read("old.crl") + &cluster.read("new-revoked.crl");
+    cluster.write("lists", &(cluster.read("old.crl") + &cluster.read("new.crl")));
+    cluster.write("others", &revoking);
+    let servers = cluster.run([1]);
+    let connect = |port| ["old", "new"].map(|certified_by| cluster.connect(1, port, certified_by, "old"));
+    let ask = |streams: &mut [Sealed; 2]| streams.each_mut().map(|stream| is_answered(stream, CLIENTS));
+    let (mut clients, mut nodes) = (connect(CLIENTS), connect(CONTROLLER));
+    assert_eq!([ask(&mut clients), ask(&mut nodes)], [[true; 2]; 2]);
+
+    // A store that cannot be used holds back no list.
+    let trusted = cluster.read("both.ca");
+    cluster.write("both.ca", "half a file");
+    cluster.write("lists", &revoking);
+    for port in [CLIENTS, HTTP] {
+        until("the list counts", || !cluster.admits(1, port, "new", "old"));
+        assert!(cluster.admits(1, port, "old", "old"), "{port}");
+    }
+    until("the revoked one is closed", || ask(&mut clients) == [true, false]);
+    assert_eq!(ask(&mut nodes), [true; 2], "this listener has no lists");
+
+    cluster.write("both.ca", &trusted);
+    let config = "listener.name.controller.milena.ssl.crl.location";
+    let refusal = cluster.set(1, 1, config, "DIR/none").unwrap_err();
+    assert!(refusal.contains(&cluster.in_dir("milena.ssl.crl.location=DIR/none")), "{refusal}");
+    cluster.set(1, 1, config, "DIR/others").unwrap();
+    until("the revoked one is closed", || ask(&mut nodes) == [true, false]);
+    stop(servers);
+
+    cluster.write("lists", "");
+    let refusal = Server::start(cluster.config(1)).err().unwrap().to_string();
+    assert!(refusal.contains(&cluster.in_dir("milena.ssl.crl.location=DIR/lists")), "{refusal}");
 }
 
 #[test]

@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use milena_tls::{self as tls, TlsError};
 use security::ssl::{CRL, SslConfig};
 
@@ -246,7 +245,7 @@ fn no_damage_to_a_list_or_a_chain_lets_the_revoked_in() {
     let flipped = |der: &Der, at: usize| [&der[..at], &[der[at] ^ 1], &der[at + 1..]].concat();
     for at in 0..lower.len() {
         if let Ok(ends) = File::new([upper.clone(), flipped(&lower, at)].concat()).ends(&revoked) {
-            assert!(ends.refusals(&revoked).iter().all(Option::is_some), "{}", STANDARD.encode(flipped(&lower, at)));
+            assert!(ends.refusals(&revoked).iter().all(Option::is_some), "byte {at}");
         }
     }
     let ends = File::new([upper, lower].concat()).ends(&revoked).unwrap();
@@ -261,7 +260,11 @@ fn the_file_is_read_again_and_a_bad_one_changes_nothing() {
     let file = File::new(as_pem(&both(&[7])));
     let ends = file.ends(&of(7)).unwrap();
     let renew = || [ends.0.lists(), ends.1.lists()].map(|lists| lists.unwrap().renew().ok());
-    let has_revoked = |chain: Chain| ends.0.has_revoked(&chain.sent.into_iter().map(Into::into).collect::<Vec<_>>());
+    let has_revoked = |chain: Chain| {
+        let sent: Vec<_> = chain.sent.into_iter().map(Into::into).collect();
+        assert_eq!(ends.0.has_revoked(&sent), ends.1.has_revoked(&sent));
+        ends.0.has_revoked(&sent)
+    };
     assert_eq!(renew(), [Some(false); 2]);
     assert!(!has_revoked(of(8)));
 
@@ -284,7 +287,7 @@ fn the_file_is_read_again_and_a_bad_one_changes_nothing() {
 }
 
 #[test]
-fn each_entry_of_a_long_list_is_found() {
+fn entries_are_found_in_a_long_list() {
     // In no order, of all lengths, and all even.
     let serials: Vec<_> =
         (1..20_000_u32).map(|number| number.wrapping_mul(0x9e37_79b9) >> (number % 24) << 1).collect();

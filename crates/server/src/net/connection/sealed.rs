@@ -66,6 +66,12 @@ impl Connection {
         }
     }
 
+    /// Whether the certificate of the client was revoked after its handshake began.
+    pub(super) fn is_revoked(&mut self) -> bool {
+        let Some(tls) = self.tls.as_ref().filter(|tls| !tls.is_handshaking()) else { return false };
+        self.shared.certificates.has_revoked_client(&self.peer.listener, tls.certificates(), &mut self.lists_seen)
+    }
+
     /// Notes who the client is, by its certificate. If it also has to log in, only the login counts.
     fn identify(&mut self) -> Result<(), End> {
         let (None, Some(tls)) = (&self.authenticator, &self.tls) else { return Ok(()) };
