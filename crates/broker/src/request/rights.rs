@@ -19,7 +19,7 @@ use protocol::{
     types::{Monotonic, Uuid},
 };
 
-use super::{LogLimit, Peer};
+use super::{LogLimit, Peer, Principal};
 
 /// The most principals that the advice on `super.users` names.
 const VOTERS_MAX: usize = 8;
@@ -83,11 +83,15 @@ impl Authorizer {
     pub(crate) fn advice(&self) -> Option<String> {
         let voters = self.voters.lock().iter().cloned().collect::<Vec<_>>();
         let line = self.super_users.iter().chain(&voters).map(String::as_str).collect::<Vec<_>>().join(";");
+        let caution = match voters.contains(&Principal::anonymous().to_string()) {
+            true => " (then everybody on a listener without logins may do everything: better let controllers log in)",
+            false => "",
+        };
         (!voters.is_empty()).then(|| {
             format!(
                 "super.users lacks {}, who took part in an election. A controller serves only super users until it has \
                  read the metadata, so controllers that are none cannot start together. If that is how your \
-                 controllers log in, write this line into the file of each: super.users={line}",
+                 controllers log in, write this line into the file of each{caution}: super.users={line}",
                 voters.join(" and ")
             )
         })

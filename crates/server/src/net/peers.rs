@@ -52,6 +52,9 @@ const CONNECT: Duration = Duration::from_secs(10);
 /// be found at once, and a refused connection costs little.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
 
+/// How often the log says that a connection has ended. A controller that starts may close each at its first request.
+const TOLD_EVERY_MS: u64 = 10_000;
+
 /// The most requests in flight on one connection.
 const UNDER_WAY_MAX: usize = 5;
 
@@ -162,13 +165,13 @@ impl From<io::Error> for Unconnected {
 impl Link {
     /// Sends requests until the future is dropped.
     pub async fn run(self) {
-        let mut backoff = BACKOFF.0;
+        let (mut backoff, mut quiet_until) = (BACKOFF.0, Monotonic::default());
         loop {
             let outgoing = self.next().await;
             match self.connect().await {
                 Ok(connected) => {
                     backoff = BACKOFF.0;
-                    self.serve(connected, outgoing).await;
+                    self.serve(connected, outgoing, &mut quiet_until).await;
                 }
                 Err(Unconnected(unanswered, error)) => {
                     tracing::debug!(to = %self.destination, %error, "another node cannot be reached");
@@ -245,7 +248,7 @@ impl Link {
     }
 
     /// Uses a connection until it ends.
-    async fn serve(&self, connected: Connected, first: OutgoingRequest) {
+    async fn serve(&self, connected: Connected, first: OutgoingRequest, quiet_until: &mut Monotonic) {
         let mut under_way = VecDeque::new();
         let end = self.exchange(connected, first, &mut under_way).await;
         let (reason, unanswered) = match end {
@@ -254,7 +257,13 @@ impl Link {
             Err(End::Used) => return,
             Ok(never) => match never {},
         };
-        tracing::info!(to = %self.destination, reason, "a connection to another node has ended");
+        let now = self.clock.now().mono;
+        if now >= *quiet_until {
+            *quiet_until = now.plus_ms(TOLD_EVERY_MS);
+            tracing::info!(to = %self.destination, reason, "a connection to another node has ended");
+        } else {
+            tracing::debug!(to = %self.destination, reason, "a connection to another node has ended");
+        }
         for (correlation_id, ..) in under_way {
             self.node.outbox.answered(correlation_id, Err(unanswered));
         }
