@@ -14,13 +14,17 @@ impl Node {
     /// What this node still needs before it [is up](Self::is_up), with each controller's last answer.
     #[must_use]
     pub fn still_missing(&self) -> String {
+        let authorizer = self.authorizer.as_ref().filter(|_| !self.published.is_loaded());
+        let advice = authorizer.and_then(|authorizer| authorizer.advice());
+        self.why_not_up() + &advice.map_or_else(String::new, |advice| format!(". Also, {advice}"))
+    }
+
+    fn why_not_up(&self) -> String {
         let contacts = self.quorum.contacts();
         // A voter that is recovering does not lead, whatever it remembers.
         let is_stuck = self.quorum.is_alone() && self.quorum.awaited_voters().is_some();
         let Some(leader) = self.quorum.leader().filter(|leader| !is_stuck || *leader != self.broker_id) else {
-            let why = self.why_no_leader(contacts.iter().map(|(destination, contact)| (*destination, *contact)));
-            let advice = self.authorizer.as_ref().and_then(|authorizer| authorizer.advice());
-            return why + &advice.map_or_else(String::new, |advice| format!(". Also, {advice}"));
+            return self.why_no_leader(contacts.iter().map(|(destination, contact)| (*destination, *contact)));
         };
         let destination = Destination::Quorum(leader);
         if let Some(contact) = contacts.get(&destination).filter(|contact| !matches!(contact, Contact::Names(_))) {

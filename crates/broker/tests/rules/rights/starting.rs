@@ -96,15 +96,24 @@ fn no_login_by_scram_is_judged_before_its_users_are_read() {
 #[test]
 fn controllers_that_are_no_super_users_say_which_line_they_need() {
     let mut cluster = Cluster::new(3, &[AUTHORIZER, OPEN, ("super.users", "User:admin")]);
-    cluster.pass(5_000);
-    let told = cluster.running().map(|(_, node)| (node.quorum.leader(), node.still_missing()));
-    for (leader, why) in told {
-        assert!(leader.is_none() && why.contains("super.users=User:admin;User:ANONYMOUS"), "{leader:?}: {why}");
-    }
-    for at in 0..3 {
-        cluster.reconfigure(at, |config| {
-            config.file.insert("super.users".to_owned(), "User:admin;User:ANONYMOUS".to_owned());
-        });
-    }
+    let assert_told = |cluster: &mut Cluster| {
+        cluster.pass(5_000);
+        for (_, node) in cluster.running() {
+            let why = node.still_missing();
+            assert!(!node.is_up() && why.contains("super.users=User:admin;User:ANONYMOUS"), "{why}");
+        }
+    };
+    let restart_with = |cluster: &mut Cluster, users: &str| {
+        for at in 0..3 {
+            cluster.reconfigure(at, |config| _ = config.file.insert("super.users".to_owned(), users.to_owned()));
+        }
+        (0..3).for_each(|at| cluster.kill(at));
+        (0..3).for_each(|at| cluster.start(at));
+    };
+    assert_told(&mut cluster);
+    restart_with(&mut cluster, "User:admin;User:ANONYMOUS");
     cluster.until("all are up", is_agreed);
+    // Now they remember a leader.
+    restart_with(&mut cluster, "User:admin");
+    assert_told(&mut cluster);
 }
