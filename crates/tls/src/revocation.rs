@@ -126,7 +126,10 @@ impl Lists {
             let (ca, certificate, is_last) = (pair[0], pair[1], at + 2 == path.len());
             let is_authority = !is_last || certificate.is_marked_as_authority();
             let (mut is_covered, mut unusable) = (false, None);
-            for list in self.0.iter().filter(|list| list.claims(&ca.name, ca.extensions.key_id())) {
+            // Each list with the name of a trusted CA has the signature of one: see `check_signatures`. If it has
+            // another than this CA's, that CA has two keys.
+            let is_of_key = |list: &&List| at > 0 || list.is_signed_by(ca.key, algorithms);
+            for list in self.0.iter().filter(|list| list.claims(&ca.name, ca.extensions.key_id())).filter(is_of_key) {
                 match fault(list, ca, algorithms) {
                     Some(fault) => unusable = Some(fault),
                     None if list.has(certificate) && is_last => return Err(Refusal::Revoked),

@@ -162,6 +162,21 @@ fn a_ca_with_a_new_key_has_a_list_for_each() {
 }
 
 #[test]
+fn a_ca_with_a_new_key_needs_no_key_identifiers() {
+    let with = |key: &str| Draft { key: key.into(), ..root() };
+    let of = |key: &str, serial| Chain {
+        trusted: ["old", "new"].map(|key| with(key).by(&with(key))).into(),
+        ..chain(&[with(key), app(serial)])
+    };
+    let lists = [list(&with("old"), &[7], &[]), list(&with("new"), &[8], &[])];
+    for (key, good, revoked) in [("old", 8, 7), ("new", 7, 8)] {
+        judged(&lists, &of(key, good), "");
+        judged(&lists, &of(key, revoked), REVOKED);
+    }
+    judged(&lists[..1], &of("new", 8), "has no list");
+}
+
+#[test]
 fn a_delta_list_adds_to_its_complete_list() {
     let number = |number| extension("2.5.29.20", integer(number));
     let released = |serial| entry(serial, &[extension("2.5.29.21", der(0x0a, [8]))]);
