@@ -81,11 +81,13 @@ impl Places {
             own.close(|unfinished| unfinished.take_from(address))?;
         }
         while own.taken >= max.of_listener {
-            own.close(|unfinished| unfinished.take(now))?;
+            own.close(|unfinished| unfinished.take(address, now))?;
         }
         while !is_for_nodes && all.values().map(Counts::for_node).sum::<usize>() >= max.total {
             let of_clients = all.values_mut().filter(|counts| !counts.is_for_nodes);
-            of_clients.max_by_key(|counts| counts.unfinished.len())?.close(|unfinished| unfinished.take(now))?;
+            of_clients
+                .max_by_key(|counts| counts.unfinished.len())?
+                .close(|unfinished| unfinished.take(address, now))?;
         }
         let own = all.get_mut(listener)?;
         own.taken += 1;

@@ -5,7 +5,7 @@
 //! its own are taken. When all are taken, a new connection gets the seat of
 //!
 //! 1. the oldest *silent* connection, which has not logged in and sent a request yet, if it has had some seconds;
-//! 2. or else a connection that has been idle for some seconds;
+//! 2. or else a connection that has been idle for some seconds, unless many are silent already;
 //! 3. or else the silent one that [has to give way](super::unfinished).
 //!
 //! If there is none, the new connection is closed. Kafka's clients connect again when they need to.
@@ -33,6 +33,9 @@ use super::unfinished::{Handle, Unfinished};
 
 /// After this long, a connection counts as idle. Group members and brokers send heartbeats more often.
 const IDLE_MS: u64 = 5000;
+
+/// So many silent connections may have replaced idle ones, or a quarter of all seats. More are no ordinary logins.
+const SILENT_MIN: usize = 32;
 
 /// How many connections to look at for an idle one. The next search goes on where this one has ended.
 const SEARCHED_MAX: usize = 1024;
@@ -108,7 +111,7 @@ impl Seats {
         serve: impl FnOnce(Seat) -> F,
     ) -> bool {
         while tasks.try_join_next().is_some() {}
-        let Some((seats, permit)) = self.find_seat(listener, handle.opened).await else { return false };
+        let Some((seats, permit)) = self.find_seat(listener, handle).await else { return false };
         let holder = Arc::new(Holder { handle: Arc::clone(handle), idle_since: AtomicU64::new(handle.opened.0) });
         seats.taken.lock().silent.insert(handle);
         handle.runs_in(tasks.spawn(serve(Seat { seats, holder, is_silent: true, _permit: permit })));
@@ -116,15 +119,20 @@ impl Seats {
     }
 
     /// A seat that is free, or that another connection has to leave.
-    async fn find_seat(self: &Arc<Self>, listener: &str, now: Monotonic) -> Option<(Arc<Self>, OwnedSemaphorePermit)> {
+    async fn find_seat(
+        self: &Arc<Self>,
+        listener: &str,
+        newcomer: &Handle,
+    ) -> Option<(Arc<Self>, OwnedSemaphorePermit)> {
+        let (address, now) = (newcomer.address, newcomer.opened);
         let all = || std::iter::once(self).chain(&self.lender).cloned();
         let free = all().find_map(|seats| Arc::clone(&seats.free).try_acquire_owned().ok().map(|free| (seats, free)));
         if free.is_some() {
             return free;
         }
         let seats = all()
-            .find(|seats| seats.close_one(listener, now, |taken| taken.take_unused(now)))
-            .or_else(|| all().find(|seats| seats.close_one(listener, now, |taken| taken.silent.take(now))))?;
+            .find(|seats| seats.close_one(listener, now, |taken| taken.take_unused(seats.count, now)))
+            .or_else(|| all().find(|seats| seats.close_one(listener, now, |taken| taken.silent.take(address, now))))?;
         let permit = timeout(CLOSING, Arc::clone(&seats.free).acquire_owned()).await.ok()?.ok()?;
         Some((seats, permit))
     }
@@ -148,8 +156,11 @@ impl Seats {
 
 impl Taken {
     /// A connection that has been silent or idle for some seconds.
-    fn take_unused(&mut self, now: Monotonic) -> Option<Arc<Handle>> {
+    fn take_unused(&mut self, seats: usize, now: Monotonic) -> Option<Arc<Handle>> {
         self.silent.take_overdue(now).or_else(|| {
+            if self.silent.len() >= SILENT_MIN.max(seats / 4) {
+                return None;
+            }
             let number = self.find_idle(now)?;
             self.heard.remove(&number).map(|holder| Arc::clone(&holder.handle))
         })
@@ -277,6 +288,18 @@ mod tests {
         assert_eq!(crowd.open(), Vec::from_iter(30..70));
         assert!(crowd.add(2 * IDLE_MS, |_| ()).await);
         assert_eq!(crowd.open(), Vec::from_iter((30..40).chain(41..71)), "one that stays silent goes first");
+    }
+
+    #[tokio::test]
+    async fn a_crowd_without_logins_leaves_most_idle_connections_open() {
+        let mut crowd = Crowd { seats: Seats::new(200), tasks: JoinSet::new(), open: Vec::new() };
+        for _ in 0..200 {
+            assert!(crowd.add(0, answered).await);
+        }
+        for _ in 0..400 {
+            assert!(crowd.add(IDLE_MS, |_| ()).await);
+        }
+        assert_eq!(crowd.open().iter().filter(|at| **at < 200).count(), 150);
     }
 
     #[tokio::test]

@@ -4,8 +4,8 @@
 //! at each limit ([seats](super::seats), [places](super::places), and [memory](LoginMemory)), one of them is closed:
 //!
 //! 1. the oldest one, if it has had some seconds;
-//! 2. or else the oldest one from the address that has the most. So a client that reconnects as fast as it can only
-//!    replaces its own connections.
+//! 2. or else the oldest one from the address that has the most, including the newcomer. So a client that reconnects as
+//!    fast as it can replaces its own connections, as long as it has any.
 
 use std::{
     cmp::Reverse,
@@ -117,11 +117,12 @@ impl Unfinished {
         self.take_number(oldest)
     }
 
-    /// Removes the one that has to give way. See the [module](self).
-    pub(super) fn take(&mut self, now: Monotonic) -> Option<Arc<Handle>> {
+    /// Removes the one that has to give way to a connection from `newcomer`. See the [module](self).
+    pub(super) fn take(&mut self, newcomer: IpAddr, now: Monotonic) -> Option<Arc<Handle>> {
         self.take_overdue(now).or_else(|| {
-            let (_, oldest) = *self.ranks.iter().next()?;
-            self.take_number(oldest)
+            let (Reverse(most), oldest) = *self.ranks.iter().next()?;
+            let has_most = self.of_address.get(&newcomer).is_some_and(|own| own.len() == most);
+            if has_most { self.take_from(newcomer) } else { self.take_number(oldest) }
         })
     }
 
@@ -177,7 +178,7 @@ impl LoginMemory {
             held.bytes.insert(handle.number, bytes);
             held.sum += bytes;
             while held.sum > self.budget
-                && let Some(other) = held.by.take(now)
+                && let Some(other) = held.by.take(handle.address, now)
             {
                 held.sum -= held.bytes.remove(&other.number).unwrap_or(0);
                 closed.push(other);
@@ -210,6 +211,13 @@ mod tests {
         assert_eq!(crowd.iter().map(|one| is_closed(one)).collect::<Vec<_>>(), [&[true; 95][..], &[false; 5]].concat());
         assert_eq!(memory.note(&from(2), 100, Monotonic(0).plus_ms(LOGIN_MS)), 1);
         assert!(is_closed(&client), "it has had its time");
+    }
+
+    #[test]
+    fn of_two_addresses_with_one_login_each_the_one_that_reconnects_gives_way() {
+        let (mut logins, client, other) = (Unfinished::default(), from(1), from(2));
+        [&client, &other].into_iter().for_each(|one| logins.insert(one));
+        assert_eq!(logins.take(other.address, Monotonic(0)).map(|taken| taken.number), Some(other.number));
     }
 
     #[test]
