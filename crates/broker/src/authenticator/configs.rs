@@ -155,6 +155,12 @@ impl SecurityConfigs {
         if let Some(error) = configs.unresolved().iter().find(|config| is_set(&config.name)) {
             return Err(error.to_string());
         }
+        // Open connections stay, so this would show only at the next start.
+        let before = self.config.obstacles_to_own_logins(self.current().layers());
+        let mut obstacles = self.config.obstacles_to_own_logins(configs.layers()).into_iter();
+        if let Some(obstacle) = obstacles.find(|obstacle| !before.contains(obstacle)) {
+            return Err(obstacle);
+        }
         self.driver.get().map_or(Ok(()), |driver| driver.try_certificates(&configs, changed))
     }
 }

@@ -239,7 +239,11 @@ fn a_check_names_files_that_do_not_fit_the_configs() {
     let advertised = |host| format!("{}{}advertised.listeners=IN://{host}:9092", tls(), trust());
     let controller = "listener.security.protocol.map=IN:SSL,CONTROLLER:SSL\nsuper.users=User:admin\n\
                       authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let voters = "controller.quorum.bootstrap.servers=127.0.0.1:1,127.0.0.2:1";
     for (more, warning) in [
+        (format!("{authorizer}\n{voters}"), "write super.users=User:ANONYMOUS"),
+        (format!("{authorizer}\nsuper.users=User:a;\\\nssl.keystore.password=hunter2"), "is not shown"),
         (advertised("two.example"), "the certificate of listener IN is not for two.example"),
         (advertised("a.kafka.example"), "no errors or warnings"),
         (format!("{}{}{controller}", tls(), trust()), "write super.users=User:admin;User:CN=one.example,O=Milena"),
@@ -247,6 +251,7 @@ fn a_check_names_files_that_do_not_fit_the_configs() {
     ] {
         let said = home.check(&more, &[]);
         assert!(said.contains(warning) && !said.contains("no node starts"), "{more}: {said}");
+        assert!(!said.contains("hunter2"), "{said}");
     }
 }
 

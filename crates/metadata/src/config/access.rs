@@ -50,7 +50,7 @@ const JAAS: &str = "sasl.jaas.config";
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Prefix<'a> {
     pub(super) listener: Option<&'a str>,
-    mechanism: Option<&'a str>,
+    pub(super) mechanism: Option<&'a str>,
 }
 
 impl<'a> Prefix<'a> {

@@ -12,6 +12,7 @@ use security::{Mechanism, jaas::Module};
 
 use super::{
     BrokerLayers, ConfigDef, Overrides, ServerConfig,
+    access::Prefix,
     providers::{has_reference, is_of_security, is_of_tls},
     table::{self, LISTENER_PREFIX},
     value,
@@ -45,6 +46,9 @@ impl fmt::Display for Unresolved {
     }
 }
 
+/// Lets only the file count for the listeners of controllers.
+pub(super) const STATIC_LISTENER: &str = "milena.controller.listener.static";
+
 /// Why other configs cannot have references.
 pub(super) const ONLY_SECURITY: &str =
     "of the configs that are set at run time, only ssl.* and sasl.* can have references";
@@ -56,11 +60,13 @@ impl Resolved {
         let written = [layers.per_broker.clone(), layers.cluster_default.clone()];
         let file = last.map_or(&node.file, |last| &last.values[2]);
         let mut values = [written[0].clone(), written[1].clone(), file.clone()];
+        values[..written.len()].iter_mut().for_each(|values| values.retain(|name, _| !node.ignores_dynamic(name)));
         let mut unresolved = Vec::new();
         for (layer, texts) in written.iter().chain([&node.references.written]).enumerate() {
             let is_file = layer == written.len();
             for (name, text) in texts.iter().filter(|(_, text)| has_reference(text)) {
-                let Some(def) = table::find_broker(name) else { continue };
+                let def = table::find_broker(name).filter(|_| is_file || !node.ignores_dynamic(name));
+                let Some(def) = def else { continue };
                 let mut fail = |reason, is_kept| unresolved.push(Unresolved { name: name.clone(), is_kept, reason });
                 if !is_of_security(def) {
                     if !is_file {
@@ -133,8 +139,24 @@ impl Resolved {
 /// Whether a config has the prefix of this listener, or none.
 #[must_use]
 pub fn is_for(name: &str, listener: &str) -> bool {
-    let own = name.strip_prefix(LISTENER_PREFIX).map(|rest| rest.split('.').next().unwrap_or_default());
-    own.is_none_or(|own| own.eq_ignore_ascii_case(listener))
+    let Some(rest) = name.strip_prefix(LISTENER_PREFIX) else { return true };
+    let own = prefix(name).and_then(|prefix| prefix.listener).or_else(|| rest.split('.').next());
+    own.is_some_and(|own| own.eq_ignore_ascii_case(listener))
+}
+
+fn prefix(name: &str) -> Option<Prefix<'_>> {
+    Prefix::of(name, table::find_broker(name)?.name)
+}
+
+impl ServerConfig {
+    /// Whether the operator has switched a dynamic config off, to bring the node back to its controllers.
+    fn ignores_dynamic(&self, name: &str) -> bool {
+        let own = self.controller_listeners.iter().map(|listener| &listener.name);
+        BrokerLayers::of_file(&self.file).boolean(STATIC_LISTENER)
+            && name.starts_with(LISTENER_PREFIX)
+            && table::find_broker(name).is_some_and(is_of_security)
+            && own.chain([&self.controller_listener_name]).any(|listener| is_for(name, listener))
+    }
 }
 
 /// Whether a listener has the same dynamic configs of TLS and logins in both.
@@ -157,9 +179,9 @@ fn checked(node: &ServerConfig, def: &ConfigDef, name: &str, value: String) -> R
 
 /// Whether `value` is a login module for the mechanism in the name of its config.
 fn is_module(node: &ServerConfig, name: &str, value: &str) -> bool {
-    let mut prefixes = name.strip_prefix(LISTENER_PREFIX).unwrap_or_default().split('.');
-    let listener = prefixes.next().unwrap_or_default();
-    match prefixes.next().and_then(|mechanism| Mechanism::from_name(&mechanism.to_ascii_uppercase())) {
+    let Prefix { listener, mechanism } = prefix(name).unwrap_or_default();
+    let listener = listener.unwrap_or_default();
+    match mechanism.and_then(|mechanism| Mechanism::from_name(&mechanism.to_ascii_uppercase())) {
         Some(mechanism) => {
             let alone = Overrides::from([(name.to_owned(), value.to_owned())]);
             node.logins(BrokerLayers::of_file(&alone)).modules(listener, mechanism).is_ok()

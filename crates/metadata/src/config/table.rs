@@ -115,14 +115,10 @@ pub fn find(resource: ResourceType, name: &str) -> Option<&'static ConfigDef> {
 }
 
 /// The broker config with this name. The name may begin with the prefix of a listener, `listener.name.<listener>.`, and
-/// after it that of a SASL mechanism.
+/// after it that of a SASL mechanism. The name of a listener may have dots.
 pub fn find_broker(name: &str) -> Option<&'static ConfigDef> {
     let Some(rest) = name.strip_prefix(LISTENER_PREFIX) else { return find(ResourceType::Broker, name) };
-    let (_listener, base) = rest.split_once('.')?;
-    find(ResourceType::Broker, base).or_else(|| {
-        let (_mechanism, base) = base.split_once('.')?;
-        find(ResourceType::Broker, base)
-    })
+    rest.match_indices('.').find_map(|(dot, _)| find(ResourceType::Broker, &rest[dot + 1..]))
 }
 
 /// Whether a broker config has an effect under the prefix of a listener.

@@ -85,8 +85,8 @@ impl fmt::Display for CertificateError {
             Reason::Unresolved(error) => error.fmt(f),
             Reason::NoHttps(config) => write!(
                 f,
-                "it has no key store of its own, so everybody gets the metrics in spite of {config}; remove that config, \
-                 or set {LISTENER_PREFIX}{HTTP}.ssl.keystore.location in the file"
+                "it has no key store of its own, so everybody gets the metrics in spite of {config}; remove that \
+                 config, or set {LISTENER_PREFIX}{HTTP}.ssl.keystore.location in the file"
             ),
             Reason::Tls(error) => error.fmt(f),
             Reason::Apart(error) => {

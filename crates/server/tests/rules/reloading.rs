@@ -13,7 +13,7 @@ use broker::{
     format::{self, Format, Voters},
     notify::Notify,
 };
-use metadata::config::{ResourceType, ServerConfig, properties::Properties};
+use metadata::config::{BrokerLayers, ResourceType, ServerConfig, properties::Properties, resolved::Resolved};
 use milena_server::{providers, runtime::Server};
 use protocol::{
     ErrorCode,
@@ -374,6 +374,38 @@ fn a_controller_closes_what_it_admitted_before_it_knew_of_a_change() {
     bob.assert_closed("the metadata had replaced that line");
     assert!(cluster.log_in(3, CONTROLLER, "bob", "b").is_none() && cluster.log_in(3, CONTROLLER, "eve", "e").is_some());
     stop(servers);
+}
+
+#[test]
+fn a_login_line_that_cuts_a_node_off_is_refused_or_can_be_switched_off() {
+    let name = "listener.name.controller.plain.sasl.jaas.config";
+    let good = format!("{PLAIN} username=\"node\" password=\"n\" user_node=\"n\";");
+    let nameless = format!("{PLAIN} user_node=\"n\";");
+    let mut cluster = Cluster::new(3, "PLAINTEXT", "SASL_PLAINTEXT", &format!("{name}={good}\n"));
+    let [first, second, third] = cluster.run([1, 2, 3]);
+    assert!(cluster.set(3, 3, name, &nameless).unwrap_err().contains("nothing says who this node is"));
+    let mechanisms = "listener.name.controller.sasl.enabled.mechanisms";
+    assert!(cluster.set(3, 3, mechanisms, "SCRAM-SHA-512").unwrap_err().contains("must be in"));
+    // Another broker cannot try it.
+    cluster.set(1, 3, name, &nameless).unwrap();
+    let has_it = |server: &Server| server.node().published.layers(&server.node().image()).per_broker.contains_key(name);
+    until("it is on the disk", || has_it(&third));
+    stop([third]);
+    cluster.more.push_str("milena.controller.listener.static=true\n");
+    let [third] = cluster.run([3]);
+    stop([first, second, third]);
+}
+
+#[test]
+fn references_count_for_a_listener_with_a_dot_in_its_name() {
+    let cluster = Cluster::new(1, "PLAINTEXT", "PLAINTEXT", "");
+    let (jaas, auth) = ("listener.name.in.a.plain.sasl.jaas.config", "listener.name.in.a.ssl.client.auth");
+    let own = [(jaas, format!("{PLAIN} user_app=\"${{file:f:app}}\";")), (auth, "${file:f:auth}".to_owned())];
+    let (config, own) = (cluster.config(1), own.map(|(name, value)| (name.to_owned(), value)).into());
+    let layers = BrokerLayers { per_broker: &own, ..BrokerLayers::of_file(&config.file) };
+    let configs = Resolved::new(&config, layers, None, &|_| Err("there is no such file".to_owned()));
+    assert_eq!(config.logins(configs.layers()).password("IN.A", "app"), None);
+    assert!(configs.missing_for_tls("IN.A").is_some() && configs.missing_for_tls("IN").is_none());
 }
 
 #[test]

@@ -30,16 +30,20 @@ pub(super) fn of(config: &ServerConfig) -> Vec<Notice> {
     if let Some(folder) = folder.filter(|folder| !Path::new(folder).is_dir()) {
         doubt("milena.remote.storage", format!("there is no folder {folder}; mount or create it"));
     }
-    doubts.extend(certified_user(config).and_then(|user| config.doubt_about_controller(&user)));
+    doubts.extend(user_without_login(config).and_then(|user| config.doubt_about_controller(&user)));
     doubts
 }
 
-/// As whom controllers know this node by its certificate.
-fn certified_user(config: &ServerConfig) -> Option<String> {
+/// As whom other controllers know this node, unless it logs in by SASL.
+fn user_without_login(config: &ServerConfig) -> Option<String> {
     let listener = &config.controller_listener_name;
-    let ssl = config.ssl(BrokerLayers::of_file(&config.file), listener).ok()?;
-    if config.controller_protocol != SecurityProtocol::Ssl || ssl.client_auth == ClientAuth::None {
-        return None;
+    let ssl = match config.controller_protocol {
+        SecurityProtocol::Plaintext => None,
+        SecurityProtocol::Ssl => Some(config.ssl(BrokerLayers::of_file(&config.file), listener).ok()?),
+        SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => return None,
+    };
+    match ssl.filter(|ssl| ssl.client_auth != ClientAuth::None) {
+        Some(ssl) => config.ssl_principals.get(listener)?.apply(&tls::server(&ssl).ok()?.certificate.subject),
+        None => config.has_several_voters().then(|| "ANONYMOUS".to_owned()),
     }
-    config.ssl_principals.get(listener)?.apply(&tls::server(&ssl).ok()?.certificate.subject)
 }

@@ -1,7 +1,9 @@
 //! Warnings about well-formed values that name nothing that can exist, or that contradict another line of the file.
 
+use security::secret;
+
 use super::{About, HTTP, Notice, ServerConfig, listeners::parse_protocol_map};
-use crate::config::{access::Prefix, layers::BrokerLayers, table};
+use crate::config::{access::Prefix, layers::BrokerLayers, resolved::STATIC_LISTENER, table};
 
 const SUPER_USERS: &str = "super.users";
 
@@ -13,6 +15,11 @@ impl ServerConfig {
     /// The warnings that need nothing but the file.
     pub(super) fn doubts(&self) -> Vec<Notice> {
         let mut doubts: Vec<Notice> = self.misspelt_super_users().into_iter().collect();
+        if BrokerLayers::of_file(&self.file).boolean(STATIC_LISTENER) {
+            let text = "stores and passwords that were replaced at run time count again; correct the dynamic configs \
+                        of the controller's listener, and start without this line";
+            doubts.push(notice(STATIC_LISTENER, text.to_owned()));
+        }
         // Nodes often share a file, so a listener of another node is no mistake.
         let map = BrokerLayers::of_file(&self.file).string("listener.security.protocol.map").unwrap_or_default();
         let map = parse_protocol_map(&map).unwrap_or_default();
@@ -43,7 +50,7 @@ impl ServerConfig {
         let meant = meant(&written);
         (meant != written).then(|| {
             let text = "each entry begins with User: and semicolons separate them, or it matches nobody";
-            notice(SUPER_USERS, format!("{text}; write {SUPER_USERS}={}", meant.join(";")))
+            advice(text, &meant)
         })
     }
 
@@ -55,9 +62,27 @@ impl ServerConfig {
         if users.contains(&own) {
             return None;
         }
-        let text = format!("controllers would refuse each other, because this one is {own} and no super user");
+        let mut text = format!("controllers would refuse each other, because this one is {own} and no super user");
+        if user == "ANONYMOUS" {
+            text.push_str("; give their listener a login, unless all clients without one may do everything");
+        }
         users.push(own);
-        Some(notice(SUPER_USERS, format!("{text}; write {SUPER_USERS}={}", users.join(";"))))
+        Some(advice(&text, &users))
+    }
+
+    /// Whether the file names other voters.
+    #[must_use]
+    pub fn has_several_voters(&self) -> bool {
+        self.quorum_voters.len().max(self.quorum_bootstrap_servers.len()) > 1
+    }
+}
+
+/// A warning with the line to write. After a stray backslash, the value has the next line of the file in it.
+fn advice(text: &str, users: &[String]) -> Notice {
+    let value = users.join(";");
+    match secret::may_be_in(&value) {
+        true => notice(SUPER_USERS, secret::IN_A_VALUE.to_owned()),
+        false => notice(SUPER_USERS, format!("{text}; write {SUPER_USERS}={value}")),
     }
 }
 

@@ -155,6 +155,22 @@ impl ServerConfig {
                 }
             }
         }
+        errors.extend(self.check_own_logins(logins, &mut notices));
+        errors.dedup();
+        match errors.is_empty() {
+            true => Ok((self, notices)),
+            false => Err(errors.into_iter().map(ServerConfigError::Rule).collect()),
+        }
+    }
+
+    /// Why this node and others could not log in to each other with `layers`, which may have dynamic configs.
+    #[must_use]
+    pub fn obstacles_to_own_logins(&self, layers: BrokerLayers<'_>) -> Vec<String> {
+        self.check_own_logins(self.logins(layers), &mut Vec::new())
+    }
+
+    fn check_own_logins(&self, logins: Logins<'_>, notices: &mut Vec<Notice>) -> Vec<String> {
+        let mut errors = Vec::new();
         let others = [
             (self.roles.broker, &self.inter_broker_listener_name, self.inter_broker_protocol(), true),
             (true, &self.controller_listener_name, self.controller_protocol, false),
@@ -189,8 +205,8 @@ impl ServerConfig {
                     }
                     notices.extend(self.doubt_about_controller(user).filter(|_| !for_brokers));
                     // The users of SCRAM are in the log that the voters must agree on first.
-                    let voters = self.quorum_voters.len().max(self.quorum_bootstrap_servers.len());
-                    if !for_brokers && self.roles.controller && voters > 1 && own.mechanism != Mechanism::Plain {
+                    let is_one_of_several = self.roles.controller && self.has_several_voters();
+                    if !for_brokers && is_one_of_several && own.mechanism != Mechanism::Plain {
                         errors.push(format!(
                             "sasl.mechanism.controller.protocol: several controllers cannot use {} among themselves, \
                              because its users are in the log that they must agree on first; use PLAIN",
@@ -200,11 +216,7 @@ impl ServerConfig {
                 }
             }
         }
-        errors.dedup();
-        match errors.is_empty() {
-            true => Ok((self, notices)),
-            false => Err(errors.into_iter().map(ServerConfigError::Rule).collect()),
-        }
+        errors
     }
 
     /// Where logins are read from. `layers` has the configs that were set while the node runs.

@@ -4,6 +4,9 @@
 use super::prelude::*;
 
 configs! { pub(super) static BROKER, Milena:
+    "milena.controller.listener.static", Boolean, "false", Any, ReadOnly, Works,
+        "Whether this node ignores the dynamic configs of TLS and logins that have the prefix of a controller's \
+         listener. It is for one start, if such a config keeps the node from reaching the controllers.";
     "milena.disk.reserve.bytes", Long, "67108864", AtLeast(0), ClusterWide, Works,
         "Disk space that producers cannot use. This much stays free, and a file of the same size is deleted when \
          metadata and committed offsets need the space. At most 1/32 of the disk. With 0, producers may fill the \
