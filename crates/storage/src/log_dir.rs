@@ -677,7 +677,10 @@ impl LogDir {
         }
         let open = || Log::open(&self.shared, self.open_input(partition, None, topic_id, config, exists, now));
         match open() {
-            Err(error) if error.is_full() && self.shared.release_reserve() => open(),
+            Err(error) if error.is_full() => {
+                self.shared.release_reserve();
+                open()
+            }
             opened => opened,
         }
     }

@@ -190,7 +190,10 @@ impl Shared {
     pub(crate) fn make_room(&self, bytes: u64) -> bool {
         // If the disk cannot even tell, the write will show what is wrong.
         let is_short = || self.disk.space(&self.root).is_ok_and(|(free, _)| free < bytes);
-        !is_short() || self.release_reserve() && !is_short()
+        !is_short() || {
+            self.release_reserve();
+            !is_short()
+        }
     }
 
     /// About how much space it takes to write a checkpoint and its copy, and a few small files.
@@ -217,14 +220,17 @@ impl Shared {
     /// `act` once more.
     pub(crate) fn with_reserve<T>(&self, act: impl Fn() -> Result<T, DiskError>) -> Result<T, DiskError> {
         match act() {
-            Err(error) if error.is_full() && self.release_reserve() => act(),
+            Err(error) if error.is_full() => {
+                self.release_reserve();
+                act()
+            }
             done => done,
         }
     }
 
-    /// Releases the reserve. Returns whether there was one.
-    pub(crate) fn release_reserve(&self) -> bool {
-        self.space.release(&*self.disk, &self.root)
+    /// Releases the reserve.
+    pub(crate) fn release_reserve(&self) {
+        self.space.release(&*self.disk, &self.root);
     }
 
     /// Reports damage in the segment at `base` in the partition's directory `dir`.

@@ -188,17 +188,18 @@ impl Space {
         reserve.is_some()
     }
 
-    /// Releases the reserve, but not for producers. Returns whether there was one.
-    pub(crate) fn release(&self, disk: &dyn Disk, root: &Path) -> bool {
+    /// Releases the reserve, but not for producers. Try again afterwards even if it was gone: another thread may just
+    /// have released it.
+    pub(crate) fn release(&self, disk: &dyn Disk, root: &Path) {
         // Another program has used the space that producers could use at the last check.
         self.left.store(0, Ordering::Release);
-        self.give_up(disk, root)
+        self.give_up(disk, root);
     }
 
-    fn give_up(&self, disk: &dyn Disk, root: &Path) -> bool {
+    fn give_up(&self, disk: &dyn Disk, root: &Path) {
         let mut reserve = self.reserve.lock();
         *reserve = None;
-        disk.unlink(&root.join(RESERVE_FILE)).is_ok()
+        _ = disk.unlink(&root.join(RESERVE_FILE));
     }
 }
 
@@ -231,7 +232,7 @@ mod tests {
         assert_eq!((status.level, status.free), (SpaceLevel::ReadOnly, 500));
         assert!(!space.take(1));
         assert!(file.write_at(62_500, &mut [std::io::IoSlice::new(&[1; 600])]).unwrap_err().is_full());
-        assert!(space.release(&disk, root));
+        space.release(&disk, root);
         file.write_at(62_500, &mut [std::io::IoSlice::new(&[1; 600])]).unwrap();
         file.truncate(1000).unwrap();
         let status = space.look(&disk, root, 1000).unwrap();
@@ -246,7 +247,8 @@ mod tests {
         let space = Space::new();
         space.look(&disk, root, 1000).unwrap();
         disk.set_capacity(1000);
-        assert!(space.release(&disk, root), "for metadata, before anybody has looked again");
+        // For metadata, before anybody has looked again.
+        space.release(&disk, root);
         assert!(!space.take(1));
         disk.set_capacity(64_000);
         space.look(&disk, root, 1000).unwrap();

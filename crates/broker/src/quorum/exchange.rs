@@ -187,7 +187,10 @@ impl Quorum {
     /// Runs `act`, which must not fail because the disk is full. Releases the reserve if necessary.
     pub(super) fn with_reserve<T>(&self, act: impl Fn() -> Result<T, DiskError>) -> Result<T, DiskError> {
         match act() {
-            Err(error) if error.is_full() && self.replica.lock().log.release_reserve() => act(),
+            Err(error) if error.is_full() => {
+                self.replica.lock().log.release_reserve();
+                act()
+            }
             done => done,
         }
     }
@@ -289,7 +292,7 @@ impl Quorum {
         let bytes = bytes.map_err(|error| AppendFailed::broken(&error))?;
         // Check it before it gets its final name: with a damaged snapshot, this node could never start again.
         let snapshot = Snapshot::read(&bytes).map_err(|error| AppendFailed::broken(&error))?;
-        let named = self.disk.rename(&part, &path).and_then(|()| self.disk.sync_dir(&self.dir));
+        let named = self.with_reserve(|| self.disk.rename(&part, &path)).and_then(|()| self.disk.sync_dir(&self.dir));
         named.map_err(|error| AppendFailed::broken(&error))?;
         let replica = &mut *self.replica.lock();
         replica.log.truncate_fully(id.end_offset, now.wall).map_err(|error| AppendFailed::broken(&error))?;

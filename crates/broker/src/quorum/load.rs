@@ -177,17 +177,18 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
     if control.voters().is_empty() && config.quorum_bootstrap_servers.is_empty() {
         return Err(LoadError::NoVoters { dir: dir.path().to_owned() });
     }
-    let local = raft_config.local;
+    let (local, was_recovering) = (raft_config.local, marks::was_recovering(&*disk, &path)?);
     if let [voter] = &control.voters().iter().collect::<Vec<_>>()[..]
         && voter.key.id == node_id
         && !control.voters().is_voter(local)
+        // A log that is only partly read may name the earlier disk of the first voter.
+        && !(was_recovering && control.voters_offset().is_some())
     {
         // This node would wait for itself forever.
         let directories = [local, voter.key].map(|key| key.directory_id_or_zero());
         return Err(LoadError::OtherDirectory { dir: dir.path().to_owned(), directories });
     }
     storage::log_dir::make_dirs(&*disk, &path)?;
-    let was_recovering = marks::was_recovering(&*disk, &path)?;
     raft_config.is_recovering = raft_config.must_recover(&control, election.as_ref(), was_recovering);
     // Also if the file is there: the last start may have ended before it was synced.
     if raft_config.is_recovering || was_recovering {

@@ -45,6 +45,12 @@ impl Replica {
 }
 
 impl Quorum {
+    /// Says so if the disk has too little space for a start.
+    pub(crate) fn why_no_room(&self) -> Option<String> {
+        let is_full = self.disk.space(&self.dir).is_ok_and(|(free, _)| free < SPARE_BYTES);
+        is_full.then(|| format!("the disk of {} is full, and its reserve is gone; free 1 MiB", self.dir.display()))
+    }
+
     /// Drops the data of a response if there is no room for it.
     pub(super) fn with_room(&self, mut response: Response, now: Now) -> Response {
         let (has_room, high_watermark) = match &response.answer {
@@ -54,7 +60,10 @@ impl Quorum {
             }
             Answer::Part { bytes, .. } => {
                 let is_free = || self.disk.space(&self.dir).is_ok_and(|(free, _)| free >= bytes.len() as u64);
-                (is_free() || self.replica.lock().log.release_reserve() && is_free(), None)
+                if !is_free() {
+                    self.replica.lock().log.release_reserve();
+                }
+                (is_free(), None)
             }
             _ => return response,
         };

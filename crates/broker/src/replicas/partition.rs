@@ -367,6 +367,10 @@ impl Partition {
                 Ok(None) => Ok(inner.log.durable()),
                 Err(error) => Err(error),
             };
+            let synced = match synced {
+                Err(storage::AppendError::DiskFull) => inner.log.sync_only_records(),
+                synced => synced,
+            };
             match synced {
                 Ok(durable) => {
                     if let Some(leader) = inner.role.leader() {

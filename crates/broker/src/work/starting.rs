@@ -33,8 +33,7 @@ impl Node {
     /// A log directory is unusable. The message says what to do about it.
     pub fn open(config: ServerConfig, disk: Arc<dyn Disk>, seed: u64, now: Now) -> Result<Self, OpenError> {
         let node = Self::assemble(config, disk, seed, now)?;
-        // A log that is only partly read may name this node as the only voter.
-        if node.quorum.is_alone() && node.quorum.awaited_voters().is_none() {
+        if node.quorum.starts_alone() {
             node.start_alone(now)?;
         }
         Ok(node)
@@ -55,7 +54,7 @@ impl Node {
             }
             if !goes_on {
                 let refusal = self.broker.membership.refusal().map(|code| format!("the controller says {code}"));
-                let reason = refusal.or_else(|| self.trouble());
+                let reason = self.quorum.why_no_room().or(refusal).or_else(|| self.trouble());
                 return Err(OpenError::Register(reason.unwrap_or_else(|| "the controller does not answer".to_owned())));
             }
         }

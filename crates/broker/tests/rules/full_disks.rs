@@ -198,3 +198,35 @@ fn the_end_of_a_transaction_gets_the_reserve() {
         assert_eq!(written.markers[0].topics[0].partitions[0].error_code, ErrorCode::NONE, "records: {has_records}");
     }
 }
+
+#[test]
+fn committed_records_stay_readable_if_a_killed_node_starts_with_no_byte_free() {
+    let mut opened = 0;
+    for changes in 0..40 {
+        let node = TestNode::with(&[SETTINGS, &[("milena.durability", "power-loss")]].concat());
+        ten_segments(&node, &[]);
+        let (disk, settings, now) = node.die();
+        let node = TestNode::open(disk, settings, now).expect("it starts");
+        node.disk.fill_after(changes, u64::MAX);
+        let topic = node.node.replicas.topics.by_name("t").expect("a topic");
+        if let Some(partition) = topic.partition(0).filter(|partition| partition.open()) {
+            assert_eq!(partition.high_watermark().0, 10, "full after {changes} changes");
+            opened += 1;
+        }
+    }
+    assert!(opened > 0);
+}
+
+#[test]
+fn a_node_that_cannot_start_for_lack_of_space_says_so() {
+    let mut node = TestNode::with(SETTINGS);
+    for _ in 0..10 {
+        fill(&node, 0);
+        let (disk, settings, now) = node.die();
+        match TestNode::open(disk, settings, now) {
+            Ok(next) => node = next,
+            Err(error) => return assert!(error.to_string().contains("is full, and its reserve is gone"), "{error}"),
+        }
+    }
+    panic!("it starts without space");
+}

@@ -1,8 +1,9 @@
 //! How controllers become voters of the metadata quorum, and how they leave it (KIP-853).
 
-use std::sync::Arc;
+use std::{path::Path, sync::Arc};
 
 use broker::node::Node;
+use metadata::config::value::Address;
 use protocol::{
     ErrorCode,
     messages::{
@@ -11,13 +12,14 @@ use protocol::{
         remove_raft_voter::RemoveRaftVoterRequest,
     },
 };
+use storage::{
+    disk::{read_file, write_file},
+    log_dir::make_dirs,
+};
 
 use crate::cluster::{Cluster, is_agreed, port};
 
-#[test]
-fn a_quorum_of_one_grows_to_three_and_goes_on_without_its_first_voter() {
-    let mut cluster = Cluster::of_one();
-    cluster.until("a cluster of one", is_agreed);
+fn grow_to_three(cluster: &mut Cluster) {
     for id in [2, 3] {
         cluster.join(id);
         cluster.until("one more node", is_agreed);
@@ -36,6 +38,33 @@ fn a_quorum_of_one_grows_to_three_and_goes_on_without_its_first_voter() {
         assert_eq!((told.error_code, told.error_message), (ErrorCode::NONE, None));
         assert_eq!(cluster.ask(0, 1, &request).error_code, ErrorCode::DUPLICATE_VOTER);
     }
+}
+
+#[test]
+fn the_first_voter_starts_with_a_new_disk_that_has_only_the_beginning_of_the_log() {
+    let mut cluster = Cluster::of_one();
+    cluster.until("a cluster of one", is_agreed);
+    let other = Address { host: "127.0.0.1".to_owned(), port: port(2) + 1 };
+    cluster.reconfigure(0, |config| config.quorum_bootstrap_servers.push(other));
+    cluster.until("it is back", is_agreed);
+    let dir = Path::new(&cluster.node(0).config.metadata_log_dir).join("__cluster_metadata-0");
+    let log = dir.join("00000000000000000000.log");
+    let beginning = read_file(&cluster.members[0].disk, &log, 1 << 20).expect("a log");
+    grow_to_three(&mut cluster);
+    cluster.kill(0);
+    cluster.replace_disk(0);
+    let disk = &cluster.members[0].disk;
+    make_dirs(disk, &dir).expect("a disk");
+    write_file(disk, &log, &beginning).and_then(|_| write_file(disk, &dir.join("milena.recovering"), &[])).unwrap();
+    cluster.start(0);
+    cluster.until("it has joined the others", |cluster| cluster.node(0).is_up());
+}
+
+#[test]
+fn a_quorum_of_one_grows_to_three_and_goes_on_without_its_first_voter() {
+    let mut cluster = Cluster::of_one();
+    cluster.until("a cluster of one", is_agreed);
+    grow_to_three(&mut cluster);
     let voter_directory_id = cluster.node(0).replicas.dirs.metadata().id;
     let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: 1, voter_directory_id };
     assert_eq!(cluster.ask(0, 0, &request).error_code, ErrorCode::NONE);

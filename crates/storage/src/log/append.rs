@@ -125,9 +125,8 @@ impl Group<'_> {
 
 impl Log {
     /// Releases the reserve of the log's directory, for a write outside the log that must not fail on a full disk.
-    /// Returns whether there was one.
-    pub fn release_reserve(&self) -> bool {
-        self.shared.release_reserve()
+    pub fn release_reserve(&self) {
+        self.shared.release_reserve();
     }
 
     /// Makes sure that `bytes` more can be appended even if the disk is full by then: some decisions cannot be undone.
@@ -394,7 +393,10 @@ impl Log {
     /// The same for what must not stop: on a full disk, it releases the reserve and tries once more.
     pub(super) fn roll_with_reserve(&mut self, base: Offset, now: Timestamp) -> Result<(), AppendError> {
         match self.try_roll(base, now) {
-            Err(AppendError::DiskFull) if self.shared.release_reserve() => self.try_roll(base, now),
+            Err(AppendError::DiskFull) => {
+                self.shared.release_reserve();
+                self.try_roll(base, now)
+            }
             rolled => rolled,
         }
     }

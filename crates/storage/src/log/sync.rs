@@ -48,7 +48,7 @@ pub(super) struct SyncState {
     pub(super) dir_name: Arc<str>,
     /// Everything below is on disk in the log's own files.
     pub(super) durable: Offset,
-    /// Everything below is durable too, in the journal or in the log's own files.
+    /// Everything below is durable too, in the journal or in the log's own files, whose indexes may lack it.
     pub(super) journaled: Offset,
     /// The base offset of the active segment and the position in it up to which its records are durable, if known.
     pub(super) reached: Option<(Offset, u64)>,
@@ -458,6 +458,22 @@ impl Log {
         self.sync.epochs_changed |= job.epochs.is_some();
         self.sync.names_changed |= job.names_changed;
         self.sync.dir_made |= job.dir_made;
+    }
+
+    /// Syncs only the records and the names of their files, under the log's lock, and returns [`Log::durable`]. This
+    /// needs no space, so it works when a job was refused. The next job still writes the files beside the records.
+    ///
+    /// # Errors
+    /// [`AppendError::Offline`], or [`AppendError::Shortage`].
+    pub fn sync_only_records(&mut self) -> Result<Offset, AppendError> {
+        self.check_open().map_err(AppendError::Offline)?;
+        let (shared, dir) = (&self.shared, &self.dir);
+        let first = self.segments.partition_point(|segment| segment.base <= self.sync.durable).saturating_sub(1);
+        let synced = self.segments[first..].iter().try_for_each(|segment| segment.file(shared, dir)?.sync());
+        let synced = synced.and_then(|()| shared.disk.sync_dir(dir)).and_then(|()| shared.disk.sync_dir(&shared.root));
+        synced.map_err(|error| shared.refusal(&lasting_sync(error)))?;
+        self.sync.journaled = self.end;
+        Ok(self.durable())
     }
 
     /// Cancels the current job, because the files are going to change. If it is running, waits for it.
