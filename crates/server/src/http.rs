@@ -105,7 +105,10 @@ fn health(request: &Request, shared: &Shared) -> Response {
     let node = &shared.node;
     let more = || node.why_not_counted().map_or_else(String::new, |why| format!(": {why}"));
     let joining = || (!node.is_up()).then(|| format!("this node is joining the cluster{}", more()));
-    let behind = || node.why_not_counted().or_else(|| health::out_of_sync(&node.image(), node.broker_id));
+    let behind = || {
+        let known = node.why_not_counted().or_else(|| health::out_of_sync(&node.image(), node.broker_id));
+        known.or_else(|| node.why_out_of_touch(shared.clock.now().mono))
+    };
     let out_of_sync = || request.has("in-sync").then(behind).flatten();
     match node.trouble().or_else(|| shared.certificates.closed_listeners()).or_else(joining).or_else(out_of_sync) {
         Some(reason) => Response::text(Status::ServiceUnavailable, format!("{reason}\n")),

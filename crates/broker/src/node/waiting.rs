@@ -1,7 +1,10 @@
 //! Explains to the operator why a node has not joined its cluster yet.
 
 use metadata::config::value::Address;
-use protocol::{ErrorCode, types::BrokerId};
+use protocol::{
+    ErrorCode,
+    types::{BrokerId, Monotonic},
+};
 
 use super::Node;
 use crate::{outbox::Destination, quorum::contacts::Contact};
@@ -49,6 +52,14 @@ impl Node {
             [] => "this controller began with an empty disk, and does not have all metadata yet".to_owned(),
             ids => format!("this controller began with an empty disk, and waits to hear from {}", nodes(ids)),
         })
+    }
+
+    /// Says so if this broker has no session at a controller. Its metadata may then be outdated.
+    #[must_use]
+    pub fn why_out_of_touch(&self, now: Monotonic) -> Option<String> {
+        let is_in_touch =
+            !self.config.roles.broker || self.quorum.is_alone() || self.broker.membership.is_in_touch(now);
+        (!is_in_touch).then(|| "this broker is not in touch with a controller, and cannot know if it is in sync".into())
     }
 
     fn why_no_leader(&self, contacts: impl Iterator<Item = (Destination, Contact)>) -> String {
