@@ -167,7 +167,10 @@ impl Options {
     /// The trust store that counts where the configs name none.
     pub(crate) fn trust_store(&self) -> Option<TrustStore> {
         let password = self.get("javax.net.ssl.trustStorePassword").filter(|password| !password.is_empty());
-        Some(TrustStore::File { path: self.get(TRUST_STORE)?.into(), password: password.map(Secret::from) })
+        // Errors show the path. Another store must not count instead, so the path stays one that does not exist.
+        let path = self.get(TRUST_STORE)?;
+        let path = if security::secret::may_be_in(&path) { format!("-D{TRUST_STORE}=…") } else { path };
+        Some(TrustStore::File { path: path.into(), password: password.map(Secret::from) })
     }
 
     /// The options that may keep somebody out, and that Milena does not follow: a sentence for each, without its value.
@@ -191,6 +194,9 @@ fn objection(property: &SystemProperty, uses: Uses) -> Option<String> {
         "java.security.properties" if only_caches_addresses(value) => return None,
         "java.security.manager" if is_one_of(&["allow", "disallow"]) => return None,
         "java.security.properties" | "java.security.manager" => "",
+        TRUST_STORE if security::secret::may_be_in(value) => {
+            return Some("its value seems to have another option in it; put a space between them".to_owned());
+        }
         _ if !uses.tls || !begins(&OF_TLS) || begins(&HARMLESS) => return None,
         TRUST_STORE | "javax.net.ssl.trustStorePassword" => return None,
         "javax.net.ssl.trustStoreType" if is_one_of(&["JKS", "PKCS12"]) => return None,

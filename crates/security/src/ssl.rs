@@ -225,6 +225,7 @@ fn key_store<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Result<Option<KeyStor
 }
 
 fn trust_store<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Result<Option<TrustStore>, SslConfigError> {
+    let is_emptied = get(TRUSTED).is_some_and(str::is_empty);
     let get = |name: &str| get(name).filter(|value| !value.is_empty());
     let is_pem = is_pem(TRUST_STORE_TYPE, get(TRUST_STORE_TYPE))?;
     let (path, password) = (get(TRUST_STORE), get(TRUST_STORE_PASSWORD));
@@ -240,6 +241,10 @@ fn trust_store<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Result<Option<Trust
             Some(path) => Ok(Some(TrustStore::File { path: path.into(), password: password.map(Secret::from) })),
             None if password.is_some() => {
                 Err(SslConfigError::Needs { config: TRUST_STORE_PASSWORD, other: TRUST_STORE })
+            }
+            // Otherwise the CAs of the system would count.
+            None if is_emptied && is_pem => {
+                Err(SslConfigError::Value { config: TRUSTED, value: String::new(), hint: "it has no certificate" })
             }
             None => Ok(None),
         },

@@ -23,7 +23,7 @@ use std::{
 use metadata::config::{
     Overrides,
     properties::Properties,
-    providers::{FileReferences, PROVIDERS, Reference, is_of_security, replace},
+    providers::{EMPTY, FileReferences, PROVIDERS, Reference, is_emptied, is_of_security, replace},
     table,
 };
 use protocol::sorted::SortedMap;
@@ -41,6 +41,10 @@ pub enum ResolveError {
     Pattern { provider: String, reason: String },
     /// There is no such provider. The text may be a password that only looks like a reference, so it is left out.
     NoProvider,
+    /// A reference has no value, and has run on into other text, which is left out.
+    Unclosed,
+    /// The references name nothing, and an empty value would let more clients in.
+    Empty,
     /// A provider has no value for a reference.
     Value { reference: String, problem: Problem },
     /// The config in which that happened.
@@ -76,6 +80,8 @@ impl fmt::Display for ResolveError {
             Self::NoProvider => {
                 write!(f, "it has a reference ${{PROVIDER:…}}, but {PROVIDERS} in the node's file lacks that provider")
             }
+            Self::Empty => f.write_str(EMPTY),
+            Self::Unclosed => f.write_str("a reference in it has no value, and seems to be one that lacks its }"),
             Self::Value { reference, problem } => write!(f, "{reference}: {problem}"),
             Self::In { config, error } => write!(f, "{config}: {error}"),
         }
@@ -141,6 +147,11 @@ fn resolve_file(properties: &mut Properties, is_secret: fn(&str) -> bool) -> Res
             true => providers.resolve(&property.value),
             false => replace(&property.value, |reference| providers.value(reference)),
         };
+        let is_empty = |value: &str| table::find_broker(&property.key).is_some_and(|def| is_emptied(def, value));
+        let resolved = resolved.and_then(|value| match value != property.value && is_empty(&value) {
+            true => Err(ResolveError::Empty),
+            false => Ok(value),
+        });
         match resolved {
             Ok(value) if value == property.value => {}
             Ok(value) => {
@@ -209,7 +220,12 @@ impl Providers {
     /// `None` if there is no such provider.
     fn value(&self, reference: Reference<'_>) -> Result<Option<String>, ResolveError> {
         let value = self.0.get(reference.provider).map(|provider| provider.value(reference)).transpose();
-        value.map_err(|problem| ResolveError::Value { reference: reference.to_string(), problem })
+        // It then runs on to the end of the next reference, across other passwords.
+        let is_open = [reference.path, reference.key].iter().any(|part| part.contains(['"', '\'', '{', '\n']));
+        value.map_err(|problem| match is_open {
+            true => ResolveError::Unclosed,
+            false => ResolveError::Value { reference: reference.to_string(), problem },
+        })
     }
 }
 

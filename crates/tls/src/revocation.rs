@@ -249,6 +249,10 @@ impl ListFile {
     }
 
     fn read(&self) -> Result<Arc<Lists>, ListProblem> {
+        // To open a pipe would wait forever.
+        if std::fs::metadata(&self.path).is_ok_and(|file| !file.is_file()) {
+            return Err(ListProblem::Unreadable("it is not a regular file".to_owned()));
+        }
         let mut bytes = Vec::new();
         let size = File::open(&self.path).and_then(|file| match file.metadata()?.len() {
             size if size > FILE_BYTES_MAX => Ok(size),

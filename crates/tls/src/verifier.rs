@@ -77,7 +77,14 @@ impl Verifier {
     /// Whether the chain of an open connection is revoked. It may have expired by now, and that must not hide it.
     pub(crate) fn has_revoked(&self, chain: &[CertificateDer<'_>], purpose: Purpose) -> bool {
         let Some((own, others)) = chain.split_first().filter(|_| self.lists.is_some()) else { return false };
-        matches!(self.judge(own, others, None, purpose), Err(Refusal::Revoked | Refusal::RevokedAuthority(_)))
+        match self.judge(own, others, None, purpose) {
+            Ok(()) => false,
+            Err(Refusal::Revoked | Refusal::RevokedAuthority(_)) => true,
+            // Its CA may have left the trust store, too.
+            Err(_) => self.lists.as_ref().map(|file| file.lists()).is_some_and(|lists| {
+                chain.iter().filter_map(|der| Certificate::read(der)).any(|one| lists.name_trusted(&one))
+            }),
+        }
     }
 
     fn check_tls12(&self, message: &[u8], der: &CertificateDer<'_>, signed: &DigitallySignedStruct) -> Checked {

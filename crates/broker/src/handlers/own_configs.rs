@@ -113,6 +113,9 @@ fn try_own(node: &Node, changes: impl Iterator<Item = Change>) -> Result<(), Str
         if table::find_broker(&name).is_some_and(is_of_security) {
             of_security.push(name.clone());
         }
+        if value.is_some() {
+            node.config.check_dynamic_name(&name)?;
+        }
         has_cordons |= name == CORDONED;
         let old = own.remove(&name).filter(|old| is_appended && !old.is_empty());
         if let Some(value) = value {

@@ -211,6 +211,9 @@ fn an_option_of_java_that_keeps_somebody_out_stops_the_start_by_name() {
         let said = home.check(&file, &[(variable, option)]);
         assert!(said.contains(variable) && said.contains(named) && said.contains("no node starts"), "{option}: {said}");
     }
+    let glued = [("KAFKA_OPTS", "-Djavax.net.ssl.trustStore=a.p12-Djavax.net.ssl.trustStorePassword=hunter2")];
+    let said = home.check(&tls(), &glued);
+    assert!(said.contains("put a space between them") && !said.contains("hunter2"), "{said}");
     let revocation = [("KAFKA_OPTS", "-Dcom.sun.net.ssl.checkRevocation=true")];
     let said = home.check(&format!("{file}milena.ssl.crl.location=missing.crl"), &revocation);
     assert!(said.contains("missing.crl") && !said.contains("checkRevocation"), "{said}");
@@ -243,7 +246,6 @@ fn a_check_names_files_that_do_not_fit_the_configs() {
     let voters = "controller.quorum.bootstrap.servers=127.0.0.1:1,127.0.0.2:1";
     for (more, warning) in [
         (format!("{authorizer}\n{voters}"), "write super.users=User:ANONYMOUS"),
-        (format!("{authorizer}\nsuper.users=User:a;\\\nssl.keystore.password=hunter2"), "is not shown"),
         (advertised("two.example"), "the certificate of listener IN is not for two.example"),
         (advertised("a.kafka.example"), "no errors or warnings"),
         (format!("{}{}{controller}", tls(), trust()), "write super.users=User:admin;User:CN=one.example,O=Milena"),
@@ -251,7 +253,21 @@ fn a_check_names_files_that_do_not_fit_the_configs() {
     ] {
         let said = home.check(&more, &[]);
         assert!(said.contains(warning) && !said.contains("no node starts"), "{more}: {said}");
-        assert!(!said.contains("hunter2"), "{said}");
+    }
+}
+
+#[test]
+fn a_slip_in_super_users_or_a_reference_prints_no_password() {
+    let home = Home::new();
+    let provider = "config.providers=f\n\
+                    config.providers.f.class=org.apache.kafka.common.config.provider.FileConfigProvider";
+    let line = format!("{PLAIN} password=\"${{f:none:a\" user_admin=\"hunter2\" user_app=\"${{f:none:b}}\";");
+    for (more, words) in [
+        ("super.users=User:a;\\\nssl.keystore.password=hunter2".to_owned(), "is not shown"),
+        (format!("{provider}\nlistener.name.plaintext.plain.sasl.jaas.config={line}"), "lacks its }"),
+    ] {
+        let said = home.check(&more, &[]);
+        assert!(said.contains(words) && !said.contains("hunter2"), "{more}: {said}");
     }
 }
 

@@ -50,6 +50,17 @@ pub fn is_of_security(def: &ConfigDef) -> bool {
     is_of_tls(def) || def.name.starts_with("sasl.")
 }
 
+/// Whether references have left a config empty that would then let more clients in. A job that writes the file of a
+/// secret may have failed.
+#[must_use]
+pub fn is_emptied(def: &ConfigDef, resolved: &str) -> bool {
+    const GUARDS: [&str; 3] = ["milena.ssl.crl.location", "ssl.truststore.certificates", "ssl.truststore.location"];
+    GUARDS.contains(&def.name) && resolved.trim().is_empty()
+}
+
+/// What to say if [`is_emptied`] holds.
+pub const EMPTY: &str = "what its references name is empty";
+
 /// Whether a config is one of TLS.
 #[must_use]
 pub fn is_of_tls(def: &ConfigDef) -> bool {

@@ -13,7 +13,7 @@ use security::{Mechanism, jaas::Module};
 use super::{
     BrokerLayers, ConfigDef, Overrides, ServerConfig,
     access::Prefix,
-    providers::{has_reference, is_of_security, is_of_tls},
+    providers::{EMPTY, has_reference, is_emptied, is_of_security, is_of_tls},
     table::{self, LISTENER_PREFIX},
     value,
 };
@@ -172,9 +172,19 @@ fn dynamic_security<'a>(layers: BrokerLayers<'a>, listener: &str) -> impl Iterat
 
 /// The value, if it is valid. The reason why it is not would repeat parts of it, so it is left out.
 fn checked(node: &ServerConfig, def: &ConfigDef, name: &str, value: String) -> Result<String, String> {
+    if is_emptied(def, &value) {
+        return Err(EMPTY.to_owned());
+    }
+    // Messages repeat the name of a mechanism that Milena lacks.
+    let is_mechanism = |name: &str| Mechanism::from_name(name.trim()).is_some();
+    let has_mechanisms = !def.name.contains("mechanism") || value.split(',').all(is_mechanism);
     let is_valid =
         value::parse(def, &value).is_ok() && (def.name != "sasl.jaas.config" || is_module(node, name, &value));
-    if is_valid { Ok(value) } else { Err("it is not valid with the values that its references name".to_owned()) }
+    if is_valid && has_mechanisms {
+        Ok(value)
+    } else {
+        Err("it is not valid with the values that its references name".to_owned())
+    }
 }
 
 /// Whether `value` is a login module for the mechanism in the name of its config.

@@ -381,6 +381,10 @@ fn check_property(property: &Property, notices: &mut Vec<Notice>) -> Result<(), 
         }
         None => {}
     }
+    // Messages repeat this value, and it has no row in the table.
+    if key == "super.users" && secret::may_be_in(value) {
+        return refuse(secret::IN_A_VALUE);
+    }
     let Some(def) = table::find_broker(key) else {
         if !OF_TIERS.contains(&key.as_str()) {
             notice(stranger(key, *line)?);

@@ -34,6 +34,9 @@ use crate::{
 /// How often to look whether a store has changed, or what a reference names.
 const LOOKED_AT_EVERY: Duration = Duration::from_secs(5);
 
+/// After so long, the log says that a look has not ended.
+const STUCK_AFTER: Duration = Duration::from_secs(30);
+
 /// Reads files for the node.
 struct Files {
     config: Arc<ServerConfig>,
@@ -105,8 +108,16 @@ impl Renewal {
             }
             let this = Arc::clone(&self);
             // Files may be on a slow disk.
-            if tokio::task::spawn_blocking(move || this.look()).await.is_err() {
-                return;
+            let mut looking = tokio::task::spawn_blocking(move || this.look());
+            loop {
+                match tokio::time::timeout(STUCK_AFTER, &mut looking).await {
+                    Ok(Ok(())) => break,
+                    Ok(Err(_)) => return,
+                    Err(_) => tracing::error!(
+                        "a file with certificates or secrets does not answer, so no change of them or their configs \
+                         holds yet; look for a mount that hangs"
+                    ),
+                }
             }
         }
     }

@@ -384,6 +384,8 @@ fn a_login_line_that_cuts_a_node_off_is_refused_or_can_be_switched_off() {
     let mut cluster = Cluster::new(3, "PLAINTEXT", "SASL_PLAINTEXT", &format!("{name}={good}\n"));
     let [first, second, third] = cluster.run([1, 2, 3]);
     assert!(cluster.set(3, 3, name, &nameless).unwrap_err().contains("nothing says who this node is"));
+    let mistyped = good.replace("password=\"n\"", "password=\"m\"");
+    assert!(cluster.set(3, 3, name, &mistyped).unwrap_err().contains("is not that of its user"));
     let mechanisms = "listener.name.controller.sasl.enabled.mechanisms";
     assert!(cluster.set(3, 3, mechanisms, "SCRAM-SHA-512").unwrap_err().contains("must be in"));
     // Another broker cannot try it.
@@ -394,6 +396,38 @@ fn a_login_line_that_cuts_a_node_off_is_refused_or_can_be_switched_off() {
     cluster.more.push_str("milena.controller.listener.static=true\n");
     let [third] = cluster.run([3]);
     stop([first, second, third]);
+}
+
+#[test]
+fn a_reference_that_names_nothing_usable_has_no_value_and_is_not_repeated() {
+    let config = Cluster::new(1, "SSL", "PLAINTEXT", "").config(1);
+    for (name, value) in [
+        ("listener.name.clients.ssl.truststore.certificates", ""),
+        ("listener.name.clients.ssl.truststore.location", "\n"),
+        ("listener.name.clients.milena.ssl.crl.location", ""),
+        ("sasl.mechanism.inter.broker.protocol", "hunter2"),
+        ("listener.name.clients.sasl.enabled.mechanisms", "PLAIN,hunter2"),
+    ] {
+        let own = [(name.to_owned(), "${file:f:key}".to_owned())].into();
+        let layers = BrokerLayers { per_broker: &own, ..BrokerLayers::of_file(&config.file) };
+        let configs = Resolved::new(&config, layers, None, &|_| Ok(value.to_owned()));
+        assert!(matches!(configs.unresolved(), [one] if !one.to_string().contains("hunter2")), "{name}");
+    }
+}
+
+#[test]
+fn a_misspelt_config_of_tls_is_refused_at_run_time() {
+    let cluster = Cluster::new(1, "SSL", "PLAINTEXT", "");
+    let servers = cluster.run([1]);
+    for (name, words) in [
+        ("listener.name.cleints.milena.ssl.crl.location", "has no CLEINTS"),
+        ("listener.name.clients.milena.ssl.crl.locaton", "neither Apache Kafka nor Milena"),
+    ] {
+        assert!(cluster.set(1, 1, name, "DIR/old.crl").unwrap_err().contains(words), "{name}");
+    }
+    let folder = cluster.set(1, 1, "listener.name.clients.milena.ssl.crl.location", "DIR/secrets");
+    assert!(folder.unwrap_err().contains("not a regular file"));
+    stop(servers);
 }
 
 #[test]

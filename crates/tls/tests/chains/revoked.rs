@@ -288,6 +288,8 @@ fn the_file_is_read_again_and_a_bad_one_changes_nothing() {
     expect(&ends, &of(7), "");
     expect(&ends, &of(8), REVOKED);
     assert!(has_revoked(of(8)) && has_revoked(chain(&[root(), middle(), Draft { valid: [PAST, PAST], ..app(8) }])));
+    let of_removed_root = chain(&[ca("CN=Removed CA", &[]), middle(), app(8)]);
+    assert!(has_revoked(of_removed_root));
 
     file.replace("");
     assert_eq!([renew(), renew()], [[None; 2]; 2]);

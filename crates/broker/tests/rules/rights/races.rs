@@ -225,7 +225,8 @@ fn run(track: &Track, race: &Race) -> Vec<String> {
     for ((form, missing), present) in race.forms().into_iter().zip(&missing).zip(&present) {
         // These versions have no error, and leave everything out.
         let is_empty = race.api.key == ApiKey::DESCRIBE_LOG_DIRS && form.0 < 3 && present == "0" && missing == "0";
-        if !is_empty && !(has_error(present, &REFUSED) && has_error(missing, &[REFUSED, UNKNOWN].concat())) {
+        let is_refused = has_error(present, &REFUSED) && has_error(missing, &[REFUSED, UNKNOWN].concat());
+        if !is_empty && !is_refused {
             wrong.push(format!("{name} {form:?} is not refused: {present}; without the topic: {missing}"));
         }
     }

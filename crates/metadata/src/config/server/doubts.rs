@@ -1,9 +1,9 @@
 //! Warnings about well-formed values that name nothing that can exist, or that contradict another line of the file.
 
-use security::secret;
-
 use super::{About, HTTP, Notice, ServerConfig, listeners::parse_protocol_map};
-use crate::config::{access::Prefix, layers::BrokerLayers, resolved::STATIC_LISTENER, table};
+use crate::config::{
+    access::Prefix, layers::BrokerLayers, providers::is_of_security, resolved::STATIC_LISTENER, table,
+};
 
 const SUPER_USERS: &str = "super.users";
 
@@ -20,21 +20,38 @@ impl ServerConfig {
                         of the controller's listener, and start without this line";
             doubts.push(notice(STATIC_LISTENER, text.to_owned()));
         }
-        // Nodes often share a file, so a listener of another node is no mistake.
+        let unknown = |key: &String| Some(notice(key, format!("ignored; {}", self.lacks_listener(key)?)));
+        doubts.extend(self.file.keys().filter_map(unknown));
+        doubts
+    }
+
+    /// Says so if a config has the prefix of a listener that no node can have. Nodes often share a file, so a listener
+    /// of another node is no mistake.
+    fn lacks_listener(&self, key: &str) -> Option<String> {
+        let listener = Prefix::of(key, table::find_broker(key)?.name)?.listener?;
         let map = BrokerLayers::of_file(&self.file).string("listener.security.protocol.map").unwrap_or_default();
         let map = parse_protocol_map(&map).unwrap_or_default();
         let own = self.controller_listeners.iter().map(|listener| listener.name.as_str());
-        let known: Vec<&str> = map.keys().map(String::as_str).chain(own).collect();
-        for key in self.file.keys() {
-            let listener = table::find_broker(key).and_then(|def| Prefix::of(key, def.name)?.listener);
-            let Some(listener) = listener else { continue };
-            let mut all = known.iter().copied().chain([HTTP, self.controller_listener_name.as_str()]);
-            if !all.any(|name| name.eq_ignore_ascii_case(listener)) {
-                let text = format!("ignored; listener.security.protocol.map has no {}", listener.to_uppercase());
-                doubts.push(notice(key, text));
+        let mut all = map.keys().map(String::as_str).chain(own).chain([HTTP, self.controller_listener_name.as_str()]);
+        let is_known = all.any(|name| name.eq_ignore_ascii_case(listener));
+        (!is_known).then(|| format!("listener.security.protocol.map has no {}", listener.to_uppercase()))
+    }
+
+    /// Checks the name of a config that is set for this node at run time. Apache Kafka takes any name, but success
+    /// would say that a door is shut.
+    ///
+    /// # Errors
+    /// It seems to be one of TLS or logins, and has no effect because its listener or its name is misspelt.
+    pub fn check_dynamic_name(&self, key: &str) -> Result<(), String> {
+        let is_like_security = |word: &str| ["ssl", "sasl"].contains(&word);
+        let reason = match table::find_broker(key) {
+            Some(def) => self.lacks_listener(key).filter(|_| is_of_security(def)),
+            None if key.starts_with(table::LISTENER_PREFIX) && key.split('.').skip(3).any(is_like_security) => {
+                Some("neither Apache Kafka nor Milena has this config".to_owned())
             }
-        }
-        doubts
+            None => None,
+        };
+        reason.map_or(Ok(()), |reason| Err(format!("{key}: {reason}")))
     }
 
     /// The entries of `super.users`; `None` without an authorizer.
@@ -77,13 +94,9 @@ impl ServerConfig {
     }
 }
 
-/// A warning with the line to write. After a stray backslash, the value has the next line of the file in it.
+/// A warning with the line to write.
 fn advice(text: &str, users: &[String]) -> Notice {
-    let value = users.join(";");
-    match secret::may_be_in(&value) {
-        true => notice(SUPER_USERS, secret::IN_A_VALUE.to_owned()),
-        false => notice(SUPER_USERS, format!("{text}; write {SUPER_USERS}={value}")),
-    }
+    notice(SUPER_USERS, format!("{text}; write {SUPER_USERS}={}", users.join(";")))
 }
 
 /// The principals that entries of `super.users` stand for. The subject of a certificate has commas, too.

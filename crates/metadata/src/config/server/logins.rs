@@ -166,7 +166,15 @@ impl ServerConfig {
     /// Why this node and others could not log in to each other with `layers`, which may have dynamic configs.
     #[must_use]
     pub fn obstacles_to_own_logins(&self, layers: BrokerLayers<'_>) -> Vec<String> {
-        self.check_own_logins(self.logins(layers), &mut Vec::new())
+        let mut notices = Vec::new();
+        let mut obstacles = self.check_own_logins(self.logins(layers), &mut notices);
+        // A file may be right all the same, if each node has a user of its own. Then it says the same as before.
+        obstacles.extend(
+            notices.iter().filter(|notice| notice.name.ends_with("sasl.jaas.config")).map(|notice| {
+                format!("{}: this node's password is not that of its user in the same line", notice.name)
+            }),
+        );
+        obstacles
     }
 
     fn check_own_logins(&self, logins: Logins<'_>, notices: &mut Vec<Notice>) -> Vec<String> {
