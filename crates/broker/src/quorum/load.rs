@@ -179,6 +179,7 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
     }
     let (local, was_recovering) = (raft_config.local, marks::was_recovering(&*disk, &path)?);
     if let [voter] = &control.voters().iter().collect::<Vec<_>>()[..]
+        && config.roles.controller
         && voter.key.id == node_id
         && !control.voters().is_voter(local)
         // A log that is only partly read may name the earlier disk of the first voter.

@@ -46,6 +46,7 @@ use crate::{
     disk::{DiskFile, Open, pass_missing, read_exact, read_file, write_file},
     epochs::{self, LeaderEpochs},
     index::relative,
+    log_dir::is_metadata,
     names::{FileName, Kind, future_dir_name, parse_file_name},
     producer_state::{ProducerStates, Refused, Verifications},
     scan::{
@@ -341,8 +342,9 @@ impl Log {
         for (at, &base) in bases.iter().enumerate().skip(scan_from) {
             let path = Kind::Log.path(&self.dir, base);
             let size = disk.size(&path)?;
-            // Compaction leaves gaps between segments too, but only once they are on disk.
-            let hole = base > self.end && at > scan_from && self.end >= recovery_point && input.lineage.is_some();
+            // Compaction leaves gaps between segments too, but ours only once they are on disk.
+            let is_gap_a_loss = input.lineage.is_some() || is_metadata(&self.partition);
+            let hole = base > self.end && at > scan_from && self.end >= recovery_point && is_gap_a_loss;
             let misplaced = base < self.end || hole;
             let scanned = if misplaced {
                 let flaw = Some(Flaw::Offsets { base, expected: self.end });

@@ -417,3 +417,23 @@ proptest! {
         }
     }
 }
+
+/// It is opened before the node knows who has used the directory last.
+#[test]
+fn the_metadata_log_ends_where_a_power_cut_has_left_a_gap_before_a_new_segment() {
+    let disk = FaultDisk::new(1);
+    let (node, bytes) = (Node::new(&disk), batch(1));
+    let open = || {
+        let dir = LogDir::open(node.disk.clone(), &node.root, BrokerId(1), Some("c"), LogDirLimits::default()).unwrap();
+        let config = LogConfig { segment_bytes: 3 * bytes.len() as u32, ..small() };
+        let log = dir.open_log(&TopicPartition::new("__cluster_metadata", 0), TOPIC_ID, config, NOW).unwrap().0;
+        (dir, log)
+    };
+    let (dir, mut log) = open();
+    (0..4).for_each(|_| _ = append(&mut log, &bytes).unwrap());
+    drop((dir, log));
+    disk.kill();
+    let first = node.root.join("__cluster_metadata-0/00000000000000000000.log");
+    disk.open(&first, Open::Existing).unwrap().truncate(2 * bytes.len() as u64).unwrap();
+    assert_eq!(open().1.end(), Offset(2));
+}
