@@ -179,7 +179,9 @@ impl Options {
             format!("{variable} names a file with options, which Milena does not read; put them into the variable")
         });
         let properties = self.properties.iter().filter_map(|property| {
-            Some(format!("-D{} in {}: {}", property.name, property.variable, objection(property, uses)?))
+            // Without its `=`, a password is a part of the name.
+            let name = property.name.split_inclusive("assword").next().unwrap_or_default();
+            Some(format!("-D{name} in {}: {}", property.variable, objection(property, uses)?))
         });
         files.chain(properties).collect()
     }

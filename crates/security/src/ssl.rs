@@ -225,7 +225,7 @@ fn key_store<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Result<Option<KeyStor
 }
 
 fn trust_store<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Result<Option<TrustStore>, SslConfigError> {
-    let is_emptied = get(TRUSTED).is_some_and(str::is_empty);
+    let emptied = [TRUSTED, TRUST_STORE].into_iter().find(|name| get(name).is_some_and(str::is_empty));
     let get = |name: &str| get(name).filter(|value| !value.is_empty());
     let is_pem = is_pem(TRUST_STORE_TYPE, get(TRUST_STORE_TYPE))?;
     let (path, password) = (get(TRUST_STORE), get(TRUST_STORE_PASSWORD));
@@ -243,10 +243,9 @@ fn trust_store<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Result<Option<Trust
                 Err(SslConfigError::Needs { config: TRUST_STORE_PASSWORD, other: TRUST_STORE })
             }
             // Otherwise the CAs of the system would count.
-            None if is_emptied && is_pem => {
-                Err(SslConfigError::Value { config: TRUSTED, value: String::new(), hint: "it has no certificate" })
-            }
-            None => Ok(None),
+            None => emptied.map_or(Ok(None), |config| {
+                Err(SslConfigError::Value { config, value: String::new(), hint: "name a store, or remove the line" })
+            }),
         },
     }
 }
@@ -257,6 +256,14 @@ mod tests {
 
     fn read(configs: &[(&str, &'static str)]) -> Result<SslConfig, SslConfigError> {
         SslConfig::read(|name| configs.iter().find(|(config, _)| *config == name).map(|(_, value)| *value))
+    }
+
+    #[test]
+    fn an_empty_trust_store_is_not_that_of_the_system() {
+        for (config, kind) in [(TRUSTED, "PEM"), (TRUSTED, "JKS"), (TRUST_STORE, "PEM"), (TRUST_STORE, "JKS")] {
+            assert!(read(&[(config, ""), (TRUST_STORE_TYPE, kind)]).is_err(), "{config} with {kind}");
+        }
+        assert!(read(&[(TRUSTED, ""), (TRUST_STORE, "ca.jks")]).is_ok());
     }
 
     #[test]

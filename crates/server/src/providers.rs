@@ -23,7 +23,7 @@ use std::{
 use metadata::config::{
     Overrides,
     properties::Properties,
-    providers::{EMPTY, FileReferences, PROVIDERS, Reference, is_emptied, is_of_security, replace},
+    providers::{EMPTY, FileReferences, PROVIDERS, Reference, is_emptied, is_of_security, replace, unclosed_provider},
     table,
 };
 use protocol::sorted::SortedMap;
@@ -214,6 +214,9 @@ impl Providers {
     /// # Errors
     /// One of them has no provider, or no value.
     pub fn resolve(&self, text: &str) -> Result<String, ResolveError> {
+        if unclosed_provider(text).is_some_and(|name| self.0.contains_key(name)) {
+            return Err(ResolveError::Unclosed);
+        }
         replace(text, |reference| self.value(reference)?.ok_or(ResolveError::NoProvider).map(Some))
     }
 

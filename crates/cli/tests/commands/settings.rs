@@ -214,6 +214,8 @@ fn an_option_of_java_that_keeps_somebody_out_stops_the_start_by_name() {
     let glued = [("KAFKA_OPTS", "-Djavax.net.ssl.trustStore=a.p12-Djavax.net.ssl.trustStorePassword=hunter2")];
     let said = home.check(&tls(), &glued);
     assert!(said.contains("put a space between them") && !said.contains("hunter2"), "{said}");
+    let said = home.check(&file, &[("KAFKA_OPTS", "-Djavax.net.ssl.trustStorePassword:hunter2")]);
+    assert!(said.contains("trustStorePassword") && !said.contains("hunter2"), "{said}");
     let revocation = [("KAFKA_OPTS", "-Dcom.sun.net.ssl.checkRevocation=true")];
     let said = home.check(&format!("{file}milena.ssl.crl.location=missing.crl"), &revocation);
     assert!(said.contains("missing.crl") && !said.contains("checkRevocation"), "{said}");
@@ -265,6 +267,7 @@ fn a_slip_in_super_users_or_a_reference_prints_no_password() {
     for (more, words) in [
         ("super.users=User:a;\\\nssl.keystore.password=hunter2".to_owned(), "is not shown"),
         (format!("{provider}\nlistener.name.plaintext.plain.sasl.jaas.config={line}"), "lacks its }"),
+        (format!("{provider}\nssl.key.password=${{f:none:hunter2"), "lacks its }"),
     ] {
         let said = home.check(&more, &[]);
         assert!(said.contains(words) && !said.contains("hunter2"), "{more}: {said}");

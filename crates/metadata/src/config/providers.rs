@@ -92,6 +92,13 @@ pub fn replace<E>(text: &str, mut value: impl FnMut(Reference<'_>) -> Result<Opt
     Ok(result + rest)
 }
 
+/// The provider of a reference that is never closed. Its text must not become a password either.
+#[must_use]
+pub fn unclosed_provider(text: &str) -> Option<&str> {
+    let (_, after) = text.rsplit_once("${").filter(|(_, after)| !after.contains('}'))?;
+    Some(after.split_once(':')?.0)
+}
+
 /// The reference with which a text behind `${` begins, and the rest of the text.
 fn reference_at(text: &str) -> Option<(Reference<'_>, &str)> {
     let end = text.find(|c: char| c.is_whitespace() || "\"'${}:".contains(c)).filter(|end| *end > 0)?;

@@ -13,7 +13,7 @@ use security::{Mechanism, jaas::Module};
 use super::{
     BrokerLayers, ConfigDef, Overrides, ServerConfig,
     access::Prefix,
-    providers::{EMPTY, has_reference, is_emptied, is_of_security, is_of_tls},
+    providers::{EMPTY, PROVIDERS, has_reference, is_emptied, is_of_security, is_of_tls, unclosed_provider},
     table::{self, LISTENER_PREFIX},
     value,
 };
@@ -61,10 +61,12 @@ impl Resolved {
         let file = last.map_or(&node.file, |last| &last.values[2]);
         let mut values = [written[0].clone(), written[1].clone(), file.clone()];
         values[..written.len()].iter_mut().for_each(|values| values.retain(|name, _| !node.ignores_dynamic(name)));
+        let is_provider = |name: &str| node.references.providers.contains_key(&format!("{PROVIDERS}.{name}.class"));
+        let is_unclosed = |text: &str| unclosed_provider(text).is_some_and(is_provider);
         let mut unresolved = Vec::new();
         for (layer, texts) in written.iter().chain([&node.references.written]).enumerate() {
             let is_file = layer == written.len();
-            for (name, text) in texts.iter().filter(|(_, text)| has_reference(text)) {
+            for (name, text) in texts.iter().filter(|(_, text)| has_reference(text) || is_unclosed(text)) {
                 let def = table::find_broker(name).filter(|_| is_file || !node.ignores_dynamic(name));
                 let Some(def) = def else { continue };
                 let mut fail = |reason, is_kept| unresolved.push(Unresolved { name: name.clone(), is_kept, reason });
@@ -180,7 +182,7 @@ fn checked(node: &ServerConfig, def: &ConfigDef, name: &str, value: String) -> R
     let has_mechanisms = !def.name.contains("mechanism") || value.split(',').all(is_mechanism);
     let is_valid =
         value::parse(def, &value).is_ok() && (def.name != "sasl.jaas.config" || is_module(node, name, &value));
-    if is_valid && has_mechanisms {
+    if is_valid && has_mechanisms && !def.is_misplaced_secret(&value) {
         Ok(value)
     } else {
         Err("it is not valid with the values that its references name".to_owned())

@@ -405,6 +405,7 @@ fn a_reference_that_names_nothing_usable_has_no_value_and_is_not_repeated() {
         ("listener.name.clients.ssl.truststore.certificates", ""),
         ("listener.name.clients.ssl.truststore.location", "\n"),
         ("listener.name.clients.milena.ssl.crl.location", ""),
+        ("listener.name.clients.ssl.keystore.location", "a.jkspassword=hunter2"),
         ("sasl.mechanism.inter.broker.protocol", "hunter2"),
         ("listener.name.clients.sasl.enabled.mechanisms", "PLAIN,hunter2"),
     ] {
@@ -422,6 +423,8 @@ fn a_misspelt_config_of_tls_is_refused_at_run_time() {
     for (name, words) in [
         ("listener.name.cleints.milena.ssl.crl.location", "has no CLEINTS"),
         ("listener.name.clients.milena.ssl.crl.locaton", "neither Apache Kafka nor Milena"),
+        ("listeners.name.clients.ssl.truststore.location", "neither Apache Kafka nor Milena"),
+        ("listener.name.ssl.truststore.location", "neither Apache Kafka nor Milena"),
     ] {
         assert!(cluster.set(1, 1, name, "DIR/old.crl").unwrap_err().contains(words), "{name}");
     }
@@ -502,6 +505,7 @@ fn the_text_of_a_reference_is_never_a_password() {
     let line = format!("{PLAIN} user_app=\"{reference}\";");
     let servers = cluster.run([1]);
     cluster.write("secrets/users", "app=first");
+    assert!(cluster.set(1, 1, name, &line.replace('}', "")).unwrap_err().contains("lacks its }"));
     cluster.set(1, 1, name, &line).unwrap();
     assert!(!gets_in("app", reference) && gets_in("app", "first"));
     let image = servers[0].node().image();

@@ -46,7 +46,7 @@ impl ServerConfig {
         let is_like_security = |word: &str| ["ssl", "sasl"].contains(&word);
         let reason = match table::find_broker(key) {
             Some(def) => self.lacks_listener(key).filter(|_| is_of_security(def)),
-            None if key.starts_with(table::LISTENER_PREFIX) && key.split('.').skip(3).any(is_like_security) => {
+            None if key.starts_with("listener") && key.split('.').any(is_like_security) => {
                 Some("neither Apache Kafka nor Milena has this config".to_owned())
             }
             None => None,
