@@ -356,9 +356,10 @@ fn logs_that_could_not_be_opened_on_a_full_disk_are_opened_without_a_restart_onc
 fn a_coordinator_reads_its_log_later_if_the_disk_was_too_full_to_open_it() {
     let (disk, settings, now) = left_behind();
     let mut late = 0;
-    for changes in 0..80 {
+    // Much is tried a second time, with the reserve.
+    for (changes, times) in (0..80).flat_map(|changes| [(changes, 2), (changes, 4)]) {
         let disk = disk.fork();
-        disk.fill_after(changes, 2);
+        disk.fill_after(changes, times);
         // There may not even be room for the start.
         let Ok(node) = TestNode::open(disk, settings.clone(), now) else { continue };
         if commit(&node, 2) == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS {

@@ -434,7 +434,8 @@ fn a_log_that_began_on_a_full_disk_names_its_topic() {
         // Internal topics do not check first whether there is space.
         let mut log = node.open(LogConfig { headroom: true, ..small() });
         let before = disk.changes();
-        disk.fill_after(full_at, 1);
+        // The second time is the try with the reserve.
+        disk.fill_after(full_at, 2);
         let is_refused = append(&mut log, &batch(1)).is_err();
         let changes = disk.changes() - before;
         disk.fill_after(0, 0);

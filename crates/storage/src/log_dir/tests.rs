@@ -403,7 +403,8 @@ fn a_log_for_which_the_disk_is_too_full_has_all_its_records_when_there_is_space(
         // It is written again.
         disk.unlink(&Path::new(ROOT).join("t-0").join(PARTITION_METADATA)).unwrap();
         let before = disk.changes();
-        disk.fill_after(full_at, 1);
+        // The second time is the try with the reserve.
+        disk.fill_after(full_at, 2);
         let opened = open_log(&dir, 0);
         let changes = disk.changes() - before;
         let log = opened.unwrap_or_else(|error| {
