@@ -397,6 +397,13 @@ impl Quorum {
         &self.here
     }
 
+    /// The voters and their directories at the end of this node's log, committed or not.
+    #[must_use]
+    pub fn voters(&self) -> Vec<(BrokerId, Uuid)> {
+        let replica = self.replica.lock();
+        replica.raft.voters().iter().map(|voter| (voter.key.id, voter.key.directory_id_or_zero())).collect()
+    }
+
     /// The level of `kraft.version`.
     #[must_use]
     pub fn kraft_version(&self) -> i16 {

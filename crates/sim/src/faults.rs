@@ -140,7 +140,7 @@ impl World {
         self.note(format_args!("host {host} dies: {death:?}"));
         self.deaths[death as usize] += 1;
         if self.options.lost_disks {
-            self.remember_voters();
+            self.remember_voters(host);
         }
         self.distrust(host, death);
         self.count_copies(host);

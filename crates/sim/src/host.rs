@@ -12,7 +12,7 @@ use broker::{
 };
 use fastrand::Rng;
 use metadata::config::ServerConfig;
-use protocol::types::{BrokerId, Monotonic, Now, Offset, Timestamp};
+use protocol::types::{BrokerId, Monotonic, Now, Offset, Timestamp, Uuid};
 use storage::disk::{Disk, FaultDisk, MountedDisk};
 
 use crate::{
@@ -117,6 +117,8 @@ pub(crate) struct Host {
     /// Partitions that had no room to be opened for that, by the indexes of the history; and whether the power had been
     /// cut.
     pub(crate) to_compare: Vec<(usize, usize, bool)>,
+    /// The voters that its log named when its node died last.
+    pub(crate) voters: Vec<(BrokerId, Uuid)>,
     /// What its disk had at some time.
     pub(crate) backup: Option<Backup>,
     /// How its clocks and its disk differ from good ones.
@@ -184,6 +186,7 @@ impl Host {
             is_paused: false,
             is_compared: false,
             to_compare: Vec::new(),
+            voters: Vec::new(),
             backup: None,
             quirks: Quirks::NONE,
             log_began_at: Offset::ZERO,

@@ -139,8 +139,12 @@ impl World {
         }
     }
 
-    /// Remembers who the voters are, as long as somebody knows.
-    pub(super) fn remember_voters(&mut self) {
+    /// Remembers who the voters are, as long as somebody knows. The node of `dying` is about to end.
+    pub(super) fn remember_voters(&mut self, dying: usize) {
+        let dying = &mut self.hosts[dying];
+        if let Some(node) = &dying.node {
+            dying.voters = node.quorum.voters();
+        }
         let is_asked = self.connections.values().any(|connection| connection.from == End::World);
         if let Some(leader) = self.hosts.iter().find(|host| host.decides()).and_then(|host| host.node.as_ref())
             && !is_asked
@@ -177,6 +181,16 @@ impl World {
         // An old copy may have a voter's directory, and still be as good as empty.
         let are_lost = left.iter().filter(|other| self.joins && logs[**other].is_recovering()).count();
         if left.len() - are_lost < majority || whole == 0 {
+            return None;
+        }
+        // The longest log may name other voters than the last leader that was asked, and only its node can be elected.
+        let longest = left.iter().max_by_key(|other| reaches[**other]).map(|other| &self.hosts[*other])?;
+        let named = longest.node.as_ref().map_or_else(|| longest.voters.clone(), |node| node.quorum.voters());
+        let is_left = |other: &usize| {
+            let voter = (self.hosts[*other].id(), logs[*other].directory().unwrap_or(Uuid::ZERO));
+            *other != host && named.contains(&voter) && !logs[*other].is_recovering()
+        };
+        if self.joins && (0..self.hosts.len()).filter(is_left).count() <= named.len() / 2 {
             return None;
         }
         // With its disk, a voter forgets for whom it has voted. Nobody may win by its second vote in that epoch, as
