@@ -5,10 +5,11 @@
 
 use std::{borrow::Cow, fmt::Write as _};
 
-/// Whether a character acts on the text around it.
+/// Whether a character acts on the text around it, or cannot be seen.
 fn is_control(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+        || matches!(c, '\u{200b}' | '\u{2060}' | '\u{feff}')
 }
 
 /// Shows control characters as `\n`, `\x1b` or `\u202e`.

@@ -18,9 +18,9 @@ pub(crate) use file::read_config;
 
 /// Start a node with the configuration in a server.properties
 ///
-/// The file is the same as for Apache Kafka. A misspelt name is an error. A config that has no effect in Milena yet
-/// causes a warning, or an error if ignoring it would be unsafe. The data directories must be formatted first, with
-/// `milena format` or Apache Kafka's kafka-storage.
+/// The file is the same as for Apache Kafka. A misspelt name is an error, an unknown one a warning. A config that
+/// has no effect in Milena yet causes a warning, or an error if ignoring it would be unsafe. The data directories must
+/// be formatted first, with `milena format` or Apache Kafka's kafka-storage.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Server {

@@ -259,12 +259,31 @@ fn a_check_names_files_that_do_not_fit_the_configs() {
 }
 
 #[test]
+fn a_misspelt_line_that_would_leave_a_door_open_stops_the_start() {
+    let home = Home::new();
+    for key in [
+        "listeners.name.in.ssl.client.auth",
+        "listener.in.ssl.client.auth",
+        "ssl.crl.location",
+        "listener.name.IN.milena.ssl.crl.location",
+    ] {
+        let said = home.check(&format!("{}{}{key}=required", tls(), trust()), &[]);
+        assert!(said.contains(key) && said.contains("no node starts"), "{key}: {said}");
+    }
+}
+
+#[test]
 fn a_slip_in_super_users_or_a_reference_prints_no_password() {
     let home = Home::new();
     let provider = "config.providers=f\n\
                     config.providers.f.class=org.apache.kafka.common.config.provider.FileConfigProvider";
     let line = format!("{PLAIN} password=\"${{f:none:a\" user_admin=\"hunter2\" user_app=\"${{f:none:b}}\";");
+    let secrets = home.dir.path().join("secrets");
+    fs::write(&secrets, "key=hunter2").unwrap();
+    let secret = format!("${{f:{}:key}}", secrets.display());
     for (more, words) in [
+        (format!("{provider}\n{}ssl.truststore.location={secret}", tls()), "cannot read ${…}"),
+        (format!("{provider}\n{}ssl.protocol={secret}", tls()), "ssl.protocol=${…}"),
         ("super.users=User:a;\\\nssl.keystore.password=hunter2".to_owned(), "is not shown"),
         (format!("{provider}\nlistener.name.plaintext.plain.sasl.jaas.config={line}"), "lacks its }"),
         (format!("{provider}\nssl.key.password=${{f:none:hunter2"), "lacks its }"),

@@ -7,7 +7,7 @@
 //!
 //! Source: Kafka `AbstractConfig.valuesWithPrefixOverride`, `SaslChannelBuilder`, `LoginManager`.
 
-use security::jaas::Module;
+use security::{jaas::Module, ssl::CRL};
 
 use super::layers::BrokerLayers;
 use super::table::{self, LISTENER_PREFIX};
@@ -101,7 +101,11 @@ pub(super) fn verdict(key: &str, value: &str) -> Option<Verdict> {
     }
     let def = table::find_broker(key).filter(|def| table::works_for_a_listener(def))?;
     let prefix = Prefix::of(key, def.name)?;
-    let write = |name: String| Some(Verdict::Ignored(format!("ignored, as in Apache Kafka; write {name}")));
+    let write = |name: String| match def.name {
+        // No file of Apache Kafka has it, so there is nothing to be lenient with.
+        CRL => Some(Verdict::Refused(format!("revoked certificates would get in, because only {name} counts"))),
+        _ => Some(Verdict::Ignored(format!("ignored, as in Apache Kafka; write {name}"))),
+    };
     match (prefix.listener, prefix.mechanism) {
         (listener, None) if def.name == JAAS => {
             write(format!("{LISTENER_PREFIX}{}.<mechanism>.{JAAS}", listener.unwrap_or("<listener>").to_lowercase()))

@@ -446,7 +446,13 @@ fn stranger(key: &str, line: Option<usize>) -> Result<About, ServerConfigError> 
     // In a config of a listener, only the part after the prefix can be misspelt.
     let base = key.strip_prefix(LISTENER_PREFIX).and_then(|rest| rest.split_once('.')).map_or(key, |(_, base)| base);
     let nearest = table::misspelt(ResourceType::Broker, base);
-    if nearest.is_some() || key.starts_with("milena.") {
+    // Without its effect, such a line would leave a door open.
+    let has = |words: &[&str]| key.split('.').any(|word| words.contains(&word));
+    if has(&["crl"]) {
+        return Err(ServerConfigError::Unknown { name, line, nearest: Some(security::ssl::CRL) });
+    }
+    let has_misspelt_prefix = key.starts_with("listener") && !key.starts_with(LISTENER_PREFIX) && has(&["sasl", "ssl"]);
+    if nearest.is_some() || key.starts_with("milena.") || has_misspelt_prefix {
         let nearest = nearest.or_else(|| table::nearest(ResourceType::Broker, base));
         return Err(ServerConfigError::Unknown { name, line, nearest });
     }

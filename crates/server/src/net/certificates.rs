@@ -173,7 +173,10 @@ impl Certificates {
             if !of.contains_key(name) {
                 let ssl = config.ssl(layers, name).map_err(Reason::Config);
                 let kept = ssl.and_then(|ssl| Kept::read(config, ssl, name, is_own));
-                let kept = kept.map_err(|reason| CertificateError { listener: name.to_owned(), reason })?;
+                let kept = kept.map_err(|reason| {
+                    let reason = if has_references(config, name) { reason.without_values() } else { reason };
+                    CertificateError { listener: name.to_owned(), reason }
+                })?;
                 of.insert(name.into(), Mutex::new(kept));
             }
         }
@@ -374,6 +377,12 @@ fn check_https<'a>(node: &ServerConfig, mut names: impl Iterator<Item = &'a Stri
     }
 }
 
+/// Whether the file has a reference for a listener's config whose value errors would show. It may name a secret.
+fn has_references(node: &ServerConfig, listener: &str) -> bool {
+    let is_shown = |name: &str| table::find_broker(name).is_some_and(|def| is_of_tls(def) && !def.is_sensitive());
+    node.references.written.keys().any(|name| is_for(name, listener) && is_shown(name))
+}
+
 /// The configs of a listener.
 fn ssl(node: &ServerConfig, configs: &Resolved, listener: &str) -> Result<SslConfig, Reason> {
     match configs.missing_for_tls(listener) {
@@ -394,7 +403,8 @@ impl Kept {
         let new = ssl(node, configs, listener).and_then(|ssl| Self::read(node, ssl, listener, self.acceptor.is_some()));
         let is_in_use = how == Renew::Running && !self.is_closed;
         new.and_then(|new| if is_in_use { new.after(self, node, listener) } else { Ok(new) }).map_err(|reason| {
-            let reason = if configs.has_hidden_values(listener) { reason.without_values() } else { reason };
+            let hides = configs.has_hidden_values(listener) || has_references(node, listener);
+            let reason = if hides { reason.without_values() } else { reason };
             CertificateError { listener: listener.to_owned(), reason }
         })
     }

@@ -74,7 +74,7 @@ const CONFIGS: &[(&str, &str, [Fate; 3])] = &[
     ("max.connections.per.ip", "7", OF_THE_NODE_ELSEWHERE),
     ("max.connections.per.ip.overrides", "10.0.0.1:7,10.0.0.2:0", [Refused, NotReadByKafka, NotReadByKafka]),
     ("max.connections.per.ip.overrides", "10.0.0.1:7", [Harmless("a limit above 0 keeps no address out"); 3]),
-    ("milena.ssl.crl.location", "/revoked.crl", OF_A_LISTENER),
+    ("milena.ssl.crl.location", "/revoked.crl", [Works, Works, Refused]),
     ("principal.builder.class", "com.example.DefaultKafkaPrincipalBuilder", REFUSED),
     ("sasl.client.callback.handler.class", "com.example.SaslClientCallbackHandler", REFUSED),
     ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256", OF_A_LISTENER),
