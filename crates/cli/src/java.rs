@@ -38,6 +38,8 @@ const VARIABLES: [&str; 11] = [
 const JAAS_FILE: &str = "java.security.auth.login.config";
 const TRUST_STORE: &str = "javax.net.ssl.trustStore";
 
+const ANOTHER_OPTION: &str = "its value seems to have another option in it; put a space between them";
+
 /// The options whose effect [`CRL`] has.
 const REVOCATION: [&str; 2] = ["com.sun.net.ssl.checkRevocation", "com.sun.security.enableCRLDP"];
 
@@ -149,6 +151,7 @@ impl Options {
         let path = security::jaas::expand(value.trim_matches(['"', '\'', '=']), &|name| self.get(name))
             .with_context(|| format!("-D{JAAS_FILE} in {variable}"))?;
         let path = without_scheme(&path);
+        ensure!(!has_another_option(path), "-D{JAAS_FILE} in {variable}: {ANOTHER_OPTION}");
         let text = small_file::read(Path::new(path)).with_context(|| format!("-D{JAAS_FILE} in {variable}"))?;
         JaasFile::parse(&String::from_utf8_lossy(&text), &|name| self.get(name)).with_context(|| path.to_owned())
     }
@@ -169,7 +172,7 @@ impl Options {
         let password = self.get("javax.net.ssl.trustStorePassword").filter(|password| !password.is_empty());
         // Errors show the path. Another store must not count instead, so the path stays one that does not exist.
         let path = self.get(TRUST_STORE)?;
-        let path = if security::secret::may_be_in(&path) { format!("-D{TRUST_STORE}=…") } else { path };
+        let path = if has_another_option(&path) { format!("-D{TRUST_STORE}=…") } else { path };
         Some(TrustStore::File { path: path.into(), password: password.map(Secret::from) })
     }
 
@@ -196,9 +199,7 @@ fn objection(property: &SystemProperty, uses: Uses) -> Option<String> {
         "java.security.properties" if only_caches_addresses(value) => return None,
         "java.security.manager" if is_one_of(&["allow", "disallow"]) => return None,
         "java.security.properties" | "java.security.manager" => "",
-        TRUST_STORE if security::secret::may_be_in(value) => {
-            return Some("its value seems to have another option in it; put a space between them".to_owned());
-        }
+        TRUST_STORE if has_another_option(value) => return Some(ANOTHER_OPTION.to_owned()),
         _ if !uses.tls || !begins(&OF_TLS) || begins(&HARMLESS) => return None,
         TRUST_STORE | "javax.net.ssl.trustStorePassword" => return None,
         "javax.net.ssl.trustStoreType" if is_one_of(&["JKS", "PKCS12"]) => return None,
@@ -211,6 +212,11 @@ fn objection(property: &SystemProperty, uses: Uses) -> Option<String> {
         _ => "",
     };
     Some(format!("Milena does not follow this option of Java, and could let in others; {instead}remove the option"))
+}
+
+/// Whether a path runs on into the next option, which may have a password.
+fn has_another_option(path: &str) -> bool {
+    (path.contains('=') || security::secret::may_be_in(path)) && !Path::new(path).exists()
 }
 
 /// Whether a file of security properties only says how long Java remembers the address of a host.

@@ -13,6 +13,7 @@ use super::{console::OfNode, node};
 mod check;
 mod doubts;
 mod file;
+mod referenced;
 
 pub(crate) use file::read_config;
 

@@ -216,6 +216,8 @@ fn an_option_of_java_that_keeps_somebody_out_stops_the_start_by_name() {
     assert!(said.contains("put a space between them") && !said.contains("hunter2"), "{said}");
     let said = home.check(&file, &[("KAFKA_OPTS", "-Djavax.net.ssl.trustStorePassword:hunter2")]);
     assert!(said.contains("trustStorePassword") && !said.contains("hunter2"), "{said}");
+    let said = home.check(LOGINS, &[("KAFKA_OPTS", &format!("{JAAS}=jaas,-Dpw=hunter2"))]);
+    assert!(said.contains("put a space between them") && !said.contains("hunter2"), "{said}");
     let revocation = [("KAFKA_OPTS", "-Dcom.sun.net.ssl.checkRevocation=true")];
     let said = home.check(&format!("{file}milena.ssl.crl.location=missing.crl"), &revocation);
     assert!(said.contains("missing.crl") && !said.contains("checkRevocation"), "{said}");
@@ -278,12 +280,16 @@ fn a_slip_in_super_users_or_a_reference_prints_no_password() {
     let provider = "config.providers=f\n\
                     config.providers.f.class=org.apache.kafka.common.config.provider.FileConfigProvider";
     let line = format!("{PLAIN} password=\"${{f:none:a\" user_admin=\"hunter2\" user_app=\"${{f:none:b}}\";");
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let secrets = home.dir.path().join("secrets");
     fs::write(&secrets, "key=hunter2").unwrap();
     let secret = format!("${{f:{}:key}}", secrets.display());
     for (more, words) in [
         (format!("{provider}\n{}ssl.truststore.location={secret}", tls()), "cannot read ${…}"),
         (format!("{provider}\n{}ssl.protocol={secret}", tls()), "ssl.protocol=${…}"),
+        (format!("{provider}\n{authorizer}\nsuper.users=User:a;{secret}"), "write super.users=User:a;User:${f:"),
+        (format!("{provider}\n{}ssl.principal.mapping.rules={secret}", tls()), ":key} is no rule"),
+        (format!("{provider}\n{LOGINS}sasl.enabled.mechanisms={secret}"), "does not have ${f:"),
         ("super.users=User:a;\\\nssl.keystore.password=hunter2".to_owned(), "is not shown"),
         (format!("{provider}\nlistener.name.plaintext.plain.sasl.jaas.config={line}"), "lacks its }"),
         (format!("{provider}\nssl.key.password=${{f:none:hunter2"), "lacks its }"),

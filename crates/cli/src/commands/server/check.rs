@@ -15,7 +15,7 @@ use crate::context::Out;
 /// Prints all errors and warnings. Fails if there are any.
 pub(super) fn run(command: &Server) -> Result<()> {
     let path = command.config.display();
-    let Reading { config, notices } = file::read(&command.config, &command.overrides)?.for_start();
+    let Reading { config, notices, .. } = file::read(&command.config, &command.overrides)?.for_start();
     let mut warnings: Vec<String> = notices.iter().map(ToString::to_string).collect();
     let mut errors: Vec<String> = Vec::new();
     let mut running = None;

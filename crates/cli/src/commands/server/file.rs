@@ -13,7 +13,7 @@ use protocol::sorted::SortedSet;
 use security::{Mechanism, jaas::JaasFile};
 use server::providers;
 
-use super::doubts;
+use super::{doubts, referenced::Referenced};
 use crate::{commands::node, java, small_file, terminal::note};
 
 /// The result of reading a file.
@@ -22,6 +22,7 @@ pub(super) struct Reading {
     pub(super) config: Result<ServerConfig, Vec<ServerConfigError>>,
     /// Warnings.
     pub(super) notices: Vec<Notice>,
+    referenced: Referenced,
 }
 
 /// Reads the file at `path`. `overrides` replace its settings.
@@ -61,18 +62,24 @@ pub(super) fn read(path: &Path, overrides: &[(String, String)]) -> Result<Readin
     }
     notices.extend(doubts);
     notices.sort_by_key(|notice| notice.line.unwrap_or(usize::MAX));
-    Ok(Reading { config, notices })
+    Ok(Reading { config, notices, referenced: Referenced::of(&written) }.without_secrets())
 }
 
 impl Reading {
     /// Adds what only a node that starts needs: logins, the options of the JVM, and a look at the files that it names.
     pub(super) fn for_start(self) -> Self {
-        let Self { config, mut notices } = self;
+        let Self { config, mut notices, referenced } = self;
         let config = config.and_then(|config| with_options(config, &java::Options::of_node())).map(|(config, more)| {
             notices.extend(more.into_iter().chain(doubts::of(&config)));
             config
         });
-        Self { config, notices }
+        Self { config, notices, referenced }.without_secrets()
+    }
+
+    fn without_secrets(mut self) -> Self {
+        let errors = self.config.as_mut().err().map(Vec::as_mut_slice).unwrap_or_default();
+        self.referenced.hide(errors, &mut self.notices);
+        self
     }
 }
 
@@ -126,7 +133,7 @@ pub(super) fn read_for_start(path: &Path, overrides: &[(String, String)]) -> Res
 }
 
 fn settings(reading: Reading, path: &Path) -> Result<ServerConfig> {
-    let Reading { config, notices } = reading;
+    let Reading { config, notices, .. } = reading;
     // Print one line for all settings with the same warning.
     let mut said = SortedSet::new();
     for about in notices.iter().map(|notice| notice.about.to_string()) {

@@ -1,0 +1,58 @@
+//! Keeps what references name out of the messages about a file. With the wrong key, any of them names a password.
+
+use std::convert::Infallible;
+
+use metadata::config::{
+    Notice,
+    properties::Properties,
+    providers::{PROVIDERS, replace},
+    server::{About, ServerConfigError},
+};
+use security::Mechanism;
+use server::providers::Providers;
+
+/// Shorter values, such as `true`, are words of the messages, too.
+const HIDDEN_LEN_MIN: usize = 6;
+
+/// The values of the references in the configs of security, each with its reference. The longest come first.
+pub(super) struct Referenced(Vec<(String, String)>);
+
+impl Referenced {
+    /// Reads what the references of a file name.
+    pub(super) fn of(written: &Properties) -> Self {
+        let own = written.iter().filter(|entry| entry.key.starts_with(PROVIDERS));
+        let providers = Providers::new(&own.map(|entry| (entry.key.clone(), entry.value.clone())).collect());
+        let (providers, mut found) = (providers.unwrap_or_default(), Vec::new());
+        let is_of_security = |key: &str| key.split('.').any(|word| ["sasl", "ssl", "super"].contains(&word));
+        for entry in written.iter().filter(|entry| is_of_security(&entry.key)) {
+            let Ok(_) = replace(&entry.value, |reference| {
+                let reference = reference.to_string();
+                found.extend(providers.resolve(&reference).map(|value| (value.trim().to_owned(), reference)));
+                Ok::<_, Infallible>(None)
+            });
+        }
+        found.retain(|(value, _)| value.len() >= HIDDEN_LEN_MIN && Mechanism::from_name(value).is_none());
+        found.sort_by_key(|(value, _)| std::cmp::Reverse(value.len()));
+        Self(found)
+    }
+
+    /// Puts the references in place of their values.
+    pub(super) fn hide(&self, errors: &mut [ServerConfigError], notices: &mut [Notice]) {
+        for error in errors {
+            if let Some(text) = self.hidden(&error.to_string()) {
+                *error = ServerConfigError::Rule(text);
+            }
+        }
+        for notice in notices {
+            if let Some(text) = self.hidden(&notice.about.to_string()) {
+                notice.about = About::Other(text);
+            }
+        }
+    }
+
+    /// `None` if the text has none of the values.
+    fn hidden(&self, text: &str) -> Option<String> {
+        let hidden = self.0.iter().fold(text.to_owned(), |text, (value, reference)| text.replace(value, reference));
+        (hidden != text).then_some(hidden)
+    }
+}
