@@ -91,14 +91,16 @@ impl Node {
                 format!("This controller began with an empty disk, so it votes only once all voters run: start {ids}")
             }
             Some(_) if self.quorum.is_alone() => {
-                "This controller has not read the whole metadata log. If it is the only voter, delete \
-                 __cluster_metadata-0/milena.recovering"
+                "This controller has not read the whole metadata log, and its part names no other voter. If the \
+                 cluster has others, stop this node, move __cluster_metadata-0 away, and list all voters in its \
+                 controller.quorum.voters. Only if it has none, delete __cluster_metadata-0/milena.recovering"
                     .to_owned()
             }
             _ if !may_pass => "Correct that".to_owned(),
             _ => "More than half of the voters must run, and all of them if the disk of one is empty".to_owned(),
         };
-        format!("this node finds no active controller by {name}: {told}. {advice}")
+        let colon = if told.is_empty() { "" } else { ": " };
+        format!("this node finds no active controller by {name}{colon}{told}. {advice}")
     }
 
     fn address(&self, destination: Destination) -> Option<String> {

@@ -48,7 +48,8 @@ impl Quorum {
     /// Says so if the disk has too little space for a start.
     pub(crate) fn why_no_room(&self) -> Option<String> {
         let is_full = self.disk.space(&self.dir).is_ok_and(|(free, _)| free < SPARE_BYTES);
-        is_full.then(|| format!("the disk of {} is full, and its reserve is gone; free 1 MiB", self.dir.display()))
+        let dir = self.dir.display();
+        is_full.then(|| format!("the disk of {dir} is full, and its reserve is gone; free at least 1 MiB"))
     }
 
     /// Drops the data of a response if there is no room for it.
