@@ -17,7 +17,7 @@ use security::{
 };
 use server::providers;
 
-use crate::{java, small_file, terminal::note};
+use crate::{java, referenced::Referenced, small_file, terminal::note};
 
 /// What Milena reads from the file, beside the configs of TLS.
 const READ: [&str; 6] =
@@ -34,12 +34,16 @@ pub(crate) fn apply(path: &Path, options: &mut ClusterOptions, names_servers: bo
     let file = path.display();
     let bytes = small_file::read(path)?;
     let mut properties = Properties::read(&bytes).with_context(|| format!("{file} cannot be read as properties"))?;
+    let written = properties.clone();
     providers::resolve_for_client(&mut properties).with_context(|| file.to_string())?;
     for (place, what) in properties.nameless(is_nameless) {
         note!("warning: {file}: {place}: {what}");
     }
     let java = java::Options::of_tool();
-    let unused = apply_to(&properties, &java, options, names_servers).with_context(|| file.to_string())?;
+    let hide =
+        |error: anyhow::Error| Referenced::of(&written).hidden(&format!("{error:#}")).map_or(error, anyhow::Error::msg);
+    let unused = apply_to(&properties, &java, options, names_servers);
+    let unused = unused.map_err(hide).with_context(|| file.to_string())?;
     if options.connect.tls.is_some() {
         for option in java.not_followed(java::Uses { tls: true, crl: properties.get(CRL).is_some() }) {
             note!("warning: {option}");
@@ -80,8 +84,8 @@ fn apply_to<'a>(
     let named = properties.iter().filter(|entry| !is_nameless(entry));
     let mut unused: Vec<&str> =
         named.map(|property| property.key.as_str()).filter(|name| !READ.contains(name)).collect();
-    let protocol = text("security.protocol").unwrap_or("PLAINTEXT").to_ascii_uppercase();
-    let Some(protocol) = SecurityProtocol::from_name(&protocol) else {
+    let protocol = text("security.protocol").unwrap_or("PLAINTEXT");
+    let Some(protocol) = SecurityProtocol::from_name(&protocol.to_ascii_uppercase()) else {
         bail!("security.protocol: there is no {protocol}; use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")
     };
     if let Some(servers) = text("bootstrap.servers").filter(|_| names_servers) {

@@ -18,6 +18,7 @@ mod failure;
 mod format;
 mod input;
 mod java;
+mod referenced;
 mod small_file;
 mod terminal;
 mod text;

@@ -13,7 +13,6 @@ use super::{console::OfNode, node};
 mod check;
 mod doubts;
 mod file;
-mod referenced;
 
 pub(crate) use file::read_config;
 

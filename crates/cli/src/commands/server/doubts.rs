@@ -4,7 +4,7 @@ use std::path::Path;
 
 use metadata::config::{
     BrokerLayers, Notice, ServerConfig,
-    server::{About, SecurityProtocol},
+    server::{About, Listener, SecurityProtocol},
 };
 use security::ssl::ClientAuth;
 
@@ -24,6 +24,18 @@ pub(super) fn of(config: &ServerConfig) -> Vec<Notice> {
                 listener.name, listener.host
             );
             doubt("advertised.listeners", text);
+        }
+    }
+    let is_required = layers.text("ssl.client.auth").is_some_and(|text| text.trim().eq_ignore_ascii_case("required"));
+    for Listener { name, protocol, .. } in config.listeners.iter().chain(&config.controller_listeners) {
+        let has_own = layers.listener_text(name, None, "ssl.client.auth").is_some();
+        if is_required && *protocol == SecurityProtocol::SaslSsl && !has_own {
+            let text = format!(
+                "as in Apache Kafka, it does not count for SASL_SSL, so listener {name} checks no certificates; write \
+                 listener.name.{}.ssl.client.auth=required, or none",
+                name.to_lowercase()
+            );
+            doubt("ssl.client.auth", text);
         }
     }
     let folder = config.remote_storage.as_deref().filter(|store| config.roles.broker && !store.contains("://"));

@@ -13,8 +13,8 @@ use protocol::sorted::SortedSet;
 use security::{Mechanism, jaas::JaasFile};
 use server::providers;
 
-use super::{doubts, referenced::Referenced};
-use crate::{commands::node, java, small_file, terminal::note};
+use super::doubts;
+use crate::{commands::node, java, referenced::Referenced, small_file, terminal::note};
 
 /// The result of reading a file.
 pub(super) struct Reading {

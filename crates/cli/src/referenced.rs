@@ -6,7 +6,7 @@ use metadata::config::{
     Notice,
     properties::Properties,
     providers::{PROVIDERS, replace},
-    server::{About, ServerConfigError},
+    server::{About, SecurityProtocol, ServerConfigError},
 };
 use security::Mechanism;
 use server::providers::Providers;
@@ -15,15 +15,16 @@ use server::providers::Providers;
 const HIDDEN_LEN_MIN: usize = 6;
 
 /// The values of the references in the configs of security, each with its reference. The longest come first.
-pub(super) struct Referenced(Vec<(String, String)>);
+pub(crate) struct Referenced(Vec<(String, String)>);
 
 impl Referenced {
     /// Reads what the references of a file name.
-    pub(super) fn of(written: &Properties) -> Self {
+    pub(crate) fn of(written: &Properties) -> Self {
         let own = written.iter().filter(|entry| entry.key.starts_with(PROVIDERS));
         let providers = Providers::new(&own.map(|entry| (entry.key.clone(), entry.value.clone())).collect());
         let (providers, mut found) = (providers.unwrap_or_default(), Vec::new());
-        let is_of_security = |key: &str| key.split('.').any(|word| ["sasl", "ssl", "super"].contains(&word));
+        let is_of_security =
+            |key: &str| key.split('.').any(|word| ["sasl", "security", "ssl", "super"].contains(&word));
         for entry in written.iter().filter(|entry| is_of_security(&entry.key)) {
             let Ok(_) = replace(&entry.value, |reference| {
                 let reference = reference.to_string();
@@ -31,13 +32,14 @@ impl Referenced {
                 Ok::<_, Infallible>(None)
             });
         }
-        found.retain(|(value, _)| value.len() >= HIDDEN_LEN_MIN && Mechanism::from_name(value).is_none());
+        let is_word = |text: &str| Mechanism::from_name(text).is_some() || SecurityProtocol::from_name(text).is_some();
+        found.retain(|(value, _)| value.len() >= HIDDEN_LEN_MIN && !is_word(value));
         found.sort_by_key(|(value, _)| std::cmp::Reverse(value.len()));
         Self(found)
     }
 
     /// Puts the references in place of their values.
-    pub(super) fn hide(&self, errors: &mut [ServerConfigError], notices: &mut [Notice]) {
+    pub(crate) fn hide(&self, errors: &mut [ServerConfigError], notices: &mut [Notice]) {
         for error in errors {
             if let Some(text) = self.hidden(&error.to_string()) {
                 *error = ServerConfigError::Rule(text);
@@ -51,7 +53,7 @@ impl Referenced {
     }
 
     /// `None` if the text has none of the values.
-    fn hidden(&self, text: &str) -> Option<String> {
+    pub(crate) fn hidden(&self, text: &str) -> Option<String> {
         let hidden = self.0.iter().fold(text.to_owned(), |text, (value, reference)| text.replace(value, reference));
         (hidden != text).then_some(hidden)
     }
