@@ -28,12 +28,16 @@ impl Referenced {
         for entry in written.iter().filter(|entry| is_of_security(&entry.key)) {
             let Ok(_) = replace(&entry.value, |reference| {
                 let reference = reference.to_string();
-                found.extend(providers.resolve(&reference).map(|value| (value.trim().to_owned(), reference)));
+                let value = providers.resolve(&reference).unwrap_or_default();
+                // Messages also repeat single elements of a list, and values in lower case.
+                for part in value.split([',', ';']).chain([value.as_str()]).map(str::trim) {
+                    found.extend([part.to_owned(), part.to_lowercase()].map(|part| (part, reference.clone())));
+                }
                 Ok::<_, Infallible>(None)
             });
         }
         let is_word = |text: &str| Mechanism::from_name(text).is_some() || SecurityProtocol::from_name(text).is_some();
-        found.retain(|(value, _)| value.len() >= HIDDEN_LEN_MIN && !is_word(value));
+        found.retain(|(value, _)| value.len() >= HIDDEN_LEN_MIN && !is_word(&value.to_uppercase()));
         found.sort_by_key(|(value, _)| std::cmp::Reverse(value.len()));
         Self(found)
     }

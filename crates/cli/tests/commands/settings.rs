@@ -287,13 +287,13 @@ fn a_slip_in_super_users_or_a_reference_prints_no_password() {
     let line = format!("{PLAIN} password=\"${{f:none:a\" user_admin=\"hunter2\" user_app=\"${{f:none:b}}\";");
     let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let secrets = home.dir.path().join("secrets");
-    fs::write(&secrets, "key=hunter2").unwrap();
+    fs::write(&secrets, "key=Ahunter2,Bhunter2;Chunter2").unwrap();
     let secret = format!("${{f:{}:key}}", secrets.display());
     for (more, words) in [
         (format!("{provider}\n{}ssl.truststore.location={secret}", tls()), "cannot read ${…}"),
         (format!("{provider}\n{}ssl.protocol={secret}", tls()), "ssl.protocol=${…}"),
         (format!("{provider}\n{authorizer}\nsuper.users=User:a;{secret}"), "write super.users=User:a;User:${f:"),
-        (format!("{provider}\n{}ssl.principal.mapping.rules={secret}", tls()), ":key} is no rule"),
+        (format!("{provider}\n{}ssl.principal.mapping.rules={secret}", tls()), "is no rule"),
         (format!("{provider}\n{LOGINS}sasl.enabled.mechanisms={secret}"), "does not have ${f:"),
         ("super.users=User:a;\\\nssl.keystore.password=hunter2".to_owned(), "is not shown"),
         (format!("{provider}\nlistener.name.plaintext.plain.sasl.jaas.config={line}"), "lacks its }"),
@@ -302,7 +302,7 @@ fn a_slip_in_super_users_or_a_reference_prints_no_password() {
         let said = home.check(&more, &[]);
         assert!(said.contains(words) && !said.contains("hunter2"), "{more}: {said}");
     }
-    for name in ["security.protocol", "ssl.truststore.location", "ssl.keystore.type", "milena.ssl.crl.location"] {
+    for name in ["security.protocol", "ssl.truststore.location", "ssl.client.auth", "ssl.enabled.protocols"] {
         let (said, _) = home.list("127.0.0.1:1", &format!("{provider}\nsecurity.protocol=SSL\n{name}={secret}"), &[]);
         assert!(said.contains(":key}") && !said.to_lowercase().contains("hunter2"), "{name}: {said}");
     }
