@@ -7,7 +7,7 @@
 //! ssl.keystore.password=${file:/etc/kafka/secrets.properties:keystore}
 //! ```
 //!
-//! Only a file says which providers there are, and what they may read. Whoever may alter configs can send references,
+//! Only a file says which providers there are, and what they may read. A user with AlterConfigs can send references,
 //! and gets the errors. So no error has a value, or tells anything about a place that is not allowed.
 //!
 //! Source: Kafka `AbstractConfig.resolveConfigVariables`, `FileConfigProvider`, `DirectoryConfigProvider`,

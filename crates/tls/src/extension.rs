@@ -26,7 +26,7 @@ pub(crate) const NETSCAPE_TYPE: &[u8] = &[0x60, 0x86, 0x48, 1, 0x86, 0xf8, 0x42,
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Extension<'a> {
     pub(crate) id: &'a [u8],
-    /// Who does not know it must refuse the whole.
+    /// A reader that does not know the extension must refuse the certificate or list.
     pub(crate) is_critical: bool,
     pub(crate) content: Reader<'a>,
 }

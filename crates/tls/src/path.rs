@@ -35,7 +35,7 @@ mod policies;
 /// The most CAs between a certificate and the trust store.
 const INTERMEDIATES_MAX: usize = 10;
 
-/// Whoever connects chooses the certificates, so the work is bounded: those sent, the steps of the search, and the
+/// The peer chooses the certificates, so the work is bounded: those sent, the steps of the search, and the
 /// signatures that are checked.
 const SENT_MAX: usize = 64;
 const STEPS_MAX: usize = 200;

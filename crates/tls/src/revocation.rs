@@ -109,7 +109,7 @@ impl Lists {
     }
 
     /// Whether a certificate of the trust store is revoked. It needs no list, and the key of its issuer may be unknown:
-    /// whoever can write the file may keep it out anyway.
+    /// anyone who can write the file can keep it out anyway.
     pub(crate) fn name_trusted(&self, trusted: &Certificate<'_>) -> bool {
         let is_of_issuer = |list: &List| list.claims(&trusted.issued_by, trusted.extensions.signer().0);
         // A root often has the same serial number as the first certificate that it signs.

@@ -59,7 +59,7 @@ const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareRepl
 pub struct ServerConfig {
     /// The configs set by the file and the command line: the lowest layer of [`BrokerLayers`].
     pub file: Overrides,
-    /// The references in the file. Whoever resolves them for [`file`](Self::file) sets this.
+    /// The references in the file. The caller that resolves them for [`file`](Self::file) sets this.
     pub references: FileReferences,
     /// The node's number.
     pub node_id: i32,

@@ -75,7 +75,7 @@ impl Renewal {
     /// Applies the configs that the node knows. Call it before any listener opens.
     pub(super) fn begin(node: &Arc<Node>, certificates: &Arc<Certificates>) -> Arc<Self> {
         let (config, changed) = (Arc::clone(&node.config), Arc::<Notify>::default());
-        // Whoever has read the file has refused providers that are not valid.
+        // Invalid providers were refused when the file was read.
         let providers = Providers::new(&config.references.providers).unwrap_or_default();
         let files = Files { config, providers, certificates: Arc::clone(certificates), changed: Arc::clone(&changed) };
         node.logins.configs.set_driver(Box::new(files));

@@ -551,7 +551,7 @@ fn certificates_that_references_name_are_renewed() {
 }
 
 #[test]
-fn whoever_alters_configs_reads_nothing_through_references() {
+fn a_user_who_alters_configs_reads_nothing_through_references() {
     let cluster = Cluster::new(1, "SASL_SSL", "PLAINTEXT", "");
     let secret = "hidden-value";
     cluster.write("outside", &format!("key={secret}"));

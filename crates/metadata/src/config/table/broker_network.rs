@@ -69,8 +69,8 @@ configs! { pub(super) static NETWORK, Kafka:
     "max.request.partition.size.limit", Int, "2000", AtLeast(1), ReadOnly, NoEffectYet,
         "The most partitions in an answer to DescribeTopicPartitions.";
     "config.providers", List, "", AnyList, ClusterWide, Works,
-        "Names of providers that resolve `${provider:key}` references. Apache Kafka's three work: for files, directories \
-         and variables of the environment. Only the file can name providers.";
+        "Names of providers that resolve `${provider:key}` references. Apache Kafka's three work: for files, \
+         directories and variables of the environment. Only the file can name providers.";
     "metric.reporters", List, "org.apache.kafka.common.metrics.JmxReporter", AnyList, ClusterWide, NoEffectYet,
         "Plugin classes that export metrics. Milena serves metrics at `milena.http.listener`.";
     "kafka.metrics.reporters", List, "", AnyList, ReadOnly, NoEffectYet,
