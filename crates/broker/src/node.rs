@@ -218,7 +218,7 @@ impl Node {
         let joins = config.roles.controller
             && published.layers(&published.image()).boolean("controller.quorum.auto.join.enable");
         let (mark, image) = loaded.snapshot;
-        let is_early = !quorum.starts_alone() && config.needs_security_at_start();
+        let is_early = !quorum.is_alone() && config.needs_security_at_start();
         let on_disk = is_early.then(|| quorum.with_logged_access(image.clone(), mark.end)).transpose()?;
         published.begin(mark, image);
         let replicas = Arc::new(Replicas::new(

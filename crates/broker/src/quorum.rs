@@ -350,12 +350,6 @@ impl Quorum {
         replica.raft.voters().is_only_voter(replica.raft.local())
     }
 
-    /// Whether this node reads all metadata before any listener opens. A log that is only partly read may name it as
-    /// the only voter, too.
-    pub(crate) fn starts_alone(&self) -> bool {
-        self.is_alone() && self.awaited_voters().is_none()
-    }
-
     /// Whether this node has everything that was committed when it began to follow, or to lead.
     #[must_use]
     pub fn has_caught_up(&self) -> bool {

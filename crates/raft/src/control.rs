@@ -28,6 +28,8 @@ pub struct ControlState {
     /// By the offset of the record. A record from a snapshot has the last offset of the snapshot, or -1 if it comes
     /// from the bootstrap snapshot.
     voters: SortedMap<Offset, VoterSet>,
+    /// The voters with which an empty disk began. They count in place of those of the log until that is whole.
+    first_voters: Option<VoterSet>,
     kraft_versions: SortedMap<Offset, i16>,
     /// The first offset of each epoch. The epoch of the last snapshot starts at the snapshot's end, or lower if the log
     /// has its records.
@@ -61,6 +63,7 @@ impl ControlState {
         Self {
             static_voters,
             voters: SortedMap::new(),
+            first_voters: None,
             kraft_versions: SortedMap::new(),
             epochs: SortedMap::new(),
             start: Offset::ZERO,
@@ -222,8 +225,19 @@ impl ControlState {
     pub(crate) fn install(&mut self, id: SnapshotId, snapshot: &Snapshot<'_>) -> Result<(), LoadError> {
         let mut state = Self::new(self.static_voters.clone());
         state.on_snapshot(id, snapshot)?;
-        *self = state;
+        *self = Self { first_voters: self.first_voters.take(), ..state };
         Ok(())
+    }
+
+    /// Says that this log began empty, and may be only the start of what the quorum has. Its voters may have changed
+    /// since, so those that the formatter wrote count, or else the configured ones.
+    pub fn on_partly_read(&mut self, formatted: Option<VoterSet>) {
+        self.first_voters = Some(formatted.unwrap_or_else(|| self.static_voters.clone()));
+    }
+
+    /// Lets the voters of the log count.
+    pub(crate) fn on_wholly_read(&mut self) {
+        self.first_voters = None;
     }
 
     /// There is a new snapshot. Forgets older values, except those that still apply at its end.
@@ -260,17 +274,19 @@ impl ControlState {
         self.bytes_since_snapshot
     }
 
-    /// The current voters: those of the last record, or the configured ones if there is no record.
+    /// The current voters: those of the last record, or the configured ones if there is no record. See also
+    /// [`on_partly_read`](Self::on_partly_read).
     #[must_use]
     pub fn voters(&self) -> &VoterSet {
-        self.voters.last_key_value().map_or(&self.static_voters, |(_, voters)| voters)
+        let named = self.voters.last_key_value().map(|(_, voters)| voters);
+        self.first_voters.as_ref().or(named).unwrap_or(&self.static_voters)
     }
 
-    /// The offset of the record with the current voters; `None` for the configured ones, -1 if the formatter wrote
-    /// them.
+    /// The offset of the record with the current voters; `None` if they come from no record, -1 if the formatter
+    /// wrote them.
     #[must_use]
     pub fn voters_offset(&self) -> Option<Offset> {
-        self.voters.last_key_value().map(|(&offset, _)| offset)
+        self.voters.last_key_value().filter(|_| self.first_voters.is_none()).map(|(&offset, _)| offset)
     }
 
     /// The current level of `kraft.version`; 0 if it was never set.

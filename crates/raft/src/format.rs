@@ -37,16 +37,12 @@ pub fn bootstrap_checkpoint(records: impl IntoIterator<Item = Vec<u8>>, now: Tim
 /// If the voter has no directory id.
 #[must_use]
 pub fn standalone_checkpoint(voter: Voter, now: Timestamp) -> Vec<u8> {
+    assert!(voter.key.directory_id.is_some(), "a dynamic voter is a node and its directory");
     voters_checkpoint(&VoterSet::of(Voter { kraft_versions: KRAFT_VERSIONS, ..voter }), now)
 }
 
 /// The same for these voters.
-///
-/// # Panics
-/// If one of them has no directory id.
 #[must_use]
 pub fn voters_checkpoint(voters: &VoterSet, now: Timestamp) -> Vec<u8> {
-    let has_directory = |voter: &Voter| voter.key.directory_id.is_some();
-    assert!(voters.iter().all(has_directory), "a dynamic voter is a node and its directory");
     SnapshotWriter::new(SnapshotId::BOOTSTRAP, now, *KRAFT_VERSIONS.end(), Some(voters), now).finish()
 }

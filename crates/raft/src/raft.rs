@@ -168,11 +168,16 @@ impl Raft {
     /// such file.
     pub fn start(
         config: Config,
-        log: ControlState,
+        mut log: ControlState,
         election: Option<ElectionState>,
         now: Now,
         effects: &mut Vec<Effect>,
     ) -> Self {
+        if !config.is_recovering {
+            log.on_wholly_read();
+        } else if log.next_offset() == Offset::ZERO {
+            log.on_partly_read(Some(log.voters().clone()));
+        }
         let local = config.local;
         let chance = config.seed;
         let read = election.unwrap_or(ElectionState { epoch: LeaderEpoch(0), leader: None, voted: None });

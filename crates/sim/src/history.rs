@@ -198,6 +198,20 @@ impl History {
         self.topics.len() - 1
     }
 
+    /// Gives up topics that a [late request](Facts::late_deletions) has deleted. `exists` looks a name up in the
+    /// newest metadata.
+    pub(crate) fn note_late_deletions(&mut self, exists: impl Fn(&str) -> bool) {
+        self.facts.late_deletions.retain(|name| {
+            let Some(fact) = self.facts.topics.get_mut(name) else { return true };
+            if !matches!(fact, TopicFact::Present(_)) || exists(name) {
+                return true;
+            }
+            *fact = TopicFact::Absent;
+            self.topics.iter_mut().filter(|topic| topic.name == *name).for_each(|topic| topic.is_going = true);
+            false
+        });
+    }
+
     /// Adds a lane. Returns its index.
     pub(crate) fn add_lane(&mut self, topic: usize, partition: usize, is_ordered: bool) -> usize {
         self.lanes.push(Lane { topic, partition, is_ordered, sent: 0 });

@@ -373,6 +373,9 @@ impl World {
         }
         let _waiting = wait_in_shortage();
         self.checks.after_event(&mut self.hosts)?;
+        if let Some(image) = self.checks.newest_image() {
+            self.history.note_late_deletions(|name| image.topics.by_name(name).is_some());
+        }
         self.check_copies()?;
         self.check_in_sync()
     }

@@ -24,9 +24,7 @@ impl Node {
 
     fn why_not_up(&self) -> String {
         let contacts = self.quorum.contacts();
-        // A voter that is recovering does not lead, whatever it remembers.
-        let is_stuck = self.quorum.is_alone() && self.quorum.awaited_voters().is_some();
-        let Some(leader) = self.quorum.leader().filter(|leader| !is_stuck || *leader != self.broker_id) else {
+        let Some(leader) = self.quorum.leader() else {
             return self.why_no_leader(contacts.iter().map(|(destination, contact)| (*destination, *contact)));
         };
         let destination = Destination::Quorum(leader);
@@ -89,12 +87,6 @@ impl Node {
             Some(awaited) if !awaited.is_empty() && may_pass => {
                 let ids = nodes(&awaited);
                 format!("This controller began with an empty disk, so it votes only once all voters run: start {ids}")
-            }
-            Some(_) if self.quorum.is_alone() => {
-                "This controller has not read the whole metadata log, and its part names no other voter. If the \
-                 cluster has others, stop this node, move __cluster_metadata-0 away, and list all voters in its \
-                 controller.quorum.voters. Only if it has none, delete __cluster_metadata-0/milena.recovering"
-                    .to_owned()
             }
             _ if !may_pass => "Correct that".to_owned(),
             _ => "More than half of the voters must run, and all of them if the disk of one is empty".to_owned(),

@@ -174,16 +174,14 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
         is_recovering: false,
     };
     let election = load_election(&*disk, &path)?;
+    let (local, was_recovering) = (raft_config.local, marks::was_recovering(&*disk, &path, &mut control)?);
     if control.voters().is_empty() && config.quorum_bootstrap_servers.is_empty() {
         return Err(LoadError::NoVoters { dir: dir.path().to_owned() });
     }
-    let (local, was_recovering) = (raft_config.local, marks::was_recovering(&*disk, &path)?);
     if let [voter] = &control.voters().iter().collect::<Vec<_>>()[..]
         && config.roles.controller
         && voter.key.id == node_id
         && !control.voters().is_voter(local)
-        // A log that is only partly read may name the earlier disk of the first voter.
-        && !(was_recovering && control.voters_offset().is_some())
     {
         // This node would wait for itself forever.
         let directories = [local, voter.key].map(|key| key.directory_id_or_zero());
@@ -191,12 +189,12 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
     }
     storage::log_dir::make_dirs(&*disk, &path)?;
     raft_config.is_recovering = raft_config.must_recover(&control, election.as_ref(), was_recovering);
-    // Also if the file is there: the last start may have ended before it was synced.
-    if raft_config.is_recovering || was_recovering {
-        marks::set_recovering(&*disk, &path, raft_config.is_recovering)?;
-    }
     if raft_config.is_recovering {
+        // Also if the file is there: the last start may have ended before it was synced.
+        marks::begin_recovery(&*disk, &path, &control, now.wall)?;
         tracing::info!("this controller began with an empty disk, and counts once it has heard from all other voters");
+    } else if was_recovering {
+        marks::end_recovery(&*disk, &path)?;
     }
     let ids = |voters: &VoterSet| voters.iter().map(|voter| voter.key.id.0).collect::<Vec<_>>();
     let (configured, named) = (ids(&static_voters(config)), ids(control.voters()));

@@ -2,7 +2,7 @@
 //!
 //! | file | says |
 //! |---|---|
-//! | `milena.recovering` | this disk was empty, and its voter [does not count yet](raft::Config::must_recover) |
+//! | `milena.recovering` | this voter may have forgotten, and [does not count yet](raft::Config::must_recover). If its log began empty, the file is a snapshot with the voters that the formatter wrote, if any |
 //! | `milena.committed` | how far the log is committed, so that no leader can cut it there, also after a restart |
 //!
 //! An old copy of a disk cannot know that it is old, and may elect a leader that lacks committed records. A node that
@@ -11,10 +11,14 @@
 
 use std::{io::IoSlice, path::Path, sync::Arc};
 
-use protocol::types::{LeaderEpoch, Offset};
+use protocol::types::{LeaderEpoch, Offset, Timestamp};
+use raft::{
+    ControlState, Snapshot,
+    format::{bootstrap_checkpoint, voters_checkpoint},
+};
 use storage::{
     DiskError,
-    disk::{Disk, DiskFile, Open, read_file},
+    disk::{Disk, DiskFile, Open, read_file, replace_file},
 };
 
 use super::{Quorum, Replica};
@@ -22,25 +26,40 @@ use super::{Quorum, Replica};
 const RECOVERING_FILE: &str = "milena.recovering";
 const COMMITTED_FILE: &str = "milena.committed";
 
+/// Far more than the addresses of all voters take.
+const RECOVERING_BYTES_MAX: u64 = 1 << 20;
+
 /// An offset and an epoch. The file has them twice, the second time inverted, which reveals a torn write.
 const MARK_BYTES: usize = 12;
 
-/// Whether the last start had to recover, and did not complete that.
-pub(super) fn was_recovering(disk: &dyn Disk, dir: &Path) -> Result<bool, DiskError> {
-    match disk.size(&dir.join(RECOVERING_FILE)) {
-        Ok(_) => Ok(true),
-        Err(error) if error.is_missing() => Ok(false),
-        Err(error) => Err(error),
+/// Whether the last start had to recover, and did not complete that. Tells `log` if it may be only partly read.
+pub(super) fn was_recovering(disk: &dyn Disk, dir: &Path, log: &mut ControlState) -> Result<bool, DiskError> {
+    let bytes = match read_file(disk, &dir.join(RECOVERING_FILE), RECOVERING_BYTES_MAX) {
+        Ok(bytes) => bytes,
+        Err(error) if error.is_missing() => return Ok(false),
+        Err(error) => return Err(error),
+    };
+    if !bytes.is_empty() && log.next_offset() > Offset::ZERO {
+        log.on_partly_read(Snapshot::read(&bytes).ok().and_then(|snapshot| snapshot.voters));
     }
+    Ok(true)
 }
 
-/// Says durably whether this replica is recovering.
-pub(super) fn set_recovering(disk: &dyn Disk, dir: &Path, is_recovering: bool) -> Result<(), DiskError> {
+/// Says durably that this replica is recovering.
+pub(super) fn begin_recovery(disk: &dyn Disk, dir: &Path, log: &ControlState, now: Timestamp) -> Result<(), DiskError> {
     let path = dir.join(RECOVERING_FILE);
-    match is_recovering {
-        true => disk.open(&path, Open::OrCreate)?.sync()?,
-        false => disk.unlink(&path)?,
+    if log.next_offset() == Offset::ZERO && !disk.size(&path).is_ok_and(|size| size > 0) {
+        // The formatter's own file goes when a snapshot of the leader arrives.
+        let formatted = log.voters_offset().map(|_| voters_checkpoint(log.voters(), now));
+        return replace_file(disk, &path, &formatted.unwrap_or_else(|| bootstrap_checkpoint([], now)));
     }
+    disk.open(&path, Open::OrCreate)?.sync()?;
+    disk.sync_dir(dir)
+}
+
+/// Says durably that this replica has recovered.
+pub(super) fn end_recovery(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
+    disk.unlink(&dir.join(RECOVERING_FILE))?;
     disk.sync_dir(dir)
 }
 
@@ -76,7 +95,7 @@ impl Quorum {
     /// Lets this replica count at its next start, too. If that fails, the next start recovers again.
     pub(super) fn mark_recovered(&self) {
         tracing::info!("this controller knows all that the other voters know, and counts from now on");
-        if let Err(error) = set_recovering(&*self.disk, &self.dir, false) {
+        if let Err(error) = end_recovery(&*self.disk, &self.dir) {
             tracing::warn!(%error, "at its next start, this controller waits for all other voters again");
         }
     }

@@ -33,7 +33,7 @@ impl Node {
     /// A log directory is unusable. The message says what to do about it.
     pub fn open(config: ServerConfig, disk: Arc<dyn Disk>, seed: u64, now: Now) -> Result<Self, OpenError> {
         let node = Self::assemble(config, disk, seed, now)?;
-        if node.quorum.starts_alone() {
+        if node.quorum.is_alone() {
             node.start_alone(now)?;
         }
         Ok(node)

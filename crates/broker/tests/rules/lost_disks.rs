@@ -137,9 +137,9 @@ fn voters_with_new_disks_wait_for_the_one_that_has_the_metadata() {
     }
 }
 
-/// Apache Kafka has made it the only voter, and has left the file.
+/// It had lost only `quorum-state`. Apache Kafka has made it the only voter since, and has left the file.
 #[test]
-fn the_only_voter_names_the_file_that_keeps_it_from_leading() {
+fn the_only_voter_with_a_whole_log_waits_for_nobody() {
     let mut cluster = Cluster::of_one();
     cluster.until("a cluster of one", is_agreed);
     let dir = Path::new(&cluster.node(0).config.metadata_log_dir).to_owned();
@@ -147,13 +147,8 @@ fn the_only_voter_names_the_file_that_keeps_it_from_leading() {
     cluster.stop(0);
     cluster.members[0].disk.open(&mark, Open::New).expect("a disk");
     cluster.start(0);
-    cluster.pass(5000);
-    let missing = cluster.node(0).still_missing();
-    assert!(missing.ends_with("delete __cluster_metadata-0/milena.recovering"), "{missing}");
-    cluster.kill(0);
-    cluster.members[0].disk.unlink(&mark).expect("it is there");
-    cluster.start(0);
     cluster.until("a cluster of one again", is_agreed);
+    assert!(cluster.members[0].disk.size(&mark).is_err());
 }
 
 #[test]

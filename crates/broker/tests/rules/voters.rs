@@ -12,10 +12,7 @@ use protocol::{
         remove_raft_voter::RemoveRaftVoterRequest,
     },
 };
-use storage::{
-    disk::{read_file, write_file},
-    log_dir::make_dirs,
-};
+use storage::disk::{read_file, write_file};
 
 use crate::cluster::{Cluster, is_agreed, port};
 
@@ -53,9 +50,9 @@ fn the_first_voter_starts_with_a_new_disk_that_has_only_the_beginning_of_the_log
     grow_to_three(&mut cluster);
     cluster.kill(0);
     cluster.replace_disk(0);
-    let disk = &cluster.members[0].disk;
-    make_dirs(disk, &dir).expect("a disk");
-    write_file(disk, &log, &beginning).and_then(|_| write_file(disk, &dir.join("milena.recovering"), &[])).unwrap();
+    cluster.start(0);
+    cluster.kill(0);
+    write_file(&cluster.members[0].disk, &log, &beginning).expect("a disk");
     cluster.start(0);
     cluster.until("it has joined the others", |cluster| cluster.node(0).is_up());
 }

@@ -12,6 +12,9 @@
 //! Until then it follows a leader without an id, which no leader counts. It has recovered once it has everything that a
 //! leader has committed, or as much as all other voters. So a new cluster elects its first leader once all voters run.
 //!
+//! The start of a log may name fewer voters than the quorum has today. So until the replica has read all of it, it goes
+//! by the voters with which it began, also after a restart: those of the formatter, or of the configuration.
+//!
 //! This needs no message that Apache Kafka lacks. Every response has the epoch, and every voter without a leader soon
 //! asks for votes, and says how long its log is.
 //!
@@ -79,8 +82,7 @@ impl Config {
     /// start had to, and no [`Effect::Recovered`] followed.
     #[must_use]
     pub fn must_recover(&self, log: &ControlState, election: Option<&ElectionState>, was_recovering: bool) -> bool {
-        // A log that is only partly read may name the first voter of a quorum that has grown since.
-        let is_alone = log.voters().is_only_voter(self.local) && !(was_recovering && log.voters_offset().is_some());
+        let is_alone = log.voters().is_only_voter(self.local);
         let has_forgotten = was_recovering || election.is_none() || log.next_offset() == Offset::ZERO;
         has_forgotten && !is_alone && !self.endpoints.is_empty() && !bugs::on("forgetful-voter-counts")
     }
@@ -142,8 +144,11 @@ impl Raft {
 
     /// Goes on after the leader has answered a fetch with records, or without.
     pub(super) fn recover_from_leader(&mut self, has_records: bool, high_watermark: Option<Offset>) {
-        let Some(awaited) = self.awaited_voters() else { return };
         let committed = high_watermark.filter(|end| *end <= self.log.next_offset());
+        if !has_records || committed.is_some() {
+            self.log.on_wholly_read();
+        }
+        let Some(awaited) = self.awaited_voters() else { return };
         let is_observer = !self.is_voter() && !self.may_still_be_voter();
         let Some(Recovery { following, .. }) = &mut self.recovery else { return };
         *following = match *following {
@@ -177,6 +182,7 @@ impl Raft {
         let has_caught_up = matches!(recovery.following, Following::Syncing(end) if self.synced >= end);
         if has_caught_up || self.is_whole_in(self.election.epoch) {
             self.recovery = None;
+            self.log.on_wholly_read();
             effects.push(Effect::Recovered);
         }
     }

@@ -373,6 +373,7 @@ impl Client for Admin {
                     match action {
                         Action::Alter { name, value } => cx.history.facts.setting_is_late(name, *value),
                         Action::Create { name, .. } => cx.history.facts.late_creations.push(name.clone()),
+                        Action::Delete { name } => cx.history.facts.late_deletions.push(name.clone()),
                         _ => {}
                     }
                 }

@@ -27,6 +27,8 @@ pub(crate) struct Facts {
     late: SortedMap<String, Vec<i64>>,
     /// Likewise, the topics in lost requests to create one. Each may create it once, also after it was deleted.
     pub(crate) late_creations: Vec<String>,
+    /// Likewise, to delete one. Each may delete one topic of that name, also one that was created later.
+    pub(crate) late_deletions: Vec<String>,
     /// The ids of topics whose creation was acknowledged. A late request makes none of these.
     pub(crate) created: Vec<Uuid>,
 }

@@ -111,6 +111,18 @@ fn an_acknowledged_topic_must_not_disappear_nor_a_deleted_one_come_back() {
 }
 
 #[test]
+fn a_request_that_comes_late_deletes_one_topic_at_most() {
+    let mut history = history(true);
+    history.facts.late_deletions.push("t".to_owned());
+    for is_excused in [true, false] {
+        history.facts.topics.insert("t".to_owned(), TopicFact::Present(None));
+        history.note_late_deletions(|_| true);
+        history.note_late_deletions(|_| false);
+        assert_eq!(history.facts.compare_topics(&SortedMap::new(), true).is_ok(), is_excused);
+    }
+}
+
+#[test]
 fn a_setting_is_the_last_one_unless_an_earlier_request_comes_late() {
     let mut facts = Facts::default();
     facts.setting_is("t".to_owned(), 1);

@@ -172,6 +172,22 @@ impl Quorum {
         quorum
     }
 
+    /// A quorum that began with one voter, and took the others one by one. New disks are formatted with all of them.
+    pub(super) fn grown(ids: &[i32], seed: u64) -> Self {
+        let mut quorum = Self::new(&ids[..1], seed);
+        for &id in &ids[1..] {
+            quorum.join(id);
+            // No answer to a fetch has two sets of voters.
+            (0..BATCHES_MAX).for_each(|_| assert!(quorum.propose(ids[0], "x")));
+            quorum.run(3000);
+            quorum.change(VoterChange::Add(voter(id)));
+        }
+        quorum.run(3000);
+        quorum.voters = quorum.machines[&ids[0]].raft.as_ref().unwrap().voters().clone();
+        assert_eq!(quorum.voters.iter().count(), ids.len(), "{}", quorum.story);
+        quorum
+    }
+
     fn now(&self) -> Now {
         Now { mono: Monotonic(self.now_us * 1000), wall: Timestamp((self.now_us / 1000) as i64) }
     }
@@ -263,6 +279,9 @@ impl Quorum {
             log.on_snapshot(*snapshot, &Snapshot::read(bytes).unwrap()).unwrap();
         }
         machine.batches.iter().for_each(|batch| log.on_loaded(&header(batch)).unwrap());
+        if machine.is_recovering {
+            log.on_partly_read(self.configured.is_empty().then(|| self.voters.clone()));
+        }
         let Voter { key, mut endpoints, .. } = voter(id);
         endpoints[0].port += u16::from(machine.has_moved);
         if machine.is_at_localhost {

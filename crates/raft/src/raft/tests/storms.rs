@@ -14,6 +14,8 @@ enum Also {
     Changes,
     /// Voters lose their disks, as long as any other disk has as much.
     LostDisks,
+    /// The same, and the start of the log names fewer voters.
+    LostDisksAfterGrowth,
 }
 
 /// One run with `count` voters and random failures. The checks are in [`Quorum`].
@@ -21,7 +23,12 @@ fn storm(seed: u64, count: i32, also: Also) {
     let mut chance = fastrand::Rng::with_seed(seed);
     let ids = (1..=count).collect::<Vec<_>>();
     let is_configured = also == Also::LostDisks && chance.bool();
-    let mut quorum = if is_configured { Quorum::configured(&ids, seed) } else { Quorum::new(&ids, seed) };
+    let mut quorum = match also {
+        Also::LostDisksAfterGrowth => Quorum::grown(&ids, seed),
+        _ if is_configured => Quorum::configured(&ids, seed),
+        _ => Quorum::new(&ids, seed),
+    };
+    let loses_disks = matches!(also, Also::LostDisks | Also::LostDisksAfterGrowth);
     quorum.snapshots = chance.bool();
     quorum.latency_us = [100, 1_000, 4_000][chance.usize(..3)];
     quorum.sync_us = [100, 10_000][chance.usize(..2)];
@@ -44,7 +51,7 @@ fn storm(seed: u64, count: i32, also: Also) {
     let mut proposed = 0;
     for _ in 0..chance.u32(20..200) {
         let one = ids[chance.usize(..ids.len())];
-        if also == Also::LostDisks && chance.u32(..8) == 0 && quorum.is_spare(one) {
+        if loses_disks && chance.u32(..8) == 0 && quorum.is_spare(one) {
             quorum.replace_disk(one);
             if chance.bool() {
                 quorum.start(one);
@@ -114,6 +121,7 @@ fn storms(seeds: std::ops::Range<u64>, also: Also) {
                 Also::Nothing => "after_any_storm",
                 Also::Changes => "whoever_votes",
                 Also::LostDisks => "whichever_disks",
+                Also::LostDisksAfterGrowth => "has_grown",
             };
             eprintln!("again: RAFT_SEED={seed} cargo test -p milena-raft {name}");
             std::panic::resume_unwind(panic);
@@ -144,6 +152,11 @@ fn whoever_votes_the_replicas_agree_after_a_storm_and_nothing_committed_is_lost(
 #[test]
 pub(super) fn whichever_disks_are_lost_the_replicas_agree_and_nothing_committed_is_lost() {
     storms(seeds(0, 100), Also::LostDisks);
+}
+
+#[test]
+fn a_quorum_that_has_grown_loses_nothing_with_its_disks_either() {
+    storms(seeds(0, 100), Also::LostDisksAfterGrowth);
 }
 
 #[test]
