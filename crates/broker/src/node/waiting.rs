@@ -24,7 +24,10 @@ impl Node {
 
     fn why_not_up(&self) -> String {
         let contacts = self.quorum.contacts();
-        let Some(leader) = self.quorum.leader() else {
+        // A node that does not know the voters may remember a leader, but not where that is.
+        let knows_voters = !self.quorum.voters().is_empty();
+        let is_of_use = |leader: &BrokerId| knows_voters || self.address(Destination::Quorum(*leader)).is_some();
+        let Some(leader) = self.quorum.leader().filter(is_of_use) else {
             return self.why_no_leader(contacts.iter().map(|(destination, contact)| (*destination, *contact)));
         };
         let destination = Destination::Quorum(leader);
@@ -89,6 +92,11 @@ impl Node {
                 format!("This controller began with an empty disk, so it votes only once all voters run: start {ids}")
             }
             _ if !may_pass => "Correct that".to_owned(),
+            Some(_) if self.quorum.voters().is_empty() => {
+                "More than half of the voters must run. This controller began with an empty disk, and does not know them: \
+                 if they need its vote, see \"Lost disks\" in docs/clusters.md"
+                    .to_owned()
+            }
             _ => "More than half of the voters must run, and all of them if the disk of one is empty".to_owned(),
         };
         let colon = if told.is_empty() { "" } else { ": " };

@@ -171,6 +171,10 @@ impl Quorum {
                     written.map_err(|error| AppendFailed::broken(&error))
                 }
                 Effect::SnapshotComplete { id } => self.install(id, now).map(|more| effects.extend(more)),
+                Effect::WhollyRead => {
+                    self.mark_wholly_read();
+                    Ok(())
+                }
                 Effect::Recovered => {
                     self.mark_recovered();
                     Ok(())
@@ -229,6 +233,7 @@ impl Quorum {
             }
             Effect::Halt { reason } => return Err(AppendFailed::Broken(reason)),
             Effect::PersistQuorumState(_)
+            | Effect::WhollyRead
             | Effect::Recovered
             | Effect::Send { .. }
             | Effect::SnapshotPart { .. }

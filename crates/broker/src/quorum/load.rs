@@ -191,7 +191,14 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
     raft_config.is_recovering = raft_config.must_recover(&control, election.as_ref(), was_recovering);
     if raft_config.is_recovering {
         // Also if the file is there: the last start may have ended before it was synced.
-        marks::begin_recovery(&*disk, &path, &control, now.wall)?;
+        let begin = || marks::begin_recovery(&*disk, &path, &control, now.wall);
+        match begin() {
+            Err(error) if error.is_full() => {
+                log.release_reserve();
+                begin()
+            }
+            begun => begun,
+        }?;
         tracing::info!("this controller began with an empty disk, and counts once it has heard from all other voters");
     } else if was_recovering {
         marks::end_recovery(&*disk, &path)?;

@@ -2,12 +2,13 @@
 //!
 //! | file | says |
 //! |---|---|
-//! | `milena.recovering` | this voter may have forgotten, and [does not count yet](raft::Config::must_recover). If its log began empty, the file is a snapshot with the voters that the formatter wrote, if any |
+//! | `milena.recovering` | this voter may have forgotten, and [does not count yet](raft::Config::must_recover). Until it has read the whole log, the file is a snapshot with the voters that the formatter wrote, if any |
 //! | `milena.committed` | how far the log is committed, so that no leader can cut it there, also after a restart |
 //!
 //! An old copy of a disk cannot know that it is old, and may elect a leader that lacks committed records. A node that
 //! has them then stops, and keeps them. `milena.committed` is not synced: a lower offset is true as well. Apache Kafka
-//! has neither file. If it runs on the directory, they may become outdated, but only toward more caution.
+//! has neither file. If it runs on the directory, they may become outdated, and the voter may then wait for nodes that
+//! are gone.
 
 use std::{io::IoSlice, path::Path, sync::Arc};
 
@@ -89,6 +90,14 @@ impl Quorum {
         let file = file.map_or_else(|| self.disk.open(&self.dir.join(COMMITTED_FILE), Open::OrCreate), Ok);
         if let Err(error) = file.and_then(|file| write_committed(&**replica.committed_file.insert(file), end, epoch)) {
             tracing::debug!(%error, "cannot write down how far the metadata log is committed");
+        }
+    }
+
+    /// Lets the voters of the log count at the next start, too. If that fails, those with which it began do.
+    pub(super) fn mark_wholly_read(&self) {
+        let file = self.disk.open(&self.dir.join(RECOVERING_FILE), Open::Empty);
+        if let Err(error) = file.and_then(|file| file.sync()) {
+            tracing::warn!(%error, "cannot write down that this controller has read the whole metadata log");
         }
     }
 

@@ -56,6 +56,8 @@ pub(super) struct Recovery {
     /// Requests for epochs. They outlive roles, and do not hold up fetches.
     probes: Lines,
     following: Following,
+    /// Where the log ended when it was wholly read, until that much is synced.
+    read_until: Option<Offset>,
 }
 
 /// How far a replica has come by following leaders.
@@ -73,7 +75,8 @@ enum Following {
 
 impl Recovery {
     pub(super) fn new() -> Self {
-        Self { epochs: SortedMap::new(), logs: SortedMap::new(), probes: Lines::apart(), following: Following::Reading }
+        let (epochs, logs) = (SortedMap::new(), SortedMap::new());
+        Self { epochs, logs, probes: Lines::apart(), following: Following::Reading, read_until: None }
     }
 }
 
@@ -145,7 +148,10 @@ impl Raft {
     /// Goes on after the leader has answered a fetch with records, or without.
     pub(super) fn recover_from_leader(&mut self, has_records: bool, high_watermark: Option<Offset>) {
         let committed = high_watermark.filter(|end| *end <= self.log.next_offset());
-        if !has_records || committed.is_some() {
+        if let Some(recovery) = self.recovery.as_mut().filter(|recovery| recovery.following == Following::Reading)
+            && (!has_records || committed.is_some())
+        {
+            recovery.read_until = Some(self.log.next_offset());
             self.log.on_wholly_read();
         }
         let Some(awaited) = self.awaited_voters() else { return };
@@ -178,7 +184,10 @@ impl Raft {
 
     /// Ends the recovery if it is complete.
     pub(super) fn end_recovery(&mut self, effects: &mut Vec<Effect>) {
-        let Some(recovery) = &self.recovery else { return };
+        let Some(recovery) = &mut self.recovery else { return };
+        if recovery.read_until.take_if(|end| self.synced >= *end).is_some() {
+            effects.push(Effect::WhollyRead);
+        }
         let has_caught_up = matches!(recovery.following, Following::Syncing(end) if self.synced >= end);
         if has_caught_up || self.is_whole_in(self.election.epoch) {
             self.recovery = None;

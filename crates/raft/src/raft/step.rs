@@ -106,6 +106,8 @@ pub enum Effect {
         /// The epoch that ended.
         epoch: LeaderEpoch,
     },
+    /// The log is no longer [partly read](crate::ControlState::on_partly_read), also at the next start.
+    WhollyRead,
     /// This replica has [recovered](super::Config::must_recover), and counts like any other from its next start on.
     Recovered,
     /// Write a snapshot of the committed records soon ([`Raft::snapshot`](super::Raft::snapshot)), and then send

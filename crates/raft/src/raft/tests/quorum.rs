@@ -38,6 +38,8 @@ struct Machine {
     synced: Offset,
     /// Whether the disk is new, and the replica has not recovered yet.
     is_recovering: bool,
+    /// Whether it has yet to read the whole log onto that disk.
+    is_reading: bool,
     /// Whether it has a new port.
     has_moved: bool,
     /// Whether it advertises `localhost`.
@@ -215,7 +217,8 @@ impl Quorum {
         let bootstrap = SnapshotWriter::new(SnapshotId::BOOTSTRAP, Timestamp(0), 1, Some(&self.voters), Timestamp(0));
         let snapshot = self.configured.is_empty().then(|| (SnapshotId::BOOTSTRAP, bootstrap.finish()));
         let machine = self.machines.get_mut(&id).unwrap();
-        *machine = Machine { snapshot, is_recovering: true, life: machine.life, ..Machine::default() };
+        *machine =
+            Machine { snapshot, is_recovering: true, is_reading: true, life: machine.life, ..Machine::default() };
         // An epoch that no disk knows of has left no trace, and may begin again.
         let states = self.machines.values().filter_map(|machine| machine.quorum_state.as_deref());
         let known = states.map(|text| ElectionState::parse(text).unwrap().epoch).max();
@@ -279,7 +282,7 @@ impl Quorum {
             log.on_snapshot(*snapshot, &Snapshot::read(bytes).unwrap()).unwrap();
         }
         machine.batches.iter().for_each(|batch| log.on_loaded(&header(batch)).unwrap());
-        if machine.is_recovering {
+        if machine.is_reading {
             log.on_partly_read(self.configured.is_empty().then(|| self.voters.clone()));
         }
         let Voter { key, mut endpoints, .. } = voter(id);
@@ -482,6 +485,7 @@ impl Quorum {
                     self.tell(format_args!("{id} leads epoch {epoch}"));
                 }
                 Effect::Resigned { epoch } => self.tell(format_args!("{id} no longer leads epoch {epoch}")),
+                Effect::WhollyRead => machine.is_reading = false,
                 Effect::Recovered => {
                     machine.is_recovering = false;
                     self.tell(format_args!("{id} has recovered"));
