@@ -16,20 +16,22 @@ use protocol::{api::decode_response, messages::produce::ProduceRequest};
 use crate::{
     payload::Payload,
     produce,
-    rows::{Load, gib},
-    system::Launch,
+    rows::Load,
+    system::{Floor, Launch, System},
     table::{self, Better, Column, Measured},
-    usage::{sync_disk, warm_pages},
+    usage::sync_disk,
     wire::{Connection, Target, Topic},
 };
 
 pub(crate) mod growth;
-mod nodes;
+pub(crate) mod mover;
+pub(crate) mod nodes;
 mod producers;
+pub(crate) mod replication;
 
 use nodes::Cluster;
+use replication::{Replicas, topic};
 
-const SIZES: [usize; 2] = [1 << 20, 16 << 10];
 /// Records per second, and how many producers send them, each with one request at a time.
 const RATE: (usize, usize) = (1_000, 10);
 const LATENCY: Duration = Duration::from_secs(10);
@@ -41,7 +43,7 @@ const PARTITIONS_PER_TOPIC: usize = 10;
 const TOPICS_PER_REQUEST: usize = 100;
 
 /// Measures one cluster after the other, and prints the results.
-pub(crate) fn run(launches: &mut [Launch], load: &Load<'_>, idle_partitions: usize) -> Result<()> {
+pub(crate) fn run(launches: &mut [Launch], load: &Load<'_>, idle_partitions: usize, with_floor: bool) -> Result<()> {
     let (mut written, mut many): (Vec<Measured>, Vec<Measured>) = (Vec::new(), Vec::new());
     for launch in launches.iter_mut() {
         sync_disk();
@@ -52,6 +54,14 @@ pub(crate) fn run(launches: &mut [Launch], load: &Load<'_>, idle_partitions: usi
         written.push((name.clone(), passes));
         let pass = partitions(&mut cluster, load, idle_partitions).with_context(|| format!("partitions of {name}"))?;
         many.push((name, vec![pass]));
+    }
+    if with_floor {
+        let floor = System::floor(&load.home.join("cluster"), Floor::Replicas)?;
+        let replicas = Replicas::of_floor(&floor);
+        replicas.costs(load, Duration::ZERO)?;
+        // It is only a floor for CPU time.
+        let pass = |_| Ok([replicas.costs(load, Duration::ZERO)?, vec![f64::NAN; 2]].concat());
+        written.push((floor.name.clone(), (0..load.rounds).map(pass).collect::<Result<_>>()?));
     }
     let column = |head, digits| Column { head, digits, better: Better::Less };
     let columns = [
@@ -77,19 +87,11 @@ pub(crate) fn run(launches: &mut [Launch], load: &Load<'_>, idle_partitions: usi
 
 /// Writes in both sizes, and at a steady rate; returns the numbers of the first table for each round.
 fn write(cluster: &Cluster, load: &Load<'_>) -> Result<Vec<Vec<f64>>> {
+    let replicas = Replicas::of(cluster);
     let mut passes = Vec::new();
     for round in 0..=load.rounds {
-        let mut pass = Vec::new();
-        for size in SIZES {
-            let payload = Payload::of_size(size);
-            // The first round warms the brokers up.
-            let begin = Instant::now();
-            let mut cost = volume(cluster, &payload, load)?;
-            while round == 0 && begin.elapsed() < load.warm {
-                cost = volume(cluster, &payload, load)?;
-            }
-            pass.push(cost);
-        }
+        // The first round warms the brokers up.
+        let mut pass = replicas.costs(load, if round == 0 { load.warm } else { Duration::ZERO })?;
         let mut took = steady(cluster)?;
         took.sort_by(f64::total_cmp);
         pass.extend([took[took.len() / 2], took[took.len() * 99 / 100]]);
@@ -101,32 +103,10 @@ fn write(cluster: &Cluster, load: &Load<'_>) -> Result<Vec<Vec<f64>>> {
     Ok(passes)
 }
 
-/// A topic that node 1 leads, with a copy on each.
-fn topic(cluster: &Cluster, partitions: usize) -> Result<(Connection, Topic)> {
-    let name = format!("bench-{}", std::time::SystemTime::UNIX_EPOCH.elapsed()?.as_nanos());
-    let mut connection = Connection::open(&cluster.targets[0])?;
-    let topic = connection.create_placed_topic(&name, &vec![vec![1, 2, 3]; partitions])?;
-    Ok((connection, topic))
-}
-
-/// CPU seconds of all brokers for a GiB.
-fn volume(cluster: &Cluster, payload: &Payload, load: &Load<'_>) -> Result<f64> {
-    let (mut connection, topic) = topic(cluster, load.partitions as usize)?;
-    let requests = load.volume.div_ceil(payload.bytes.len() as u64);
-    sync_disk();
-    // Each node writes all of it.
-    warm_pages(load.home, 3 * load.volume)?;
-    let before = cluster.cpu()?;
-    produce::run(&cluster.targets[0], &topic, payload, load.connections, load.in_flight, requests)?;
-    let cost = (cluster.cpu()? - before) / gib(requests * payload.bytes.len() as u64);
-    connection.delete_topic(&topic)?;
-    Ok(cost)
-}
-
 /// Milliseconds until each record is acknowledged, counted from when it was to be sent.
 fn steady(cluster: &Cluster) -> Result<Vec<f64>> {
     let (rate, producers) = RATE;
-    let (mut connection, topic) = topic(cluster, producers)?;
+    let (mut connection, topic) = topic(&cluster.targets[0], producers)?;
     let payload = Payload::of_size(1 << 10);
     let interval = Duration::from_secs(producers as u64) / rate as u32;
     let count = (LATENCY.as_secs_f64() / interval.as_secs_f64()) as u32;
@@ -174,7 +154,7 @@ fn produce_steadily(
 
 /// CPU milliseconds of all brokers for 1,000 requests of one record.
 fn single(cluster: &Cluster, load: &Load<'_>) -> Result<f64> {
-    let (mut connection, topic) = topic(cluster, 1)?;
+    let (mut connection, topic) = topic(&cluster.targets[0], 1)?;
     let payload = Payload::of_size(1 << 10);
     let write = || produce::run(&cluster.targets[0], &topic, &payload, load.connections, load.in_flight, SINGLE);
     write()?;

@@ -1,31 +1,36 @@
 //! The floor: the least work that any broker must do, measured as cost per GiB.
 //!
-//! This server knows just enough of the Kafka protocol for the rows that move data. One thread per connection receives
-//! requests into one buffer, checks the CRC of each batch, assigns an offset, writes the batch to its partition's file
-//! and acknowledges it. It answers a fetch with a header and a range of the file. It has no producer state, no index
-//! and no high watermark, never waits, and accepts one batch per request. It runs as a separate process, so that we can
-//! measure its CPU time apart from the load generator's.
+//! This server knows just enough of the Kafka protocol for the rows that move data. It checks the CRC of each batch,
+//! assigns an offset, writes the batch to its partition's file and acknowledges it. It answers a fetch with a header
+//! and a range of the file. It has no producer state, no index and no high watermark, and accepts one batch per
+//! request. It runs as a separate process, so that we can measure its CPU time apart from the load generator's.
+//!
+//! - [`leader`]: the sockets, and who waits for whom.
+//! - [`follower`]: a copy in another process.
+//! - [`commits`]: another floor, for offsets and transactions.
 //!
 //! The cost of the floor depends on the machine and on the minute, so compare a broker only with a floor from the same
 //! run.
 
 pub(crate) mod commits;
+pub(crate) mod follower;
+pub(crate) mod leader;
 
 use std::{
     collections::BTreeMap,
     fs::{self, File},
-    io::{IoSlice, Read, Write},
-    net::{TcpListener, TcpStream},
-    path::{Path, PathBuf},
+    io::{IoSlice, Write},
+    net::TcpStream,
+    ops::Range,
+    path::PathBuf,
     sync::Arc,
-    thread,
 };
 
 use anyhow::{Context, Result, ensure};
 use parking_lot::Mutex;
 use protocol::{
     Decode, Writer,
-    api::{Api, ApiKey, NextFrame, Request, RequestHeader, next_frame, write_response},
+    api::{Api, ApiKey, Request, RequestHeader, write_response},
     codec::{self, Reader, Records},
     messages::{
         api_versions::{ApiVersion, ApiVersionsResponse},
@@ -45,8 +50,6 @@ use protocol::{
 };
 use rustix::{fs::sendfile, io::pwritev};
 
-/// Extra room in a connection's buffer beyond the largest frame, so that we seldom move its content.
-const BUFFER: usize = 4 << 20;
 /// We copy ranges up to this size into the response, because a system call of their own would cost more.
 const COPY_MAX: usize = 64 << 10;
 const SERVED: [ApiKey; 6] = [
@@ -94,54 +97,6 @@ struct Server {
     topics: Mutex<Topics>,
 }
 
-/// Serves on a free loopback port, and prints it. Runs until killed.
-pub(crate) fn serve(home: &Path) -> Result<()> {
-    let listener = TcpListener::bind("127.0.0.1:0")?;
-    println!("{}", listener.local_addr()?);
-    let server = Arc::new(Server { home: home.to_owned(), topics: Mutex::default() });
-    for stream in listener.incoming() {
-        let (server, stream) = (Arc::clone(&server), stream?);
-        thread::spawn(move || {
-            if let Err(error) = connection(&server, stream) {
-                eprintln!("floor: {error:#}");
-            }
-        });
-    }
-    Ok(())
-}
-
-fn connection(server: &Server, mut stream: TcpStream) -> Result<()> {
-    stream.set_nodelay(true)?;
-    let mut buffer = vec![0; BUFFER];
-    let (mut start, mut end) = (0, 0);
-    let mut writer = Writer::new();
-    loop {
-        match next_frame(&buffer[start..end], BUFFER / 2) {
-            NextFrame::Whole(frame) => {
-                start += 4 + frame.len();
-                writer = answer(server, &stream, writer, frame)?;
-                continue;
-            }
-            NextFrame::Refused { size } => anyhow::bail!("a request of {size} bytes is too large"),
-            NextFrame::Incomplete { .. } => {}
-        }
-        if !writer.is_empty() {
-            stream.write_all(&writer.into_bytes())?;
-            writer = Writer::new();
-        }
-        if start == end {
-            (start, end) = (0, 0);
-        } else if BUFFER - start < BUFFER / 2 + 4 {
-            buffer.copy_within(start..end, 0);
-            (start, end) = (0, end - start);
-        }
-        match stream.read(&mut buffer[end..])? {
-            0 => return Ok(()),
-            count => end += count,
-        }
-    }
-}
-
 /// The header of a request, its API, and what is left to read.
 fn opened(frame: &[u8]) -> Result<(Reader<'_>, &'static Api, RequestHeader<'_>)> {
     let mut reader = Reader::new(frame);
@@ -172,6 +127,14 @@ fn answer(server: &Server, stream: &TcpStream, mut writer: Writer, frame: &[u8])
         _ => server.administer(&header, &mut reader, &mut writer)?,
     }
     Ok(writer)
+}
+
+fn send_range(stream: &TcpStream, file: &File, mut range: Range<u64>) -> Result<()> {
+    while !range.is_empty() {
+        let left = (range.end - range.start) as usize;
+        ensure!(sendfile(stream, file, Some(&mut range.start), left)? > 0, "the file is too short");
+    }
+    Ok(())
 }
 
 fn versions(served: &[ApiKey]) -> ApiVersionsResponse<'static> {
@@ -283,11 +246,7 @@ impl Server {
         let (bytes, splices) = writer.into_parts();
         let at = splices.first().context("no place for the range")?.position;
         stream.write_all(&bytes[..at])?;
-        let (mut from, end) = (position, position + length as u64);
-        while from < end {
-            let left = (end - from) as usize;
-            ensure!(sendfile(stream, &file, Some(&mut from), left)? > 0, "the file is too short");
-        }
+        send_range(stream, &file, position..position + length as u64)?;
         stream.write_all(&bytes[at..])?;
         Ok(Writer::new())
     }
@@ -302,7 +261,8 @@ impl Server {
                 let file = File::options().create_new(true).read(true).write(true).open(&path)?;
                 Ok(Arc::new(Mutex::new(Partition { path, file, next: 0, size: 0, batches: Vec::new() })))
             };
-            let partitions = (0..topic.num_partitions).map(partition).collect::<Result<_>>()?;
+            let count = topic.num_partitions.max(i32::try_from(topic.assignments.len())?);
+            let partitions = (0..count).map(partition).collect::<Result<_>>()?;
             let topic_id = Uuid(number.to_be_bytes());
             topics.insert(topic_id, (topic.name.to_string(), partitions));
             let name = topic.name.clone().into_owned();

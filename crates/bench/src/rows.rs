@@ -35,6 +35,10 @@ pub(crate) enum Row {
     Tls,
     /// Three nodes with a copy of everything each: cost of a GiB, latency, many idle partitions, and a node that dies
     Cluster,
+    /// Only the cost of a GiB in such a cluster, with requests of 1 MiB and 16 KiB, in passes that alternate
+    Replication,
+    /// The latency of a small flow beside clients that keep the disk busy; see --case
+    Neighbours,
     /// 1,000 partitions move from three nodes to six and back, while producers write: what they notice
     Growth,
     /// Compaction of a log of which half is overwritten
@@ -64,7 +68,7 @@ pub(crate) enum Row {
 
 impl Row {
     /// The rows that run if none is named, in this order.
-    pub(crate) const ALL: [Self; 16] = [
+    pub(crate) const ALL: [Self; 17] = [
         Self::Idle,
         Self::Topics,
         Self::Durable,
@@ -72,6 +76,7 @@ impl Row {
         Self::Transactions,
         Self::Tls,
         Self::Cluster,
+        Self::Neighbours,
         Self::Growth,
         Self::Compaction,
         Self::Tiers,
@@ -88,7 +93,7 @@ impl Row {
         self.writes() || matches!(self, Self::Consume1M | Self::Consume16K)
     }
 
-    fn writes(self) -> bool {
+    pub(crate) fn writes(self) -> bool {
         matches!(self, Self::Produce1M | Self::Produce128K | Self::Produce16K)
     }
 
@@ -191,7 +196,9 @@ pub(crate) fn turns(round: usize, count: usize) -> impl Iterator<Item = usize> {
 
 fn fresh_topic(system: &System, partitions: i32) -> Result<Topic> {
     let now = std::time::SystemTime::UNIX_EPOCH.elapsed()?;
-    Connection::open(&system.target)?.create_topic(&format!("bench-{}", now.as_nanos()), partitions)
+    // Whether a batch of 1 MiB is within the default differs from broker to broker.
+    let configs = [("max.message.bytes", "2097152")];
+    Connection::open(&system.target)?.create_topic_with(&format!("bench-{}", now.as_nanos()), partitions, &configs)
 }
 
 /// The maximum number of passes to warm up, however much time is left, because they also write.

@@ -3,11 +3,13 @@
 use std::{
     fs::{self, File},
     io::Read,
+    num::NonZero,
     path::{Path, PathBuf},
 };
 
 use anyhow::{Result, ensure};
 use protocol::records::{RecordBatch, next_batch};
+use rustix::fs::{Advice, fadvise};
 
 use crate::wire::Topic;
 
@@ -38,6 +40,11 @@ pub(crate) fn segments(data: &Path, topic: &Topic, partition: i32) -> Result<Vec
 }
 
 impl Segment {
+    /// Takes its first bytes out of the page cache. Only what is synced goes.
+    pub(crate) fn forget(&self, bytes: NonZero<u64>) -> Result<()> {
+        Ok(fadvise(File::open(&self.path)?, 0, Some(bytes), Advice::DontNeed)?)
+    }
+
     /// Calls `each` with the content, piece by piece. `each` returns how many bytes at the end of a piece it wants
     /// again with the next one.
     pub(crate) fn pieces(&self, mut each: impl FnMut(&[u8]) -> Result<usize>) -> Result<()> {

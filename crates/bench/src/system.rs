@@ -8,14 +8,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use conformance::{
     certificates::{Certificates, Store, Tls},
     kafka::Kafka,
     node::{self, Node, Product},
 };
 
-use crate::wire::Target;
+use crate::{usage::cpu_seconds, wire::Target};
 
 /// Starts a broker, each time with an empty directory.
 #[derive(Debug)]
@@ -74,20 +74,26 @@ pub(crate) enum Floor {
     Data,
     /// Commits of offsets, and transactions.
     Commits,
+    /// Moving records, and copying them to two followers.
+    Replicas,
 }
 
 #[derive(Debug)]
 enum Process {
     Node(Box<Node>),
-    Floor(Child),
+    /// The one that clients talk to comes first.
+    Floor(Vec<Child>),
     Foreign,
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        if let Self::Floor(child) = self {
-            let _ = child.kill();
-            let _ = child.wait();
+        if let Self::Floor(children) = self {
+            // Followers go first, or they would complain that their leader is gone.
+            for child in children.iter_mut().rev() {
+                let _ = child.kill();
+                let _ = child.wait();
+            }
         }
     }
 }
@@ -144,21 +150,42 @@ impl System {
     /// Starts the floor, with its files in `home`, which it creates.
     pub(crate) fn floor(home: &Path, floor: Floor) -> Result<Self> {
         fs::create_dir(home)?;
+        let followers = if floor == Floor::Replicas { 2 } else { 0 };
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("--serve-floor").arg(home).args((floor == Floor::Commits).then_some("--commits"));
-        let mut child = command.stdout(Stdio::piped()).spawn()?;
+        let mut child = command.args(["--followers", &followers.to_string()]).stdout(Stdio::piped()).spawn()?;
+        let (pid, output) = (child.id(), child.stdout.take());
+        let mut process = Process::Floor(vec![child]);
         let mut address = String::new();
-        let output = child.stdout.take().context("the floor has no standard output")?;
-        let process = Process::Floor(child);
-        BufReader::new(output).read_line(&mut address)?;
-        let Process::Floor(child) = &process else { unreachable!("just made") };
-        let pid = child.id();
+        BufReader::new(output.context("the floor has no standard output")?).read_line(&mut address)?;
+        let Process::Floor(children) = &mut process else { unreachable!("just made") };
+        for number in 1..=followers {
+            let home = home.join(format!("follower-{number}"));
+            fs::create_dir(&home)?;
+            let mut command = Command::new(std::env::current_exe()?);
+            command.arg("--serve-floor").arg(home).args(["--follow", address.trim()]);
+            let mut child = command.stdout(Stdio::piped()).spawn()?;
+            let output = child.stdout.take();
+            children.push(child);
+            // It prints a line once it is connected. The leader takes its first connections for followers.
+            let printed = BufReader::new(output.context("the floor has no standard output")?).lines().next();
+            printed.context("a follower of the floor has ended")??;
+        }
         let target = Target::ask(address.trim(), None).context("the floor does not respond")?;
         Ok(Self { name: "floor".to_owned(), target, pid, process })
     }
 
+    /// All its processes.
+    pub(crate) fn pids(&self) -> Vec<u32> {
+        match &self.process {
+            Process::Floor(children) => children.iter().map(Child::id).collect(),
+            Process::Node(_) | Process::Foreign => vec![self.pid],
+        }
+    }
+
     /// A broker that was running before this program started.
     pub(crate) fn running(address: &str, pid: u32, tls: Option<&Tls>) -> Result<Self> {
+        ensure!(cpu_seconds(&pid.to_string()).is_ok(), "--pid {pid}: this machine has no such process");
         Ok(Self { name: address.to_owned(), target: Target::ask(address, tls)?, pid, process: Process::Foreign })
     }
 }

@@ -24,9 +24,13 @@ impl Spread {
 }
 
 impl fmt::Display for Spread {
-    /// Prints `median (min … max)` with the requested precision, or a single number alone.
+    /// Prints `median (min … max)` with the requested precision, or a single number alone. NaN stands for a number that
+    /// is not known.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let digits = f.precision().unwrap_or(2);
+        if self.min.is_nan() || self.max.is_nan() {
+            return f.write_str("n/a");
+        }
         if self.min == self.max {
             return write!(f, "{:.digits$}", self.median);
         }
@@ -158,6 +162,11 @@ mod tests {
         assert_eq!(Spread::of([3.0, 1.0, 2.0]), Spread { min: 1.0, median: 2.0, max: 3.0 });
         assert_eq!(format!("{:.1}", Spread::of([4.0, 1.0, 2.0, 3.0])), "2.5 (1.0 … 4.0)");
         assert_eq!(format!("{:.1}", Spread::of([4.0])), "4.0");
+    }
+
+    #[test]
+    fn what_is_not_known_is_no_number() {
+        assert_eq!(Spread::of([1.0, f64::NAN, 2.0]).to_string(), "n/a");
     }
 
     #[test]

@@ -18,6 +18,17 @@ pub(crate) fn cpu_seconds(pid: &str) -> Result<f64> {
     Ok((user + system) / TICKS_PER_SECOND)
 }
 
+/// The CPU seconds of several processes together.
+pub(crate) fn cpu_seconds_of(pids: &[u32]) -> Result<f64> {
+    pids.iter().map(|pid| cpu_seconds(&pid.to_string())).sum()
+}
+
+/// The bytes that a process has read from disks, and not from the page cache; `None` if the system does not tell us.
+pub(crate) fn disk_read_bytes(pid: u32) -> Option<f64> {
+    let io = fs::read_to_string(format!("/proc/{pid}/io")).ok()?;
+    io.lines().find_map(|line| line.strip_prefix("read_bytes:"))?.trim().parse().ok()
+}
+
 pub(crate) fn resident_mib(pid: u32) -> Result<f64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS in status")?;

@@ -8,18 +8,17 @@ use std::{
     fs::{self, File},
     num::NonZero,
     path::Path,
-    process::Command,
     sync::atomic::{AtomicBool, Ordering},
     thread,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result};
-use conformance::{kafka::Kafka, node::Product, process};
-use protocol::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
+use conformance::kafka::Kafka;
 use rustix::fs::{Advice, fadvise};
 
 use super::{
+    mover::{Mover, Span},
     nodes::Cluster,
     producers::{self, Pace, Write},
 };
@@ -42,18 +41,6 @@ const PROBE: Duration = Duration::from_secs(5);
 const BEFORE: Duration = Duration::from_secs(20);
 /// How much of each log stays in the page cache.
 const HOT: u64 = 64 << 10;
-const PATIENCE: Duration = Duration::from_secs(600);
-
-type Span = (Instant, Instant);
-
-/// What moves the replicas.
-#[derive(Clone, Copy)]
-enum Mover<'a> {
-    /// `milena cluster balance` and `drain`, of this binary.
-    Milena(&'a Path),
-    /// `kafka-reassign-partitions`
-    Kafka(&'a Kafka),
-}
 
 /// Measures one cluster after the other, and prints the results.
 pub(crate) fn run(
@@ -69,10 +56,7 @@ pub(crate) fn run(
     for round in 0..rounds {
         for (at, launch) in launches.iter_mut().enumerate() {
             let (name, product) = (launch.name.clone(), launch.product().clone());
-            let mover = match (&product, &tool) {
-                (Product::Kafka(kafka), _) | (Product::Milena(_), Some(kafka)) => Mover::Kafka(kafka),
-                (Product::Milena(binary), None) => Mover::Milena(binary),
-            };
+            let mover = Mover::new(&product, tool.as_ref(), LIMIT);
             let pass = pass(launch, mover, volume, warm).with_context(|| format!("moving replicas of {name}"))?;
             eprintln!("Growth {}/{rounds} {name}: {pass:.1?}", round + 1);
             let (of_waits, of_moves) = pass;
@@ -195,61 +179,8 @@ fn unevenness(cluster: &Cluster) -> Result<[f64; 2]> {
     }))
 }
 
-impl Mover<'_> {
-    /// Spreads all replicas over the first brokers; returns when it began and ended.
-    fn spread(self, cluster: &Cluster, topics: &[Topic], brokers: usize) -> Result<Span> {
-        match self {
-            Self::Milena(binary) => {
-                let mut command = Command::new(binary);
-                command.arg("cluster");
-                match brokers {
-                    BROKERS => command.arg("balance"),
-                    _ => command.arg("drain").args((brokers + 1..=BROKERS).map(|id| id.to_string())),
-                };
-                command.args(["--yes", "--max", &LIMIT.to_string(), "-b", &cluster.targets[0].address]);
-                let begin = Instant::now();
-                aside(&command)?;
-                Ok((begin, Instant::now()))
-            }
-            Self::Kafka(kafka) => reassign(kafka, cluster, topics, brokers),
-        }
-    }
-}
-
-/// Runs a program with the lowest priority: people run it on another machine, so it must not take time from the
-/// brokers.
-fn aside(command: &Command) -> Result<String> {
-    let mut last = Command::new("nice");
-    last.args(["-n", "19"]).arg(command.get_program()).args(command.get_args());
-    process::run(&mut last, "", PATIENCE)?.success()
-}
-
-/// Moves replicas as `kafka-reassign-partitions` proposes.
-fn reassign(kafka: &Kafka, cluster: &Cluster, topics: &[Topic], brokers: usize) -> Result<Span> {
-    let names = topics.iter().map(|topic| format!("{{\"topic\": \"{}\"}}", topic.name)).collect::<Vec<_>>();
-    let (list, plan) = (cluster.home.join("topics.json"), cluster.home.join("plan.json"));
-    fs::write(&list, format!("{{\"topics\": [{}], \"version\": 1}}", names.join(", ")))?;
-    let tool = |words: &[&str], file: &Path| {
-        let mut java = kafka.program("reassign-partitions");
-        aside(java.args(["--bootstrap-server", &cluster.targets[0].address]).args(words).arg(file))
-    };
-    let brokers = (1..=brokers).map(|id| id.to_string()).collect::<Vec<_>>().join(",");
-    let said = tool(&["--generate", "--broker-list", &brokers, "--topics-to-move-json-file"], &list)?;
-    fs::write(&plan, said.lines().rfind(|line| line.starts_with('{')).context("the tool proposes nothing")?)?;
-    let begin = Instant::now();
-    tool(&["--execute", "--throttle", &LIMIT.to_string(), "--reassignment-json-file"], &plan)?;
-    let mut connection = Connection::open(&cluster.targets[0])?;
-    while !connection.call(&ListPartitionReassignmentsRequest::default())?.topics.is_empty() {
-        thread::sleep(Duration::from_millis(200));
-    }
-    let end = Instant::now();
-    // This also removes the limits.
-    tool(&["--verify", "--reassignment-json-file"], &plan)?;
-    Ok((begin, end))
-}
-
 /// Takes the logs out of the page cache, except their ends: in a large cluster, most of what moves is only on the disk.
-fn forget(home: &Path) -> Result<()> {
+pub(crate) fn forget(home: &Path) -> Result<()> {
     for entry in fs::read_dir(home)? {
         let path = entry?.path();
         if path.is_dir() {

@@ -1,4 +1,6 @@
-//! Three nodes, each broker and controller, and sometimes more that are only brokers.
+//! Some nodes that are broker and controller, usually three, and sometimes more that are only brokers.
+//!
+//! With TLS, clients have a listener of their own. Nodes and tools use the one without.
 
 use std::{
     collections::BTreeSet,
@@ -11,7 +13,10 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use conformance::{
-    node::{Node, Product, free_port},
+    certificates::Store,
+    judges::tiers,
+    kafka::Kafka,
+    node::{Node, Product, free_port, tail},
     process,
 };
 use protocol::{
@@ -24,7 +29,7 @@ use protocol::{
 
 use crate::{
     system::Launch,
-    usage::{cpu_seconds, resident_mib},
+    usage::{cpu_seconds_of, resident_mib},
     wire::{Connection, Target},
 };
 
@@ -32,33 +37,67 @@ const VOTERS: usize = 3;
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 /// Apache Kafka needs minutes for ten thousand partitions with three replicas.
 const PATIENCE: Duration = Duration::from_secs(1800);
+/// A node that does not respond by then has failed to start.
+const START: Duration = Duration::from_secs(300);
 
-pub(super) struct Cluster {
-    pub(super) name: String,
+/// What a cluster consists of.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Shape<'a> {
+    /// The first so many brokers are also controllers.
+    pub(crate) voters: usize,
+    pub(crate) brokers: usize,
+    /// Whether they share a folder for old segments.
+    pub(crate) has_store: bool,
+    /// More lines for the properties of every node.
+    pub(crate) settings: &'a [&'a str],
+}
+
+pub(crate) struct Cluster {
+    pub(crate) name: String,
     /// The directory of all nodes.
-    pub(super) home: PathBuf,
+    pub(crate) home: PathBuf,
     /// By `node.id` - 1.
     nodes: Vec<Node>,
     /// Where clients find each of them.
-    pub(super) targets: Vec<Target>,
+    pub(crate) targets: Vec<Target>,
 }
 
 impl Cluster {
     /// Starts three nodes with new directories, and waits until all are in the cluster.
-    pub(super) fn start(launch: &mut Launch) -> Result<Self> {
+    pub(crate) fn start(launch: &mut Launch) -> Result<Self> {
         Self::with_brokers(launch, VOTERS)
     }
 
     /// Like [`start`](Self::start), with this many brokers.
-    pub(super) fn with_brokers(launch: &mut Launch, brokers: usize) -> Result<Self> {
-        let (name, product, home) = (launch.name.clone(), launch.product().clone(), launch.new_home());
+    pub(crate) fn with_brokers(launch: &mut Launch, brokers: usize) -> Result<Self> {
+        Self::shaped(launch, Shape { voters: VOTERS, brokers, has_store: false, settings: &[] })
+    }
+
+    /// Like [`start`](Self::start), for any shape.
+    pub(crate) fn shaped(launch: &mut Launch, shape: Shape<'_>) -> Result<Self> {
+        let (name, mut product, home) = (launch.name.clone(), launch.product().clone(), launch.new_home());
+        let brokers = shape.brokers;
+        let mut settings = Vec::new();
+        if shape.has_store {
+            settings.extend(tiers::SETTINGS.map(str::to_owned));
+            settings.push(format!("rsm.config.dir={}", home.join("archive").display()));
+            if launch.is_kafka() {
+                product = Product::Kafka(Kafka::fetch_with_tiers()?);
+            }
+        }
+        settings.extend(shape.settings.iter().map(|line| (*line).to_owned()));
+        settings.extend(launch.certificates.iter().map(|certificates| certificates.node("", Store::Jks)));
+        let tls = launch.certificates.as_ref().map(|certificates| certificates.client(false));
+        let tls_ports = (0..brokers).map(|_| tls.as_ref().map(|_| free_port()).transpose());
+        let tls_ports = tls_ports.collect::<Result<Vec<_>>>()?;
         let ports = (0..brokers).map(|_| free_port()).collect::<Result<Vec<u16>>>()?;
         let mut nodes = Vec::new();
         for (place, port) in ports.iter().enumerate() {
             let home = home.join(format!("node-{}", place + 1));
             fs::create_dir_all(&home)?;
             let config = home.join("server.properties");
-            fs::write(&config, properties(place, &ports, &home.join("data")))?;
+            let own = properties(place, &ports, shape.voters, tls_ports[place], &home.join("data"));
+            fs::write(&config, own + &settings.join("\n"))?;
             let mut format = match &product {
                 Product::Kafka(kafka) => kafka.program("storage"),
                 Product::Milena(binary) => Command::new(binary),
@@ -71,11 +110,12 @@ impl Cluster {
         nodes.iter_mut().try_for_each(Node::launch)?;
         let begin = Instant::now();
         let mut targets = Vec::new();
-        for node in &nodes {
+        for (node, tls_port) in nodes.iter().zip(tls_ports) {
+            let address = tls_port.map_or_else(|| node.address(), |port| format!("127.0.0.1:{port}"));
             targets.push(loop {
-                match Target::ask(&node.address(), None) {
+                match Target::ask(&address, tls.as_ref()) {
                     Ok(target) => break target,
-                    Err(error) => ensure!(begin.elapsed() < PATIENCE, "starting {name}: {error:#}"),
+                    Err(error) => ensure!(begin.elapsed() < START, "starting {name}: {error:#}: {}", tail(&node.log())),
                 }
                 thread::sleep(Duration::from_millis(100));
             });
@@ -87,17 +127,32 @@ impl Cluster {
     }
 
     /// CPU seconds of all nodes that run.
-    pub(super) fn cpu(&self) -> Result<f64> {
-        self.nodes.iter().filter_map(Node::pid).map(|pid| cpu_seconds(&pid.to_string())).sum()
+    pub(crate) fn cpu(&self) -> Result<f64> {
+        cpu_seconds_of(&self.pids())
+    }
+
+    /// The processes of all nodes that run.
+    pub(crate) fn pids(&self) -> Vec<u32> {
+        self.nodes.iter().filter_map(Node::pid).collect()
+    }
+
+    /// The log directory of each node.
+    pub(crate) fn data(&self) -> Vec<PathBuf> {
+        self.nodes.iter().map(Node::data).collect()
+    }
+
+    /// Where tools find the cluster, without TLS.
+    pub(crate) fn address(&self) -> String {
+        self.nodes[0].address()
     }
 
     /// MiB of memory of each node that runs.
-    pub(super) fn memory(&self) -> Result<Vec<f64>> {
+    pub(crate) fn memory(&self) -> Result<Vec<f64>> {
         self.nodes.iter().filter_map(Node::pid).map(resident_mib).collect()
     }
 
     /// Kills a node that is not the active controller; returns its place.
-    pub(super) fn kill_a_broker(&mut self) -> Result<usize> {
+    pub(crate) fn kill_a_broker(&mut self) -> Result<usize> {
         let partitions = vec![RequestPartitionData { partition_index: 0 }];
         let topic = RequestTopicData { topic_name: "__cluster_metadata".into(), partitions };
         let mut connection = Connection::open(&self.targets[0])?;
@@ -109,12 +164,12 @@ impl Cluster {
     }
 
     /// What the first node says of the cluster.
-    pub(super) fn seen(&self) -> Result<Seen> {
+    pub(crate) fn seen(&self) -> Result<Seen> {
         Seen::ask(&mut Connection::open(&self.targets[0])?)
     }
 
     /// Waits until each of these nodes says that nothing is missing any more.
-    pub(super) fn wait(&self, places: &[usize], what: &str, missing: impl Fn(&Seen) -> usize) -> Result<()> {
+    pub(crate) fn wait(&self, places: &[usize], what: &str, missing: impl Fn(&Seen) -> usize) -> Result<()> {
         let begin = Instant::now();
         let mut told = begin;
         let mut left = places.iter().copied().collect::<BTreeSet<_>>();
@@ -143,9 +198,9 @@ impl Cluster {
 }
 
 /// What a node says of the cluster.
-pub(super) struct Seen {
-    pub(super) brokers: usize,
-    pub(super) partitions: Vec<MetadataResponsePartition>,
+pub(crate) struct Seen {
+    pub(crate) brokers: usize,
+    pub(crate) partitions: Vec<MetadataResponsePartition>,
 }
 
 impl Seen {
@@ -156,16 +211,19 @@ impl Seen {
     }
 }
 
-fn properties(place: usize, ports: &[u16], data: &Path) -> String {
+fn properties(place: usize, ports: &[u16], voters: usize, tls_port: Option<u16>, data: &Path) -> String {
     let (id, port, controller) = (place + 1, ports[place], ports[place] + 1);
     let mut listeners = format!("PLAINTEXT://127.0.0.1:{port}");
     let mut roles = "broker";
-    if place < VOTERS {
+    if let Some(port) = tls_port {
+        listeners.push_str(&format!(",SSL://127.0.0.1:{port}"));
+    }
+    if place < voters {
         listeners.push_str(&format!(",CONTROLLER://127.0.0.1:{controller}"));
         roles = "broker,controller";
     }
     let voter = |(place, port): (usize, &u16)| format!("{}@127.0.0.1:{}", place + 1, port + 1);
-    let voters = ports[..VOTERS].iter().enumerate().map(voter).collect::<Vec<_>>().join(",");
+    let voters = ports[..voters].iter().enumerate().map(voter).collect::<Vec<_>>().join(",");
     format!(
         "process.roles={roles}\n\
          node.id={id}\n\
@@ -174,7 +232,7 @@ fn properties(place: usize, ports: &[u16], data: &Path) -> String {
          advertised.listeners={listeners}\n\
          controller.listener.names=CONTROLLER\n\
          inter.broker.listener.name=PLAINTEXT\n\
-         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n\
+         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL\n\
          log.dirs={}\n",
         data.display()
     )

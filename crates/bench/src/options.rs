@@ -1,0 +1,268 @@
+//! The command line, and which rows use which option.
+
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use anyhow::{Result, bail, ensure};
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, ValueEnum, parser::ValueSource};
+
+use crate::{
+    neighbours::{self, Case},
+    rows::{self, Row},
+};
+
+const AFTER_HELP: &str = "\
+Examples:
+  cargo build --release && cargo build --release -p milena-bench
+  milena-bench --milena target/release/milena --kafka --floor
+  milena-bench produce-16k consume-16k --milena target/release/milena --kafka --rounds 7
+  milena-bench neighbours --milena target/release/milena --floor --nodes 3 --case writer,moves
+
+Another broker beside ours, such as Redpanda:
+  milena-bench --milena target/release/milena --address 127.0.0.1:9092 --pid $(pidof redpanda) \\
+      --home DIR neighbours produce-1m produce-16k consume-1m consume-16k
+
+Start it yourself as a single node on this machine, without logins, and choose a DIR on the disk that has its files. \
+For a broker in a container, --pid is the id that the process has on the host. The benchmark creates and deletes \
+topics there whose names begin with `bench-`. Compare like with like: Milena and Apache Kafka acknowledge records \
+that are in the page cache, so turn on write caching in a broker that syncs them first; and a broker that polls \
+without sleeping uses CPU time also while it has nothing to do.
+
+Prints each pass on stderr when it ends, and a table on stdout at the end of each row.";
+
+/// Compare the cost of brokers: CPU seconds per GiB first, then MB/s, start-up time, memory and many topics
+///
+/// Without a ROW, runs all of them except `objects` and `replication`. An option that none of the rows uses is refused.
+#[derive(Debug, Parser)]
+#[command(version, after_help = AFTER_HELP)]
+pub(crate) struct Cli {
+    /// What to measure
+    #[arg(value_name = "ROW", value_enum)]
+    rows: Vec<Row>,
+    /// Measure this binary, started as `PATH dev`; repeat the option to compare several. Build it with `cargo build
+    /// --release`, without --workspace
+    #[arg(long, value_name = "PATH")]
+    pub(crate) milena: Vec<PathBuf>,
+    /// Measure Apache Kafka, downloaded if necessary (needs Java and Maven; uses KAFKA_HEAP_OPTS)
+    #[arg(long)]
+    pub(crate) kafka: bool,
+    /// Measure the least work that any broker must do: receive, checksum, write and acknowledge; send a range of a
+    /// file; read and write for compaction; read and checksum for recovery; sync commits of offsets and transactions,
+    /// as many at once as there are; copy to two followers. It never uses TLS. In the row neighbours, the floor is the
+    /// first --milena, with the neighbours at other nodes on the same disk and cores
+    #[arg(long)]
+    pub(crate) floor: bool,
+    /// Run as the floor
+    #[arg(long, value_name = "DIR", hide = true)]
+    pub(crate) serve_floor: Option<PathBuf>,
+    /// The floor is for commits of offsets and transactions
+    #[arg(long, requires = "serve_floor", hide = true)]
+    pub(crate) commits: bool,
+    /// The floor waits for so many followers
+    #[arg(long, default_value_t = 0, requires = "serve_floor", hide = true)]
+    pub(crate) followers: usize,
+    /// The floor is a follower of the one at this address
+    #[arg(long, requires = "serve_floor", hide = true)]
+    pub(crate) follow: Option<String>,
+    /// Measure a broker that is already running, in the rows neighbours, produce-* and consume-*
+    #[arg(long, value_name = "HOST:PORT", requires = "pid")]
+    pub(crate) address: Option<String>,
+    /// The broker at --address uses TLS, and its certificate is signed by the one in this PEM file
+    #[arg(long, value_name = "FILE", requires = "address")]
+    pub(crate) ca: Option<PathBuf>,
+    /// Let clients use TLS, with certificates made for this run. The nodes of a cluster do not use it among themselves
+    #[arg(long)]
+    pub(crate) tls: bool,
+    /// Process id of the broker at --address, to measure its CPU time
+    #[arg(long, requires = "address")]
+    pub(crate) pid: Option<u32>,
+    /// Passes per broker and row
+    #[arg(long, default_value_t = 5)]
+    pub(crate) rounds: usize,
+    /// MiB of record data per pass, in the log to recover, or that neighbours read or move [default: 1024; 8192 for
+    /// recovery; 2048 for growth]
+    #[arg(long, value_name = "MIB")]
+    pub(crate) volume: Option<u64>,
+    /// Seconds to warm up each row; half of it is enough if three passes in a row cost the same
+    #[arg(long, default_value_t = 30.0, value_name = "SECONDS")]
+    pub(crate) warm: f64,
+    /// Connections of the load generator, each with its own thread
+    #[arg(long, default_value_t = 4)]
+    connections: usize,
+    /// Concurrent Produce requests on each connection
+    #[arg(long, default_value_t = 5)]
+    in_flight: usize,
+    /// Concurrent Fetch requests on each connection; clients use one
+    #[arg(long, default_value_t = 1)]
+    fetch_in_flight: usize,
+    /// Partitions of the topic
+    #[arg(long, default_value_t = 8)]
+    partitions: i32,
+    /// Partitions that nobody uses, in the row cluster
+    #[arg(long, default_value_t = 1_000)]
+    pub(crate) idle_partitions: usize,
+    /// Move the replicas of Milena by kafka-reassign-partitions, too, and not by `milena cluster balance`, in the rows
+    /// growth and neighbours
+    #[arg(long)]
+    pub(crate) reassign: bool,
+    /// What happens beside the small flow in the row neighbours; repeat the option, or use commas [default: alone,
+    /// writer, reader, store, and with three nodes moves]
+    #[arg(long, value_enum, value_delimiter = ',')]
+    case: Vec<Case>,
+    /// Nodes in the row neighbours, 1 or 3. With 3, every partition has three replicas and the same leader
+    #[arg(long, default_value_t = 1)]
+    nodes: usize,
+    /// Length of a pass in the row neighbours
+    #[arg(long, default_value_t = 20)]
+    seconds: u64,
+    /// Directory for the brokers' files, removed at the end [default: the system's temporary directory]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) home: Option<PathBuf>,
+}
+
+impl Cli {
+    /// Reads the command line, and refuses what makes no sense.
+    pub(crate) fn checked() -> Result<Self> {
+        Self::of(&Self::command().get_matches())
+    }
+
+    fn of(matches: &ArgMatches) -> Result<Self> {
+        let cli = Self::from_arg_matches(matches)?;
+        if cli.serve_floor.is_some() {
+            return Ok(cli);
+        }
+        ensure!(
+            cli.rounds > 0 && cli.connections > 0 && cli.in_flight > 0 && cli.fetch_in_flight > 0,
+            "--rounds, --connections, --in-flight and --fetch-in-flight must be at least 1"
+        );
+        ensure!(
+            cli.partitions > 0 && cli.volume != Some(0) && cli.seconds > 0,
+            "--partitions, --volume and --seconds must be at least 1"
+        );
+        ensure!(Duration::try_from_secs_f64(cli.warm).is_ok(), "--warm must be 0 or more seconds");
+        ensure!(matches!(cli.nodes, 1 | 3), "--nodes must be 1 or 3");
+        ensure!(cli.nodes == 3 || !cli.case.contains(&Case::Moves), "--case moves needs --nodes 3");
+        if let Some(row) = cli.rows.iter().find(|row| !cli.can_run(**row)).and_then(Row::to_possible_value) {
+            bail!("the row {} starts its own brokers and needs --milena PATH or --kafka", row.get_name());
+        }
+        let rows = cli.rows();
+        for id in matches.ids().map(clap::Id::as_str) {
+            let is_given = matches.value_source(id) == Some(ValueSource::CommandLine);
+            let is_used = rows.iter().any(|row| cli.uses(*row, id));
+            ensure!(!is_given || is_used, "--{} changes nothing in what you chose to measure", id.replace('_', "-"));
+        }
+        Ok(cli)
+    }
+
+    fn starts_brokers(&self) -> bool {
+        self.kafka || !self.milena.is_empty()
+    }
+
+    /// Whether there is something to measure in this row.
+    fn can_run(&self, row: Row) -> bool {
+        self.starts_brokers()
+            || match row {
+                Row::Groups | Row::Transactions | Row::Replication => self.floor,
+                Row::Neighbours => self.address.is_some(),
+                _ => row.is_data(),
+            }
+    }
+
+    /// Whether a row uses the option that has this name as a field.
+    fn uses(&self, row: Row, option: &str) -> bool {
+        let has_case = |case| row == Row::Neighbours && self.cases().contains(&case);
+        let has_load = row.is_data() || matches!(row, Row::Cluster | Row::Replication);
+        match option {
+            "case" | "nodes" | "seconds" => row == Row::Neighbours,
+            "address" => row.is_data() || row == Row::Neighbours,
+            "floor" if row == Row::Neighbours => !self.milena.is_empty(),
+            "floor" => !matches!(row, Row::Idle | Row::Topics | Row::Durable | Row::Tls | Row::Growth | Row::Objects),
+            "tls" => self.starts_brokers() && !matches!(row, Row::Tiers | Row::Objects),
+            "connections" | "in_flight" | "partitions" => has_load,
+            "fetch_in_flight" => row.is_data() && !row.writes(),
+            "warm" => has_load || matches!(row, Row::Growth | Row::Neighbours),
+            "volume" if row == Row::Neighbours => has_case(Case::Reader) || has_case(Case::Moves),
+            "volume" => {
+                !matches!(row, Row::Idle | Row::Topics | Row::Durable | Row::Groups | Row::Transactions | Row::Tls)
+            }
+            "idle_partitions" => row == Row::Cluster,
+            "reassign" => row == Row::Growth || has_case(Case::Moves),
+            _ => true,
+        }
+    }
+
+    /// The rows to run.
+    pub(crate) fn rows(&self) -> Vec<Row> {
+        if self.rows.is_empty() {
+            Row::ALL.into_iter().filter(|row| self.can_run(*row)).collect()
+        } else {
+            self.rows.clone()
+        }
+    }
+
+    fn cases(&self) -> Vec<Case> {
+        let is_chosen = |case: &Case| match case {
+            _ if !self.case.is_empty() => self.case.contains(case),
+            Case::Moves => self.nodes == 3,
+            _ => !case.is_synced(),
+        };
+        Case::value_variants().iter().copied().filter(is_chosen).collect()
+    }
+
+    pub(crate) fn neighbours<'a>(&self, home: &'a Path) -> neighbours::Plan<'a> {
+        neighbours::Plan {
+            cases: self.cases(),
+            nodes: self.nodes,
+            rounds: self.rounds,
+            length: Duration::from_secs(self.seconds),
+            warm: Duration::from_secs_f64(self.warm),
+            volume: self.volume(),
+            with_floor: self.floor,
+            only_by_kafka: self.reassign,
+            home,
+        }
+    }
+
+    pub(crate) fn volume(&self) -> u64 {
+        self.volume.unwrap_or(1024) << 20
+    }
+
+    pub(crate) fn load<'a>(&self, home: &'a Path) -> rows::Load<'a> {
+        rows::Load {
+            rounds: self.rounds,
+            volume: self.volume(),
+            warm: Duration::from_secs_f64(self.warm),
+            connections: self.connections,
+            in_flight: self.in_flight,
+            fetch_in_flight: self.fetch_in_flight,
+            partitions: self.partitions,
+            home,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refusal(words: &str) -> Option<String> {
+        let matches = Cli::command().get_matches_from(["milena-bench"].into_iter().chain(words.split(' ')));
+        Cli::of(&matches).err().map(|error| error.to_string())
+    }
+
+    #[test]
+    fn an_option_that_changes_nothing_is_refused() {
+        for (words, option) in [
+            ("produce-1m --kafka --nodes 3", "--nodes"),
+            ("neighbours --kafka --floor", "--floor"),
+            ("neighbours --kafka --case writer --volume 64", "--volume"),
+            ("neighbours --kafka --case moves", "--case"),
+            ("replication --kafka --idle-partitions 5", "--idle-partitions"),
+        ] {
+            assert!(refusal(words).is_some_and(|text| text.starts_with(option)), "{words}");
+        }
+        assert_eq!(refusal("neighbours --milena m --floor --nodes 3 --volume 64"), None);
+    }
+}
