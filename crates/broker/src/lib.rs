@@ -31,4 +31,5 @@ pub mod quorum;
 pub mod replicas;
 pub mod request;
 pub mod shares;
+pub mod stall;
 pub mod work;

@@ -8,11 +8,11 @@
 //!
 //! Source: Kafka `BrokerServer`, `ControllerServer`, `BrokerMetadataPublisher`.
 
-use std::{fmt, sync::Arc};
+use std::{collections::VecDeque, fmt, sync::Arc};
 
 use coordinator::share_state::ShareCoordinator;
 use metadata::{
-    Image,
+    Delta, Image,
     config::{BrokerLayers, ServerConfig},
 };
 use parking_lot::Mutex;
@@ -182,6 +182,8 @@ pub struct Node {
     pub workers_changed: Notify,
     /// For workers that run by the clock only. It never wakes them; closing it stops them when the node stops.
     pub stopping: Notify,
+    /// Changes of the metadata that the coordinators have yet to apply, because one of them was stalled.
+    pub(crate) unapplied: Mutex<VecDeque<Delta>>,
     pub(crate) start: Start,
     /// How far this node has got with leaving its cluster.
     pub(crate) leaving: Mutex<Leaving>,
@@ -298,6 +300,7 @@ impl Node {
             workers_changed: Notify::default(),
             stopping: Notify::default(),
             start: Start::default(),
+            unapplied: Mutex::default(),
             leaving: Mutex::default(),
             config,
         })
@@ -326,13 +329,13 @@ impl Node {
 
     /// Applies the effects of a change to a partition.
     pub fn follow(&self, partition: &Arc<Partition>, follows: Follows) {
-        let (high_watermark, proposes) = (follows.high_watermark, follows.proposes);
+        let (high_watermark, wakes) = (follows.high_watermark, follows.proposes || follows.is_late);
         self.replicas.follow(partition, follows);
         if let Some(high_watermark) = high_watermark {
             self.coordinator_committed(partition, high_watermark);
         }
-        if proposes {
-            // Wake the worker that talks to the controller, so that it sends the proposal at once.
+        if wakes {
+            // The worker `metadata` sends the proposal at once, or catches up on the change.
             self.quorum.notify().notify_one();
         }
     }

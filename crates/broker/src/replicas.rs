@@ -25,6 +25,7 @@ pub mod cleaner;
 pub mod clock;
 pub mod fetcher;
 mod giving_way;
+mod late;
 pub mod log_dirs;
 pub mod log_starts;
 pub mod mover;
@@ -44,6 +45,7 @@ use self::{
     clock::RetentionClock,
     fetcher::Fetchers,
     giving_way::GivingWay,
+    late::Late,
     log_dirs::{DataDir, LogDirs},
     log_starts::LogStarts,
     mover::Mover,
@@ -96,6 +98,8 @@ pub struct Replicas {
     to_open: ToOpen,
     /// Partitions whose logs to open now, after the disk had no space for them.
     late: Mutex<Vec<Arc<Partition>>>,
+    /// What is left to do for partitions that were stalled.
+    stalled: Late,
     /// Replicas that have left the ISR to others, because the disk is full.
     giving_way: GivingWay,
     chance: Arc<Chance>,
@@ -137,6 +141,7 @@ impl Replicas {
             proposing: Mutex::default(),
             to_open: ToOpen::default(),
             late: Mutex::default(),
+            stalled: Late::default(),
             giving_way: GivingWay::default(),
             chance,
             trash: Trash::new(leftovers, now),
@@ -156,6 +161,9 @@ impl Replicas {
         }
         if follows.saves_start {
             self.log_starts.save_of_follower(partition);
+        }
+        if follows.is_late {
+            self.stalled.note_change(partition);
         }
         follows.tell();
     }
@@ -219,7 +227,7 @@ impl Replicas {
     /// Takes the segments that retention deletes out of all logs. Their files are removed later.
     pub fn retire(&self, now: Now) {
         let steady = Now { wall: self.steady_now(now), ..now };
-        for partition in self.topics.partitions() {
+        for partition in self.topics.responsive() {
             let Some(retired) = partition.retire(steady) else { continue };
             tracing::info!(segments = retired.count(), "retention is deleting segments");
             match retired.rename() {
@@ -231,7 +239,7 @@ impl Replicas {
 
     /// Queues the syncs that are due by `flush.ms`, and those of logs that should get a checkpoint.
     pub fn flush(&self, is_checkpoint_due: impl Fn(&Partition) -> bool, now: Now) {
-        for partition in self.topics.partitions() {
+        for partition in self.topics.responsive() {
             let is_checkpoint = is_checkpoint_due(&partition);
             if is_checkpoint {
                 partition.want_checkpoint();
@@ -291,7 +299,7 @@ impl Replicas {
 
     /// Saves up to where all logs are committed and durable.
     pub fn save_checkpoints(&self) {
-        self.topics.partitions().iter().for_each(|partition| self.note_high_watermark(partition));
+        self.topics.responsive().for_each(|partition| self.note_high_watermark(&partition));
         for dir in self.dirs.all() {
             Checkpoint::ALL.into_iter().for_each(|kind| dir.save_checkpoint(kind));
         }

@@ -420,7 +420,7 @@ impl Worker for JournalSyncer {
     fn step(&mut self, node: &Node, _: Now, _: Pay<'_>) -> Step {
         if let Some(results) = self.results.take() {
             for ((partition, job), result) in self.begun.drain(..).zip(results) {
-                node.end_sync(&partition, &job, result);
+                node.end_small_sync(&partition, job, result);
             }
         } else if self.begun.is_empty() {
             // Each job keeps its segment open.

@@ -201,15 +201,18 @@ impl Collector for NodeCollector {
             }
         }
 
-        let partitions = node.replicas.topics.partitions();
+        let (open, partitions) = (node.replicas.topics.partitions(), node.replicas.topics.responsive());
+        let partitions = partitions.collect::<Vec<_>>();
         let connections = self.0.connections.load(std::sync::atomic::Ordering::Relaxed);
         let mut gauge = |name: &str, help: &str, value: i64| {
             let metric = ConstGauge::new(value);
             metric.encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)
         };
-        gauge("kafka_server_replicamanager_partitioncount", "Partitions of this broker", partitions.len() as i64)?;
-        let is_led = |partition: &&Arc<Partition>| partition.term().is_some_and(|term| term.is_leader);
-        let led = partitions.iter().filter(is_led).count();
+        gauge("kafka_server_replicamanager_partitioncount", "Partitions of this broker", open.len() as i64)?;
+        let help = "Partitions that have waited for their disk for over a second; their other metrics are missing";
+        gauge("milena_log_stalled_partitions", help, open.len().saturating_sub(partitions.len()) as i64)?;
+        let is_led = |partition: &&Arc<Partition>| partition.with_assigned(|term| term.is_leader);
+        let led = open.iter().filter(is_led).count();
         gauge("kafka_server_replicamanager_leadercount", "Partitions it leads", led as i64)?;
         let all = node.replicas.topics.all_partitions();
         let offline = all.iter().filter(|partition| partition.is_offline() || partition.needs_space()).count();

@@ -8,6 +8,7 @@
 //! - [`places`]: keeps connections within `max.connections` and `max.connections.per.ip`.
 //! - [`seats`]: keeps connections within the limit on open files.
 //! - [`unfinished`]: which client without a login gives way at a limit, and the memory of such clients.
+//! - [`pool`]: the threads that serve connections, and their sockets.
 //! - [`connection`]: the task that serves a connection.
 //! - [`output`]: writes responses, and sends file ranges with `sendfile`.
 //! - [`tls`]: decrypts and encrypts, on listeners with TLS.
@@ -36,6 +37,7 @@ pub mod names;
 mod output;
 pub mod peers;
 pub mod places;
+pub mod pool;
 pub mod seats;
 mod tls;
 pub mod unfinished;
@@ -72,7 +74,9 @@ pub struct Shared {
     /// The same by listener.
     pub of_listeners: Mutex<SortedMap<Arc<str>, Connections>>,
     /// The threads that serve clients.
-    pub clients: tokio::runtime::Handle,
+    pub clients: Arc<pool::Pool>,
+    /// The threads that serve the listeners of the controller.
+    pub controllers: Arc<pool::Pool>,
     /// The threads that wait for an object store, for responses whose records have left its cache.
     pub downloads: tokio::runtime::Handle,
 }

@@ -3,18 +3,18 @@
 //! A node never runs by itself: this module drives it, as the simulator does in tests. No other module in this crate
 //! reads the clock or asks the system for random numbers.
 //!
-//! Two tokio runtimes serve the connections. Everything else runs on threads of its own, one for each worker in
-//! [`work`](broker::work).
-//!
-//! - `clients` serves the listeners for clients. It has at least four threads, even on two cores, because some requests
-//!   block: a `pwritev` stalls when the disk is behind, and the first request for a log after a crash recovers it.
-//! - `nodes` serves everything that must continue while all of those threads wait for a disk: the controller's
-//!   listener, connections to other nodes, the HTTP listener, and signals. Otherwise a slow disk would cost the quorum
-//!   its leader, and the broker its session.
+//! | threads | do | may wait for a disk |
+//! |---|---|---|
+//! | `clients` | the connections to the listeners of the broker, in a [`Pool`] | yes |
+//! | `controllers` | the same for the controller, so that the quorum does not queue behind clients | yes |
+//! | `listeners` | accept the connections of clients, and run their timers; further ones read cold data | only those |
+//! | `nodes` | connections to other nodes, the HTTP listener, and signals | no |
+//! | one for each worker in [`work`](broker::work) | everything else | as the list says |
 
 use std::{
     cell::OnceCell,
     fmt, io,
+    num::NonZero,
     sync::{Arc, atomic::AtomicUsize},
     time::Duration,
 };
@@ -27,6 +27,7 @@ use metadata::config::ServerConfig;
 use parking_lot::Mutex;
 use protocol::types::{Monotonic, Now, Timestamp, Uuid};
 use rustix::time::{ClockId, clock_gettime};
+use storage::Disk;
 use tokio::{
     runtime::{Builder, Runtime},
     signal::unix::{Signal, SignalKind, signal},
@@ -40,6 +41,7 @@ use crate::{
         buffers::Buffers,
         certificates::{CertificateError, Certificates},
         host, peers,
+        pool::Pool,
         seats::Seats,
         unfinished::LoginMemory,
     },
@@ -57,13 +59,20 @@ pub use stores::{Disks, StoreError, check_store};
 use threads::Threads;
 
 /// The most threads per runtime that read cold data into the page cache for fetches. They start and end as needed.
-const COLD_READS_MAX: usize = 4;
+/// Readers of other files wait only if so many read a file that does not answer.
+const COLD_READS_MAX: usize = 512;
 
 /// The most threads that download records of responses again. Each keeps up to 2 MiB in the cache meanwhile.
 const DOWNLOADS_MAX: usize = 32;
 
-/// Threads that serve other nodes. The only log that they write is the metadata log.
+/// Threads for connections to other nodes, and as many for those to the controller.
 const NODE_THREADS: usize = 2;
+
+/// The fewest threads for clients. With more than there are cores, a few can wait for a disk without being replaced.
+const CLIENT_THREADS_MIN: usize = 4;
+
+/// How long a stop waits for each kind of threads. One that is stuck on a disk may never end.
+const STOP_PATIENCE: Duration = Duration::from_millis(500);
 
 /// How often to check whether the node has joined its cluster, or left it.
 const LOOKED_AT_EVERY: Duration = Duration::from_millis(5);
@@ -91,16 +100,19 @@ impl Clock {
         Self { start: monotonic() }
     }
 
+    /// Reads the monotonic clock.
+    #[must_use]
+    pub fn mono(&self) -> Monotonic {
+        Monotonic(monotonic().saturating_sub(self.start))
+    }
+
     /// Reads both clocks.
     ///
     /// A small request calls this nine times, so it does no more than necessary.
     #[must_use]
     pub fn now(&self) -> Now {
         let wall = clock_gettime(ClockId::Realtime);
-        Now {
-            mono: Monotonic(monotonic().saturating_sub(self.start)),
-            wall: Timestamp((wall.tv_sec * 1_000 + wall.tv_nsec / 1_000_000).max(0)),
-        }
+        Now { mono: self.mono(), wall: Timestamp((wall.tv_sec * 1_000 + wall.tv_nsec / 1_000_000).max(0)) }
     }
 }
 
@@ -211,14 +223,34 @@ impl From<io::Error> for StartError {
 
 /// The runtimes that serve connections. See the [module](self).
 struct Runtimes {
-    clients: Runtime,
+    listeners: Runtime,
     nodes: Runtime,
+    pools: Pools,
     /// Only its blocking threads are used.
     downloads: Runtime,
 }
 
+/// It has to be dropped after the runtimes, which cancel its connections.
+struct Pools {
+    clients: Arc<Pool>,
+    controllers: Arc<Pool>,
+}
+
+impl Pools {
+    fn stop(&self) {
+        self.clients.stop(STOP_PATIENCE);
+        self.controllers.stop(STOP_PATIENCE);
+    }
+}
+
+impl Drop for Pools {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
 impl Runtimes {
-    fn new() -> io::Result<Self> {
+    fn new(clock: Clock) -> io::Result<Self> {
         let runtime = |name, threads, blocking_max| {
             Builder::new_multi_thread()
                 .worker_threads(threads)
@@ -228,15 +260,15 @@ impl Runtimes {
                 .enable_time()
                 .build()
         };
-        let threads = std::thread::available_parallelism().map_or(4, |cores| cores.get().max(4));
-        Ok(Self {
-            clients: runtime("clients", threads, COLD_READS_MAX)?,
-            nodes: runtime("nodes", NODE_THREADS, COLD_READS_MAX + http::SCRAPES_MAX)?,
-            downloads: Builder::new_current_thread()
-                .thread_name("downloads")
-                .max_blocking_threads(DOWNLOADS_MAX)
-                .build()?,
-        })
+        let listeners = runtime("listeners", 1, COLD_READS_MAX)?;
+        let nodes = runtime("nodes", NODE_THREADS, COLD_READS_MAX + http::SCRAPES_MAX)?;
+        let downloads =
+            Builder::new_current_thread().thread_name("downloads").max_blocking_threads(DOWNLOADS_MAX).build()?;
+        let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
+        let clients = Pool::start("clients", cores.max(CLIENT_THREADS_MIN), clock, listeners.handle().clone())?;
+        let controllers = Pool::start("controllers", NODE_THREADS, clock, nodes.handle().clone())
+            .inspect_err(|_| clients.stop(Duration::ZERO))?;
+        Ok(Self { listeners, nodes, pools: Pools { clients, controllers }, downloads })
     }
 }
 
@@ -298,12 +330,26 @@ impl Server {
     ///
     /// # Errors
     /// Nothing runs then. Whatever was written so far does not get in the way of the next start.
-    pub fn start(mut config: ServerConfig) -> Result<Self, StartError> {
+    pub fn start(config: ServerConfig) -> Result<Self, StartError> {
+        Self::start_behind(config, |disk| disk)
+    }
+
+    /// The same, with a disk in front of the real one. Tests let files hang there.
+    ///
+    /// # Errors
+    /// As for [`start`](Self::start).
+    pub fn start_behind(
+        mut config: ServerConfig,
+        in_front: impl FnOnce(Arc<dyn Disk>) -> Arc<dyn Disk>,
+    ) -> Result<Self, StartError> {
         let clock = Clock::start();
         let certificates = Arc::new(Certificates::read(&config)?);
+        if config.remote_storage.is_some() {
+            config.remote_cache_bytes = stores::cache_bytes(config.remote_cache_bytes);
+        }
         let disks = Disks::new(&config)?;
         let connection_limits = open_files::raise(&config)?;
-        let runtimes = Runtimes::new()?;
+        let runtimes = Runtimes::new(clock)?;
         let entered = runtimes.nodes.enter();
         let bound = bind_all(&mut config)?;
         let http = match &config.http_listener {
@@ -317,7 +363,7 @@ impl Server {
         };
         let limits = limits(&config);
         let budget = config.network.queued_max_request_bytes.map_or(REQUEST_BYTES_DEFAULT, |bytes| bytes as usize);
-        let node = Arc::new(Node::open(config, Arc::clone(&disks.all), seed(), clock.now())?);
+        let node = Arc::new(Node::open(config, in_front(Arc::clone(&disks.all)), seed(), clock.now())?);
         node.logins.set_secret(secret());
         let renewal = Renewal::begin(&node, &certificates);
 
@@ -339,7 +385,8 @@ impl Server {
             seats_of_clients: Seats::new(connection_limits.of_clients),
             connections: AtomicUsize::new(0),
             of_listeners: Mutex::default(),
-            clients: runtimes.clients.handle().clone(),
+            clients: Arc::clone(&runtimes.pools.clients),
+            controllers: Arc::clone(&runtimes.pools.controllers),
             downloads: runtimes.downloads.handle().clone(),
         });
         for controller in controllers {
@@ -397,10 +444,10 @@ impl Server {
             if let Some(end) = self.wait_for(|closed| closed.iter().any(may_open), missing)? {
                 return Ok(Some(end));
             }
-            let clients = &self.runtimes.as_ref().expect("they are there until it is stopped").clients;
-            let _entered = clients.enter();
+            let runtime = &self.runtimes.as_ref().expect("they are there until it is stopped").listeners;
+            let _entered = runtime.enter();
             for listener in self.closed.extract_if(.., |listener| may_open(listener)) {
-                clients.spawn(listener.listen()?.run(Arc::clone(&shared)));
+                runtime.spawn(listener.listen()?.run(Arc::clone(&shared)));
             }
         }
         Ok(None)
@@ -507,14 +554,17 @@ impl Server {
     /// # Errors
     /// Something could not be written. The next start then recovers as after a crash.
     pub fn stop(mut self) -> Result<(), CloseError> {
-        if let Some(Runtimes { clients, nodes, downloads }) = self.runtimes.take() {
+        if let Some(Runtimes { listeners, nodes, pools, downloads }) = self.runtimes.take() {
             nodes.block_on(async {
                 while !self.node().leave(self.shared.clock.now()) {
                     tokio::time::sleep(LOOKED_AT_EVERY).await;
                 }
             });
-            clients.shutdown_timeout(Duration::from_millis(500));
-            nodes.shutdown_timeout(Duration::from_millis(500));
+            // First, because a timer panics if it is used after the end of its runtime.
+            pools.stop();
+            listeners.shutdown_timeout(STOP_PATIENCE);
+            nodes.shutdown_timeout(STOP_PATIENCE);
+            drop(pools);
             downloads.shutdown_background();
         }
         self.disks.stop();

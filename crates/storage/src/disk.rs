@@ -21,6 +21,7 @@ use protocol::bugs;
 use rustix::io::Errno;
 
 mod descriptors;
+mod far;
 #[cfg(feature = "fault")]
 mod fault;
 mod mounted;
@@ -30,6 +31,7 @@ mod tests;
 
 pub(crate) use descriptors::is_waiting;
 pub use descriptors::{Descriptors, OpenFileLimits, Waiting, wait_in_shortage};
+pub use far::FarFiles;
 #[cfg(feature = "fault")]
 pub use fault::{FaultDisk, FaultRule};
 pub use mounted::MountedDisk;
@@ -254,6 +256,11 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
 
     /// The descriptor for `sendfile`; `None` if this is not a file of the system.
     fn fd(&self) -> Option<BorrowedFd<'_>>;
+
+    /// Whether calls may wait for another machine or process, although this is a file of the system: see [`FarFiles`].
+    fn is_on_file_server(&self) -> bool {
+        false
+    }
 
     /// The name with which it was opened.
     fn path(&self) -> &Path;

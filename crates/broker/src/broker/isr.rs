@@ -87,14 +87,20 @@ impl IsrChanges {
 
 impl State {
     fn ask(&mut self, speaker: ControllerChannel<'_>) {
+        let mut stalled = Vec::new();
         while self.sent.len() < PARTITIONS_MAX
             && let Some((key, partition)) = self.proposing.pop_first()
         {
-            // The proposal may be gone: new metadata were quicker, or another node leads.
-            if let Some(proposal) = partition.proposal() {
-                let in_sync = partition.term().map_or(0, |term| term.isr.len());
-                self.sent.insert(key, (partition, proposal, in_sync));
+            match partition.try_proposal() {
+                Some(Some((proposal, in_sync))) => _ = self.sent.insert(key, (partition, proposal, in_sync)),
+                // New metadata were quicker, or another node leads.
+                Some(None) => {}
+                None => stalled.push((key, partition)),
             }
+        }
+        if !stalled.is_empty() {
+            self.proposing.extend(stalled);
+            self.retry_at = Some(speaker.now.plus_ms(RETRY_MS));
         }
         if self.sent.is_empty() {
             return;

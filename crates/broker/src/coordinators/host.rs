@@ -47,6 +47,7 @@ use crate::{
         Replicas,
         partition::{Marked, Partition, TransactionEnd},
     },
+    stall::{self, DiskLock, Patience},
 };
 
 /// A kind of coordinator.
@@ -129,7 +130,7 @@ pub struct Host<C: Kind> {
     effects: Mutex<Vec<CoordinatorEffect<C::Effect>>>,
 }
 
-type Shared<C> = Arc<Mutex<Hosted<C>>>;
+type Shared<C> = Arc<DiskLock<Hosted<C>>>;
 
 struct Table<C: Kind> {
     /// The number of partitions of the topic, on all brokers.
@@ -211,7 +212,7 @@ impl<C: Kind> Host<C> {
                 given_up.extend(match partition {
                     Some(partition) => {
                         let new = Hosted::new(Arc::clone(partition), epoch, self.compression);
-                        table.hosted.insert(index, Arc::new(Mutex::new(new)))
+                        table.hosted.insert(index, Arc::new(DiskLock::new(new)))
                     }
                     None if bugs::on("old-coordinator-stays") => None,
                     None => table.hosted.remove(&index),
@@ -326,7 +327,7 @@ impl<C: Kind> Host<C> {
     }
 
     /// Calls `act` with a coordinator, and wakes the workers for its timers and effects if necessary.
-    fn with<R>(&self, shard: &Mutex<Hosted<C>>, act: impl FnOnce(&mut Hosted<C>) -> R) -> R {
+    fn with<R>(&self, shard: &DiskLock<Hosted<C>>, act: impl FnOnce(&mut Hosted<C>) -> R) -> R {
         let mut hosted = shard.lock();
         let before = hosted.poll_timeout();
         let result = act(&mut hosted);
@@ -349,10 +350,22 @@ impl<C: Kind> Host<C> {
         self.table.read().hosted.values().cloned().collect()
     }
 
-    /// Calls `look` with each loaded coordinator in turn.
+    /// Whether a coordinator that is loaded waits for its disk, or would have to.
+    fn is_stalled(shard: &DiskLock<Hosted<C>>) -> bool {
+        let hosted = shard.try_lock(Patience::Short);
+        hosted.is_none_or(|hosted| hosted.is_loaded() && hosted.partition.is_stalled(Patience::Short))
+    }
+
+    /// Whether a change of the metadata would have to wait for a disk.
+    #[must_use]
+    pub fn is_any_stalled(&self) -> bool {
+        self.all().iter().any(|shard| Self::is_stalled(shard))
+    }
+
+    /// Calls `look` with each loaded coordinator in turn, except those that are stalled.
     pub fn look(&self, mut look: impl FnMut(&C)) {
         for shard in self.all() {
-            shard.lock().core().inspect(|core| look(core));
+            shard.try_lock(Patience::Long).inspect(|hosted| _ = hosted.core().inspect(|core| look(core)));
         }
     }
 
@@ -382,7 +395,9 @@ impl<C: Kind> Host<C> {
     /// # Returns
     /// Whether there was one to load.
     pub fn load(&self, now: Now) -> bool {
-        let Some(shard) = self.all().into_iter().find(|shard| shard.lock().begin_loading()) else { return false };
+        // Only one that is loaded can be stalled.
+        let begins = |shard: &Shared<C>| shard.try_lock(Patience::Long).is_some_and(|mut one| one.begin_loading());
+        let Some(shard) = self.all().into_iter().find(begins) else { return false };
         let partition = Arc::clone(&shard.lock().partition);
         let loaded = partition.open().then(|| loading::load(C::new(&self.settings), &partition));
         if let Some(Err(error)) = &loaded {
@@ -392,15 +407,21 @@ impl<C: Kind> Host<C> {
         true
     }
 
-    /// Runs the timers that are due.
+    /// Runs the timers that are due, except in coordinators that are stalled.
     pub fn tick(&self, now: Now) {
-        self.all().iter().for_each(|shard| self.with(shard, |hosted| hosted.tick(&self.replicas, now)));
+        for shard in self.all().iter().filter(|shard| !Self::is_stalled(shard)) {
+            self.with(shard, |hosted| hosted.tick(&self.replicas, now));
+        }
     }
 
     /// When to call [`tick`](Self::tick).
     #[must_use]
-    pub fn poll_timeout(&self) -> Option<Monotonic> {
-        self.all().iter().filter_map(|shard| shard.lock().poll_timeout()).min()
+    pub fn poll_timeout(&self, now: Monotonic) -> Option<Monotonic> {
+        let due = |shard: &Shared<C>| match Self::is_stalled(shard) {
+            true => Some(now.plus_ms(stall::AGAIN_MS)),
+            false => shard.lock().poll_timeout(),
+        };
+        self.all().iter().filter_map(due).min()
     }
 
     /// For the simulator: calls `see` with each loaded coordinator, its partition, and the offset up to which it knows

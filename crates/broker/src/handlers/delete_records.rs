@@ -32,7 +32,7 @@ use crate::{
     node::Node,
     replicas::{
         log_dirs::DataDir,
-        partition::{Committed, Deleted, standing},
+        partition::{Committed, Deleted},
     },
     request::Context,
 };
@@ -147,7 +147,6 @@ fn delete(
     if config.topic.cleanup_compact && !config.topic.cleanup_delete {
         return Err(ErrorCode::POLICY_VIOLATION);
     }
-    let image = node.image();
-    node.follow(&partition, partition.brokers_changed(&|id| standing(&image, id)));
+    node.follow(&partition, partition.brokers_changed(&node.image()));
     partition.delete_records(before).map_err(|error| error.code())
 }

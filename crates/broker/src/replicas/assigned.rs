@@ -30,10 +30,11 @@ use storage::{Assigned, Holding, UnfinishedMove};
 use super::{
     Replicas,
     opening::{LogOpener, may_begin_empty},
-    partition::{self, Opener, Partition, PartitionConfig, Term},
+    partition::{Opener, Partition, PartitionConfig, Term},
     remote::activity::Cause,
     topics::Topic,
 };
+use crate::stall::Patience;
 
 impl Replicas {
     /// Takes up the partitions of this node when it starts.
@@ -70,7 +71,7 @@ impl Replicas {
                 let Some(term) = topic.partitions.get(index).and_then(|partition| self.term(&image, partition)) else {
                     continue;
                 };
-                is_awaiting |= term.is_leader && here.term().is_none_or(|before| term.calls_followers(&before));
+                is_awaiting |= term.is_leader && here.with_assigned(|before| term.calls_followers(before));
                 let follows = here.change_term(term);
                 self.follow(here, follows);
                 self.fetchers.follow(here, per_leader);
@@ -78,9 +79,8 @@ impl Replicas {
         }
         if !delta.brokers_changed.is_empty() {
             // A broker that is fenced or has registered again does not join an ISR, and leaders do not wait for it.
-            let standing = |id| partition::standing(&image, id);
             for partition in self.topics.partitions() {
-                let follows = partition.brokers_changed(&standing);
+                let follows = partition.brokers_changed(&image);
                 self.follow(&partition, follows);
             }
         }
@@ -131,7 +131,7 @@ impl Replicas {
     ///
     /// # Returns
     /// Whether followers have to ask this node for one of them.
-    fn place_topic(
+    pub(super) fn place_topic(
         &self,
         image: &Image,
         topic: &Arc<TopicImage>,
@@ -148,8 +148,10 @@ impl Replicas {
             let Some(partition) = topic.partitions.get(&index) else { continue };
             let here = known.as_ref().and_then(|known| known.partition(index));
             let term = self.term(image, partition);
+            let term = term.filter(|_| here.is_some() || !self.stalled.is_in_the_way(&topic.name, index));
             if let Some(here) = here.filter(|here| term.is_some() && here.is_offline())
                 && may_begin_empty(partition, self.published.broker_id())
+                && !here.is_stalled(Patience::Short)
                 && here.open_again()
             {
                 self.fetchers.follow(here, per_leader);
@@ -220,20 +222,13 @@ impl Replicas {
     }
 
     /// Deletes a log that is no longer this node's. Requests that wait for it get `code`.
-    fn delete(&self, partition: &Arc<Partition>, code: ErrorCode, now: Now) {
+    pub(super) fn delete(&self, partition: &Arc<Partition>, code: ErrorCode, now: Now) {
         self.mover.forget(partition);
         self.fetchers.forget(partition);
-        let deleted = if !partition.open() && partition.abandon() {
-            let id = TopicPartition::new(partition.topic(), partition.index());
-            let deleted = partition.dir().map(|dir| dir.log_dir.delete_closed(&id, self.chance.uuid()));
-            deleted.transpose().map(Option::flatten).map_err(|error| error.to_string())
-        } else if partition.is_open() {
-            let (deleted, follows) = partition.delete(self.chance.uuid(), code);
-            self.follow(partition, follows);
-            deleted.map_err(|error| error.to_string())
-        } else {
-            Ok(None)
+        let Some((deleted, follows)) = partition.delete(self.chance.uuid(), code) else {
+            return self.stalled.note_deletion(partition, code);
         };
+        self.follow(partition, follows);
         match deleted {
             Ok(Some(dir)) => self.discard_dir(dir, partition, now),
             Ok(None) => {}
@@ -313,7 +308,7 @@ impl Replicas {
         Arc::new(PartitionConfig::new(topic, producer_id_expiration_ms, lag_max, remote))
     }
 
-    pub(super) fn fetchers_per_leader(&self, image: &Image) -> usize {
+    pub(crate) fn fetchers_per_leader(&self, image: &Image) -> usize {
         usize::try_from(self.published.layers(image).int("num.replica.fetchers")).unwrap_or(1)
     }
 

@@ -28,6 +28,7 @@ use crate::{
     notify::Notify,
     pace::{Pace, Pay, Step},
     replicas::{Replicas, partition::Partition},
+    stall::Patience,
 };
 
 /// The name of this work.
@@ -164,7 +165,8 @@ impl Cleaner {
     /// The current values of the metrics.
     #[must_use]
     pub fn status(&self, replicas: &Replicas, now: Now) -> CleanerStatus {
-        let (partitions, dead_threads) = (replicas.topics.partitions(), self.dead.load(Ordering::Relaxed));
+        let (partitions, dead_threads) =
+            (replicas.topics.responsive().collect::<Vec<_>>(), self.dead.load(Ordering::Relaxed));
         let uncleanable_keys: SortedSet<_> = self.state.lock().uncleanable.keys().copied().collect();
         let bytes = partitions.iter().filter(|partition| uncleanable_keys.contains(&key(partition)));
         let mut uncleanable_bytes = SortedMap::new();
@@ -333,7 +335,7 @@ fn find(replicas: &Replicas, now: Now, config: &CleanerConfig) -> Option<Running
     }
     let wall = replicas.steady_now(now);
     let mut compacted = replicas.topics.partitions();
-    compacted.retain(|one| one.config().topic.cleanup_compact && !one.is_offline());
+    compacted.retain(|one| one.config().topic.cleanup_compact && !one.is_offline() && !one.is_stalled(Patience::Long));
     {
         let mut state = replicas.cleaner.state.lock();
         state.last_run = Some(now.mono);

@@ -10,10 +10,12 @@
 //! links of their own, because other partitions should not wait for them:
 //! - those whose records have to survive a power cut: their followers sync before they fetch more;
 //! - those that a reassignment copies to this node: producers do not wait for them, and they take large responses and
-//!   many new files.
+//!   many new files;
+//! - those that get [megabytes in a second](traffic): their writes are large, and wait when the disk is behind.
 //!
-//! Any worker may take any link that has something to do, but one worker never copies. No worker waits for a link that
-//! another one has.
+//! Any worker may take any link that has something to do, but one worker is kept for links of neither of the last two
+//! kinds. No worker waits for a link that another one has. If one is stuck in a partition, the others are
+//! [rescued](rescue).
 //!
 //! Source: Kafka `ReplicaFetcherManager`, `AbstractFetcherManager`.
 
@@ -36,9 +38,12 @@ use crate::{metrics::Counter, notify::Notify, outbox::Outbox, pace::Step, publis
 
 mod link;
 mod messages;
+mod rescue;
 mod settings;
+mod traffic;
 
 use link::{Link, News};
+use rescue::{Progress, Watched};
 pub use settings::Settings;
 
 /// A partition by the id of its topic.
@@ -52,13 +57,18 @@ struct LinkId {
 }
 
 impl LinkId {
-    /// How many kinds of links there are: each property doubles them.
-    const KINDS: usize = 4;
+    /// How many kinds of links there are: with and without syncs, for each [`Load`].
+    const KINDS: usize = 6;
 
     /// The link for a partition with this number. Partitions of one kind share up to `per_leader` links.
     fn of(source: Source, partition: i32, per_leader: usize) -> Self {
         let share = partition as usize % per_leader.max(1);
-        let kind = usize::from(source.syncs) + 2 * usize::from(source.is_copied);
+        let load = match source {
+            Source { is_copied: true, .. } => Load::Copies,
+            Source { is_busy: true, .. } => Load::Heavy,
+            _ => Load::Light,
+        };
+        let kind = usize::from(source.syncs) + 2 * load as usize;
         Self { leader: source.leader, index: share * Self::KINDS + kind }
     }
 
@@ -67,9 +77,28 @@ impl LinkId {
         self.index & 1 > 0
     }
 
-    /// Whether a reassignment copies its partitions.
-    fn copies(self) -> bool {
-        self.index & 2 > 0
+    fn load(self) -> Load {
+        [Load::Light, Load::Copies, Load::Heavy][self.index % Self::KINDS / 2]
+    }
+}
+
+/// What the partitions of a link take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Load {
+    Light,
+    /// A reassignment copies them.
+    Copies,
+    Heavy,
+}
+
+impl Load {
+    /// How many workers may have such links at a time.
+    fn workers_max(self, per_leader: usize) -> usize {
+        match self {
+            Self::Light => usize::MAX,
+            Self::Copies => per_leader,
+            Self::Heavy => per_leader + 1,
+        }
     }
 }
 
@@ -84,13 +113,16 @@ struct Slot {
     is_woken: bool,
     due: Option<Monotonic>,
     fetches: u64,
+    watched: Watched,
 }
 
 #[derive(Debug, Default)]
 struct Links {
     slots: SortedMap<LinkId, Slot>,
     /// The link of each partition that follows a leader.
-    of: SortedMap<Key, LinkId>,
+    of: SortedMap<Key, (LinkId, Arc<Partition>)>,
+    /// The partitions in which workers are stuck. Their links go on without them.
+    stuck: Vec<(Key, Arc<Progress>)>,
 }
 
 /// See the [module](self).
@@ -133,29 +165,37 @@ impl Fetchers {
     /// - `per_leader`: how many connections there may be to each leader, for either kind of partition:
     ///   `num.replica.fetchers`.
     pub(super) fn follow(&self, partition: &Arc<Partition>, per_leader: usize) {
-        let wanted = partition.follows().map(|source| LinkId::of(source, partition.index(), per_leader));
-        self.link(partition, wanted);
+        self.link(&mut self.links.lock(), partition, Some(per_leader));
+    }
+
+    /// The same if it is being followed. Any thread may call this, also after the replica was deleted.
+    pub(crate) fn look_anew(&self, partition: &Arc<Partition>, per_leader: usize) {
+        let mut links = self.links.lock();
+        if links.of.get(&partition.key()).is_some_and(|(_, known)| Arc::ptr_eq(known, partition)) {
+            self.link(&mut links, partition, Some(per_leader));
+        }
     }
 
     /// Stops fetching for a partition that this node no longer holds.
     pub(super) fn forget(&self, partition: &Arc<Partition>) {
-        self.link(partition, None);
+        self.link(&mut self.links.lock(), partition, None);
     }
 
-    fn link(&self, partition: &Arc<Partition>, wanted: Option<LinkId>) {
-        let key = (partition.topic_id(), partition.index());
-        let mut links = self.links.lock();
+    /// Puts a partition on the right link; without `per_leader`, on none.
+    fn link(&self, links: &mut Links, partition: &Arc<Partition>, per_leader: Option<usize>) {
+        let key = partition.key();
+        let wanted = per_leader.and_then(|count| Some(LinkId::of(partition.follows()?, partition.index(), count)));
         let known = match wanted {
-            Some(id) => links.of.insert(key, id),
+            Some(id) => links.of.insert(key, (id, Arc::clone(partition))),
             None => links.of.remove(&key),
         };
+        let known = known.map(|(id, _)| id);
         if let Some(old) = known.filter(|known| Some(*known) != wanted) {
-            self.tell(&mut links, old, key, None);
+            self.tell(links, old, key, None);
         }
         if let Some(id) = wanted {
-            self.tell(&mut links, id, key, Some(partition));
+            self.tell(links, id, key, Some(partition));
         }
-        drop(links);
         if known.is_some() || wanted.is_some() {
             self.notify.notify_one();
         }
@@ -174,7 +214,7 @@ impl Fetchers {
     fn look_again(&self, partition: &Arc<Partition>, is_concerned: fn(&LinkId) -> bool) {
         let key = (partition.topic_id(), partition.index());
         let mut links = self.links.lock();
-        let Some(id) = links.of.get(&key).copied().filter(is_concerned) else { return };
+        let Some(id) = links.of.get(&key).map(|(id, _)| *id).filter(is_concerned) else { return };
         self.tell(&mut links, id, key, Some(partition));
         drop(links);
         self.notify.notify_one();
@@ -197,8 +237,10 @@ impl Fetchers {
     }
 
     fn tell(&self, links: &mut Links, id: LinkId, key: Key, partition: Option<&Arc<Partition>>) {
+        let partition = partition.filter(|_| !links.is_stuck(key));
         let slot = links.slots.entry(id).or_insert_with(|| Slot {
             link: Some(Box::new(Link::new(id.leader, id.index))),
+            watched: Watched::default(),
             waker: Waker::from(Arc::new(Knock {
                 links: Arc::downgrade(&self.links),
                 id,
@@ -214,18 +256,16 @@ impl Fetchers {
     }
 
     /// Takes a link that has something to do. If there is none, returns when to look again.
-    ///
-    /// # Arguments
-    /// - `copies_max`: how many workers may copy at a time.
-    fn take(&self, copies_max: usize, now: Monotonic) -> Result<(LinkId, Box<Link>, News, Waker), Step> {
+    fn take(&self, per_leader: usize, now: Monotonic) -> Result<(LinkId, Box<Link>, News, Waker), Step> {
         let mut links = self.links.lock();
-        let copying = links.slots.iter().filter(|(id, slot)| id.copies() && slot.link.is_none()).count();
-        let free =
-            links.slots.iter().filter(|(id, slot)| slot.link.is_some() && (!id.copies() || copying < copies_max));
+        let mut taken = [0; 3];
+        links.slots.iter().filter(|(_, slot)| slot.link.is_none()).for_each(|(id, _)| taken[id.load() as usize] += 1);
+        let has_worker = |load: Load| taken[load as usize] < load.workers_max(per_leader);
+        let free = links.slots.iter().filter(|(id, slot)| slot.link.is_some() && has_worker(id.load()));
         let is_ready = |slot: &Slot| slot.is_woken || slot.due.is_some_and(|due| due <= now);
         let ready = free.clone().filter(|(_, slot)| is_ready(slot)).map(|(id, _)| *id);
-        let Some(id) = ready.clone().min_by_key(|id| id.copies()) else {
-            // A worker that copies looks again afterwards.
+        let Some(id) = ready.clone().min_by_key(|id| id.load() != Load::Light) else {
+            // A worker that has a link looks again afterwards.
             let due = free.filter_map(|(_, slot)| slot.due).min();
             return Err(due.map_or(Step::Wait, Step::Rest));
         };
@@ -236,11 +276,15 @@ impl Fetchers {
         let slot = links.slots.get_mut(&id).expect("it was found there");
         slot.is_woken = false;
         let link = slot.link.take().expect("it is ready");
+        slot.watched = Watched::of(&link.progress);
         Ok((id, link, std::mem::take(&mut slot.news), slot.waker.clone()))
     }
 
     fn put_back(&self, id: LinkId, link: Box<Link>, due: Option<Monotonic>) {
         let mut links = self.links.lock();
+        if link.progress.is_replaced() {
+            return self.take_back(&mut links, &link.progress);
+        }
         let Some(slot) = links.slots.get_mut(&id) else { return };
         if link.is_idle() && slot.news.is_empty() {
             links.slots.remove(&id);
@@ -258,8 +302,8 @@ pub fn workers(replicas: &Replicas) -> usize {
         return 0;
     }
     let per_leader = replicas.published.layers(&image).int("num.replica.fetchers");
-    // One more, because the others may copy, or wait for the disk while they truncate a log.
-    usize::try_from(per_leader).unwrap_or(1) + 1
+    let others = [Load::Copies, Load::Heavy].map(|load| load.workers_max(usize::try_from(per_leader).unwrap_or(1)));
+    1 + others.iter().sum::<usize>() + replicas.fetchers.links.lock().stuck.len()
 }
 
 /// Does the next step for one of the links.

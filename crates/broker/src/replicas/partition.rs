@@ -24,7 +24,7 @@ use std::{
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use metadata::topic_name::has_state_of_brokers;
-use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use parking_lot::Mutex;
 use protocol::{
     ErrorCode, bugs,
     types::{LeaderEpoch, Now, Offset, ProducerId, Timestamp, TopicPartition, Uuid},
@@ -37,12 +37,16 @@ use storage::{
     producer_state::{Producer, SequenceError},
 };
 
-use crate::replicas::{log_dirs::DataDir, remote::Remote};
+use crate::{
+    replicas::{log_dirs::DataDir, remote::Remote},
+    stall::{DiskLock, Patience},
+};
 
 mod config;
 pub mod following;
 mod follows;
 mod leading;
+mod locking;
 pub mod moving;
 mod reading;
 mod role;
@@ -160,7 +164,10 @@ pub struct Partition {
     dir: ArcSwapOption<DataDir>,
     /// The previous directory, while the log's files get their final names in `dir`.
     left_dir: ArcSwapOption<DataDir>,
-    state: Mutex<State>,
+    state: DiskLock<State>,
+    inbox: Mutex<locking::Inbox>,
+    /// Whether the inbox has changes to make.
+    has_changes: AtomicBool,
     /// Whether the log is open, and its directory online.
     is_open: AtomicBool,
     /// Whether the disk had no space to open the log.
@@ -174,6 +181,8 @@ pub struct Partition {
     /// Whether the next sync also writes a checkpoint, which makes the next start quick.
     checkpoint_wanted: AtomicBool,
     offline: AtomicBool,
+    /// Whether this follower gets so much that others should not share its link.
+    is_busy: AtomicBool,
     /// How many committed records this follower lacks.
     lag: AtomicI64,
 }
@@ -196,6 +205,7 @@ impl Partition {
         config: Arc<PartitionConfig>,
         log: Option<(Arc<DataDir>, Opener)>,
     ) -> Self {
+        let inbox = Mutex::new(locking::Inbox::new(term.clone()));
         let (dir, state) = match log {
             Some((dir, opener)) => (Some(dir), State::Pending(opener, term)),
             None => (None, State::Failed),
@@ -208,7 +218,10 @@ impl Partition {
             offline: AtomicBool::new(dir.is_none()),
             dir: ArcSwapOption::new(dir),
             left_dir: ArcSwapOption::empty(),
-            state: Mutex::new(state),
+            state: DiskLock::new(state),
+            inbox,
+            has_changes: AtomicBool::new(false),
+            is_busy: AtomicBool::new(false),
             is_open: AtomicBool::new(false),
             needs_space: AtomicBool::new(false),
             has_refused: AtomicBool::new(false),
@@ -228,7 +241,7 @@ impl Partition {
         if self.is_open() || self.is_delayed() {
             return self.is_open();
         }
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         if let State::Pending(opener, term) = &*state
             && !self.is_delayed()
         {
@@ -256,7 +269,7 @@ impl Partition {
 
     /// Like [`open`](Self::open), but tries again after the disk had no space, or the files were missing.
     pub(super) fn open_again(&self) -> bool {
-        if let State::Pending(..) = &*self.state.lock() {
+        if let State::Pending(..) = &*self.lock() {
             self.needs_space.store(false, Ordering::Release);
             self.offline.store(false, Ordering::Release);
         }
@@ -270,20 +283,9 @@ impl Partition {
         self.needs_space.load(Ordering::Acquire)
     }
 
-    /// Gives up a log that could not be opened yet: it is never opened. Returns `false` for any other log.
-    pub(super) fn abandon(&self) -> bool {
-        let mut state = self.state.lock();
-        let is_abandoned = matches!(*state, State::Pending(..)) && self.is_delayed();
-        if is_abandoned {
-            *state = State::Failed;
-            self.needs_space.store(false, Ordering::Release);
-        }
-        is_abandoned
-    }
-
     /// Takes the partition offline, because its directory failed. Requests that wait are answered with an error.
     pub fn go_offline(&self) -> Follows {
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         self.is_open.store(false, Ordering::Release);
         self.offline.store(true, Ordering::Release);
         self.needs_space.store(false, Ordering::Release);
@@ -385,18 +387,6 @@ impl Partition {
         inner
     }
 
-    /// The log with its role.
-    ///
-    /// # Panics
-    /// If the log is not open. [`Topics`](crate::replicas::topics::Topics) opens logs before it returns their
-    /// partitions.
-    fn inner(&self) -> MappedMutexGuard<'_, Inner> {
-        MutexGuard::map(self.state.lock(), |state| match state {
-            State::Open(inner) => &mut **inner,
-            State::Pending(..) | State::Failed => panic!("{}-{} is not open", self.topic, self.index),
-        })
-    }
-
     #[must_use]
     pub fn topic(&self) -> &str {
         &self.topic
@@ -419,19 +409,15 @@ impl Partition {
 
     /// Replaces the configuration. A log that is not open yet starts with the new one.
     pub fn set_config(&self, config: Arc<PartitionConfig>, draw: u64) -> Follows {
-        let mut follows = Follows::default();
-        let mut state = self.state.lock();
-        if let State::Open(inner) = &mut *state {
-            let headroom = has_state_of_brokers(&self.topic);
+        self.change(move |this, state| {
+            this.config.store(Arc::clone(&config));
+            let State::Open(inner) = state else { return Follows::default() };
+            let headroom = has_state_of_brokers(&this.topic);
             inner.log.set_config(LogConfig { headroom, ..config.log(draw) });
             inner.set_remote(&config);
-            if let Some(leader) = inner.role.leader() {
-                let is_moved = config.set(leader, &self.topic);
-                follows = inner.after(is_moved);
-            }
-        }
-        self.config.store(config);
-        follows
+            let is_moved = inner.role.leader().map(|leader| config.set(leader, &this.topic));
+            is_moved.map_or_else(Follows::default, |is_moved| inner.after(is_moved))
+        })
     }
 
     /// The first offset that may be read.
@@ -614,12 +600,31 @@ impl Partition {
     }
 
     /// Stops the log and renames its directory for deletion, because the topic or this replica was deleted. Waiting
-    /// produces get `code`.
+    /// produces get `code`. A log that is not open is not recovered for that.
     ///
-    /// # Errors
-    /// The directory may or may not be gone after a restart.
-    pub fn delete(&self, unique: Uuid, code: ErrorCode) -> (Result<Option<DeletedDir>, AppendError>, Follows) {
-        let mut inner = self.inner();
+    /// # Returns
+    /// `None` if the partition is stalled, or a sync is running: call it again. After an error, the directory may or
+    /// may not be gone after a restart.
+    pub(super) fn delete(
+        &self,
+        unique: Uuid,
+        code: ErrorCode,
+    ) -> Option<(Result<Option<DeletedDir>, String>, Follows)> {
+        let mut state = self.try_lock(Patience::Short)?;
+        let inner = match &mut *state {
+            State::Open(inner) if self.is_open() => inner,
+            State::Pending(..) => {
+                *state = State::Failed;
+                self.needs_space.store(false, Ordering::Release);
+                let id = TopicPartition::new(self.topic(), self.index);
+                let deleted = self.dir().map_or(Ok(None), |dir| dir.log_dir.delete_closed(&id, unique));
+                return Some((deleted.map_err(|error| error.to_string()), Follows::default()));
+            }
+            State::Open(_) | State::Failed => return Some((Ok(None), Follows::default())),
+        };
+        if !inner.log.try_cancel_sync() {
+            return None;
+        }
         let deleted = inner.log.delete(unique);
         let follows = inner.refuse_all(code);
         // Requests that wait elsewhere still have this partition, and must not take it for one that has failed.
@@ -627,7 +632,7 @@ impl Partition {
             (inner.term.is_leader, inner.role) =
                 (false, Role::Follower { high_watermark: inner.role.high_watermark() });
         }
-        (deleted.map_err(AppendError::Log), follows)
+        Some((deleted.map_err(|error| error.to_string()), follows))
     }
 }
 

@@ -39,7 +39,7 @@ use replication::remote_log::{Copies, Copy, PartitionKey, Record, State, metadat
 use storage::{Disk, disk::OpenFileLimits};
 
 use super::{Replicas, partition::Partition};
-use crate::notify::Notify;
+use crate::{notify::Notify, stall::Patience};
 
 pub mod activity;
 pub(crate) mod copier;
@@ -161,7 +161,7 @@ impl Remote {
     pub(super) fn new(disk: &Arc<dyn Disk>, config: &ServerConfig, cluster_id: &str) -> Self {
         let path = config.remote_storage.as_deref();
         Self {
-            folder: path.map(|path| Folder::new(Arc::clone(disk), path, config.remote_layout, cluster_id)),
+            folder: path.map(|path| Folder::new(Arc::clone(disk), path, config, cluster_id)),
             broker: config.node_id,
             list_partitions: config.remote_list_partitions,
             list_replicas: config.remote_list_replicas,
@@ -299,10 +299,10 @@ impl Replicas {
         topic.partition(index).filter(|partition| partition.is_open()).cloned()
     }
 
-    /// The open partitions of this node whose topics are tiered.
+    /// The open partitions of this node whose topics are tiered, without those that are stalled.
     fn tiered(&self) -> Vec<Arc<Partition>> {
         let mut partitions = self.topics.partitions();
-        partitions.retain(|partition| partition.config().remote.is_some());
+        partitions.retain(|partition| partition.config().remote.is_some() && !partition.is_stalled(Patience::Long));
         partitions
     }
 }

@@ -19,7 +19,7 @@ use protocol::{
 };
 use replication::fetch_session::TopicKey;
 
-use crate::{metrics::Traffic, replicas::partition::Partition};
+use crate::{metrics::Traffic, replicas::partition::Partition, stall::Patience};
 
 type Map<K, V> = IndexMap<K, V, foldhash::fast::FixedState>;
 
@@ -124,6 +124,11 @@ impl Topics {
         let table = self.0.read();
         let partitions = table.by_name.values().flat_map(|topic| topic.partitions());
         partitions.filter(|partition| partition.is_open()).cloned().collect()
+    }
+
+    /// The same without those that are stalled, for work that goes through all of them and comes again.
+    pub fn responsive(&self) -> impl Iterator<Item = Arc<Partition>> + use<> {
+        self.partitions().into_iter().filter(|partition| !partition.is_stalled(Patience::Long))
     }
 
     /// All partitions, whether or not their logs are open.

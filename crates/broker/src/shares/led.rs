@@ -258,7 +258,7 @@ impl LeaderSharePartition {
             return None;
         }
         let from = window.next_fetch_offset();
-        Some(self.partition.bytes_ahead(from, settings.isolation).unwrap_or(i64::MAX))
+        Some(self.partition.bytes_ahead(from, settings.isolation, None).unwrap_or(i64::MAX))
     }
 
     /// Acquires records for a member.

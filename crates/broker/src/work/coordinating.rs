@@ -18,6 +18,29 @@ impl Node {
 
     /// Passes a change of the metadata on to the coordinators. This node's partitions have applied it already.
     pub(super) fn coordinators_apply(&self, delta: &Delta, now: Now) {
+        if self.coordinators_catch_up(now) && !self.is_any_coordinator_stalled() {
+            self.coordinators_apply_now(delta, now);
+        } else {
+            self.unapplied.lock().push_back(delta.clone());
+        }
+    }
+
+    /// Applies the changes that have waited for a stalled coordinator. Returns whether none is left.
+    pub(super) fn coordinators_catch_up(&self, now: Now) -> bool {
+        let mut unapplied = self.unapplied.lock();
+        while let Some(delta) = unapplied.pop_front_if(|_| !self.is_any_coordinator_stalled()) {
+            self.coordinators_apply_now(&delta, now);
+        }
+        unapplied.is_empty()
+    }
+
+    fn is_any_coordinator_stalled(&self) -> bool {
+        self.groups.host.is_any_stalled()
+            || self.transactions.host.is_any_stalled()
+            || self.share_states.is_any_stalled()
+    }
+
+    fn coordinators_apply_now(&self, delta: &Delta, now: Now) {
         self.groups.apply(delta, now);
         self.transactions.apply(delta);
         self.share_states.apply(delta);
@@ -78,8 +101,8 @@ impl Node {
         self.transactions.host.tick(now);
         self.do_deeds_of_groups(now);
         self.share_states.tick(now);
-        let groups = self.groups.host.poll_timeout().map(|due| due.max(in_doubt_until.unwrap_or_default()));
-        let hosts = [groups, self.transactions.host.poll_timeout(), self.share_states.poll_timeout()];
+        let groups = self.groups.host.poll_timeout(now.mono).map(|due| due.max(in_doubt_until.unwrap_or_default()));
+        let hosts = [groups, self.transactions.host.poll_timeout(now.mono), self.share_states.poll_timeout(now.mono)];
         hosts.into_iter().flatten().min()
     }
 

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use metadata::config::cordoned_log_dirs;
-use protocol::types::Now;
+use protocol::types::{Monotonic, Now};
 use storage::{DiskError, SmallSync, SyncJob};
 
-use crate::{node::Node, replicas::partition::Partition};
+use crate::{node::Node, replicas::partition::Partition, stall};
 
 impl Node {
     /// Checks for followers that lag for too long.
@@ -43,6 +43,32 @@ impl Node {
     pub(super) fn end_sync(&self, partition: &Arc<Partition>, job: &SyncJob, result: Result<(), DiskError>) {
         self.follow(partition, partition.end_sync(job, result));
         self.replicas.fetchers.synced(partition);
+    }
+
+    /// The same for a sync of the journal.
+    pub(super) fn end_small_sync(&self, partition: &Arc<Partition>, job: Box<SyncJob>, result: Result<(), DiskError>) {
+        self.follow(partition, partition.end_small_sync(job, result));
+        self.replicas.fetchers.synced(partition);
+    }
+
+    /// Does what was left because partitions were [stalled](crate::stall). Returns when to do it again.
+    pub(super) fn catch_up(&self, now: Now) -> Option<Monotonic> {
+        for (partition, follows) in self.replicas.catch_up() {
+            follows.into_iter().for_each(|follows| self.follow(&partition, follows));
+            self.replicas.fetchers.look_anew(&partition, self.replicas.fetchers_per_leader(&self.image()));
+            if let Some(dir) = partition.dir().filter(|_| partition.config().remote.is_some()) {
+                // It may just have become tiered: see `Replicas::reconfigure`.
+                drop(self.replicas.log_starts.save(&dir));
+            }
+        }
+        if self.replicas.delete_late(now) {
+            self.call_followers(now.mono);
+        }
+        if self.replicas.fetchers.rescue(now.mono) {
+            self.workers_changed.notify_one();
+        }
+        let is_behind = !self.coordinators_catch_up(now) || self.replicas.is_behind();
+        is_behind.then(|| now.mono.plus_ms(stall::AGAIN_MS))
     }
 
     /// Queues new replica directories for the broker's next report to the controller. Returns whether there were any.

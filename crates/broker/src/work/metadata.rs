@@ -47,6 +47,7 @@ impl Node {
         if let Some(authorizer) = &self.authorizer {
             authorizer.tick(now.mono);
         }
+        let catch_up_at = self.catch_up(now);
         let role = if self.talks() { self.broker.poll_timeout() } else { None };
         let due = [
             self.quorum.poll_timeout(),
@@ -56,6 +57,7 @@ impl Node {
             self.controller.due(),
             self.controller.deaths.due(),
             compare_at,
+            catch_up_at,
         ];
         due.into_iter().flatten().min()
     }

@@ -13,7 +13,7 @@ use std::{
     sync::Arc,
 };
 
-use broker::{node::Node, replicas::partition::Partition};
+use broker::{node::Node, replicas::partition::Partition, stall::Patience};
 use coordinator::transaction::Status;
 use parking_lot::Mutex;
 use prometheus_client::{
@@ -139,7 +139,8 @@ fn lags(node: &Node, ages: &Ages, now: Now) -> Vec<Lag> {
     });
     let lag = |(group, topic, index, next): (Arc<str>, Arc<str>, i32, Offset)| {
         let held = node.replicas.topics.by_name(&topic)?;
-        let partition = Arc::clone(held.partition(index).filter(|partition| partition.is_open())?);
+        let is_known = |partition: &&Arc<Partition>| partition.is_open() && !partition.is_stalled(Patience::Long);
+        let partition = Arc::clone(held.partition(index).filter(is_known)?);
         let records = partition.high_watermark().0.saturating_sub(next.0).max(0);
         Some(Lag { group, partition, next, records, ms: (records == 0).then_some(0) })
     };
@@ -220,7 +221,7 @@ fn encode_transactions(node: &Node, encoder: &mut DescriptorEncoder<'_>, now: No
     let image = node.image();
     let late_ms = i64::from(node.published.layers(&image).int("transaction.max.timeout.ms")) + LATE_MS;
     let (mut late, mut held) = (0, Vec::new());
-    for partition in node.replicas.topics.partitions() {
+    for partition in node.replicas.topics.responsive() {
         // Only the first open transaction holds consumers back.
         let Some(open) = partition.open_transactions().into_iter().next() else { continue };
         let Some(began) = partition.written_at(open.start) else { continue };

@@ -38,9 +38,7 @@ const RUNNING: i64 = 3;
 pub(super) fn encode(shared: &Shared, rates: &Rates, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
     let node = &shared.node;
     let mut numbers = SortedMap::new();
-    let threads = shared.clients.metrics();
-    let busy = (0..threads.num_workers()).map(|worker| threads.worker_total_busy_duration(worker).as_secs_f64());
-    numbers.insert("busy".to_owned(), busy.sum());
+    numbers.insert("busy".to_owned(), shared.clients.busy_time().as_secs_f64());
     let quorum = node.quorum.status();
     numbers.insert("metadata".to_owned(), quorum.log_end.0 as f64);
     let (commits, took) = quorum.commits;
@@ -59,7 +57,7 @@ pub(super) fn encode(shared: &Shared, rates: &Rates, encoder: &mut DescriptorEnc
     let mut gauge = |name: &str, help: &str, value: f64| {
         ConstGauge::new(value).encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)
     };
-    let idle = (1.0 - rates["busy"] / threads.num_workers() as f64).clamp(0.0, 1.0);
+    let idle = (1.0 - rates["busy"]).clamp(0.0, 1.0);
     let help = "Share of their time that the threads for clients are idle";
     gauge("kafka_network_socketserver_networkprocessoravgidle_percent", help, idle)?;
     gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", help, idle)?;

@@ -24,11 +24,7 @@ use protocol::{
     api::{FRAME_SIZE_LEN, NextFrame, next_frame},
     types::Monotonic,
 };
-use tokio::{
-    io::{AsyncRead, AsyncWriteExt as _, ReadBuf},
-    net::TcpStream,
-    time::Sleep,
-};
+use tokio::time::Sleep;
 
 use super::{
     Shared,
@@ -36,6 +32,7 @@ use super::{
     certificates::ListsSeen,
     output::{Output, Progress, bring_in},
     places::Place,
+    pool::Socket,
     seats::Seat,
     tls::{Failure, Tls},
     unfinished::{Handle, LoginMemory},
@@ -52,6 +49,9 @@ mod sealed;
 /// Once a request is complete, the task reads at most this much before it handles the request. The bytes are then still
 /// in the CPU's cache for the checksum and for the copy into the page cache.
 const DRAIN_MAX: usize = 128 * 1024;
+
+/// A client that has sent this much has probably sent more while its requests were handled.
+const STREAMING_MIN: usize = 8 * 1024;
 
 /// How much is read at once from a client that has not logged in. The requests of a login are smaller.
 const LOGIN_SIZE: usize = 1024;
@@ -115,7 +115,7 @@ fn tries_tls(size: i32) -> bool {
 }
 
 struct Connection {
-    stream: TcpStream,
+    socket: Socket,
     /// `None` on a listener without TLS.
     tls: Option<Box<Tls>>,
     lists_seen: ListsSeen,
@@ -145,8 +145,7 @@ struct Connection {
 }
 
 /// Serves a connection until it ends.
-pub async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, admitted: Admitted) {
-    let _ = stream.set_nodelay(true);
+pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Admitted) {
     let active = shared.clock.now().mono;
     let lists_seen = shared.certificates.lists_seen();
     let tls = match shared.certificates.of(&peer.listener).map(Tls::new).transpose() {
@@ -165,7 +164,7 @@ pub async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, admitted:
         (connections.open, connections.opened) = (connections.open + 1, connections.opened + 1);
     }
     let mut connection = Connection {
-        stream,
+        socket,
         tls,
         lists_seen,
         authenticator: shared.node.logins.are_needed(&peer.listener).then(|| Box::new(Authenticator::new(active))),
@@ -227,6 +226,7 @@ impl Drop for Connection {
 impl Connection {
     async fn run(&mut self) -> End {
         loop {
+            self.socket.pool().next_turn().await;
             if self.is_revoked() {
                 return End::Closed("its certificate is revoked");
             }
@@ -258,12 +258,7 @@ impl Connection {
     /// Lets a client that tries TLS read how its handshake ends. Closing a socket with unread bytes would reset it.
     async fn close(&mut self, end: &End) {
         if self.close_sealed(end) || matches!(end, End::Closed(TRIES_TLS)) {
-            let Self { stream, .. } = self;
-            let read_on = async {
-                stream.shutdown().await?;
-                tokio::io::copy(stream, &mut tokio::io::sink()).await
-            };
-            _ = tokio::time::timeout(LINGER, read_on).await;
+            _ = tokio::time::timeout(LINGER, self.socket.drain()).await;
         }
     }
 
@@ -351,6 +346,9 @@ impl Connection {
         if done > 0 && !self.is_stranger() {
             self.admitted.seat.note_request();
         }
+        if done >= STREAMING_MIN {
+            self.socket.expect_more();
+        }
         self.buffer.consume(done);
         self.admit();
         if self.pipeline.closing().is_some() {
@@ -360,20 +358,23 @@ impl Connection {
     }
 
     async fn flush(&mut self) -> Result<(), End> {
+        if self.output.has_files() {
+            self.socket.pool().share();
+        }
         loop {
             let buffers = self.buffers();
             let progress = match self.tls.as_deref_mut() {
-                None => self.output.write_some(&self.stream)?,
-                Some(tls) => self.output.write_sealed(tls, &self.stream, &buffers)?,
+                None => self.output.write_some(&self.socket)?,
+                Some(tls) => self.output.write_sealed(tls, &self.socket, &buffers)?,
             };
             match progress {
                 Progress::Done => return Ok(()),
                 Progress::Full => match self.shared.limits.idle {
-                    Some(idle) => match tokio::time::timeout(idle, self.stream.writable()).await {
+                    Some(idle) => match tokio::time::timeout(idle, self.socket.writable()).await {
                         Ok(writable) => writable?,
                         Err(_) => return Err(End::Closed("the client does not take its answers")),
                     },
-                    None => self.stream.writable().await?,
+                    None => self.socket.writable().await?,
                 },
                 Progress::Cold(range) => match bring_in(range, &self.shared.downloads).await {
                     Ok(read) => read?,
@@ -398,7 +399,7 @@ impl Connection {
             });
             match event.await {
                 Some(event) => return event,
-                None => tokio::task::yield_now().await,
+                None => self.socket.pool().let_others_run().await,
             }
         }
     }
@@ -482,32 +483,28 @@ impl Connection {
                 NextFrame::Whole(_) | NextFrame::Refused { .. } => return Poll::Ready(Ok(())),
             };
             // Allocate no buffer before there is something to read.
-            if self.stream.poll_read_ready(cx)?.is_pending() {
-                return self.rest();
+            if !self.socket.may_read() {
+                return self.rest(cx);
             }
             self.buffers().grow(&mut self.buffer, room)?;
             let room = self.buffer.room();
             let most = room.len().min(most);
-            let mut into = ReadBuf::new(&mut room[..most]);
-            match Pin::new(&mut self.stream).poll_read(cx, &mut into) {
-                Poll::Ready(Ok(())) => match into.filled().len() {
-                    0 => {
-                        self.input_closed = true;
-                        return Poll::Ready(Ok(()));
-                    }
-                    count => {
-                        self.buffer.filled(count);
-                        self.active = now;
-                    }
-                },
-                Poll::Ready(Err(error)) => return Poll::Ready(Err(error.into())),
-                Poll::Pending => return self.rest(),
+            match self.socket.read(&mut room[..most])? {
+                Some(0) => {
+                    self.input_closed = true;
+                    return Poll::Ready(Ok(()));
+                }
+                Some(count) => {
+                    self.buffer.filled(count);
+                    self.active = now;
+                }
+                None => return self.rest(cx),
             }
         }
     }
 
     /// The socket is empty for now. Either a request can start, or the buffer shrinks while the task waits.
-    fn rest(&mut self) -> Poll<Result<(), End>> {
+    fn rest(&mut self, cx: &Context<'_>) -> Poll<Result<(), End>> {
         if self.can_start_next() {
             return Poll::Ready(Ok(()));
         }
@@ -516,6 +513,7 @@ impl Connection {
             buffers.settle(buffer);
         }
         self.count_login();
+        self.socket.wake_when_readable(cx)?;
         Poll::Pending
     }
 }

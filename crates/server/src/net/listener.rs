@@ -19,6 +19,7 @@ use tokio::{
 use super::{
     Shared,
     connection::{self, Admitted},
+    pool,
     seats::{self, Seats},
     unfinished::{Handle, LoginMemory},
 };
@@ -195,10 +196,18 @@ pub(crate) fn is_for_nodes(config: &ServerConfig, listener: &str) -> bool {
 
 async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, admitted: Admitted) {
     let (outdated, is_controller) = (shared.outdated.notified(), peer.is_controller);
+    let pool = if is_controller { &shared.controllers } else { &shared.clients };
+    let _ = stream.set_nodelay(true);
+    let socket = match stream.into_std().and_then(|stream| pool::Socket::new(stream, pool)) {
+        Ok(socket) => socket,
+        Err(error) => return tracing::warn!(listener = %peer.listener, %error, "cannot accept a connection"),
+    };
+    // The connection ends when this future is dropped.
+    let task = pool.spawn(connection::serve(socket, peer, Arc::clone(&shared), admitted));
     tokio::select! {
         biased;
         () = outdated, if is_controller => {}
-        () = connection::serve(stream, peer, Arc::clone(&shared), admitted) => {}
+        () = task => {}
     }
 }
 

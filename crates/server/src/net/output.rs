@@ -4,8 +4,8 @@
 //! a hint that more follows, so that both leave in one segment. Large file ranges go from the page cache to the socket
 //! without a copy. Small ones are copied into the response, because that costs less than the extra calls.
 //!
-//! Data outside the page cache are read into it first, on another thread: a task that waits for the disk would block
-//! everything else on its thread. The same holds for a file in an object store. It has no descriptor, so its bytes are
+//! Data outside the page cache are read into it first, on another thread: that costs less than a thread of
+//! the pool that has to be replaced. The same holds for a file in an object store. It has no descriptor, so its bytes are
 //! copied, a few at a time.
 
 use std::{
@@ -22,10 +22,11 @@ use rustix::{
     net::{SendAncillaryBuffer, SendFlags, sendmsg},
 };
 use storage::disk::{FileRange, read_exact};
-use tokio::{io::Interest, net::TcpStream, runtime::Handle, task::JoinHandle};
+use tokio::{runtime::Handle, task::JoinHandle};
 
 use super::{
     buffers::{Buffer, Buffers},
+    pool::Socket,
     tls::{SEALED_AT_ONCE, Tls},
 };
 
@@ -69,6 +70,11 @@ pub(super) enum Progress {
 }
 
 impl Output {
+    /// Whether it has to read files in order to send everything.
+    pub(super) fn has_files(&self) -> bool {
+        self.chunks.iter().any(|chunk| matches!(chunk, Chunk::File(_)))
+    }
+
     /// Adds a response.
     ///
     /// # Errors
@@ -116,10 +122,10 @@ impl Output {
     ///
     /// # Errors
     /// The connection failed, or a file ends before its range does. Close the connection then.
-    pub(super) fn write_some(&mut self, stream: &TcpStream) -> io::Result<Progress> {
+    pub(super) fn write_some(&mut self, socket: &Socket) -> io::Result<Progress> {
         while let Some(front) = self.chunks.front_mut() {
             let written = match front {
-                Chunk::Bytes(..) => self.send_bytes(stream),
+                Chunk::Bytes(..) => self.send_bytes(socket),
                 Chunk::File(range) if range.file.fd().is_none() => match self.copy_front()? {
                     Some(cold) => return Ok(Progress::Cold(cold)),
                     None => continue,
@@ -132,7 +138,7 @@ impl Output {
                             return Ok(Progress::Cold(window));
                         }
                     }
-                    send_file(stream, range, self.cached_until - range.position)
+                    send_file(socket, range, self.cached_until - range.position)
                 }
             };
             match written {
@@ -151,12 +157,7 @@ impl Output {
     ///
     /// # Errors
     /// The same.
-    pub(super) fn write_sealed(
-        &mut self,
-        tls: &mut Tls,
-        stream: &TcpStream,
-        buffers: &Buffers,
-    ) -> io::Result<Progress> {
+    pub(super) fn write_sealed(&mut self, tls: &mut Tls, socket: &Socket, buffers: &Buffers) -> io::Result<Progress> {
         loop {
             while tls.sealed_len() < SEALED_AT_ONCE
                 && let Some(front) = self.chunks.front_mut()
@@ -187,7 +188,7 @@ impl Output {
                 };
                 self.advance(count);
             }
-            if !tls.send(stream, buffers)? {
+            if !tls.send(socket, buffers)? {
                 return Ok(Progress::Full);
             }
             if self.chunks.is_empty() {
@@ -214,7 +215,7 @@ impl Output {
         }
     }
 
-    fn send_bytes(&self, stream: &TcpStream) -> io::Result<usize> {
+    fn send_bytes(&self, socket: &Socket) -> io::Result<usize> {
         let mut flags = SendFlags::NOSIGNAL;
         let mut pieces = Vec::with_capacity(self.chunks.len().min(PIECES_MAX));
         for chunk in &self.chunks {
@@ -226,7 +227,7 @@ impl Output {
                 }
             }
         }
-        stream.try_io(Interest::WRITABLE, || Ok(sendmsg(stream, &pieces, &mut SendAncillaryBuffer::default(), flags)?))
+        Ok(sendmsg(socket, &pieces, &mut SendAncillaryBuffer::default(), flags)?)
     }
 
     fn advance(&mut self, mut count: usize) {
@@ -321,10 +322,10 @@ fn copied(bytes: &[u8], ranges: &[(usize, FileRange)], length: usize) -> io::Res
     Ok(Some(whole))
 }
 
-fn send_file(stream: &TcpStream, range: &FileRange, most: u64) -> io::Result<usize> {
+fn send_file(socket: &Socket, range: &FileRange, most: u64) -> io::Result<usize> {
     let file = descriptor(range)?;
     let (mut position, count) = (range.position, range.len.min(most) as usize);
-    stream.try_io(Interest::WRITABLE, || Ok(sendfile(stream, file, Some(&mut position), count)?))
+    Ok(sendfile(socket, file, Some(&mut position), count)?)
 }
 
 #[cfg(test)]
@@ -335,6 +336,7 @@ mod tests {
     use storage::disk::{self, Disk as _, DiskError, DiskFile, Open, OsDisk};
 
     use super::*;
+    use crate::{net::pool::Pool, runtime::Clock};
 
     /// A response of four bytes with a range of `len` bytes after the third, and the bytes that a client should
     /// receive.
@@ -470,7 +472,8 @@ mod tests {
         let client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let server = listener.accept().unwrap().0;
         server.set_nonblocking(true).unwrap();
-        let server = TcpStream::from_std(server).unwrap();
+        let pool = Pool::start("test", 1, Clock::start(), runtime.handle().clone()).unwrap();
+        let server = Socket::new(server, &pool).unwrap();
         let reader = std::thread::spawn(move || {
             let mut bytes = Vec::new();
             io::Read::read_to_end(&mut &client, &mut bytes).map(|_| bytes)
@@ -489,6 +492,7 @@ mod tests {
             }
         }
         drop(server);
+        pool.stop(std::time::Duration::ZERO);
         assert!(reader.join().unwrap().unwrap() == seen);
         found_cold
     }

@@ -15,9 +15,11 @@ use tls::rustls::{
     server::{ServerConnectionData, UnbufferedServerConnection},
     unbuffered::{ConnectionState, EncodeError, EncodeTlsData, EncryptError, InsufficientSizeError, WriteTraffic},
 };
-use tokio::{io::Interest, net::TcpStream};
 
-use super::buffers::{Buffer, Buffers};
+use super::{
+    buffers::{Buffer, Buffers},
+    pool::Socket,
+};
 
 /// The most bytes of a handshake that may wait for its next message. A chain of certificates takes a tenth of this.
 const HANDSHAKE_MAX: usize = 64 * 1024;
@@ -220,10 +222,10 @@ impl Tls {
     }
 
     /// Sends what is sealed. `false` if the socket accepts no more for now.
-    pub(super) fn send(&mut self, stream: &TcpStream, buffers: &Buffers) -> io::Result<bool> {
+    pub(super) fn send(&mut self, socket: &Socket, buffers: &Buffers) -> io::Result<bool> {
         while !self.sealed.is_empty() {
             let bytes = self.sealed.bytes();
-            match stream.try_io(Interest::WRITABLE, || Ok(send(stream, bytes, SendFlags::NOSIGNAL)?)) {
+            match send(socket, bytes, SendFlags::NOSIGNAL).map_err(io::Error::from) {
                 Ok(count) => self.sealed.consume(count),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}

@@ -92,7 +92,7 @@ impl Disks {
             variables: variables.filter_map(|(name, value)| name.ok().zip(value.ok())).collect(),
             region: config.and_then(|config| config.remote_region.clone()),
             endpoint: config.and_then(|config| config.remote_endpoint.clone()),
-            cache_bytes: config.map_or(0, |config| cache_bytes(config.remote_cache_bytes)),
+            cache_bytes: config.map_or(0, |config| config.remote_cache_bytes),
             timeouts: objects::Timeouts::default(),
         };
         let objects = Arc::new(objects::ObjectDisk::new(url, &settings).map_err(StoreError::Objects)?);
@@ -112,8 +112,7 @@ impl Disks {
 
 /// The size of the cache: as configured, but at most a quarter of the memory of the machine or the container. Earlier
 /// releases kept the cache on a disk, so a config may ask for far more memory than there is.
-#[cfg(feature = "full")]
-fn cache_bytes(configured: u64) -> u64 {
+pub(super) fn cache_bytes(configured: u64) -> u64 {
     // Control groups of version 2 and 1. Without a limit, they say `max` or a huge number.
     const LIMITS: [&str; 2] = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
     let machine = rustix::system::sysinfo();

@@ -5,6 +5,7 @@
 #[allow(dead_code, reason = "the tests of `broker` use the rest")]
 #[path = "../../../broker/tests/rules/batches.rs"]
 mod batches;
+mod freezer;
 #[allow(dead_code, reason = "the tests of `broker` use the rest")]
 #[path = "../../../broker/tests/rules/requests.rs"]
 mod requests;
@@ -21,3 +22,4 @@ mod open_files;
 mod peers;
 mod processes;
 mod reloading;
+mod stalls;

@@ -186,6 +186,10 @@ impl FileSystem for OsFileSystem {
 /// write errors of the file system below it.
 const SYNCFS_SYNCS: [(&str, i64); 3] = [("ext4", 0xef53), ("XFS", 0x5846_5342), ("btrfs", 0x9123_683e)];
 
+/// The other file systems that are known to be on this machine.
+const ALSO_LOCAL: [(&str, i64); 4] =
+    [("tmpfs", 0x0102_1994), ("overlayfs", 0x794c_7630), ("ZFS", 0x2fc1_2fc1), ("F2FS", 0xf2f5_2010)];
+
 /// Whether `syncfs` returns the write errors of files in this release of Linux: it does since 5.8.
 fn syncfs_tells_errors(release: &str) -> bool {
     let mut numbers = release.split(|c: char| !c.is_ascii_digit()).map(|number| number.parse::<u32>().ok());
@@ -286,6 +290,11 @@ impl DiskFile for OsFile {
 
     fn fd(&self) -> Option<BorrowedFd<'_>> {
         Some(self.fd.as_fd())
+    }
+
+    fn is_on_file_server(&self) -> bool {
+        let is_local = |kind| SYNCFS_SYNCS.iter().chain(&ALSO_LOCAL).any(|(_, known)| *known == kind);
+        !rustix::fs::fstatfs(&self.fd).is_ok_and(|stat| is_local(stat.f_type))
     }
 
     fn path(&self) -> &Path {

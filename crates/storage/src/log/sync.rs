@@ -483,6 +483,12 @@ impl Log {
         *self.sync.cancelled.lock() = true;
     }
 
+    /// Cancels the current job, unless it is running. Returns whether the log can be [deleted](Self::delete) without
+    /// waiting for one. It must not be used for anything else then.
+    pub fn try_cancel_sync(&mut self) -> bool {
+        self.sync.cancelled.try_lock().map(|mut cancelled| *cancelled = true).is_some()
+    }
+
     /// Syncs everything under the log's lock, and saves the new recovery point: above it, recovery treats a gap between
     /// two segments as a loss. Call this only after [`cancel_sync`](Self::cancel_sync).
     pub(super) fn sync_at_once(&mut self) -> Result<(), DiskError> {

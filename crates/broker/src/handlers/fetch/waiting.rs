@@ -32,6 +32,7 @@ use crate::{
         topics::Topic,
     },
     request::Rights,
+    stall::{self, Patience},
 };
 
 pub(super) type Answer = WithRanges<FetchResponse<'static>>;
@@ -83,7 +84,7 @@ pub(super) struct Attempt {
     urgent: bool,
     /// The partitions that may still get records, each with its index in `Waiting::partitions`.
     hopeful: Vec<(Arc<Partition>, usize)>,
-    /// When the replication throttle lets more through, if it holds this follower back.
+    /// When to answer at the latest, if the replication throttle holds this follower back, or a partition is stalled.
     pub held_until: Option<Monotonic>,
     /// Whether a copy in the remote store is being opened for this fetch.
     pub opens_copy: bool,
@@ -91,7 +92,12 @@ pub(super) struct Attempt {
 
 impl Attempt {
     pub(super) fn is_enough(&self, wait: &Waiting) -> bool {
-        self.urgent || self.bytes >= wait.min_bytes || self.hopeful.is_empty() && !wait.has_others
+        let is_hopeless = self.hopeful.is_empty() && !wait.has_others && !self.is_any_stalled();
+        self.urgent || self.bytes >= wait.min_bytes || is_hopeless
+    }
+
+    fn is_any_stalled(&self) -> bool {
+        self.outcomes.iter().any(|outcome| outcome.is_stalled)
     }
 }
 
@@ -116,6 +122,8 @@ struct Outcome {
     again: bool,
     /// Whether the bytes count towards the leader's replication throttle.
     is_limited: bool,
+    /// Whether the partition is left for the next request. An incremental response does not name it then.
+    is_stalled: bool,
 }
 
 impl Outcome {
@@ -133,6 +141,7 @@ impl Outcome {
             is_remote: false,
             again: false,
             is_limited: false,
+            is_stalled: false,
         }
     }
 
@@ -156,6 +165,21 @@ fn check_read(rights: &Rights, topic: &TopicKey) -> Result<(), ErrorCode> {
 }
 
 impl Waiting {
+    /// How long a follower waits for one partition. Producers of all others wait for its fetch.
+    fn patience(&self) -> Option<Patience> {
+        // Only an incremental response can leave a partition out. In others it gets an error.
+        let patience = if matches!(self.kind, Kind::Incremental(_)) { Patience::Short } else { Patience::Long };
+        self.follower.map(|_| patience)
+    }
+
+    /// Whether the log of a partition is being recovered, for longer than this fetch waits.
+    fn is_recovering(&self, replicas: &Replicas, wanted: &FetchPartition) -> bool {
+        self.patience().is_some_and(|patience| {
+            let held = replicas.topics.held(&wanted.topic, wanted.partition);
+            held.is_ok_and(|partition| !partition.is_open() && partition.is_stalled(patience))
+        })
+    }
+
     /// Looks at all partitions.
     ///
     /// # Arguments
@@ -180,6 +204,10 @@ impl Waiting {
         let (mut missing, mut room) = (Vec::new(), left);
         let rights = self.rights.as_ref().map(|rights| rights.renewed(replicas.published.image(), now));
         for (at, (slot, wanted)) in self.partitions.iter().enumerate() {
+            if self.is_recovering(replicas, wanted) {
+                attempt.outcomes.push(self.outcome(Err(ReadError::Stalled)));
+                continue;
+            }
             let allowed = rights.as_ref().map_or(Ok(()), |rights| check_read(rights, &wanted.topic));
             let outcome = match allowed.and_then(|()| find(replicas, rights.as_ref(), &wanted.topic, wanted.partition))
             {
@@ -204,9 +232,6 @@ impl Waiting {
                         attempt.outcomes.push(preferred);
                         continue;
                     }
-                    if listens {
-                        partition.register(&self.waiter, *slot, self.follower.is_some());
-                    }
                     let request = ReadRequest {
                         offset: wanted.offset,
                         max_bytes: i64::from(wanted.max_bytes).min(left),
@@ -217,8 +242,15 @@ impl Waiting {
                         only_from_leader: self.follower.is_some() || self.version < 11,
                         current_leader_epoch: wanted.current_leader_epoch,
                         last_fetched_epoch: wanted.last_fetched_epoch,
+                        patience: self.patience(),
                     };
-                    let mut read = read(&partition, wanted, &request);
+                    let registered =
+                        if listens { partition.register_for(&request, &self.waiter, *slot) } else { Ok(()) };
+                    let mut read = registered.and_then(|()| read(&partition, wanted, &request));
+                    if matches!(read, Err(ReadError::Stalled)) {
+                        attempt.outcomes.push(self.outcome(read));
+                        continue;
+                    }
                     if let Some(wanted) = read.as_mut().ok().and_then(|read| read.missing.take()) {
                         missing.push((wanted, request.max_bytes));
                     }
@@ -249,6 +281,9 @@ impl Waiting {
                 }
             };
             attempt.outcomes.push(outcome);
+        }
+        if attempt.is_any_stalled() {
+            attempt.held_until = Some(now.plus_ms(stall::AGAIN_MS));
         }
         replicas.remote.download(missing, room, now);
         if !attempt.is_enough(self) {
@@ -292,7 +327,7 @@ impl Waiting {
             if wanted.offset >= outcome.end || outcome.is_remote {
                 continue;
             }
-            let Some(ahead) = partition.bytes_ahead(wanted.offset, self.isolation) else {
+            let Some(ahead) = partition.bytes_ahead(wanted.offset, self.isolation, self.patience()) else {
                 attempt.urgent = true;
                 return;
             };
@@ -317,7 +352,9 @@ impl Waiting {
                 is_remote: read.is_remote,
                 again: false,
                 is_limited: false,
+                is_stalled: false,
             },
+            Err(error @ ReadError::Stalled) => Outcome { is_stalled: true, ..Outcome::failed(error.code(), false) },
             Err(ReadError::Diverging { epoch: LeaderEpoch(epoch), end_offset }) => {
                 Outcome { diverging: EpochEndOffset { epoch, end_offset }, ..Outcome::failed(ErrorCode::NONE, false) }
             }
@@ -363,7 +400,9 @@ impl Waiting {
             }
             Kind::Incremental(id) => {
                 let told = self.partitions.iter().zip(&outcomes).map(|((slot, _), outcome)| (*slot, outcome.told()));
-                (id, Some(sessions.lock().update(id, told)))
+                // A stalled partition counts as one with an error, so that the next request looks at it again.
+                let included = sessions.lock().update(id, told).into_iter().zip(&outcomes);
+                (id, Some(included.map(|(has_news, outcome)| has_news && !outcome.is_stalled).collect::<Vec<_>>()))
             }
         };
         let (mut responses, mut ranges) = (Vec::<FetchableTopicResponse<'static>>::new(), Vec::new());
@@ -461,6 +500,9 @@ impl Wait for Parked {
             let seen = wait.attempt(replicas, listens, now.mono, |partition, _, read| partition.read(read));
             if due || seen.is_enough(wait) {
                 return Poll::Ready(Ok(wait.answer(replicas, sessions, metrics, seen, now)));
+            }
+            if seen.is_any_stalled() {
+                wait.deadline = seen.held_until.map_or(wait.deadline, |until| until.min(wait.deadline));
             }
             // If something has happened since that look, there is no wait, but another look.
             wait.is_waiting = wait.waiter.wait_for(wait.min_bytes - seen.bytes, waker);

@@ -34,6 +34,8 @@ use replication::follower::{Position, session::FetchSession};
 use super::{
     Key, Settings,
     messages::{self, Offsets},
+    rescue::Progress,
+    traffic::Traffic,
 };
 use crate::{
     outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
@@ -121,6 +123,9 @@ pub(super) struct Link {
     is_silent: bool,
     /// How many requests for records it has sent.
     pub(super) fetches: u64,
+    /// Which partition the worker is in.
+    pub(super) progress: Arc<Progress>,
+    traffic: SortedMap<Key, Traffic>,
 }
 
 impl Link {
@@ -143,6 +148,8 @@ impl Link {
             is_refused: false,
             is_silent: false,
             fetches: 0,
+            progress: Arc::default(),
+            traffic: SortedMap::new(),
         }
     }
 
@@ -162,7 +169,10 @@ impl Link {
                     self.partitions.insert(key, partition);
                     self.rests_until = None;
                 }
-                None => _ = self.partitions.remove(&key),
+                None => {
+                    self.partitions.remove(&key);
+                    self.traffic.remove(&key);
+                }
             }
             self.resting.remove(&key);
             self.disagreed.remove(&key);
@@ -211,6 +221,9 @@ impl Link {
         for key in std::mem::take(&mut self.changed) {
             self.look_at(key, around);
         }
+        if self.progress.is_replaced() {
+            return Err(None);
+        }
         if !self.syncing.is_empty() {
             return Err(Some(self.sync_again));
         }
@@ -253,6 +266,7 @@ impl Link {
             self.moved.remove(&key);
             return self.session.leave(key);
         };
+        let Some(_entered) = self.progress.enter(key) else { return };
         match partition.continues() {
             Continues::At(wanted) => match around.replicas.fetched(partition, 0, around.now.mono) {
                 Some(until) => {
@@ -312,7 +326,9 @@ impl Link {
         for (key, data) in messages::by_key(&response.responses) {
             let Some(partition) = self.partitions.get(&key) else { continue };
             let Some(asked) = self.session.asked(key).map(|wanted| wanted.position) else { continue };
+            let Some(entered) = self.progress.enter(key) else { break };
             let (fetched, follows) = partition.take_fetched(asked, &messages::answer(data), around.now);
+            drop(entered);
             around.replicas.follow(partition, follows);
             self.note(key, asked, fetched, around);
         }
@@ -333,6 +349,11 @@ impl Link {
                 if let Some(partition) = self.partitions.get(&key) {
                     // Before the next request, `look_at` checks whether the partition has to pause.
                     _ = around.replicas.fetched(partition, bytes as u64, around.now.mono);
+                    let (traffic, was_busy) = (self.traffic.entry(key).or_default(), partition.is_busy());
+                    if traffic.is_busy(bytes, was_busy, &around.settings, around.now.mono) != was_busy {
+                        partition.set_busy(!was_busy);
+                        around.replicas.fetchers.look_anew(partition, around.settings.per_leader);
+                    }
                 }
                 self.disagreed.remove(&key);
                 if self.stuck.remove(&key).is_some() {
@@ -432,6 +453,7 @@ impl Link {
             let Some(partition) = self.partitions.get(&key) else { continue };
             let fetched = match offsets.of(partition.topic(), partition.index()) {
                 Ok(start) => {
+                    let Some(_entered) = self.progress.enter(key) else { break };
                     let (fetched, follows) = partition.out_of_range(position, start, end, around.now);
                     around.replicas.follow(partition, follows);
                     fetched

@@ -99,6 +99,8 @@ pub struct Source {
     pub syncs: bool,
     /// Whether a reassignment is copying the partition to this node.
     pub is_copied: bool,
+    /// Whether the replica gets megabytes in a second.
+    pub is_busy: bool,
 }
 
 impl Term {
@@ -174,13 +176,18 @@ impl Partition {
     /// The leader to follow; `None` if there is none.
     #[must_use]
     pub fn follows(&self) -> Option<Source> {
-        let (leader, is_copied) = match &*self.state.lock() {
-            _ if self.is_offline() => None,
-            State::Pending(_, term) => Some((term.followed()?, term.is_added)),
-            State::Open(inner) => Some((inner.term.followed()?, inner.term.is_added)),
-            State::Failed => None,
-        }?;
-        Some(Source { leader, syncs: self.config.load().unsynced_max(&self.topic).is_some(), is_copied })
+        let (leader, is_copied) = self.with_assigned(|term| (term.followed(), term.is_added));
+        let (syncs, is_busy) = (self.config.load().unsynced_max(&self.topic).is_some(), self.is_busy());
+        Some(Source { leader: leader.filter(|_| !self.is_offline())?, syncs, is_copied, is_busy })
+    }
+
+    /// See [`Source::is_busy`].
+    pub(in crate::replicas) fn is_busy(&self) -> bool {
+        self.is_busy.load(Ordering::Relaxed)
+    }
+
+    pub(in crate::replicas) fn set_busy(&self, is_busy: bool) {
+        self.is_busy.store(is_busy, Ordering::Relaxed);
     }
 
     /// Where to continue to fetch.
@@ -188,7 +195,7 @@ impl Partition {
     pub fn continues(&self) -> Continues {
         self.open();
         let config = self.config.load();
-        let state = self.state.lock();
+        let state = self.lock();
         let State::Open(inner) = &*state else { return Continues::Nowhere };
         match inner.position() {
             _ if self.is_offline() || self.gives_way() => Continues::Nowhere,

@@ -29,6 +29,8 @@ pub struct Follows {
     pub proposes: bool,
     /// A follower has moved the start of its log, which has to be saved.
     pub saves_start: bool,
+    /// The partition was stalled. The change and its side effects come later.
+    pub is_late: bool,
 }
 
 impl Follows {

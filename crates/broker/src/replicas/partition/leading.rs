@@ -21,6 +21,7 @@ use super::{AppendError, Follows, Partition, Produced, Read, ReadError, ReadRequ
 use crate::{
     answer::{Ticket, promise},
     replicas::log_dirs::DataDir,
+    stall::Patience,
 };
 
 /// Whether a batch is committed.
@@ -181,7 +182,7 @@ impl Partition {
         standing: Option<Standing>,
     ) -> Result<(Read, Follows), ReadError> {
         let lag_max = self.config.load().lag_max;
-        let mut inner = self.warm(request);
+        let mut inner = self.warm(request)?;
         let log = inner.log.start()..inner.log.end();
         if let Some(leader) = inner.role.leader().filter(|_| bugs::on("other-records-count")) {
             _ = leader.fetched(fetched, log.clone(), standing, lag_max);
@@ -266,39 +267,35 @@ impl Partition {
     /// Checks for followers that have lagged for too long. Call this regularly.
     pub fn look_at_followers(&self, now: Monotonic) -> Follows {
         let lag_max = self.config.load().lag_max;
-        self.tell_leader(|leader| leader.look_at_followers(now, lag_max))
+        let Some(mut state) = self.try_lock(Patience::Long) else { return Follows::default() };
+        state.tell_leader(|leader| leader.look_at_followers(now, lag_max))
     }
 
     /// Updates the leader after the metadata of some brokers changed.
-    pub fn brokers_changed(&self, standing: &dyn Fn(BrokerId) -> Option<Standing>) -> Follows {
-        self.tell_leader(|leader| (leader.brokers_changed(standing), false))
-    }
-
-    /// Calls `tell` with the leader, if this node leads.
-    ///
-    /// # Arguments
-    /// - `tell`: returns whether the high watermark has moved, and whether there is an ISR to propose.
-    fn tell_leader(&self, tell: impl FnOnce(&mut Leader<Produced>) -> (bool, bool)) -> Follows {
-        let mut state = self.state.lock();
-        let State::Open(inner) = &mut *state else { return Follows::default() };
-        let Some(leader) = inner.role.leader() else { return Follows::default() };
-        let (is_moved, proposes) = tell(leader);
-        Follows { proposes, ..inner.after(is_moved) }
+    pub fn brokers_changed(&self, image: &Arc<Image>) -> Follows {
+        let image = Arc::clone(image);
+        self.change(move |_, state| {
+            state.tell_leader(|leader| (leader.brokers_changed(&|id| standing(&image, id)), false))
+        })
     }
 
     /// The ISR to propose to the controller, if any.
     #[must_use]
     pub fn proposal(&self) -> Option<Proposal> {
-        let State::Open(inner) = &mut *self.state.lock() else { return None };
-        inner.role.leader()?.proposal().cloned()
+        self.lock().proposal().map(|(proposal, _)| proposal)
+    }
+
+    /// The same with the size of the current ISR; `None` while the partition is stalled.
+    pub(crate) fn try_proposal(&self) -> Option<Option<(Proposal, usize)>> {
+        self.try_lock(Patience::Short).map(|mut state| state.proposal())
     }
 
     /// Takes the controller's answer to a proposal.
     ///
     /// # Returns
-    /// The side effects, and whether to send the same proposal again.
+    /// The side effects, and whether to send the same proposal again. A stalled partition treats the answer as lost.
     pub fn answered(&self, asked: &Proposal, verdict: &Verdict) -> (Follows, bool) {
-        let mut state = self.state.lock();
+        let Some(mut state) = self.try_lock(Patience::Short) else { return (Follows::default(), true) };
         let State::Open(inner) = &mut *state else { return Default::default() };
         let Some(leader) = inner.role.leader() else { return Default::default() };
         let (is_moved, settled) = leader.answered(asked, verdict);
@@ -313,5 +310,23 @@ impl Partition {
         let follows = inner.after(is_moved);
         // A leader that is now alone in the ISR may have to sync records that other replicas vouched for before.
         (Follows { sync: inner.role.wants_sync(), ..follows }, settled == Settled::Again)
+    }
+}
+
+impl State {
+    /// Calls `tell` with the leader, if this node leads.
+    ///
+    /// # Arguments
+    /// - `tell`: returns whether the high watermark has moved, and whether there is an ISR to propose.
+    fn tell_leader(&mut self, tell: impl FnOnce(&mut Leader<Produced>) -> (bool, bool)) -> Follows {
+        let Self::Open(inner) = self else { return Follows::default() };
+        let Some(leader) = inner.role.leader() else { return Follows::default() };
+        let (is_moved, proposes) = tell(leader);
+        Follows { proposes, ..inner.after(is_moved) }
+    }
+
+    fn proposal(&mut self) -> Option<(Proposal, usize)> {
+        let Self::Open(inner) = self else { return None };
+        Some((inner.role.leader()?.proposal()?.clone(), inner.term.isr.len()))
     }
 }

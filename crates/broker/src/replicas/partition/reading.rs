@@ -18,7 +18,10 @@ use storage::{
 };
 
 use super::{FetchWaiter, Inner, Partition, Role};
-use crate::replicas::remote::{Searched, Wanted};
+use crate::{
+    replicas::remote::{Searched, Wanted},
+    stall::Patience,
+};
 
 /// Which records a reader may see.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,6 +54,8 @@ pub struct ReadRequest {
     pub current_leader_epoch: LeaderEpoch,
     /// The epoch of the record before `offset` in the reader's own log; negative if it sent none.
     pub last_fetched_epoch: LeaderEpoch,
+    /// How long it waits for a stalled partition; `None` for as long as it takes.
+    pub patience: Option<Patience>,
 }
 
 impl Default for ReadRequest {
@@ -64,6 +69,7 @@ impl Default for ReadRequest {
             only_from_leader: false,
             current_leader_epoch: LeaderEpoch::NONE,
             last_fetched_epoch: LeaderEpoch::NONE,
+            patience: None,
         }
     }
 }
@@ -122,6 +128,8 @@ pub enum ReadError {
     },
     /// The records are only in the remote store, and a worker is opening the copy. It wakes the partition's readers.
     Opening,
+    /// The reader's [patience](ReadRequest::patience) has run out.
+    Stalled,
 }
 
 impl ReadError {
@@ -134,7 +142,8 @@ impl ReadError {
             Self::Log(
                 storage::ReadError::Offline(_) | storage::ReadError::Shortage(_) | storage::ReadError::Damaged(_),
             )
-            | Self::Remote => ErrorCode::KAFKA_STORAGE_ERROR,
+            | Self::Remote
+            | Self::Stalled => ErrorCode::KAFKA_STORAGE_ERROR,
             Self::Moved { .. } => ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE,
             Self::Opening => ErrorCode::REQUEST_TIMED_OUT,
             Self::NotLeader => ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -170,12 +179,25 @@ impl Partition {
         self.inner().waiters.add(waiter, slot, is_follower);
     }
 
+    /// The same for the reader of `request`.
+    ///
+    /// # Errors
+    /// [`ReadError::Stalled`].
+    pub fn register_for(&self, request: &ReadRequest, waiter: &Arc<FetchWaiter>, slot: Slot) -> Result<(), ReadError> {
+        self.inner_within(request.patience)?.waiters.add(waiter, slot, request.follower.is_some());
+        Ok(())
+    }
+
+    fn inner_within(&self, patience: Option<Patience>) -> Result<MappedMutexGuard<'_, Inner>, ReadError> {
+        patience.map_or_else(|| Ok(self.inner()), |patience| self.try_inner(patience).ok_or(ReadError::Stalled))
+    }
+
     /// Finds the records that a reader asks for.
     ///
     /// # Errors
     /// See [`ReadError`].
     pub fn read(&self, request: &ReadRequest) -> Result<Read, ReadError> {
-        let read = self.warm(request).read(request)?;
+        let read = self.warm(request)?.read(request)?;
         match &self.config.load().remote {
             Some(remote) if read.is_remote && request.max_bytes > 0 => remote.read(self, request, read),
             _ => Ok(read),
@@ -183,21 +205,22 @@ impl Partition {
     }
 
     /// Loads the index that a read needs, without the lock. Then locks the partition.
-    pub(super) fn warm(&self, request: &ReadRequest) -> MappedMutexGuard<'_, Inner> {
-        let inner = self.inner();
+    pub(super) fn warm(&self, request: &ReadRequest) -> Result<MappedMutexGuard<'_, Inner>, ReadError> {
+        let inner = self.inner_within(request.patience)?;
         let wanted = u64::try_from(request.max_bytes).unwrap_or(0);
-        let Some(lookup) = inner.log.cold_lookup(request.offset, wanted) else { return inner };
+        let Some(lookup) = inner.log.cold_lookup(request.offset, wanted) else { return Ok(inner) };
         drop(inner);
         lookup.bring_in();
-        self.inner()
+        self.inner_within(request.patience)
     }
 
     /// How many bytes there are from `offset` on, for a reader that waits for more. `None` if waiting is pointless: new
-    /// records could not join the same response, or there is an error to return.
+    /// records could not join the same response, there is an error to return, or the partition is stalled.
     #[must_use]
-    pub fn bytes_ahead(&self, offset: Offset, isolation: Isolation) -> Option<i64> {
-        let (until, _) = self.last_offset(isolation);
-        let ahead = self.inner().log.bytes_ahead(offset, until).ok()??;
+    pub fn bytes_ahead(&self, offset: Offset, isolation: Isolation, patience: Option<Patience>) -> Option<i64> {
+        let mut inner = self.inner_within(patience).ok()?;
+        let until = inner.last_offset(isolation);
+        let ahead = inner.log.bytes_ahead(offset, until).ok()??;
         Some(i64::try_from(ahead).unwrap_or(i64::MAX))
     }
 
@@ -283,15 +306,9 @@ impl Partition {
     #[must_use]
     pub fn last_offset(&self, isolation: Isolation) -> (Offset, bool) {
         let mut inner = self.inner();
-        let high_watermark = inner.role.high_watermark();
         let is_certain = isolation == Isolation::Everything
             || matches!(&inner.role, Role::Leader(leader) if leader.knows_committed());
-        let last = match isolation {
-            Isolation::Uncommitted => high_watermark,
-            Isolation::Committed => inner.log.last_stable_offset(high_watermark),
-            Isolation::Everything => inner.log.end(),
-        };
-        (last, is_certain)
+        (inner.last_offset(isolation), is_certain)
     }
 
     /// The first record with a timestamp not below `timestamp`.
@@ -333,7 +350,7 @@ impl Partition {
         for _ in 0..MARKERS_MAX {
             let request = ReadRequest { offset, max_bytes: 1, at_least_one: true, ..ReadRequest::default() };
             // Not from the remote store: metrics ask this for every group.
-            let range = self.warm(&request).read(&request).ok()?.range?;
+            let range = self.warm(&request).ok()?.read(&request).ok()?.range?;
             let mut header = [0; HEADER_SIZE];
             read_exact(&*range.file, range.position, &mut header).ok()?;
             let header = BatchHeader::read(&header).ok()?;
@@ -359,6 +376,15 @@ impl Partition {
 }
 
 impl Inner {
+    fn last_offset(&mut self, isolation: Isolation) -> Offset {
+        let high_watermark = self.role.high_watermark();
+        match isolation {
+            Isolation::Uncommitted => high_watermark,
+            Isolation::Committed => self.log.last_stable_offset(high_watermark),
+            Isolation::Everything => self.log.end(),
+        }
+    }
+
     pub(super) fn read(&mut self, request: &ReadRequest) -> Result<Read, ReadError> {
         self.check_epoch(request.current_leader_epoch)?;
         if request.only_from_leader && !self.term.is_leader || self.is_beginning() {

@@ -186,8 +186,12 @@ impl Inner {
 impl Partition {
     /// Takes the role that the metadata assign. An older term changes nothing.
     pub fn change_term(&self, term: Term) -> Follows {
-        let mut state = self.state.lock();
-        match &mut *state {
+        let mut inbox = self.inbox.lock();
+        if term.replaces(&inbox.term) {
+            inbox.term.clone_from(&term);
+        }
+        drop(inbox);
+        self.change(|this, state| match state {
             State::Pending(_, known) => {
                 if term.replaces(known) {
                     *known = term;
@@ -195,16 +199,21 @@ impl Partition {
                 Follows::default()
             }
             State::Open(inner) if term.replaces(&inner.term) => {
-                inner.change_term(term, &self.config.load(), &self.topic)
+                inner.change_term(term, &this.config.load(), &this.topic)
             }
             State::Open(_) | State::Failed => Follows::default(),
-        }
+        })
+    }
+
+    /// Looks at the newest term that the metadata have brought, without waiting for a disk.
+    pub fn with_assigned<R>(&self, look: impl FnOnce(&Term) -> R) -> R {
+        look(&self.inbox.lock().term)
     }
 
     /// The current term. `None` if the log could not be opened.
     #[must_use]
     pub fn term(&self) -> Option<Term> {
-        match &*self.state.lock() {
+        match &*self.lock() {
             State::Pending(_, term) => Some(term.clone()),
             State::Open(inner) => Some(inner.term.clone()),
             State::Failed => None,
@@ -214,13 +223,13 @@ impl Partition {
     /// Whether the metadata say that a replica is in sync.
     #[must_use]
     pub fn is_in_sync(&self, replica: BrokerId) -> bool {
-        self.term_says(|term| term.isr.contains(&replica))
+        self.term().is_some_and(|term| term.isr.contains(&replica))
     }
 
     /// Whether producers with acks=all wait for a follower, because it is in sync or about to be.
     #[must_use]
     pub fn waits_for(&self, follower: BrokerId) -> bool {
-        match &mut *self.state.lock() {
+        match &mut *self.lock() {
             State::Open(inner) => inner.role.leader().is_some_and(|leader| leader.isr().waits_for(follower)),
             State::Pending(..) | State::Failed => false,
         }
@@ -229,15 +238,7 @@ impl Partition {
     /// Whether a reassignment adds a replica.
     #[must_use]
     pub fn is_added(&self, replica: BrokerId) -> bool {
-        self.term_says(|term| term.adding.contains(&replica))
-    }
-
-    fn term_says(&self, what: impl Fn(&Term) -> bool) -> bool {
-        match &*self.state.lock() {
-            State::Pending(_, term) => what(term),
-            State::Open(inner) => what(&inner.term),
-            State::Failed => false,
-        }
+        self.with_assigned(|term| term.adding.contains(&replica))
     }
 
     /// Checks that this node leads, and that a client's leader epoch is the current one or negative.

@@ -23,7 +23,7 @@ impl Partition {
         if !self.has_refused.swap(false, Ordering::AcqRel) && !self.needs_space() || self.gives_way() {
             return false;
         }
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         let term = match &mut *state {
             State::Pending(_, term) => &*term,
             State::Open(inner) => {

@@ -12,6 +12,7 @@ use protocol::types::{Now, Offset};
 use storage::{AppendError, DiskError, SmallSync, SyncJob, SyncScope};
 
 use super::{Follows, Inner, Partition};
+use crate::stall::Patience;
 
 impl Partition {
     /// Whether records need a sync before they count.
@@ -45,7 +46,8 @@ impl Partition {
         if self.checkpoint_wanted.load(Ordering::Acquire) {
             return (SmallSync::Large, Follows::default());
         }
-        let mut inner = self.inner();
+        // A worker for large syncs has the time to wait for it.
+        let Some(mut inner) = self.try_inner(Patience::Short) else { return (SmallSync::Large, Follows::default()) };
         let begun = inner.log.small_sync_job();
         if !matches!(begun, Ok(SmallSync::Large)) {
             // Clear this under the lock: later appends queue the partition again.
@@ -101,6 +103,15 @@ impl Partition {
         let mut inner = self.inner();
         let durable = inner.log.sync_done(job, result);
         self.synced(&mut inner, durable)
+    }
+
+    /// The same for a sync that the partition has shared with others, which must not wait for it.
+    pub fn end_small_sync(&self, job: Box<SyncJob>, result: Result<(), DiskError>) -> Follows {
+        self.change(move |this, state| {
+            let inner = this.opened(state);
+            let durable = inner.log.sync_done(&job, result);
+            this.synced(inner, durable)
+        })
     }
 
     /// Notes up to where the log is durable, and asks for another sync if one is needed.

@@ -15,7 +15,10 @@ use std::{
     sync::Arc,
 };
 
-use metadata::config::server::{AIVEN_PLUGIN, RemoteLayout};
+use metadata::config::{
+    ServerConfig,
+    server::{AIVEN_PLUGIN, RemoteLayout},
+};
 use protocol::{
     bugs,
     types::{Offset, Timestamp, Uuid},
@@ -23,7 +26,7 @@ use protocol::{
 use replication::remote_log::{Copy, PartitionKey};
 use storage::{
     CopyEnd, Disk, DiskError, RemoteSegment, RemoteSegmentError, SealedSegment,
-    disk::{Open, write_file},
+    disk::{FarFiles, Open, write_file},
     log_dir::make_dirs,
 };
 
@@ -167,6 +170,8 @@ impl From<DiskError> for StoreError {
 #[derive(Debug)]
 pub struct Folder {
     disk: Arc<dyn Disk>,
+    /// Opens the segments that consumers read.
+    segments: Arc<FarFiles>,
     root: PathBuf,
     layout: Layout,
     cluster_id: String,
@@ -179,8 +184,9 @@ impl fmt::Display for Folder {
 }
 
 impl Folder {
-    pub(super) fn new(disk: Arc<dyn Disk>, root: &str, layout: RemoteLayout, cluster_id: &str) -> Self {
-        Self { disk, root: root.into(), layout: Layout(layout), cluster_id: cluster_id.to_owned() }
+    pub(super) fn new(disk: Arc<dyn Disk>, root: &str, config: &ServerConfig, cluster_id: &str) -> Self {
+        let (segments, layout) = (FarFiles::new(Arc::clone(&disk), config.remote_cache_bytes), config.remote_layout);
+        Self { disk, segments, root: root.into(), layout: Layout(layout), cluster_id: cluster_id.to_owned() }
     }
 
     fn stem(&self, copy: &CopyName) -> PathBuf {
@@ -303,7 +309,7 @@ impl Folder {
     /// Opens a copy for reading. That needs no owner, because no other cluster has a copy with this id.
     pub(super) fn open(&self, copy: &CopyName) -> Result<RemoteSegment, StoreError> {
         let path = self.path(copy, "log");
-        let file = self.disk.open(&path, Open::ReadOnly).map_err(|error| self.explain(error))?;
+        let file = self.segments.open(&path).map_err(|error| self.explain(error))?;
         let wanted = &[Part::Offsets, Part::Times, Part::Aborted][..2 + usize::from(copy.has_aborted != Some(false))];
         let mut parts = self.layout.read(&*self.disk, &self.stem(copy), wanted).map_err(|error| self.explain(error))?;
         if file.size()? < copy.size {

@@ -1,15 +1,11 @@
 //! What differs on a connection with TLS.
 
-use std::{
-    pin::Pin,
-    task::{Context, Poll},
-};
+use std::task::{Context, Poll};
 
 use protocol::{
     api::{NextFrame, next_frame},
     types::Monotonic,
 };
-use tokio::io::{AsyncRead, ReadBuf};
 
 use super::{Connection, DRAIN_MAX, End, READ_SIZE};
 
@@ -25,28 +21,24 @@ impl Connection {
                 NextFrame::Whole(_) if self.buffer.len() < DRAIN_MAX => 0,
                 NextFrame::Whole(_) | NextFrame::Refused { .. } => return Poll::Ready(Ok(())),
             };
-            if self.stream.poll_read_ready(cx)?.is_pending() {
-                return self.rest();
+            if !self.socket.may_read() {
+                return self.rest(cx);
             }
             let (buffers, was_stranger, was_handshaking) = (self.buffers(), self.is_stranger(), self.is_handshaking());
             let Some(tls) = self.tls.as_deref_mut() else { return Poll::Ready(Ok(())) };
             let received = tls.received();
             // A record may be left from the last time.
             buffers.grow(received, if was_stranger { HANDSHAKE_SIZE } else { READ_SIZE / 2 })?;
-            let mut into = ReadBuf::new(received.room());
-            match Pin::new(&mut self.stream).poll_read(cx, &mut into) {
-                Poll::Ready(Ok(())) => match into.filled().len() {
-                    0 => {
-                        self.input_closed = true;
-                        return Poll::Ready(Ok(()));
-                    }
-                    count => {
-                        received.filled(count);
-                        self.handshake_bytes += if was_handshaking { count } else { 0 };
-                    }
-                },
-                Poll::Ready(Err(error)) => return Poll::Ready(Err(error.into())),
-                Poll::Pending => return self.rest(),
+            match self.socket.read(received.room())? {
+                Some(0) => {
+                    self.input_closed = true;
+                    return Poll::Ready(Ok(()));
+                }
+                Some(count) => {
+                    received.filled(count);
+                    self.handshake_bytes += if was_handshaking { count } else { 0 };
+                }
+                None => return self.rest(cx),
             }
             self.active = now;
             // As without TLS, memory grows with what has arrived, whatever size was announced.
@@ -90,7 +82,7 @@ impl Connection {
         if !matches!(end, End::Tls(_)) {
             tls.close(&buffers);
         }
-        let is_told = tls.send(&self.stream, &buffers).is_ok() && matches!(end, End::Tls(_));
+        let is_told = tls.send(&self.socket, &buffers).is_ok() && matches!(end, End::Tls(_));
         self.held().for_each(|buffer| buffers.give_back(buffer));
         is_told
     }

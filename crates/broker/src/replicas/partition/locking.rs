@@ -1,0 +1,98 @@
+//! The lock of a partition, and changes that cannot wait for it.
+//!
+//! The lock is held while a log is written or recovered, which can take any time. The threads that send heartbeats and
+//! that sync the journal serve all partitions, so they leave their changes with one that is [stalled](crate::stall).
+//! Whoever takes the lock next makes these first. So nobody can tell that they were late, except that their side
+//! effects wait for [`Replicas::catch_up`](crate::replicas::Replicas).
+
+use std::sync::atomic::Ordering;
+
+use parking_lot::{MappedMutexGuard, MutexGuard};
+
+use super::{Follows, Inner, Partition, State, Term};
+use crate::stall::Patience;
+
+type Change = Box<dyn FnOnce(&Partition, &mut State) -> Follows + Send>;
+
+/// What can be read and changed without the lock of the partition.
+#[derive(Default)]
+pub(super) struct Inbox {
+    /// The newest term that the metadata have brought.
+    pub(super) term: Term,
+    changes: Vec<Change>,
+    /// The side effects of changes that were made late.
+    follows: Vec<Follows>,
+}
+
+impl Inbox {
+    pub(super) fn new(term: Term) -> Self {
+        Self { term, ..Self::default() }
+    }
+}
+
+impl Partition {
+    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+        self.up_to_date(self.state.lock())
+    }
+
+    pub(super) fn try_lock(&self, patience: Patience) -> Option<MutexGuard<'_, State>> {
+        self.state.try_lock(patience).map(|state| self.up_to_date(state))
+    }
+
+    /// The log with its role.
+    ///
+    /// # Panics
+    /// If the log is not open. [`Topics`](crate::replicas::topics::Topics) opens logs before it returns their
+    /// partitions.
+    pub(super) fn inner(&self) -> MappedMutexGuard<'_, Inner> {
+        MutexGuard::map(self.lock(), |state| self.opened(state))
+    }
+
+    /// The same; `None` if the partition is stalled.
+    pub(super) fn try_inner(&self, patience: Patience) -> Option<MappedMutexGuard<'_, Inner>> {
+        Some(MutexGuard::map(self.try_lock(patience)?, |state| self.opened(state)))
+    }
+
+    pub(super) fn opened<'a>(&self, state: &'a mut State) -> &'a mut Inner {
+        match state {
+            State::Open(inner) => inner,
+            State::Pending(..) | State::Failed => panic!("{}-{} is not open", self.topic, self.index),
+        }
+    }
+
+    /// Whether disk work keeps the partition locked for longer than `patience`.
+    #[must_use]
+    pub fn is_stalled(&self, patience: Patience) -> bool {
+        self.state.try_lock(patience).is_none()
+    }
+
+    /// Makes a change now or, if the partition is stalled, before anybody sees it again.
+    pub(super) fn change(&self, change: impl FnOnce(&Self, &mut State) -> Follows + Send + 'static) -> Follows {
+        if let Some(mut state) = self.try_lock(Patience::Short) {
+            return change(self, &mut state);
+        }
+        let mut inbox = self.inbox.lock();
+        inbox.changes.push(Box::new(change));
+        self.has_changes.store(true, Ordering::Release);
+        Follows { is_late: true, ..Follows::default() }
+    }
+
+    /// The side effects of the changes that were late; `None` while the partition is still stalled.
+    pub(in crate::replicas) fn take_late(&self) -> Option<Vec<Follows>> {
+        drop(self.try_lock(Patience::Short)?);
+        Some(std::mem::take(&mut self.inbox.lock().follows))
+    }
+
+    fn up_to_date<'a>(&self, mut state: MutexGuard<'a, State>) -> MutexGuard<'a, State> {
+        if self.has_changes.load(Ordering::Acquire) {
+            let changes = {
+                let mut inbox = self.inbox.lock();
+                self.has_changes.store(false, Ordering::Release);
+                std::mem::take(&mut inbox.changes)
+            };
+            let follows = changes.into_iter().map(|change| change(self, &mut state)).collect::<Vec<_>>();
+            self.inbox.lock().follows.extend(follows);
+        }
+        state
+    }
+}

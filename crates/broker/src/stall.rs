@@ -1,0 +1,71 @@
+//! A lock that is held during disk work, and what those do who must not wait for that.
+//!
+//! A request waits for its own partition as long as it takes. But a thread that serves many partitions would make all
+//! of them wait. It asks with a [`Patience`], and leaves a *stalled* partition for later.
+//!
+//! Under the simulator no lock is ever taken by two, so nobody waits and no clock is read.
+
+use std::{
+    sync::atomic::{AtomicU8, Ordering},
+    time::Duration,
+};
+
+use parking_lot::{Mutex, MutexGuard};
+
+/// When to look again at something that was stalled.
+pub(crate) const AGAIN_MS: u64 = 10;
+
+/// How long to wait for a lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Patience {
+    /// For those whom clients wait for. It is enough for an ordinary write.
+    Short = 1,
+    /// For background work. It is enough while the kernel slows writers down.
+    Long = 2,
+}
+
+impl Patience {
+    fn duration(self) -> Duration {
+        match self {
+            Self::Short => Duration::from_millis(10),
+            Self::Long => Duration::from_secs(1),
+        }
+    }
+}
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct DiskLock<T> {
+    mutex: Mutex<T>,
+    /// The most patience that has run out since the lock was last taken. Nobody spends it again.
+    exhausted: AtomicU8,
+}
+
+impl<T> DiskLock<T> {
+    pub(crate) fn new(value: T) -> Self {
+        Self { mutex: Mutex::new(value), exhausted: AtomicU8::new(0) }
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
+        self.taken(self.mutex.lock())
+    }
+
+    /// The lock; `None` if it is stalled.
+    pub(crate) fn try_lock(&self, patience: Patience) -> Option<MutexGuard<'_, T>> {
+        let guard = match self.exhausted.load(Ordering::Relaxed) >= patience as u8 {
+            true => self.mutex.try_lock(),
+            false => self.mutex.try_lock_for(patience.duration()),
+        };
+        if guard.is_none() {
+            self.exhausted.fetch_max(patience as u8, Ordering::Relaxed);
+        }
+        guard.map(|guard| self.taken(guard))
+    }
+
+    fn taken<'a>(&self, guard: MutexGuard<'a, T>) -> MutexGuard<'a, T> {
+        if self.exhausted.load(Ordering::Relaxed) != 0 {
+            self.exhausted.store(0, Ordering::Relaxed);
+        }
+        guard
+    }
+}

@@ -1,0 +1,323 @@
+//! The threads that serve connections. Any of them may wait for a disk, and the others go on.
+//!
+//! A request runs on the thread that has read it, and may block there: a write stalls, a log is being recovered, or a
+//! file server does not answer. In tokio, only one sleeping worker watches the sockets, so nobody does once that one
+//! blocks; and tasks that it has woken stay with it. Here:
+//!
+//! - Every idle thread waits on the same epoll instance, and the kernel wakes one for each socket that is ready.
+//! - All tasks that can run are in one queue. A task that another one wakes runs next on the same thread, without a
+//!   system call. So a task that goes on working has to [share](Pool::share) the queue first.
+//! - If all threads are stuck, the [watchdog] starts another. They end again when they are no longer needed.
+//!
+//! Timers still come from tokio, which wakes tasks of any executor.
+//!
+//! Source: D. Schmidt and others, *Leader/Followers*; Go's `sysmon`. Kafka has a fixed number of `KafkaRequestHandler`s.
+
+use std::{
+    cell::Cell,
+    collections::VecDeque,
+    fmt,
+    future::poll_fn,
+    io,
+    os::fd::OwnedFd,
+    sync::{Arc, Weak},
+    task::Poll,
+    thread,
+    time::Duration,
+};
+
+use async_task::{Runnable, ScheduleInfo, Task, WithInfo};
+use parking_lot::{Condvar, Mutex, MutexGuard};
+use protocol::types::Monotonic;
+use rustix::{
+    buffer::spare_capacity,
+    event::{
+        EventfdFlags, Timespec,
+        epoll::{self, Event, EventData, EventFlags},
+        eventfd,
+    },
+};
+use tokio::runtime::Handle;
+
+use crate::runtime::Clock;
+
+mod socket;
+#[cfg(test)]
+mod tests;
+mod watchdog;
+
+pub use socket::Socket;
+
+/// The token of the eventfd that wakes an idle thread. The tokens of sockets are their descriptors.
+const BELL: u64 = u64::MAX;
+
+/// The most sockets that a thread takes at once if no other one is idle.
+const EVENTS_MAX: usize = 128;
+
+/// If no thread is idle, they look at the sockets after so many tasks.
+const TASKS_BETWEEN_POLLS: u32 = 32;
+
+thread_local! {
+    /// The address of the pool that this thread belongs to.
+    static POOL: Cell<usize> = const { Cell::new(0) };
+    /// Whether the running task has [had a turn](Pool::next_turn) since it was woken.
+    static HAD_TURN: Cell<bool> = const { Cell::new(false) };
+}
+
+/// See the [module](self).
+pub struct Pool {
+    name: &'static str,
+    /// How many threads there are that are not stuck.
+    size: usize,
+    this: Weak<Self>,
+    clock: Clock,
+    /// For timers and blocking tasks.
+    runtime: Handle,
+    epoll: OwnedFd,
+    bell: OwnedFd,
+    sockets: socket::Registry,
+    state: Mutex<State>,
+    watchdog: Condvar,
+    /// Notified when a thread ends.
+    ended: Condvar,
+}
+
+/// What a thread does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Doing {
+    Gone,
+    Idle,
+    /// It began its task after the watchdog's look at this time.
+    Task(Monotonic),
+}
+
+#[derive(Debug, Default)]
+struct State {
+    queue: VecDeque<Runnable>,
+    /// By the numbers of the threads.
+    doing: Vec<Doing>,
+    threads: usize,
+    idle: usize,
+    /// Threads end while there are more than this.
+    wanted: usize,
+    /// Whether an idle thread is on its way to the queue.
+    is_rung: bool,
+    /// How many more tasks may run before a busy thread looks at the sockets.
+    until_poll: u32,
+    is_stopping: bool,
+    watch: watchdog::Watch,
+    /// The time that all threads together were busy, and until when that is counted.
+    busy: (Duration, Monotonic),
+}
+
+impl fmt::Debug for Pool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Pool({})", self.name)
+    }
+}
+
+impl Pool {
+    /// Starts `size` threads with this name. They run until [`stop`](Self::stop).
+    ///
+    /// # Errors
+    /// The system refused threads or descriptors.
+    pub fn start(name: &'static str, size: usize, clock: Clock, runtime: Handle) -> io::Result<Arc<Self>> {
+        let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
+        let bell = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
+        // Each write is an edge, so nobody has to read the counter.
+        epoll::add(&epoll, &bell, EventData::new_u64(BELL), EventFlags::IN | EventFlags::ET)?;
+        let pool = Arc::new_cyclic(|this| Self {
+            name,
+            size,
+            this: Weak::clone(this),
+            clock,
+            runtime,
+            epoll,
+            bell,
+            sockets: socket::Registry::default(),
+            state: Mutex::new(State { wanted: size, ..State::default() }),
+            watchdog: Condvar::new(),
+            ended: Condvar::new(),
+        });
+        let watched = Arc::clone(&pool);
+        let started = (0..size)
+            .try_for_each(|_| pool.add_thread(&mut pool.state.lock()))
+            .and_then(|()| thread::Builder::new().name("watchdog".to_owned()).spawn(move || watched.watch()).map(drop));
+        started.inspect_err(|_| pool.stop(Duration::ZERO)).map(|()| pool)
+    }
+
+    /// Runs a future until it ends, or until the task is dropped. A panic goes to whoever awaits the task.
+    pub fn spawn(self: &Arc<Self>, future: impl Future<Output = ()> + Send + 'static) -> Task<()> {
+        let pool = Arc::clone(self);
+        let schedule = WithInfo(move |runnable, info| pool.schedule(runnable, info));
+        let (runnable, task) = async_task::Builder::new().propagate_panic(true).spawn(|()| future, schedule);
+        runnable.schedule();
+        task
+    }
+
+    fn schedule(&self, runnable: Runnable, info: ScheduleInfo) {
+        let mut state = self.state.lock();
+        state.queue.push_back(runnable);
+        if info.woken_while_running {
+            // It may never wait, so those that the kernel has not told us about come first.
+            state.until_poll = 0;
+        }
+        if POOL.get() != std::ptr::from_ref(self).addr() {
+            self.ring(state);
+        }
+    }
+
+    /// Lets an idle thread run the tasks that this one has woken. Call it before work that may take long.
+    ///
+    /// # Returns
+    /// Whether a thread is idle.
+    pub fn share(&self) -> bool {
+        let state = self.state.lock();
+        let has_idle = state.idle > 0;
+        self.ring(state);
+        has_idle
+    }
+
+    /// Call this before each round of a task's work. From the second round without a wait on, other tasks go on too:
+    /// on an idle thread, or else before this one.
+    pub async fn next_turn(&self) {
+        if HAD_TURN.replace(true) && !self.share() {
+            yield_now().await;
+            HAD_TURN.set(true);
+        }
+    }
+
+    /// Lets the tasks run first that wait for a thread.
+    pub async fn let_others_run(&self) {
+        let is_crowded = {
+            let state = self.state.lock();
+            state.idle == 0 || !state.queue.is_empty()
+        };
+        if is_crowded {
+            yield_now().await;
+        }
+    }
+
+    /// How long the threads were busy since the start, on average. Those beyond the usual number do not count.
+    #[must_use]
+    pub fn busy_time(&self) -> Duration {
+        let mut state = self.state.lock();
+        self.count_busy(&mut state);
+        state.busy.0 / self.size as u32
+    }
+
+    /// Ends the threads, and waits at most `patience` for them. A future that is cancelled afterwards is dropped by the
+    /// next call.
+    pub fn stop(&self, patience: Duration) {
+        let mut state = self.state.lock();
+        state.is_stopping = true;
+        self.watchdog.notify_one();
+        self.write_bell();
+        self.ended.wait_while_for(&mut state, |state| state.threads > 0, patience);
+        while let Some(runnable) = state.queue.pop_front() {
+            // Its future may wake others when it is dropped.
+            MutexGuard::unlocked(&mut state, || drop(runnable));
+        }
+    }
+
+    /// Wakes an idle thread if tasks wait for one.
+    fn ring(&self, mut state: MutexGuard<'_, State>) {
+        if !state.queue.is_empty() && state.idle > 0 && !state.is_rung {
+            state.is_rung = true;
+            drop(state);
+            self.write_bell();
+        }
+    }
+
+    fn write_bell(&self) {
+        rustix::io::write(&self.bell, &1_u64.to_ne_bytes()).expect("the counter has 64 bits");
+    }
+
+    /// Call this before the number of busy threads changes.
+    fn count_busy(&self, state: &mut State) {
+        let (now, (sum, until)) = (self.clock.mono(), state.busy);
+        state.busy = (sum + now.since(until) * (state.threads - state.idle).min(self.size) as u32, now);
+    }
+
+    fn add_thread(&self, state: &mut State) -> io::Result<()> {
+        let number = state.doing.iter().position(|doing| *doing == Doing::Gone).unwrap_or(state.doing.len());
+        let pool = self.this.upgrade().expect("it is in use");
+        thread::Builder::new().name(self.name.to_owned()).spawn(move || pool.work(number))?;
+        self.count_busy(state);
+        state.doing.resize(state.doing.len().max(number + 1), Doing::Gone);
+        state.doing[number] = Doing::Task(state.watch.looked_at);
+        state.threads += 1;
+        Ok(())
+    }
+
+    /// The life of a thread.
+    fn work(&self, number: usize) {
+        let _entered = self.runtime.enter();
+        POOL.set(std::ptr::from_ref(self).addr());
+        let (mut one, mut many) = (Vec::with_capacity(1), Vec::with_capacity(EVENTS_MAX));
+        let mut state = self.state.lock();
+        while state.threads <= state.wanted && !state.is_stopping {
+            let has_idle = state.idle > 0;
+            if !has_idle && state.until_poll == 0 && !state.queue.is_empty() {
+                state.until_poll = TASKS_BETWEEN_POLLS;
+                drop(state);
+                self.wait_for_sockets(&mut many, Some(&Timespec::default()));
+                self.wake(&mut many);
+                state = self.state.lock();
+            } else if let Some(runnable) = state.queue.pop_front() {
+                state.until_poll = state.until_poll.saturating_sub(1);
+                state.doing[number] = Doing::Task(state.watch.looked_at);
+                self.alert_watchdog(&mut state);
+                self.ring(state);
+                HAD_TURN.set(false);
+                runnable.run();
+                state = self.state.lock();
+            } else {
+                self.count_busy(&mut state);
+                (state.doing[number], state.idle) = (Doing::Idle, state.idle + 1);
+                drop(state);
+                // The kernel wakes another idle thread for each socket that this one leaves.
+                let events = if has_idle { &mut one } else { &mut many };
+                self.wait_for_sockets(events, None);
+                self.wake(events);
+                state = self.state.lock();
+                self.count_busy(&mut state);
+                (state.idle, state.until_poll) = (state.idle - 1, TASKS_BETWEEN_POLLS);
+            }
+        }
+        self.count_busy(&mut state);
+        (state.doing[number], state.threads) = (Doing::Gone, state.threads - 1);
+        self.ended.notify_all();
+        drop(state);
+        // Another thread has to run what this one has woken, or has to end too.
+        self.write_bell();
+    }
+
+    fn wait_for_sockets(&self, events: &mut Vec<Event>, timeout: Option<&Timespec>) {
+        rustix::io::retry_on_intr(|| epoll::wait(&self.epoll, spare_capacity(events), timeout))
+            .expect("the epoll instance is ours");
+    }
+
+    /// Puts the tasks of these sockets into the queue.
+    fn wake(&self, events: &mut Vec<Event>) {
+        for Event { flags, data, .. } in events.drain(..) {
+            match data.u64() {
+                BELL => self.state.lock().is_rung = false,
+                token => self.sockets.wake(token, flags),
+            }
+        }
+    }
+}
+
+/// Puts the running task at the end of the queue.
+async fn yield_now() {
+    let mut has_yielded = false;
+    poll_fn(|cx| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}

@@ -1,0 +1,182 @@
+//! A connected socket whose task runs in a [`Pool`].
+//!
+//! epoll reports it only once, and only after its task has asked for that (`EPOLLONESHOT`). So bytes that arrive while
+//! the task runs wake no other thread.
+
+use std::{
+    future::poll_fn,
+    io,
+    net::{Shutdown, TcpStream},
+    os::fd::{AsFd, AsRawFd, BorrowedFd},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Context, Poll, Waker},
+};
+
+use parking_lot::Mutex;
+use rustix::{
+    event::epoll::{self, EventData, EventFlags},
+    io::{Errno, retry_on_intr},
+    net::{RecvFlags, recv},
+};
+
+use super::Pool;
+
+/// What epoll has said about a socket.
+#[derive(Debug, Default)]
+struct Readiness {
+    may_read: AtomicBool,
+    may_write: AtomicBool,
+    /// The task, and what epoll reports next.
+    waiting: Mutex<Option<(Waker, EventFlags)>>,
+}
+
+/// The sockets of a pool, by their descriptors.
+#[derive(Debug, Default)]
+pub(super) struct Registry(Mutex<Vec<Option<Arc<Readiness>>>>);
+
+impl Registry {
+    /// Passes an event on. If it was for an earlier socket with this descriptor, the task only tries once too often.
+    pub(super) fn wake(&self, token: u64, flags: EventFlags) {
+        let Some(readiness) = self.0.lock().get(token as usize).cloned().flatten() else { return };
+        let ended = EventFlags::HUP | EventFlags::ERR;
+        for (flag, may) in [(EventFlags::IN, &readiness.may_read), (EventFlags::OUT, &readiness.may_write)] {
+            if flags.intersects(flag | ended) {
+                may.store(true, Ordering::Release);
+            }
+        }
+        let waiting = readiness.waiting.lock().take();
+        if let Some((waker, _)) = waiting {
+            waker.wake();
+        }
+    }
+
+    fn set(&self, token: usize, readiness: Option<Arc<Readiness>>) {
+        let mut all = self.0.lock();
+        if all.len() <= token {
+            all.resize(token + 1, None);
+        }
+        all[token] = readiness;
+    }
+}
+
+/// See the [module](self). Only one task may use it.
+#[derive(Debug)]
+pub struct Socket {
+    stream: TcpStream,
+    readiness: Arc<Readiness>,
+    pool: Arc<Pool>,
+}
+
+impl AsFd for Socket {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.stream.as_fd()
+    }
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        self.pool.sockets.set(self.token(), None);
+    }
+}
+
+impl Socket {
+    /// Takes a socket that does not block.
+    ///
+    /// # Errors
+    /// The system has no memory to watch it.
+    pub fn new(stream: TcpStream, pool: &Arc<Pool>) -> io::Result<Self> {
+        let socket = Self { stream, readiness: Arc::default(), pool: Arc::clone(pool) };
+        pool.sockets.set(socket.token(), Some(Arc::clone(&socket.readiness)));
+        epoll::add(&pool.epoll, &socket, EventData::new_u64(socket.token() as u64), EventFlags::ONESHOT)?;
+        Ok(socket)
+    }
+
+    fn token(&self) -> usize {
+        self.stream.as_raw_fd().unsigned_abs() as usize
+    }
+
+    /// The pool that watches it.
+    #[must_use]
+    pub fn pool(&self) -> &Arc<Pool> {
+        &self.pool
+    }
+
+    /// Whether a read may find something.
+    #[must_use]
+    pub fn may_read(&self) -> bool {
+        self.readiness.may_read.load(Ordering::Acquire)
+    }
+
+    /// Lets the next read try, although the last one emptied the socket. If more has arrived, epoll would wake another
+    /// thread for it.
+    pub fn expect_more(&self) {
+        self.readiness.may_read.store(true, Ordering::Release);
+    }
+
+    /// Reads what has arrived: 0 bytes at the end, `None` if there is nothing now.
+    ///
+    /// # Errors
+    /// The connection has failed.
+    pub fn read(&self, into: &mut [u8]) -> io::Result<Option<usize>> {
+        let room = into.len();
+        let read = match retry_on_intr(|| recv(self, &mut *into, RecvFlags::empty())) {
+            Ok((count, _)) => Some(count),
+            Err(Errno::AGAIN) => None,
+            Err(error) => return Err(error.into()),
+        };
+        if read.is_none_or(|count| (1..room).contains(&count)) {
+            self.readiness.may_read.store(false, Ordering::Release);
+        }
+        Ok(read)
+    }
+
+    /// Wakes the task once there is something to read.
+    ///
+    /// # Errors
+    /// The system has no memory to watch the socket.
+    pub fn wake_when_readable(&self, cx: &Context<'_>) -> io::Result<()> {
+        self.wake_at(EventFlags::IN, cx)
+    }
+
+    /// Waits until a socket that was full takes more.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn writable(&self) -> io::Result<()> {
+        self.readiness.may_write.store(false, Ordering::Release);
+        poll_fn(|cx| match self.readiness.may_write.load(Ordering::Acquire) {
+            true => Poll::Ready(Ok(())),
+            false => self.wake_at(EventFlags::OUT, cx).map_or_else(|error| Poll::Ready(Err(error)), |()| Poll::Pending),
+        })
+        .await
+    }
+
+    /// Sends the end of the stream, and reads until the other side has ended too.
+    ///
+    /// # Errors
+    /// The connection has failed.
+    pub async fn drain(&self) -> io::Result<()> {
+        self.stream.shutdown(Shutdown::Write)?;
+        poll_fn(|cx| match self.read(&mut [0; 4096])? {
+            Some(0) => Poll::Ready(Ok(())),
+            _ => self.wake_when_readable(cx).map_or_else(|error| Poll::Ready(Err(error)), |()| Poll::Pending),
+        })
+        .await
+    }
+
+    /// epoll looks at the socket when it is asked, so it does not matter what has happened before.
+    fn wake_at(&self, event: EventFlags, cx: &Context<'_>) -> io::Result<()> {
+        {
+            let mut waiting = self.readiness.waiting.lock();
+            if waiting.as_ref().is_some_and(|(_, asked)| *asked == event) {
+                return Ok(());
+            }
+            *waiting = Some((cx.waker().clone(), event));
+        }
+        let token = EventData::new_u64(self.token() as u64);
+        Ok(epoll::modify(&self.pool.epoll, self, token, event | EventFlags::ONESHOT)?)
+    }
+}

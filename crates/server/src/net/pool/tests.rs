@@ -1,0 +1,127 @@
+use std::{
+    io::{Read as _, Write as _},
+    net::{TcpListener, TcpStream},
+    sync::mpsc,
+};
+
+use parking_lot::RwLock;
+use tokio::{runtime::Runtime, sync::oneshot};
+
+use super::*;
+
+/// Only a test that fails waits this long.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+fn pool(size: usize) -> (Arc<Pool>, Runtime) {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_time().build().unwrap();
+    (Pool::start("test", size, Clock::start(), runtime.handle().clone()).unwrap(), runtime)
+}
+
+/// A client whose bytes come back, each after `before` was called.
+fn echo(pool: &Arc<Pool>, before: impl Fn() + Send + 'static) -> (TcpStream, Task<()>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    client.set_read_timeout(Some(PATIENCE)).unwrap();
+    let stream = listener.accept().unwrap().0;
+    stream.set_nonblocking(true).unwrap();
+    let socket = Socket::new(stream, pool).unwrap();
+    let serve = poll_fn(move |cx| {
+        let mut byte = [0];
+        while socket.may_read() {
+            match socket.read(&mut byte).unwrap() {
+                Some(0) => return Poll::Ready(()),
+                Some(_) => {
+                    before();
+                    rustix::io::write(&socket, &byte).unwrap();
+                }
+                None => {}
+            }
+        }
+        socket.wake_when_readable(cx).unwrap();
+        Poll::Pending
+    });
+    (client, pool.spawn(serve))
+}
+
+fn is_answered(client: &mut TcpStream) -> bool {
+    client.read_exact(&mut [0]).is_ok()
+}
+
+#[test]
+fn however_many_tasks_block_the_others_are_served() {
+    let (pool, _runtime) = pool(2);
+    let (disk, (tell, blocked)) = (Arc::new(RwLock::new(())), mpsc::channel());
+    let frozen = disk.write();
+    let (mut other, _task) = echo(&pool, || ());
+    let mut waiting = Vec::new();
+    for _ in 0..50 {
+        let (disk, tell) = (Arc::clone(&disk), tell.clone());
+        let (mut client, task) = echo(&pool, move || tell.send(()).map(|()| drop(disk.read())).unwrap());
+        client.write_all(b"x").unwrap();
+        blocked.recv_timeout(PATIENCE).expect("a thread takes it");
+        waiting.push((client, task));
+        other.write_all(b"x").unwrap();
+        assert!(is_answered(&mut other), "beside {} that wait", waiting.len());
+    }
+    drop(frozen);
+    assert!(waiting.iter_mut().all(|(client, _)| is_answered(client)));
+    pool.stop(PATIENCE);
+    assert_eq!(pool.state.lock().threads, 0);
+}
+
+#[test]
+fn a_task_runs_although_the_one_that_woke_it_blocks() {
+    let (pool, _runtime) = pool(2);
+    let ((wake, woken), (release, released), (tell, told)) = (oneshot::channel(), mpsc::channel(), mpsc::channel());
+    let (is_waiting, waits) = mpsc::channel();
+    let _second = pool.spawn(async move {
+        is_waiting.send(()).unwrap();
+        woken.await.map(|()| release.send(())).unwrap().unwrap();
+    });
+    waits.recv().unwrap();
+    while pool.state.lock().idle < 2 {
+        thread::yield_now();
+    }
+    let _first = pool.spawn(async move {
+        wake.send(()).unwrap();
+        tell.send(released.recv_timeout(PATIENCE)).unwrap();
+    });
+    assert_eq!(told.recv().unwrap(), Ok(()));
+    pool.stop(PATIENCE);
+}
+
+#[test]
+fn tasks_that_never_wait_keep_no_socket_waiting() {
+    let (pool, _runtime) = pool(1);
+    let busy = [(); 3].map(|()| {
+        let own = Arc::clone(&pool);
+        pool.spawn(async move {
+            loop {
+                own.next_turn().await;
+                // With an idle thread, it does not have to make way. The test still has to end.
+                yield_now().await;
+            }
+        })
+    });
+    let (mut client, _task) = echo(&pool, || ());
+    for _ in 0..10 {
+        client.write_all(b"x").unwrap();
+        assert!(is_answered(&mut client));
+    }
+    drop(busy);
+    pool.stop(PATIENCE);
+}
+
+#[test]
+fn a_task_that_is_dropped_closes_its_socket_and_a_panic_ends_only_its_task() {
+    let (pool, runtime) = pool(1);
+    let (mut failing, task) = echo(&pool, || panic!("on purpose"));
+    failing.write_all(b"x").unwrap();
+    assert!(runtime.block_on(runtime.spawn(task)).unwrap_err().is_panic());
+    let (mut client, task) = echo(&pool, || ());
+    client.write_all(b"x").unwrap();
+    assert!(is_answered(&mut client));
+    drop(task);
+    assert_eq!(client.read(&mut [0]).unwrap(), 0);
+    pool.stop(PATIENCE);
+}

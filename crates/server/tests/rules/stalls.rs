@@ -1,0 +1,330 @@
+//! A request waits only for the disk work of its own partition.
+//!
+//! The files of one partition hang until the test is over, so nothing here depends on how long anything takes.
+
+use std::{
+    io::{Read, Write},
+    net::TcpStream,
+    sync::Arc,
+    time::Duration,
+};
+
+use broker::{
+    format::{self, Format, Voters},
+    node::Node,
+    notify::Notify,
+};
+use metadata::config::{
+    ServerConfig,
+    value::{Address, Voter},
+};
+use milena_server::runtime::Server;
+use protocol::{
+    ErrorCode,
+    messages::{
+        create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
+        delete_topics::{DeleteTopicState, DeleteTopicsRequest},
+        find_coordinator::FindCoordinatorRequest,
+        incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest},
+        offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic},
+    },
+    types::{BrokerId, Offset},
+};
+use storage::disk::OsDisk;
+use tempfile::TempDir;
+
+use crate::{
+    batches::batch,
+    freezer::{FILE_SERVER, Freezer},
+    requests::{
+        CLUSTER, START, bytes, config, fetch_partition, fetch_request, new_id, only_fetched, only_produced,
+        produce_request,
+    },
+    server::{Client, PATIENCE, settings_in},
+};
+
+/// The topic whose files hang, and what their paths have in common.
+const SLOW: &str = "slow";
+const SLOW_FILES: &str = "/slow-0/";
+
+/// More clients than there are threads for them on any machine that runs the tests.
+fn crowd() -> usize {
+    std::thread::available_parallelism().map_or(0, usize::from) + 10
+}
+
+fn until(what: &str, mut is_true: impl FnMut() -> bool) {
+    let is_soon_true = (0..PATIENCE.as_millis() / 5).any(|_| {
+        Notify::default().pause(Duration::from_millis(5));
+        is_true()
+    });
+    assert!(is_soon_true, "{what}");
+}
+
+/// Nodes whose files can hang. The first one leads all topics.
+struct Nodes {
+    servers: Vec<Server>,
+    freezers: Vec<Arc<Freezer>>,
+    configs: Vec<ServerConfig>,
+    _dirs: Vec<TempDir>,
+}
+
+impl Drop for Nodes {
+    fn drop(&mut self) {
+        self.freezers.iter().for_each(|freezer| freezer.thaw());
+        self.stop();
+    }
+}
+
+impl Nodes {
+    /// # Arguments
+    /// - `test`: gives the nodes addresses of their own, because other tests take any free port of the usual one.
+    fn new(test: u32, count: i32) -> Self {
+        let run = std::process::id();
+        let host = |id: i32| format!("127.{}.{}.{}", 64 + (run >> 8) % 64, run % 256, 10 * test + id as u32);
+        let dirs = (1..=count).map(|_| TempDir::new().expect("a temporary directory")).collect::<Vec<_>>();
+        let configure = |(id, dir): (i32, &TempDir)| {
+            let listeners = format!("PLAINTEXT://{0}:9092,CONTROLLER://{0}:9093", host(id));
+            let [logs, store] = ["logs", FILE_SERVER].map(|name| &*dir.path().join(name).display().to_string().leak());
+            let settings = [
+                ("listeners", &*listeners.leak()),
+                ("log.dirs", logs),
+                ("milena.http.listener", "127.0.0.1:0"),
+                ("milena.remote.storage", if count == 1 { store } else { "" }),
+                ("broker.heartbeat.interval.ms", "50"),
+                ("log.retention.check.interval.ms", "50"),
+                ("log.retention.ms", "-1"),
+                ("remote.log.manager.task.interval.ms", "50"),
+                ("offsets.topic.num.partitions", "1"),
+                // No follower leaves the ISR, which would let producers go on without it.
+                ("replica.lag.time.max.ms", "3600000"),
+                ("replica.socket.timeout.ms", "3600000"),
+                ("broker.session.timeout.ms", "3600000"),
+            ];
+            let mut config = config(&settings_in(dir, &settings));
+            config.node_id = id;
+            config.quorum_bootstrap_servers.clear();
+            let voter = |id| Voter { id, address: Address { host: host(id), port: 9093 } };
+            config.quorum_voters = (1..=count).map(voter).collect();
+            let format = Format { cluster_id: CLUSTER, voters: Voters::Elsewhere, records: format::default_records() };
+            format::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).expect("it can be formatted");
+            config
+        };
+        let configs = (1..).zip(&dirs).map(configure).collect();
+        let freezers = dirs.iter().map(|_| Arc::default()).collect();
+        let mut nodes = Self { servers: Vec::new(), freezers, configs, _dirs: dirs };
+        nodes.start();
+        nodes
+    }
+
+    fn start(&mut self) {
+        for (config, freezer) in self.configs.iter().zip(&self.freezers) {
+            self.servers.push(Server::start_behind(config.clone(), |_| freezer.disk()).expect("a server starts"));
+        }
+        self.servers.iter_mut().for_each(|server| assert_eq!(server.open().expect("the port is free"), None));
+        let active = |node: &Node| node.image().cluster.brokers.values().filter(|broker| broker.is_active()).count();
+        self.until_all("all brokers are active", |node| active(node) == self.servers.len());
+    }
+
+    fn stop(&mut self) {
+        std::thread::scope(|scope| {
+            self.servers.drain(..).for_each(|server| _ = scope.spawn(|| server.stop().expect("a clean stop")));
+        });
+    }
+
+    fn until_all(&self, what: &str, is_true: impl Fn(&Node) -> bool) {
+        until(what, || self.servers.iter().all(|server| is_true(server.node())));
+    }
+
+    fn client(&self) -> Client {
+        Client::to(self.servers[0].listeners()[0].address)
+    }
+
+    fn create(&self, name: &'static str, configs: &[(&'static str, &'static str)]) {
+        let broker_ids = (1..=self.servers.len() as i32).map(BrokerId).collect();
+        let config = |(name, value): &(&'static str, &'static str)| CreatableTopicConfig {
+            name: (*name).into(),
+            value: Some((*value).into()),
+        };
+        let topic = CreatableTopic {
+            name: name.into(),
+            num_partitions: -1,
+            replication_factor: -1,
+            assignments: vec![CreatableReplicaAssignment { partition_index: 0, broker_ids }],
+            configs: configs.iter().map(config).collect(),
+        };
+        let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 60_000, ..Default::default() };
+        let created = self.client().ask(7, &request).topics.remove(0);
+        assert_eq!(created.error_code, ErrorCode::NONE, "{created:?}");
+        self.until_all("all know the topic", |node| node.replicas.topics.by_id(created.topic_id).is_some());
+    }
+
+    /// Writes a record with acks=all, and returns its offset.
+    fn write(&self, topic: &'static str, value: &str) -> Offset {
+        let request = produce_request(-1, &[(topic, 0, batch(&[value]))]);
+        let produced = only_produced(
+            self.client().ask(9, &protocol::messages::produce::ProduceRequest { timeout_ms: 60_000, ..request }),
+        );
+        assert_eq!(produced.error_code, ErrorCode::NONE, "{topic}");
+        produced.base_offset
+    }
+
+    /// Starts a write to the slow topic, and does not wait for it.
+    fn begin_write(&self) -> Client {
+        let mut client = self.client();
+        client.request(9, &produce_request(1, &[(SLOW, 0, batch(&["waits"]))]));
+        client
+    }
+
+    fn until_frozen(&self, node: usize) {
+        until("a thread hangs", || !self.freezers[node].waiting().is_empty());
+    }
+
+    fn page(&self, node: usize, path: &str) -> String {
+        let mut stream = TcpStream::connect(self.servers[node].http().expect("it has the listener")).expect("a page");
+        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+        write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").expect("a request");
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).expect("an answer");
+        answer
+    }
+
+    /// Changes a config that concerns all partitions.
+    fn reconfigure(&self, value: &'static str) {
+        let configs =
+            vec![AlterableConfig { name: "log.roll.ms".into(), config_operation: 0, value: Some(value.into()) }];
+        let resources = vec![AlterConfigsResource { resource_type: 4, resource_name: "".into(), configs }];
+        let altered = self.client().ask(1, &IncrementalAlterConfigsRequest { resources, validate_only: false });
+        assert_eq!(altered.responses[0].error_code, ErrorCode::NONE);
+    }
+
+    /// Checks that everything goes on that has nothing to do with the files that hang.
+    fn assert_others_go_on(&self) {
+        self.reconfigure("77777777");
+        self.create("new", &[("milena.durability", "power-loss")]);
+        for topic in ["other", "new"] {
+            let offset = self.write(topic, "goes on");
+            let read = self.client().ask(12, &fetch_request(&[(topic, &[fetch_partition(0, offset.0)])]));
+            assert!(!bytes(&only_fetched(read)).is_empty(), "{topic}");
+        }
+        for (at, server) in self.servers.iter().enumerate() {
+            let (membership, health) = (&server.node().broker.membership, self.page(at, "/health"));
+            let heard_at = membership.heard_at();
+            until("another heartbeat is answered", || membership.heard_at() > heard_at);
+            assert!(health.starts_with("HTTP/1.1 200"), "{health}");
+            assert!(self.page(at, "/metrics").contains(r#"kafka_log_log_logendoffset{topic="other""#));
+        }
+    }
+}
+
+fn with_topics(test: u32, count: i32) -> Nodes {
+    let nodes = Nodes::new(test, count);
+    for topic in [SLOW, "other"] {
+        nodes.create(topic, &[]);
+        nodes.write(topic, "first");
+    }
+    nodes
+}
+
+#[test]
+fn while_a_write_hangs_all_others_go_on_and_its_partition_gets_the_changes_afterwards() {
+    let nodes = with_topics(1, 1);
+    nodes.freezers[0].freeze(SLOW_FILES);
+    let mut waiting = (0..crowd()).map(|_| nodes.begin_write()).collect::<Vec<_>>();
+    nodes.until_frozen(0);
+    nodes.assert_others_go_on();
+    assert!(nodes.page(0, "/metrics").contains("\nmilena_log_stalled_partitions 1\n"));
+    nodes.freezers[0].thaw();
+    waiting.iter_mut().for_each(|client| _ = client.next_answered());
+    assert_eq!(nodes.write(SLOW, "last").0, 1 + crowd() as i64);
+    let slow = nodes.servers[0].node().replicas.topics.by_name(SLOW).expect("it exists");
+    assert_eq!(slow.partition(0).expect("it is here").config().topic.segment_ms, 77_777_777);
+}
+
+#[test]
+fn while_a_log_is_being_opened_all_others_go_on() {
+    let mut nodes = with_topics(2, 1);
+    nodes.stop();
+    nodes.freezers[0].freeze(SLOW_FILES);
+    nodes.start();
+    let _waiting = nodes.begin_write();
+    nodes.until_frozen(0);
+    nodes.assert_others_go_on();
+}
+
+#[test]
+fn a_topic_whose_write_hangs_can_be_deleted_and_its_name_begins_empty_afterwards() {
+    let nodes = with_topics(3, 1);
+    nodes.freezers[0].freeze(SLOW_FILES);
+    let _waiting = nodes.begin_write();
+    nodes.until_frozen(0);
+    let topics = vec![DeleteTopicState { name: Some(SLOW.into()), ..Default::default() }];
+    let deleted = nodes.client().ask(6, &DeleteTopicsRequest { topics, timeout_ms: 60_000, ..Default::default() });
+    assert_eq!(deleted.responses[0].error_code, ErrorCode::NONE);
+    nodes.create(SLOW, &[]);
+    nodes.assert_others_go_on();
+    nodes.freezers[0].thaw();
+    let is_here = |node: &Node| node.replicas.topics.by_name(SLOW).is_some_and(|topic| topic.partition(0).is_some());
+    nodes.until_all("the new one has its log", is_here);
+    assert_eq!(nodes.write(SLOW, "new"), Offset::ZERO);
+}
+
+#[test]
+fn while_a_commit_of_offsets_hangs_all_others_go_on() {
+    let nodes = with_topics(4, 1);
+    let partitions = vec![OffsetCommitRequestPartition::default()];
+    let topics = vec![OffsetCommitRequestTopic { name: "other".into(), partitions, ..Default::default() }];
+    let commit =
+        OffsetCommitRequest { group_id: "g".into(), generation_id_or_member_epoch: -1, topics, ..Default::default() };
+    let mut client = nodes.client();
+    client.ask(3, &FindCoordinatorRequest { key: "g".into(), ..Default::default() });
+    until("a coordinator", || client.ask(8, &commit).topics[0].partitions[0].error_code == ErrorCode::NONE);
+    nodes.freezers[0].freeze("/__consumer_offsets-0/");
+    client.request(8, &commit);
+    nodes.until_frozen(0);
+    nodes.assert_others_go_on();
+}
+
+#[test]
+fn while_a_write_of_a_leader_or_a_follower_hangs_other_partitions_are_replicated() {
+    for (test, node) in [(5, 0), (6, 1)] {
+        let nodes = with_topics(test, 3);
+        nodes.freezers[node].freeze(SLOW_FILES);
+        let _waiting = nodes.begin_write();
+        nodes.until_frozen(node);
+        nodes.assert_others_go_on();
+        nodes.freezers[node].thaw();
+        assert_eq!(nodes.write(SLOW, "all have it").0, 2, "node {node}");
+    }
+}
+
+#[test]
+fn a_follower_that_gets_megabytes_leaves_the_link_of_the_others() {
+    let nodes = with_topics(7, 2);
+    let links = || nodes.servers[1].node().replicas.fetchers.fetches().len();
+    assert_eq!(links(), 1);
+    // One response is enough, however slow the machine is.
+    nodes.create("large", &[("max.message.bytes", "4000000")]);
+    until("another link", || nodes.write("large", &"v".repeat(3_000_000)).0 > 0 && links() == 2);
+    until("it has returned", || nodes.write("large", "v").0 > 0 && links() == 1);
+}
+
+#[test]
+fn while_a_file_server_hangs_no_thread_for_clients_waits_for_it() {
+    let nodes = with_topics(8, 1);
+    let tiered = [("remote.storage.enable", "true"), ("local.retention.bytes", "0"), ("segment.bytes", "4194304")];
+    nodes.create("old", &tiered);
+    let value = "v".repeat(900_000);
+    (0..5).for_each(|_| _ = nodes.write("old", &value));
+    let old = nodes.servers[0].node().replicas.topics.by_name("old").expect("it exists");
+    until("a segment has left the disk", || old.partition(0).is_some_and(|old| old.local_start().0.0 >= 4));
+    let request = |offset| fetch_request(&[("old", &[fetch_partition(0, offset)])]);
+    let is_read = |offset| bytes(&only_fetched(nodes.client().ask(12, &request(offset)))).len() > value.len();
+    until("the copy is open", || is_read(0));
+    nodes.freezers[0].freeze(FILE_SERVER);
+    // Each gets its answer, without records.
+    assert!((0..3).all(|_| !is_read(3)));
+    nodes.assert_others_go_on();
+    assert!(!nodes.freezers[0].waiting().contains(&"clients".to_owned()));
+    nodes.freezers[0].thaw();
+    until("the rest of the copy", || is_read(3));
+}
