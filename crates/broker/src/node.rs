@@ -8,11 +8,11 @@
 //!
 //! Source: Kafka `BrokerServer`, `ControllerServer`, `BrokerMetadataPublisher`.
 
-use std::{collections::VecDeque, fmt, sync::Arc};
+use std::{fmt, sync::Arc};
 
 use coordinator::share_state::ShareCoordinator;
 use metadata::{
-    Delta, Image,
+    Image,
     config::{BrokerLayers, ServerConfig},
 };
 use parking_lot::Mutex;
@@ -182,8 +182,6 @@ pub struct Node {
     pub workers_changed: Notify,
     /// For workers that run by the clock only. It never wakes them; closing it stops them when the node stops.
     pub stopping: Notify,
-    /// Changes of the metadata that the coordinators have yet to apply, because one of them was stalled.
-    pub(crate) unapplied: Mutex<VecDeque<Delta>>,
     pub(crate) start: Start,
     /// How far this node has got with leaving its cluster.
     pub(crate) leaving: Mutex<Leaving>,
@@ -300,7 +298,6 @@ impl Node {
             workers_changed: Notify::default(),
             stopping: Notify::default(),
             start: Start::default(),
-            unapplied: Mutex::default(),
             leaving: Mutex::default(),
             config,
         })

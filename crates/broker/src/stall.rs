@@ -22,6 +22,9 @@ pub enum Patience {
     Short = 1,
     /// For background work. It is enough while the kernel slows writers down.
     Long = 2,
+    /// For a request that needs the partition. Clients give up after 30 seconds and connect again, and each try would
+    /// keep a thread, a socket and a buffer.
+    Request = 3,
 }
 
 impl Patience {
@@ -29,6 +32,7 @@ impl Patience {
         match self {
             Self::Short => Duration::from_millis(10),
             Self::Long => Duration::from_secs(1),
+            Self::Request => Duration::from_secs(20),
         }
     }
 }

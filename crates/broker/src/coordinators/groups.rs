@@ -173,17 +173,20 @@ impl Groups {
         if deleted.is_empty() {
             return;
         }
-        let topics = self.metadata.snapshot(None);
+        let (topics, deleted) = (Arc::new(self.metadata.snapshot(None)), Arc::<[_]>::from(deleted));
         for partition in self.host.partitions() {
-            let caller = Caller {
-                version: 0,
-                client_id: "",
-                client_host: "",
-                random: [0; 16],
-                topics: &topics,
-                room: &|_| true,
-            };
-            self.host.tell(partition, Request { caller, body: Body::TopicsDeleted(deleted) }, now);
+            let (topics, deleted) = (Arc::clone(&topics), Arc::clone(&deleted));
+            self.host.tell(partition, now, move |tell| {
+                let caller = Caller {
+                    version: 0,
+                    client_id: "",
+                    client_host: "",
+                    random: [0; 16],
+                    topics: &*topics,
+                    room: &|_| true,
+                };
+                tell(Request { caller, body: Body::TopicsDeleted(&deleted) });
+            });
         }
     }
 }

@@ -133,7 +133,7 @@ impl State {
             self.due = Some(now.plus_ms(AGAIN_MS));
             return;
         }
-        let open = replicas.topics.partitions().into_iter().flat_map(|partition| found(&partition));
+        let open = replicas.topics.responsive().flat_map(|partition| found(&partition));
         self.open = open.take(TRANSACTIONS_MAX).collect();
         self.known.clear();
         if self.open.is_empty() {

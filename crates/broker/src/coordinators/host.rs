@@ -17,16 +17,22 @@
 //!
 //! Metadata of an earlier epoch come too late and change nothing.
 //!
+//! A shard stays locked while its partition is [stalled](crate::stall). Threads that serve all coordinators then leave
+//! what they have for it to the worker of the timers, which keeps the order.
+//!
 //! Source: Kafka `CoordinatorRuntime`.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
+use std::{
+    collections::VecDeque,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use coordinator::{KeyHash, runtime::Coordinator};
 use metadata::{Delta, Image, image::TopicImage};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use protocol::{
     ErrorCode, bugs,
     records::Compression,
@@ -128,7 +134,11 @@ pub struct Host<C: Kind> {
     notifies: Notifies,
     table: RwLock<Table<C>>,
     effects: Mutex<Vec<CoordinatorEffect<C::Effect>>>,
+    /// What waits for stalled shards.
+    late: Mutex<Vec<(Shared<C>, VecDeque<Act<C>>)>>,
 }
+
+type Act<C> = Box<dyn FnOnce(&mut Hosted<C>, &Replicas) + Send>;
 
 type Shared<C> = Arc<DiskLock<Hosted<C>>>;
 
@@ -136,7 +146,14 @@ struct Table<C: Kind> {
     /// The number of partitions of the topic, on all brokers.
     count: i32,
     /// The partitions that this node coordinates.
-    hosted: SortedMap<i32, Shared<C>>,
+    hosted: SortedMap<i32, Entry<C>>,
+}
+
+/// A shard, and what the metadata have last said about it.
+struct Entry<C: Kind> {
+    shard: Shared<C>,
+    partition: Arc<Partition>,
+    epoch: LeaderEpoch,
 }
 
 impl<C: Kind> Default for Table<C> {
@@ -157,7 +174,16 @@ impl<C: Kind> Host<C> {
     #[must_use]
     pub fn new(settings: C::Settings, published: Arc<Published>, replicas: Arc<Replicas>, notifies: Notifies) -> Self {
         let (table, effects) = (RwLock::default(), Mutex::default());
-        Self { settings, compression: Compression::NONE, published, replicas, notifies, table, effects }
+        Self {
+            settings,
+            compression: Compression::NONE,
+            published,
+            replicas,
+            notifies,
+            table,
+            effects,
+            late: Mutex::default(),
+        }
     }
 
     /// Sets the compression for new records.
@@ -178,7 +204,7 @@ impl<C: Kind> Host<C> {
     pub fn apply(&self, delta: &Delta) {
         if delta.topics_deleted.values().any(|topic| *topic.name == *C::TOPIC) {
             let Table { hosted, .. } = std::mem::take(&mut *self.table.write());
-            hosted.values().for_each(|shard| shard.lock().give_up());
+            hosted.values().for_each(|entry| self.now_or_later(&entry.shard, |hosted, _| hosted.give_up()));
         }
         let image = self.published.image();
         if let Some(topic) = image.topics.by_name(C::TOPIC)
@@ -199,20 +225,21 @@ impl<C: Kind> Host<C> {
                 let Some(image) = topic.partitions.get(&index) else { continue };
                 let (epoch, is_leader) = (image.leader_epoch, broker.is_some() && image.leader == broker);
                 let partition = held.as_ref().and_then(|held| held.partition(index)).filter(|_| is_leader);
-                if let Some(known) = table.hosted.get(&index) {
-                    let mut known = known.lock();
+                if let Some(known) = table.hosted.get_mut(&index) {
                     if known.epoch >= epoch {
                         continue;
                     }
                     if partition.is_some_and(|partition| Arc::ptr_eq(partition, &known.partition)) {
-                        known.begin_epoch(epoch);
+                        known.epoch = epoch;
+                        self.now_or_later(&known.shard, move |hosted, _| hosted.begin_epoch(epoch));
                         continue;
                     }
                 }
                 given_up.extend(match partition {
                     Some(partition) => {
                         let new = Hosted::new(Arc::clone(partition), epoch, self.compression);
-                        table.hosted.insert(index, Arc::new(DiskLock::new(new)))
+                        let (shard, partition) = (Arc::new(DiskLock::new(new)), Arc::clone(partition));
+                        table.hosted.insert(index, Entry { shard, partition, epoch })
                     }
                     None if bugs::on("old-coordinator-stays") => None,
                     None => table.hosted.remove(&index),
@@ -220,7 +247,7 @@ impl<C: Kind> Host<C> {
             }
         }
         // The table does not list them any more, so no new request can reach them.
-        given_up.iter().for_each(|shard| shard.lock().give_up());
+        given_up.iter().for_each(|entry| self.now_or_later(&entry.shard, |hosted, _| hosted.give_up()));
         self.notifies.loading.notify_one();
     }
 
@@ -300,11 +327,14 @@ impl<C: Kind> Host<C> {
 
     /// Informs the coordinator of a partition without waiting for a response. A coordinator that is still loading
     /// ignores it.
-    pub fn tell(&self, partition: i32, request: C::Request<'_>, now: Now) {
+    ///
+    /// # Arguments
+    /// - `make`: passes the request to its argument. It may be called later.
+    pub fn tell(&self, partition: i32, now: Now, make: impl FnOnce(&mut dyn FnMut(C::Request<'_>)) + Send + 'static) {
         if let Some(shard) = self.shard(partition) {
-            self.with(&shard, |hosted| {
+            self.now_or_later(&shard, move |hosted, replicas| {
                 if hosted.is_loaded() {
-                    hosted.ask(&self.replicas, request, None, None, Haste::AtOnce, now);
+                    make(&mut |request| hosted.ask(replicas, request, None, None, Haste::AtOnce, now));
                 }
             });
         }
@@ -323,12 +353,48 @@ impl<C: Kind> Host<C> {
     }
 
     fn shard(&self, partition: i32) -> Option<Shared<C>> {
-        self.table.read().hosted.get(&partition).cloned()
+        self.table.read().hosted.get(&partition).map(|entry| Arc::clone(&entry.shard))
     }
 
     /// Calls `act` with a coordinator, and wakes the workers for its timers and effects if necessary.
     fn with<R>(&self, shard: &DiskLock<Hosted<C>>, act: impl FnOnce(&mut Hosted<C>) -> R) -> R {
-        let mut hosted = shard.lock();
+        self.with_locked(shard.lock(), act)
+    }
+
+    /// The same without waiting for a disk.
+    fn now_or_later(&self, shard: &Shared<C>, act: impl FnOnce(&mut Hosted<C>, &Replicas) + Send + 'static) {
+        let is_its = |(known, _): &(Shared<C>, _)| Arc::ptr_eq(known, shard);
+        if let Some(hosted) = Self::try_lock(shard).filter(|_| !self.late.lock().iter().any(is_its)) {
+            return self.with_locked(hosted, |hosted| act(hosted, &self.replicas));
+        }
+        let mut late = self.late.lock();
+        match late.iter_mut().find(|entry| is_its(entry)) {
+            Some((_, acts)) => acts.push_back(Box::new(act)),
+            None => late.push((Arc::clone(shard), VecDeque::from([Box::new(act) as Act<C>]))),
+        }
+        self.notifies.timers.notify_one();
+    }
+
+    /// Does what has waited for shards that are no longer stalled.
+    fn catch_up(&self) {
+        let shards = self.late.lock().iter().map(|(shard, _)| Arc::clone(shard)).collect::<Vec<_>>();
+        for shard in shards {
+            let Some(hosted) = Self::try_lock(&shard) else { continue };
+            let acts = self.late.lock().extract_if(.., |(known, _)| Arc::ptr_eq(known, &shard)).collect::<Vec<_>>();
+            let acts = acts.into_iter().flat_map(|(_, acts)| acts);
+            self.with_locked(hosted, |hosted| acts.for_each(|act| act(hosted, &self.replicas)));
+            // A new epoch may let it try again.
+            self.notifies.loading.notify_one();
+        }
+    }
+
+    /// Locks a shard; `None` if it waits for its disk, or would have to.
+    fn try_lock(shard: &DiskLock<Hosted<C>>) -> Option<MutexGuard<'_, Hosted<C>>> {
+        let hosted = shard.try_lock(Patience::Short)?;
+        (!hosted.is_loaded() || !hosted.partition.is_stalled(Patience::Short)).then_some(hosted)
+    }
+
+    fn with_locked<R>(&self, mut hosted: MutexGuard<'_, Hosted<C>>, act: impl FnOnce(&mut Hosted<C>) -> R) -> R {
         let before = hosted.poll_timeout();
         let result = act(&mut hosted);
         let after = hosted.poll_timeout();
@@ -347,19 +413,7 @@ impl<C: Kind> Host<C> {
     }
 
     fn all(&self) -> Vec<Shared<C>> {
-        self.table.read().hosted.values().cloned().collect()
-    }
-
-    /// Whether a coordinator that is loaded waits for its disk, or would have to.
-    fn is_stalled(shard: &DiskLock<Hosted<C>>) -> bool {
-        let hosted = shard.try_lock(Patience::Short);
-        hosted.is_none_or(|hosted| hosted.is_loaded() && hosted.partition.is_stalled(Patience::Short))
-    }
-
-    /// Whether a change of the metadata would have to wait for a disk.
-    #[must_use]
-    pub fn is_any_stalled(&self) -> bool {
-        self.all().iter().any(|shard| Self::is_stalled(shard))
+        self.table.read().hosted.values().map(|entry| Arc::clone(&entry.shard)).collect()
     }
 
     /// Calls `look` with each loaded coordinator in turn, except those that are stalled.
@@ -374,19 +428,19 @@ impl<C: Kind> Host<C> {
         if partition.topic() == C::TOPIC
             && let Some(shard) = self.shard(partition.index())
         {
-            self.with(&shard, |hosted| hosted.committed(high_watermark));
+            self.now_or_later(&shard, move |hosted, _| hosted.committed(high_watermark));
         }
     }
 
     /// Passes each partition's high watermark to its coordinator.
     pub fn look_at_commits(&self) {
-        self.all().iter().for_each(|shard| self.with(shard, Hosted::look_at_commits));
+        self.all().iter().for_each(|shard| self.now_or_later(shard, |hosted, _| hosted.look_at_commits()));
     }
 
     /// Stops the coordinator of a partition whose log has failed.
     pub fn give_up(&self, partition: &Partition) {
         if partition.topic() == C::TOPIC {
-            self.shard(partition.index()).inspect(|shard| shard.lock().give_up());
+            self.shard(partition.index()).inspect(|shard| self.now_or_later(shard, |hosted, _| hosted.give_up()));
         }
     }
 
@@ -409,19 +463,19 @@ impl<C: Kind> Host<C> {
 
     /// Runs the timers that are due, except in coordinators that are stalled.
     pub fn tick(&self, now: Now) {
-        for shard in self.all().iter().filter(|shard| !Self::is_stalled(shard)) {
-            self.with(shard, |hosted| hosted.tick(&self.replicas, now));
+        self.catch_up();
+        for hosted in self.all().iter().filter_map(|shard| Self::try_lock(shard)) {
+            self.with_locked(hosted, |hosted| hosted.tick(&self.replicas, now));
         }
     }
 
     /// When to call [`tick`](Self::tick).
     #[must_use]
     pub fn poll_timeout(&self, now: Monotonic) -> Option<Monotonic> {
-        let due = |shard: &Shared<C>| match Self::is_stalled(shard) {
-            true => Some(now.plus_ms(stall::AGAIN_MS)),
-            false => shard.lock().poll_timeout(),
-        };
-        self.all().iter().filter_map(due).min()
+        let again = Some(now.plus_ms(stall::AGAIN_MS));
+        let late = again.filter(|_| !self.late.lock().is_empty());
+        let due = |shard: &Shared<C>| Self::try_lock(shard).map_or(again, |hosted| hosted.poll_timeout());
+        self.all().iter().filter_map(due).chain(late).min()
     }
 
     /// For the simulator: calls `see` with each loaded coordinator, its partition, and the offset up to which it knows

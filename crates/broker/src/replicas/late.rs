@@ -68,19 +68,20 @@ impl Replicas {
     /// that follows the metadata may call it.
     ///
     /// # Returns
-    /// Whether followers have to ask this node for new partitions.
+    /// Whether there may be new replicas.
     pub(crate) fn delete_late(&self, now: Now) -> bool {
         let deleted = std::mem::take(&mut *self.stalled.deleted.lock());
-        let mut is_awaiting = false;
+        let mut is_any_gone = false;
         for (id, (partition, code)) in deleted {
             self.delete(&partition, code, now);
             if !self.stalled.is_in_the_way(&id.topic, id.partition) {
                 let image = self.published.image();
                 if let Some(topic) = image.topics.by_name(&id.topic) {
-                    is_awaiting |= self.place_topic(&image, topic, &mut std::iter::once(id.partition), true, now);
+                    is_any_gone = true;
+                    self.place_topic(&image, topic, &mut std::iter::once(id.partition), true, now);
                 }
             }
         }
-        is_awaiting
+        is_any_gone
     }
 }

@@ -285,17 +285,23 @@ impl Partition {
 
     /// Takes the partition offline, because its directory failed. Requests that wait are answered with an error.
     pub fn go_offline(&self) -> Follows {
-        let mut state = self.lock();
-        self.is_open.store(false, Ordering::Release);
-        self.offline.store(true, Ordering::Release);
-        self.needs_space.store(false, Ordering::Release);
-        match &mut *state {
-            State::Pending(..) => *state = State::Failed,
-            // Callers that found the partition earlier still hold the log, which now refuses everything.
-            State::Open(inner) => return inner.refuse_all(ErrorCode::KAFKA_STORAGE_ERROR),
-            State::Failed => {}
-        }
-        Follows::default()
+        let mark = |this: &Self| {
+            this.is_open.store(false, Ordering::Release);
+            this.offline.store(true, Ordering::Release);
+            this.needs_space.store(false, Ordering::Release);
+        };
+        mark(self);
+        self.change(move |this, state| {
+            // It may have been opened meanwhile.
+            mark(this);
+            match state {
+                State::Pending(..) => *state = State::Failed,
+                // Callers that found the partition earlier still hold the log, which now refuses everything.
+                State::Open(inner) => return inner.refuse_all(ErrorCode::KAFKA_STORAGE_ERROR),
+                State::Failed => {}
+            }
+            Follows::default()
+        })
     }
 
     /// For how long to throttle producers, because the disk is getting full.

@@ -136,7 +136,7 @@ impl Scrubber {
                 return None;
             }
             let all = replicas.topics.all_partitions();
-            let bytes = all.iter().filter(|partition| partition.is_open()).map(|partition| partition.size()).sum();
+            let bytes = replicas.topics.responsive().map(|partition| partition.size()).sum();
             let left = all.iter().map(Arc::downgrade).collect();
             let due = now.mono.plus_ms(interval_ms);
             *pass = Pass { running: true, left, cursor: None, due, bytes, done: 0 };

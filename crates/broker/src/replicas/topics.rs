@@ -76,10 +76,27 @@ impl Topics {
     ///
     /// # Errors
     /// UNKNOWN_TOPIC_OR_PARTITION; UNKNOWN_TOPIC_ID for an unknown topic id; NOT_LEADER_OR_FOLLOWER if only other nodes
-    /// hold the partition; KAFKA_STORAGE_ERROR if the log could not be opened.
+    /// hold the partition; KAFKA_STORAGE_ERROR if the log could not be opened, or has been stalled for long.
     pub fn find(&self, topic: &TopicKey, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
+        self.find_within(topic, partition, Patience::Request)
+    }
+
+    /// The same for those who serve other partitions, too.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn find_within(
+        &self,
+        topic: &TopicKey,
+        partition: i32,
+        patience: Patience,
+    ) -> Result<Arc<Partition>, ErrorCode> {
         let partition = self.held(topic, partition)?;
-        if partition.open() { Ok(partition) } else { Err(ErrorCode::KAFKA_STORAGE_ERROR) }
+        if !partition.is_stalled(patience) && partition.open() {
+            Ok(partition)
+        } else {
+            Err(ErrorCode::KAFKA_STORAGE_ERROR)
+        }
     }
 
     /// Like [`find`](Self::find), but does not open the log.

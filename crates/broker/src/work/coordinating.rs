@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use coordinator::group::Effect;
+use coordinator::{group::Effect, share_state};
 use metadata::Delta;
 use protocol::types::{Monotonic, Now};
 
@@ -18,29 +18,6 @@ impl Node {
 
     /// Passes a change of the metadata on to the coordinators. This node's partitions have applied it already.
     pub(super) fn coordinators_apply(&self, delta: &Delta, now: Now) {
-        if self.coordinators_catch_up(now) && !self.is_any_coordinator_stalled() {
-            self.coordinators_apply_now(delta, now);
-        } else {
-            self.unapplied.lock().push_back(delta.clone());
-        }
-    }
-
-    /// Applies the changes that have waited for a stalled coordinator. Returns whether none is left.
-    pub(super) fn coordinators_catch_up(&self, now: Now) -> bool {
-        let mut unapplied = self.unapplied.lock();
-        while let Some(delta) = unapplied.pop_front_if(|_| !self.is_any_coordinator_stalled()) {
-            self.coordinators_apply_now(&delta, now);
-        }
-        unapplied.is_empty()
-    }
-
-    fn is_any_coordinator_stalled(&self) -> bool {
-        self.groups.host.is_any_stalled()
-            || self.transactions.host.is_any_stalled()
-            || self.share_states.is_any_stalled()
-    }
-
-    fn coordinators_apply_now(&self, delta: &Delta, now: Now) {
         self.groups.apply(delta, now);
         self.transactions.apply(delta);
         self.share_states.apply(delta);
@@ -108,10 +85,11 @@ impl Node {
 
     /// Deletes what share groups have read of deleted topics.
     fn share_topics_deleted(&self, delta: &Delta, now: Now) {
-        let topics = delta.topics_deleted.keys().copied().collect::<Vec<_>>();
+        let topics = delta.topics_deleted.keys().copied().collect::<Arc<[_]>>();
         if !topics.is_empty() {
             for partition in self.share_states.partitions() {
-                self.share_states.tell(partition, coordinator::share_state::Request::TopicsDeleted(&topics), now);
+                let topics = Arc::clone(&topics);
+                self.share_states.tell(partition, now, move |tell| tell(share_state::Request::TopicsDeleted(&topics)));
             }
         }
     }

@@ -63,12 +63,12 @@ impl Node {
         }
         if self.replicas.delete_late(now) {
             self.call_followers(now.mono);
+            self.begin_coordinating();
         }
         if self.replicas.fetchers.rescue(now.mono) {
             self.workers_changed.notify_one();
         }
-        let is_behind = !self.coordinators_catch_up(now) || self.replicas.is_behind();
-        is_behind.then(|| now.mono.plus_ms(stall::AGAIN_MS))
+        self.replicas.is_behind().then(|| now.mono.plus_ms(stall::AGAIN_MS))
     }
 
     /// Queues new replica directories for the broker's next report to the controller. Returns whether there were any.

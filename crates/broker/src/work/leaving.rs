@@ -103,6 +103,7 @@ impl Node {
             self.follow_quorum(now);
             return Ok(());
         }
+        self.replicas.delete_late(now);
         let is_unclean = |dir: &Arc<DataDir>| dir.log_dir.clean_shutdown().is_none();
         if self.replicas.dirs.all().any(is_unclean) {
             // Marking the directory as clean must not hide a log that was never recovered.

@@ -17,8 +17,7 @@ use super::rates::Rates;
 use crate::net::Shared;
 
 /// Metrics of steps that Milena does not have.
-const NEVER: [(&str, &str); 4] = [
-    ("kafka_network_requestchannel_requestqueuesize", "Requests that wait for a thread: none ever do"),
+const NEVER: [(&str, &str); 3] = [
     ("kafka_network_requestchannel_responsequeuesize", "Responses that wait for a thread: none ever do"),
     ("kafka_network_acceptor_acceptorblockedpercent", "Time that new clients wait for a thread: none ever do"),
     ("kafka_controller_kafkacontroller_metadataerrorcount", "Unusable metadata: a node that finds any stops"),
@@ -61,6 +60,8 @@ pub(super) fn encode(shared: &Shared, rates: &Rates, encoder: &mut DescriptorEnc
     let help = "Share of their time that the threads for clients are idle";
     gauge("kafka_network_socketserver_networkprocessoravgidle_percent", help, idle)?;
     gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", help, idle)?;
+    let queued = shared.clients.queued() as f64;
+    gauge("kafka_network_requestchannel_requestqueuesize", "Connections that wait for a thread", queued)?;
     for (name, help) in NEVER {
         gauge(name, help, 0.0)?;
     }

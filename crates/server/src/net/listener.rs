@@ -207,7 +207,7 @@ async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, admitted: Adm
     tokio::select! {
         biased;
         () = outdated, if is_controller => {}
-        () = task => {}
+        _ = task.fallible() => {}
     }
 }
 

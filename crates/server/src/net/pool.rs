@@ -36,6 +36,7 @@ use rustix::{
         epoll::{self, Event, EventData, EventFlags},
         eventfd,
     },
+    thread::{Pid, gettid},
 };
 use tokio::runtime::Handle;
 
@@ -57,11 +58,14 @@ const EVENTS_MAX: usize = 128;
 /// If no thread is idle, they look at the sockets after so many tasks.
 const TASKS_BETWEEN_POLLS: u32 = 32;
 
+/// After so many turns, a task gives up its thread in any case. Only then can it be cancelled.
+const TURNS_MAX: u32 = 64;
+
 thread_local! {
     /// The address of the pool that this thread belongs to.
     static POOL: Cell<usize> = const { Cell::new(0) };
-    /// Whether the running task has [had a turn](Pool::next_turn) since it was woken.
-    static HAD_TURN: Cell<bool> = const { Cell::new(false) };
+    /// How many [turns](Pool::next_turn) the running task has had since it was woken.
+    static TURNS: Cell<u32> = const { Cell::new(0) };
 }
 
 /// See the [module](self).
@@ -96,6 +100,8 @@ struct State {
     queue: VecDeque<Runnable>,
     /// By the numbers of the threads.
     doing: Vec<Doing>,
+    /// Their ids in the system, once they run.
+    ids: Vec<Option<Pid>>,
     threads: usize,
     idle: usize,
     /// Threads end while there are more than this.
@@ -181,9 +187,10 @@ impl Pool {
     /// Call this before each round of a task's work. From the second round without a wait on, other tasks go on too:
     /// on an idle thread, or else before this one.
     pub async fn next_turn(&self) {
-        if HAD_TURN.replace(true) && !self.share() {
+        let turns = TURNS.replace(TURNS.get() + 1);
+        if turns > 0 && (!self.share() || turns >= TURNS_MAX) {
             yield_now().await;
-            HAD_TURN.set(true);
+            TURNS.set(1);
         }
     }
 
@@ -198,7 +205,13 @@ impl Pool {
         }
     }
 
-    /// How long the threads were busy since the start, on average. Those beyond the usual number do not count.
+    /// How many tasks wait for a thread.
+    #[must_use]
+    pub fn queued(&self) -> usize {
+        self.state.lock().queue.len()
+    }
+
+    /// How long the threads were busy since the start, on average. Those that were replaced do not count.
     #[must_use]
     pub fn busy_time(&self) -> Duration {
         let mut state = self.state.lock();
@@ -236,7 +249,7 @@ impl Pool {
     /// Call this before the number of busy threads changes.
     fn count_busy(&self, state: &mut State) {
         let (now, (sum, until)) = (self.clock.mono(), state.busy);
-        state.busy = (sum + now.since(until) * (state.threads - state.idle).min(self.size) as u32, now);
+        state.busy = (sum + now.since(until) * self.size.saturating_sub(state.idle) as u32, now);
     }
 
     fn add_thread(&self, state: &mut State) -> io::Result<()> {
@@ -245,7 +258,8 @@ impl Pool {
         thread::Builder::new().name(self.name.to_owned()).spawn(move || pool.work(number))?;
         self.count_busy(state);
         state.doing.resize(state.doing.len().max(number + 1), Doing::Gone);
-        state.doing[number] = Doing::Task(state.watch.looked_at);
+        state.ids.resize(state.doing.len(), None);
+        (state.doing[number], state.ids[number]) = (Doing::Task(state.watch.looked_at), None);
         state.threads += 1;
         Ok(())
     }
@@ -256,6 +270,7 @@ impl Pool {
         POOL.set(std::ptr::from_ref(self).addr());
         let (mut one, mut many) = (Vec::with_capacity(1), Vec::with_capacity(EVENTS_MAX));
         let mut state = self.state.lock();
+        state.ids[number] = Some(gettid());
         while state.threads <= state.wanted && !state.is_stopping {
             let has_idle = state.idle > 0;
             if !has_idle && state.until_poll == 0 && !state.queue.is_empty() {
@@ -269,7 +284,7 @@ impl Pool {
                 state.doing[number] = Doing::Task(state.watch.looked_at);
                 self.alert_watchdog(&mut state);
                 self.ring(state);
-                HAD_TURN.set(false);
+                TURNS.set(0);
                 runnable.run();
                 state = self.state.lock();
             } else {

@@ -1,6 +1,14 @@
 //! The real disk, on which files can be made to hang.
 
-use std::{io::IoSlice, os::fd::BorrowedFd, path::Path, sync::Arc};
+use std::{
+    io::IoSlice,
+    os::fd::BorrowedFd,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 use parking_lot::{Condvar, Mutex};
 use storage::disk::{Descriptors, Disk, DiskFile, DiskLock, Entry, FileSystem, LockError, Open, OsDisk, Result};
@@ -14,12 +22,19 @@ pub(crate) struct Freezer {
     /// A part of their paths, and the names of the threads that wait.
     state: Mutex<(Option<&'static str>, Vec<String>)>,
     thawed: Condvar,
+    are_writes_free: AtomicBool,
 }
 
 impl Freezer {
     /// From now on, every call hangs that opens, reads, writes or syncs a file with `part` in its path.
     pub(crate) fn freeze(&self, part: &'static str) {
         self.state.lock().0 = Some(part);
+    }
+
+    /// The same for syncs alone.
+    pub(crate) fn freeze_syncs(&self, part: &'static str) {
+        self.are_writes_free.store(true, Ordering::Release);
+        self.freeze(part);
     }
 
     pub(crate) fn thaw(&self) {
@@ -37,6 +52,12 @@ impl Freezer {
     }
 
     fn pass(&self, path: &Path) {
+        if !self.are_writes_free.load(Ordering::Acquire) {
+            self.wait(path);
+        }
+    }
+
+    fn wait(&self, path: &Path) {
         let is_frozen = |part: Option<&str>| part.is_some_and(|part| path.to_string_lossy().contains(part));
         let mut state = self.state.lock();
         if is_frozen(state.0) {
@@ -110,7 +131,8 @@ impl DiskFile for FreezingFile {
         self.file().size()
     }
     fn sync(&self) -> Result<()> {
-        self.file().sync()
+        self.0.wait(self.path());
+        self.1.sync()
     }
     fn truncate(&self, size: u64) -> Result<()> {
         self.file().truncate(size)

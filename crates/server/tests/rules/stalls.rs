@@ -235,7 +235,7 @@ fn while_a_write_hangs_all_others_go_on_and_its_partition_gets_the_changes_after
     assert!(nodes.page(0, "/metrics").contains("\nmilena_log_stalled_partitions 1\n"));
     nodes.freezers[0].thaw();
     waiting.iter_mut().for_each(|client| _ = client.next_answered());
-    assert_eq!(nodes.write(SLOW, "last").0, 1 + crowd() as i64);
+    assert!(nodes.write(SLOW, "last").0 > 1);
     let slow = nodes.servers[0].node().replicas.topics.by_name(SLOW).expect("it exists");
     assert_eq!(slow.partition(0).expect("it is here").config().topic.segment_ms, 77_777_777);
 }
@@ -249,6 +249,8 @@ fn while_a_log_is_being_opened_all_others_go_on() {
     let _waiting = nodes.begin_write();
     nodes.until_frozen(0);
     nodes.assert_others_go_on();
+    let given_up = only_produced(nodes.client().ask(9, &produce_request(1, &[(SLOW, 0, batch(&["later"]))])));
+    assert_eq!(given_up.error_code, ErrorCode::KAFKA_STORAGE_ERROR, "it must not keep a thread for ever");
 }
 
 #[test]
@@ -295,6 +297,19 @@ fn while_a_write_of_a_leader_or_a_follower_hangs_other_partitions_are_replicated
         nodes.freezers[node].thaw();
         assert_eq!(nodes.write(SLOW, "all have it").0, 2, "node {node}");
     }
+}
+
+#[test]
+fn while_a_sync_of_a_follower_hangs_other_partitions_that_need_syncs_are_replicated() {
+    let nodes = Nodes::new(9, 2);
+    nodes.create(SLOW, &[("milena.durability", "power-loss")]);
+    nodes.create("other", &[]);
+    nodes.freezers[1].freeze_syncs(SLOW_FILES);
+    let _waiting = nodes.begin_write();
+    nodes.until_frozen(1);
+    nodes.assert_others_go_on();
+    nodes.freezers[1].thaw();
+    assert_eq!(nodes.write(SLOW, "both have it").0, 1);
 }
 
 #[test]

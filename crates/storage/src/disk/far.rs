@@ -20,7 +20,7 @@ use protocol::sorted::SortedMap;
 
 use super::{Disk, DiskError, DiskFile, Open, Result, read_exact};
 
-/// Files are read in pieces of this size. The kernel reads ahead by itself.
+/// Files are read in pieces of this size.
 const CHUNK: u64 = 1 << 20;
 
 /// A piece of a file: the number of the file, and its own.

@@ -480,7 +480,7 @@ impl Log {
                 self.sync.epochs_changed = true;
             }
         }
-        self.sync.written(now);
+        self.sync.written(group.bytes, now);
         *group = Group::default();
         Ok(())
     }

@@ -41,6 +41,10 @@ use crate::{
     shared::Shared,
 };
 
+/// A log is synced whenever it has grown by this much. The disk takes seconds for a whole segment, and every other sync
+/// on it would wait for that.
+const WRITE_BACK_BYTES: u64 = 4 << 20;
+
 /// The state of a log's syncs.
 #[derive(Debug, Default)]
 pub(super) struct SyncState {
@@ -72,6 +76,8 @@ pub(super) struct SyncState {
     pub(super) sealed: Vec<Sealed>,
     /// When the oldest unsynced record was written.
     pub(super) unsynced_since: Option<Timestamp>,
+    /// How much was written since the last job began.
+    pub(super) unsynced_bytes: u64,
     /// Whether the files of a clean stop exist and are up to date.
     pub(super) clean: bool,
     /// How much of the active segment's index is in its file, if known.
@@ -89,7 +95,8 @@ pub(super) struct Sealed {
 }
 
 impl SyncState {
-    pub(super) fn written(&mut self, now: Timestamp) {
+    pub(super) fn written(&mut self, bytes: u64, now: Timestamp) {
+        self.unsynced_bytes += bytes;
         self.unsynced_since.get_or_insert(now);
         self.clean = false;
         self.epochs_changed |= mem::take(&mut self.epoch_begun);
@@ -280,14 +287,15 @@ pub struct StoppedLog {
 }
 
 impl Log {
-    /// Whether a sync is due although no request waits for one: because segments were sealed, or because of
-    /// `flush.messages` or `flush.ms`.
+    /// Whether a sync is due although no request waits for one: because segments were sealed, because megabytes were
+    /// written, or because of `flush.messages` or `flush.ms`.
     #[must_use]
     pub fn sync_due(&self, now: Timestamp) -> bool {
         let unsynced = self.end.0 - self.durable().0;
         let waited = self.sync.unsynced_since.map_or(0, |since| now.0.saturating_sub(since.0));
         !self.sync.running
             && (!self.sync.sealed.is_empty()
+                || unsynced > 0 && self.sync.unsynced_bytes >= WRITE_BACK_BYTES
                 || unsynced > 0 && (unsynced >= self.config.flush_messages || waited >= self.config.flush_ms))
     }
 
@@ -345,7 +353,7 @@ impl Log {
     fn begin_job(&mut self) -> SyncJob {
         self.sync.running = true;
         self.sync.cancelled = Arc::default();
-        self.sync.unsynced_since = None;
+        (self.sync.unsynced_since, self.sync.unsynced_bytes) = (None, 0);
         SyncJob {
             shared: self.shared.clone(),
             partition: self.partition.clone(),

@@ -172,12 +172,22 @@ impl Waiting {
         self.follower.map(|_| patience)
     }
 
-    /// Whether the log of a partition is being recovered, for longer than this fetch waits.
-    fn is_recovering(&self, replicas: &Replicas, wanted: &FetchPartition) -> bool {
-        self.patience().is_some_and(|patience| {
-            let held = replicas.topics.held(&wanted.topic, wanted.partition);
-            held.is_ok_and(|partition| !partition.is_open() && partition.is_stalled(patience))
-        })
+    /// The partition that the fetch names; `None` if it is left for the next request.
+    fn find(
+        &self,
+        replicas: &Replicas,
+        rights: Option<&Rights>,
+        FetchPartition { topic, partition, .. }: &FetchPartition,
+    ) -> Option<Result<Arc<Partition>, ErrorCode>> {
+        let Some(patience) = self.patience() else {
+            let allowed = rights.map_or(Ok(()), |rights| check_read(rights, topic));
+            return Some(allowed.and_then(|()| find(replicas, rights, topic, *partition)));
+        };
+        let found = replicas.topics.find_within(topic, *partition, patience);
+        let may_be_used = |held: Arc<Partition>| !held.is_offline() && !held.needs_space();
+        let is_stalled = matches!(found, Err(ErrorCode::KAFKA_STORAGE_ERROR))
+            && replicas.topics.held(topic, *partition).is_ok_and(may_be_used);
+        (!is_stalled).then_some(found)
     }
 
     /// Looks at all partitions.
@@ -204,13 +214,11 @@ impl Waiting {
         let (mut missing, mut room) = (Vec::new(), left);
         let rights = self.rights.as_ref().map(|rights| rights.renewed(replicas.published.image(), now));
         for (at, (slot, wanted)) in self.partitions.iter().enumerate() {
-            if self.is_recovering(replicas, wanted) {
+            let Some(found) = self.find(replicas, rights.as_ref(), wanted) else {
                 attempt.outcomes.push(self.outcome(Err(ReadError::Stalled)));
                 continue;
-            }
-            let allowed = rights.as_ref().map_or(Ok(()), |rights| check_read(rights, &wanted.topic));
-            let outcome = match allowed.and_then(|()| find(replicas, rights.as_ref(), &wanted.topic, wanted.partition))
-            {
+            };
+            let outcome = match found {
                 Err(code @ ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
                     attempt.urgent = true;
                     Outcome::failed(code, true)

@@ -58,6 +58,9 @@ const BY_ID: i16 = 13;
 /// After how long to ask for a sync again: the disk may have had no space for the last one.
 const SYNC_AGAIN_MS: u64 = 1000;
 
+/// How long the other partitions of a link wait for the sync of one.
+const SYNC_OVERDUE_MS: u64 = 500;
+
 /// What a link needs to do its work.
 pub(super) struct Around<'a> {
     pub(super) replicas: &'a Replicas,
@@ -102,6 +105,10 @@ pub(super) struct Link {
     changed: SortedSet<Key>,
     /// Partitions that continue after a sync, which was asked for.
     syncing: SortedSet<Key>,
+    /// Since when the link has been waiting for syncs.
+    waits_since: Option<Monotonic>,
+    /// Partitions whose sync takes so long that the others fetch without them.
+    overdue: SortedSet<Key>,
     /// When to ask for those syncs again.
     sync_again: Monotonic,
     /// Partitions that pause until then, after an error or because of a throttle.
@@ -137,6 +144,8 @@ impl Link {
             session: FetchSession::default(),
             changed: SortedSet::new(),
             syncing: SortedSet::new(),
+            waits_since: None,
+            overdue: SortedSet::new(),
             sync_again: Monotonic::default(),
             resting: SortedMap::new(),
             disagreed: SortedMap::new(),
@@ -225,8 +234,16 @@ impl Link {
             return Err(None);
         }
         if !self.syncing.is_empty() {
-            return Err(Some(self.sync_again));
+            let until = self.waits_since.get_or_insert(now).plus_ms(SYNC_OVERDUE_MS);
+            if now < until {
+                return Err(Some(self.sync_again.min(until)));
+            }
+            for key in std::mem::take(&mut self.syncing) {
+                self.overdue.insert(key);
+                self.rest_until_synced(key, now);
+            }
         }
+        self.waits_since = None;
         if !self.lost.is_empty() {
             let asked = std::mem::take(&mut self.lost);
             let request = self.list_offsets(asked.iter(), messages::END, around);
@@ -260,7 +277,7 @@ impl Link {
 
     /// Asks a partition where it continues.
     fn look_at(&mut self, key: Key, around: &Around<'_>) {
-        let is_syncing = self.syncing.remove(&key);
+        let (is_syncing, is_overdue) = (self.syncing.remove(&key), self.overdue.remove(&key));
         let Some(partition) = self.partitions.get(&key).filter(|_| !self.resting.contains_key(&key)) else {
             self.lost.remove(&key);
             self.moved.remove(&key);
@@ -275,6 +292,11 @@ impl Link {
                 }
                 None => self.session.want(key, wanted),
             },
+            Continues::AfterSync if is_overdue => {
+                around.replicas.ask_for_sync(partition);
+                self.overdue.insert(key);
+                self.rest_until_synced(key, around.now.mono);
+            }
             Continues::AfterSync => {
                 self.syncing.insert(key);
                 if !is_syncing {
@@ -283,6 +305,12 @@ impl Link {
             }
             Continues::Nowhere => self.session.leave(key),
         }
+    }
+
+    /// The end of the sync is news, which ends the pause.
+    fn rest_until_synced(&mut self, key: Key, now: Monotonic) {
+        self.resting.insert(key, now.plus_ms(SYNC_AGAIN_MS));
+        self.session.leave(key);
     }
 
     fn take(&mut self, request: Request, answer: Result<RawResponse, NoResponse>, around: &Around<'_>) {

@@ -305,7 +305,7 @@ impl Partition {
             };
         }
         // Also after an error: some batches may have been written.
-        let follows = self.take_watermarks(inner, answer);
+        let follows = Follows { sync: inner.log.sync_due(now.wall), ..self.take_watermarks(inner, answer) };
         match appended {
             Ok(_) => (Fetched::Appended(records.len()), follows),
             Err(error @ (storage::AppendError::OutOfPlace { .. } | storage::AppendError::Malformed(_))) => {

@@ -98,8 +98,6 @@ fn tasks_that_never_wait_keep_no_socket_waiting() {
         pool.spawn(async move {
             loop {
                 own.next_turn().await;
-                // With an idle thread, it does not have to make way. The test still has to end.
-                yield_now().await;
             }
         })
     });

@@ -1,10 +1,13 @@
 //! Starts threads in place of those that are stuck, and finds tasks that wait behind a stuck one.
 //!
 //! It looks often only while no thread is idle, and not at all while none has a task. So it costs little at any load.
+//! It asks the kernel whether busy threads sleep: if they only lack a CPU, more of them would make that worse.
 
 use std::time::Duration;
 
+use parking_lot::MutexGuard;
 use protocol::types::Monotonic;
+use rustix::thread::Pid;
 
 use super::{Doing, Pool, State};
 
@@ -40,6 +43,12 @@ pub(super) struct Watch {
     needed: Attention,
 }
 
+/// Whether a thread runs, or waits only for a CPU. If that is not known, it counts as asleep.
+fn can_run(id: Pid) -> bool {
+    let stat = std::fs::read_to_string(format!("/proc/self/task/{}/stat", id.as_raw_nonzero()));
+    stat.is_ok_and(|stat| stat.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with('R')))
+}
+
 impl Pool {
     /// Call this when a task begins.
     pub(super) fn alert_watchdog(&self, state: &mut State) {
@@ -52,9 +61,25 @@ impl Pool {
         }
     }
 
+    /// Whether no thread is idle, and fewer than there should be can run. It looks only at those with the newest tasks.
+    fn lacks_threads(&self, state: &mut MutexGuard<'_, State>) -> bool {
+        let busy = state.doing.iter().zip(&state.ids).filter_map(|(doing, id)| match doing {
+            Doing::Task(since) => Some((*since, *id)),
+            Doing::Gone | Doing::Idle => None,
+        });
+        let mut busy = busy.collect::<Vec<_>>();
+        busy.sort_unstable_by_key(|(since, _)| std::cmp::Reverse(*since));
+        let newest = busy.into_iter().take(4 * self.size);
+        let running =
+            MutexGuard::unlocked(state, || newest.filter(|(_, id)| id.is_none_or(can_run)).take(self.size).count());
+        running < self.size && state.idle == 0 && !state.is_stopping
+    }
+
     /// The life of the watchdog.
     pub(super) fn watch(&self) {
         let (mut grown_at, mut warns_at) = (Monotonic::default(), Monotonic::default());
+        // Rises with each look that starts threads: a thousand clients may write to the partition that has stalled.
+        let mut streak = 0_u32;
         let mut state = self.state.lock();
         while !state.is_stopping {
             let (was_asleep, has_timed_out) = match state.watch.attention {
@@ -80,20 +105,25 @@ impl Pool {
             let is_stuck = |doing: &&Doing| matches!(doing, Doing::Task(since) if now.since(*since) >= STUCK);
             let enough = self.size + state.doing.iter().filter(is_stuck).count();
             let has_stalled = needed == Attention::Asleep;
-            if state.idle == 0 && (has_stalled || state.threads < enough) {
-                grown_at = now;
-                let added = match state.threads < THREADS_MAX {
+            let may_lack = state.idle == 0 && (has_stalled || streak > 0 || state.threads < enough);
+            if may_lack && self.lacks_threads(&mut state) {
+                let count = 2_usize.saturating_pow(streak).min(state.queue.len() + 1);
+                (grown_at, streak) = (now, (streak + 1).min(8));
+                let added = (0..count).try_for_each(|_| match state.threads < THREADS_MAX {
                     true => self.add_thread(&mut state),
                     false => Err(std::io::Error::other(format!("there are {THREADS_MAX} already"))),
-                };
+                });
                 state.wanted = state.wanted.max(state.threads);
                 if let Some(error) = added.err().filter(|_| now >= warns_at) {
                     warns_at = now + KEPT;
                     let warn = || tracing::warn!(%error, "all threads wait for a disk, and no other can start");
-                    parking_lot::MutexGuard::unlocked(&mut state, warn);
+                    MutexGuard::unlocked(&mut state, warn);
                 }
-            } else if now.since(grown_at) >= KEPT {
-                state.wanted = enough;
+            } else {
+                streak = streak.saturating_sub(1);
+                if now.since(grown_at) >= KEPT {
+                    state.wanted = enough;
+                }
             }
             state.watch.attention = match needed {
                 _ if state.idle == 0 => Attention::Close,
