@@ -26,6 +26,7 @@ mod far;
 mod fault;
 mod mounted;
 mod os;
+mod shrink;
 #[cfg(test)]
 mod tests;
 
@@ -183,6 +184,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
 
     /// Removes a file's name. Its content can still be used through open handles.
     fn unlink(&self, path: &Path) -> Result<()>;
+
+    /// The same for a file that may be large. It takes longer, and holds up other work on the disk less.
+    fn unlink_large(&self, path: &Path) -> Result<()> {
+        self.unlink(path)
+    }
 
     /// Makes the names in `dir` survive a power cut.
     fn sync_dir(&self, dir: &Path) -> Result<()>;

@@ -59,6 +59,8 @@ pub(crate) struct Shared {
     offline: OnceLock<Arc<str>>,
     /// Whether there is a file [`LOST_WRITES`].
     pub(crate) has_lost_writes: AtomicBool,
+    /// Whether clients have waited for small syncs here, such as those of committed offsets.
+    pub(crate) has_small_syncs: AtomicBool,
 }
 
 /// The bytes to check when logs are opened after a kill or a power cut: those checked so far, and the total.
@@ -143,6 +145,7 @@ impl Shared {
             recovered: Recovered::default(),
             offline: OnceLock::new(),
             has_lost_writes: AtomicBool::new(false),
+            has_small_syncs: AtomicBool::new(false),
         }
     }
 

@@ -57,6 +57,10 @@ impl Disk for MountedDisk {
         self.of(path).unlink(path)
     }
 
+    fn unlink_large(&self, path: &Path) -> Result<()> {
+        self.of(path).unlink_large(path)
+    }
+
     fn sync_dir(&self, dir: &Path) -> Result<()> {
         self.of(dir).sync_dir(dir)
     }

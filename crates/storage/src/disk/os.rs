@@ -20,7 +20,10 @@ use rustix::{
     process::{Flock, FlockType, Resource, getrlimit},
 };
 
-use super::{Descriptors, Disk, DiskError, DiskFile, DiskLock, Entry, FileSystem, LockError, Open, Result};
+use super::{
+    Descriptors, Disk, DiskError, DiskFile, DiskLock, Entry, FileSystem, LockError, Open, Result,
+    shrink::{self, InUse},
+};
 
 /// The file system of this machine.
 #[derive(Clone, Copy, Debug, Default)]
@@ -79,7 +82,9 @@ impl Disk for OsDisk {
             Open::OrCreate => OFlags::RDWR | OFlags::CREATE,
             Open::Empty => OFlags::RDWR | OFlags::CREATE | OFlags::TRUNC,
         };
-        Ok(Arc::new(OsFile { fd: open_fd(path, flags)?, path: path.to_owned(), is_dirty: AtomicBool::new(false) }))
+        let fd = open_fd(path, flags)?;
+        let _in_use = InUse::of(&fd).map_err(|error| DiskError::new("look at", path, error))?;
+        Ok(Arc::new(OsFile { fd, path: path.to_owned(), is_dirty: AtomicBool::new(false), _in_use }))
     }
 
     fn list(&self, dir: &Path) -> Result<Vec<Entry>> {
@@ -114,6 +119,20 @@ impl Disk for OsDisk {
 
     fn unlink(&self, path: &Path) -> Result<()> {
         fs::remove_file(path).map_err(|error| DiskError::new("remove", path, error))
+    }
+
+    fn unlink_large(&self, path: &Path) -> Result<()> {
+        // Whatever fails here, closing the file frees the rest at once.
+        let is_large = self.size(path).is_ok_and(|size| size > shrink::STEP);
+        let fd = is_large.then(|| rustix::fs::open(path, OFlags::RDWR | OFlags::CLOEXEC, Mode::empty()).ok()).flatten();
+        self.unlink(path)?;
+        // After a power cut, the file must not come back with only a part of its content.
+        if let (Some(fd), Some(dir)) = (fd, path.parent())
+            && self.sync_dir(dir).is_ok()
+        {
+            _ = shrink::shrink(&fd);
+        }
+        Ok(())
     }
 
     fn sync_dir(&self, dir: &Path) -> Result<()> {
@@ -220,6 +239,7 @@ struct OsFile {
     fd: OwnedFd,
     path: PathBuf,
     is_dirty: AtomicBool,
+    _in_use: InUse,
 }
 
 impl OsFile {

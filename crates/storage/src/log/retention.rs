@@ -85,7 +85,9 @@ impl RetiredSegments {
     /// # Errors
     /// The disk failed. Missing files are ignored.
     pub fn remove(self) -> Result<(), DiskError> {
-        self.each(|disk, path, deleted| disk.unlink(if bugs::on("removes-reused-name") { &path } else { &deleted }))
+        self.each(|disk, path, deleted| {
+            disk.unlink_large(if bugs::on("removes-reused-name") { &path } else { &deleted })
+        })
     }
 
     fn each(&self, act: impl Fn(&dyn Disk, PathBuf, PathBuf) -> Result<(), DiskError>) -> Result<(), DiskError> {
@@ -142,7 +144,7 @@ impl DeletedDir {
             synced => synced?,
         }
         for entry in disk.list(&self.dir)? {
-            disk.unlink(&self.dir.join(entry.name))?;
+            disk.unlink_large(&self.dir.join(entry.name))?;
         }
         disk.remove_dir(&self.dir)
     }

@@ -17,7 +17,7 @@ use std::{
     io::IoSlice,
     mem,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
 };
 
 use parking_lot::Mutex;
@@ -41,8 +41,8 @@ use crate::{
     shared::Shared,
 };
 
-/// A log is synced whenever it has grown by this much. The disk takes seconds for a whole segment, and every other sync
-/// on it would wait for that.
+/// Where clients wait for syncs, a log is synced whenever it has grown by this much. The disk takes seconds for a whole
+/// segment, and they would wait for that. Elsewhere the kernel writes back in larger pieces, which costs less.
 const WRITE_BACK_BYTES: u64 = 4 << 20;
 
 /// The state of a log's syncs.
@@ -293,9 +293,11 @@ impl Log {
     pub fn sync_due(&self, now: Timestamp) -> bool {
         let unsynced = self.end.0 - self.durable().0;
         let waited = self.sync.unsynced_since.map_or(0, |since| now.0.saturating_sub(since.0));
+        let is_in_the_way =
+            self.sync.unsynced_bytes >= WRITE_BACK_BYTES && self.shared.has_small_syncs.load(Ordering::Relaxed);
         !self.sync.running
             && (!self.sync.sealed.is_empty()
-                || unsynced > 0 && self.sync.unsynced_bytes >= WRITE_BACK_BYTES
+                || unsynced > 0 && is_in_the_way
                 || unsynced > 0 && (unsynced >= self.config.flush_messages || waited >= self.config.flush_ms))
     }
 
@@ -345,6 +347,7 @@ impl Log {
             return Ok(SmallSync::Large);
         }
         let file = active.file(&self.shared, &self.dir).map_err(|error| self.shared.refusal(&error))?;
+        self.shared.has_small_syncs.store(true, Ordering::Relaxed);
         let tail = Tail { dir: Arc::clone(&sync.dir_name), base, positions: position..active.size, file };
         Ok(SmallSync::Job(Box::new(SyncJob { tail: Some(tail), ..self.begin_job() })))
     }

@@ -486,6 +486,23 @@ fn a_sync_is_due_when_kafkas_settings_say_so() {
 }
 
 #[test]
+fn megabytes_are_synced_early_once_somebody_waits_for_small_syncs() {
+    let mut node = Node::new(&FaultDisk::new(1));
+    let mut log = node.open(LogConfig::default());
+    let large = batch(10_000);
+    let is_due_soon = |log: &mut Log| {
+        let is_due = (0..(5 << 20) / large.len() + 1).any(|_| append(log, &large).is_ok() && log.sync_due(NOW));
+        sync(log, SyncScope::Records);
+        is_due
+    };
+    assert!(!is_due_soon(&mut log));
+    append(&mut log, &batch(1)).unwrap();
+    let Ok(SmallSync::Job(job)) = log.small_sync_job() else { panic!("it is small") };
+    log.sync_done(&job, job.run()).unwrap();
+    assert!(is_due_soon(&mut log) && is_due_soon(&mut log));
+}
+
+#[test]
 fn old_segments_go_and_only_below_the_high_watermark() {
     let mut node = Node::new(&FaultDisk::new(1));
     let config = LogConfig { segment_bytes: 1, retention_ms: 1000, ..LogConfig::default() };
