@@ -2,7 +2,7 @@
 
 use broker::replicas::partition::Partition;
 use metadata::{config::Overrides, image::PartitionImage};
-use protocol::types::{LeaderEpoch, Offset};
+use protocol::types::{BrokerId, LeaderEpoch, Offset};
 
 use crate::{
     history::{Seen, value_of},
@@ -72,9 +72,12 @@ impl World {
             for p in 0..self.history.topics[i].partitions.len() {
                 let placed = placed.and_then(|topic| topic.partitions.get(&(p as i32)));
                 // A new replica may not have everything yet. And this node may not have heard that its own one was
-                // moved elsewhere, where others have written since.
+                // moved elsewhere, where others have written since. Or the new one leads, and this one is not in sync.
                 let has_all = |one: &PartitionImage| {
-                    one.replicas.contains(&node.broker_id) && !one.adding_replicas.contains(&node.broker_id)
+                    let has = |ids: &Vec<BrokerId>| ids.contains(&node.broker_id);
+                    let is_trusted =
+                        [&one.isr, &one.eligible_leader_replicas, &one.last_known_elr].into_iter().any(has);
+                    has(&one.replicas) && !has(&one.adding_replicas) && (is_trusted || one.replicas.len() == 1)
                 };
                 let newest = self.checks.quorum.newest().and_then(|image| image.topics.by_id(id));
                 let stays = newest.is_none_or(|topic| topic.partitions.get(&(p as i32)).is_some_and(has_all));
