@@ -215,7 +215,9 @@ impl World {
         let is_spare = partitions.all(|(topic, p, one)| {
             let reach = |id: &BrokerId| logs[host_of(*id)].reach(&topic.name, topic.id, p);
             let own = if one.replicas.contains(&id) { reach(&id) } else { None };
-            own.is_none() || one.replicas.iter().any(|other| *other != id && reach(other) >= own)
+            // The end of a move may be in the metadata log already, although no node has acted on it.
+            let stays = |other: &&BrokerId| **other != id && !one.removing_replicas.contains(other);
+            own.is_none() || one.replicas.iter().filter(stays).any(|other| reach(other) >= own)
         });
         is_spare.then_some(if has_to_remember { Replacement::Empty } else { Replacement::EmptyOrOldCopy })
     }
