@@ -18,16 +18,13 @@
 //! Metadata of an earlier epoch come too late and change nothing.
 //!
 //! A shard stays locked while its partition is [stalled](crate::stall). Threads that serve all coordinators then leave
-//! what they have for it to the worker of the timers, which keeps the order.
+//! what they have with it. The next one to lock it does that first, or else the worker of the timers.
 //!
 //! Source: Kafka `CoordinatorRuntime`.
 
-use std::{
-    collections::VecDeque,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
 };
 
 use coordinator::{KeyHash, runtime::Coordinator};
@@ -134,13 +131,19 @@ pub struct Host<C: Kind> {
     notifies: Notifies,
     table: RwLock<Table<C>>,
     effects: Mutex<Vec<CoordinatorEffect<C::Effect>>>,
-    /// What waits for stalled shards.
-    late: Mutex<Vec<(Shared<C>, VecDeque<Act<C>>)>>,
+    /// The shards for which something may wait, also those that the table no longer has.
+    behind: Mutex<Vec<Shared<C>>>,
 }
 
 type Act<C> = Box<dyn FnOnce(&mut Hosted<C>, &Replicas) + Send>;
 
-type Shared<C> = Arc<DiskLock<Hosted<C>>>;
+type Shared<C> = Arc<Shard<C>>;
+
+struct Shard<C: Kind> {
+    hosted: DiskLock<Hosted<C>>,
+    /// What has to be done first, because the shard was stalled.
+    late: Mutex<Vec<Act<C>>>,
+}
 
 struct Table<C: Kind> {
     /// The number of partitions of the topic, on all brokers.
@@ -182,7 +185,7 @@ impl<C: Kind> Host<C> {
             notifies,
             table,
             effects,
-            late: Mutex::default(),
+            behind: Mutex::default(),
         }
     }
 
@@ -238,8 +241,9 @@ impl<C: Kind> Host<C> {
                 given_up.extend(match partition {
                     Some(partition) => {
                         let new = Hosted::new(Arc::clone(partition), epoch, self.compression);
-                        let (shard, partition) = (Arc::new(DiskLock::new(new)), Arc::clone(partition));
-                        table.hosted.insert(index, Entry { shard, partition, epoch })
+                        let (shard, partition) =
+                            (Shard { hosted: DiskLock::new(new), late: Mutex::default() }, Arc::clone(partition));
+                        table.hosted.insert(index, Entry { shard: Arc::new(shard), partition, epoch })
                     }
                     None if bugs::on("old-coordinator-stays") => None,
                     None => table.hosted.remove(&index),
@@ -273,7 +277,7 @@ impl<C: Kind> Host<C> {
     /// Whether the coordinator of a partition is loaded here, and has not given up.
     #[must_use]
     pub fn is_loaded(&self, partition: i32) -> bool {
-        self.shard(partition).is_some_and(|shard| shard.lock().is_loaded())
+        self.shard(partition).is_some_and(|shard| shard.hosted.lock().is_loaded())
     }
 
     /// Asks the coordinator responsible for `id`. The ticket may be answered already.
@@ -313,9 +317,11 @@ impl<C: Kind> Host<C> {
         now: Now,
     ) -> Ticket<C::Response> {
         let (kept, ticket) = promise();
-        match self.shard(partition) {
+        let shard = self.shard(partition);
+        match shard.as_ref().map(|shard| (shard, shard.hosted.try_lock(Patience::Request))) {
             None => kept.keep(C::refuse(&request, ErrorCode::NOT_COORDINATOR)),
-            Some(shard) => self.with(&shard, |hosted| {
+            Some((_, None)) => kept.keep(C::refuse(&request, ErrorCode::COORDINATOR_NOT_AVAILABLE)),
+            Some((shard, Some(hosted))) => self.with(shard, hosted, |hosted| {
                 hosted.ask(&self.replicas, request, Some(kept), guard, haste, now);
                 if haste == Haste::WithTheNext {
                     hosted.tick(&self.replicas, now);
@@ -349,53 +355,59 @@ impl<C: Kind> Host<C> {
     /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, or the reason why the log refused the marker.
     pub fn mark(&self, partition: i32, end: &TransactionEnd, now: Now) -> Result<Marked, ErrorCode> {
         let shard = self.shard(partition).ok_or(ErrorCode::NOT_COORDINATOR)?;
-        self.with(&shard, |hosted| hosted.mark(&self.replicas, end, now))
+        let hosted = shard.hosted.try_lock(Patience::Long).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+        self.with(&shard, hosted, |hosted| hosted.mark(&self.replicas, end, now))
     }
 
     fn shard(&self, partition: i32) -> Option<Shared<C>> {
         self.table.read().hosted.get(&partition).map(|entry| Arc::clone(&entry.shard))
     }
 
-    /// Calls `act` with a coordinator, and wakes the workers for its timers and effects if necessary.
-    fn with<R>(&self, shard: &DiskLock<Hosted<C>>, act: impl FnOnce(&mut Hosted<C>) -> R) -> R {
-        self.with_locked(shard.lock(), act)
+    /// Locks a shard; `None` if it waits for its disk, or would have to.
+    fn try_lock(shard: &Shard<C>) -> Option<MutexGuard<'_, Hosted<C>>> {
+        let hosted = shard.hosted.try_lock(Patience::Short)?;
+        (!hosted.is_loaded() || !hosted.partition.is_stalled(Patience::Short)).then_some(hosted)
     }
 
-    /// The same without waiting for a disk.
+    /// Calls `act` with a coordinator now or, if it is stalled, before anything else happens there.
     fn now_or_later(&self, shard: &Shared<C>, act: impl FnOnce(&mut Hosted<C>, &Replicas) + Send + 'static) {
-        let is_its = |(known, _): &(Shared<C>, _)| Arc::ptr_eq(known, shard);
-        if let Some(hosted) = Self::try_lock(shard).filter(|_| !self.late.lock().iter().any(is_its)) {
-            return self.with_locked(hosted, |hosted| act(hosted, &self.replicas));
+        if let Some(hosted) = Self::try_lock(shard) {
+            return self.with(shard, hosted, |hosted| act(hosted, &self.replicas));
         }
-        let mut late = self.late.lock();
-        match late.iter_mut().find(|entry| is_its(entry)) {
-            Some((_, acts)) => acts.push_back(Box::new(act)),
-            None => late.push((Arc::clone(shard), VecDeque::from([Box::new(act) as Act<C>]))),
+        shard.late.lock().push(Box::new(act));
+        let mut behind = self.behind.lock();
+        if !behind.iter().any(|known| Arc::ptr_eq(known, shard)) {
+            behind.push(Arc::clone(shard));
         }
         self.notifies.timers.notify_one();
     }
 
-    /// Does what has waited for shards that are no longer stalled.
-    fn catch_up(&self) {
-        let shards = self.late.lock().iter().map(|(shard, _)| Arc::clone(shard)).collect::<Vec<_>>();
-        for shard in shards {
-            let Some(hosted) = Self::try_lock(&shard) else { continue };
-            let acts = self.late.lock().extract_if(.., |(known, _)| Arc::ptr_eq(known, &shard)).collect::<Vec<_>>();
-            let acts = acts.into_iter().flat_map(|(_, acts)| acts);
-            self.with_locked(hosted, |hosted| acts.for_each(|act| act(hosted, &self.replicas)));
+    /// Does what has waited for shards that are no longer stalled. Returns when to call it again.
+    pub fn catch_up(&self, now: Monotonic) -> Option<Monotonic> {
+        let mut behind = std::mem::take(&mut *self.behind.lock());
+        behind.retain(|shard| Self::try_lock(shard).map(|hosted| self.with(shard, hosted, |_| ())).is_none());
+        let again = (!behind.is_empty()).then(|| now.plus_ms(stall::AGAIN_MS));
+        let mut all = self.behind.lock();
+        behind.retain(|shard| !all.iter().any(|known| Arc::ptr_eq(known, shard)));
+        all.extend(behind);
+        again
+    }
+
+    /// Calls `act` with the coordinator of a shard, after whatever has waited for it. Wakes the workers for its timers
+    /// and effects if necessary.
+    fn with<R>(
+        &self,
+        shard: &Shard<C>,
+        mut hosted: MutexGuard<'_, Hosted<C>>,
+        act: impl FnOnce(&mut Hosted<C>) -> R,
+    ) -> R {
+        let before = hosted.poll_timeout();
+        let waiting = std::mem::take(&mut *shard.late.lock());
+        for late in waiting {
+            late(&mut hosted, &self.replicas);
             // A new epoch may let it try again.
             self.notifies.loading.notify_one();
         }
-    }
-
-    /// Locks a shard; `None` if it waits for its disk, or would have to.
-    fn try_lock(shard: &DiskLock<Hosted<C>>) -> Option<MutexGuard<'_, Hosted<C>>> {
-        let hosted = shard.try_lock(Patience::Short)?;
-        (!hosted.is_loaded() || !hosted.partition.is_stalled(Patience::Short)).then_some(hosted)
-    }
-
-    fn with_locked<R>(&self, mut hosted: MutexGuard<'_, Hosted<C>>, act: impl FnOnce(&mut Hosted<C>) -> R) -> R {
-        let before = hosted.poll_timeout();
         let result = act(&mut hosted);
         let after = hosted.poll_timeout();
         let (partition, epoch, effects) = (hosted.partition.index(), hosted.epoch, hosted.take_effects());
@@ -419,7 +431,7 @@ impl<C: Kind> Host<C> {
     /// Calls `look` with each loaded coordinator in turn, except those that are stalled.
     pub fn look(&self, mut look: impl FnMut(&C)) {
         for shard in self.all() {
-            shard.try_lock(Patience::Long).inspect(|hosted| _ = hosted.core().inspect(|core| look(core)));
+            shard.hosted.try_lock(Patience::Long).inspect(|hosted| _ = hosted.core().inspect(|core| look(core)));
         }
     }
 
@@ -450,22 +462,22 @@ impl<C: Kind> Host<C> {
     /// Whether there was one to load.
     pub fn load(&self, now: Now) -> bool {
         // Only one that is loaded can be stalled.
-        let begins = |shard: &Shared<C>| shard.try_lock(Patience::Long).is_some_and(|mut one| one.begin_loading());
+        let begins =
+            |shard: &Shared<C>| shard.hosted.try_lock(Patience::Long).is_some_and(|mut one| one.begin_loading());
         let Some(shard) = self.all().into_iter().find(begins) else { return false };
-        let partition = Arc::clone(&shard.lock().partition);
+        let partition = Arc::clone(&shard.hosted.lock().partition);
         let loaded = partition.open().then(|| loading::load(C::new(&self.settings), &partition));
         if let Some(Err(error)) = &loaded {
             tracing::error!(?partition, %error, "cannot load a partition of {}", C::TOPIC);
         }
-        self.with(&shard, |hosted| hosted.loaded(loaded.and_then(Result::ok), now));
+        self.with(&shard, shard.hosted.lock(), |hosted| hosted.loaded(loaded.and_then(Result::ok), now));
         true
     }
 
     /// Runs the timers that are due, except in coordinators that are stalled.
     pub fn tick(&self, now: Now) {
-        self.catch_up();
-        for hosted in self.all().iter().filter_map(|shard| Self::try_lock(shard)) {
-            self.with_locked(hosted, |hosted| hosted.tick(&self.replicas, now));
+        for (shard, hosted) in self.all().iter().filter_map(|shard| Some((shard, Self::try_lock(shard)?))) {
+            self.with(shard, hosted, |hosted| hosted.tick(&self.replicas, now));
         }
     }
 
@@ -473,16 +485,15 @@ impl<C: Kind> Host<C> {
     #[must_use]
     pub fn poll_timeout(&self, now: Monotonic) -> Option<Monotonic> {
         let again = Some(now.plus_ms(stall::AGAIN_MS));
-        let late = again.filter(|_| !self.late.lock().is_empty());
         let due = |shard: &Shared<C>| Self::try_lock(shard).map_or(again, |hosted| hosted.poll_timeout());
-        self.all().iter().filter_map(due).chain(late).min()
+        self.all().iter().filter_map(due).min()
     }
 
     /// For the simulator: calls `see` with each loaded coordinator, its partition, and the offset up to which it knows
     /// the log.
     pub fn each(&self, mut see: impl FnMut(&Partition, &C, Offset)) {
         for shard in self.all() {
-            let hosted = shard.lock();
+            let hosted = shard.hosted.lock();
             if let Some(shard) = hosted.shard() {
                 see(&hosted.partition, shard.core(), shard.appended_to());
             }

@@ -178,8 +178,8 @@ impl<C: Kind> Hosted<C> {
 
     /// Fetches the high watermark from the partition.
     pub(super) fn look_at_commits(&mut self) {
-        if self.is_loaded() {
-            self.committed(self.partition.high_watermark());
+        if let Some(high_watermark) = self.is_loaded().then(|| self.partition.committed_in(self.epoch)).flatten() {
+            self.committed(high_watermark);
         }
     }
 
@@ -262,8 +262,7 @@ impl<C: Kind> Hosted<C> {
                 replicas.follow(&self.partition, follows);
                 shard.appended(append, offsets);
                 // A quick sync may have moved the high watermark past these records already.
-                let released = shard.committed(self.partition.high_watermark());
-                self.release(released);
+                self.look_at_commits();
             }
             Err(error) => {
                 let completions = shard.append_failed(append, error.code());

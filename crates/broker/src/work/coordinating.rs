@@ -72,6 +72,11 @@ impl Node {
         // the new coordinator under a new id, and the group there would wait for the old id until its session ends. All
         // other decisions of timers have to be committed first, which only a leader can do.
         let in_doubt_until = self.broker.membership.in_doubt_until(now.mono).filter(|_| !self.quorum.is_alone());
+        let behind = [
+            self.groups.host.catch_up(now.mono),
+            self.transactions.host.catch_up(now.mono),
+            self.share_states.catch_up(now.mono),
+        ];
         if in_doubt_until.is_none() {
             self.groups.host.tick(now);
         }
@@ -80,7 +85,7 @@ impl Node {
         self.share_states.tick(now);
         let groups = self.groups.host.poll_timeout(now.mono).map(|due| due.max(in_doubt_until.unwrap_or_default()));
         let hosts = [groups, self.transactions.host.poll_timeout(now.mono), self.share_states.poll_timeout(now.mono)];
-        hosts.into_iter().flatten().min()
+        hosts.into_iter().chain(behind).flatten().min()
     }
 
     /// Deletes what share groups have read of deleted topics.

@@ -284,6 +284,10 @@ fn while_a_commit_of_offsets_hangs_all_others_go_on() {
     client.request(8, &commit);
     nodes.until_frozen(0);
     nodes.assert_others_go_on();
+    let given_up = nodes.client().ask(8, &commit).topics[0].partitions[0].error_code;
+    assert_eq!(given_up, ErrorCode::COORDINATOR_NOT_AVAILABLE, "it must not keep a thread for ever");
+    nodes.freezers[0].thaw();
+    client.next_answered();
 }
 
 #[test]

@@ -122,15 +122,17 @@ impl Disk for OsDisk {
     }
 
     fn unlink_large(&self, path: &Path) -> Result<()> {
-        // Whatever fails here, closing the file frees the rest at once.
+        // If a step fails, closing the file frees the rest at once.
         let is_large = self.size(path).is_ok_and(|size| size > shrink::STEP);
         let fd = is_large.then(|| rustix::fs::open(path, OFlags::RDWR | OFlags::CLOEXEC, Mode::empty()).ok()).flatten();
         self.unlink(path)?;
         // After a power cut, the file must not come back with only a part of its content.
-        if let (Some(fd), Some(dir)) = (fd, path.parent())
-            && self.sync_dir(dir).is_ok()
-        {
-            _ = shrink::shrink(&fd);
+        if let (Some(fd), Some(dir)) = (fd, path.parent()) {
+            match self.sync_dir(dir) {
+                Ok(()) => _ = shrink::shrink(&fd),
+                Err(error) if error.operation == "sync" => return Err(error),
+                Err(_) => {}
+            }
         }
         Ok(())
     }

@@ -14,7 +14,7 @@ use rustix::{
     io::Result,
 };
 
-/// How much goes at a time. No page of the cache lies across a multiple of this. One that did would be filled with zeros,
+/// How much goes at a time. With pages of 4 KiB, no folio of the cache lies across a multiple of this. One that did would be filled with zeros,
 /// also in a socket that has yet to send it.
 pub(super) const STEP: u64 = 4 << 20;
 
@@ -46,7 +46,7 @@ impl Drop for InUse {
 /// Empties a file that has no name any more, and is not in use. Leaves any other as it is.
 pub(super) fn shrink(fd: &OwnedFd) -> Result<()> {
     let stat = fstat(fd)?;
-    if stat.st_nlink > 0 || OPEN.lock().contains_key(&(stat.st_dev, stat.st_ino)) {
+    if rustix::param::page_size() > 4096 || stat.st_nlink > 0 || OPEN.lock().contains_key(&(stat.st_dev, stat.st_ino)) {
         return Ok(());
     }
     (0..stat.st_size.unsigned_abs().div_ceil(STEP)).rev().try_for_each(|steps| ftruncate(fd, steps * STEP))
@@ -72,7 +72,8 @@ mod tests {
             assert!(!path.exists());
             file.metadata().unwrap().len()
         };
-        assert_eq!(size_after(&|| Box::new(OsDisk.open(&path, Open::ReadOnly).is_ok())), 0);
+        let emptied = if rustix::param::page_size() > 4096 { SIZE } else { 0 };
+        assert_eq!(size_after(&|| Box::new(OsDisk.open(&path, Open::ReadOnly).is_ok())), emptied);
         assert_eq!(size_after(&|| Box::new(OsDisk.open(&path, Open::ReadOnly))), SIZE);
         assert_eq!(size_after(&|| Box::new(fs::hard_link(&path, &link))), SIZE);
     }

@@ -264,6 +264,14 @@ impl Partition {
         Ok(Deleted { start, dir: self.dir(), by_followers })
     }
 
+    /// The high watermark, if this node still leads in `epoch`. That of a follower may cover other records than those
+    /// that this node has written at these offsets.
+    #[must_use]
+    pub fn committed_in(&self, epoch: LeaderEpoch) -> Option<Offset> {
+        let mut inner = self.inner();
+        inner.role.leader().filter(|leader| leader.epoch() == epoch).map(|leader| leader.high_watermark())
+    }
+
     /// Checks for followers that have lagged for too long. Call this regularly.
     pub fn look_at_followers(&self, now: Monotonic) -> Follows {
         let lag_max = self.config.load().lag_max;
