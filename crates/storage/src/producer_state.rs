@@ -301,6 +301,22 @@ impl ProducerStates {
         &self.producers
     }
 
+    /// Adds the batches that a snapshot lacks, from a `later` state of the same log. Their producers may still wait for
+    /// the answers, and would take OUT_OF_ORDER_SEQUENCE_NUMBER as a reason to write them again.
+    pub(crate) fn recall_earlier_batches(&mut self, later: &Self) {
+        for (id, later) in &later.producers {
+            let Some(producer) = self.producers.get_mut(id).filter(|known| known.epoch == later.epoch) else {
+                continue;
+            };
+            let is_last =
+                |batch: &BatchMeta| producer.batches().last().is_some_and(|last| last.last_offset == batch.last_offset);
+            if let Some(at) = later.batches().iter().position(is_last).filter(|at| *at >= producer.count) {
+                (producer.batches, producer.count) = (later.batches, at + 1);
+                producer.batches[at + 1..].fill(BatchMeta::default());
+            }
+        }
+    }
+
     /// The transactions without a marker, the oldest first: the start and the producer of each.
     pub fn open_transactions(&self) -> impl Iterator<Item = (Offset, ProducerId)> {
         self.open.iter().map(|(start, producer_id)| (*start, *producer_id))

@@ -325,8 +325,9 @@ impl Producer {
                     target.id = None;
                     target.requeue(batch);
                 } else {
-                    let lane = target.lane;
-                    cx.history.violated(format!("{name}: lane {lane}, batch {batch:?}: earlier ones are forgotten"));
+                    let (lane, reason) = (target.lane, &answer.error_message);
+                    let what = format!("{name}: lane {lane}, batch {batch:?}: earlier ones are forgotten: {reason:?}");
+                    cx.history.violated(what);
                 }
             }
             other => {

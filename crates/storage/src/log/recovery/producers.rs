@@ -65,7 +65,9 @@ impl Log {
                 .load_snapshot(snapshots, if young { first } else { stored_end }, warnings)?
                 .unwrap_or((first, ProducerStates::default())),
         };
-        self.producers = states;
+        // Before a truncation, this is all that the log knew.
+        let known = std::mem::replace(&mut self.producers, states);
+        self.producers.recall_earlier_batches(&known);
         let at_stored_end = self.replay_producers(from.max(first), stored_end)?;
         if usable && from >= stored_end {
             return Ok(());

@@ -43,6 +43,27 @@ fn write(node: &Node, path: &Path, position: u64, bytes: &[u8]) {
 }
 
 #[test]
+fn a_truncation_forgets_no_batch_that_its_producer_may_send_again() {
+    let config = LogConfig { segment_bytes: 1, ..LogConfig::default() };
+    for is_restarted in [false, true] {
+        let disk = FaultDisk::new(1);
+        let mut node = Node::new(&disk);
+        let mut log = node.open(config);
+        (0..5).for_each(|sequence| _ = append(&mut log, &sequenced(7, 0, sequence, 1)).unwrap());
+        sync(&mut log, SyncScope::Records);
+        log.truncate_to(Offset(4)).unwrap();
+        if is_restarted {
+            disk.kill();
+            log = node.open(config);
+        }
+        for sequence in 0..5 {
+            let appended = append(&mut log, &sequenced(7, 0, sequence, 1)).unwrap();
+            assert_eq!((appended.offsets.start.0, appended.repeated.is_some()), (sequence.into(), sequence < 4));
+        }
+    }
+}
+
+#[test]
 fn the_last_five_batches_of_a_producer_are_known_after_any_end() {
     for clean in [true, false] {
         let mut node = filled(&FaultDisk::new(1), clean);
