@@ -16,6 +16,7 @@ use crate::{
     node::Node,
     replicas::{Replicas, partition::Partition},
     request::{Context, Rights},
+    stall::Patience,
 };
 
 impl Context<'_> {
@@ -47,12 +48,22 @@ fn find(
     topic: &TopicKey,
     index: i32,
 ) -> Result<Arc<Partition>, ErrorCode> {
-    let Some(rights) = rights else { return replicas.topics.find(topic, index) };
+    find_within(replicas, rights, (topic, index), Patience::Request)
+}
+
+/// The same for a request that should wait less for a stalled partition.
+fn find_within(
+    replicas: &Replicas,
+    rights: Option<&Rights>,
+    (topic, index): (&TopicKey, i32),
+    patience: Patience,
+) -> Result<Arc<Partition>, ErrorCode> {
+    let Some(rights) = rights else { return replicas.topics.find_within(topic, index, patience) };
     let (known, unknown) = match topic {
         TopicKey::Id(id) => (rights.topic_name(*id).ok().map(|_| *id), ErrorCode::UNKNOWN_TOPIC_ID),
         TopicKey::Name(name) => (rights.image().topics.id(name), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
     };
-    let found = replicas.topics.find(&TopicKey::Id(known.ok_or(unknown)?), index);
+    let found = replicas.topics.find_within(&TopicKey::Id(known.ok_or(unknown)?), index, patience);
     found.map_err(|error| if error == ErrorCode::UNKNOWN_TOPIC_ID { unknown } else { error })
 }
 

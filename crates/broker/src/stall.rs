@@ -56,7 +56,7 @@ impl<T> DiskLock<T> {
 
     /// The lock; `None` if it is stalled.
     pub(crate) fn try_lock(&self, patience: Patience) -> Option<MutexGuard<'_, T>> {
-        let guard = match self.exhausted.load(Ordering::Relaxed) >= patience as u8 {
+        let guard = match self.has_exhausted(patience) {
             true => self.mutex.try_lock(),
             false => self.mutex.try_lock_for(patience.duration()),
         };
@@ -64,6 +64,11 @@ impl<T> DiskLock<T> {
             self.exhausted.fetch_max(patience as u8, Ordering::Relaxed);
         }
         guard.map(|guard| self.taken(guard))
+    }
+
+    /// Whether somebody has waited that long since the lock was last taken.
+    pub(crate) fn has_exhausted(&self, patience: Patience) -> bool {
+        self.exhausted.load(Ordering::Relaxed) >= patience as u8
     }
 
     fn taken<'a>(&self, guard: MutexGuard<'a, T>) -> MutexGuard<'a, T> {

@@ -404,6 +404,9 @@ impl<W> FetchSessions<W> {
 
 /// If a partition occurs twice, its last entry counts, at the position of the first one.
 fn last_of_each(partitions: Vec<FetchPartition>) -> Vec<FetchPartition> {
+    if partitions.len() <= 1 {
+        return partitions;
+    }
     let mut unique = IndexMap::<Key, FetchPartition, foldhash::fast::FixedState>::default();
     for wanted in partitions {
         unique.insert((wanted.topic.clone(), wanted.partition), wanted);

@@ -57,6 +57,12 @@ impl SegmentIndex {
         after.checked_sub(1).map(|last| self.offsets[last])
     }
 
+    /// The entry after [that one](Self::entry_below).
+    #[must_use]
+    pub(crate) fn entry_above(&self, relative_offset: u32) -> Option<OffsetEntry> {
+        self.offsets.get(self.offsets.partition_point(|entry| entry.relative_offset <= relative_offset)).copied()
+    }
+
     /// The relative offset at which to start a search for the first record with `timestamp` or later. All batches that
     /// end before it are older.
     pub(crate) fn offset_before(&self, timestamp: Timestamp) -> u32 {

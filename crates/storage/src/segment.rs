@@ -31,6 +31,9 @@ use crate::{
     txn_index::{self, AbortedTxn},
 };
 
+/// Twice the usual distance between two entries of the index.
+const LARGE_BATCH_BYTES: u32 = 8 << 10;
+
 /// How many of the last batches in the active segment can be found without reading.
 const RECENT_MAX: usize = 64;
 
@@ -562,8 +565,33 @@ impl Segment {
             return Ok(None);
         }
         let target = relative(self.base, offset).unwrap_or(if offset < self.base { 0 } else { u32::MAX });
-        let entry = self.with_index(shared, dir, |index| index.entry_below(target))?;
+        let (entry, next) =
+            self.with_index(shared, dir, |index| (index.entry_below(target), index.entry_above(target)))?;
+        // Each large batch has an entry. A consumer asks for the first offset of one, which saves the read of the one before.
+        if let (Some(entry), Some(next)) = (entry, next)
+            && next.position.saturating_sub(entry.position) >= LARGE_BATCH_BYTES
+            && entry.relative_offset.checked_add(1) == Some(target)
+            && self.is_examined(entry.position.into())
+            && let Some(place) = self.batch_of(shared, dir, next)?.filter(|place| place.base == offset)
+        {
+            return Ok(Some(place));
+        }
         self.first_batch(shared, dir, entry, |header| header.last_offset() >= offset)
+    }
+
+    /// The batch that an entry of the index names, if it is there.
+    fn batch_of(&self, shared: &Shared, dir: &Path, entry: OffsetEntry) -> Result<Option<Place>, DiskError> {
+        let (file, last) = (self.file(shared, dir)?, self.base.plus(i64::from(entry.relative_offset)));
+        Ok(match Walk::headers(&*file, u64::from(entry.position).min(self.size), self.size).step()? {
+            Step::Batch(found) if found.header.last_offset() == last => Some(found.into()),
+            _ => None,
+        })
+    }
+
+    /// Whether a reader has passed the batch at `position`, and nobody has found damage.
+    fn is_examined(&self, position: u64) -> bool {
+        let examined = self.examined.lock();
+        examined.holes.is_empty() && examined.whole.contains(&position)
     }
 
     /// The offset of a batch in the index at or after `position`.

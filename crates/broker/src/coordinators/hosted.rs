@@ -265,7 +265,9 @@ impl<C: Kind> Hosted<C> {
                 self.look_at_commits();
             }
             Err(error) => {
-                let completions = shard.append_failed(append, error.code());
+                let is_overtaken = guard.is_some() && error.is_overtaken();
+                let code = if is_overtaken { ErrorCode::COORDINATOR_NOT_AVAILABLE } else { error.code() };
+                let completions = shard.append_failed(append, code);
                 let is_offline = self.partition.is_offline();
                 self.keep(completions);
                 if is_offline {

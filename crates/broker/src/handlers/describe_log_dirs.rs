@@ -4,7 +4,8 @@
 //! once. A partition that is being moved is listed in both directories: in the new one it has `is_future_key`, and its
 //! lag is the number of records that the copy still lacks. An offline directory is KAFKA_STORAGE_ERROR, without
 //! content. v4 adds the size of the file system and its free space (KIP-827). v5 says whether a directory refuses new
-//! partitions (KIP-1066).
+//! partitions (KIP-1066). While a partition is stalled, its size is the last one known, and those of its file
+//! system are -1.
 
 use protocol::{
     ErrorCode,
@@ -16,7 +17,7 @@ use protocol::{
     types::{Now, Str},
 };
 
-use crate::{answer::Reply, node::Node, replicas::partition::Partition, request::Context};
+use crate::{answer::Reply, node::Node, replicas::partition::Partition, request::Context, stall::Patience};
 
 /// By directory and topic.
 type Sizes = SortedMap<String, SortedMap<String, Vec<DescribeLogDirsPartition>>>;
@@ -34,7 +35,7 @@ pub fn handle(
         let topics = sizes.entry(dir.name.clone()).or_default();
         topics.entry(partition.topic().to_owned()).or_default().push(DescribeLogDirsPartition {
             partition_index: partition.index(),
-            partition_size: i64::try_from(partition.size()).unwrap_or(i64::MAX),
+            partition_size: i64::try_from(partition.recent_size()).unwrap_or(i64::MAX),
             offset_lag: 0,
             is_future_key: false,
         });
@@ -60,7 +61,7 @@ pub fn handle(
         let is_in = |asked: &SortedMap<&[u8], SortedSet<i32>>| {
             asked.get(partition.topic().as_bytes()).is_some_and(|indexes| indexes.contains(&partition.index()))
         };
-        if !asked.as_ref().is_none_or(is_in) || !partition.is_open() {
+        if !asked.as_ref().is_none_or(is_in) || !partition.is_open() || partition.is_stalled(Patience::Long) {
             continue;
         }
         let topics = sizes.entry(to.name.clone()).or_default();

@@ -53,6 +53,7 @@ use crate::{
         partition::{FetchWaiter, Isolation, Partition},
     },
     request::{Context, Rights},
+    stall::Patience,
 };
 
 /// The replica id of a client that inspects logs instead of consuming them.
@@ -186,7 +187,9 @@ impl Search {
         waiter: Option<&Arc<FetchWaiter>>,
     ) -> ListOffsetsPartitionResponse {
         let partition_index = asked.partition_index;
-        let found = super::find(&self.replicas, self.rights.as_ref(), topic, partition_index).and_then(|partition| {
+        // Tools ask about all partitions of a broker at once, and must not take it for dead.
+        let found = super::find_within(&self.replicas, self.rights.as_ref(), (topic, partition_index), Patience::Long);
+        let found = found.and_then(|partition| {
             waiter.into_iter().for_each(|waiter| partition.register(waiter, 0, false));
             find(&partition, self.version, (self.isolation, self.replica_id), asked)
         });

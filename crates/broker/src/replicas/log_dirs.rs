@@ -62,7 +62,12 @@ pub struct DataDir {
     is_given_up: AtomicBool,
     /// Whether it gets no new partitions (KIP-1066).
     is_cordoned: AtomicBool,
+    /// Each partition in it that is stalled has a clone.
+    stalls: Stall,
 }
+
+/// While this exists, a log directory counts as [stalled](DataDir::is_stalled).
+pub(super) type Stall = Arc<()>;
 
 impl DataDir {
     fn new(log_dir: LogDir) -> Self {
@@ -72,6 +77,7 @@ impl DataDir {
             log_dir,
             space: SpaceWatch::default(),
             partitions: AtomicUsize::new(0),
+            stalls: Stall::default(),
             is_given_up: AtomicBool::new(false),
             is_cordoned: AtomicBool::new(false),
         }
@@ -99,10 +105,19 @@ impl DataDir {
         self.partitions.fetch_sub(1, Ordering::Relaxed);
     }
 
+    pub(super) fn note_stall(&self) -> Stall {
+        Arc::clone(&self.stalls)
+    }
+
+    /// Whether one of its partitions has been waiting for the disk for long.
+    fn is_stalled(&self) -> bool {
+        Arc::strong_count(&self.stalls) > 1
+    }
+
     /// The free and the total bytes of its disk, or -1 if they are not known.
     #[must_use]
     pub fn disk_bytes(&self) -> (i64, i64) {
-        let space = self.log_dir.disk().space(self.log_dir.path()).ok();
+        let space = (!self.is_stalled()).then(|| self.log_dir.disk().space(self.log_dir.path()).ok()).flatten();
         let known = |bytes: Option<u64>| bytes.map_or(-1, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
         (known(space.map(|(free, _)| free)), known(space.map(|(_, total)| total)))
     }
@@ -329,7 +344,7 @@ impl LogDirs {
     }
 
     /// The directory for a partition: the one with its files, else the one that the metadata assign, else the one with
-    /// the fewest partitions that is not cordoned. `None` if the partition has to stay offline, because its files may
+    /// the fewest partitions that is not cordoned or stalled. `None` if the partition has to stay offline, because its files may
     /// be in a directory that is offline or missing.
     ///
     /// # Arguments
@@ -360,7 +375,9 @@ impl LogDirs {
             let may_be_made_again = || is_unassigned || has_others || self.has_newcomer.load(Ordering::Relaxed);
             if chosen.is_none() && (is_new || self.are_all_online() && may_be_made_again()) {
                 // The controller may have chosen this broker just before all its directories were cordoned.
-                chosen = self.online().min_by_key(|dir| (dir.is_cordoned(), dir.partitions.load(Ordering::Relaxed)));
+                chosen = self
+                    .online()
+                    .min_by_key(|dir| (dir.is_cordoned(), dir.is_stalled(), dir.partitions.load(Ordering::Relaxed)));
             }
             chosen.map(|dir| (dir, Holding::Nothing))
         });

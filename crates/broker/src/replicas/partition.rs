@@ -18,7 +18,7 @@ use std::{
     fmt,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicI64, Ordering},
+        atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
     },
 };
 
@@ -80,6 +80,13 @@ pub enum AppendError {
 }
 
 impl AppendError {
+    /// For a batch with a guard: whether a marker has made that worthless. The marker may be a late one of an earlier
+    /// transaction, so the client should try again, and the coordinator is then asked again.
+    #[must_use]
+    pub fn is_overtaken(&self) -> bool {
+        matches!(self, Self::Log(storage::AppendError::Sequence(SequenceError::Unverified { .. })))
+    }
+
     /// Kafka's code.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
@@ -183,6 +190,7 @@ pub struct Partition {
     offline: AtomicBool,
     /// Whether this follower gets so much that others should not share its link.
     is_busy: AtomicBool,
+    last_size: AtomicU64,
     /// How many committed records this follower lacks.
     lag: AtomicI64,
 }
@@ -228,6 +236,7 @@ impl Partition {
             gives_way: AtomicBool::new(false),
             sync_queued: AtomicBool::new(false),
             checkpoint_wanted: AtomicBool::new(false),
+            last_size: AtomicU64::new(0),
             lag: AtomicI64::new(0),
         }
     }
@@ -248,6 +257,7 @@ impl Partition {
             let config = self.config.load();
             match opener(&config) {
                 Ok(log) => {
+                    self.last_size.store(log.size(), Ordering::Relaxed);
                     *state = State::Open(Box::new(self.begin(log, term.clone(), &config)));
                     self.is_open.store(true, Ordering::Release);
                 }
@@ -442,6 +452,12 @@ impl Partition {
     #[must_use]
     pub fn size(&self) -> u64 {
         self.inner().log.size()
+    }
+
+    /// The same without waiting long: of a stalled partition, the size at the last check for syncs.
+    #[must_use]
+    pub fn recent_size(&self) -> u64 {
+        self.try_inner(Patience::Long).map_or_else(|| self.last_size.load(Ordering::Relaxed), |inner| inner.log.size())
     }
 
     /// One past the last committed record.

@@ -190,7 +190,11 @@ fn a_late_yes_lets_nothing_in_behind_the_abort() {
     abort.markers[0].transaction_version = 1;
     assert_eq!(ended(&node, &abort), ErrorCode::NONE);
     answer(&node, &late, ErrorCode::NONE);
-    assert_eq!(answered(&node, asked).error_code, ErrorCode::INVALID_TXN_STATE);
+    // The marker may also have been a late one of the last transaction. Only the coordinator knows.
+    assert_eq!(answered(&node, asked).error_code, ErrorCode::NOT_ENOUGH_REPLICAS);
+    let asked = send(&node, 11, 1, 0);
+    answer(&node, &question(&node).expect("it is asked again"), ErrorCode::TRANSACTION_ABORTABLE);
+    assert_eq!(answered(&node, asked).error_code, ErrorCode::TRANSACTION_ABORTABLE);
     assert_eq!(read_committed(&node, 0).last_stable_offset, Offset(2), "nothing is open");
 }
 

@@ -9,6 +9,7 @@
 //! copied, a few at a time.
 
 use std::{
+    cell::Cell,
     collections::VecDeque,
     io::{self, IoSlice, IoSliceMut},
     num::NonZeroU64,
@@ -39,11 +40,20 @@ const COPIED_RANGE_MAX: u64 = 64 * 1024;
 /// How much of a larger range to check in the page cache and send at a time.
 const WINDOW: u64 = 1024 * 1024;
 
+/// Smaller responses are not worth keeping.
+const SPARE_MIN: usize = 4 * 1024;
+
 /// The most copied bytes that may wait to be sent. It limits the memory of a client that asks for much and reads
 /// little.
 const COPIED_MAX: usize = 256 * 1024;
 
+thread_local! {
+    /// The memory of the last response with copied ranges. New memory would have to be zeroed.
+    static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
+
 enum Chunk {
+    /// Those from this position on.
     Bytes(Vec<u8>, usize),
     File(FileRange),
 }
@@ -89,7 +99,7 @@ impl Output {
         match if are_small { copied(&bytes, &ranges, length as usize)? } else { None } {
             Some(whole) => {
                 self.copied += length as usize;
-                self.push_bytes(whole);
+                self.chunks.push_back(whole);
             }
             None => self.push_spliced(bytes, ranges),
         }
@@ -249,7 +259,11 @@ impl Output {
                 }
             };
             if left == 0 {
-                self.chunks.pop_front();
+                if let Some(Chunk::Bytes(bytes, _)) = self.chunks.pop_front()
+                    && (SPARE_MIN..=COPIED_MAX).contains(&bytes.capacity())
+                {
+                    SPARE.set(bytes);
+                }
                 self.cached_until = 0;
             }
         }
@@ -299,9 +313,13 @@ fn read_into_cache(range: &FileRange) -> io::Result<()> {
 
 /// A response with its file ranges copied in, which have `length` bytes together. `None` if some of them are not in the
 /// page cache.
-fn copied(bytes: &[u8], ranges: &[(usize, FileRange)], length: usize) -> io::Result<Option<Vec<u8>>> {
-    let mut whole = vec![0; bytes.len() + length];
-    let (mut from, mut end) = (0, 0);
+fn copied(bytes: &[u8], ranges: &[(usize, FileRange)], length: usize) -> io::Result<Option<Chunk>> {
+    let size = bytes.len() + length;
+    let spare = (size >= SPARE_MIN).then(|| SPARE.take()).filter(|spare| (size..=2 * size).contains(&spare.len()));
+    let mut whole = spare.unwrap_or_else(|| vec![0; size]);
+    // What lies before this is from another response, and is never sent.
+    let start = whole.len() - size;
+    let (mut from, mut end) = (0, start);
     for (position, range) in ranges {
         let head = &bytes[from..*position];
         whole[end..end + head.len()].copy_from_slice(head);
@@ -319,7 +337,7 @@ fn copied(bytes: &[u8], ranges: &[(usize, FileRange)], length: usize) -> io::Res
         end += read;
     }
     whole[end..].copy_from_slice(&bytes[from..]);
-    Ok(Some(whole))
+    Ok(Some(Chunk::Bytes(whole, start)))
 }
 
 fn send_file(socket: &Socket, range: &FileRange, most: u64) -> io::Result<usize> {
@@ -353,12 +371,15 @@ mod tests {
     #[test]
     fn a_small_range_becomes_part_of_its_answer() {
         let dir = tempfile::tempdir().unwrap();
-        for len in [0, 1, 61, COPIED_RANGE_MAX as usize] {
+        // The last one gets the memory of the one before.
+        for len in [0, 1, 61, COPIED_RANGE_MAX as usize, 40_000] {
             let (response, seen) = answer(&dir, len);
             let mut output = Output::default();
             output.push(response).unwrap();
-            assert!(matches!(&output.chunks[0], Chunk::Bytes(bytes, 0) if *bytes == seen), "{len} bytes");
+            assert!(matches!(&output.chunks[0], Chunk::Bytes(bytes, from) if bytes[*from..] == seen), "{len} bytes");
             assert_eq!(output.chunks.len(), 1);
+            output.advance(seen.len());
+            assert!(output.chunks.is_empty());
         }
     }
 

@@ -24,6 +24,7 @@ use protocol::{
     messages::{
         create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
         delete_topics::{DeleteTopicState, DeleteTopicsRequest},
+        describe_log_dirs::DescribeLogDirsRequest,
         find_coordinator::FindCoordinatorRequest,
         incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest},
         offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic},
@@ -211,6 +212,8 @@ impl Nodes {
             let heard_at = membership.heard_at();
             until("another heartbeat is answered", || membership.heard_at() > heard_at);
             assert!(health.starts_with("HTTP/1.1 200"), "{health}");
+            let dirs = Client::to(server.listeners()[0].address).ask(4, &DescribeLogDirsRequest { topics: None });
+            assert!(dirs.results[0].topics.iter().any(|topic| topic.name == *"other"), "{dirs:?}");
             assert!(self.page(at, "/metrics").contains(r#"kafka_log_log_logendoffset{topic="other""#));
         }
     }

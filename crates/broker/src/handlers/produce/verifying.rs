@@ -145,7 +145,13 @@ impl Verifying {
         };
         for ((place, first), verdict) in self.firsts.drain(..).zip(verdicts) {
             let written = match verdict {
-                ErrorCode::NONE => write(&first, answering.acks),
+                ErrorCode::NONE => write(&first, answering.acks).map_err(|refusal| match refusal {
+                    Refusal::Append { error, .. } if error.is_overtaken() => Refusal::Unverified {
+                        code: ErrorCode::NOT_ENOUGH_REPLICAS,
+                        reason: "a marker arrived while the coordinator of the transaction was asked",
+                    },
+                    other => other,
+                }),
                 code => {
                     if !may_be_repeated(code) {
                         first.partition.give_up_transaction(first.producer().0, &first.guard);

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use parking_lot::{MappedMutexGuard, MutexGuard};
 
 use super::{Follows, Inner, Partition, State, Term};
-use crate::stall::Patience;
+use crate::{replicas::log_dirs::Stall, stall::Patience};
 
 type Change = Box<dyn FnOnce(&Partition, &mut State) -> Follows + Send>;
 
@@ -20,6 +20,8 @@ pub(super) struct Inbox {
     /// The newest term that the metadata have brought.
     pub(super) term: Term,
     changes: Vec<Change>,
+    /// Set from the report of a stall until its end.
+    stalled_in: Option<Stall>,
     /// The side effects of changes that were made late.
     follows: Vec<Follows>,
 }
@@ -36,7 +38,20 @@ impl Partition {
     }
 
     pub(super) fn try_lock(&self, patience: Patience) -> Option<MutexGuard<'_, State>> {
-        self.state.try_lock(patience).map(|state| self.up_to_date(state))
+        let state = self.state.try_lock(patience);
+        if state.is_none() && self.state.has_exhausted(Patience::Long) && self.is_open() {
+            self.report_stall();
+        }
+        state.map(|state| self.up_to_date(state))
+    }
+
+    /// Tells the operator once, and keeps new partitions away from the directory.
+    fn report_stall(&self) {
+        let mut inbox = self.inbox.lock();
+        let Some(dir) = self.dir().filter(|_| inbox.stalled_in.is_none()) else { return };
+        tracing::warn!(partition = ?self, dir = dir.name, "a partition has been waiting for its disk for over a second");
+        inbox.stalled_in = Some(dir.note_stall());
+        self.has_changes.store(true, Ordering::Release);
     }
 
     /// The log with its role.
@@ -63,7 +78,7 @@ impl Partition {
     /// Whether disk work keeps the partition locked for longer than `patience`.
     #[must_use]
     pub fn is_stalled(&self, patience: Patience) -> bool {
-        self.state.try_lock(patience).is_none()
+        self.try_lock(patience).is_none()
     }
 
     /// Makes a change now or, if the partition is stalled, before anybody sees it again.
@@ -88,6 +103,9 @@ impl Partition {
             let changes = {
                 let mut inbox = self.inbox.lock();
                 self.has_changes.store(false, Ordering::Release);
+                if inbox.stalled_in.take().is_some() {
+                    tracing::info!(partition = ?self, "a partition no longer waits for its disk");
+                }
                 std::mem::take(&mut inbox.changes)
             };
             let follows = changes.into_iter().map(|change| change(self, &mut state)).collect::<Vec<_>>();

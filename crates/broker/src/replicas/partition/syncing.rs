@@ -25,6 +25,7 @@ impl Partition {
     #[must_use]
     pub fn is_sync_due(&self, now: Now) -> bool {
         let inner = self.inner();
+        self.last_size.store(inner.log.size(), Ordering::Relaxed);
         // Check the role too: the last sync may have found no space for what it writes beside the records, or no
         // descriptor.
         inner.log.sync_due(now.wall) || self.must_sync_again(&inner)
