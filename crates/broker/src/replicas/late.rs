@@ -6,8 +6,9 @@ use parking_lot::Mutex;
 use protocol::{
     ErrorCode,
     sorted::SortedMap,
-    types::{Now, TopicPartition, Uuid},
+    types::{Now, TopicPartition},
 };
+use replication::remote_log::PartitionKey;
 
 use super::{
     Replicas,
@@ -18,7 +19,7 @@ use super::{
 #[derive(Debug, Default)]
 pub(super) struct Late {
     /// Those with changes whose side effects are still to come. A replica that is deleted keeps its key for a while.
-    changed: Mutex<SortedMap<(Uuid, i32), Vec<Arc<Partition>>>>,
+    changed: Mutex<SortedMap<PartitionKey, Vec<Arc<Partition>>>>,
     /// Those that have to be deleted, and the error for requests that wait. Until then, their directories are in the
     /// way of new replicas with the same name.
     deleted: Mutex<SortedMap<TopicPartition, (Arc<Partition>, ErrorCode)>>,
