@@ -220,7 +220,7 @@ impl<C: Kind> Host<C> {
     fn follow_topic(&self, image: &Image, topic: &TopicImage, changed: &mut dyn Iterator<Item = i32>) {
         let broker = Some(self.published.broker_id()).filter(|_| !self.published.is_replaced(image));
         let held = self.replicas.topics.by_id(topic.id);
-        let mut given_up = Vec::new();
+        let (mut continued, mut given_up) = (Vec::new(), Vec::new());
         {
             let mut table = self.table.write();
             table.count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
@@ -234,7 +234,7 @@ impl<C: Kind> Host<C> {
                     }
                     if partition.is_some_and(|partition| Arc::ptr_eq(partition, &known.partition)) {
                         known.epoch = epoch;
-                        self.now_or_later(&known.shard, move |hosted, _| hosted.begin_epoch(epoch));
+                        continued.push((Arc::clone(&known.shard), epoch));
                         continue;
                     }
                 }
@@ -249,6 +249,9 @@ impl<C: Kind> Host<C> {
                     None => table.hosted.remove(&index),
                 });
             }
+        }
+        for (shard, epoch) in continued {
+            self.now_or_later(&shard, move |hosted, _| hosted.begin_epoch(epoch));
         }
         // The table does not list them any more, so no new request can reach them.
         given_up.iter().for_each(|entry| self.now_or_later(&entry.shard, |hosted, _| hosted.give_up()));
@@ -274,10 +277,11 @@ impl<C: Kind> Host<C> {
         self.table.read().hosted.keys().copied().collect()
     }
 
-    /// Whether the coordinator of a partition is loaded here, and has not given up.
+    /// Whether the coordinator of a partition is loaded here, and has not given up. One that is stalled is.
     #[must_use]
     pub fn is_loaded(&self, partition: i32) -> bool {
-        self.shard(partition).is_some_and(|shard| shard.hosted.lock().is_loaded())
+        let is_loaded = |shard: Shared<C>| shard.hosted.try_lock(Patience::Short).is_none_or(|one| one.is_loaded());
+        self.shard(partition).is_some_and(is_loaded)
     }
 
     /// Asks the coordinator responsible for `id`. The ticket may be answered already.

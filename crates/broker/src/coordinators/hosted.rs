@@ -100,6 +100,7 @@ impl<C: Kind> Hosted<C> {
                 Stage::Loaded(Box::new(shard))
             }
         };
+        self.look_at_commits();
     }
 
     pub(super) fn is_loaded(&self) -> bool {

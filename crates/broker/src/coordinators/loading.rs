@@ -15,10 +15,10 @@ use crate::replicas::partition::Partition;
 /// The limit for decompressed batches: the largest that a coordinator writes, with room to spare.
 pub(super) const DECOMPRESSED_MAX: usize = 64 * 1024 * 1024;
 
-/// Replays the whole log of a partition.
+/// Replays the whole log of a partition. Nothing counts as committed yet: this node may no longer lead.
 pub(super) fn load<C: Coordinator>(mut core: C, partition: &Partition) -> Result<Shard<C>, WalkError> {
     let end = replay(&mut core, partition, partition.log_start())?;
-    Ok(Shard::new(core, end, partition.high_watermark()))
+    Ok(Shard::new(core, end, Offset::ZERO))
 }
 
 /// Replays the log from `from` on. Returns the offset up to which the coordinator knows the log then.

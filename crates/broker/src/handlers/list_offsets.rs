@@ -59,6 +59,9 @@ use crate::{
 /// The replica id of a client that inspects logs instead of consuming them.
 const DEBUGGING: BrokerId = BrokerId(-2);
 
+/// A request with no more time than this waits only a moment for a stalled partition.
+const HURRY_MS: i32 = 10_000;
+
 /// Answers ListOffsets.
 pub fn handle(
     node: &Node,
@@ -73,7 +76,12 @@ pub fn handle(
         _ => None,
     };
     let (replica_id, rights) = (request.replica_id, cx.rights.clone());
-    let search = Search { replicas: Arc::clone(&node.replicas), rights, version: cx.version(), isolation, replica_id };
+    // Tools ask about all partitions of a broker at once, and must not take it for dead. Others get the usual time,
+    // because librdkafka does not retry.
+    let is_in_a_hurry = replica_id == DEBUGGING || (1..=HURRY_MS).contains(&request.timeout_ms);
+    let patience = if is_in_a_hurry { Patience::Long } else { Patience::Request };
+    let (replicas, version) = (Arc::clone(&node.replicas), cx.version());
+    let search = Search { replicas, rights, version, isolation, replica_id, patience };
     let response = search.answer(&request);
     if !is_incomplete(&response) {
         return response.into();
@@ -98,6 +106,7 @@ fn is_incomplete(response: &ListOffsetsResponse<'_>) -> bool {
 
 /// What the answer depends on besides the request.
 struct Search {
+    patience: Patience,
     replicas: Arc<Replicas>,
     rights: Option<Rights>,
     version: i16,
@@ -187,8 +196,7 @@ impl Search {
         waiter: Option<&Arc<FetchWaiter>>,
     ) -> ListOffsetsPartitionResponse {
         let partition_index = asked.partition_index;
-        // Tools ask about all partitions of a broker at once, and must not take it for dead.
-        let found = super::find_within(&self.replicas, self.rights.as_ref(), (topic, partition_index), Patience::Long);
+        let found = super::find_within(&self.replicas, self.rights.as_ref(), (topic, partition_index), self.patience);
         let found = found.and_then(|partition| {
             waiter.into_iter().for_each(|waiter| partition.register(waiter, 0, false));
             find(&partition, self.version, (self.isolation, self.replica_id), asked)
