@@ -567,7 +567,8 @@ impl Segment {
         let target = relative(self.base, offset).unwrap_or(if offset < self.base { 0 } else { u32::MAX });
         let (entry, next) =
             self.with_index(shared, dir, |index| (index.entry_below(target), index.entry_above(target)))?;
-        // Each large batch has an entry. A consumer asks for the first offset of one, which saves the read of the one before.
+        // Each large batch has an entry. A consumer asks for the first offset of one, which saves the read of the one
+        // before.
         if let (Some(entry), Some(next)) = (entry, next)
             && next.position.saturating_sub(entry.position) >= LARGE_BATCH_BYTES
             && entry.relative_offset.checked_add(1) == Some(target)

@@ -344,8 +344,8 @@ impl LogDirs {
     }
 
     /// The directory for a partition: the one with its files, else the one that the metadata assign, else the one with
-    /// the fewest partitions that is not cordoned or stalled. `None` if the partition has to stay offline, because its files may
-    /// be in a directory that is offline or missing.
+    /// the fewest partitions that is not cordoned or stalled. `None` if the partition has to stay offline, because its
+    /// files may be in a directory that is offline or missing.
     ///
     /// # Arguments
     /// - `assigned`: the directory that the metadata assign.

@@ -5,8 +5,8 @@
 //! without a copy. Small ones are copied into the response, because that costs less than the extra calls.
 //!
 //! Data outside the page cache are read into it first, on another thread: that costs less than a thread of
-//! the pool that has to be replaced. The same holds for a file in an object store. It has no descriptor, so its bytes are
-//! copied, a few at a time.
+//! the pool that has to be replaced. The same holds for a file in an object store. It has no descriptor, so its bytes
+//! are copied, a few at a time.
 
 use std::{
     cell::Cell,

@@ -11,7 +11,8 @@
 //!
 //! Timers still come from tokio, which wakes tasks of any executor.
 //!
-//! Source: D. Schmidt and others, *Leader/Followers*; Go's `sysmon`. Kafka has a fixed number of `KafkaRequestHandler`s.
+//! Source: D. Schmidt and others, *Leader/Followers*; Go's `sysmon`. Kafka has a fixed number of
+//! `KafkaRequestHandler`s.
 
 use std::{
     cell::Cell,

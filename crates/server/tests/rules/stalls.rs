@@ -24,7 +24,7 @@ use protocol::{
     messages::{
         create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
         delete_topics::{DeleteTopicState, DeleteTopicsRequest},
-        describe_log_dirs::DescribeLogDirsRequest,
+        describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest},
         find_coordinator::FindCoordinatorRequest,
         incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest},
         offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic},
@@ -212,7 +212,11 @@ impl Nodes {
             let heard_at = membership.heard_at();
             until("another heartbeat is answered", || membership.heard_at() > heard_at);
             assert!(health.starts_with("HTTP/1.1 200"), "{health}");
-            let dirs = Client::to(server.listeners()[0].address).ask(4, &DescribeLogDirsRequest { topics: None });
+            // The size of a log is unknown until it is open, so whoever asks for that size has to wait.
+            let is_opening = server.node().replicas.topics.all_partitions().iter().any(|one| !one.is_open());
+            let only_other = vec![DescribableLogDirTopic { topic: "other".into(), partitions: vec![0] }];
+            let request = DescribeLogDirsRequest { topics: is_opening.then_some(only_other) };
+            let dirs = Client::to(server.listeners()[0].address).ask(4, &request);
             assert!(dirs.results[0].topics.iter().any(|topic| topic.name == *"other"), "{dirs:?}");
             assert!(self.page(at, "/metrics").contains(r#"kafka_log_log_logendoffset{topic="other""#));
         }

@@ -55,8 +55,8 @@ impl FarFiles {
         Arc::new(Self { disk, chunks: Mutex::default(), chunks_max, opened: AtomicU64::new(0) })
     }
 
-    /// Opens a file that never changes. One that is not [on a file server](DiskFile::is_on_file_server) is returned as it
-    /// is.
+    /// Opens a file that never changes. One that is not [on a file server](DiskFile::is_on_file_server) is returned as
+    /// it is.
     ///
     /// # Errors
     /// It cannot be opened.

@@ -1,7 +1,7 @@
 //! Frees the space of a deleted file bit by bit.
 //!
-//! A file system frees a whole file at its last `close`, and may tell the device about every block. With a segment, that
-//! holds up all syncs on the disk for hundreds of milliseconds.
+//! A file system frees a whole file at its last `close`, and may tell the device about every block. With a segment,
+//! that holds up all syncs on the disk for hundreds of milliseconds.
 //!
 //! Source: RocksDB `DeleteScheduler`, `bytes_max_delete_chunk`.
 
@@ -14,8 +14,8 @@ use rustix::{
     io::Result,
 };
 
-/// How much goes at a time. With pages of 4 KiB, no folio of the cache lies across a multiple of this. One that did would be filled with zeros,
-/// also in a socket that has yet to send it.
+/// How much goes at a time. With pages of 4 KiB, no folio of the cache lies across a multiple of this. One that did
+/// would be filled with zeros, also in a socket that has yet to send it.
 pub(super) const STEP: u64 = 4 << 20;
 
 /// How often this process has each file open, by device and inode.

@@ -1,5 +1,5 @@
-//! Lets the partitions of a link go on while its worker is stuck in one of them, whose disk does not answer or whose log
-//! is being recovered.
+//! Lets the partitions of a link go on while its worker is stuck in one of them, whose disk does not answer or whose
+//! log is being recovered.
 //!
 //! The link is replaced by a new one without that partition, and another worker starts. The stuck one gives up the old
 //! link when it returns, and the partition joins the others again. Each append checks that the log still ends where
