@@ -294,7 +294,8 @@ impl World {
                 let names = waiting.map(|one| format!("{} ", one.client.name())).collect::<String>();
                 let agreement = self.disagreement().or_else(|| self.unsettled()).unwrap_or_default();
                 let balance = if self.is_balanced() { "" } else { "the cluster is not balanced " };
-                let copies = self.history.copies.missing(&self.history.transactions).unwrap_or_default();
+                let copies = self.history.copies.missing(&self.history.transactions);
+                let copies = copies.filter(|_| self.options.pipelines).unwrap_or_default();
                 return Err(format!("it does not come to rest: {names}{balance}{agreement}{copies}"));
             }
             self.step()?;

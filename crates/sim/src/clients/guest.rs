@@ -160,6 +160,8 @@ pub(crate) struct Guard {
     /// Whether the last change was answered.
     is_settled: bool,
     changes: u32,
+    /// Requests whose outcome is unknown. A broker that was cut off may yet pass them on, and so undo a later change.
+    in_doubt: usize,
     /// How many changes there were when the faults ended.
     at_end: Option<u32>,
 }
@@ -169,7 +171,7 @@ impl Guard {
     pub(crate) fn new(topic: usize, history: &mut History) -> Self {
         history.admission.has_right = Some(false);
         let links = Links::new("guard".to_owned());
-        Self { links, topic, gives: false, is_settled: true, changes: 0, at_end: None }
+        Self { links, topic, gives: false, is_settled: true, changes: 0, in_doubt: 0, at_end: None }
     }
 
     /// Whether the right was given and taken away again after the faults.
@@ -180,6 +182,11 @@ impl Guard {
     fn go_on(&mut self, cx: &mut Cx<'_>) {
         if cx.is_ending && self.at_end.is_none() {
             self.at_end = Some(self.changes);
+        }
+        let may_be_undone = self.is_settled && self.in_doubt > 0 && cx.history.admission.contrary > CONTRARY_MAX;
+        if cx.is_ending && may_be_undone {
+            // Unless the change was undone, this writes no record. So it hides no node that has missed one.
+            (self.is_settled, self.in_doubt, self.changes) = (false, self.in_doubt - 1, self.changes.saturating_sub(1));
         }
         if !self.links.is_free() || self.is_over() {
             return;
@@ -236,6 +243,7 @@ impl Guard {
                 Ok(())
             }
             code if cx.history.may_refuse(code) => {
+                self.in_doubt += 1;
                 self.links.doubt(cx);
                 Ok(())
             }
@@ -250,11 +258,15 @@ impl Client for Guard {
     }
 
     fn on(&mut self, input: Input, cx: &mut Cx<'_>) {
-        if let Heard::Answer(_, (), body) = self.links.on(input, cx) {
-            if let Err(what) = self.take(&body, cx) {
-                cx.history.violated(format!("{}: {what}", self.links.name()));
+        match self.links.on(input, cx) {
+            Heard::Nothing | Heard::Leaders => {}
+            Heard::Lost(_, lost) => self.in_doubt += lost.len(),
+            Heard::Answer(_, (), body) => {
+                if let Err(what) = self.take(&body, cx) {
+                    cx.history.violated(format!("{}: {what}", self.links.name()));
+                }
+                self.links.pause(cx, 100_000);
             }
-            self.links.pause(cx, 100_000);
         }
         self.go_on(cx);
     }
