@@ -2,17 +2,24 @@
 //!
 //! Source: Kafka `LogManager.deleteLogs`, `file.delete.delay.ms`.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use parking_lot::Mutex;
 use protocol::types::{Monotonic, Now};
 use storage::{DeletedDir, RetiredSegments};
 
 use crate::notify::Notify;
 
+/// Files that are overdue by this much go at once. On a busy disk, freeing them bit by bit is slower than the writers.
+const BEHIND_MS: u64 = 1000;
+
 /// Files to remove later.
 #[derive(Debug, Default)]
 pub struct Trash {
     /// Each with the time from which it may be removed.
     files: Mutex<Vec<(Monotonic, Files)>>,
+    /// Whether a disk has asked for space since the worker last looked.
+    is_hurried: AtomicBool,
     /// Wakes the worker that removes them.
     pub notify: Notify,
 }
@@ -49,6 +56,7 @@ impl Trash {
     /// Lets all files go without their delay, because a disk needs the space. Reads in progress have theirs open.
     pub(super) fn hurry(&self, now: Now) {
         let mut files = self.files.lock();
+        self.is_hurried.store(true, Ordering::Relaxed);
         files.iter_mut().for_each(|(at, _)| *at = now.mono);
         if !files.is_empty() {
             self.notify.notify_one();
@@ -68,10 +76,13 @@ impl Trash {
             *trash = later;
             Vec::<(Monotonic, Files)>::from_iter(due)
         };
+        let was_hurried = self.is_hurried.swap(false, Ordering::Relaxed);
+        let is_behind = due.iter().any(|(at, _)| at.plus_ms(BEHIND_MS) < now.mono);
+        let has_time = || !is_behind && !was_hurried && !self.is_hurried.load(Ordering::Relaxed);
         for (_, files) in due {
             let removed = match files {
-                Files::Segments(segments) => segments.remove(),
-                Files::Dir(dir) => dir.remove(),
+                Files::Segments(segments) => segments.remove_gently(&has_time),
+                Files::Dir(dir) => dir.remove_gently(&has_time),
             };
             if let Err(error) = removed {
                 tracing::error!(%error, "cannot delete files that are no longer needed");

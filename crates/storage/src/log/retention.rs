@@ -85,8 +85,17 @@ impl RetiredSegments {
     /// # Errors
     /// The disk failed. Missing files are ignored.
     pub fn remove(self) -> Result<(), DiskError> {
+        self.remove_gently(&|| false)
+    }
+
+    /// Like [`remove`](Self::remove), but frees each file bit by bit as long as there is time for that.
+    ///
+    /// # Errors
+    /// The disk failed. Missing files are ignored.
+    pub fn remove_gently(self, has_time: &dyn Fn() -> bool) -> Result<(), DiskError> {
         self.each(|disk, path, deleted| {
-            disk.unlink_large(if bugs::on("removes-reused-name") { &path } else { &deleted })
+            let path = if bugs::on("removes-reused-name") { &path } else { &deleted };
+            if has_time() { disk.unlink_large(path) } else { disk.unlink(path) }
         })
     }
 
@@ -135,6 +144,14 @@ impl DeletedDir {
     /// # Errors
     /// The disk failed. The next start deletes the rest.
     pub fn remove(self) -> Result<(), DiskError> {
+        self.remove_gently(&|| false)
+    }
+
+    /// Like [`remove`](Self::remove), but frees each file bit by bit as long as there is time for that.
+    ///
+    /// # Errors
+    /// The disk failed. The next start deletes the rest.
+    pub fn remove_gently(self, has_time: &dyn Fn() -> bool) -> Result<(), DiskError> {
         let disk = &*self.shared.disk;
         let _waiting = wait_in_shortage();
         // Otherwise a power cut could bring the directory back under its old name, with only some of its files.
@@ -144,7 +161,8 @@ impl DeletedDir {
             synced => synced?,
         }
         for entry in disk.list(&self.dir)? {
-            disk.unlink_large(&self.dir.join(entry.name))?;
+            let path = self.dir.join(entry.name);
+            if has_time() { disk.unlink_large(&path) } else { disk.unlink(&path) }?;
         }
         disk.remove_dir(&self.dir)
     }
