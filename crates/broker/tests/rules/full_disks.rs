@@ -13,9 +13,10 @@ use crate::{
     log_dirs::{TWO, places},
     moves::send,
     node::TestNode,
-    requests::DIR,
+    requests::{DIR, START, Settings, config, format_dirs},
     topics::{delete, delete_records_request},
     transactional_produce::marker,
+    watched::Watched,
 };
 
 const RESERVE: u64 = 20_000;
@@ -131,6 +132,28 @@ fn retention_needs_no_space() {
     node.pass_ms(300_000);
     assert!(free(&node.disk) > 80_000, "{:?}", node.files("t"));
     assert_eq!(node.node.trouble(), None);
+}
+
+#[test]
+fn files_are_freed_bit_by_bit_only_while_there_is_time() {
+    for (is_full, passed_ms, is_gentle) in [(false, 10_000, true), (false, 12_000, false), (true, 1000, false)] {
+        let disk = FaultDisk::new(1);
+        let settings = SETTINGS[..1].iter().copied().collect::<Settings>();
+        format_dirs(&disk, &config(&settings));
+        let watched = Watched::new(&disk);
+        let node = TestNode::open_on(watched.clone(), disk, settings, START).expect("a new node opens");
+        ten_segments(&node, &[("retention.bytes", "1"), ("file.delete.delay.ms", "10000")]);
+        node.pass_ms(300_000);
+        let has_trash = || node.files("t").iter().any(|name| name.ends_with(".deleted"));
+        assert!(has_trash());
+        if is_full {
+            fill(&node, 0);
+        }
+        node.pass_ms(passed_ms);
+        node.work();
+        assert!(!has_trash(), "{passed_ms}");
+        assert_eq!(!watched.freed_gently.lock().is_empty(), is_gentle, "{passed_ms}");
+    }
 }
 
 #[test]

@@ -8,7 +8,6 @@ use std::{
 };
 
 use broker::{answer::Answer, dispatch::dispatch, request::Peer};
-use parking_lot::Mutex;
 use protocol::{
     ErrorCode,
     api::FRAME_SIZE_LEN,
@@ -83,7 +82,7 @@ fn a_partition_is_named_in_its_new_directory_once_its_folder_is_there() {
     let disk = FaultDisk::new(1);
     let settings = TWO.iter().copied().collect::<Settings>();
     format_dirs(&disk, &config(&settings));
-    let watched = Arc::new(Watched { disk: disk.clone(), looker: Mutex::default() });
+    let watched = Watched::new(&disk);
     let used = Arc::clone(&watched);
     let node = TestNode::open_on(used, disk.clone(), settings, START).expect("a new node opens");
     node.topic("t", 1, &[]);

@@ -1,4 +1,4 @@
-//! A disk that lets somebody look at the node while it waits for a sync.
+//! A disk that lets somebody look at the node while it waits for a sync, and at how it deletes files.
 
 use std::{
     path::{Path, PathBuf},
@@ -20,6 +20,14 @@ pub(crate) struct Watched {
     pub(crate) disk: FaultDisk,
     /// The directory whose names are synced, and who wants to look then.
     pub(crate) looker: Mutex<Option<(PathBuf, Looker)>>,
+    /// The files that were to be freed bit by bit.
+    pub(crate) freed_gently: Mutex<Vec<PathBuf>>,
+}
+
+impl Watched {
+    pub(crate) fn new(disk: &FaultDisk) -> Arc<Self> {
+        Arc::new(Self { disk: disk.clone(), looker: Mutex::default(), freed_gently: Mutex::default() })
+    }
 }
 
 impl Disk for Watched {
@@ -58,6 +66,11 @@ impl Disk for Watched {
     }
 
     fn unlink(&self, path: &Path) -> Result<()> {
+        self.disk.unlink(path)
+    }
+
+    fn unlink_large(&self, path: &Path) -> Result<()> {
+        self.freed_gently.lock().push(path.to_owned());
         self.disk.unlink(path)
     }
 
