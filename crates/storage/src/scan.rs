@@ -120,6 +120,9 @@ pub(crate) struct Walk<'a> {
     copy: Option<(&'a dyn DiskFile, u64)>,
 }
 
+/// A copy is synced in parts of this size, because one sync of a whole segment holds up the others who use the disk.
+const COPY_SYNC_BYTES: u64 = 4 << 20;
+
 /// Enough for many headers if batches are small.
 const HEADERS_CHUNK: usize = 8 << 10;
 /// Enough for a header, and not too much if batches are large.
@@ -184,7 +187,12 @@ impl<'a> Walk<'a> {
                 // A header at the end of the buffer is read again, and must not be written twice.
                 let new = self.buffer.get((*written - from) as usize..).unwrap_or_default();
                 copy.write_at(*written, &mut [IoSlice::new(new)])?;
+                let before = *written;
                 *written += new.len() as u64;
+                let is_on_a_local_disk = || !copy.is_on_file_server() && copy.fd().is_some();
+                if before / COPY_SYNC_BYTES < *written / COPY_SYNC_BYTES && is_on_a_local_disk() {
+                    copy.sync()?;
+                }
             }
         }
         Ok(&self.buffer[(from - self.buffered_from) as usize..])
