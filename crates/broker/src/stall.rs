@@ -1,4 +1,4 @@
-//! A lock that is held during disk work, and what those do who must not wait for that.
+//! A lock that is held during disk work, with time limits for threads that must not wait for the disk.
 //!
 //! A request waits for its own partition as long as it takes. But a thread that serves many partitions would make all
 //! of them wait. It asks with a [`Patience`], and leaves a *stalled* partition for later.
@@ -41,7 +41,7 @@ impl Patience {
 #[derive(Debug, Default)]
 pub(crate) struct DiskLock<T> {
     mutex: Mutex<T>,
-    /// The most patience that has run out since the lock was last taken. Nobody spends it again.
+    /// The longest wait that has timed out since the lock was last taken. Later callers skip that wait.
     exhausted: AtomicU8,
 }
 
@@ -66,7 +66,7 @@ impl<T> DiskLock<T> {
         guard.map(|guard| self.taken(guard))
     }
 
-    /// Whether somebody has waited that long since the lock was last taken.
+    /// Whether a thread has waited that long since the lock was last taken.
     pub(crate) fn has_exhausted(&self, patience: Patience) -> bool {
         self.exhausted.load(Ordering::Relaxed) >= patience as u8
     }

@@ -120,7 +120,7 @@ pub(crate) struct Walk<'a> {
     copy: Option<(&'a dyn DiskFile, u64)>,
 }
 
-/// A copy is synced in parts of this size, because one sync of a whole segment holds up the others who use the disk.
+/// A copy is synced in parts of this size, because one sync of a whole segment delays other work on the disk.
 const COPY_SYNC_BYTES: u64 = 4 << 20;
 
 /// Enough for many headers if batches are small.

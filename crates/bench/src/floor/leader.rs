@@ -2,9 +2,9 @@
 //!
 //! A batch is touched three times: received, checked, and copied to the page cache. That is cheapest if it stays in the
 //! CPU's cache in between. So we read a large request exactly to its end, handle it at once, and read the next one into
-//! the same memory, whoever sends it. To read ahead would push the batch out of the cache, and leave a rest that has to
-//! be moved. A thread for each producer would add switches, and a wait for the lock of each file. The price is that the
-//! floor writes only as many MB/s as one core can.
+//! the same memory, from any producer. Reading ahead would push the batch out of the cache, and leave a rest that has
+//! to be moved. A thread for each producer would add switches, and a wait for the lock of each file. The price is that
+//! the floor writes only as many MB/s as one core can.
 //!
 //! A consumer does get a thread: it has one request at a time, and a read that blocks saves a system call for each.
 //!

@@ -29,7 +29,7 @@ use crate::{
 
 /// A partition without a leader for so long has failed.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Between two questions who leads. It is short, because it counts as latency.
+/// The pause between two lookups of the leader. It is short, because it counts as latency.
 const PAUSE: Duration = Duration::from_millis(2);
 /// What brokers say while a partition gets a leader.
 const PASSING: [ErrorCode; 8] = [
@@ -150,7 +150,7 @@ impl<'a> Route<'a> {
         }
     }
 
-    /// Asks who leads; returns whether that is news.
+    /// Looks up the leader; returns whether it has changed.
     fn find_leader(&mut self) -> Result<bool> {
         let topic = MetadataRequestTopic { name: Some(Str::from(&self.topic.name)), ..MetadataRequestTopic::default() };
         let request =

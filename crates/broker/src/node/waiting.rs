@@ -93,8 +93,8 @@ impl Node {
             }
             _ if !may_pass => "Correct that".to_owned(),
             Some(_) if self.quorum.voters().is_empty() => {
-                "More than half of the voters must run. This controller began with an empty disk, and does not know them: \
-                 if they need its vote, see \"Lost disks\" in docs/clusters.md"
+                "More than half of the voters must run. This controller began with an empty disk, and does not know \
+                 them: if they need its vote, see \"Lost disks\" in docs/clusters.md"
                     .to_owned()
             }
             _ => "More than half of the voters must run, and all of them if the disk of one is empty".to_owned(),

@@ -2,8 +2,11 @@
 //!
 //! | file | says |
 //! |---|---|
-//! | `milena.recovering` | this voter may have forgotten, and [does not count yet](raft::Config::must_recover). Until it has read the whole log, the file is a snapshot with the voters that the formatter wrote, if any |
+//! | `milena.recovering` | this voter may have forgotten, and [does not count yet](raft::Config::must_recover) |
 //! | `milena.committed` | how far the log is committed, so that no leader can cut it there, also after a restart |
+//!
+//! Until the voter has read the whole log, `milena.recovering` is a snapshot with the voters that the formatter wrote,
+//! if any.
 //!
 //! An old copy of a disk cannot know that it is old, and may elect a leader that lacks committed records. A node that
 //! has them then stops, and keeps them. `milena.committed` is not synced: a lower offset is true as well. Apache Kafka

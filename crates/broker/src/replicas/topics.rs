@@ -81,7 +81,7 @@ impl Topics {
         self.find_within(topic, partition, Patience::Request)
     }
 
-    /// The same for those who serve other partitions, too.
+    /// The same for threads that serve other partitions, too.
     ///
     /// # Errors
     /// The same.

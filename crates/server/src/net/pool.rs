@@ -153,7 +153,7 @@ impl Pool {
         started.inspect_err(|_| pool.stop(Duration::ZERO)).map(|()| pool)
     }
 
-    /// Runs a future until it ends, or until the task is dropped. A panic goes to whoever awaits the task.
+    /// Runs a future until it ends, or until the task is dropped. Awaiting the task propagates its panic.
     pub fn spawn(self: &Arc<Self>, future: impl Future<Output = ()> + Send + 'static) -> Task<()> {
         let pool = Arc::clone(self);
         let schedule = WithInfo(move |runnable, info| pool.schedule(runnable, info));

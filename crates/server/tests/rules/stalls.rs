@@ -212,7 +212,7 @@ impl Nodes {
             let heard_at = membership.heard_at();
             until("another heartbeat is answered", || membership.heard_at() > heard_at);
             assert!(health.starts_with("HTTP/1.1 200"), "{health}");
-            // The size of a log is unknown until it is open, so whoever asks for that size has to wait.
+            // The size of a log is unknown until it is open, so a request for that size has to wait.
             let is_opening = server.node().replicas.topics.all_partitions().iter().any(|one| !one.is_open());
             let only_other = vec![DescribableLogDirTopic { topic: "other".into(), partitions: vec![0] }];
             let request = DescribeLogDirsRequest { topics: is_opening.then_some(only_other) };

@@ -2,8 +2,8 @@
 //!
 //! The lock is held while a log is written or recovered, which can take any time. The threads that send heartbeats and
 //! that sync the journal serve all partitions, so they leave their changes with one that is [stalled](crate::stall).
-//! Whoever takes the lock next makes these first. So nobody can tell that they were late, except that their side
-//! effects wait for [`Replicas::catch_up`](crate::replicas::Replicas).
+//! The next holder of the lock applies them first. So the delay is invisible, except that their side effects
+//! wait for [`Replicas::catch_up`](crate::replicas::Replicas).
 
 use std::sync::atomic::Ordering;
 
@@ -81,7 +81,7 @@ impl Partition {
         self.try_lock(patience).is_none()
     }
 
-    /// Makes a change now or, if the partition is stalled, before anybody sees it again.
+    /// Makes a change now or, if the partition is stalled, before the next access to it.
     pub(super) fn change(&self, change: impl FnOnce(&Self, &mut State) -> Follows + Send + 'static) -> Follows {
         if let Some(mut state) = self.try_lock(Patience::Short) {
             return change(self, &mut state);

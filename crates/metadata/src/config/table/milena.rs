@@ -23,8 +23,8 @@ configs! { pub(super) static BROKER, Milena:
         "What the broker checks in batches from producers. `header`: lengths and checksum. `walk`: also the bounds \
          of every record in uncompressed batches. `full`: the same after decompressing compressed batches.";
     "milena.remote.cache.bytes", Long, "268435456", AtLeast(67_108_864), ReadOnly, Works,
-        "Memory for what consumers read from an object store or a file server, but at most a quarter of all memory. Each \
-         partition that is read at the same time needs 2 MiB, and 4 MiB or more to be fetched ahead.";
+        "Memory for what consumers read from an object store or a file server, but at most a quarter of all memory. \
+         Each partition that is read at the same time needs 2 MiB, and 4 MiB or more to be fetched ahead.";
     "milena.remote.storage", String, "", Any, ReadOnly, Works,
         "Folder for old segments of topics with `remote.storage.enable=true`, or a URL such as `s3://bucket/prefix`; \
          empty for none. Every node needs the same.";
