@@ -52,7 +52,7 @@ use self::{
     opening::ToOpen,
     partition::{Follows, Partition},
     places::Places,
-    remote::Remote,
+    remote::RemoteLogManager,
     scrubber::Scrubber,
     sync_queue::SyncQueue,
     throttles::Throttles,
@@ -87,7 +87,7 @@ pub struct Replicas {
     pub mover: Mover,
     pub scrubber: Scrubber,
     /// Old segments that are not on the disk any more.
-    pub remote: Arc<Remote>,
+    pub remote: Arc<RemoteLogManager>,
     /// Directories of partitions that the controller does not know yet.
     pub places: Places,
     /// Partitions that want to propose another ISR to the controller.
@@ -121,7 +121,7 @@ impl Replicas {
         now: Now,
     ) -> Self {
         let metadata = &dirs.metadata().log_dir;
-        let remote = Remote::new(metadata.disk(), &config, &metadata.meta().cluster_id);
+        let remote = RemoteLogManager::new(metadata.disk(), &config, &metadata.meta().cluster_id);
         Self {
             remote: Arc::new(remote),
             config,

@@ -251,7 +251,7 @@ fn follow_copies(node: &Node, now: Now) -> Step {
     if let Some(topic) = node.replicas.remote.missing_topic(&node.image()) {
         node.broker.new_topics.want(&topic, NEW_TOPIC_REST_MS, now.mono);
     }
-    let due = node.replicas.remote.look_out(&node.replicas, now.mono);
+    let due = node.replicas.remote.update_forecast(&node.replicas, now.mono);
     match node.replicas.remote.follow(&node.replicas, &node.outbox, now) {
         Step::Rest(until) => Step::Rest(until.min(due)),
         step => step,

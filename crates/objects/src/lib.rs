@@ -1,7 +1,7 @@
 //! Object stores as a [`Disk`](storage::Disk): S3, Google Cloud Storage and Azure.
 //!
-//! The remote store of tiered topics is a folder (`broker::replicas::remote::folder`). With this crate, it may be in an
-//! object store, with the same files in it:
+//! The remote store of tiered topics (`broker::replicas::remote::store`) works on a `Disk`. With this crate, it may be
+//! an object store, with the same files as in a folder:
 //!
 //! ```text
 //! s3://bucket/prefix/kafka-tiered-storage/orders-0-MWJ6HFTfRYy67jzwZdeqSQ/00000000000000000000-tqimKeZwStOEOwRzT3L5oQ.log

@@ -94,7 +94,7 @@ pub struct Copy {
     pub epochs: CopyEpochs,
     /// Its largest timestamp.
     pub newest: Timestamp,
-    /// In bytes. The list has no room for larger numbers.
+    /// In bytes. The remote log metadata have no room for larger numbers.
     pub size: u32,
     /// Whether it has markers of aborted transactions. `None` if only its files say so: see [`Record::written_by`].
     pub has_aborted: Option<bool>,
@@ -237,8 +237,8 @@ impl Record {
     /// What a decoded record means in a batch of this producer.
     ///
     /// `TxnIndexEmpty` is a tagged field, which is left out if it is false. Apache Kafka before 4.0 always leaves it
-    /// out, so in a record of Apache Kafka, false says nothing. Its brokers write the list with an idempotent producer,
-    /// and Milena without one.
+    /// out, so in a record of Apache Kafka, false says nothing. Its brokers write the topic with an idempotent
+    /// producer, and Milena without one.
     ///
     /// Source: KIP-1058; Kafka `TopicBasedRemoteLogMetadataManagerConfig`, `RemoteLogManager.getTransactionIndex`.
     #[must_use]
@@ -274,7 +274,7 @@ pub struct Retention {
 pub struct Copies {
     /// By first offset and id.
     copies: SortedMap<(Offset, Uuid), Copy>,
-    /// The first offset of each copy, and that of the record in the list that began it.
+    /// The first offset of each copy, and that of the metadata record that began it.
     starts: SortedMap<Uuid, (Offset, Offset)>,
     /// The most offsets that one copy has had. It limits the search for one that serves an offset.
     longest: i64,
@@ -287,7 +287,7 @@ pub struct Copies {
 }
 
 impl Copies {
-    /// Applies the record that is at `listed` in the list of copies. Returns whether it changed anything.
+    /// Applies the record that is at `listed` in `__remote_log_metadata`. Returns whether it changed anything.
     pub fn replay(&mut self, record: Record, listed: Offset) -> bool {
         match record {
             Record::Began(copy) => {
@@ -329,7 +329,7 @@ impl Copies {
         if is_missing { self.starts.contains_key(&id) && self.missing.insert(id) } else { self.missing.remove(&id) }
     }
 
-    /// Notes whether the files of a copy have aborted transactions, if the list does not say it.
+    /// Notes whether the files of a copy have aborted transactions, if its metadata do not say it.
     pub fn set_aborted(&mut self, id: Uuid, has_aborted: bool) {
         let Some(key) = self.starts.get(&id).map(|(start, _)| (*start, id)) else { return };
         if self.copies.get_mut(&key).is_some_and(|copy| !*copy.has_aborted.get_or_insert(has_aborted)) {
@@ -383,7 +383,7 @@ impl Copies {
         self.copies.get(&(self.starts.get(&id)?.0, id))
     }
 
-    /// The first record in the list that is still needed.
+    /// The first record of `__remote_log_metadata` that is still needed.
     #[must_use]
     pub fn listed_from(&self) -> Option<Offset> {
         self.starts.values().map(|(_, listed)| *listed).min()

@@ -88,7 +88,7 @@ pub(crate) struct History {
     violation: Option<String>,
     /// Whether there are several nodes. Then leaders change, and nodes learn about changes at different times.
     pub(crate) is_cluster: bool,
-    /// Topics are tiered: a log without records waits until the list of copies is read.
+    /// Topics are tiered: a log without records waits until the remote log metadata are read.
     pub(crate) has_tiers: bool,
     /// Whether a log directory has failed since the node's start, or is about to. Its partitions are unavailable.
     pub(crate) a_disk_failed: bool,

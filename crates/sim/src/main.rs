@@ -41,10 +41,10 @@ struct Args {
     /// Replaces disks of a cluster only when all is well.
     #[arg(long, conflicts_with = "lost_disks")]
     no_lost_disks: bool,
-    /// Moves old segments of some topics to a folder, which fails now and then.
+    /// Moves old segments of some topics to a remote store, which fails now and then.
     #[arg(long)]
     tiers: bool,
-    /// Restores the cluster from that folder, and replaces the disks of all replicas, while transactions run.
+    /// Restores the cluster from that store, and replaces the disks of all replicas, while transactions run.
     #[arg(long, conflicts_with_all = ["pipelines", "moves", "acls"])]
     restores: bool,
     /// Balances the cluster and empties brokers all the time; needs four hosts or more.

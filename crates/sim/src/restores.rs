@@ -14,7 +14,7 @@ use std::path::Path;
 
 use broker::{
     format::{Format, Voters, default_records, format},
-    replicas::remote::folder::restore::{InTurn, Restorable, RestoreError},
+    replicas::remote::store::restore::{InTurn, Restorable, RestoreError},
 };
 use fastrand::Rng;
 use metadata::{

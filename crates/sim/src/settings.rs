@@ -37,10 +37,10 @@ pub struct Options {
     /// Whether disks of a cluster are lost, replaced and set back at the worst moments too, and each new leader must
     /// have what any disk still has that was in sync.
     pub lost_disks: bool,
-    /// Whether old segments of some topics move to a folder.
+    /// Whether old segments of some topics move to the remote store.
     pub tiers: bool,
     /// Whether all clients use transactions on a tiered topic, whose replicas all get new disks now and then, or whose
-    /// cluster is restored from the folder. No disks are lost otherwise.
+    /// cluster is restored from the remote store. No disks are lost otherwise.
     pub restores: bool,
     /// Whether a command balances the cluster and empties brokers all the time.
     pub moves: bool,

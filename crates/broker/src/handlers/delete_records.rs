@@ -8,7 +8,7 @@
 //! take longer than `timeout_ms`, it is REQUEST_TIMED_OUT.
 //!
 //! Topics that are only compacted refuse the request (POLICY_VIOLATION), and so do internal topics
-//! (INVALID_TOPIC_EXCEPTION), and the list of the segments in the remote store while any topic is tiered
+//! (INVALID_TOPIC_EXCEPTION), and `__remote_log_metadata` while any topic is tiered
 //! (POLICY_VIOLATION).
 
 use std::{

@@ -28,7 +28,7 @@ use protocol::{
 use crate::{
     answer::{Listed, Reply, Room},
     node::Node,
-    replicas::remote::outlook::Failure,
+    replicas::remote::forecast::Failure,
     request::Context,
 };
 

@@ -102,7 +102,7 @@ pub fn handle(
             {
                 refuse();
             } else {
-                // Brokers create the list of copies, with as many replicas as it needs.
+                // Brokers create `__remote_log_metadata` themselves, with as many replicas as it needs.
                 if may_create
                     && text != topic_name::REMOTE_LOG_METADATA
                     && image.topics.colliding_with(&text).is_none()

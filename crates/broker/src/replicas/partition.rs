@@ -38,7 +38,7 @@ use storage::{
 };
 
 use crate::{
-    replicas::{log_dirs::DataDir, remote::Remote},
+    replicas::{log_dirs::DataDir, remote::RemoteLogManager},
     stall::{DiskLock, Patience},
 };
 
@@ -158,7 +158,7 @@ struct Inner {
     /// empty.
     was_always_in_sync: bool,
     /// As in the configuration.
-    remote: Option<Arc<Remote>>,
+    remote: Option<Arc<RemoteLogManager>>,
 }
 
 pub struct Partition {

@@ -1,26 +1,28 @@
 //! The copies of old segments in the remote store, and reads from them (KIP-405).
 //!
 //! ```text
-//!  copier ──▶ folder ◀── reader ◀── reads below the first segment on the disk
+//!  copier ──▶ store  ◀── reader ◀── reads below the first segment on the disk
 //!    │ ▲       ▲  ▲
 //!    ▼ │       │  └───── inspector ──▶ which segments may leave the disk
 //!  metadata ──▶ expirer
 //!  __remote_log_metadata says which copies exist
 //! ```
 //!
-//! - [`metadata`]: reads and writes the topic that says which copies exist. Every broker reads all of it.
+//! - [`metadata`]: reads and writes the remote log metadata, which say which copies exist. Every broker reads all.
 //! - [`copier`]: copies segments of the partitions that this node leads.
 //! - [`inspector`]: looks for each copy in the store, before its segment leaves this node's disk.
 //! - [`expirer`]: moves the starts of logs, and deletes copies that nobody needs any more.
-//! - [`reader`]: finds records in copies, which [`open_copies`] keeps open.
+//! - [`reader`]: finds records in copies, which [`index_cache`] keeps open.
 //! - [`tier_state`]: lets followers begin behind what only the store has.
-//! - [`folder`]: the store.
+//! - [`store`]: the remote store, a folder or an object store.
 //! - [`turns`]: keeps slow partitions from occupying all workers.
 //! - [`quota`]: limits on the bytes that are copied and read.
 //! - [`activity`]: what was done there, for the metrics, and what fails.
-//! - [`outlook`]: how long the disks last while something fails.
+//! - [`forecast`]: how long the disks last while something fails.
 //!
-//! A partition asks what is known about its copies while it holds its lock. So no partition is locked while `known` is.
+//! Locks are taken in this order: `copier` or `expirer`, a partition, `progress`, `metadata_cache`. The workers lock
+//! partitions while they choose their next task, and a partition asks the cache about its copies while it holds its own
+//! lock. Whoever holds `inspector`, `index_cache`, `tier_states`, `reads` or `forecast` takes none of the others.
 //!
 //! Source: Kafka `RemoteLogManager`.
 
@@ -44,32 +46,32 @@ use crate::{notify::Notify, stall::Patience};
 pub mod activity;
 pub(crate) mod copier;
 pub(crate) mod expirer;
-pub mod folder;
+pub mod forecast;
+mod index_cache;
 mod inspector;
 pub mod metadata;
-mod open_copies;
-pub mod outlook;
 mod quota;
 pub(crate) mod reader;
+pub mod store;
 mod tier_state;
 mod turns;
 
 use activity::Activity;
 use copier::Copier;
 use expirer::Expirer;
-use folder::{CopyName, Folder, Traces};
+use forecast::DiskForecast;
+use index_cache::RemoteIndexCache;
+pub use index_cache::Wanted;
 use inspector::Inspector;
 use metadata::Progress;
-use open_copies::OpenCopies;
-pub use open_copies::Wanted;
-use outlook::Outlook;
 use quota::Reads;
 pub(super) use reader::Searched;
+use store::{CopyName, ExpectedContent, RemoteStore};
 pub(super) use tier_state::TierState;
 
-/// What is known about copies.
+/// The remote log metadata, as far as this node has read them. Kafka has a `RemoteLogMetadataCache` for each partition.
 #[derive(Default)]
-struct Known {
+struct MetadataCache {
     copies: SortedMap<PartitionKey, Copies>,
     /// The names of their topics.
     names: SortedMap<Uuid, Arc<str>>,
@@ -83,7 +85,7 @@ struct Known {
     deleted: SortedMap<Uuid, Monotonic>,
 }
 
-impl Known {
+impl MetadataCache {
     fn is_loaded(&self, key: PartitionKey) -> bool {
         let count = i32::try_from(self.loaded.len()).unwrap_or(i32::MAX);
         count > 0 && self.loaded[metadata_partition(key, count) as usize]
@@ -99,10 +101,10 @@ impl Known {
 
     /// Of the complete copies, the one that was completed last.
     fn last_complete(&mut self) -> Option<CopyName> {
-        let find = |known: &Self| {
-            let (_, key, id) = known.last?;
-            let copy = known.copies.get(&key)?.get(id).filter(|copy| copy.state == State::Copied)?;
-            Some(known.name(key, copy))
+        let find = |cache: &Self| {
+            let (_, key, id) = cache.last?;
+            let copy = cache.copies.get(&key)?.get(id).filter(|copy| copy.state == State::Copied)?;
+            Some(cache.name(key, copy))
         };
         if self.last.is_some() && find(self).is_none() {
             let copies = self.copies.iter().flat_map(|(key, copies)| copies.iter().map(|copy| (*key, copy)));
@@ -119,24 +121,24 @@ impl Known {
 }
 
 /// See the [module](self).
-pub struct Remote {
-    folder: Option<Folder>,
+pub struct RemoteLogManager {
+    store: Option<RemoteStore>,
     broker: i32,
     /// How many partitions the metadata topic gets.
-    list_partitions: i16,
+    metadata_partitions: i16,
     /// How many replicas it gets, if there are so many brokers.
-    list_replicas: i16,
-    known: Mutex<Known>,
-    open: Mutex<OpenCopies>,
+    metadata_replicas: i16,
+    metadata_cache: Mutex<MetadataCache>,
+    index_cache: Mutex<RemoteIndexCache>,
     progress: Mutex<Progress>,
-    beginners: Mutex<tier_state::Beginners>,
+    tier_states: Mutex<tier_state::TierStates>,
     reads: Mutex<Reads>,
     copier: Mutex<Copier>,
     inspector: Mutex<Inspector>,
     expirer: Mutex<Expirer>,
     /// Whether the expirer should not wait for its next round. Its lock may be held for long.
     has_news: AtomicBool,
-    outlook: Mutex<Outlook>,
+    forecast: Mutex<DiskForecast>,
     /// What was done in the store.
     pub activity: Activity,
     /// Wakes the worker that reads and writes the metadata topic.
@@ -151,30 +153,30 @@ pub struct Remote {
     pub expiring: Arc<Notify>,
 }
 
-impl fmt::Debug for Remote {
+impl fmt::Debug for RemoteLogManager {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Remote").field("folder", &self.folder).finish_non_exhaustive()
+        f.debug_struct("RemoteLogManager").field("store", &self.store).finish_non_exhaustive()
     }
 }
 
-impl Remote {
+impl RemoteLogManager {
     pub(super) fn new(disk: &Arc<dyn Disk>, config: &ServerConfig, cluster_id: &str) -> Self {
         let path = config.remote_storage.as_deref();
         Self {
-            folder: path.map(|path| Folder::new(Arc::clone(disk), path, config, cluster_id)),
+            store: path.map(|path| RemoteStore::new(Arc::clone(disk), path, config, cluster_id)),
             broker: config.node_id,
-            list_partitions: config.remote_list_partitions,
-            list_replicas: config.remote_list_replicas,
-            known: Mutex::default(),
-            open: Mutex::new(OpenCopies::new(OpenFileLimits::of(disk.open_files_max()).copies)),
+            metadata_partitions: config.remote_metadata_partitions,
+            metadata_replicas: config.remote_metadata_replicas,
+            metadata_cache: Mutex::default(),
+            index_cache: Mutex::new(RemoteIndexCache::new(OpenFileLimits::of(disk.open_files_max()).copies)),
             progress: Mutex::default(),
-            beginners: Mutex::default(),
+            tier_states: Mutex::default(),
             reads: Mutex::default(),
             copier: Mutex::default(),
             inspector: Mutex::default(),
             expirer: Mutex::default(),
             has_news: AtomicBool::new(false),
-            outlook: Mutex::default(),
+            forecast: Mutex::default(),
             activity: Activity::default(),
             metadata: Arc::default(),
             opening: Notify::default(),
@@ -205,40 +207,40 @@ impl Remote {
         u64::try_from(replicas.published.layers(&image).int("remote.fetch.max.wait.ms")).unwrap_or(0)
     }
 
-    /// What there should be in the folder.
-    fn traces(&self, now: Monotonic) -> Traces {
+    /// What there should be in the store.
+    fn expected_content(&self, now: Monotonic) -> ExpectedContent {
         let is_untouched = self.progress.lock().is_untouched(now);
-        match self.known.lock().last_complete() {
-            Some(copy) => Traces::Copy(copy),
-            None if is_untouched => Traces::None,
-            None => Traces::Some,
+        match self.metadata_cache.lock().last_complete() {
+            Some(copy) => ExpectedContent::Copy(copy),
+            None if is_untouched => ExpectedContent::None,
+            None => ExpectedContent::Some,
         }
     }
 
     /// The same for work on one partition. If the store refuses the partition with the last copy, this one's own last
     /// copy stands in. Otherwise no other copy could ever become the last.
-    fn traces_for(&self, folder: &Folder, key: PartitionKey, now: Monotonic) -> Traces {
-        match self.traces(now) {
-            Traces::Copy(last) if last.key != key && !folder.answers_for(&last) && folder.is_there() => {
-                let known = self.known.lock();
-                let own = known.copies.get(&key).and_then(Copies::newest);
-                own.map_or(Traces::Some, |copy| Traces::Copy(known.name(key, copy)))
+    fn expected_content_for(&self, store: &RemoteStore, key: PartitionKey, now: Monotonic) -> ExpectedContent {
+        match self.expected_content(now) {
+            ExpectedContent::Copy(last) if last.key != key && !store.answers_for(&last) && store.is_there() => {
+                let cache = self.metadata_cache.lock();
+                let own = cache.copies.get(&key).and_then(Copies::newest);
+                own.map_or(ExpectedContent::Some, |copy| ExpectedContent::Copy(cache.name(key, copy)))
             }
-            traces => traces,
+            expected => expected,
         }
     }
 
     /// Whether there is a store.
     #[must_use]
     pub fn is_on(&self) -> bool {
-        self.folder.is_some()
+        self.store.is_some()
     }
 
     /// How many complete copies there are of a partition, and their bytes.
     #[must_use]
     pub fn size(&self, key: PartitionKey) -> (usize, u64) {
-        let known = self.known.lock();
-        let copies = known.copies.get(&key).into_iter().flat_map(Copies::iter);
+        let cache = self.metadata_cache.lock();
+        let copies = cache.copies.get(&key).into_iter().flat_map(Copies::iter);
         copies
             .filter(|copy| copy.state == State::Copied)
             .fold((0, 0), |(count, bytes), copy| (count + 1, bytes + u64::from(copy.size)))
@@ -246,18 +248,18 @@ impl Remote {
 
     /// Applies a record of the metadata topic, which is at `offset` in one of its partitions.
     fn replay(&self, key: PartitionKey, topic: &str, record: Record, offset: Offset) -> bool {
-        let mut known = self.known.lock();
-        if !known.names.contains_key(&key.0) {
-            known.names.insert(key.0, topic.into());
+        let mut cache = self.metadata_cache.lock();
+        if !cache.names.contains_key(&key.0) {
+            cache.names.insert(key.0, topic.into());
         }
         let completed = match record {
             Record::Changed { id, to: Some(State::Copied), at } => Some((at, key, id)),
             _ => None,
         };
-        let is_news = known.copies.entry(key).or_default().replay(record, offset);
+        let is_news = cache.copies.entry(key).or_default().replay(record, offset);
         // Of two in the same millisecond, the later record counts.
-        if is_news && completed.is_some_and(|(at, ..)| known.last.is_none_or(|(last, ..)| last <= at)) {
-            known.last = completed;
+        if is_news && completed.is_some_and(|(at, ..)| cache.last.is_none_or(|(last, ..)| last <= at)) {
+            cache.last = completed;
         }
         is_news
     }
@@ -266,11 +268,11 @@ impl Remote {
     fn show_copied(&self, partition: &Partition) {
         let (key, view) = (partition.key(), partition.view());
         let copied = {
-            let known = self.known.lock();
-            if !known.is_loaded(key) {
+            let cache = self.metadata_cache.lock();
+            if !cache.is_loaded(key) {
                 return;
             }
-            known.copies.get(&key).map_or(Offset::ZERO, |copies| copies.copied(&view.epochs, view.on_disk.clone()))
+            cache.copies.get(&key).map_or(Offset::ZERO, |copies| copies.copied(&view.epochs, view.on_disk.clone()))
         };
         partition.set_copied(&view, copied);
         self.continue_leader(partition);
@@ -278,17 +280,21 @@ impl Remote {
 
     /// Notes whether the store lacks a copy. Returns whether that is news.
     fn set_missing(&self, copy: &CopyName, is_missing: bool) -> bool {
-        self.known.lock().copies.get_mut(&copy.key).is_some_and(|copies| copies.set_missing(copy.id, is_missing))
+        self.metadata_cache
+            .lock()
+            .copies
+            .get_mut(&copy.key)
+            .is_some_and(|copies| copies.set_missing(copy.id, is_missing))
     }
 
     /// From which offset on there are copies of everything before `offset`.
     pub(super) fn copied_from(&self, key: PartitionKey, epochs: &[(LeaderEpoch, Offset)], offset: Offset) -> Offset {
-        self.known.lock().copies.get(&key).map_or(offset, |copies| copies.start(epochs, offset))
+        self.metadata_cache.lock().copies.get(&key).map_or(offset, |copies| copies.start(epochs, offset))
     }
 
     /// The last offset of a partition that was copied. `None` if there was no copy.
     pub(super) fn last_copied(&self, key: PartitionKey, epochs: &[(LeaderEpoch, Offset)]) -> Option<Offset> {
-        self.known.lock().copies.get(&key)?.last(epochs)
+        self.metadata_cache.lock().copies.get(&key)?.last(epochs)
     }
 }
 

@@ -146,7 +146,7 @@ impl Node {
         self.coordinators_apply(delta, now);
         self.note_places();
         if self.replicas.remote.missing_topic(&self.image()).is_some() {
-            // The first topic became tiered, and its copies need a list.
+            // The first topic became tiered, and its copies need `__remote_log_metadata`.
             self.replicas.remote.metadata.notify_one();
         }
     }

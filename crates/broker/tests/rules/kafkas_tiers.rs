@@ -17,7 +17,7 @@ use crate::{
     transactional_produce::{began, ended, marker},
 };
 
-const LIST: &str = "__remote_log_metadata";
+const REMOTE_LOG_METADATA: &str = "__remote_log_metadata";
 
 fn node() -> TestNode {
     let one = ("rlmm.config.remote.log.metadata.topic.num.partitions", "1");
@@ -46,7 +46,7 @@ fn with_aborted() -> TestNode {
 /// Lists all copies again as Apache Kafka 3.9 does: by an idempotent producer, and without tagged fields.
 fn listed_by_kafka(node: TestNode) -> TestNode {
     let mut again = BatchBuilder::new(Compression::NONE).producer(ProducerId(7), ProducerEpoch(0), 0);
-    let records = node.records(LIST, 0);
+    let records = node.records(REMOTE_LOG_METADATA, 0);
     for batch in parse(&records) {
         for value in batch.records(batch.body()).filter_map(|record| record.expect("a record").value) {
             let Some((key, topic, Record::Began(copy))) = Record::decode(value) else { continue };
@@ -58,7 +58,7 @@ fn listed_by_kafka(node: TestNode) -> TestNode {
             }
         }
     }
-    node.produced(LIST, again.build());
+    node.produced(REMOTE_LOG_METADATA, again.build());
     let node = node.restart();
     // This opens the log.
     assert_eq!(node.list_offset(11, "t", -2).offset, Offset(0));

@@ -155,8 +155,8 @@ fn open(mount: &Arc<Mount>, settings: Settings, now: Now) -> TestNode {
 fn node() -> (TestNode, Arc<Mount>) {
     let (store, beneath) = (FaultDisk::new(1), FaultDisk::new(2));
     [&store, &beneath].iter().for_each(|disk| make_dirs(*disk, Path::new("/archive")).expect("a new disk"));
-    let list = ("rlmm.config.remote.log.metadata.topic.num.partitions", "1");
-    let settings = SETTINGS.into_iter().chain([list]).collect();
+    let one_partition = ("rlmm.config.remote.log.metadata.topic.num.partitions", "1");
+    let settings = SETTINGS.into_iter().chain([one_partition]).collect();
     format_dirs(&beneath, &config(&settings));
     let mount = Mount { store, beneath, calls: 0.into(), away: Mutex::default(), is_read_only: false.into() };
     let mount = Arc::new(mount);

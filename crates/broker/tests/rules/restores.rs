@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use broker::{
     format::{self, Format, Voters},
-    replicas::remote::folder::restore::{Aborted, InTurn, Restorable},
+    replicas::remote::store::restore::{Aborted, InTurn, Restorable},
 };
 use metadata::config::server::RemoteLayout;
 use protocol::{

@@ -66,7 +66,7 @@ fn failure(node: &TestNode) -> Option<String> {
 
 #[test]
 fn a_partition_that_the_store_refuses_holds_up_no_other_and_is_reported_until_it_is_copied() {
-    // The second also refuses to show the copy that was completed last, which proves that the folder is the right one.
+    // The second also refuses to show the copy that was completed last, which proves that the store is the right one.
     for operation in ["open", ""] {
         let (node, store) = node(1, &TIERED);
         write(&node, "slow", 1, 0..2);
@@ -92,7 +92,7 @@ fn many_partitions_that_fail_are_tried_once_a_second_and_all_go_on_once_one_does
     *store.refused.lock() = Some(("open", SLOW));
     write(&node, "slow", 60, 0..2);
     (0..100).for_each(|_| node.pass_ms(1000));
-    // Each try leaves a record in the list of copies.
+    // Each try leaves a record in the remote log metadata.
     let tries = node.node.replicas.remote.activity.copy_errors.get();
     assert!((60..=2 * 60 + 100).contains(&tries), "{tries}");
     *store.refused.lock() = None;

@@ -211,17 +211,17 @@ fn a_copy_counts_only_once_all_replicas_have_its_record_on_their_disks() {
     let mut cluster = moved(&[], 8);
     cluster.until("all have deleted theirs", |cluster| (0..3).all(|at| local_start(cluster, at) == 7));
     let written = |cluster: &Cluster, at| {
-        let list = cluster.node(at).replicas.topics.by_name("__remote_log_metadata")?;
-        list.partitions().find(|partition| partition.open() && partition.log_end() > Offset::ZERO).cloned()
+        let metadata = cluster.node(at).replicas.topics.by_name("__remote_log_metadata")?;
+        metadata.partitions().find(|partition| partition.open() && partition.log_end() > Offset::ZERO).cloned()
     };
-    let leader = (0..3).find(|at| written(&cluster, *at).is_some_and(|list| list.is_led())).expect("a leader");
+    let leader = (0..3).find(|at| written(&cluster, *at).is_some_and(|metadata| metadata.is_led())).expect("a leader");
     let follower = (leader + 1) % 3;
     cluster.kill(follower);
     cluster.members[follower].disk.crash_by(&mut |_| 0);
     // Its leader cannot help it.
     cluster.cut(follower, leader, true);
     cluster.start(follower);
-    cluster.until("it has the list", |cluster| written(cluster, follower).is_some());
+    cluster.until("it has the remote log metadata", |cluster| written(cluster, follower).is_some());
     assert_eq!(written(&cluster, follower).expect("it has").log_end(), Offset(2 * 7));
 }
 
@@ -259,7 +259,7 @@ pub(crate) fn a_replica_with_a_folder_of_its_own_keeps_its_segments_and_says_why
         (0..1000).for_each(|_| cluster.step());
         assert_eq!(local_start(&cluster, 2), 1, "milena.cluster: {has_owner}");
         let failure = cluster.node(2).replicas.remote.activity.failure().expect("a reason");
-        assert!(failure.contains("the same folder"), "{failure}");
+        assert!(failure.contains("the same remote store"), "{failure}");
 
         cluster.stop(2);
         cluster.members[2].archive = None;

@@ -20,7 +20,7 @@ use crate::{
     tiers::{SETTINGS, TIERED, alter, changed_configs, copies, ends, moved, numbers, read, settle},
 };
 
-const LIST: &str = "__remote_log_metadata";
+const REMOTE_LOG_METADATA: &str = "__remote_log_metadata";
 
 fn write(node: &TestNode, topic: &'static str, numbers: std::ops::Range<i64>) {
     numbers.for_each(|number| _ = node.produced(topic, batch(&[&number.to_string()])));
@@ -120,7 +120,7 @@ fn the_history_stays_although_the_files_with_the_start_of_the_log_are_lost() {
 #[test]
 fn the_copies_of_a_topic_go_although_the_node_stops_as_soon_as_it_is_deleted() {
     let node = moved(8).on_controller();
-    // The node cannot tell the list.
+    // The node cannot write the remote log metadata.
     node.keeps_own_requests.set(true);
     let request = DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1000, ..Default::default() };
     assert_eq!(node.ask(5, &request).responses[0].error_code, ErrorCode::NONE);
@@ -131,10 +131,10 @@ fn the_copies_of_a_topic_go_although_the_node_stops_as_soon_as_it_is_deleted() {
 }
 
 #[test]
-fn no_config_takes_records_from_the_list_of_copies() {
+fn no_config_takes_records_from_the_remote_log_metadata() {
     let node = TestNode::with(&SETTINGS);
     node.topic(
-        LIST,
+        REMOTE_LOG_METADATA,
         1,
         &[("retention.ms", "1000"), ("internal.segment.bytes", "1"), ("cleanup.policy", "compact,delete")],
     );
@@ -142,10 +142,13 @@ fn no_config_takes_records_from_the_list_of_copies() {
     write(&node, "t", 0..8);
     settle(&node);
     for config in [("retention.ms", "2000"), ("retention.bytes", "0"), ("cleanup.policy", "compact")] {
-        let refused = node.ask(1, &changed_configs(LIST, &[config]));
+        let refused = node.ask(1, &changed_configs(REMOTE_LOG_METADATA, &[config]));
         assert_eq!(refused.responses[0].error_code, ErrorCode::INVALID_CONFIG, "{config:?}");
     }
-    assert_eq!(node.ask(1, &changed_configs(LIST, &[TIERED[3]])).responses[0].error_code, ErrorCode::NONE);
+    assert_eq!(
+        node.ask(1, &changed_configs(REMOTE_LOG_METADATA, &[TIERED[3]])).responses[0].error_code,
+        ErrorCode::NONE
+    );
     let node = node.kill();
     assert_eq!((node.segments("t"), read(&node, 0, 0)), (vec![7], numbers(0..8)));
 }

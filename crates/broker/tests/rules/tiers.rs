@@ -1,4 +1,4 @@
-//! Tiered topics (KIP-405): old segments move to a folder, and clients read them as before.
+//! Tiered topics (KIP-405): old segments move to the remote store, and clients read them as before.
 
 use std::path::{Path, PathBuf};
 
@@ -193,7 +193,7 @@ fn a_topic_that_is_no_longer_tiered_keeps_only_what_is_on_the_disk() {
 }
 
 #[test]
-fn the_copies_of_a_deleted_topic_go_and_their_list_stays() {
+fn the_copies_of_a_deleted_topic_go_and_the_metadata_topic_stays() {
     let node = moved(8);
     let delete = |name: &'static str| {
         let request = DeleteTopicsRequest { topic_names: vec![name.into()], timeout_ms: 1000, ..Default::default() };
@@ -211,7 +211,7 @@ fn the_copies_of_a_deleted_topic_go_and_their_list_stays() {
 }
 
 #[test]
-fn without_the_folder_consumers_get_an_error_and_nothing_is_lost() {
+fn without_the_remote_store_consumers_get_an_error_and_nothing_is_lost() {
     let node = moved(8);
     node.disk.rename("/archive".as_ref(), "/elsewhere".as_ref()).expect("a folder can be moved");
     let node = node.kill();
@@ -312,7 +312,7 @@ fn copies_keep_to_their_limit_although_a_segment_takes_longer_than_all_windows()
     assert_eq!(copies(&node), 3);
 }
 
-/// How many copies were under way at the same time, at most. The list has only one partition.
+/// How many copies were under way at the same time, at most. The metadata topic has only one partition.
 fn copied_at_once(node: &TestNode) -> usize {
     let request = fetch_request(&[("__remote_log_metadata", &[fetch_partition(0, 0)])]);
     let records = bytes(&only_fetched(node.ask(12, &request)));
@@ -333,14 +333,14 @@ fn copied_at_once(node: &TestNode) -> usize {
 #[test]
 fn as_many_partitions_are_copied_at_once_as_the_config_says() {
     const POOL: &str = "remote.log.manager.copier.thread.pool.size";
-    let list = ("rlmm.config.remote.log.metadata.topic.num.partitions", "1");
-    let node = TestNode::with(&[&SETTINGS[..], &[list, (POOL, "2")]].concat());
+    let one_partition = ("rlmm.config.remote.log.metadata.topic.num.partitions", "1");
+    let node = TestNode::with(&[&SETTINGS[..], &[one_partition, (POOL, "2")]].concat());
     node.topic("t", 8, &TIERED);
     let write = || {
         let batches = (0..8).map(|partition| ("t", partition, batch(&["a"]))).collect::<Vec<_>>();
         node.ask(9, &produce_request(1, &batches));
     };
-    // The list answers only after the node has announced all copies that it may make at once.
+    // The metadata topic answers only after the node has announced all copies that it may make at once.
     let copy = || {
         node.keeps_own_requests.set(true);
         write();
@@ -361,10 +361,10 @@ fn as_many_partitions_are_copied_at_once_as_the_config_says() {
 }
 
 #[test]
-fn the_list_of_copies_does_not_grow_forever() {
+fn the_remote_log_metadata_topic_does_not_grow_forever() {
     let node = moved(8);
     let starts = |node: &TestNode| {
-        let topic = node.node.replicas.topics.by_name("__remote_log_metadata").expect("the list");
+        let topic = node.node.replicas.topics.by_name("__remote_log_metadata").expect("the metadata topic");
         (0..50).filter_map(|index| topic.partition(index)).map(|partition| partition.log_start().0).max()
     };
     assert_eq!(alter(&node, &[("retention.ms", "1000"), ("local.retention.ms", "1000")]), ErrorCode::NONE);
@@ -455,7 +455,7 @@ fn a_segment_whose_copy_was_lost_is_copied_again() {
     settle(&node);
     assert_eq!((node.segments("t"), node.node.replicas.remote.activity.failure()), (vec![7], None));
     assert_eq!((copies(&node), read(&node, 0, 0)), (11, numbers(0..8)));
-    // Which of two copies is lost is not in the list.
+    // Which of two copies is lost is not in the remote log metadata.
     let node = node.restart();
     assert_eq!(read(&node, 0, 1), numbers(0..8));
 }

@@ -46,7 +46,7 @@ pub(crate) struct Dev {
     /// A folder for old segments of topics with remote.storage.enable=true, or a URL such as s3://bucket/prefix
     #[arg(long, value_name = "DIR")]
     remote: Option<PathBuf>,
-    /// Begin with the topics in the folder of --remote, whose cluster must not run any more
+    /// Begin with the topics in the remote store of --remote, whose cluster must not run any more
     #[arg(long, requires = "remote")]
     restore: bool,
     /// Use TLS, logins and ACLs, and write a file for each of two users into the data directory
@@ -98,7 +98,7 @@ pub(crate) fn run(command: &Dev) -> Result<()> {
     let began = Instant::now();
     command.log.start(LevelFilter::WARN);
     if command.ephemeral && command.remote.is_some() {
-        let reason = "the node deletes its data at the end, and without that nobody can read the folder";
+        let reason = "the node deletes its data at the end, and without that nobody can read the remote store";
         return Err(Usage(format!("--remote and --ephemeral exclude each other: {reason}")).into());
     }
     if command.secure && command.nodes > 1 {
@@ -244,7 +244,7 @@ fn banner(
         let host = if broker.address.ip().is_unspecified() { "127.0.0.1".to_owned() } else { command.host.clone() };
         format!(" --bootstrap-server {host}:{}", broker.address.port())
     };
-    // Then the first files are in the folder after some seconds.
+    // Then the first files are in the remote store after some seconds.
     let tiered = if remote.is_some() { " --set remote.storage.enable=true --set local.retention.ms=10000" } else { "" };
     if let Some(secure) = secure {
         text.push_str(&secure.lesson(&program, &at, tiered));

@@ -41,9 +41,9 @@ pub(crate) struct Format {
     /// Format only the directories that are not formatted yet
     #[arg(short = 'g', long)]
     ignore_formatted: bool,
-    /// Restore the topics in the folder that milena.remote.storage names, if nothing else is left of their cluster
+    /// Restore the topics in the remote store (milena.remote.storage), if nothing else is left of their cluster
     ///
-    /// The old cluster must not run any more. Its id is in the folder, in the file milena.cluster. Only tiered topics
+    /// The old cluster must not run any more. Its id is in the store, in the file milena.cluster. Only tiered topics
     /// are there, without the records that were not copied yet. They get no retention limit; other configs and the
     /// groups are lost. Transactions whose end was not copied are aborted. A cluster of several nodes also needs
     /// --broker-list.
@@ -70,7 +70,7 @@ Examples:
 In a cluster, every node needs the same cluster id. Where controller.quorum.voters names the voters:
   milena format -c server.properties -t 4L6g3nShT-eMCtK--X86sw
 
-If only the folder with the old segments of tiered topics is left:
+If only the remote store with the old segments of tiered topics is left:
   milena format -c server.properties -t 4L6g3nShT-eMCtK--X86sw -s --restore
 
 The same for a cluster, on each of its nodes:

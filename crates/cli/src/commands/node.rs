@@ -108,6 +108,8 @@ const MOVED: &[(&str, &str)] = &[
     ("milena_broker::node", "milena_broker::work"),
     ("milena_broker::dispatch", "milena_broker::request"),
     ("milena_broker::shares::store", "milena_broker::shares::persister"),
+    ("milena_broker::replicas::remote::open_copies", "milena_broker::replicas::remote::index_cache"),
+    ("milena_broker::replicas::remote::outlook", "milena_broker::replicas::remote::forecast"),
 ];
 
 /// The filter in a text such as `info,milena_server::net=debug`. A node starts even if its operator has mistyped a

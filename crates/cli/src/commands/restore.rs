@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result, bail};
 use broker::{
     format::{self, Format, Voters},
-    replicas::remote::folder::restore::{Aborted, Restorable, Summary},
+    replicas::remote::store::restore::{Aborted, Restorable, Summary},
 };
 use metadata::{MetadataRecord, config::ServerConfig};
 use protocol::types::BrokerId;
@@ -23,7 +23,7 @@ mod threads;
 /// - `cluster_id`: the id that the user wants, if any. It has to be that of the cluster which wrote the copies.
 pub(super) fn find(config: &ServerConfig, cluster_id: Option<&str>) -> Result<Restorable> {
     let Some(folder) = &config.remote_storage else {
-        bail!(Usage("--restore: set milena.remote.storage to the folder with the copies".to_owned()));
+        bail!(Usage("--restore: set milena.remote.storage to the remote store with the copies".to_owned()));
     };
     refuse_data(config)?;
     let (disks, readers) = (runtime::Disks::new(config)?, Threads::new(|line| note!("{line}")));

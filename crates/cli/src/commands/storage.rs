@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
-use broker::replicas::remote::folder::check::{Differences, Inventory, StoredCopy};
+use broker::replicas::remote::store::check::{Differences, Inventory, StoredCopy};
 use clap::{Args, Subcommand};
 use client::{
     Admin, Consumer,
@@ -45,9 +45,9 @@ pub(crate) struct Storage {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Compare the files in the store with the cluster's list of copies
+    /// Compare the files in the remote store with the cluster's remote log metadata
     ///
-    /// Shows copies that the store lacks or has only in part, files that no list names, and copies of topics that the
+    /// Shows copies that the store lacks or has only in part, files without metadata, and copies of topics that the
     /// cluster does not know, for example after a restore from a backup. It changes nothing.
     #[command(after_help = "Examples:\n  milena storage check ./archive\n  milena storage check s3://bucket/prefix")]
     Check {
@@ -119,7 +119,7 @@ fn show(context: &mut Context, found: &Differences) -> Result<()> {
         return Ok(context.out.json(&found)?);
     }
     let size = text::size(i64::try_from(found.bytes).unwrap_or(i64::MAX));
-    context.out.line(format!("The list names {} of segments, {size}.", copies(found.complete)))?;
+    context.out.line(format!("The remote log metadata name {} of segments, {size}.", copies(found.complete)))?;
     let kinds = [
         (
             &found.missing,
@@ -128,7 +128,7 @@ fn show(context: &mut Context, found: &Differences) -> Result<()> {
         ),
         (
             &found.unlisted,
-            "Not in the list",
+            "Not in the remote log metadata",
             "Nobody reads these files. You can delete them if you do not need their records.",
         ),
         (

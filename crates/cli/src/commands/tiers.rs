@@ -10,7 +10,7 @@ use protocol::sorted::SortedMap;
 
 use crate::text;
 
-/// How many replicas the list of copies gets, if there are so many brokers.
+/// How many replicas `__remote_log_metadata` gets, if there are so many brokers.
 const REPLICAS: usize = 3;
 
 /// The configs that decide whether records leave the disk before they leave the store.
@@ -38,8 +38,8 @@ pub(super) fn note(configs: &SortedMap<String, String>) -> Option<&'static str> 
     (is_tiered(value) && keeps_all && copies).then_some(NOTE)
 }
 
-/// What to do if the list of copies has fewer replicas than it could. It gets as many as there are brokers when the
-/// first topic is tiered, up to three. Nobody adds any later.
+/// What to do if `__remote_log_metadata` has fewer replicas than it could. It gets as many as there are brokers when
+/// the first topic is tiered, up to three. Nobody adds any later.
 pub(super) fn replicas_hint(topics: &[Topic], brokers: usize) -> Option<String> {
     let list = topics.iter().find(|topic| topic.name == REMOTE_LOG_METADATA)?;
     let fewest = list.partitions.iter().map(|partition| partition.replicas.len()).min()?;
@@ -47,7 +47,7 @@ pub(super) fn replicas_hint(topics: &[Topic], brokers: usize) -> Option<String> 
     let replicas = text::counted(fewest as i64, "replica");
     (fewest < possible).then(|| {
         format!(
-            "{REMOTE_LOG_METADATA} has {replicas} and could have {possible}: it is the only list of what is in the \
+            "{REMOTE_LOG_METADATA} has {replicas} and could have {possible}: nothing else says what is in the \
              remote store, so add some with kafka-reassign-partitions"
         )
     })
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hint_tells_of_a_list_of_copies_that_could_have_more_replicas() {
+    fn a_hint_tells_of_a_metadata_topic_that_could_have_more_replicas() {
         let hint = |name: &str, replicas: i32, brokers| {
             let partition = Partition {
                 index: 0,

@@ -100,9 +100,9 @@ pub struct ServerConfig {
     /// The folder or URL of the remote store, from `milena.remote.storage` or the configs of Apache Kafka's plugin.
     pub remote_storage: Option<String>,
     /// How many partitions `__remote_log_metadata` gets.
-    pub remote_list_partitions: i16,
+    pub remote_metadata_partitions: i16,
     /// How many replicas it gets, if there are so many brokers.
-    pub remote_list_replicas: i16,
+    pub remote_metadata_replicas: i16,
     /// How the copies in it are named.
     pub remote_layout: RemoteLayout,
     /// The region of S3, from the configs of Aiven's plugin.
@@ -331,8 +331,8 @@ impl ServerConfig {
             rack: layers.string("broker.rack"),
             is_rack_aware: layers.string("replica.selector.class").is_some_and(|class| class == RACK_AWARE_SELECTOR),
             remote_storage: rules::remote_storage(layers),
-            remote_list_partitions: rules::remote_list(layers, "num.partitions", 50)?,
-            remote_list_replicas: rules::remote_list(layers, "replication.factor", 3)?,
+            remote_metadata_partitions: rules::remote_metadata(layers, "num.partitions", 50)?,
+            remote_metadata_replicas: rules::remote_metadata(layers, "replication.factor", 3)?,
             remote_layout: rules::remote_layout(layers),
             remote_region: rules::of_s3(layers, "region"),
             remote_endpoint: rules::of_s3(layers, "endpoint.url"),

@@ -185,7 +185,7 @@ impl Controller {
                 }
                 self.check_tiers(&resource.name, &after).map_err(AlterConfigsError::Config)?;
                 let changes = altered.changes.iter().map(|(name, value)| (name, value));
-                self.check_list(&resource.name, changes).map_err(AlterConfigsError::Config)?;
+                self.check_remote_log_metadata(&resource.name, changes).map_err(AlterConfigsError::Config)?;
             }
             if !validate_only {
                 if self.image().features.has_elr() && !bugs::on("eligible-despite-min-isr") {

@@ -128,8 +128,8 @@ pub enum CreatePartitionsError {
         /// How many were requested.
         count: i32,
     },
-    /// It lists the segments in the remote store. With more partitions, nobody would find them.
-    ListsCopies,
+    /// It has the remote log metadata. With more partitions, nobody would find them.
+    RemoteLogMetadata,
     /// The assignment is not valid.
     Assignment(AssignmentError),
     /// There are not enough brokers.
@@ -152,7 +152,7 @@ impl CreatePartitionsError {
             Self::Duplicate => ErrorCode::INVALID_REQUEST,
             Self::UnknownTopic => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             Self::Same { .. } | Self::Fewer { .. } => ErrorCode::INVALID_PARTITIONS,
-            Self::ListsCopies => ErrorCode::POLICY_VIOLATION,
+            Self::RemoteLogMetadata => ErrorCode::POLICY_VIOLATION,
             Self::Assignment(_) => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
             Self::Placement { .. } => ErrorCode::INVALID_REPLICATION_FACTOR,
         }
@@ -166,7 +166,7 @@ impl fmt::Display for CreatePartitionsError {
             Self::UnknownTopic => f.write_str("This server does not host this topic-partition."),
             Self::TooManyPartitions => f.write_str("Excessively large number of partitions per request."),
             Self::Duplicate => f.write_str("Duplicate topic name."),
-            Self::ListsCopies => {
+            Self::RemoteLogMetadata => {
                 f.write_str("With more partitions, this topic would not lead to the segments in the remote store.")
             }
             Self::Same { count } => write!(f, "Topic already has {count} partition(s)."),
@@ -224,8 +224,8 @@ impl Controller {
     ) -> Result<Vec<MetadataRecord>, CreatePartitionsError> {
         let name = request.name.to_text();
         let topic = self.image().topics.by_name(&name).ok_or(CreatePartitionsError::UnknownTopic)?;
-        if self.lists_copies(&name) {
-            return Err(CreatePartitionsError::ListsCopies);
+        if self.holds_remote_log_metadata(&name) {
+            return Err(CreatePartitionsError::RemoteLogMetadata);
         }
         let current = topic.partitions.len();
         let count = usize::try_from(request.count).unwrap_or(0);

@@ -37,8 +37,8 @@ pub enum DeleteTopicError {
     UnknownName,
     /// No topic has this id.
     UnknownId,
-    /// It lists the segments in the remote store.
-    ListsCopies,
+    /// It has the remote log metadata.
+    RemoteLogMetadata,
 }
 
 impl DeleteTopicError {
@@ -53,7 +53,7 @@ impl DeleteTopicError {
             }
             Self::UnknownName => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             Self::UnknownId => ErrorCode::UNKNOWN_TOPIC_ID,
-            Self::ListsCopies => ErrorCode::POLICY_VIOLATION,
+            Self::RemoteLogMetadata => ErrorCode::POLICY_VIOLATION,
         }
     }
 }
@@ -66,7 +66,7 @@ impl fmt::Display for DeleteTopicError {
             Self::NameAndId => "You may not specify both topic name and topic id.",
             Self::DuplicateName => "Duplicate topic name.",
             Self::DuplicateId => "Duplicate topic id.",
-            Self::ListsCopies => "This topic is the only list of the segments in the remote store.",
+            Self::RemoteLogMetadata => "This topic has the remote log metadata, which tiered topics need.",
             Self::NameOfGivenId => "The provided topic name maps to an ID that was already supplied.",
         })
     }
@@ -134,7 +134,9 @@ impl Controller {
                 Named::Id(id) => self.image().topics.by_id(*id).ok_or(Some(DeleteTopicError::UnknownId)),
             };
             let deleted = match deleted {
-                Ok(topic) if self.lists_copies(&topic.name) => Err(Some(DeleteTopicError::ListsCopies)),
+                Ok(topic) if self.holds_remote_log_metadata(&topic.name) => {
+                    Err(Some(DeleteTopicError::RemoteLogMetadata))
+                }
                 deleted => deleted,
             };
             match (deleted, topic) {

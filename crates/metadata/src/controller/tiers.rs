@@ -34,8 +34,9 @@ impl Controller {
         Err(AlterError::Conflict { reason })
     }
 
-    /// Checks that changes of a topic's configs take no records from the list of copies. Brokers would ignore them.
-    pub(super) fn check_list<'a>(
+    /// Checks that changes of a topic's configs take no records from `__remote_log_metadata`. Brokers would ignore
+    /// them.
+    pub(super) fn check_remote_log_metadata<'a>(
         &self,
         name: &str,
         changes: impl IntoIterator<Item = (&'a String, &'a Option<String>)>,
@@ -43,9 +44,9 @@ impl Controller {
         let needed = |config: &str| KEEPS_ALL.iter().find(|(kept, _)| *kept == config).map(|(_, value)| *value);
         let differs = |(config, value): (&'a String, &'a Option<String>)| {
             let needed = needed(config).filter(|needed| value.as_deref().map(str::trim) != Some(*needed))?;
-            Some(format!("{config} of {name} must be {needed}: it is the only list of what is in the remote store."))
+            Some(format!("{config} of {name} must be {needed}: nothing else says what is in the remote store."))
         };
-        let reason = changes.into_iter().find_map(differs).filter(|_| self.lists_copies(name));
+        let reason = changes.into_iter().find_map(differs).filter(|_| self.holds_remote_log_metadata(name));
         reason.map_or(Ok(()), |reason| Err(AlterError::Conflict { reason }))
     }
 
@@ -54,8 +55,8 @@ impl Controller {
         self.image().configs.topic(name).is_some_and(|configs| is_tiered(configs))
     }
 
-    /// Whether this is the only list of the segments in the remote store, and some topic has any there.
-    pub(super) fn lists_copies(&self, name: &str) -> bool {
+    /// Whether this is `__remote_log_metadata`, and some topic has segments in the remote store.
+    pub(super) fn holds_remote_log_metadata(&self, name: &str) -> bool {
         name == REMOTE_LOG_METADATA && self.image().topics.iter().any(|topic| self.is_tiered(&topic.name))
     }
 }

@@ -4,8 +4,8 @@ use protocol::types::{LeaderEpoch, Offset};
 
 /// The leader epochs of a copy's records, and where each begins.
 ///
-/// Most copies have records of a single epoch. With a slice on the heap for each, a long list of copies would take a
-/// fifth more memory.
+/// Most copies have records of a single epoch. With a slice on the heap for each, the metadata of many copies would
+/// take a fifth more memory.
 #[derive(Clone)]
 pub struct CopyEpochs(Held);
 

@@ -6,7 +6,7 @@ use broker::{
     node::Node,
     replicas::{
         partition::Partition,
-        remote::outlook::{Failure, forecast},
+        remote::forecast::{Failure, forecast},
     },
 };
 use prometheus_client::{

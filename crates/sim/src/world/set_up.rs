@@ -34,7 +34,7 @@ impl World {
     pub(crate) fn set_up(&mut self) -> Result<(), String> {
         self.cluster_id = uuid(&mut self.people).to_string();
         let is_first_alone = self.hosts.len() == 1 || self.joins;
-        // A single host may have the folder on its own disk.
+        // A single host may have the remote store on its own disk.
         if self.options.tiers && (self.is_cluster() || self.options.restores || self.people.u8(..4) > 0) {
             let store = Store::new(self.people.fork(), self.hosts.len());
             self.hosts.iter_mut().enumerate().for_each(|(i, host)| host.store = Some((store.clone(), i)));

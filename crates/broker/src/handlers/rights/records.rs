@@ -47,7 +47,7 @@ impl Guarded<Throttled<ProduceResponse<'static>>> for ProduceRequest<'_> {
                 return Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
             }
             let name = if by.version >= 13 { by.topic_name(topic.topic_id)?.into() } else { topic.name.to_text() };
-            // Nodes keep the list of copies in the remote store there.
+            // Nodes keep the remote log metadata there.
             if name == REMOTE_LOG_METADATA && by.is_node() { Ok(()) } else { by.check_topic(Write, &name) }
         };
         let refused = take_failed(&mut self.topic_data, check);

@@ -19,7 +19,7 @@ use replication::{
 use storage::{LocalRetention, Log, LogConfig};
 
 use super::Term;
-use crate::replicas::remote::Remote;
+use crate::replicas::remote::RemoteLogManager;
 
 /// The limit on the decompressed size of a batch, where the broker has to look inside.
 const DECOMPRESSED_BYTES_MAX: usize = 256 * 1024 * 1024;
@@ -36,7 +36,7 @@ pub struct PartitionConfig {
     /// How long a follower may lag and stay in sync: `replica.lag.time.max.ms`.
     pub lag_max: Duration,
     /// The remote store, if the topic is tiered.
-    pub remote: Option<Arc<Remote>>,
+    pub remote: Option<Arc<RemoteLogManager>>,
 }
 
 impl PartitionConfig {
@@ -46,7 +46,7 @@ impl PartitionConfig {
         topic: TopicConfig,
         producer_id_expiration_ms: i64,
         lag_max: Duration,
-        remote: Option<Arc<Remote>>,
+        remote: Option<Arc<RemoteLogManager>>,
     ) -> Self {
         let codec = |compression: &topic::Compression| -> Option<Compression> {
             let at = |codec, level: i32| Some(Compression::at_level(codec, level).unwrap_or(Compression::of(codec)));

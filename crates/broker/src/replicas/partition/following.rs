@@ -63,7 +63,7 @@ pub enum Fetched {
     /// [`Partition::out_of_range`].
     AskForOffsets,
     /// The leader has what comes next only in the remote store, and its log begins at this offset. Find out where its
-    /// disk begins, and pass that to [`Remote::begin`](crate::replicas::remote::Remote::begin).
+    /// disk begins, and pass that to [`RemoteLogManager::begin`](crate::replicas::remote::RemoteLogManager::begin).
     Moved(Offset),
     /// The partition has to wait before it fetches again.
     BackOff(Why),

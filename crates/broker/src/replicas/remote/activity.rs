@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use parking_lot::Mutex;
 
-use super::folder::StoreError;
+use super::store::StoreError;
 use crate::metrics::Counter;
 
 /// What can fail, the gravest first.
@@ -12,8 +12,8 @@ use crate::metrics::Counter;
 pub(in crate::replicas) enum Cause {
     /// The store is out of reach, or lacks a copy.
     Store,
-    /// The list of copies cannot be read or written.
-    List,
+    /// The remote log metadata cannot be read or written.
+    Metadata,
     Copying,
     /// Something keeps a single partition from working.
     Partition,
@@ -27,7 +27,7 @@ impl Cause {
             Self::Store => {
                 ["the remote store cannot be used, and the disk keeps its segments", "the remote store is back"]
             }
-            Self::List => ["the list of copies cannot be used", "the list of copies is back"],
+            Self::Metadata => ["the remote log metadata cannot be used", "the remote log metadata can be used again"],
             Self::Copying => [
                 "segments cannot be copied to the remote store, and the disk keeps them",
                 "copying to the remote store no longer fails",
@@ -57,7 +57,7 @@ pub struct Activity {
     pub deletions: Counter,
     /// Deletions that failed.
     pub deletion_errors: Counter,
-    /// The last copy that the folder seemed to lack.
+    /// The last copy that the store seemed to lack.
     doubted: Mutex<Option<PathBuf>>,
     /// By cause.
     failures: Mutex<[Option<String>; 5]>,

@@ -8,7 +8,7 @@
 //! Any worker can continue what another one has begun. So it does not matter which of them is woken when a record about
 //! a copy has been written.
 //!
-//! If a copy fails, only its partition pauses. All partitions pause only if the folder as a whole is out of reach.
+//! If a copy fails, only its partition pauses. All partitions pause only if the store as a whole is out of reach.
 //!
 //! Source: Kafka `RemoteLogManager.RLMCopyTask`.
 
@@ -22,10 +22,10 @@ use replication::remote_log::{Copy, PartitionKey, Record, State};
 use storage::{DiskError, SealedSegment};
 
 use super::{
-    Remote,
+    RemoteLogManager,
     activity::Cause,
-    folder::{CopyName, Folder, StoreError},
     quota::{self, Limit, Quota},
+    store::{CopyName, RemoteStore, StoreError},
     turns::Turns,
 };
 use crate::{
@@ -41,10 +41,10 @@ pub(crate) const WORKERS: &str = "remote.log.manager.copier.thread.pool.size";
 const REST_MS: u64 = 10_000;
 
 /// Partitions that have failed several times in a row try again one after the other, this far apart. Each try leaves a
-/// record in the list of copies, and thousands of partitions may fail for days.
+/// record in the remote log metadata, and thousands of partitions may fail for days.
 const RETRY_GAP_MS: u64 = 1_000;
 
-/// The pause while the list of copies is being read, or other copies may need the room in the folder.
+/// The pause while the remote log metadata are being read, or other copies may need the room in the store.
 const SHORT_REST_MS: u64 = 1_000;
 
 /// A copy that takes longer is slow: 1 GiB at less than 9 MiB a second.
@@ -125,10 +125,10 @@ impl Copier {
     }
 }
 
-impl Remote {
+impl RemoteLogManager {
     /// Does the next step of copying segments.
     pub(crate) fn copy_next(&self, replicas: &Replicas, now: Now) -> Step {
-        let Some(folder) = &self.folder else { return Step::Wait };
+        let Some(store) = &self.store else { return Step::Wait };
         let waker = Waker::from(Arc::clone(&self.copying));
         let mut copier = self.copier.lock();
         copier.turns.tick(now.mono);
@@ -139,7 +139,7 @@ impl Remote {
             }
             drop(copier);
             match outcome {
-                Ok(()) => self.continue_copy(folder, replicas, task, now),
+                Ok(()) => self.continue_copy(store, replicas, task, now),
                 // The metadata topic was deleted.
                 Err(Broken) => self.copier.lock().give_up(task.copy.key, task.segment.info.size),
             }
@@ -180,21 +180,20 @@ impl Remote {
         let reserve = u64::try_from(reserve).unwrap_or(0);
         let room = copier.bytes.saturating_add(reserve);
         drop(copier);
-        let claimed = folder.claim(&self.traces_for(folder, key, now.mono), true);
+        let claimed = store.claim(&self.expected_content_for(store, key, now.mono), true);
         let concerns_all =
-            claimed.as_ref().is_err_and(|error| !matches!(error, StoreError::Disk(_)) || !folder.is_there());
-        let begun = claimed
-            .and_then(|()| folder.check_room(room))
-            .and_then(|()| Ok(begin(replicas, &partition, segment, now)?));
-        let is_list_behind = !self.progress.lock().is_up_to_date(now.mono);
+            claimed.as_ref().is_err_and(|error| !matches!(error, StoreError::Disk(_)) || !store.is_there());
+        let begun =
+            claimed.and_then(|()| store.check_room(room)).and_then(|()| Ok(begin(replicas, &partition, segment, now)?));
+        let is_metadata_behind = !self.progress.lock().is_up_to_date(now.mono);
         let mut copier = self.copier.lock();
         let rest_ms = match begun {
             Ok(task) => {
                 copier.tasks.push(task);
                 return Step::Again;
             }
-            // The rest of the list may say that the folder is new, or that a copy was deleted.
-            Err(StoreError::Unmounted { .. } | StoreError::Outdated { .. }) if is_list_behind => {
+            // The rest of the metadata may say that the store is new, or that a copy was deleted.
+            Err(StoreError::Unmounted { .. } | StoreError::Outdated { .. }) if is_metadata_behind => {
                 interval_ms.min(SHORT_REST_MS)
             }
             Err(StoreError::Full { free, .. }) if free >= size.saturating_add(reserve) => {
@@ -224,7 +223,7 @@ impl Remote {
         now: Now,
     ) -> Option<(Arc<Partition>, SealedSegment)> {
         let is_next = |partition: &Arc<Partition>| {
-            partition.config().copies() && partition.is_led() && self.known.lock().is_loaded(partition.key())
+            partition.config().copies() && partition.is_led() && self.metadata_cache.lock().is_loaded(partition.key())
         };
         loop {
             let is_ready = |key, under_way| under_way == 0 && retries_at.get(&key).is_none_or(|at| *at <= now.mono);
@@ -242,7 +241,7 @@ impl Remote {
     }
 
     /// Continues a copy whose last record has been written.
-    fn continue_copy(&self, folder: &Folder, replicas: &Replicas, mut task: Task, now: Now) {
+    fn continue_copy(&self, store: &RemoteStore, replicas: &Replicas, mut task: Task, now: Now) {
         let (key, size) = (task.copy.key, task.segment.info.size);
         if task.is_copied {
             tracing::debug!(copy = %task.copy, "copied a segment to the remote store");
@@ -255,10 +254,10 @@ impl Remote {
             }
             return;
         }
-        if let Err(error) = folder.put(&task.copy, &task.segment, || self.traces_for(folder, key, now.mono)) {
+        if let Err(error) = store.put(&task.copy, &task.segment, || self.expected_content_for(store, key, now.mono)) {
             self.activity.copy_errors.add(1);
             // Each attempt has another name, so what is left of this one would only take up space.
-            if let Err(error) = folder.discard(&task.copy) {
+            if let Err(error) = store.discard(&task.copy) {
                 tracing::debug!(copy = %task.copy, %error, "cannot delete an incomplete copy yet");
             }
             // Once the log knows of the damage, it does not offer the segment again.

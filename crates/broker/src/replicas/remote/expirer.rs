@@ -2,9 +2,9 @@
 //!
 //! The files of a copy are deleted only after the topic says that nobody may read them. This node deletes copies of the
 //! partitions that it leads: those below the start of the log, those that were never completed, and all of a topic
-//! whose tiering was switched off. The leader of the list of copies deletes those of a topic that was deleted. Only a
-//! topic whose deletion this node has read in the metadata log counts as deleted. After a restore of old metadata, a
-//! topic that is merely unknown or not tiered keeps its copies.
+//! whose tiering was switched off. The leader in `__remote_log_metadata` deletes those of a topic that was deleted.
+//! Only a topic whose deletion this node has read in the metadata log counts as deleted. After a restore of old
+//! metadata, a topic that is merely unknown or not tiered keeps its copies.
 //!
 //! Source: Kafka `RemoteLogManager.RLMExpirationTask`.
 
@@ -23,7 +23,7 @@ use protocol::{
 use replication::remote_log::{Copies, Copy, PartitionKey, Record, State};
 use storage::Checkpoint;
 
-use super::{Remote, activity::Cause, folder::CopyName, turns::Turns};
+use super::{RemoteLogManager, activity::Cause, store::CopyName, turns::Turns};
 use crate::{
     answer::Ticket,
     pace::Step,
@@ -39,7 +39,7 @@ pub(crate) const WORKERS: &str = "remote.log.manager.expiration.thread.pool.size
 /// A copy that is still incomplete after this time probably belongs to a leader that has died.
 const ABANDONED_MS: i64 = 3_600_000;
 
-/// How often to shorten the list of copies.
+/// How often to trim `__remote_log_metadata`.
 const TRIM_EVERY_MS: u64 = 24 * 3_600_000;
 
 /// A deletion that takes longer is slow.
@@ -60,7 +60,7 @@ enum Stage {
 #[derive(Default)]
 pub(super) struct Expirer {
     due: Monotonic,
-    /// When to shorten the list of copies.
+    /// When to trim `__remote_log_metadata`.
     trims_at: Monotonic,
     /// Copies whose deletion has to be announced. Each round replaces them, so retention goes on while the store fails.
     doomed: VecDeque<(CopyName, Stage)>,
@@ -102,7 +102,7 @@ impl Expirer {
     }
 
     /// Notes which records have been written. Returns whether there were any.
-    fn hear(&mut self, remote: &Remote, waker: &Waker) -> bool {
+    fn hear(&mut self, remote: &RemoteLogManager, waker: &Waker) -> bool {
         let count = self.tasks.len();
         let mut announced = Vec::new();
         self.tasks.retain_mut(|(copy, stage, written)| {
@@ -120,13 +120,13 @@ impl Expirer {
     }
 }
 
-impl Remote {
+impl RemoteLogManager {
     /// Does the next step of deleting copies. Any worker can continue what another one has begun.
     ///
     /// # Arguments
     /// - `is_in_doubt`: this node may have been replaced as leader, or have old configs, so it decides nothing.
     pub(crate) fn expire_next(&self, replicas: &Replicas, is_in_doubt: bool, now: Now) -> Step {
-        let Some(folder) = &self.folder else { return Step::Wait };
+        let Some(store) = &self.store else { return Step::Wait };
         let mut expirer = self.expirer.lock();
         expirer.turns.tick(now.mono);
         if expirer.hear(self, &Waker::from(Arc::clone(&self.expiring))) {
@@ -150,8 +150,8 @@ impl Remote {
         if stage == Stage::Delete {
             expirer.busy.insert(copy.id);
             drop(expirer);
-            self.open.lock().close(copy.id);
-            let deleted = folder.delete(&copy, || self.traces_for(folder, copy.key, now.mono));
+            self.index_cache.lock().close(copy.id);
+            let deleted = store.delete(&copy, || self.expected_content_for(store, copy.key, now.mono));
             expirer = self.expirer.lock();
             expirer.busy.remove(&copy.id);
             expirer.turns.end(copy.key, deleted.is_err());
@@ -195,12 +195,12 @@ impl Remote {
         if expirer.trims_at <= now.mono {
             expirer.trims_at = now.mono.plus_ms(TRIM_EVERY_MS);
             self.trim(replicas);
-            let known = &mut *self.known.lock();
-            let mut deleted = std::mem::take(&mut known.deleted);
+            let cache = &mut *self.metadata_cache.lock();
+            let mut deleted = std::mem::take(&mut cache.deleted);
             // A leader may still announce a copy shortly after its topic was deleted.
-            let is_recent = |at: &Monotonic| !known.is_all_loaded() || now.mono < at.plus_ms(TRIM_EVERY_MS);
-            deleted.retain(|topic, at| is_recent(at) || known.has_copies_of(*topic));
-            known.deleted = deleted;
+            let is_recent = |at: &Monotonic| !cache.is_all_loaded() || now.mono < at.plus_ms(TRIM_EVERY_MS);
+            deleted.retain(|topic, at| is_recent(at) || cache.has_copies_of(*topic));
+            cache.deleted = deleted;
         }
     }
 
@@ -210,11 +210,11 @@ impl Remote {
         let (steady, none) = (replicas.steady_now(now), Copies::default());
         let expire = |partition: Arc<Partition>| {
             let (key, view) = (partition.key(), partition.is_led().then(|| partition.retention())?);
-            let known = self.known.lock();
-            let copies = known.is_loaded(key).then(|| known.copies.get(&key).unwrap_or(&none))?;
+            let cache = self.metadata_cache.lock();
+            let copies = cache.is_loaded(key).then(|| cache.copies.get(&key).unwrap_or(&none))?;
             let to =
                 copies.expired(&view.epochs, view.start, &view.segments, view.retention, view.high_watermark, steady);
-            drop(known);
+            drop(cache);
             let (start, dir) = partition.expire(to)?;
             Some((key, RetentionView { start, segments: Vec::new(), ..view }, dir))
         };
@@ -228,8 +228,8 @@ impl Remote {
     fn find_unneeded(&self, replicas: &Replicas, now: Now) -> Vec<(CopyName, Stage)> {
         let logs = self.expire(replicas, now);
         let keys: Vec<PartitionKey> = {
-            let known = self.known.lock();
-            known.copies.keys().copied().filter(|key| known.is_loaded(*key)).collect()
+            let cache = self.metadata_cache.lock();
+            cache.copies.keys().copied().filter(|key| cache.is_loaded(*key)).collect()
         };
         let image = replicas.published.image();
         let is_old = |copy: &Copy| now.wall.0 - copy.changed_at.0 > ABANDONED_MS;
@@ -238,12 +238,12 @@ impl Remote {
             let led = replicas.held(key).filter(|partition| partition.is_led());
             let off = led.as_ref().map(|partition| partition.config()).filter(|config| config.remote.is_none());
             let log = logs.get(&key);
-            let known = self.known.lock();
-            let Some(copies) = known.copies.get(&key) else { continue };
-            let is_unknown = image.topics.by_id(key.0).is_none() && self.leads_list(replicas, &known, key);
+            let cache = self.metadata_cache.lock();
+            let Some(copies) = cache.copies.get(&key) else { continue };
+            let is_unknown = image.topics.by_id(key.0).is_none() && self.leads_metadata_of(replicas, &cache, key);
             let stage = |copy: &Copy| match (copy.state, &off) {
                 (State::Deleting, _) => (led.is_some() || is_unknown).then_some(Stage::Delete),
-                _ if is_unknown => known.deleted.contains_key(&key.0).then_some(Stage::Announce),
+                _ if is_unknown => cache.deleted.contains_key(&key.0).then_some(Stage::Announce),
                 // Without that config, nobody has switched it off: the metadata are older than the copies.
                 (_, Some(off)) => off.topic.delete_on_disable.then_some(Stage::AnnounceIfOff),
                 (State::Copying, None) => {
@@ -258,7 +258,7 @@ impl Remote {
                 copies
                     .iter()
                     .filter_map(|copy| Some((stage(copy)?, copy)))
-                    .map(|(stage, copy)| (known.name(key, copy), stage)),
+                    .map(|(stage, copy)| (cache.name(key, copy), stage)),
             );
         }
         doomed
@@ -269,10 +269,10 @@ impl Remote {
         if !self.is_on() {
             return;
         }
-        let mut known = self.known.lock();
-        known.deleted.insert(topic, now);
-        if known.has_copies_of(topic) {
-            drop(known);
+        let mut cache = self.metadata_cache.lock();
+        cache.deleted.insert(topic, now);
+        if cache.has_copies_of(topic) {
+            drop(cache);
             self.has_news.store(true, Ordering::Relaxed);
             self.expiring.notify_one();
         }

@@ -1,11 +1,11 @@
 //! Looks for each copy in the store, right before its segment leaves this node's disk.
 //!
-//! The list says that some leader has completed a copy. It does not say that this node can read it: the node may lack
-//! the mount, or have a folder of its own by mistake, and the store may have lost the file since. So every replica
-//! keeps a segment until it has seen the copy. If the copy is missing, it does not count here, and a leader makes
-//! another.
+//! The remote log metadata say that some leader has completed a copy. They do not say that this node can read it: the
+//! node may lack the mount, or have a folder of its own by mistake, and the store may have lost the file since. So
+//! every replica keeps a segment until it has seen the copy. If the copy is missing, it does not count here, and a
+//! leader makes another.
 //!
-//! At every interval, one of the same workers checks the folder, and collects what keeps single partitions from
+//! At every interval, one of the same workers checks the store, and collects what keeps single partitions from
 //! working. So operators learn of a failure before a consumer does.
 
 use protocol::{
@@ -17,10 +17,10 @@ use replication::remote_log::{Copies, PartitionKey, State};
 use storage::Obstacle;
 
 use super::{
-    Remote,
+    RemoteLogManager,
     activity::Cause,
     copier,
-    folder::{Folder, StoreError},
+    store::{RemoteStore, StoreError},
     turns::Turns,
 };
 use crate::{
@@ -44,9 +44,9 @@ pub(super) struct Inspector {
     doubted: SortedSet<PartitionKey>,
     /// Whether a look at all partitions is under way, and nothing was wrong so far.
     is_all_well: bool,
-    /// What [`Folder::vouched_for`] returned last.
+    /// What [`RemoteStore::vouched_for`] returned last.
     vouched_for: Option<Timestamp>,
-    /// When the steps began that are under way, by partition. The one without a partition checks the folder.
+    /// When the steps began that are under way, by partition. The one without a partition checks the store.
     asks_since: SortedMap<Option<PartitionKey>, Monotonic>,
 }
 
@@ -62,7 +62,7 @@ impl Inspector {
     }
 }
 
-impl Remote {
+impl RemoteLogManager {
     /// Lets a worker look at a partition soon.
     pub(super) fn inspect(&self, key: PartitionKey) {
         self.inspector.lock().want(key);
@@ -71,7 +71,7 @@ impl Remote {
 
     /// Looks for the next copy.
     pub(crate) fn inspect_next(&self, replicas: &Replicas, now: Now) -> Step {
-        let Some(folder) = &self.folder else { return Step::Wait };
+        let Some(store) = &self.store else { return Step::Wait };
         let workers = self.threads(replicas, copier::WORKERS);
         let mut inspector = self.inspector.lock();
         inspector.turns.tick(now.mono);
@@ -85,7 +85,7 @@ impl Remote {
             }
             (inspector.due, inspector.is_all_well) = (now.mono.plus_ms(self.interval_ms(replicas)), true);
             if inspector.asks_since.contains_key(&None) {
-                // The check of the folder waits, perhaps only for the partition with the last copy.
+                // The check of the store waits, perhaps only for the partition with the last copy.
                 drop(inspector);
                 self.want_all(replicas);
                 return Step::Again;
@@ -98,12 +98,12 @@ impl Remote {
         let until = next.and_then(|key| inspector.untils.remove(&key));
         drop(inspector);
         let outcome = match next {
-            Some(key) => self.look_at(folder, replicas, key, until, now),
-            None => self.look_at_all(folder, replicas, now),
+            Some(key) => self.look_at(store, replicas, key, until, now),
+            None => self.look_at_all(store, replicas, now),
         };
         let (has_failed, concerns_all) = match &outcome {
             Ok(()) | Err(StoreError::Lost { .. }) => (false, false),
-            Err(StoreError::Disk(_)) => (true, !folder.is_there()),
+            Err(StoreError::Disk(_)) => (true, !store.is_there()),
             Err(_) => (true, true),
         };
         let mut inspector = self.inspector.lock();
@@ -142,19 +142,19 @@ impl Remote {
         keys
     }
 
-    fn look_at_all(&self, folder: &Folder, replicas: &Replicas, now: Now) -> Result<(), StoreError> {
+    fn look_at_all(&self, store: &RemoteStore, replicas: &Replicas, now: Now) -> Result<(), StoreError> {
         let keys = self.want_all(replicas);
         if keys.is_empty() {
             return Ok(());
         }
         if !self.progress.lock().is_up_to_date(now.mono) {
-            // Without the list, nobody knows what the folder should have.
+            // Without the remote log metadata, nobody knows what the store should have.
             self.inspector.lock().is_all_well = false;
             return Ok(());
         }
-        // An empty folder is left to the first copy: if the nodes do not share it, only one of them takes its own.
-        folder.claim(&self.traces(now.mono), false)?;
-        let vouched_for = folder.vouched_for()?;
+        // An empty store is left to the first copy: if the nodes do not share it, only one of them takes its own.
+        store.claim(&self.expected_content(now.mono), false)?;
+        let vouched_for = store.vouched_for()?;
         let mut inspector = self.inspector.lock();
         if std::mem::replace(&mut inspector.vouched_for, vouched_for) != vouched_for && vouched_for.is_some() {
             keys.iter().for_each(|key| inspector.want(*key));
@@ -166,7 +166,7 @@ impl Remote {
     /// Looks for copies of one partition. With `until`, this continues an earlier look.
     fn look_at(
         &self,
-        folder: &Folder,
+        store: &RemoteStore,
         replicas: &Replicas,
         key: PartitionKey,
         until: Option<Offset>,
@@ -175,28 +175,28 @@ impl Remote {
         let Some(partition) = replicas.held(key) else { return Ok(()) };
         self.continue_leader(&partition);
         if let Some(until) = until {
-            return self.find_next(folder, &partition, until);
+            return self.find_next(store, &partition, until);
         }
         if self.inspector.lock().doubted.contains(&key) {
-            self.find_all(folder, &partition)?;
+            self.find_all(store, &partition)?;
             self.inspector.lock().doubted.remove(&key);
         }
-        self.find_next(folder, &partition, partition.due_to_leave(replicas.steady_now(now)))?;
-        self.find_lost(folder, &partition)
+        self.find_next(store, &partition, partition.due_to_leave(replicas.steady_now(now)))?;
+        self.find_lost(store, &partition)
     }
 
     /// Looks for the copies of all segments on the disk, after the store has lost some. So these are copied again now,
     /// not only when they are due to leave.
-    fn find_all(&self, folder: &Folder, partition: &Partition) -> Result<(), StoreError> {
+    fn find_all(&self, store: &RemoteStore, partition: &Partition) -> Result<(), StoreError> {
         let (key, view) = (partition.key(), partition.view());
         let copies: Vec<_> = {
-            let known = self.known.lock();
-            let copies = known.copies.get(&key).into_iter().flat_map(Copies::iter);
+            let cache = self.metadata_cache.lock();
+            let copies = cache.copies.get(&key).into_iter().flat_map(Copies::iter);
             let on_disk = copies.filter(|copy| copy.state == State::Copied && copy.offsets.end > view.on_disk.start);
-            on_disk.map(|copy| known.name(key, copy)).collect()
+            on_disk.map(|copy| cache.name(key, copy)).collect()
         };
         for copy in copies {
-            match folder.find(&copy) {
+            match store.find(&copy) {
                 Err(StoreError::Lost { .. }) => _ = self.set_missing(&copy, true),
                 found => found?,
             }
@@ -206,30 +206,30 @@ impl Remote {
     }
 
     /// Looks again for the copies that readers have missed.
-    fn find_lost(&self, folder: &Folder, partition: &Partition) -> Result<(), StoreError> {
+    fn find_lost(&self, store: &RemoteStore, partition: &Partition) -> Result<(), StoreError> {
         let (key, view) = (partition.key(), partition.view());
         loop {
-            let known = self.known.lock();
+            let cache = self.metadata_cache.lock();
             let lost =
-                known.copies.get(&key).and_then(|copies| copies.lost(&view.epochs, view.start..view.on_disk.start));
-            let Some(copy) = lost.map(|copy| known.name(key, copy)) else { return Ok(()) };
-            drop(known);
-            folder.find(&copy)?;
+                cache.copies.get(&key).and_then(|copies| copies.lost(&view.epochs, view.start..view.on_disk.start));
+            let Some(copy) = lost.map(|copy| cache.name(key, copy)) else { return Ok(()) };
+            drop(cache);
+            store.find(&copy)?;
             self.set_missing(&copy, false);
         }
     }
 
     /// Looks for the first copy of a partition that this node has not seen, if it begins before `until`.
-    fn find_next(&self, folder: &Folder, partition: &Partition, until: Offset) -> Result<(), StoreError> {
+    fn find_next(&self, store: &RemoteStore, partition: &Partition, until: Offset) -> Result<(), StoreError> {
         let (key, view) = (partition.key(), partition.view());
         let (copy, end, is_due) = {
-            let known = self.known.lock();
-            let copies = known.copies.get(&key).filter(|_| known.is_loaded(key));
+            let cache = self.metadata_cache.lock();
+            let copies = cache.copies.get(&key).filter(|_| cache.is_loaded(key));
             let Some(copy) = copies.and_then(|copies| copies.covering(&view.epochs, view.found, view.on_disk.end))
             else {
                 return Ok(());
             };
-            (known.name(key, copy), copy.offsets.end, view.found < until)
+            (cache.name(key, copy), copy.offsets.end, view.found < until)
         };
         // A copy that was missing does not count, so its segment is never due.
         if !is_due && end <= view.copied {
@@ -237,7 +237,7 @@ impl Remote {
         }
         // This look would hide the second bug from the simulator.
         let is_believed = bugs::on("listed-copies-are-believed") || bugs::on("incomplete-copies-count");
-        match if is_believed { Ok(()) } else { folder.find(&copy) } {
+        match if is_believed { Ok(()) } else { store.find(&copy) } {
             Ok(()) => {
                 if self.set_missing(&copy, false) || view.copied < end {
                     self.show_copied(partition);

@@ -24,7 +24,7 @@ use protocol::{
 };
 use replication::remote_log::{PartitionKey, Record, metadata_partition};
 
-use super::{Known, Remote, activity::Cause};
+use super::{MetadataCache, RemoteLogManager, activity::Cause};
 use crate::{
     answer::{Promise, Ticket, promise},
     outbox::{Destination, NoResponse, Outbox, PendingResponse, Purpose, RawResponse},
@@ -60,7 +60,8 @@ struct Part {
     is_asked: bool,
 }
 
-enum Way {
+/// How far a [`Write`] is.
+enum WriteState {
     /// Send it at this time, for the first time or again.
     Due(Monotonic),
     Asked(PendingResponse),
@@ -72,7 +73,7 @@ enum Way {
 struct Write {
     partition: i32,
     value: Vec<u8>,
-    way: Way,
+    state: WriteState,
     since: Monotonic,
     /// Why it was not written the last time.
     refusal: Option<String>,
@@ -95,7 +96,7 @@ pub(super) struct Progress {
     retry_at: Option<Monotonic>,
 }
 
-impl Remote {
+impl RemoteLogManager {
     /// Writes a record about a partition's copies. The ticket resolves once it is committed and has been read back.
     pub(super) fn write(&self, key: PartitionKey, topic: &str, record: &Record, now: Now) -> Ticket<()> {
         let (promise, ticket) = promise();
@@ -105,7 +106,7 @@ impl Remote {
         progress.writes.push(Write {
             partition,
             value,
-            way: Way::Due(now.mono),
+            state: WriteState::Due(now.mono),
             since: now.mono,
             refusal: None,
             is_time_refused: false,
@@ -116,7 +117,7 @@ impl Remote {
         ticket
     }
 
-    /// Whether any topic is tiered, so that the list of copies must stay.
+    /// Whether any topic is tiered, so that the remote log metadata must stay.
     #[must_use]
     pub fn is_needed(&self, image: &Image) -> bool {
         let is_tiered = |(resource, configs): (&ConfigResource, &Arc<Overrides>)| {
@@ -132,15 +133,15 @@ impl Remote {
         if !self.is_on() || image.topics.by_name(REMOTE_LOG_METADATA).is_some() || !self.is_needed(image) {
             return None;
         }
-        // Not only those that are up: it is the only list of the copies.
-        let replicas = i16::try_from(image.cluster.brokers.len()).unwrap_or(i16::MAX).clamp(1, self.list_replicas);
+        // Not only those that are up: nothing else says which copies exist.
+        let replicas = i16::try_from(image.cluster.brokers.len()).unwrap_or(i16::MAX).clamp(1, self.metadata_replicas);
         // The last one makes brokers of Apache Kafka sync each record, as ours do anyway.
         let configs =
             [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1"), ("flush.messages", "1")];
         let min_isr = ("min.insync.replicas", if replicas > 1 { "2" } else { "1" });
         Some(InternalTopic {
             name: REMOTE_LOG_METADATA.into(),
-            partitions: self.list_partitions.into(),
+            partitions: self.metadata_partitions.into(),
             replication_factor: replicas,
             configs: configs.into_iter().chain([min_isr]).map(|(name, value)| (name.into(), value.into())).collect(),
         })
@@ -158,10 +159,10 @@ impl Remote {
         if progress.topic_id != topic_id {
             let parts = vec![Part::default(); count];
             *progress = Progress { topic_id, began_at: now.mono, parts, ..Progress::default() };
-            self.activity.works(Cause::List);
-            // Copies that only a deleted list names must not count: after a restart, nobody would know them.
-            let mut known = self.known.lock();
-            (known.copies, known.loaded) = (SortedMap::new(), vec![false; count]);
+            self.activity.works(Cause::Metadata);
+            // Copies that only a deleted metadata topic names must not count: after a restart, nobody would know them.
+            let mut cache = self.metadata_cache.lock();
+            (cache.copies, cache.loaded) = (SortedMap::new(), vec![false; count]);
         }
         let Some(topic) = topic else { return Step::Rest(now.mono.plus_ms(1000)) };
         let waker = Waker::from(Arc::clone(&self.metadata));
@@ -173,8 +174,8 @@ impl Remote {
         // The answer to the write may come after the record itself.
         progress.keep_promises();
         match progress.trouble(now.mono) {
-            Some(reason) => self.activity.fails(Cause::List, reason),
-            None => self.activity.works(Cause::List),
+            Some(reason) => self.activity.fails(Cause::Metadata, reason),
+            None => self.activity.works(Cause::Metadata),
         }
         let due = progress.due(now.mono);
         drop(progress);
@@ -190,8 +191,8 @@ impl Remote {
     }
 
     /// Whether this node leads the partition of the metadata topic that is about `key`.
-    pub(super) fn leads_list(&self, replicas: &Replicas, known: &Known, key: PartitionKey) -> bool {
-        let count = i32::try_from(known.loaded.len()).unwrap_or(i32::MAX);
+    pub(super) fn leads_metadata_of(&self, replicas: &Replicas, cache: &MetadataCache, key: PartitionKey) -> bool {
+        let count = i32::try_from(cache.loaded.len()).unwrap_or(i32::MAX);
         let image = replicas.published.image();
         let topic = image.topics.by_name(REMOTE_LOG_METADATA);
         let partition = topic.and_then(|topic| topic.partitions.get(&metadata_partition(key, count)));
@@ -205,14 +206,14 @@ impl Remote {
             (progress.topic_id, progress.parts.iter().map(|part| part.next).collect::<Vec<_>>())
         };
         {
-            let known = self.known.lock();
+            let cache = self.metadata_cache.lock();
             let count = i32::try_from(needed.len()).unwrap_or(i32::MAX);
-            for (key, copies) in &known.copies {
+            for (key, copies) in &cache.copies {
                 if let Some(needed) = needed.get_mut(metadata_partition(*key, count) as usize) {
                     *needed = copies.listed_from().map_or(*needed, |listed| listed.min(*needed));
                 }
             }
-            for (needed, is_loaded) in needed.iter_mut().zip(&known.loaded) {
+            for (needed, is_loaded) in needed.iter_mut().zip(&cache.loaded) {
                 if !is_loaded {
                     *needed = Offset::ZERO;
                 }
@@ -226,7 +227,7 @@ impl Remote {
                 && let Ok(deleted) = partition.delete_records(needed)
                 && let Some(dir) = deleted.dir
             {
-                tracing::debug!(?partition, from = %needed, "shortened the list of copies");
+                tracing::debug!(?partition, from = %needed, "trimmed the remote log metadata");
                 drop(replicas.log_starts.save(&dir));
             }
         }
@@ -234,10 +235,10 @@ impl Remote {
 
     /// Tells the partitions of this node how far their copies reach, once one of the topic's partitions is loaded.
     fn loaded(&self, partition: i32, changed: &mut Vec<PartitionKey>) {
-        let mut known = self.known.lock();
-        let count = i32::try_from(known.loaded.len()).unwrap_or(i32::MAX);
-        if !std::mem::replace(&mut known.loaded[partition as usize], true) {
-            changed.extend(known.copies.keys().filter(|key| metadata_partition(**key, count) == partition));
+        let mut cache = self.metadata_cache.lock();
+        let count = i32::try_from(cache.loaded.len()).unwrap_or(i32::MAX);
+        if !std::mem::replace(&mut cache.loaded[partition as usize], true) {
+            changed.extend(cache.copies.keys().filter(|key| metadata_partition(**key, count) == partition));
         }
     }
 }
@@ -258,7 +259,7 @@ impl Progress {
     }
 
     /// Takes the responses to fetches, and applies the records in them. Returns whether there were any.
-    fn hear(&mut self, remote: &Remote, changed: &mut Vec<PartitionKey>, now: Now, waker: &Waker) -> bool {
+    fn hear(&mut self, remote: &RemoteLogManager, changed: &mut Vec<PartitionKey>, now: Now, waker: &Waker) -> bool {
         let mut answered = Vec::new();
         self.fetches.retain_mut(|(partitions, asked)| match asked.poll(now.mono, waker) {
             Poll::Pending => true,
@@ -294,8 +295,8 @@ impl Progress {
     /// Answers for the records that have been written and read back.
     fn keep_promises(&mut self) {
         let parts = &self.parts;
-        let is_read = |write: &mut Write| match write.way {
-            Way::Written(offset) => offset < parts[write.partition as usize].next,
+        let is_read = |write: &mut Write| match write.state {
+            WriteState::Written(offset) => offset < parts[write.partition as usize].next,
             _ => false,
         };
         self.writes.extract_if(.., is_read).for_each(|write| write.promise.keep(()));
@@ -319,7 +320,7 @@ impl Progress {
 
     fn take(
         &mut self,
-        remote: &Remote,
+        remote: &RemoteLogManager,
         answer: &Result<RawResponse, NoResponse>,
         changed: &mut Vec<PartitionKey>,
         now: Monotonic,
@@ -412,26 +413,26 @@ impl Progress {
     /// Writes records, again if necessary. A record that is there twice does no harm.
     fn write(&mut self, leader: &dyn Fn(i32) -> Option<BrokerId>, outbox: &Outbox, now: Now, waker: &Waker) {
         for write in &mut self.writes {
-            if let Way::Asked(asked) = &mut write.way {
+            if let WriteState::Asked(asked) = &mut write.state {
                 let Poll::Ready(answer) = asked.poll(now.mono, waker) else { continue };
                 let result = answer.map_err(|error| error.to_string()).and_then(|answer| written_at(&answer));
                 write.is_time_refused |= result == Ok(Err(ErrorCode::INVALID_TIMESTAMP));
-                write.way = match result.and_then(|written| written.map_err(|code| code.message().to_owned())) {
-                    Ok(offset) => Way::Written(offset),
+                write.state = match result.and_then(|written| written.map_err(|code| code.message().to_owned())) {
+                    Ok(offset) => WriteState::Written(offset),
                     Err(error) => {
                         tracing::debug!(%error, "cannot write about a copy yet");
                         write.refusal = Some(error);
-                        Way::Due(now.mono.plus_ms(RETRY_MS))
+                        WriteState::Due(now.mono.plus_ms(RETRY_MS))
                     }
                 };
             }
-            let Way::Due(at) = write.way else { continue };
+            let WriteState::Due(at) = write.state else { continue };
             if at > now.mono {
                 continue;
             }
             let Some(leader) = leader(write.partition) else {
                 write.refusal = Some("it has no leader".to_owned());
-                write.way = Way::Due(now.mono.plus_ms(RETRY_MS));
+                write.state = WriteState::Due(now.mono.plus_ms(RETRY_MS));
                 continue;
             };
             // Without a producer id: see `Record::written_by`.
@@ -450,7 +451,7 @@ impl Progress {
             let destination = Destination::Broker { id: leader, purpose: Purpose::RemoteLogMetadata { writes: true } };
             let asked = outbox.ask(destination, request, now.mono.plus_ms(2 * ANSWER_MS));
             asked.notify(waker);
-            write.way = Way::Asked(asked);
+            write.state = WriteState::Asked(asked);
         }
     }
 
@@ -458,7 +459,7 @@ impl Progress {
     fn trouble(&self, now: Monotonic) -> Option<String> {
         let is_long = |since: Monotonic| since.plus_ms(PATIENCE_MS) <= now;
         if let Some(write) = self.writes.iter().find(|write| is_long(write.since))
-            && let (Some(refusal), Way::Due(_) | Way::Asked(_)) = (&write.refusal, &write.way)
+            && let (Some(refusal), WriteState::Due(_) | WriteState::Asked(_)) = (&write.refusal, &write.state)
         {
             return Some(format!("{REMOTE_LOG_METADATA}-{} cannot be written: {refusal}", write.partition));
         }
@@ -468,10 +469,10 @@ impl Progress {
 
     fn due(&self, now: Monotonic) -> Monotonic {
         let fetches = self.fetches.iter().chain(&self.ends).map(|(_, asked)| asked.deadline());
-        let writes = self.writes.iter().filter_map(|write| match &write.way {
-            Way::Due(at) => Some(*at),
-            Way::Asked(asked) => Some(asked.deadline()),
-            Way::Written(_) => None,
+        let writes = self.writes.iter().filter_map(|write| match &write.state {
+            WriteState::Due(at) => Some(*at),
+            WriteState::Asked(asked) => Some(asked.deadline()),
+            WriteState::Written(_) => None,
         });
         // The metadata may name other leaders by then.
         fetches.chain(writes).chain(self.retry_at).min().unwrap_or(now.plus_ms(1000))
@@ -509,7 +510,7 @@ fn written_at(answer: &RawResponse) -> Result<Result<Offset, ErrorCode>, String>
 }
 
 /// Applies the records of a batch from `from` on.
-fn apply(remote: &Remote, batch: &RecordBatch<'_>, from: Offset, changed: &mut Vec<PartitionKey>) {
+fn apply(remote: &RemoteLogManager, batch: &RecordBatch<'_>, from: Offset, changed: &mut Vec<PartitionKey>) {
     let Ok(body) = batch.decompress(DECOMPRESSED_MAX) else {
         tracing::warn!(offset = %batch.base_offset, "skipped records about copies that cannot be decompressed");
         return;

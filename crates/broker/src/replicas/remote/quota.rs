@@ -17,7 +17,7 @@ use protocol::{
 };
 use replication::remote_log::PartitionKey;
 
-use super::Remote;
+use super::RemoteLogManager;
 use crate::replicas::Replicas;
 
 /// The configs of a limit: its bytes per second, the number of windows, and their seconds.
@@ -117,7 +117,7 @@ pub(super) struct Reads {
     held: SortedSet<PartitionKey>,
 }
 
-impl Remote {
+impl RemoteLogManager {
     /// Whether the limit lets a reader have old records. If not, a worker wakes the partition's readers later.
     pub(super) fn may_read(&self, key: PartitionKey) -> bool {
         let mut reads = self.reads.lock();

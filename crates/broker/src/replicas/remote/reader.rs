@@ -4,8 +4,9 @@
 //! wakes the partition's readers. So fetches, share groups and searches by time need no other way to wait. The same
 //! worker fetches the bytes that they need, if the store is on another machine.
 //!
-//! A read only says what it lacks, and the reader [asks for it](Remote::download). A fetch may name a thousand
-//! partitions, and have room for three. What is downloaded for the others would leave the cache before it is read.
+//! A read only says what it lacks, and the reader [asks for it](RemoteLogManager::download). A fetch may name a
+//! thousand partitions, and have room for three. What is downloaded for the others would leave the cache before it is
+//! read.
 //!
 //! Source: Kafka `RemoteLogManager.read`, `RemoteLogReader`.
 
@@ -19,9 +20,9 @@ use replication::remote_log::{Epochs, PartitionKey};
 use storage::{FileRange, RemoteSegment, RemoteSegmentError, TimestampOffset, disk::read_exact, txn_index::AbortedTxn};
 
 use super::{
-    Remote,
-    folder::{CopyName, StoreError},
-    open_copies::{Failed, Wanted},
+    RemoteLogManager,
+    index_cache::{Failed, Wanted},
+    store::{CopyName, StoreError},
 };
 use crate::{
     pace::Step,
@@ -46,7 +47,7 @@ pub(in crate::replicas) enum Searched {
     Opening,
 }
 
-impl Remote {
+impl RemoteLogManager {
     /// Completes a read that begins below the first segment on the disk. It stays without records until a copy is open
     /// and has them on this machine, and while others have read more than the limit.
     ///
@@ -109,16 +110,16 @@ impl Remote {
         if !self.is_on() {
             return Err(ReadError::Remote);
         }
-        let mut known = self.known.lock();
-        if !known.is_loaded(key) {
+        let mut cache = self.metadata_cache.lock();
+        if !cache.is_loaded(key) {
             return Ok(None);
         }
-        if let Some(serving) = known.copies.get(&key).and_then(|copies| copies.serving(epochs, offset)) {
-            return Ok(Some((known.name(key, serving.copy), serving.until)));
+        if let Some(serving) = cache.copies.get(&key).and_then(|copies| copies.serving(epochs, offset)) {
+            return Ok(Some((cache.name(key, serving.copy), serving.until)));
         }
-        if known.incomplete.insert(key) {
+        if cache.incomplete.insert(key) {
             let (topic, copies) =
-                (known.names.get(&key.0), known.copies.get(&key).map_or(0, |copies| copies.iter().count()));
+                (cache.names.get(&key.0), cache.copies.get(&key).map_or(0, |copies| copies.iter().count()));
             tracing::error!(
                 ?topic, partition = key.1, %offset, copies, ?epochs,
                 "a record is neither in a copy nor on the disk"
@@ -129,7 +130,7 @@ impl Remote {
 
     /// A copy, if it is open. One that has failed is tried again.
     fn segment(&self, copy: &CopyName) -> Result<Option<Arc<RemoteSegment>>, ReadError> {
-        let segment = self.open.lock().segment(copy.id);
+        let segment = self.index_cache.lock().segment(copy.id);
         if matches!(segment, Err(Failed::MayRetry)) {
             self.want(Wanted { copy: copy.clone(), bytes: None });
         }
@@ -137,7 +138,7 @@ impl Remote {
     }
 
     fn fail(&self, copy: &CopyName, error: &RemoteSegmentError) -> ReadError {
-        self.open.lock().fail(copy, error.to_string());
+        self.index_cache.lock().fail(copy, error.to_string());
         self.opening.notify_one();
         ReadError::Remote
     }
@@ -154,7 +155,7 @@ impl Remote {
             if room <= 0 {
                 return;
             }
-            if !self.open.lock().is_stalled(wanted.copy.key, now) {
+            if !self.index_cache.lock().is_stalled(wanted.copy.key, now) {
                 room -= max_bytes.min(i64::try_from(wanted.copy.size).unwrap_or(i64::MAX));
             }
             self.want(*wanted);
@@ -163,7 +164,7 @@ impl Remote {
 
     /// Lets a worker open or fetch something. It wakes the readers of the partition then.
     fn want(&self, wanted: Wanted) {
-        if self.open.lock().want(wanted) {
+        if self.index_cache.lock().want(wanted) {
             self.opening.notify_one();
         }
     }
@@ -180,8 +181,8 @@ impl Remote {
         loop {
             let LogView { epochs, on_disk, .. } = partition.view();
             while let Some((copy, served)) = self.next_with_aborted(key, &epochs, at..on_disk.start) {
-                let known = self.open.lock().aborted(copy.id);
-                let list = match known {
+                let cached = self.index_cache.lock().aborted(copy.id);
+                let list = match cached {
                     Some(list) => list,
                     // Any copy of Apache Kafka 3.9 may have markers, so all later ones would have to be opened.
                     None if copy.has_aborted.is_none() && is_plain(bytes) => return Ok(Some(Vec::new())),
@@ -218,9 +219,9 @@ impl Remote {
         epochs: Epochs<'_>,
         offsets: OffsetRange,
     ) -> Option<(CopyName, OffsetRange)> {
-        let known = self.known.lock();
-        let (copy, served) = known.copies.get(&key)?.with_aborted(epochs, offsets).next()?;
-        Some((known.name(key, copy), served))
+        let cache = self.metadata_cache.lock();
+        let (copy, served) = cache.copies.get(&key)?.with_aborted(epochs, offsets).next()?;
+        Some((cache.name(key, copy), served))
     }
 
     /// Finds the first record with `timestamp` or a later one, among those that are only in the store.
@@ -257,27 +258,27 @@ impl Remote {
     pub(crate) fn open_next(&self, replicas: &Replicas, now: Now) -> Step {
         let held_until = self.limit_reads(replicas, now);
         let workers = self.threads(replicas, WORKERS);
-        if self.open.lock().take_beginner(workers) {
+        if self.index_cache.lock().take_tier_state_worker(workers) {
             let has_begun = self.begin_next(replicas, now);
-            self.open.lock().return_beginner();
+            self.index_cache.lock().return_tier_state_worker();
             if has_begun {
                 return Step::Again;
             }
         }
-        let Some(folder) = &self.folder else { return Step::Wait };
-        let mut open = self.open.lock();
-        let tidies_at = open.tidy(now.mono);
-        let Some((wanted, is_more)) = open.begin(workers, now.mono) else {
+        let Some(store) = &self.store else { return Step::Wait };
+        let mut index_cache = self.index_cache.lock();
+        let tidies_at = index_cache.tidy(now.mono);
+        let Some((wanted, is_more)) = index_cache.begin(workers, now.mono) else {
             return held_until.into_iter().chain(tidies_at).min().map_or(Step::Wait, Step::Rest);
         };
-        drop(open);
+        drop(index_cache);
         if is_more {
             // Another worker may be idle.
             self.opening.notify_one();
         }
         let copy = &wanted.copy;
         let opened = match &wanted.bytes {
-            None => folder.open(copy).map(Arc::new),
+            None => store.open(copy).map(Arc::new),
             Some((segment, bytes)) => segment.bring_in(bytes).map(|()| Arc::clone(segment)).map_err(StoreError::Disk),
         };
         let opened = match opened {
@@ -286,13 +287,13 @@ impl Remote {
             Err(error) => Err(error.to_string()),
             Ok(segment) => {
                 self.set_missing(copy, false);
-                if let Some(copies) = self.known.lock().copies.get_mut(&copy.key) {
+                if let Some(copies) = self.metadata_cache.lock().copies.get_mut(&copy.key) {
                     copies.set_aborted(copy.id, !segment.aborted().is_empty());
                 }
                 Ok(Some(segment))
             }
         };
-        self.open.lock().end(&wanted, opened);
+        self.index_cache.lock().end(&wanted, opened);
         if let Some(partition) = replicas.held(copy.key) {
             partition.wake_readers();
         }

@@ -7,7 +7,7 @@
 //!
 //! The last copy may end inside transactions, and then their markers are lost with the old disk. Nobody knows how they
 //! ended, so a leader aborts them before it serves anybody. Its log shows whether that is still to do. So it does not
-//! matter how it came to lead: with a new disk, after a [restore](super::folder::restore), after a crash half way, or
+//! matter how it came to lead: with a new disk, after a [restore](super::store::restore), after a crash half way, or
 //! as a follower that had begun behind a copy.
 //!
 //! The fetcher finds out where a follower begins. The worker that opens copies does the rest, because the store may
@@ -26,7 +26,7 @@ use replication::{
     remote_log::{Copies, PartitionKey},
 };
 
-use super::{Remote, folder::StoreError};
+use super::{RemoteLogManager, store::StoreError};
 use crate::replicas::{Replicas, partition::Partition};
 
 /// Where a follower can begin.
@@ -42,9 +42,9 @@ pub(in crate::replicas) struct TierState {
     pub(in crate::replicas) epoch: LeaderEpoch,
 }
 
-/// The followers that want to begin.
+/// The replicas that wait to begin behind their copies.
 #[derive(Debug, Default)]
-pub(super) struct Beginners {
+pub(super) struct TierStates {
     wanted: SortedMap<PartitionKey, TierState>,
     /// The leaders that have to abort transactions first.
     aborting: SortedSet<PartitionKey>,
@@ -52,16 +52,16 @@ pub(super) struct Beginners {
     stuck: SortedMap<PartitionKey, String>,
 }
 
-impl Remote {
+impl RemoteLogManager {
     /// Lets a follower begin behind a copy. Its fetcher is woken then.
     pub(in crate::replicas) fn begin(&self, partition: &Partition, state: TierState) {
-        self.beginners.lock().wanted.insert(partition.key(), state);
+        self.tier_states.lock().wanted.insert(partition.key(), state);
         self.opening.notify_one();
     }
 
     /// Lets a leader abort the transactions that are open in its copies.
     pub(in crate::replicas) fn abort_soon(&self, key: PartitionKey) {
-        if self.beginners.lock().aborting.insert(key) {
+        if self.tier_states.lock().aborting.insert(key) {
             self.opening.notify_one();
         }
     }
@@ -69,14 +69,14 @@ impl Remote {
     /// Whether a leader without records, whose log ends at `end`, must not serve yet: the copies may say where its log
     /// continues.
     pub(in crate::replicas) fn may_continue(&self, key: PartitionKey, end: Offset) -> bool {
-        let known = self.known.lock();
-        if !known.is_loaded(key) {
+        let cache = self.metadata_cache.lock();
+        if !cache.is_loaded(key) {
             return self.is_on();
         }
-        let has_more = known.copies.get(&key).and_then(Copies::newest).is_some_and(|newest| newest.offsets.end > end);
-        drop(known);
+        let has_more = cache.copies.get(&key).and_then(Copies::newest).is_some_and(|newest| newest.offsets.end > end);
+        drop(cache);
         // A client is waiting, so look now. After a failure, retry only at the usual interval.
-        if has_more && !self.beginners.lock().stuck.contains_key(&key) {
+        if has_more && !self.tier_states.lock().stuck.contains_key(&key) {
             self.inspect(key);
         }
         has_more
@@ -91,19 +91,19 @@ impl Remote {
             return;
         }
         let (key, end) = (partition.key(), partition.log_end());
-        let known = self.known.lock();
-        let Some(copies) = known.copies.get(&key).filter(|_| known.is_loaded(key)) else { return };
+        let cache = self.metadata_cache.lock();
+        let Some(copies) = cache.copies.get(&key).filter(|_| cache.is_loaded(key)) else { return };
         let Some(newest) = copies.newest().filter(|newest| newest.offsets.end > end) else { return };
         let log_start = copies.start(&newest.epochs, newest.offsets.start).max(end);
         let epoch = newest.epochs.last().map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch);
         let state = TierState { asked: None, log_start, from: newest.offsets.end, epoch };
-        drop(known);
+        drop(cache);
         self.begin(partition, state);
     }
 
     /// Why a leader cannot begin behind its copies, and so serves nobody.
     pub(super) fn why_stuck(&self, partition: &Partition) -> Option<String> {
-        let reason = self.beginners.lock().stuck.get(&partition.key()).cloned()?;
+        let reason = self.tier_states.lock().stuck.get(&partition.key()).cloned()?;
         let name = format!("{}-{}", partition.topic(), partition.index());
         if partition.lacks_markers() {
             return Some(format!("{name} cannot abort the transactions that are open in its copies: {reason}"));
@@ -115,25 +115,25 @@ impl Remote {
 
     /// Lets the next follower begin. Returns `false` if there is none.
     pub(super) fn begin_next(&self, replicas: &Replicas, now: Now) -> bool {
-        let aborting = self.beginners.lock().aborting.pop_first();
+        let aborting = self.tier_states.lock().aborting.pop_first();
         if let Some(key) = aborting {
             if let Some(partition) = replicas.held(key) {
                 self.abort(replicas, &partition, now);
             }
             return true;
         }
-        let Some((key, state)) = self.beginners.lock().wanted.pop_first() else { return false };
+        let Some((key, state)) = self.tier_states.lock().wanted.pop_first() else { return false };
         let Some(partition) = replicas.held(key) else { return true };
         let begun = self.end_of_copy(key, &state).and_then(|end| {
             let follows = partition.begin_behind(state.asked, state.log_start, end, now)?;
             replicas.follow(&partition, follows);
             Ok(())
         });
-        let mut beginners = self.beginners.lock();
+        let mut tier_states = self.tier_states.lock();
         match begun {
             Ok(()) => {
-                beginners.stuck.remove(&key);
-                drop(beginners);
+                tier_states.stuck.remove(&key);
+                drop(tier_states);
                 self.abort(replicas, &partition, now);
                 self.show_copied(&partition);
                 let per_leader = replicas.fetchers_per_leader(&replicas.published.image());
@@ -141,9 +141,9 @@ impl Remote {
             }
             // The fetcher of a follower asks again, and so does the inspector for a leader.
             Err(reason) => {
-                if beginners.stuck.get(&key) != Some(&reason) {
+                if tier_states.stuck.get(&key) != Some(&reason) {
                     tracing::warn!(?partition, from = %state.from, "a log cannot begin behind its copies yet: {reason}");
-                    beginners.stuck.insert(key, reason);
+                    tier_states.stuck.insert(key, reason);
                 }
             }
         }
@@ -153,7 +153,7 @@ impl Remote {
     fn abort(&self, replicas: &Replicas, partition: &Arc<Partition>, now: Now) {
         let (follows, aborted) = partition.abort_open_in_copies(now);
         replicas.follow(partition, follows);
-        let stuck = &mut self.beginners.lock().stuck;
+        let stuck = &mut self.tier_states.lock().stuck;
         match aborted {
             Ok(()) => _ = stuck.remove(&partition.key()),
             // The next request asks again, and so does the inspector.
@@ -166,17 +166,17 @@ impl Remote {
     }
 
     fn end_of_copy(&self, key: PartitionKey, state: &TierState) -> Result<storage::CopyEnd, String> {
-        let folder = self.folder.as_ref().ok_or("this node has no remote store; set milena.remote.storage")?;
+        let store = self.store.as_ref().ok_or("this node has no remote store; set milena.remote.storage")?;
         let (copy, end) = {
-            let known = self.known.lock();
-            if !known.is_loaded(key) {
-                return Err("the list of copies is being read".to_owned());
+            let cache = self.metadata_cache.lock();
+            if !cache.is_loaded(key) {
+                return Err("the remote log metadata are being read".to_owned());
             }
-            let copy = known.copies.get(&key).and_then(|copies| copies.last_before(state.epoch, state.from));
+            let copy = cache.copies.get(&key).and_then(|copies| copies.last_before(state.epoch, state.from));
             let copy = copy.ok_or_else(|| format!("no copy has the record before {}", state.from))?;
-            (known.name(key, copy), copy.offsets.end)
+            (cache.name(key, copy), copy.offsets.end)
         };
-        folder.end(&copy, end).map_err(|error| {
+        store.end(&copy, end).map_err(|error| {
             if matches!(error, StoreError::Lost { .. }) {
                 // The next try takes a second copy, if there is one.
                 self.set_missing(&copy, true);

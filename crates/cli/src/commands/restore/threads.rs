@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use broker::replicas::remote::folder::restore::{Readers, Stage};
+use broker::replicas::remote::store::restore::{Readers, Stage};
 use storage::DiskError;
 
 /// How many things are read at once. Each takes a connection, and up to 2 MiB of the cache of an object store.

@@ -237,7 +237,7 @@ fn of_plugin<'a>(layers: BrokerLayers<'a>, prefix: &str, name: &str) -> Option<&
 }
 
 /// A number of the topic that lists the copies in the remote store: that of its partitions or of its replicas.
-pub(super) fn remote_list(layers: BrokerLayers<'_>, name: &str, default: i16) -> Result<i16, ServerConfigError> {
+pub(super) fn remote_metadata(layers: BrokerLayers<'_>, name: &str, default: i16) -> Result<i16, ServerConfigError> {
     let name = format!("remote.log.metadata.topic.{name}");
     let Some(text) = of_plugin(layers, "remote.log.metadata.manager.impl.prefix", &name) else { return Ok(default) };
     let number = text.parse().ok().filter(|number| *number > 0);
@@ -258,7 +258,7 @@ fn check_remote_storage(layers: BrokerLayers<'_>, broken: &mut Broken) {
     } else {
         broken.unless(
             !layers.boolean("remote.log.storage.system.enable") || remote_storage(layers).is_some(),
-            "remote.log.storage.system.enable needs a folder: set milena.remote.storage or rsm.config.dir",
+            "remote.log.storage.system.enable needs a remote store: set milena.remote.storage or rsm.config.dir",
         );
     }
     if let Some(store) = remote_storage(layers) {

@@ -26,8 +26,8 @@ configs! { pub(super) static BROKER, Milena:
         "Memory for what consumers read from an object store or a file server, but at most a quarter of all memory. \
          Each partition that is read at the same time needs 2 MiB, and 4 MiB or more to be fetched ahead.";
     "milena.remote.storage", String, "", Any, ReadOnly, Works,
-        "Folder for old segments of topics with `remote.storage.enable=true`, or a URL such as `s3://bucket/prefix`; \
-         empty for none. Every node needs the same.";
+        "The remote store for old segments of topics with `remote.storage.enable=true`: a folder, or a URL such as \
+         `s3://bucket/prefix`; empty for none. Every node needs the same.";
     "milena.scrub.bytes.per.second", Long, "4194304", AtLeast(0), ClusterWide, Works,
         "How fast the logs are read in the background to verify their checksums; 0 turns this off.";
     "milena.scrub.interval.ms", Long, "604800000", AtLeast(0), ClusterWide, Works,

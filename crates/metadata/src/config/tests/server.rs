@@ -214,7 +214,7 @@ fn what_milena_lacks_is_never_called_unknown() {
 
 #[test]
 fn what_a_promise_depends_on_is_refused_unless_at_its_default() {
-    refused("remote.log.storage.system.enable=true", "needs a folder");
+    refused("remote.log.storage.system.enable=true", "needs a remote store");
     refused("remote.log.storage.manager.class.name=org.acme.Store", "Milena has no plugins");
     let aiven = "remote.log.storage.manager.class.name=io.aiven.kafka.tieredstorage.RemoteStorageManager\n\
                  rsm.config.storage.s3.bucket.name=b\nrsm.config.key.prefix=k/\n";
@@ -258,10 +258,10 @@ fn the_remote_store_is_a_folder_or_a_bucket_by_our_config_or_by_kafkas() {
 }
 
 #[test]
-fn the_list_of_copies_has_as_many_partitions_as_kafkas_configs_say() {
+fn the_remote_log_metadata_topic_has_as_many_partitions_as_kafkas_configs_say() {
     let numbers = |file: &str| {
         let config = config(file);
-        (config.remote_list_partitions, config.remote_list_replicas)
+        (config.remote_metadata_partitions, config.remote_metadata_replicas)
     };
     assert_eq!(numbers(""), (50, 3));
     let topic = "rlmm.config.remote.log.metadata.topic";

@@ -1,6 +1,6 @@
-//! Finds out from the files of its copies what a partition's log was. The list of copies is lost.
+//! Finds out from the files of its copies what a partition's log was. The remote log metadata are lost.
 //!
-//! Only that list said which copies have a `.txnindex`. If one has lost it, readers would take aborted records for
+//! Only they said which copies have a `.txnindex`. If one has lost it, readers would take aborted records for
 //! committed ones. So in a partition with transactions, the copies without that file are searched for abort markers.
 //! One that has any is listed as having the file, and the node uses another copy or refuses to read.
 
@@ -247,7 +247,7 @@ impl Files<'_> {
         if let Some(end) = before.iter().map(|copy| copy.offsets.end).max() {
             warnings.push(format!(
                 "{}: the records from {end} to {start} are missing; those before them are not restored, but stay in \
-                 the folder",
+                 the remote store",
                 self.dir.display()
             ));
         }

@@ -1,4 +1,4 @@
-//! Restores tiered topics from the folder, if nothing else is left of a cluster.
+//! Restores tiered topics from the remote store, if nothing else is left of a cluster.
 //!
 //! This happens before the first start of each new node, while it is formatted. So the node finds what it would find
 //! after a restart, and needs no code of its own for it:
@@ -21,7 +21,7 @@
 //! The last copy may end inside transactions. Their producers are the only ones in the snapshot of the new log, and its
 //! first leader [aborts them](super::super::tier_state).
 //!
-//! A partition without copies is not in the folder. So the topic has no partitions behind the last one with a copy.
+//! A partition without copies is not in the store. So the topic has no partitions behind the last one with a copy.
 
 use std::{fmt, path::Path};
 
@@ -58,11 +58,11 @@ use super::{
 
 mod copies;
 
-/// How many partitions the list of copies gets, as in Apache Kafka.
-const LIST_PARTITIONS: i32 = 50;
+/// How many partitions `__remote_log_metadata` gets, as in Apache Kafka.
+const METADATA_PARTITIONS: i32 = 50;
 /// The most replicas that a restored partition gets.
 const REPLICAS: usize = 3;
-/// How many records a batch of that list has.
+/// How many records a batch of that topic has.
 const BATCH: usize = 1000;
 /// The lost records may have had later producer ids than the copies.
 const SKIPPED_PRODUCER_IDS: i64 = 1_000_000;
@@ -73,7 +73,7 @@ const PRODUCER_IDS_PER_MS: i64 = 1000;
 /// Why nothing can be restored.
 #[derive(Debug)]
 pub enum RestoreError {
-    /// The folder has no `milena.cluster`.
+    /// The store has no `milena.cluster`.
     NoOwner,
     /// There is no complete copy.
     Nothing,
@@ -84,10 +84,10 @@ impl fmt::Display for RestoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoOwner => {
-                write!(f, "there is no {OWNER} in the folder: is it the right one, and is its disk mounted? ")?;
-                f.write_str("For a folder of Apache Kafka, use `milena format --restore` with --cluster-id")
+                write!(f, "there is no {OWNER} in the remote store: is it the right one, and is its disk mounted? ")?;
+                f.write_str("For a store of Apache Kafka, use `milena format --restore` with --cluster-id")
             }
-            Self::Nothing => f.write_str("the folder has no complete copy of a segment"),
+            Self::Nothing => f.write_str("the remote store has no complete copy of a segment"),
             Self::Store(error) => error.fmt(f),
         }
     }
@@ -101,7 +101,7 @@ impl From<DiskError> for RestoreError {
     }
 }
 
-/// What is being read from the folder.
+/// What is being read from the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     /// The names of the files of each partition.
@@ -114,7 +114,7 @@ pub enum Stage {
     Ends,
 }
 
-/// Reads many things from a folder. Each takes a few requests to an object store, so a command brings threads.
+/// Reads many things from a store. Each takes a few requests to an object store, so a command brings threads.
 pub trait Readers {
     /// Calls `read` for each of `items`, and returns the results in their order.
     ///
@@ -143,7 +143,7 @@ impl Readers for InTurn {
     }
 }
 
-/// What a folder has of a partition.
+/// What a store has of a partition.
 struct Partition {
     copies: Vec<Copy>,
     /// Without gaps.
@@ -157,7 +157,7 @@ struct Partition {
     open: Vec<SnapshotEntry>,
 }
 
-/// What a folder has of a topic.
+/// What a store has of a topic.
 struct Topic {
     id: Uuid,
     partitions: SortedMap<i32, Partition>,
@@ -183,7 +183,7 @@ pub struct Aborted {
     pub start: Offset,
 }
 
-/// Everything that can be restored from a folder.
+/// Everything that can be restored from a store.
 pub struct Restorable {
     /// The cluster that wrote the copies. Only a cluster with the same id can use them.
     pub cluster_id: String,
@@ -199,29 +199,29 @@ impl fmt::Debug for Restorable {
 }
 
 impl Restorable {
-    /// Reads the folder. It reads all records only of partitions with transactions.
+    /// Reads the store. It reads all records only of partitions with transactions.
     ///
     /// # Arguments
-    /// - `cluster_id`: counts if the folder names no owner, as that of Apache Kafka.
+    /// - `cluster_id`: counts if the store names no owner, as that of Apache Kafka.
     ///
     /// # Errors
     /// [`RestoreError`]
     pub fn find(
         disk: &dyn Disk,
-        folder: &Path,
+        root: &Path,
         layout: RemoteLayout,
         cluster_id: Option<&str>,
         readers: &impl Readers,
     ) -> Result<Self, RestoreError> {
-        let cluster_id = match Owner::read(disk, folder)? {
+        let cluster_id = match Owner::read(disk, root)? {
             Owner::Cluster(id, its, _) if its == layout => id,
             Owner::Cluster(_, layout, _) => {
-                return Err(RestoreError::Store(StoreError::OtherLayout { folder: folder.to_owned(), layout }));
+                return Err(RestoreError::Store(StoreError::OtherLayout { root: root.to_owned(), layout }));
             }
             Owner::Unfinished | Owner::Nobody => cluster_id.ok_or(RestoreError::NoOwner)?.to_owned(),
         };
         let mut found = Self { cluster_id, warnings: Vec::new(), topics: SortedMap::new() };
-        let dirs = Layout(layout).partitions(disk, folder)?;
+        let dirs = Layout(layout).partitions(disk, root)?;
         let partitions = copies::read_partitions(disk, Layout(layout), &dirs, readers, &mut found.warnings)?;
         for (PartitionDir { topic: name, topic_id: id, index, .. }, partition) in dirs.into_iter().zip(partitions) {
             let Some(partition) = partition else { continue };
@@ -268,12 +268,12 @@ impl Restorable {
             let configs = [("remote.storage.enable", "true")].into_iter().chain(keep);
             records.extend(topic_records(name, topic.id, epochs, |index| replicas(brokers, at, index), configs));
         }
-        let epochs = (0..LIST_PARTITIONS).map(|_| LeaderEpoch(0));
+        let epochs = (0..METADATA_PARTITIONS).map(|_| LeaderEpoch(0));
         let min_isr = if brokers.len() > 1 { "2" } else { "1" };
         let configs = [("cleanup.policy", "delete"), ("flush.messages", "1"), ("min.insync.replicas", min_isr)];
         let configs = configs.into_iter().chain(keep);
-        let of_list = |index| replicas(brokers, 0, index);
-        records.extend(topic_records(REMOTE_LOG_METADATA, self.list_id(), epochs, of_list, configs));
+        let of_metadata = |index| replicas(brokers, 0, index);
+        records.extend(topic_records(REMOTE_LOG_METADATA, self.metadata_topic_id(), epochs, of_metadata, configs));
         let partitions = self.topics.values().flat_map(|topic| topic.partitions.values());
         let last = partitions.filter_map(|partition| partition.last_producer).max();
         // A new producer must not get the id of one that is still running. No copy may have the ids that were given out
@@ -287,8 +287,8 @@ impl Restorable {
         records
     }
 
-    /// The id of the topic that lists the copies. All nodes have to choose the same.
-    fn list_id(&self) -> Uuid {
+    /// The id of `__remote_log_metadata`. All nodes have to choose the same.
+    fn metadata_topic_id(&self) -> Uuid {
         let mut id = [0; 16];
         for (at, part) in (0u8..).zip(id.chunks_mut(4)) {
             part.copy_from_slice(&murmur2(&[self.cluster_id.as_bytes(), &[at]].concat()).to_be_bytes());
@@ -314,14 +314,14 @@ impl Restorable {
         make_dirs(disk, dir)?;
         let is_ours = |topic, index| replicas(brokers, topic, index).first() == Some(&node);
         let mut starts = SortedMap::new();
-        let mut lists: SortedMap<i32, Vec<Vec<u8>>> = SortedMap::new();
+        let mut metadata: SortedMap<i32, Vec<Vec<u8>>> = SortedMap::new();
         for (at, (name, topic)) in self.topics.iter().enumerate() {
             for (&index, partition) in &topic.partitions {
                 let key = (topic.id, index);
-                let list = metadata_partition(key, LIST_PARTITIONS);
-                if is_ours(0, list) {
+                let metadata_index = metadata_partition(key, METADATA_PARTITIONS);
+                if is_ours(0, metadata_index) {
                     let told = partition.copies.iter().flat_map(|copy| tell(copy, name, key, node, now));
-                    lists.entry(list).or_default().extend(told);
+                    metadata.entry(metadata_index).or_default().extend(told);
                 }
                 if !is_ours(at, index) {
                     continue;
@@ -339,10 +339,10 @@ impl Restorable {
                 starts.insert(TopicPartition::new(name.as_str(), index), start);
             }
         }
-        for (index, values) in lists {
+        for (index, values) in metadata {
             let home = dir.join(format!("{REMOTE_LOG_METADATA}-{index}"));
             make_dirs(disk, &home)?;
-            replace_file(disk, &home.join(PARTITION_METADATA), &partition_metadata(self.list_id()))?;
+            replace_file(disk, &home.join(PARTITION_METADATA), &partition_metadata(self.metadata_topic_id()))?;
             replace_file(disk, &home.join(format!("{:020}.log", 0)), &log_of(&values, now))?;
         }
         replace_file(disk, &dir.join(Checkpoint::LogStart.file_name()), &format_offsets(&starts))

@@ -1,13 +1,15 @@
-//! A folder as the remote store. An object store looks like one, too.
+//! The remote store: a folder, or an object store that looks like one.
 //!
 //! - [`layout`]: the files of a copy.
-//! - [`owner`]: whether this is the right folder.
+//! - [`owner`]: whether this is the right store.
 //! - [`check`], [`restore`]: what commands do with it.
 //!
-//! The folder may be a mount, which can go between any two calls. What is written beneath it is lost. So a copy never
+//! A folder may be a mount, which can go between any two calls. What is written beneath it is lost. So a copy never
 //! creates the folder itself, and its first file fails there. The directories may be there all the same, because Apache
-//! Kafka creates them. So a copy or a deletion is complete only if afterwards the folder is still the right one, and
+//! Kafka creates them. So a copy or a deletion is complete only if afterwards the store is still the right one, and
 //! the files are as they should be.
+//!
+//! Source: Kafka `RemoteStorageManager`, `LocalTieredStorage`.
 
 use std::{
     fmt, io,
@@ -36,8 +38,8 @@ mod owner;
 pub mod restore;
 
 use layout::{Layout, Part};
+pub(super) use owner::ExpectedContent;
 use owner::OWNER;
-pub(super) use owner::Traces;
 
 /// A copy, and where its files are.
 #[derive(Clone, Debug)]
@@ -50,7 +52,7 @@ pub struct CopyName {
     pub size: u64,
     /// Its largest timestamp.
     pub newest: Timestamp,
-    /// Whether it has markers of aborted transactions; `None` if the list does not say it.
+    /// Whether it has markers of aborted transactions; `None` if the remote log metadata do not say it.
     pub has_aborted: Option<bool>,
     /// When it got its state.
     pub changed_at: Timestamp,
@@ -82,30 +84,30 @@ impl fmt::Display for CopyName {
 #[derive(Debug)]
 pub enum StoreError {
     Disk(DiskError),
-    /// The folder has no `milena.cluster`, although there are copies.
+    /// The store has no `milena.cluster`, although there are copies.
     Unmounted {
-        folder: PathBuf,
+        root: PathBuf,
     },
     /// It belongs to another cluster.
     OtherCluster {
-        folder: PathBuf,
+        root: PathBuf,
         id: String,
     },
     /// Its copies have another layout than the config says.
     OtherLayout {
-        folder: PathBuf,
+        root: PathBuf,
         layout: RemoteLayout,
     },
     /// It lacks the copy that was completed last.
     Outdated {
         file: PathBuf,
     },
-    /// The disk of the folder has too little room for another copy.
+    /// The disk of the store has too little room for another copy.
     Full {
-        folder: PathBuf,
+        root: PathBuf,
         free: u64,
     },
-    /// The folder is ours, and lacks a file of a copy or a part of it.
+    /// The store is ours, and lacks a file of a copy or a part of it.
     Lost {
         file: PathBuf,
         /// Why it is of no use, if it is there.
@@ -121,37 +123,38 @@ impl fmt::Display for StoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Disk(error) => error.fmt(f),
-            Self::Unmounted { folder } => write!(
+            Self::Unmounted { root } => write!(
                 f,
-                "{} has no {OWNER}: check that its disk is mounted, and that all nodes have the same folder",
-                folder.display()
+                "{} has no {OWNER}: check that its disk is mounted, and that all nodes have the same remote store",
+                root.display()
             ),
-            Self::OtherLayout { folder, layout } => {
+            Self::OtherLayout { root, layout } => {
                 let (copies, verb) = match layout {
                     RemoteLayout::Aiven => ("are", "set"),
                     RemoteLayout::Local => ("are not", "remove"),
                 };
-                write!(f, "the copies in {} {copies} named as by Aiven's plugin: ", folder.display())?;
+                write!(f, "the copies in {} {copies} named as by Aiven's plugin: ", root.display())?;
                 write!(f, "{verb} remote.log.storage.manager.class.name={AIVEN_PLUGIN}")
             }
             Self::Outdated { file } => write!(
                 f,
                 "the last copy, {}, is missing: check that the disk is mounted, and that all nodes have the same \
-                 folder. If the copy is lost, empty the file {OWNER} to go on",
+                 remote store. If the copy is lost, empty the file {OWNER} to go on",
                 file.display()
             ),
             Self::Lost { file, reason: Some(reason) } => write!(f, "cannot read {}: {reason}", file.display()),
             Self::Lost { file, reason: None } => {
-                write!(f, "{} is missing or cut short: check that all nodes have the same folder", file.display())
+                let file = file.display();
+                write!(f, "{file} is missing or cut short: check that all nodes have the same remote store")
             }
             Self::Damaged => f.write_str("the segment is damaged"),
-            Self::OtherCluster { folder, id } => {
-                write!(f, "{} belongs to the cluster {id}, see {OWNER} in it", folder.display())
+            Self::OtherCluster { root, id } => {
+                write!(f, "{} belongs to the cluster {id}, see {OWNER} in it", root.display())
             }
-            Self::Full { folder, free } => write!(
+            Self::Full { root, free } => write!(
                 f,
                 "the disk of {} has only {free} bytes left for a copy and for milena.disk.reserve.bytes",
-                folder.display()
+                root.display()
             ),
             Self::Copy(error) => error.fmt(f),
         }
@@ -168,7 +171,7 @@ impl From<DiskError> for StoreError {
 
 /// See the [module](self).
 #[derive(Debug)]
-pub struct Folder {
+pub struct RemoteStore {
     disk: Arc<dyn Disk>,
     /// Opens the segments that consumers read.
     segments: Arc<FarFiles>,
@@ -177,13 +180,13 @@ pub struct Folder {
     cluster_id: String,
 }
 
-impl fmt::Display for Folder {
+impl fmt::Display for RemoteStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.root.display().fmt(f)
     }
 }
 
-impl Folder {
+impl RemoteStore {
     pub(super) fn new(disk: Arc<dyn Disk>, root: &str, config: &ServerConfig, cluster_id: &str) -> Self {
         let (segments, layout) = (FarFiles::new(Arc::clone(&disk), config.remote_cache_bytes), config.remote_layout);
         Self { disk, segments, root: root.into(), layout: Layout(layout), cluster_id: cluster_id.to_owned() }
@@ -211,13 +214,13 @@ impl Folder {
 
     /// Why a file of a copy is not as it should be.
     fn lacks(&self, file: PathBuf) -> StoreError {
-        self.check(&Traces::Some).err().unwrap_or(StoreError::Lost { file, reason: None })
+        self.check(&ExpectedContent::Some).err().unwrap_or(StoreError::Lost { file, reason: None })
     }
 
-    /// Checks that the disk of the folder has room for `bytes`. It may be the one with the logs.
+    /// Checks that the disk of the store has room for `bytes`. It may be the one with the logs.
     pub(super) fn check_room(&self, bytes: u64) -> Result<(), StoreError> {
         let (free, _) = self.disk.space(&self.root)?;
-        if free < bytes { Err(StoreError::Full { folder: self.root.clone(), free }) } else { Ok(()) }
+        if free < bytes { Err(StoreError::Full { root: self.root.clone(), free }) } else { Ok(()) }
     }
 
     /// Writes and syncs a file, but not its name.
@@ -234,7 +237,7 @@ impl Folder {
             Err(error) if error.source.kind() == io::ErrorKind::AlreadyExists => Ok(()),
             // The directory above it is new, too, or the folder is not mounted.
             Err(error) if error.is_missing() => {
-                self.check(&Traces::Some)?;
+                self.check(&ExpectedContent::Some)?;
                 Ok(make_dirs(&*self.disk, dir)?)
             }
             created => Ok(created?),
@@ -246,7 +249,7 @@ impl Folder {
         &self,
         copy: &CopyName,
         segment: &SealedSegment,
-        traces: impl Fn() -> Traces,
+        expected: impl Fn() -> ExpectedContent,
     ) -> Result<(), StoreError> {
         let path = |extension| self.path(copy, extension);
         let dir = self.dir(copy);
@@ -275,7 +278,7 @@ impl Folder {
         if bugs::on("copies-beneath-a-mount-count") {
             return Ok(());
         }
-        self.check(&traces())?;
+        self.check(&expected())?;
         sizes.into_iter().try_for_each(|(extension, size)| match self.size(&path(extension))? {
             Some(found) if found == size => Ok(()),
             _ => Err(self.lacks(path(extension))),
@@ -331,9 +334,9 @@ impl Folder {
         Ok(self.size(file)?.unwrap_or(0) == 0 && self.size(&self.path(copy, last))?.is_some())
     }
 
-    /// Whether the folder can be reached, and belongs to this cluster.
+    /// Whether the store can be reached, and belongs to this cluster.
     pub(super) fn is_there(&self) -> bool {
-        self.check(&Traces::Some).is_ok()
+        self.check(&ExpectedContent::Some).is_ok()
     }
 
     /// Whether the store says if it has a copy. It may refuse that for single partitions.
@@ -349,17 +352,17 @@ impl Folder {
     }
 
     /// Deletes the files of a copy. Those that are missing count as deleted.
-    pub(super) fn delete(&self, copy: &CopyName, traces: impl Fn() -> Traces) -> Result<(), StoreError> {
-        self.check(&traces())?;
+    pub(super) fn delete(&self, copy: &CopyName, expected: impl Fn() -> ExpectedContent) -> Result<(), StoreError> {
+        self.check(&expected())?;
         let missing = self.discard(copy)?;
         if !self.layout.complete(copy.has_aborted == Some(true)).any(|extension| missing.contains(&extension)) {
             return Ok(self.disk.sync_dir(&self.dir(copy))?);
         }
         // They may have been out of reach for a moment.
-        self.check(&traces())?;
+        self.check(&expected())?;
         self.discard(copy)?;
         match self.disk.sync_dir(&self.dir(copy)) {
-            Err(error) if error.is_missing() => self.check(&traces()),
+            Err(error) if error.is_missing() => self.check(&expected()),
             synced => Ok(synced?),
         }
     }

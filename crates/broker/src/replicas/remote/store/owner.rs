@@ -1,11 +1,11 @@
-//! Whether a folder is the one with this cluster's copies.
+//! Whether a store is the one with this cluster's copies.
 //!
 //! `milena.cluster` names the owner. If it is missing, a disk may not be mounted. Then nothing counts as lost, and
 //! nothing is copied: what is written beneath a mount is out of reach once the disk is there again.
 //!
 //! The file alone proves little. An operator who has moved the store to a new disk often leaves the old folder beneath
-//! the mount. So the folder must also have the copy that was completed last. If that one is really lost, the operator
-//! empties the file to vouch for the folder. The node fills it again once the folder has the last copy, and
+//! the mount. So the store must also have the copy that was completed last. If that one is really lost, the operator
+//! empties the file to vouch for the store. The node fills it again once the store has the last copy, and
 //! notes from when on copies count as proof.
 
 use std::path::Path;
@@ -14,7 +14,7 @@ use metadata::config::server::RemoteLayout;
 use protocol::{bugs, types::Timestamp};
 use storage::{Disk, DiskError, disk::read_file, log_dir::make_dirs};
 
-use super::{CopyName, Folder, StoreError};
+use super::{CopyName, RemoteStore, StoreError};
 
 /// The name of the file.
 pub(super) const OWNER: &str = "milena.cluster";
@@ -22,12 +22,12 @@ pub(super) const OWNER: &str = "milena.cluster";
 /// The line that it has if the copies are named as by Aiven's plugin.
 const AIVEN: &str = "layout=aiven";
 
-/// What the list of copies says about the folder.
+/// What the store should contain, according to the remote log metadata.
 #[derive(Clone, Debug)]
-pub(in crate::replicas::remote) enum Traces {
+pub(in crate::replicas::remote) enum ExpectedContent {
     /// This copy was completed last.
     Copy(CopyName),
-    /// No copy is complete, but there have been some; or the list has not been read to its end.
+    /// No copy is complete, but there have been some; or the metadata have not been read to their end.
     Some,
     /// Nothing was ever copied.
     None,
@@ -45,8 +45,8 @@ pub(super) enum Owner {
 
 impl Owner {
     /// Reads the file. A person may have written it, with any editor.
-    pub(super) fn read(disk: &dyn Disk, folder: &Path) -> Result<Self, DiskError> {
-        let bytes = match read_file(disk, &folder.join(OWNER), 1024) {
+    pub(super) fn read(disk: &dyn Disk, root: &Path) -> Result<Self, DiskError> {
+        let bytes = match read_file(disk, &root.join(OWNER), 1024) {
             Err(error) if error.is_missing() => return Ok(Self::Nobody),
             read => read?,
         };
@@ -61,32 +61,34 @@ impl Owner {
     }
 }
 
-impl Folder {
+impl RemoteStore {
     /// The owner, unless it is another cluster.
     fn owner(&self) -> Result<Owner, StoreError> {
-        let folder = || self.root.clone();
+        let root = || self.root.clone();
         match Owner::read(&*self.disk, &self.root)? {
             Owner::Cluster(id, layout, _) if id == self.cluster_id && layout != self.layout.0 => {
-                Err(StoreError::OtherLayout { folder: folder(), layout })
+                Err(StoreError::OtherLayout { root: root(), layout })
             }
             Owner::Cluster(id, ..) if id.len() < self.cluster_id.len() && self.cluster_id.starts_with(&id) => {
                 Ok(Owner::Unfinished)
             }
-            Owner::Cluster(id, ..) if id != self.cluster_id => Err(StoreError::OtherCluster { folder: folder(), id }),
+            Owner::Cluster(id, ..) if id != self.cluster_id => Err(StoreError::OtherCluster { root: root(), id }),
             owner => Ok(owner),
         }
     }
 
-    /// Checks that the folder is there and belongs to this cluster.
-    pub(super) fn check(&self, traces: &Traces) -> Result<(), StoreError> {
-        self.judge(&self.owner()?, traces)
+    /// Checks that the store is there and belongs to this cluster.
+    pub(super) fn check(&self, expected: &ExpectedContent) -> Result<(), StoreError> {
+        self.judge(&self.owner()?, expected)
     }
 
-    fn judge(&self, owner: &Owner, traces: &Traces) -> Result<(), StoreError> {
-        match (owner, traces) {
-            (Owner::Nobody, _) => Err(StoreError::Unmounted { folder: self.root.clone() }),
-            (Owner::Cluster(.., Some(since)), Traces::Copy(copy)) if copy.changed_at < *since => Ok(()),
-            (Owner::Cluster(..), Traces::Copy(copy)) if !bugs::on("old-folders-count") && !self.has(copy)? => {
+    fn judge(&self, owner: &Owner, expected: &ExpectedContent) -> Result<(), StoreError> {
+        match (owner, expected) {
+            (Owner::Nobody, _) => Err(StoreError::Unmounted { root: self.root.clone() }),
+            (Owner::Cluster(.., Some(since)), ExpectedContent::Copy(copy)) if copy.changed_at < *since => Ok(()),
+            (Owner::Cluster(..), ExpectedContent::Copy(copy))
+                if !bugs::on("old-folders-count") && !self.has(copy)? =>
+            {
                 Err(StoreError::Outdated { file: self.path(copy, "log") })
             }
             _ => Ok(()),
@@ -99,7 +101,7 @@ impl Folder {
         Ok(self.size(&self.path(copy, "log"))?.is_some() || self.size(&self.path(copy, last))?.is_some())
     }
 
-    /// The time before which copies may be lost, if an operator has vouched for the folder.
+    /// The time before which copies may be lost, if an operator has vouched for the store.
     pub(in crate::replicas::remote) fn vouched_for(&self) -> Result<Option<Timestamp>, StoreError> {
         Ok(match self.owner()? {
             Owner::Cluster(.., since) => since,
@@ -108,22 +110,26 @@ impl Folder {
         })
     }
 
-    /// The same as [`check`](Self::check), but takes a folder without an owner, such as that of Apache Kafka: if it has
+    /// The same as [`check`](Self::check), but takes a store without an owner, such as that of Apache Kafka: if it has
     /// the copy that is known, or if it has copies at all.
     ///
     /// # Arguments
-    /// - `takes_empty`: whether to take any folder if nothing was ever copied. If not, that is no error either.
-    pub(in crate::replicas::remote) fn claim(&self, traces: &Traces, takes_empty: bool) -> Result<(), StoreError> {
+    /// - `takes_empty`: whether to take any store if nothing was ever copied. If not, that is no error either.
+    pub(in crate::replicas::remote) fn claim(
+        &self,
+        expected: &ExpectedContent,
+        takes_empty: bool,
+    ) -> Result<(), StoreError> {
         let owner = self.owner()?;
-        let is_ours = || match (traces, &owner) {
+        let is_ours = || match (expected, &owner) {
             (_, Owner::Cluster(..)) => Ok(false),
-            (Traces::Copy(copy), _) => self.has(copy),
+            (ExpectedContent::Copy(copy), _) => self.has(copy),
             (_, Owner::Unfinished) => Ok(self.size(&self.root.join(OWNER))?.is_some()),
-            (Traces::Some, _) => Ok(self.has_partitions()? || bugs::on("any-empty-folder-is-ours")),
-            (Traces::None, _) => Ok::<_, DiskError>(takes_empty),
+            (ExpectedContent::Some, _) => Ok(self.has_partitions()? || bugs::on("any-empty-folder-is-ours")),
+            (ExpectedContent::None, _) => Ok::<_, DiskError>(takes_empty),
         };
         if !is_ours()? {
-            return if matches!(traces, Traces::None) { Ok(()) } else { self.judge(&owner, traces) };
+            return if matches!(expected, ExpectedContent::None) { Ok(()) } else { self.judge(&owner, expected) };
         }
         let copies = self.layout.copies(&self.root);
         // An object store has every directory, but none above its root.
@@ -131,8 +137,8 @@ impl Folder {
             make_dirs(&*self.disk, &copies)?;
         }
         let layout = if self.layout.0 == RemoteLayout::Aiven { format!("{AIVEN}\n") } else { String::new() };
-        let since = match (&owner, traces) {
-            (Owner::Unfinished, Traces::Copy(copy)) => format!("since={}\n", copy.changed_at.0),
+        let since = match (&owner, expected) {
+            (Owner::Unfinished, ExpectedContent::Copy(copy)) => format!("since={}\n", copy.changed_at.0),
             _ => String::new(),
         };
         let path = self.root.join(OWNER);
@@ -142,7 +148,7 @@ impl Folder {
         if !is_ours()? {
             // The mount has gone in between.
             self.disk.unlink(&path)?;
-            return Err(StoreError::Unmounted { folder: self.root.clone() });
+            return Err(StoreError::Unmounted { root: self.root.clone() });
         }
         Ok(())
     }

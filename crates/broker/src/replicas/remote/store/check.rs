@@ -1,7 +1,7 @@
-//! Compares the files in the folder with the list of copies in `__remote_log_metadata`, for `milena storage check`.
+//! Compares the files in the store with the remote log metadata, for `milena storage check`.
 //!
-//! Nodes copy and delete meanwhile. So read the folder first and the list to its end afterwards: each copy is listed
-//! before its first file is written. What seems to be wrong then is looked at once more.
+//! Nodes copy and delete meanwhile. So read the store first and `__remote_log_metadata` to its end afterwards: each
+//! copy is listed before its first file is written. What seems to be wrong then is looked at once more.
 
 use std::path::{Path, PathBuf};
 
@@ -30,11 +30,11 @@ pub struct StoredCopy {
     pub stem: PathBuf,
 }
 
-/// What a folder and the list of copies have.
+/// What a store and the remote log metadata have.
 #[derive(Debug)]
 pub struct Inventory<'a> {
     disk: &'a dyn Disk,
-    folder: &'a Path,
+    root: &'a Path,
     layout: Layout,
     /// The copies of which it has any file, and the extensions of these.
     files: SortedMap<Uuid, (StoredCopy, Vec<&'static str>)>,
@@ -42,7 +42,7 @@ pub struct Inventory<'a> {
     listed: SortedMap<Uuid, Option<(StoredCopy, State)>>,
 }
 
-/// Where a folder and the list of copies differ.
+/// Where a store and the remote log metadata differ.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Differences {
     /// How many copies are complete.
@@ -58,18 +58,18 @@ pub struct Differences {
 }
 
 impl<'a> Inventory<'a> {
-    /// Reads the names in the folder.
+    /// Reads the names in the store.
     ///
     /// # Errors
-    /// The folder cannot be read, or is not that of this cluster.
-    pub fn read(disk: &'a dyn Disk, folder: &'a Path, cluster_id: &str) -> Result<Self, StoreError> {
-        let layout = match Owner::read(disk, folder)? {
+    /// The store cannot be read, or is not that of this cluster.
+    pub fn read(disk: &'a dyn Disk, root: &'a Path, cluster_id: &str) -> Result<Self, StoreError> {
+        let layout = match Owner::read(disk, root)? {
             Owner::Cluster(id, layout, _) if id == cluster_id => Layout(layout),
-            Owner::Cluster(id, ..) => return Err(StoreError::OtherCluster { folder: folder.to_owned(), id }),
-            Owner::Unfinished | Owner::Nobody => return Err(StoreError::Unmounted { folder: folder.to_owned() }),
+            Owner::Cluster(id, ..) => return Err(StoreError::OtherCluster { root: root.to_owned(), id }),
+            Owner::Unfinished | Owner::Nobody => return Err(StoreError::Unmounted { root: root.to_owned() }),
         };
         let mut files = SortedMap::<Uuid, (StoredCopy, Vec<_>)>::new();
-        for dir in layout.partitions(disk, folder)? {
+        for dir in layout.partitions(disk, root)? {
             for file in disk.list(&dir.path)? {
                 let Some((base, id, extension)) = layout.parse_file(&file.name) else { continue };
                 let (topic, topic_id, partition) = (dir.topic.clone(), dir.topic_id, dir.index);
@@ -78,7 +78,7 @@ impl<'a> Inventory<'a> {
                 files.entry(id).or_insert((copy, Vec::new())).1.push(extension);
             }
         }
-        Ok(Self { disk, folder, layout, files, listed: SortedMap::new() })
+        Ok(Self { disk, root, layout, files, listed: SortedMap::new() })
     }
 
     /// Applies the value of a record in `__remote_log_metadata`, which `producer` has written.
@@ -87,7 +87,7 @@ impl<'a> Inventory<'a> {
             Some(((topic_id, partition), topic, Record::Began(copy))) => {
                 let (base, id, bytes) = (copy.offsets.start, copy.id, copy.size.into());
                 let (stem, has_aborted) = (
-                    self.layout.stem(self.folder, &topic, (topic_id, partition), base, id),
+                    self.layout.stem(self.root, &topic, (topic_id, partition), base, id),
                     copy.has_aborted == Some(true),
                 );
                 let stored = StoredCopy { topic, topic_id, partition, base, id, bytes, has_aborted, stem };
@@ -109,7 +109,7 @@ impl<'a> Inventory<'a> {
     /// - `progress`: gets the number of complete copies that were looked at, and of all.
     ///
     /// # Errors
-    /// The folder cannot be read.
+    /// The store cannot be read.
     pub fn compare(
         self,
         is_known: impl Fn(Uuid) -> bool,

@@ -16,7 +16,7 @@ use replication::remote_log::PartitionKey;
 use storage::{RemoteSegment, txn_index::AbortedTxn};
 
 use super::{
-    folder::CopyName,
+    store::CopyName,
     turns::{Turns, half},
 };
 
@@ -122,7 +122,7 @@ pub(super) enum Failed {
 
 /// See the [module](self).
 #[derive(Default)]
-pub(super) struct OpenCopies {
+pub(super) struct RemoteIndexCache {
     /// How many copies stay open.
     open_max: usize,
     segments: Lru<Arc<RemoteSegment>>,
@@ -142,7 +142,7 @@ pub(super) struct OpenCopies {
     failure: Option<String>,
 }
 
-impl OpenCopies {
+impl RemoteIndexCache {
     pub(super) fn new(open_max: usize) -> Self {
         Self { open_max, ..Self::default() }
     }
@@ -217,13 +217,13 @@ impl OpenCopies {
     }
 
     /// Takes one of the workers that may let replicas begin. A replica asks again and again while the store is slow.
-    pub(super) fn take_beginner(&mut self, workers: usize) -> bool {
+    pub(super) fn take_tier_state_worker(&mut self, workers: usize) -> bool {
         let is_free = self.beginning < half(workers);
         self.beginning += usize::from(is_free);
         is_free
     }
 
-    pub(super) fn return_beginner(&mut self) {
+    pub(super) fn return_tier_state_worker(&mut self) {
         self.beginning -= 1;
     }
 

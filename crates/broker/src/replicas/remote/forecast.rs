@@ -13,7 +13,7 @@ use protocol::{
     types::{Monotonic, Uuid},
 };
 
-use super::{Remote, activity::Cause};
+use super::{RemoteLogManager, activity::Cause};
 use crate::replicas::Replicas;
 
 /// How often to measure.
@@ -36,7 +36,7 @@ pub struct Failure {
 
 /// See the [module](self).
 #[derive(Default)]
-pub(super) struct Outlook {
+pub(super) struct DiskForecast {
     due: Monotonic,
     failing: Option<Failing>,
 }
@@ -49,27 +49,27 @@ struct Failing {
     tells_at: Monotonic,
 }
 
-impl Remote {
+impl RemoteLogManager {
     /// What is wrong with the store now, if anything.
     #[must_use]
     pub fn failure(&self, now: Monotonic) -> Option<Failure> {
         let reason = self.activity.failure()?;
-        let outlook = self.outlook.lock();
-        let failing = outlook.failing.as_ref();
+        let state = self.forecast.lock();
+        let failing = state.failing.as_ref();
         let lasted = failing.map_or(Duration::ZERO, |failing| now.since(failing.since));
         Some(Failure { reason, lasted, left: failing.and_then(|failing| failing.left) })
     }
 
     /// Measures again, if it is time. Returns when to call again at the latest.
-    pub(crate) fn look_out(&self, replicas: &Replicas, now: Monotonic) -> Monotonic {
-        let due = self.outlook.lock().due;
+    pub(crate) fn update_forecast(&self, replicas: &Replicas, now: Monotonic) -> Monotonic {
+        let due = self.forecast.lock().due;
         if now < due {
             return due;
         }
-        if let Some(folder) = &self.folder
+        if let Some(store) = &self.store
             && self.inspector.lock().asks_since().is_some_and(|since| now.since(since) > SILENT)
         {
-            self.activity.fails(Cause::Store, format!("{folder} does not answer"));
+            self.activity.fails(Cause::Store, format!("{store} does not answer"));
         }
         let kept = self.activity.failure().map(|_| kept(replicas));
         let room = |id: &Uuid| {
@@ -78,9 +78,9 @@ impl Remote {
             (free >= 0).then(|| (free - reserve.min(total / 32)).max(0) as f64)
         };
         let rooms: SortedMap<Uuid, f64> = kept.iter().flatten().filter_map(|(id, _)| Some((*id, room(id)?))).collect();
-        let mut outlook = self.outlook.lock();
-        outlook.due = now.plus_ms(EVERY_MS);
-        match (kept, &mut outlook.failing) {
+        let mut state = self.forecast.lock();
+        state.due = now.plus_ms(EVERY_MS);
+        match (kept, &mut state.failing) {
             (None, failing) => *failing = None,
             (Some(kept), failing @ None) => {
                 *failing = Some(Failing { since: now, kept, left: None, tells_at: now.plus_ms(TELLS_AFTER_MS) });
@@ -98,7 +98,7 @@ impl Remote {
                 }
             }
         }
-        outlook.due
+        state.due
     }
 }
 
