@@ -44,7 +44,7 @@ pub fn run(input: &[u8]) {
     let mut server = Server::new(mechanism, NONCE.to_owned());
     for message in [first, second] {
         match super::decoding("a login", message.len(), || server.step(message, &Ann)) {
-            Step::Say(answer) => assert!(answer.len() <= message.len() + 100, "{} bytes", answer.len()),
+            Step::Challenge(answer) => assert!(answer.len() <= message.len() + 100, "{} bytes", answer.len()),
             Step::Done { user, .. } => {
                 assert_eq!(user, "ann");
                 return;

@@ -140,7 +140,7 @@ impl Authenticator {
             (State::Begins { .. }, ApiKey::SASL_HANDSHAKE)
             | (State::Exchanges { .. }, ApiKey::SASL_AUTHENTICATE | ApiKey::API_VERSIONS) => {}
             (_, key) => {
-                logins.note_stranger(peer, key, now);
+                logins.note_unauthenticated(peer, key, now);
                 return Some(self.close(NO_LOGIN));
             }
         }
@@ -227,13 +227,21 @@ impl Authenticator {
             if self.is_again { "re-authentication" } else { "authentication" },
         );
         let (said, lifetime_ms) = match step {
-            Step::Say(said) => {
+            Step::Challenge(challenge) => {
                 self.state = State::Exchanges { mechanism, server, are_requests, since };
-                (said, None)
+                (challenge, None)
             }
             Step::Done { user, .. } if self.is_again && *user != *peer.principal.name => {
                 let reason = format!("{} cannot become {user} on the same connection", peer.principal);
-                return self.refuse(logins, peer, mechanism, during, Refusal { reason, told: None }, answer, now);
+                return self.refuse(
+                    logins,
+                    peer,
+                    mechanism,
+                    during,
+                    Refusal { reason, client_message: None },
+                    answer,
+                    now,
+                );
             }
             Step::Done { user, last } => {
                 let lifetime_ms = logins.lifetime_ms(&peer.listener, mechanism);
@@ -269,7 +277,7 @@ impl Authenticator {
         answer: impl Fn(SaslAuthenticateResponse<'static>) -> Option<Response>,
         now: Now,
     ) -> Answer {
-        let told = refusal.told.map_or_else(
+        let message = refusal.client_message.map_or_else(
             || {
                 format!(
                     "Authentication failed during {during} due to invalid credentials with SASL mechanism {mechanism}"
@@ -279,7 +287,7 @@ impl Authenticator {
         );
         let response = SaslAuthenticateResponse {
             error_code: ErrorCode::SASL_AUTHENTICATION_FAILED,
-            error_message: Some(told.into()),
+            error_message: Some(message.into()),
             ..SaslAuthenticateResponse::default()
         };
         self.fail(logins, peer, &refusal.reason, answer(response), now)
@@ -288,18 +296,18 @@ impl Authenticator {
     fn fail(&mut self, logins: &Logins, peer: &Peer, reason: &str, response: Option<Response>, now: Now) -> Answer {
         self.state = State::Over;
         logins.failed(peer, reason, now);
-        let late = Late { response, at: now.mono.plus_ms(logins.failure_delay_ms()) };
-        Answer::Last(Box::new(late), FAILED)
+        let failure = DelayedFailure { response, at: now.mono.plus_ms(logins.failure_delay_ms()) };
+        Answer::Last(Box::new(failure), FAILED)
     }
 }
 
-/// The answer to a failed login, which waits.
-struct Late {
+/// The answer to a failed login, which wait
+struct DelayedFailure {
     response: Option<Response>,
     at: Monotonic,
 }
 
-impl Pending for Late {
+impl Pending for DelayedFailure {
     fn poll(&mut self, now: Now, _: &Waker) -> Poll<Result<Response, &'static str>> {
         match now.mono >= self.at {
             true => Poll::Ready(Ok(self.response.take().unwrap_or_default())),

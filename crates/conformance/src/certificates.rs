@@ -177,7 +177,7 @@ impl Certificates {
 
     /// For a client that does not know the CA of the node.
     #[must_use]
-    pub fn stranger(&self) -> Tls {
+    pub fn untrusted(&self) -> Tls {
         Tls { ca: self.path("other-ca.pem"), certificate: None }
     }
 

@@ -71,7 +71,7 @@ pub trait Accounts {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Sends this, and waits for the next message.
-    Say(Vec<u8>),
+    Challenge(Vec<u8>),
     /// The client has logged in as `user`. Sends `last`.
     Done { user: String, last: Vec<u8> },
     /// The login has failed.
@@ -84,16 +84,16 @@ pub struct Refusal {
     /// For the log.
     pub reason: String,
     /// The message for the client, if it is safe to send one.
-    pub told: Option<&'static str>,
+    pub client_message: Option<&'static str>,
 }
 
 impl Refusal {
     fn hidden(reason: impl Into<String>) -> Self {
-        Self { reason: reason.into(), told: None }
+        Self { reason: reason.into(), client_message: None }
     }
 
-    fn told(told: &'static str, reason: impl Into<String>) -> Self {
-        Self { reason: reason.into(), told: Some(told) }
+    fn with_client_message(client_message: &'static str, reason: impl Into<String>) -> Self {
+        Self { reason: reason.into(), client_message: Some(client_message) }
     }
 }
 
@@ -119,7 +119,7 @@ impl Server {
             (Mechanism::Scram(hash), None) => {
                 scram::Begun::new(hash, message, &self.nonce, accounts).map(|(begun, answer)| {
                     self.scram = Some(begun);
-                    Step::Say(answer)
+                    Step::Challenge(answer)
                 })
             }
             (Mechanism::Scram(_), Some(begun)) => begun.finish(message),
@@ -155,12 +155,12 @@ mod tests {
         let mut server = Server::new(Mechanism::Scram(hash), "of-server".to_owned());
         let mut client = scram::Client::new(hash, user, "of-client".to_owned());
         let accounts = Ann(hash);
-        let Step::Say(first) = server.step(&client.first(), &accounts) else { panic!("it always answers") };
+        let Step::Challenge(first) = server.step(&client.first(), &accounts) else { panic!("it always answers") };
         let proof = client.prove(&first, password, &mut None).unwrap();
         let (result, last) = match server.step(&proof, &accounts) {
             Step::Done { user, last } => (Ok(user), last),
             Step::Refuse(refusal) => (Err(refusal), Vec::new()),
-            Step::Say(_) => panic!("there is nothing more to say"),
+            Step::Challenge(_) => panic!("there is nothing more to say"),
         };
         let trusts = client.trusts(&last);
         (vec![first, last], result, trusts)

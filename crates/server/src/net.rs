@@ -7,7 +7,7 @@
 //! - [`listener`]: binds ports, and accepts connections.
 //! - [`places`]: keeps connections within `max.connections` and `max.connections.per.ip`.
 //! - [`seats`]: keeps connections within the limit on open files.
-//! - [`unfinished`]: which client without a login gives way at a limit, and the memory of such clients.
+//! - [`unauthenticated`]: which client without a login gives way at a limit, and the memory of such clients.
 //! - [`pool`]: the threads that serve connections, and their sockets.
 //! - [`connection`]: the task that serves a connection.
 //! - [`output`]: writes responses, and sends file ranges with `sendfile`.
@@ -40,7 +40,7 @@ pub mod places;
 pub mod pool;
 pub mod seats;
 mod tls;
-pub mod unfinished;
+pub mod unauthenticated;
 
 pub use listener::{BindError, Listener};
 
@@ -57,10 +57,11 @@ pub struct Shared {
     pub clock: Clock,
     /// The memory for incoming requests.
     pub buffers: Arc<buffers::Buffers>,
-    /// The same for clients before their login. It has no budget: [`unfinished::LoginMemory`] limits what they hold.
-    pub strangers: Arc<buffers::Buffers>,
+    /// The same for clients before their login. It has no budget: [`unauthenticated::LoginMemory`] limits what they
+    /// hold.
+    pub login_buffers: Arc<buffers::Buffers>,
     /// The budget for unfinished logins that all listeners for clients share.
-    pub logins_of_clients: Arc<unfinished::LoginMemory>,
+    pub logins_of_clients: Arc<unauthenticated::LoginMemory>,
     /// The connections that count for `max.connections`.
     pub places: Arc<places::Places>,
     /// The limits for each connection.

@@ -43,7 +43,7 @@ use crate::{
         host, peers,
         pool::Pool,
         seats::Seats,
-        unfinished::LoginMemory,
+        unauthenticated::LoginMemory,
     },
 };
 
@@ -84,7 +84,7 @@ const STILL_WAITING: Duration = Duration::from_secs(10);
 const REQUEST_BYTES_DEFAULT: usize = 512 * 1024 * 1024;
 
 /// The memory for what clients send before their login.
-const STRANGERS_BYTES: usize = 32 * 1024 * 1024;
+const UNAUTHENTICATED_BYTES: usize = 32 * 1024 * 1024;
 
 /// Both clocks of this process: the monotonic one and the wall clock.
 #[derive(Clone, Copy, Debug)]
@@ -377,8 +377,8 @@ impl Server {
             outdated: Arc::clone(&renewal.outdated),
             clock,
             buffers: Buffers::new(budget).into(),
-            strangers: Buffers::new(usize::MAX).into(),
-            logins_of_clients: LoginMemory::new(STRANGERS_BYTES),
+            login_buffers: Buffers::new(usize::MAX).into(),
+            logins_of_clients: LoginMemory::new(UNAUTHENTICATED_BYTES),
             places: Arc::default(),
             limits,
             connection_limits,

@@ -41,9 +41,9 @@ use protocol::{
 };
 
 use crate::{
+    checksummed::{verified_lines, with_checksum},
     disk::{Disk, DiskError, DiskFile, Open, read_exact, read_file, wait_in_shortage},
     names::{DirName, Kind, parse_dir_name},
-    sealed::{seal, unsealed},
     shared::Shared,
 };
 
@@ -365,7 +365,7 @@ impl State {
         let number = self.number + 1;
         let next = &mut self.files[Self::index(number)];
         let Ok(file) = next.handle(shared, number) else { return Ok(false) };
-        let mut header = seal(&format!("milena.journal 1 {incarnation} {number}")).into_bytes();
+        let mut header = with_checksum(&format!("milena.journal 1 {incarnation} {number}")).into_bytes();
         self.limit = limit;
         (next.end, next.limit) = (0, self.limit);
         // The second half is for the copy that a start makes. Errors other than a full disk are left to the write
@@ -456,7 +456,7 @@ fn decode(key: u64, bytes: &[u8]) -> Option<(Entry<'_>, usize)> {
 
 /// The number of a file; `None` if it is not of this incarnation.
 fn parse(incarnation: Uuid, bytes: &[u8]) -> Option<u64> {
-    let header = unsealed(bytes).next()??;
+    let header = verified_lines(bytes).next()??;
     let words: Vec<_> = header.split(' ').collect();
     let ["milena.journal", "1", by, number] = words[..] else { return None };
     number.parse().ok().filter(|_| by.parse() == Ok(incarnation))

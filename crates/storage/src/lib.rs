@@ -14,6 +14,7 @@
 mod active_index;
 mod cache;
 pub mod checkpoint;
+mod checksummed;
 pub mod compaction;
 pub mod config;
 pub mod disk;
@@ -27,7 +28,6 @@ mod names;
 pub mod producer_state;
 mod remote_segment;
 mod scan;
-mod sealed;
 mod segment;
 mod shared;
 pub mod space;

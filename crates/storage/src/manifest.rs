@@ -31,7 +31,7 @@ use protocol::{
     types::{TopicPartition, Uuid},
 };
 
-use crate::sealed::{seal, unsealed};
+use crate::checksummed::{verified_lines, with_checksum};
 
 /// The file's name in a log directory.
 pub const FILE_NAME: &str = "milena.manifest";
@@ -76,7 +76,7 @@ pub(crate) enum Change<'a> {
 impl Change<'_> {
     /// The line for this change.
     pub(crate) fn to_line(self) -> String {
-        seal(&match self {
+        with_checksum(&match self {
             Self::Made(partition, topic_id) => format!("+ {} {} {topic_id}", partition.topic, partition.partition),
             Self::Durable(partition) => format!("= {} {}", partition.topic, partition.partition),
             Self::Removed(partition) => format!("- {} {}", partition.topic, partition.partition),
@@ -123,7 +123,7 @@ impl Manifest {
         for id in &self.registered {
             header += &format!(" {id}");
         }
-        let mut text = seal(&header);
+        let mut text = with_checksum(&header);
         for (partition, entry) in &self.partitions {
             text += &Change::Made(partition, entry.topic_id).to_line();
             if entry.durable {
@@ -136,7 +136,7 @@ impl Manifest {
     /// Parses a file; `None` if it is invalid.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        let mut lines = unsealed(bytes).map_while(|line| line);
+        let mut lines = verified_lines(bytes).map_while(|line| line);
         let header: Vec<_> = lines.next()?.split(' ').collect();
         let ["milena.manifest", "1", incarnation, lineage, ref registered @ ..] = header[..] else { return None };
         let mut manifest = Self {

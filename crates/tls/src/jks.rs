@@ -14,7 +14,7 @@
 use ring::digest;
 
 use crate::{
-    locked::utf16,
+    encrypted::utf16,
     store::{ENTRIES_MAX, Entries, KeyEntry, Problem},
 };
 
@@ -55,7 +55,7 @@ fn entries(reader: &mut Reader<'_>) -> Option<Entries> {
             1 => {
                 let key = reader.bytes()?.to_vec();
                 let chain = (0..reader.number()?).map(|_| reader.certificate(version)).collect::<Option<_>>()?;
-                entries.keys.push(KeyEntry { key, is_locked: true, chain });
+                entries.keys.push(KeyEntry { key, is_encrypted: true, chain });
             }
             2 => entries.trusted.push(reader.certificate(version)?),
             _ => return None,

@@ -38,12 +38,12 @@ use security::ssl::{CRL, ClientAuth, SslConfig, Version};
 
 mod certificate;
 mod der;
+mod encrypted;
 mod explain;
 mod extension;
 mod host;
 mod jks;
 mod key;
-mod locked;
 mod name;
 mod path;
 mod pem;

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! version, content, MAC                  the MAC proves the password
-//!   content: one or more bags of bags, open or locked as a whole
-//!     a key, usually locked by itself    the same password
+//!   content: one or more bags of bags, plain or encrypted as a whole
+//!     a key, usually encrypted by itself    the same password
 //!     a certificate                      belongs to a key, or to a chain, or is trusted
 //! ```
 //!
@@ -18,12 +18,12 @@ use rustls::pki_types::CertificateDer;
 use crate::{
     certificate::Certificate,
     der::{Reader, tag},
-    locked,
+    encrypted,
     store::{ENTRIES_MAX, Entries, KeyEntry, Problem},
 };
 
 const DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 1];
-const LOCKED_DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 6];
+const ENCRYPTED_DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 6];
 const BAG: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 0x0c, 0x0a, 1];
 const KEY_ID: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 0x15];
 /// 2.16.840.1.113894.746875.1.1
@@ -37,11 +37,11 @@ pub(crate) fn is_pkcs12(bytes: &[u8]) -> bool {
     Reader::new(bytes).enter(tag::SEQUENCE).and_then(|mut content| content.take(tag::INTEGER)) == Some(&[3])
 }
 
-/// Reads a store. Without a password, only what is open is there.
+/// Reads a store. Without a password, only what is not encrypted is there.
 pub(crate) fn read(bytes: &[u8], password: Option<&str>) -> Result<Entries, Problem> {
     let mut reader = Reader::new(bytes).enter(tag::SEQUENCE).ok_or(Problem::Format)?;
     reader.take(tag::INTEGER).ok_or(Problem::Format)?;
-    let content = open_data(reader.enter(tag::SEQUENCE)).ok_or(Problem::Format)?;
+    let content = plain_data(reader.enter(tag::SEQUENCE)).ok_or(Problem::Format)?;
     if let (Some(password), Some(mac)) = (password, reader.enter(tag::SEQUENCE)) {
         check_mac(mac, content, password)?;
     }
@@ -49,12 +49,12 @@ pub(crate) fn read(bytes: &[u8], password: Option<&str>) -> Result<Entries, Prob
     let mut parts = Reader::new(content).enter(tag::SEQUENCE).ok_or(Problem::Format)?;
     while !parts.is_empty() {
         let mut part = parts.enter(tag::SEQUENCE).ok_or(Problem::Format)?;
-        if let Some(open) = open_data(Some(part)) {
-            bags.read(open, 0)?;
-        } else if part.take(tag::OID) == Some(LOCKED_DATA) {
-            match (locked_data(part).ok_or(Problem::Format)?, password) {
-                ((algorithm, locked), Some(password)) => {
-                    bags.read(&locked::content(algorithm, locked, password)?, 0)?
+        if let Some(plain) = plain_data(Some(part)) {
+            bags.read(plain, 0)?;
+        } else if part.take(tag::OID) == Some(ENCRYPTED_DATA) {
+            match (encrypted_data(part).ok_or(Problem::Format)?, password) {
+                ((algorithm, encrypted), Some(password)) => {
+                    bags.read(&encrypted::decrypt(algorithm, encrypted, password)?, 0)?
                 }
                 (_, None) => return Err(Problem::NeedsPassword),
             }
@@ -65,14 +65,14 @@ pub(crate) fn read(bytes: &[u8], password: Option<&str>) -> Result<Entries, Prob
     Ok(bags.sort())
 }
 
-/// What is in open data.
-fn open_data(part: Option<Reader<'_>>) -> Option<&[u8]> {
+/// The content of a part that is not encrypted.
+fn plain_data(part: Option<Reader<'_>>) -> Option<&[u8]> {
     let mut part = part?;
     part.take(tag::OID).filter(|id| *id == DATA)?;
     part.enter(tag::explicit(0))?.take(tag::OCTET_STRING)
 }
 
-fn locked_data(mut part: Reader<'_>) -> Option<(Reader<'_>, &[u8])> {
+fn encrypted_data(mut part: Reader<'_>) -> Option<(Reader<'_>, &[u8])> {
     let mut data = part.enter(tag::explicit(0))?.enter(tag::SEQUENCE)?;
     data.take(tag::INTEGER)?;
     let mut content = data.enter(tag::SEQUENCE)?;
@@ -92,8 +92,8 @@ fn check_mac(mut mac: Reader<'_>, content: &[u8], password: &str) -> Result<(), 
     };
     let proof = proof.take(tag::OCTET_STRING).ok_or(Problem::Format)?;
     let salt = mac.take(tag::OCTET_STRING).ok_or(Problem::Format)?;
-    let rounds = if mac.is_empty() { std::num::NonZeroU32::MIN } else { locked::rounds(&mut mac)? };
-    let key = locked::derive(hash, 3, password, salt, rounds, hash.output_len());
+    let rounds = if mac.is_empty() { std::num::NonZeroU32::MIN } else { encrypted::rounds(&mut mac)? };
+    let key = encrypted::derive(hash, 3, password, salt, rounds, hash.output_len());
     hmac::verify(&hmac::Key::new(algorithm, &key), content, proof).map_err(|_| Problem::Password)
 }
 
@@ -106,7 +106,7 @@ struct Bags {
 
 struct Key {
     key: Vec<u8>,
-    is_locked: bool,
+    is_encrypted: bool,
     id: Option<Vec<u8>>,
 }
 
@@ -147,7 +147,7 @@ impl Bags {
         match kind {
             [1 | 2] => {
                 let key = value.value(tag::SEQUENCE).ok_or(Problem::Format)?.whole.to_vec();
-                self.keys.push(Key { key, is_locked: *kind == [2], id });
+                self.keys.push(Key { key, is_encrypted: *kind == [2], id });
             }
             [3] => {
                 let mut certificate = value.enter(tag::SEQUENCE).ok_or(Problem::Format)?;
@@ -169,7 +169,7 @@ impl Bags {
         let trusted = self.certificates.iter().filter(|bagged| bagged.is_trusted);
         let mut entries = Entries { keys: Vec::new(), trusted: trusted.map(|bagged| bagged.der.clone()).collect() };
         let (is_alone, mut left) = (self.keys.len() == 1, self.certificates);
-        for Key { key, is_locked, id } in self.keys {
+        for Key { key, is_encrypted, id } in self.keys {
             let own = left.iter().position(|bagged| bagged.id.is_some() && bagged.id == id);
             // Without ids, a single key belongs to the first certificate.
             let mut next = own.or_else(|| (is_alone && id.is_none() && !left.is_empty()).then_some(0));
@@ -184,7 +184,7 @@ impl Bags {
                 });
                 chain.push(der);
             }
-            entries.keys.push(KeyEntry { key, is_locked, chain });
+            entries.keys.push(KeyEntry { key, is_encrypted, chain });
         }
         entries
     }

@@ -10,7 +10,7 @@ use security::{
     ssl::{KeyStore, TrustStore},
 };
 
-use crate::{TlsError, certificate::Certificate, jks, key, locked, pem, pkcs12};
+use crate::{TlsError, certificate::Certificate, encrypted, jks, key, pem, pkcs12};
 
 /// No store of certificates is larger. The one of Java, with all public CAs, has 200 KiB.
 const STORE_BYTES_MAX: u64 = 4 << 20;
@@ -30,7 +30,7 @@ pub(crate) struct Entries {
 #[derive(Debug)]
 pub(crate) struct KeyEntry {
     pub(crate) key: Vec<u8>,
-    pub(crate) is_locked: bool,
+    pub(crate) is_encrypted: bool,
     pub(crate) chain: Vec<CertificateDer<'static>>,
 }
 
@@ -49,15 +49,15 @@ pub enum Problem {
     Pem,
     /// There is neither a blank nor a line break after BEGIN.
     PemInOneWord,
-    /// The password does not open it.
+    /// The password does not decrypt it.
     Password,
-    /// The password opens the store, but not the key.
+    /// The password decrypts the store, but not the key.
     KeyPassword,
-    /// Its certificates are locked, and no password is configured.
+    /// Its certificates are encrypted, and no password is configured.
     NeedsPassword,
-    /// It is locked in a way that is not known here.
+    /// It is encrypted in a way that is not known here.
     Cipher,
-    /// Unlocking it would take too long.
+    /// Decrypting it would take too long.
     Rounds,
     NoCertificate,
     /// There are certificates, but Java would not trust them.
@@ -73,9 +73,9 @@ pub enum Problem {
     /// PKCS#1 or SEC 1, which Java cannot read.
     OldKeyFormat,
     /// The key has a password, but none is configured.
-    LockedKey,
+    EncryptedKey,
     /// A password is configured, but the key has none.
-    OpenKey,
+    UnencryptedKey,
     /// The algorithm or size of the key cannot be used.
     UnusableKey(String),
     /// The key is not that of the certificate.
@@ -93,7 +93,7 @@ impl fmt::Display for Problem {
             Self::PemInOneWord => "put a blank or a line break after each -----BEGIN …-----",
             Self::Password => "the password is wrong, or the file is damaged",
             Self::KeyPassword => "the password of the private key is wrong; set ssl.key.password",
-            Self::NeedsPassword => "its certificates are locked; set the password of the store",
+            Self::NeedsPassword => "its certificates are encrypted; set the password of the store",
             Self::Cipher => "its encryption is unknown; write it anew with: keytool -importkeystore -deststoretype PKCS12",
             Self::Rounds => "its password is hashed more than 1000000 times; write it anew with fewer rounds",
             Self::NoCertificate => "there is no certificate in it",
@@ -106,8 +106,8 @@ impl fmt::Display for Problem {
             Self::Order => "each certificate must be followed by that of its issuer",
             Self::Key => "the private key is damaged",
             Self::OldKeyFormat => "the private key has an old format; convert it with: openssl pkcs8 -topk8 -nocrypt",
-            Self::LockedKey => "the private key has a password; set ssl.key.password",
-            Self::OpenKey => "the private key has no password; remove ssl.key.password",
+            Self::EncryptedKey => "the private key has a password; set ssl.key.password",
+            Self::UnencryptedKey => "the private key has no password; remove ssl.key.password",
             Self::UnusableKey(what) => {
                 return write!(
                     f,
@@ -192,8 +192,8 @@ pub(crate) fn certified_key(store: &KeyStore, provider: &dyn KeyProvider) -> Res
 
 impl KeyEntry {
     fn certify(self, password: &Secret, provider: &dyn KeyProvider) -> Result<CertifiedKey, Problem> {
-        let key = if self.is_locked {
-            locked::key(&self.key, password.reveal()).map_err(|problem| match problem {
+        let key = if self.is_encrypted {
+            encrypted::decrypt_key(&self.key, password.reveal()).map_err(|problem| match problem {
                 Problem::Password => Problem::KeyPassword,
                 other => other,
             })?
@@ -216,12 +216,12 @@ fn from_pem(
         return Err(Problem::SeveralKeys);
     }
     let chain = certificates_of_pem(certificates)?;
-    let entry = |is_locked| KeyEntry { key: key.der, is_locked, chain };
+    let entry = |is_encrypted| KeyEntry { key: key.der, is_encrypted, chain };
     match (key.label, password) {
         ("PRIVATE KEY", None) => entry(false).certify(&Secret::from(""), provider),
-        ("PRIVATE KEY", Some(_)) => Err(Problem::OpenKey),
+        ("PRIVATE KEY", Some(_)) => Err(Problem::UnencryptedKey),
         ("ENCRYPTED PRIVATE KEY", Some(password)) => entry(true).certify(password, provider),
-        ("ENCRYPTED PRIVATE KEY", None) => Err(Problem::LockedKey),
+        ("ENCRYPTED PRIVATE KEY", None) => Err(Problem::EncryptedKey),
         _ => Err(Problem::OldKeyFormat),
     }
 }

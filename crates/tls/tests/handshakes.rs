@@ -56,9 +56,9 @@ fn every_kind_of_store_is_read() {
         ("PKCS#12 by Java 17", store("@one.p12", "store-secret", None)),
         ("PKCS#12 by Java 8", store("@one-java8.p12", "store-secret", None)),
         ("PKCS#12 by OpenSSL", store("@one-openssl.p12", "store-secret", None)),
-        ("PEM with AES", pem("@one-locked-aes.pem")),
-        ("PEM with triple DES", pem("@one-locked-des.pem")),
-        ("PEM with old triple DES", pem("@one-locked-old.pem")),
+        ("PEM with AES", pem("@one-encrypted-aes.pem")),
+        ("PEM with triple DES", pem("@one-encrypted-des.pem")),
+        ("PEM with old triple DES", pem("@one-encrypted-old.pem")),
     ] {
         let server = server.unwrap_or_else(|error| panic!("{name}: {error}"));
         assert_eq!(server.certificate.subject, "CN=one.example,O=Milena", "{name}");
@@ -213,12 +213,12 @@ fn what_people_get_wrong_is_named() {
         (pem("@one.jks").to_vec(), format!("{stores}/one.jks: there is no private key in it")),
         (pem("@trust.pem").to_vec(), format!("{stores}/trust.pem: there is no private key in it")),
         (
-            pem("@one-locked-aes.pem").to_vec(),
-            format!("{stores}/one-locked-aes.pem: the private key has a password; set ssl.key.password"),
+            pem("@one-encrypted-aes.pem").to_vec(),
+            format!("{stores}/one-encrypted-aes.pem: the private key has a password; set ssl.key.password"),
         ),
         (
-            [&pem("@one-locked-aes.pem")[..], &[("ssl.key.password", "wrong")]].concat(),
-            format!("{stores}/one-locked-aes.pem: the password of the private key is wrong; set ssl.key.password"),
+            [&pem("@one-encrypted-aes.pem")[..], &[("ssl.key.password", "wrong")]].concat(),
+            format!("{stores}/one-encrypted-aes.pem: the password of the private key is wrong; set ssl.key.password"),
         ),
         (
             [&pem("@one.pem")[..], &[("ssl.key.password", "x")]].concat(),

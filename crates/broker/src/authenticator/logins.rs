@@ -206,7 +206,7 @@ impl Logins {
     }
 
     /// Logs a client that sends requests without a login.
-    pub(super) fn note_stranger(&self, peer: &Peer, api: ApiKey, now: Now) {
+    pub(super) fn note_unauthenticated(&self, peer: &Peer, api: ApiKey, now: Now) {
         self.count(peer, |counts| counts.failed += 1);
         let (address, listener, protocol) = (peer.address, &peer.listener, self.config.protocol_of(&peer.listener));
         if self.may_log(address.ip(), now) {

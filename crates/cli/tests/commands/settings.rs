@@ -247,14 +247,14 @@ fn a_check_names_files_that_do_not_fit_the_configs() {
     let controller = "listener.security.protocol.map=IN:SSL,CONTROLLER:SSL\nsuper.users=User:admin\n\
                       authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-    let sealed = format!(
+    let encrypted = format!(
         "listener.security.protocol.map=IN:SASL_SSL,CONTROLLER:PLAINTEXT\nsasl.enabled.mechanisms=SCRAM-SHA-512\n\
          listener.name.in.scram-sha-512.sasl.jaas.config={SCRAM} username=\"node\" password=\"n\";"
     );
     let voters = "controller.quorum.bootstrap.servers=127.0.0.1:1,127.0.0.2:1";
     for (more, warning) in [
         (format!("{authorizer}\n{voters}"), "write super.users=User:ANONYMOUS"),
-        (format!("{}{}{LOGINS}{sealed}", tls(), trust()), "write listener.name.in.ssl.client.auth=required"),
+        (format!("{}{}{LOGINS}{encrypted}", tls(), trust()), "write listener.name.in.ssl.client.auth=required"),
         (advertised("two.example"), "the certificate of listener IN is not for two.example"),
         (advertised("a.kafka.example"), "no errors or warnings"),
         (format!("{}{}{controller}", tls(), trust()), "write super.users=User:admin;User:CN=one.example,O=Milena"),

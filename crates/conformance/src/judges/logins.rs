@@ -137,7 +137,7 @@ fn connect(client: &Client, program: &Program, ports: &Ports, certificates: &Cer
     for (what, wanted, port, login, tls) in [
         ("a wrong password", password, ports.login, Some(wrong), unknown.clone()),
         ("a certificate of another host", host, ports.elsewhere, None, unknown.clone()),
-        ("a certificate of an unknown CA", ca, ports.open, None, Some(certificates.stranger())),
+        ("a certificate of an unknown CA", ca, ports.open, None, Some(certificates.untrusted())),
         ("no certificate", alert, ports.known, None, unknown),
     ] {
         // It goes on for half a minute, and then says only that it could not connect.

@@ -17,7 +17,7 @@ pub(super) fn check(message: &[u8], accounts: &dyn Accounts) -> Result<Step, Ref
         return Err(Refusal::hidden("its message is not valid for PLAIN"));
     };
     if user.is_empty() || password.is_empty() {
-        return Err(Refusal::told(
+        return Err(Refusal::with_client_message(
             if user.is_empty() {
                 "Authentication failed: username not specified"
             } else {
@@ -32,10 +32,13 @@ pub(super) fn check(message: &[u8], accounts: &dyn Accounts) -> Result<Step, Ref
     let is_right = bool::from(expected.as_bytes().ct_eq(password.as_bytes()));
     if !is_right || known.is_none() {
         let reason = if known.is_none() { "there is no user" } else { "the password is wrong for" };
-        return Err(Refusal::told("Authentication failed: Invalid username or password", format!("{reason} {user}")));
+        return Err(Refusal::with_client_message(
+            "Authentication failed: Invalid username or password",
+            format!("{reason} {user}"),
+        ));
     }
     if !authorization_id.is_empty() && authorization_id != user {
-        return Err(Refusal::told(
+        return Err(Refusal::with_client_message(
             "Authentication failed: Client requested an authorization id that is different from username",
             format!("{user} asks to be somebody else"),
         ));

@@ -202,7 +202,7 @@ impl Begun {
             given => Some(attribute(Some(given), "a").and_then(unescaped).ok_or_else(invalid)?),
         };
         if authorization_id.is_some_and(|id| id != user) {
-            return Err(Refusal::told(
+            return Err(Refusal::with_client_message(
                 "Authentication failed: Client requested an authorization id that is different from username",
                 format!("{user} asks to be somebody else"),
             ));

@@ -12,7 +12,7 @@ use tokio::{net::TcpListener, task::JoinSet, time::timeout};
 use crate::{
     net::{
         seats::{self, Seat, Seats},
-        unfinished::Handle,
+        unauthenticated::Handle,
     },
     runtime::Clock,
 };

@@ -35,7 +35,7 @@ use super::{
     pool::Socket,
     seats::Seat,
     tls::{Failure, Tls},
-    unfinished::{Handle, LoginMemory},
+    unauthenticated::{Handle, LoginMemory},
 };
 use broker::{
     authenticator::{self, Authenticator, FAILED, LOGIN_MS, NO_LOGIN},
@@ -44,7 +44,7 @@ use broker::{
     request::Peer,
 };
 
-mod sealed;
+mod encrypted;
 
 /// Once a request is complete, the task reads at most this much before it handles the request. The bytes are then still
 /// in the CPU's cache for the checksum and for the copy into the page cache.
@@ -137,7 +137,7 @@ struct Connection {
     input_closed: bool,
     admitted: Admitted,
     /// Which budget has its buffers. The state of its login cannot tell: that also changes when the connection fails.
-    counts_as_stranger: bool,
+    counts_as_unauthenticated: bool,
     /// The bytes that were received during the TLS handshake.
     handshake_bytes: usize,
     /// The bytes that [`Admitted::memory`] counts for it.
@@ -179,11 +179,11 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
         active,
         input_closed: false,
         admitted,
-        counts_as_stranger: false,
+        counts_as_unauthenticated: false,
         handshake_bytes: 0,
         login_bytes: 0,
     };
-    connection.counts_as_stranger = connection.is_stranger();
+    connection.counts_as_unauthenticated = connection.is_unauthenticated();
     let end = connection.run().await;
     let address = connection.peer.address;
     match &end {
@@ -257,7 +257,7 @@ impl Connection {
 
     /// Lets a client that tries TLS read how its handshake ends. Closing a socket with unread bytes would reset it.
     async fn close(&mut self, end: &End) {
-        if self.close_sealed(end) || matches!(end, End::Closed(TRIES_TLS)) {
+        if self.close_encrypted(end) || matches!(end, End::Closed(TRIES_TLS)) {
             _ = tokio::time::timeout(LINGER, self.socket.drain()).await;
         }
     }
@@ -267,17 +267,17 @@ impl Connection {
     }
 
     /// Whether the client still has to log in.
-    fn is_stranger(&self) -> bool {
+    fn is_unauthenticated(&self) -> bool {
         self.is_handshaking() || self.authenticator.as_ref().is_some_and(|authenticator| !authenticator.is_done())
     }
 
     /// Counts it and its buffers among those of clients that have logged in, if it just did.
     fn admit(&mut self) {
-        if self.counts_as_stranger && !self.is_stranger() {
-            self.counts_as_stranger = false;
+        if self.counts_as_unauthenticated && !self.is_unauthenticated() {
+            self.counts_as_unauthenticated = false;
             let shared = Arc::clone(&self.shared);
             for buffer in self.held() {
-                shared.buffers.take_over(buffer, &shared.strangers);
+                shared.buffers.take_over(buffer, &shared.login_buffers);
             }
             self.note_login_bytes(0);
             self.admitted.place.note_login();
@@ -289,7 +289,7 @@ impl Connection {
 
     /// Counts the memory of an unfinished login. Call it before the task waits.
     fn count_login(&mut self) {
-        if self.counts_as_stranger {
+        if self.counts_as_unauthenticated {
             let buffers: usize = self.held().map(|buffer| buffer.capacity()).sum();
             self.note_login_bytes(buffers + self.handshake_bytes.saturating_sub(USUAL_HANDSHAKE));
         }
@@ -314,12 +314,12 @@ impl Connection {
     /// The largest request that the client may send now.
     fn frame_max(&self) -> usize {
         let max = self.shared.limits.request_bytes_max;
-        if self.is_stranger() { max.min(authenticator::FRAME_MAX) } else { max }
+        if self.is_unauthenticated() { max.min(authenticator::FRAME_MAX) } else { max }
     }
 
     /// Where its buffers are from.
     fn buffers(&self) -> Arc<Buffers> {
-        Arc::clone(if self.counts_as_stranger { &self.shared.strangers } else { &self.shared.buffers })
+        Arc::clone(if self.counts_as_unauthenticated { &self.shared.login_buffers } else { &self.shared.buffers })
     }
 
     /// Whether the next request is complete and may be started now.
@@ -343,7 +343,7 @@ impl Connection {
                 NextFrame::Incomplete { .. } | NextFrame::Whole(_) => break,
             }
         }
-        if done > 0 && !self.is_stranger() {
+        if done > 0 && !self.is_unauthenticated() {
             self.admitted.seat.note_request();
         }
         if done >= STREAMING_MIN {
@@ -365,7 +365,7 @@ impl Connection {
             let buffers = self.buffers();
             let progress = match self.tls.as_deref_mut() {
                 None => self.output.write_some(&self.socket)?,
-                Some(tls) => self.output.write_sealed(tls, &self.socket, &buffers)?,
+                Some(tls) => self.output.write_encrypted(tls, &self.socket, &buffers)?,
             };
             match progress {
                 Progress::Done => return Ok(()),
@@ -418,8 +418,11 @@ impl Connection {
                 self.admitted.seat.note_idle(now.mono);
             }
             if self.wants_input()
-                && let Poll::Ready(read) =
-                    if self.tls.is_some() { self.poll_read_sealed(cx, now.mono) } else { self.poll_read(cx, now.mono) }
+                && let Poll::Ready(read) = if self.tls.is_some() {
+                    self.poll_read_encrypted(cx, now.mono)
+                } else {
+                    self.poll_read(cx, now.mono)
+                }
             {
                 return Poll::Ready(read);
             }
@@ -470,7 +473,7 @@ impl Connection {
     /// Reads from the socket until there is something to do.
     fn poll_read(&mut self, cx: &mut Context<'_>, now: Monotonic) -> Poll<Result<(), End>> {
         loop {
-            let least = if self.is_stranger() { LOGIN_SIZE } else { READ_SIZE };
+            let least = if self.is_unauthenticated() { LOGIN_SIZE } else { READ_SIZE };
             let (room, most) = match next_frame(self.buffer.bytes(), self.frame_max()) {
                 NextFrame::Incomplete { needed } => {
                     let missing = needed - self.buffer.len();

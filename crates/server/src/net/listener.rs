@@ -21,7 +21,7 @@ use super::{
     connection::{self, Admitted},
     pool,
     seats::{self, Seats},
-    unfinished::{Handle, LoginMemory},
+    unauthenticated::{Handle, LoginMemory},
 };
 use broker::request::Peer;
 

@@ -28,7 +28,7 @@ use tokio::{runtime::Handle, task::JoinHandle};
 use super::{
     buffers::{Buffer, Buffers},
     pool::Socket,
-    tls::{SEALED_AT_ONCE, Tls},
+    tls::{ENCRYPTED_AT_ONCE, Tls},
 };
 
 /// The most pieces that one call writes.
@@ -167,30 +167,35 @@ impl Output {
     ///
     /// # Errors
     /// The same.
-    pub(super) fn write_sealed(&mut self, tls: &mut Tls, socket: &Socket, buffers: &Buffers) -> io::Result<Progress> {
+    pub(super) fn write_encrypted(
+        &mut self,
+        tls: &mut Tls,
+        socket: &Socket,
+        buffers: &Buffers,
+    ) -> io::Result<Progress> {
         loop {
-            while tls.sealed_len() < SEALED_AT_ONCE
+            while tls.encrypted_len() < ENCRYPTED_AT_ONCE
                 && let Some(front) = self.chunks.front_mut()
             {
                 let count = match front {
-                    Chunk::Bytes(bytes, from) => tls.seal(&bytes[*from..], buffers)?,
+                    Chunk::Bytes(bytes, from) => tls.encrypt(&bytes[*from..], buffers)?,
                     Chunk::File(range) if range.file.fd().is_none() => match self.copy_front()? {
                         Some(cold) => return Ok(Progress::Cold(cold)),
                         None => continue,
                     },
                     Chunk::File(range) => {
-                        let len = range.len.min(SEALED_AT_ONCE as u64) as usize;
+                        let len = range.len.min(ENCRYPTED_AT_ONCE as u64) as usize;
                         let mut plain = Buffer::default();
                         buffers.grow_anyway(&mut plain, len);
                         let read = read_cached(descriptor(range)?, &mut plain.room()[..len], range.position);
-                        let sealed: io::Result<usize> = match read {
+                        let encrypted: io::Result<usize> = match read {
                             Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),
-                            Ok(count) => tls.seal(&plain.room()[..count], buffers).map_err(Into::into),
+                            Ok(count) => tls.encrypt(&plain.room()[..count], buffers).map_err(Into::into),
                             Err(Errno::AGAIN) => Ok(0),
                             Err(error) => Err(error.into()),
                         };
                         buffers.give_back(&mut plain);
-                        match sealed? {
+                        match encrypted? {
                             0 => return Ok(Progress::Cold(FileRange { len: range.len.min(WINDOW), ..range.clone() })),
                             count => count,
                         }

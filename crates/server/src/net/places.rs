@@ -1,7 +1,7 @@
 //! Keeps connections within `max.connections`, of the node and of each listener, and `max.connections.per.ip`.
 //!
-//! At one of these limits, a new connection replaces an [unfinished login](super::unfinished) that counts for the same
-//! limit. If there is none, it is closed.
+//! At one of these limits, a new connection replaces an [unfinished login](super::unauthenticated) that counts for the
+//! same limit. If there is none, it is closed.
 //!
 //! Listeners for nodes are exempt from the limit of the node, so that clients cannot keep other nodes out. Their
 //! connections count for it once they have logged in.
@@ -14,7 +14,7 @@ use broker::published::ConnectionsMax;
 use parking_lot::Mutex;
 use protocol::sorted::SortedMap;
 
-use super::unfinished::{Handle, Unfinished};
+use super::unauthenticated::{Handle, Unauthenticated};
 
 /// The connections of a node, by listener.
 #[derive(Debug, Default)]
@@ -26,13 +26,13 @@ struct Counts {
     is_for_nodes: bool,
     taken: usize,
     of_address: SortedMap<IpAddr, usize>,
-    unfinished: Unfinished,
+    unauthenticated: Unauthenticated,
 }
 
 impl Counts {
     /// How many count for the limit of the node.
     fn for_node(&self) -> usize {
-        if self.is_for_nodes { self.taken - self.unfinished.len() } else { self.taken }
+        if self.is_for_nodes { self.taken - self.unauthenticated.len() } else { self.taken }
     }
 
     fn release(&mut self, address: IpAddr) {
@@ -46,8 +46,8 @@ impl Counts {
     }
 
     /// Closes the unfinished login that `take` chooses, if there is one.
-    fn close(&mut self, take: impl FnOnce(&mut Unfinished) -> Option<Arc<Handle>>) -> Option<()> {
-        let handle = take(&mut self.unfinished)?;
+    fn close(&mut self, take: impl FnOnce(&mut Unauthenticated) -> Option<Arc<Handle>>) -> Option<()> {
+        let handle = take(&mut self.unauthenticated)?;
         self.release(handle.address);
         handle.close();
         Some(())
@@ -61,7 +61,7 @@ pub struct Place {
     listener: Arc<str>,
     handle: Arc<Handle>,
     /// Until its login is done, another connection may have taken the place.
-    is_unfinished: bool,
+    is_unauthenticated: bool,
 }
 
 impl Places {
@@ -78,25 +78,25 @@ impl Places {
         let own = all.entry(Arc::clone(listener)).or_default();
         own.is_for_nodes = is_for_nodes;
         while own.of_address.get(&address).copied().unwrap_or(0) >= max.of_address {
-            own.close(|unfinished| unfinished.take_from(address))?;
+            own.close(|unauthenticated| unauthenticated.take_from(address))?;
         }
         while own.taken >= max.of_listener {
-            own.close(|unfinished| unfinished.take(address, now))?;
+            own.close(|unauthenticated| unauthenticated.take(address, now))?;
         }
         while !is_for_nodes && all.values().map(Counts::for_node).sum::<usize>() >= max.total {
             let of_clients = all.values_mut().filter(|counts| !counts.is_for_nodes);
             of_clients
-                .max_by_key(|counts| counts.unfinished.len())?
-                .close(|unfinished| unfinished.take(address, now))?;
+                .max_by_key(|counts| counts.unauthenticated.len())?
+                .close(|unauthenticated| unauthenticated.take(address, now))?;
         }
         let own = all.get_mut(listener)?;
         own.taken += 1;
         *own.of_address.entry(address).or_default() += 1;
         if needs_login {
-            own.unfinished.insert(handle);
+            own.unauthenticated.insert(handle);
         }
         let (places, listener, handle) = (Arc::clone(self), Arc::clone(listener), Arc::clone(handle));
-        Some(Place { places, listener, handle, is_unfinished: needs_login })
+        Some(Place { places, listener, handle, is_unauthenticated: needs_login })
     }
 }
 
@@ -104,9 +104,9 @@ impl Place {
     /// Notes that the client has logged in. From now on, no other connection replaces it.
     pub(super) fn note_login(&mut self) {
         if let Some(counts) = self.places.0.lock().get_mut(&self.listener)
-            && counts.unfinished.remove(&self.handle)
+            && counts.unauthenticated.remove(&self.handle)
         {
-            self.is_unfinished = false;
+            self.is_unauthenticated = false;
         }
     }
 }
@@ -114,7 +114,7 @@ impl Place {
 impl Drop for Place {
     fn drop(&mut self) {
         if let Some(counts) = self.places.0.lock().get_mut(&self.listener)
-            && (!self.is_unfinished || counts.unfinished.remove(&self.handle))
+            && (!self.is_unauthenticated || counts.unauthenticated.remove(&self.handle))
         {
             counts.release(self.handle.address);
         }

@@ -6,7 +6,7 @@
 //!
 //! 1. the oldest *silent* connection, which has not logged in and sent a request yet, if it has had some seconds;
 //! 2. or else a connection that has been idle for some seconds, unless many are silent already;
-//! 3. or else the silent one that [has to give way](super::unfinished).
+//! 3. or else the silent one that [has to give way](super::unauthenticated).
 //!
 //! If there is none, the new connection is closed. Kafka's clients connect again when they need to.
 //!
@@ -29,7 +29,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::unfinished::{Handle, Unfinished};
+use super::unauthenticated::{Handle, Unauthenticated};
 
 /// After this long, a connection counts as idle. Group members and brokers send heartbeats more often.
 const IDLE_MS: u64 = 5000;
@@ -62,7 +62,7 @@ pub struct Seats {
 /// The connections by their numbers, which rise.
 #[derive(Debug, Default)]
 struct Taken {
-    silent: Unfinished,
+    silent: Unauthenticated,
     heard: SortedMap<u64, Arc<Holder>>,
     /// Where the next search for an idle connection begins.
     searched: u64,

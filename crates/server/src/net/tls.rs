@@ -3,8 +3,8 @@
 //! rustls has the keys and the state of the handshake. The buffers are the node's own, so that an idle connection holds
 //! none, and what all of them hold is counted.
 //!
-//! After each [`open`](Tls::open), only an incomplete record is left to decrypt. So rustls never finds received data
-//! while it encrypts.
+//! After each [`decrypt`](Tls::decrypt), only an incomplete record is left to decrypt. So rustls never finds received
+//! data while it encrypts.
 
 use std::{fmt, io, sync::Arc};
 
@@ -26,7 +26,7 @@ const HANDSHAKE_MAX: usize = 64 * 1024;
 
 /// How much is encrypted at once, before it is sent. With what encryption adds to three records, it fits into a buffer
 /// of [`READ_SIZE`](super::buffers::READ_SIZE).
-pub(super) const SEALED_AT_ONCE: usize = 3 * 16 * 1024;
+pub(super) const ENCRYPTED_AT_ONCE: usize = 3 * 16 * 1024;
 
 /// Why TLS ended a connection.
 #[derive(Debug)]
@@ -69,7 +69,7 @@ pub(super) struct Tls {
     /// Bytes from the socket that are not decrypted yet.
     received: Buffer,
     /// Encrypted bytes for the socket.
-    sealed: Buffer,
+    encrypted: Buffer,
     /// The client has said that it sends no more.
     has_ended: bool,
 }
@@ -77,7 +77,7 @@ pub(super) struct Tls {
 impl Tls {
     pub(super) fn new(config: Arc<ServerConfig>) -> Result<Self, Error> {
         let session = UnbufferedServerConnection::new(config)?;
-        Ok(Self { session, received: Buffer::default(), sealed: Buffer::default(), has_ended: false })
+        Ok(Self { session, received: Buffer::default(), encrypted: Buffer::default(), has_ended: false })
     }
 
     pub(super) fn is_handshaking(&self) -> bool {
@@ -90,8 +90,8 @@ impl Tls {
     }
 
     /// How many encrypted bytes wait to be sent.
-    pub(super) fn sealed_len(&self) -> usize {
-        self.sealed.len()
+    pub(super) fn encrypted_len(&self) -> usize {
+        self.encrypted.len()
     }
 
     /// The client's certificates, its own first. Empty if it has sent none.
@@ -106,14 +106,15 @@ impl Tls {
 
     /// All buffers, to count them or to give them back.
     pub(super) fn buffers(&mut self) -> [&mut Buffer; 2] {
-        [&mut self.received, &mut self.sealed]
+        [&mut self.received, &mut self.encrypted]
     }
 
     /// Decrypts all complete records into `plain`, which has room for them.
     ///
     /// # Errors
-    /// The connection has to end, after what is [sealed](Self::sealed_len) has been sent: it tells the client why.
-    pub(super) fn open(&mut self, plain: &mut Buffer, buffers: &Buffers) -> Result<(), Failure> {
+    /// The connection has to end, after what is [encrypted](Self::encrypted_len) has been sent: it tells the client
+    /// why.
+    pub(super) fn decrypt(&mut self, plain: &mut Buffer, buffers: &Buffers) -> Result<(), Failure> {
         let mut take = |bytes: &[u8]| {
             plain.room()[..bytes.len()].copy_from_slice(bytes);
             plain.filled(bytes.len());
@@ -122,7 +123,7 @@ impl Tls {
             // There is an alert for the client. More calls would try to decrypt the same record again.
             let status = self.session.process_tls_records(self.received.bytes_mut());
             if let Ok(ConnectionState::EncodeTlsData(mut data)) = status.state {
-                append_encoded(&mut self.sealed, buffers, &mut data)?;
+                append_encoded(&mut self.encrypted, buffers, &mut data)?;
             }
             return Err(failure);
         }
@@ -132,9 +133,9 @@ impl Tls {
         Ok(())
     }
 
-    /// Encrypts `plain`, at most [`SEALED_AT_ONCE`] of it, and says how much.
-    pub(super) fn seal(&mut self, plain: &[u8], buffers: &Buffers) -> Result<usize, Failure> {
-        let plain = &plain[..plain.len().min(SEALED_AT_ONCE)];
+    /// Encrypts `plain`, at most [`ENCRYPTED_AT_ONCE`] of it, and says how much.
+    pub(super) fn encrypt(&mut self, plain: &[u8], buffers: &Buffers) -> Result<usize, Failure> {
+        let plain = &plain[..plain.len().min(ENCRYPTED_AT_ONCE)];
         self.write(buffers, |traffic, into| traffic.encrypt(plain, into))?;
         Ok(plain.len())
     }
@@ -151,9 +152,9 @@ impl Tls {
     ) -> Result<(), Failure> {
         let left = |_: &[u8]| debug_assert!(false, "a record was left to decrypt");
         let mut is_written = false;
-        self.advance(buffers, left, |traffic, sealed| {
+        self.advance(buffers, left, |traffic, encrypted| {
             is_written = true;
-            append(sealed, buffers, |into| match write(traffic, into) {
+            append(encrypted, buffers, |into| match write(traffic, into) {
                 Ok(count) => Ok(count),
                 Err(EncryptError::InsufficientSize(size)) => Err(Short::Of(size)),
                 Err(EncryptError::EncryptExhausted) => Err(Short::Never(Error::EncryptError)),
@@ -170,7 +171,7 @@ impl Tls {
         mut take: impl FnMut(&[u8]),
         mut write: impl FnMut(&mut WriteTraffic<'_, ServerConnectionData>, &mut Buffer) -> Result<(), Error>,
     ) -> Result<(), Failure> {
-        let Self { session, received, sealed, has_ended } = self;
+        let Self { session, received, encrypted, has_ended } = self;
         loop {
             let status = session.process_tls_records(received.bytes_mut());
             let mut done = status.discard;
@@ -191,10 +192,10 @@ impl Tls {
                     false
                 }
                 ConnectionState::EncodeTlsData(mut data) => {
-                    append_encoded(sealed, buffers, &mut data)?;
+                    append_encoded(encrypted, buffers, &mut data)?;
                     false
                 }
-                // It is in `sealed`, and leaves before anything else.
+                // It is in `encrypted`, and leaves before anything else.
                 ConnectionState::TransmitTlsData(data) => {
                     data.done();
                     false
@@ -204,7 +205,7 @@ impl Tls {
                     false
                 }
                 ConnectionState::WriteTraffic(mut traffic) => {
-                    write(&mut traffic, sealed)?;
+                    write(&mut traffic, encrypted)?;
                     true
                 }
                 ConnectionState::BlockedHandshake => true,
@@ -221,18 +222,18 @@ impl Tls {
         }
     }
 
-    /// Sends what is sealed. `false` if the socket accepts no more for now.
+    /// Sends what is encrypted. `false` if the socket accepts no more for now.
     pub(super) fn send(&mut self, socket: &Socket, buffers: &Buffers) -> io::Result<bool> {
-        while !self.sealed.is_empty() {
-            let bytes = self.sealed.bytes();
+        while !self.encrypted.is_empty() {
+            let bytes = self.encrypted.bytes();
             match send(socket, bytes, SendFlags::NOSIGNAL).map_err(io::Error::from) {
-                Ok(count) => self.sealed.consume(count),
+                Ok(count) => self.encrypted.consume(count),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
         }
-        buffers.give_back(&mut self.sealed);
+        buffers.give_back(&mut self.encrypted);
         Ok(true)
     }
 }
@@ -244,31 +245,31 @@ enum Short {
 }
 
 fn append_encoded(
-    sealed: &mut Buffer,
+    encrypted: &mut Buffer,
     buffers: &Buffers,
     data: &mut EncodeTlsData<'_, ServerConnectionData>,
 ) -> Result<(), Error> {
-    append(sealed, buffers, |into| match data.encode(into) {
+    append(encrypted, buffers, |into| match data.encode(into) {
         Ok(count) => Ok(count),
         Err(EncodeError::InsufficientSize(size)) => Err(Short::Of(size)),
         Err(EncodeError::AlreadyEncoded) => Ok(0),
     })
 }
 
-/// Lets `write` append to `sealed`, with more room if it needs that. What has to be sent is bounded, so it may go
+/// Lets `write` append to `encrypted`, with more room if it needs that. What has to be sent is bounded, so it may go
 /// beyond the budget: a connection that cannot send would keep its memory.
 fn append(
-    sealed: &mut Buffer,
+    encrypted: &mut Buffer,
     buffers: &Buffers,
     mut write: impl FnMut(&mut [u8]) -> Result<usize, Short>,
 ) -> Result<(), Error> {
     loop {
-        match write(sealed.room()) {
+        match write(encrypted.room()) {
             Ok(count) => {
-                sealed.filled(count);
+                encrypted.filled(count);
                 return Ok(());
             }
-            Err(Short::Of(size)) => buffers.grow_anyway(sealed, size.required_size),
+            Err(Short::Of(size)) => buffers.grow_anyway(encrypted, size.required_size),
             Err(Short::Never(error)) => return Err(error),
         }
     }
@@ -315,7 +316,7 @@ pub(super) mod tests {
             tls.received.room()[..bytes.len()].copy_from_slice(bytes);
             tls.received.filled(bytes.len());
             buffers.grow(&mut plain, tls.received.len()).unwrap();
-            tls.open(&mut plain, buffers)?;
+            tls.decrypt(&mut plain, buffers)?;
         }
         Ok(plain.bytes().to_vec())
     }
@@ -323,16 +324,16 @@ pub(super) mod tests {
     /// Lets both ends exchange all they have, and returns what each has received.
     fn exchange(tls: &mut Tls, client: &mut ClientConnection, buffers: &Buffers, step: usize) -> (Vec<u8>, Vec<u8>) {
         let (mut at_node, mut at_client) = (Vec::new(), Vec::new());
-        while client.wants_write() || tls.sealed_len() > 0 {
+        while client.wants_write() || tls.encrypted_len() > 0 {
             let mut sent = Vec::new();
             while client.wants_write() {
                 client.write_tls(&mut sent).unwrap();
             }
             at_node.extend(deliver(tls, buffers, &sent, step).unwrap());
-            let mut sealed = Cursor::new(tls.sealed.bytes().to_vec());
-            buffers.give_back(&mut tls.sealed);
-            while (sealed.position() as usize) < sealed.get_ref().len() {
-                client.read_tls(&mut sealed).unwrap();
+            let mut encrypted = Cursor::new(tls.encrypted.bytes().to_vec());
+            buffers.give_back(&mut tls.encrypted);
+            while (encrypted.position() as usize) < encrypted.get_ref().len() {
+                client.read_tls(&mut encrypted).unwrap();
                 client.process_new_packets().unwrap();
                 let mut read = [0; 20_000];
                 while let Ok(count @ 1..) = client.reader().read(&mut read) {
@@ -355,13 +356,13 @@ pub(super) mod tests {
                 client.writer().write_all(&sent[..len]).unwrap();
                 let mut left = &sent[..];
                 while !left.is_empty() {
-                    left = &left[tls.seal(left, &buffers).unwrap()..];
+                    left = &left[tls.encrypt(left, &buffers).unwrap()..];
                 }
                 let (at_node, at_client) = exchange(&mut tls, &mut client, &buffers, step);
                 assert!(at_node == sent[..len] && at_client == sent, "{len} bytes in steps of {step}");
             }
             tls.buffers().into_iter().for_each(|buffer| buffers.settle(buffer));
-            assert_eq!((tls.received.capacity(), tls.sealed.capacity()), (0, 0), "while it is idle");
+            assert_eq!((tls.received.capacity(), tls.encrypted.capacity()), (0, 0), "while it is idle");
         }
     }
 
@@ -370,7 +371,7 @@ pub(super) mod tests {
         let (mut tls, _) = connected(&ends());
         let request = b"\0\0\0\x14\0\x12\0\0\0\0\0\0\0\x07example";
         assert!(matches!(deliver(&mut tls, &Buffers::new(usize::MAX), request, 100), Err(Failure::NotTls)));
-        assert!(tls.sealed_len() > 0, "the client gets an alert");
+        assert!(tls.encrypted_len() > 0, "the client gets an alert");
     }
 
     #[test]
@@ -381,7 +382,7 @@ pub(super) mod tests {
         let mut sent = Vec::new();
         client.write_tls(&mut sent).unwrap();
         deliver(&mut tls, &buffers, &sent, 1000).unwrap();
-        client.read_tls(&mut tls.sealed.bytes()).unwrap();
+        client.read_tls(&mut tls.encrypted.bytes()).unwrap();
         client.process_new_packets().unwrap_err();
         sent.clear();
         client.write_tls(&mut sent).unwrap();

@@ -71,18 +71,18 @@ fn when_unfinished_logins_take_all_their_memory_the_oldest_one_ends() {
     let (small, large) = (versions(1), versions(16_000));
     let (start, end) = large.split_at(15_000);
     // The answer to the small request shows that the node has read this connection.
-    let begin = |mut stranger: Client| {
-        stranger.send(&[&small, start].concat());
-        stranger.receive();
-        stranger
+    let begin = |mut unauthenticated: Client| {
+        unauthenticated.send(&[&small, start].concat());
+        unauthenticated.receive();
+        unauthenticated
     };
     let mut node = begin(as_node(&server));
     // Together they are above what clients may hold before their login.
     let mut crowd = (0..2500).map(|_| begin(server.connect())).collect::<Vec<_>>();
-    for (who, mut stranger) in [("the newest", crowd.pop().unwrap()), ("a new one", begin(server.connect()))] {
-        stranger.send(end);
-        assert!(stranger.receive().is_some(), "{who} is closed");
-        log_in(&mut stranger, "a").unwrap();
+    for (who, mut unauthenticated) in [("the newest", crowd.pop().unwrap()), ("a new one", begin(server.connect()))] {
+        unauthenticated.send(end);
+        assert!(unauthenticated.receive().is_some(), "{who} is closed");
+        log_in(&mut unauthenticated, "a").unwrap();
     }
     crowd[0].send(end);
     crowd[0].assert_closed("the oldest");
@@ -127,7 +127,7 @@ fn a_tls_hello_at_a_listener_without_tls_gets_a_close_and_no_reset() {
 }
 
 #[test]
-fn a_stranger_may_ask_for_versions_but_send_no_large_request() {
+fn an_unauthenticated_client_may_ask_for_versions_but_send_no_large_request() {
     let server = server();
     let mut client = server.connect();
     assert!(client.try_ask(3, &ApiVersionsRequest::default()).is_some());

@@ -172,7 +172,7 @@ impl Cluster {
         is_answered(&mut self.connect(id, port, certified_by, trusts), port)
     }
 
-    fn connect(&self, id: i32, port: u16, certified_by: &str, trusts: &str) -> Sealed {
+    fn connect(&self, id: i32, port: u16, certified_by: &str, trusts: &str) -> TlsStream {
         let (own, trusted) =
             (self.in_dir(&format!("DIR/{certified_by}.pem")), self.in_dir(&format!("DIR/{trusts}.ca")));
         let config = SslConfig::read(|name| match name {
@@ -212,9 +212,9 @@ impl Cluster {
     }
 }
 
-type Sealed = StreamOwned<ClientConnection, TcpStream>;
+type TlsStream = StreamOwned<ClientConnection, TcpStream>;
 
-fn is_answered(stream: &mut Sealed, port: u16) -> bool {
+fn is_answered(stream: &mut TlsStream, port: u16) -> bool {
     let mut start = [0; FRAME_SIZE_LEN];
     if port == HTTP {
         return stream.write_all(HEALTH).and_then(|()| stream.read_exact(&mut start)).is_ok();
@@ -298,7 +298,7 @@ fn a_certificate_that_is_revoked_loses_its_connections() {
     cluster.write("others", &revoking);
     let servers = cluster.run([1]);
     let connect = |port| ["old", "new"].map(|certified_by| cluster.connect(1, port, certified_by, "old"));
-    let ask = |streams: &mut [Sealed; 2]| streams.each_mut().map(|stream| is_answered(stream, CLIENTS));
+    let ask = |streams: &mut [TlsStream; 2]| streams.each_mut().map(|stream| is_answered(stream, CLIENTS));
     let (mut clients, mut nodes) = (connect(CLIENTS), connect(CONTROLLER));
     assert_eq!([ask(&mut clients), ask(&mut nodes)], [[true; 2]; 2]);
 

@@ -28,13 +28,13 @@ use protocol::types::{Offset, OffsetRange, TopicPartition};
 
 use super::{Log, OpenWarning};
 use crate::{
+    checksummed::{verified_lines, with_checksum},
     disk::{Disk, DiskError, DiskFile, read_file, replace_file},
     names::{DirName, Kind, parse_dir_name},
     scan::{
         Flaw,
         chain::{Chain, Expected, Hole, Link},
     },
-    sealed::{seal, unsealed},
     segment::Segment,
 };
 
@@ -94,17 +94,17 @@ struct Line {
 const HEADER: &str = "milena.quarantine 1";
 
 fn format_lines(lines: &[Line]) -> Vec<u8> {
-    let mut text = seal(HEADER);
+    let mut text = with_checksum(HEADER);
     for Line { base, positions, offsets } in lines {
         let (from, to) = (positions.start, positions.end);
-        text += &seal(&format!("! {base} {from} {to} {} {}", offsets.start, offsets.end));
+        text += &with_checksum(&format!("! {base} {from} {to} {} {}", offsets.start, offsets.end));
     }
     text.into_bytes()
 }
 
 /// Parses the lines, except damaged ones.
 fn parse_lines(bytes: &[u8]) -> Vec<Line> {
-    let mut lines = unsealed(bytes).flatten().peekable();
+    let mut lines = verified_lines(bytes).flatten().peekable();
     if lines.next_if_eq(&HEADER).is_none() {
         return Vec::new();
     }

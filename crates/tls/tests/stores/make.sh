@@ -10,7 +10,7 @@
 #   late      self-signed, in the year 2000
 #   admin     signed by `app`, which has no right to
 #
-# The password of the stores is `store-secret`, that of the keys in `one.jks` and `one-locked*.pem` is `key-secret`.
+# The password of the stores is `store-secret`, that of the keys in `one.jks` and `one-encrypted*.pem` is `key-secret`.
 set -eu
 cd "$(dirname "$0")"
 rm -f ./*.pem ./*.jks ./*.p12
@@ -38,13 +38,13 @@ tool -certreq -keystore "$work/one.p12" -alias one |
 cat "$work/one-signed.pem" "$work/ca.pem" > "$work/chain.pem"
 tool -importcert -noprompt -keystore "$work/one.p12" -alias one -file "$work/chain.pem"
 
-# PEM: a key store, the same with a locked key, and a trust store.
+# PEM: a key store, the same with an encrypted key, and a trust store.
 cat "$work/one.key" "$work/chain.pem" > one.pem
 lock() { # name, cipher
     name=$1
     shift
-    openssl pkcs8 -topk8 -in "$work/one.key" -passout pass:key-secret "$@" > "one-locked-$name.pem"
-    cat "$work/chain.pem" >> "one-locked-$name.pem"
+    openssl pkcs8 -topk8 -in "$work/one.key" -passout pass:key-secret "$@" > "one-encrypted-$name.pem"
+    cat "$work/chain.pem" >> "one-encrypted-$name.pem"
 }
 lock aes -v2 aes-256-cbc
 lock des -v2 des3

@@ -75,14 +75,14 @@ impl Handle {
 
 /// The unfinished logins that count for one limit.
 #[derive(Debug, Default)]
-pub(super) struct Unfinished {
+pub(super) struct Unauthenticated {
     all: SortedMap<u64, Arc<Handle>>,
     of_address: SortedMap<IpAddr, SortedSet<u64>>,
     /// For each address, how many it has, and its oldest one.
     ranks: SortedSet<(Reverse<usize>, u64)>,
 }
 
-impl Unfinished {
+impl Unauthenticated {
     pub(super) fn len(&self) -> usize {
         self.all.len()
     }
@@ -151,7 +151,7 @@ pub struct LoginMemory {
 
 #[derive(Debug, Default)]
 struct Held {
-    by: Unfinished,
+    by: Unauthenticated,
     bytes: SortedMap<u64, usize>,
     sum: usize,
 }
@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn of_two_addresses_with_one_login_each_the_one_that_reconnects_gives_way() {
-        let (mut logins, client, other) = (Unfinished::default(), from(1), from(2));
+        let (mut logins, client, other) = (Unauthenticated::default(), from(1), from(2));
         [&client, &other].into_iter().for_each(|one| logins.insert(one));
         assert_eq!(logins.take(other.address, Monotonic(0)).map(|taken| taken.number), Some(other.number));
     }

@@ -1,4 +1,4 @@
-//! What is locked with a password: private keys in every format, and the certificates of PKCS#12.
+//! Password-based encryption (RFC 8018, RFC 7292): private keys in every format, and the certificates of PKCS#12.
 //!
 //! ```text
 //! EncryptedPrivateKeyInfo ::= SEQUENCE { SEQUENCE { algorithm, its parameters }, OCTET STRING }
@@ -33,25 +33,26 @@ const TRIPLE_DES: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 3, 7];
 const AES: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 1];
 const OF_PKCS12: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 0x0c, 1];
 
-/// Unlocks a private key, with its algorithm before it.
-pub(crate) fn key(locked: &[u8], password: &str) -> Result<Vec<u8>, Problem> {
-    let mut reader = Reader::new(locked).enter(tag::SEQUENCE).ok_or(Problem::Format)?;
+/// Decrypts a private key, with its algorithm before it.
+pub(crate) fn decrypt_key(encrypted: &[u8], password: &str) -> Result<Vec<u8>, Problem> {
+    let mut reader = Reader::new(encrypted).enter(tag::SEQUENCE).ok_or(Problem::Format)?;
     let algorithm = reader.enter(tag::SEQUENCE).ok_or(Problem::Format)?;
-    let locked = reader.take(tag::OCTET_STRING).ok_or(Problem::Format)?;
-    content(algorithm, locked, password)
+    let encrypted = reader.take(tag::OCTET_STRING).ok_or(Problem::Format)?;
+    decrypt(algorithm, encrypted, password)
 }
 
-/// Unlocks what an algorithm has locked. All that is locked is one value in DER, which tells if the password was right.
-pub(crate) fn content(mut algorithm: Reader<'_>, locked: &[u8], password: &str) -> Result<Vec<u8>, Problem> {
+/// Decrypts with an algorithm. The plaintext is always one value in DER, which tells whether the password was right.
+pub(crate) fn decrypt(mut algorithm: Reader<'_>, encrypted: &[u8], password: &str) -> Result<Vec<u8>, Problem> {
     let id = algorithm.take(tag::OID).ok_or(Problem::Format)?;
-    let open = if id == SUN {
-        sun(locked, password)
+    let plaintext = if id == SUN {
+        sun(encrypted, password)
     } else {
         let parameters = algorithm.enter(tag::SEQUENCE).ok_or(Problem::Format)?;
-        if id == PBES2 { pbes2(parameters, locked, password)? } else { old(id, parameters, locked, password)? }
+        if id == PBES2 { pbes2(parameters, encrypted, password)? } else { old(id, parameters, encrypted, password)? }
     };
-    let is_whole = |open: &Vec<u8>| Reader::new(open).value(tag::SEQUENCE).is_some_and(|value| value.whole == open);
-    open.filter(is_whole).ok_or(Problem::Password)
+    let is_whole =
+        |plaintext: &Vec<u8>| Reader::new(plaintext).value(tag::SEQUENCE).is_some_and(|value| value.whole == plaintext);
+    plaintext.filter(is_whole).ok_or(Problem::Password)
 }
 
 /// The number of rounds, if it is sensible.
@@ -62,9 +63,9 @@ pub(crate) fn rounds(reader: &mut Reader<'_>) -> Result<NonZeroU32, Problem> {
 }
 
 /// `None` if the result makes no sense, because the password is wrong.
-type Open = Option<Vec<u8>>;
+type Plaintext = Option<Vec<u8>>;
 
-fn pbes2(mut parameters: Reader<'_>, locked: &[u8], password: &str) -> Result<Open, Problem> {
+fn pbes2(mut parameters: Reader<'_>, encrypted: &[u8], password: &str) -> Result<Plaintext, Problem> {
     let read = || -> Option<_> {
         let mut derivation = parameters.enter(tag::SEQUENCE)?;
         let id = derivation.take(tag::OID)?;
@@ -95,42 +96,42 @@ fn pbes2(mut parameters: Reader<'_>, locked: &[u8], password: &str) -> Result<Op
         key
     };
     match cipher.strip_prefix(AES) {
-        Some([2]) => Ok(decrypt::<aes::Aes128>(&derive(16), start, locked)),
-        Some([22]) => Ok(decrypt::<aes::Aes192>(&derive(24), start, locked)),
-        Some([42]) => Ok(decrypt::<aes::Aes256>(&derive(32), start, locked)),
-        None if cipher == TRIPLE_DES => Ok(decrypt::<des::TdesEde3>(&derive(24), start, locked)),
+        Some([2]) => Ok(decrypt_cbc::<aes::Aes128>(&derive(16), start, encrypted)),
+        Some([22]) => Ok(decrypt_cbc::<aes::Aes192>(&derive(24), start, encrypted)),
+        Some([42]) => Ok(decrypt_cbc::<aes::Aes256>(&derive(32), start, encrypted)),
+        None if cipher == TRIPLE_DES => Ok(decrypt_cbc::<des::TdesEde3>(&derive(24), start, encrypted)),
         _ => Err(Problem::Cipher),
     }
 }
 
 /// The ciphers of PKCS#12 before it had those of PBES2.
-fn old(id: &[u8], mut parameters: Reader<'_>, locked: &[u8], password: &str) -> Result<Open, Problem> {
+fn old(id: &[u8], mut parameters: Reader<'_>, encrypted: &[u8], password: &str) -> Result<Plaintext, Problem> {
     let salt = parameters.take(tag::OCTET_STRING).ok_or(Problem::Format)?;
     let rounds = rounds(&mut parameters)?;
     let derive = |purpose, length| derive(&digest::SHA1_FOR_LEGACY_USE_ONLY, purpose, password, salt, rounds, length);
     match id.strip_prefix(OF_PKCS12) {
-        Some([3]) => Ok(decrypt::<des::TdesEde3>(&derive(1, 24), &derive(2, 8), locked)),
-        Some([5]) => Ok(decrypt::<rc2::Rc2>(&derive(1, 16), &derive(2, 8), locked)),
-        Some([6]) => Ok(decrypt::<rc2::Rc2>(&derive(1, 5), &derive(2, 8), locked)),
+        Some([3]) => Ok(decrypt_cbc::<des::TdesEde3>(&derive(1, 24), &derive(2, 8), encrypted)),
+        Some([5]) => Ok(decrypt_cbc::<rc2::Rc2>(&derive(1, 16), &derive(2, 8), encrypted)),
+        Some([6]) => Ok(decrypt_cbc::<rc2::Rc2>(&derive(1, 5), &derive(2, 8), encrypted)),
         _ => Err(Problem::Cipher),
     }
 }
 
 /// Cipher block chaining. The last bytes say how many of them fill up the last block.
-fn decrypt<Cipher: BlockCipherDecrypt + KeyInit>(key: &[u8], start: &[u8], locked: &[u8]) -> Open {
+fn decrypt_cbc<Cipher: BlockCipherDecrypt + KeyInit>(key: &[u8], start: &[u8], encrypted: &[u8]) -> Plaintext {
     let (cipher, size) = (Cipher::new_from_slice(key).ok()?, Cipher::block_size());
-    if start.len() != size || !locked.len().is_multiple_of(size) {
+    if start.len() != size || !encrypted.len().is_multiple_of(size) {
         return None;
     }
-    let (mut open, mut before) = (locked.to_vec(), start);
-    for (block, locked) in open.chunks_exact_mut(size).zip(locked.chunks_exact(size)) {
+    let (mut plaintext, mut before) = (encrypted.to_vec(), start);
+    for (block, encrypted) in plaintext.chunks_exact_mut(size).zip(encrypted.chunks_exact(size)) {
         cipher.decrypt_block(<&mut Block<Cipher>>::try_from(&mut *block).ok()?);
         block.iter_mut().zip(before).for_each(|(byte, before)| *byte ^= before);
-        before = locked;
+        before = encrypted;
     }
-    let filling = usize::from(*open.last()?);
-    let end = open.len().checked_sub(filling).filter(|_| (1..=size).contains(&filling))?;
-    open[end..].iter().all(|byte| usize::from(*byte) == filling).then(|| open[..end].to_vec())
+    let filling = usize::from(*plaintext.last()?);
+    let end = plaintext.len().checked_sub(filling).filter(|_| (1..=size).contains(&filling))?;
+    plaintext[end..].iter().all(|byte| usize::from(*byte) == filling).then(|| plaintext[..end].to_vec())
 }
 
 /// PKCS#12 makes keys from a password like this. `purpose` is 1 for a key, 2 for a first block, and 3 for a MAC.
@@ -174,17 +175,17 @@ pub(crate) fn utf16(password: &str) -> Vec<u8> {
 }
 
 /// Sun's own way: hashes of the password hide the key. 20 random bytes are before it, and a hash of it comes after.
-fn sun(locked: &[u8], password: &str) -> Open {
-    let (salt, locked) = locked.split_first_chunk::<20>()?;
-    let (locked, hash) = locked.split_last_chunk::<20>()?;
+fn sun(encrypted: &[u8], password: &str) -> Plaintext {
+    let (salt, encrypted) = encrypted.split_first_chunk::<20>()?;
+    let (encrypted, hash) = encrypted.split_last_chunk::<20>()?;
     let password = utf16(password);
     let sha1 = |bytes: &[u8]| digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, &[&password, bytes].concat());
-    let (mut open, mut mask) = (locked.to_vec(), sha1(salt));
-    for part in open.chunks_mut(20) {
+    let (mut plaintext, mut mask) = (encrypted.to_vec(), sha1(salt));
+    for part in plaintext.chunks_mut(20) {
         part.iter_mut().zip(mask.as_ref()).for_each(|(byte, mask)| *byte ^= mask);
         mask = sha1(mask.as_ref());
     }
-    (sha1(&open).as_ref() == hash).then_some(open)
+    (sha1(&plaintext).as_ref() == hash).then_some(plaintext)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ const HANDSHAKE_SIZE: usize = 2048;
 
 impl Connection {
     /// Does the same as [`poll_read`](Self::poll_read) over TLS.
-    pub(super) fn poll_read_sealed(&mut self, cx: &mut Context<'_>, now: Monotonic) -> Poll<Result<(), End>> {
+    pub(super) fn poll_read_encrypted(&mut self, cx: &mut Context<'_>, now: Monotonic) -> Poll<Result<(), End>> {
         loop {
             let missing = match next_frame(self.buffer.bytes(), self.frame_max()) {
                 NextFrame::Incomplete { needed } => needed - self.buffer.len(),
@@ -24,11 +24,12 @@ impl Connection {
             if !self.socket.may_read() {
                 return self.rest(cx);
             }
-            let (buffers, was_stranger, was_handshaking) = (self.buffers(), self.is_stranger(), self.is_handshaking());
+            let (buffers, was_unauthenticated, was_handshaking) =
+                (self.buffers(), self.is_unauthenticated(), self.is_handshaking());
             let Some(tls) = self.tls.as_deref_mut() else { return Poll::Ready(Ok(())) };
             let received = tls.received();
             // A record may be left from the last time.
-            buffers.grow(received, if was_stranger { HANDSHAKE_SIZE } else { READ_SIZE / 2 })?;
+            buffers.grow(received, if was_unauthenticated { HANDSHAKE_SIZE } else { READ_SIZE / 2 })?;
             match self.socket.read(received.room())? {
                 Some(0) => {
                     self.input_closed = true;
@@ -45,9 +46,9 @@ impl Connection {
             let arrived = received.len();
             let room = missing.clamp(arrived, self.buffer.len().max(arrived));
             buffers.grow(&mut self.buffer, room)?;
-            tls.open(&mut self.buffer, &buffers)?;
+            tls.decrypt(&mut self.buffer, &buffers)?;
             self.input_closed |= tls.has_ended();
-            let has_answer = tls.sealed_len() > 0;
+            let has_answer = tls.encrypted_len() > 0;
             if was_handshaking && !self.is_handshaking() {
                 self.identify()?;
             }
@@ -76,7 +77,7 @@ impl Connection {
     }
 
     /// Tells a client with TLS that the connection ends. Returns whether it was told why its handshake has failed.
-    pub(super) fn close_sealed(&mut self, end: &End) -> bool {
+    pub(super) fn close_encrypted(&mut self, end: &End) -> bool {
         let buffers = self.buffers();
         let Some(tls) = self.tls.as_deref_mut() else { return false };
         if !matches!(end, End::Tls(_)) {
