@@ -16,7 +16,7 @@ use crate::{
     node::Node,
     replicas::{Replicas, partition::Partition},
     request::{Context, Rights},
-    stall::Patience,
+    stall::LockTimeout,
 };
 
 impl Context<'_> {
@@ -48,7 +48,7 @@ fn find(
     topic: &TopicKey,
     index: i32,
 ) -> Result<Arc<Partition>, ErrorCode> {
-    find_within(replicas, rights, (topic, index), Patience::Request)
+    find_within(replicas, rights, (topic, index), LockTimeout::Request)
 }
 
 /// The same for a request that should wait less for a stalled partition.
@@ -56,14 +56,14 @@ fn find_within(
     replicas: &Replicas,
     rights: Option<&Rights>,
     (topic, index): (&TopicKey, i32),
-    patience: Patience,
+    lock_timeout: LockTimeout,
 ) -> Result<Arc<Partition>, ErrorCode> {
-    let Some(rights) = rights else { return replicas.topics.find_within(topic, index, patience) };
+    let Some(rights) = rights else { return replicas.topics.find_within(topic, index, lock_timeout) };
     let (known, unknown) = match topic {
         TopicKey::Id(id) => (rights.topic_name(*id).ok().map(|_| *id), ErrorCode::UNKNOWN_TOPIC_ID),
         TopicKey::Name(name) => (rights.image().topics.id(name), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
     };
-    let found = replicas.topics.find_within(&TopicKey::Id(known.ok_or(unknown)?), index, patience);
+    let found = replicas.topics.find_within(&TopicKey::Id(known.ok_or(unknown)?), index, lock_timeout);
     found.map_err(|error| if error == ErrorCode::UNKNOWN_TOPIC_ID { unknown } else { error })
 }
 

@@ -1,7 +1,7 @@
 //! A lock that is held during disk work, with time limits for threads that must not wait for the disk.
 //!
 //! A request waits for its own partition as long as it takes. But a thread that serves many partitions would make all
-//! of them wait. It asks with a [`Patience`], and leaves a *stalled* partition for later.
+//! of them wait. It asks with a [`LockTimeout`], and leaves a *stalled* partition for later.
 //!
 //! Under the simulator no lock is ever taken by two, so nobody waits and no clock is read.
 
@@ -17,7 +17,7 @@ pub(crate) const AGAIN_MS: u64 = 10;
 
 /// How long to wait for a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Patience {
+pub enum LockTimeout {
     /// For those whom clients wait for. It is enough for an ordinary write.
     Short = 1,
     /// For background work. It is enough while the kernel slows writers down.
@@ -27,7 +27,7 @@ pub enum Patience {
     Request = 3,
 }
 
-impl Patience {
+impl LockTimeout {
     fn duration(self) -> Duration {
         match self {
             Self::Short => Duration::from_millis(10),
@@ -55,20 +55,20 @@ impl<T> DiskLock<T> {
     }
 
     /// The lock; `None` if it is stalled.
-    pub(crate) fn try_lock(&self, patience: Patience) -> Option<MutexGuard<'_, T>> {
-        let guard = match self.has_exhausted(patience) {
+    pub(crate) fn try_lock(&self, timeout: LockTimeout) -> Option<MutexGuard<'_, T>> {
+        let guard = match self.has_exhausted(timeout) {
             true => self.mutex.try_lock(),
-            false => self.mutex.try_lock_for(patience.duration()),
+            false => self.mutex.try_lock_for(timeout.duration()),
         };
         if guard.is_none() {
-            self.exhausted.fetch_max(patience as u8, Ordering::Relaxed);
+            self.exhausted.fetch_max(timeout as u8, Ordering::Relaxed);
         }
         guard.map(|guard| self.taken(guard))
     }
 
     /// Whether a thread has waited that long since the lock was last taken.
-    pub(crate) fn has_exhausted(&self, patience: Patience) -> bool {
-        self.exhausted.load(Ordering::Relaxed) >= patience as u8
+    pub(crate) fn has_exhausted(&self, timeout: LockTimeout) -> bool {
+        self.exhausted.load(Ordering::Relaxed) >= timeout as u8
     }
 
     fn taken<'a>(&self, guard: MutexGuard<'a, T>) -> MutexGuard<'a, T> {

@@ -19,7 +19,7 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use crate::process;
 
-const PATIENCE: Duration = Duration::from_secs(600);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(600);
 const PASSWORD: &str = "store-secret";
 /// What nodes and clients are called here. A certificate is only good for these names.
 const HERE: &str = "subjectAltName=DNS:localhost,IP:127.0.0.1";
@@ -161,7 +161,7 @@ impl Certificates {
     }
 
     fn run(&self, command: &mut Command) -> Result<()> {
-        let output = process::run(command.current_dir(&self.folder), "", PATIENCE)?;
+        let output = process::run(command.current_dir(&self.folder), "", WAIT_TIMEOUT)?;
         output.success().with_context(|| format!("{command:?}")).map(drop)
     }
 

@@ -25,7 +25,7 @@ use crate::logins::Login;
 use crate::{cache, process};
 
 /// Time limit for all features of one client together.
-const PATIENCE: Duration = Duration::from_secs(600);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(600);
 /// Time limit for one installation.
 const INSTALLATION: Duration = Duration::from_secs(600);
 
@@ -249,7 +249,7 @@ fn foreign(
     let errors = sender.clone();
     thread::spawn(move || each_line(BufReader::new(stdout), |line| drop(sender.send((true, line)))));
     thread::spawn(move || each_line(BufReader::new(stderr), |line| drop(errors.send((false, line)))));
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + CLIENT_TIMEOUT;
     let mut noise: Vec<String> = Vec::new();
     // The channel closes when the program has closed both streams.
     let closed = loop {
@@ -268,7 +268,7 @@ fn foreign(
     }
     let status = child.wait()?;
     let noise = noise[noise.len().saturating_sub(8)..].join(" / ");
-    ensure!(closed, "still running after {} s: {noise}", PATIENCE.as_secs());
+    ensure!(closed, "still running after {} s: {noise}", CLIENT_TIMEOUT.as_secs());
     ensure!(status.success(), "{status}: {noise}");
     Ok(())
 }

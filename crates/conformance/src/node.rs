@@ -19,7 +19,7 @@ use crate::logins::{self, Login};
 use crate::{process, wire};
 
 /// Time limit for a start or a stop. It is generous, because machines differ and we measure nothing here.
-const PATIENCE: Duration = Duration::from_secs(300);
+const START_STOP_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The broker to start.
 #[derive(Clone, Debug)]
@@ -257,7 +257,7 @@ impl Node {
             bail!("the node ended unexpectedly ({status}): {}", tail(&self.log()));
         }
         let begin = Instant::now();
-        process::terminate(&mut child, PATIENCE)?;
+        process::terminate(&mut child, START_STOP_TIMEOUT)?;
         Ok(begin.elapsed())
     }
 
@@ -298,8 +298,8 @@ pub fn wait_ready(address: &str, login: Option<Login>, tls: Option<&Tls>, child:
         match wire::broker_count(address, login, tls) {
             Ok(count) if count > 0 => return Ok(()),
             Ok(_) => {}
-            Err(error) if begin.elapsed() > PATIENCE => {
-                bail!("the node is not ready after {} s ({error:#}): {}", PATIENCE.as_secs(), tail(log));
+            Err(error) if begin.elapsed() > START_STOP_TIMEOUT => {
+                bail!("the node is not ready after {} s ({error:#}): {}", START_STOP_TIMEOUT.as_secs(), tail(log));
             }
             Err(_) => {}
         }

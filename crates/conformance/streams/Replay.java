@@ -30,7 +30,7 @@ public final class Replay {
     static final int CUSTOMERS = 20;
     static final int HISTORY = 5_000;
     static final int MEANWHILE = 500;
-    static final long PATIENCE_MS = 120_000;
+    static final long WAIT_TIMEOUT_MS = 120_000;
 
     /** What each version should say of each customer. */
     static final Map<String, Long> ORDERS = new HashMap<>();
@@ -113,7 +113,7 @@ public final class Replay {
                 partitions.add(new TopicPartition(version, partition));
             }
             consumer.assign(partitions);
-            long end = System.currentTimeMillis() + PATIENCE_MS;
+            long end = System.currentTimeMillis() + WAIT_TIMEOUT_MS;
             while (!found.equals(expected)) {
                 if (System.currentTimeMillis() > end) {
                     return "the " + version + " version says " + found + " instead of " + expected;

@@ -34,7 +34,7 @@ public final class WordCount {
     static final String EXACTLY_ONCE = "exactly_once_v2";
     static final int PARTITIONS = 4;
     static final int WORDS = 20;
-    static final long PATIENCE_MS = 120_000;
+    static final long WAIT_TIMEOUT_MS = 120_000;
 
     public static void main(String[] args) throws Exception {
         if (args[0].equals("run")) {
@@ -137,7 +137,7 @@ public final class WordCount {
                 partitions.add(new TopicPartition("counts-" + guarantee, partition));
             }
             consumer.assign(partitions);
-            long end = System.currentTimeMillis() + PATIENCE_MS;
+            long end = System.currentTimeMillis() + WAIT_TIMEOUT_MS;
             while (counts.size() < WORDS || counts.values().stream().anyMatch(count -> count < written)) {
                 if (System.currentTimeMillis() > end) {
                     return "after " + written + " rounds, the counts are " + counts;

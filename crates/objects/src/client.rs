@@ -24,7 +24,7 @@ type Result<T> = std::result::Result<T, Failure>;
 
 /// The longest wait for one answer, as a multiple of [`Timeouts::silence`]. With the default, that is enough to upload
 /// a part at 10 KB/s.
-const PATIENCE_MAX: u32 = 90;
+const TIMEOUT_FACTOR_MAX: u32 = 90;
 
 /// How long to wait for a store.
 #[derive(Clone, Copy, Debug)]
@@ -55,18 +55,17 @@ pub(crate) struct Client {
     uplink: Mutex<Uplink>,
 }
 
-/// Waits for an answer, but not longer than `patience`.
-async fn within<T>(patience: Duration, answer: impl Future<Output = object_store::Result<T>>) -> Result<T> {
-    tokio::time::timeout(patience, answer).await.map_err(|_| Failure::Silence(patience))?.map_err(Failure::Library)
+/// Waits for an answer, but not longer than `timeout`.
+async fn within<T>(timeout: Duration, answer: impl Future<Output = object_store::Result<T>>) -> Result<T> {
+    tokio::time::timeout(timeout, answer).await.map_err(|_| Failure::Silence(timeout))?.map_err(Failure::Library)
 }
 
 /// Receives the bytes of an answer. That may take any time, as long as they keep coming.
-async fn receive(patience: Duration, answer: GetResult) -> Result<Vec<u8>> {
+async fn receive(timeout: Duration, answer: GetResult) -> Result<Vec<u8>> {
     let len = answer.range.end - answer.range.start;
     let (mut bytes, mut pieces) = (Vec::with_capacity(len.min(CHUNK) as usize), answer.into_stream());
     while bytes.len() as u64 <= len
-        && let Some(piece) =
-            within(patience, poll_fn(|cx| pieces.as_mut().poll_next(cx).map(Option::transpose))).await?
+        && let Some(piece) = within(timeout, poll_fn(|cx| pieces.as_mut().poll_next(cx).map(Option::transpose))).await?
     {
         bytes.extend_from_slice(&piece);
     }
@@ -81,16 +80,16 @@ impl Client {
     /// Repeats a request while it gets no answer. `request` receives the time limit.
     async fn repeat<T, F: Future<Output = Result<T>>>(
         &self,
-        mut patience: Duration,
+        mut timeout: Duration,
         request: impl Fn(Duration) -> F,
     ) -> Result<T> {
         let mut tries = 1;
         loop {
-            patience = patience.min(self.timeouts.silence * PATIENCE_MAX);
-            match request(patience).await {
+            timeout = timeout.min(self.timeouts.silence * TIMEOUT_FACTOR_MAX);
+            match request(timeout).await {
                 Err(Failure::Silence(_)) if tries < self.timeouts.tries => {
-                    tracing::debug!(?patience, "the object store has not answered a request; sending it again");
-                    (tries, patience) = (tries + 1, patience * 3);
+                    tracing::debug!(?timeout, "the object store has not answered a request; sending it again");
+                    (tries, timeout) = (tries + 1, timeout * 3);
                 }
                 outcome => return outcome,
             }
@@ -99,7 +98,7 @@ impl Client {
 
     /// Sends a short request with a short answer.
     async fn ask<T, F: Future<Output = object_store::Result<T>>>(&self, request: impl Fn() -> F) -> Result<T> {
-        self.repeat(self.timeouts.silence, |patience| within(patience, request())).await
+        self.repeat(self.timeouts.silence, |timeout| within(timeout, request())).await
     }
 
     /// Sends a request that uploads `len` bytes.
@@ -108,13 +107,13 @@ impl Client {
         len: usize,
         request: impl Fn() -> F,
     ) -> Result<T> {
-        let (patience, request) = (self.uplink.lock().patience(len), &request);
-        self.repeat(patience, |patience| async move {
+        let (timeout, request) = (self.uplink.lock().timeout(len), &request);
+        self.repeat(timeout, |timeout| async move {
             let began = Instant::now();
-            let outcome = within(patience, request()).await;
+            let outcome = within(timeout, request()).await;
             match &outcome {
                 Ok(_) => self.uplink.lock().has_sent(len, began.elapsed()),
-                Err(Failure::Silence(_)) => self.uplink.lock().has_waited(len, patience),
+                Err(Failure::Silence(_)) => self.uplink.lock().has_waited(len, timeout),
                 Err(_) => {}
             }
             outcome
@@ -136,20 +135,20 @@ impl Client {
 
     /// The size of an object, and its bytes if they are at most a [`CHUNK`].
     pub(crate) async fn read_if_small(&self, key: &Key) -> Result<(u64, Option<Vec<u8>>)> {
-        self.repeat(self.timeouts.silence, |patience| async move {
-            let answer = within(patience, self.store.get(key)).await?;
+        self.repeat(self.timeouts.silence, |timeout| async move {
+            let answer = within(timeout, self.store.get(key)).await?;
             let size = answer.meta.size;
-            Ok((size, if size <= CHUNK { Some(receive(patience, answer).await?) } else { None }))
+            Ok((size, if size <= CHUNK { Some(receive(timeout, answer).await?) } else { None }))
         })
         .await
     }
 
     /// Exactly these bytes of an object.
     pub(crate) async fn read(&self, key: &Key, bytes: &Range<u64>) -> Result<Vec<u8>> {
-        self.repeat(self.timeouts.silence, |patience| async move {
+        self.repeat(self.timeouts.silence, |timeout| async move {
             let options = GetOptions::new().with_range(Some(bytes.clone()));
-            let answer = within(patience, self.store.get_opts(key, options)).await?;
-            if answer.range == *bytes { receive(patience, answer).await } else { Err(Failure::Length) }
+            let answer = within(timeout, self.store.get_opts(key, options)).await?;
+            if answer.range == *bytes { receive(timeout, answer).await } else { Err(Failure::Length) }
         })
         .await
     }

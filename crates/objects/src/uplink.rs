@@ -28,7 +28,7 @@ impl Uplink {
     }
 
     /// How long to wait for an upload of `len` bytes.
-    pub(crate) fn patience(&self, len: usize) -> Duration {
+    pub(crate) fn timeout(&self, len: usize) -> Duration {
         let for_part = self.part_takes.map_or(self.silence * 6, |takes| takes * MARGIN);
         for_part.mul_f64(len as f64 / PART as f64).max(self.silence)
     }
@@ -58,9 +58,9 @@ mod tests {
     #[test]
     fn on_a_fast_line_a_stalled_part_is_soon_repeated() {
         let mut uplink = Uplink::new(10 * SECOND);
-        assert_eq!(uplink.patience(PART), 60 * SECOND, "nothing is known yet");
+        assert_eq!(uplink.timeout(PART), 60 * SECOND, "nothing is known yet");
         uplink.has_sent(PART, SECOND);
-        assert_eq!(uplink.patience(PART), 10 * SECOND);
+        assert_eq!(uplink.timeout(PART), 10 * SECOND);
     }
 
     #[test]
@@ -68,11 +68,11 @@ mod tests {
         let mut uplink = Uplink::new(10 * SECOND);
         uplink.has_sent(PART, SECOND);
         uplink.has_waited(PART, 10 * SECOND);
-        assert_eq!(uplink.patience(PART), 40 * SECOND);
+        assert_eq!(uplink.timeout(PART), 40 * SECOND);
         uplink.has_sent(PART, 100 * SECOND);
         (0..100).for_each(|_| uplink.has_sent(100, Duration::ZERO));
-        assert_eq!([PART, PART / 2, 100].map(|len| uplink.patience(len).as_secs()), [400, 200, 10]);
+        assert_eq!([PART, PART / 2, 100].map(|len| uplink.timeout(len).as_secs()), [400, 200, 10]);
         (0..10).for_each(|_| uplink.has_sent(PART, SECOND));
-        assert_eq!(uplink.patience(PART), 10 * SECOND, "it is fast again");
+        assert_eq!(uplink.timeout(PART), 10 * SECOND, "it is fast again");
     }
 }

@@ -72,7 +72,7 @@ const NODE_THREADS: usize = 2;
 const CLIENT_THREADS_MIN: usize = 4;
 
 /// How long a stop waits for each kind of threads. One that is stuck on a disk may never end.
-const STOP_PATIENCE: Duration = Duration::from_millis(500);
+const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How often to check whether the node has joined its cluster, or left it.
 const LOOKED_AT_EVERY: Duration = Duration::from_millis(5);
@@ -238,8 +238,8 @@ struct Pools {
 
 impl Pools {
     fn stop(&self) {
-        self.clients.stop(STOP_PATIENCE);
-        self.controllers.stop(STOP_PATIENCE);
+        self.clients.stop(STOP_TIMEOUT);
+        self.controllers.stop(STOP_TIMEOUT);
     }
 }
 
@@ -562,8 +562,8 @@ impl Server {
             });
             // First, because a timer panics if it is used after the end of its runtime.
             pools.stop();
-            listeners.shutdown_timeout(STOP_PATIENCE);
-            nodes.shutdown_timeout(STOP_PATIENCE);
+            listeners.shutdown_timeout(STOP_TIMEOUT);
+            nodes.shutdown_timeout(STOP_TIMEOUT);
             drop(pools);
             downloads.shutdown_background();
         }

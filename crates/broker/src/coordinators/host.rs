@@ -50,7 +50,7 @@ use crate::{
         Replicas,
         partition::{Marked, Partition, TransactionEnd},
     },
-    stall::{self, DiskLock, Patience},
+    stall::{self, DiskLock, LockTimeout},
 };
 
 /// A kind of coordinator.
@@ -280,7 +280,7 @@ impl<C: Kind> Host<C> {
     /// Whether the coordinator of a partition is loaded here, and has not given up. One that is stalled is.
     #[must_use]
     pub fn is_loaded(&self, partition: i32) -> bool {
-        let is_loaded = |shard: Shared<C>| shard.hosted.try_lock(Patience::Short).is_none_or(|one| one.is_loaded());
+        let is_loaded = |shard: Shared<C>| shard.hosted.try_lock(LockTimeout::Short).is_none_or(|one| one.is_loaded());
         self.shard(partition).is_some_and(is_loaded)
     }
 
@@ -322,7 +322,7 @@ impl<C: Kind> Host<C> {
     ) -> Ticket<C::Response> {
         let (kept, ticket) = promise();
         let shard = self.shard(partition);
-        match shard.as_ref().map(|shard| (shard, shard.hosted.try_lock(Patience::Request))) {
+        match shard.as_ref().map(|shard| (shard, shard.hosted.try_lock(LockTimeout::Request))) {
             None => kept.keep(C::refuse(&request, ErrorCode::NOT_COORDINATOR)),
             Some((_, None)) => kept.keep(C::refuse(&request, ErrorCode::COORDINATOR_NOT_AVAILABLE)),
             Some((shard, Some(hosted))) => self.with(shard, hosted, |hosted| {
@@ -359,7 +359,7 @@ impl<C: Kind> Host<C> {
     /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, or the reason why the log refused the marker.
     pub fn mark(&self, partition: i32, end: &TransactionEnd, now: Now) -> Result<Marked, ErrorCode> {
         let shard = self.shard(partition).ok_or(ErrorCode::NOT_COORDINATOR)?;
-        let hosted = shard.hosted.try_lock(Patience::Long).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+        let hosted = shard.hosted.try_lock(LockTimeout::Long).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
         self.with(&shard, hosted, |hosted| hosted.mark(&self.replicas, end, now))
     }
 
@@ -369,8 +369,8 @@ impl<C: Kind> Host<C> {
 
     /// Locks a shard; `None` if it waits for its disk, or would have to.
     fn try_lock(shard: &Shard<C>) -> Option<MutexGuard<'_, Hosted<C>>> {
-        let hosted = shard.hosted.try_lock(Patience::Short)?;
-        (!hosted.is_loaded() || !hosted.partition.is_stalled(Patience::Short)).then_some(hosted)
+        let hosted = shard.hosted.try_lock(LockTimeout::Short)?;
+        (!hosted.is_loaded() || !hosted.partition.is_stalled(LockTimeout::Short)).then_some(hosted)
     }
 
     /// Calls `act` with a coordinator now or, if it is stalled, before anything else happens there.
@@ -435,7 +435,7 @@ impl<C: Kind> Host<C> {
     /// Calls `look` with each loaded coordinator in turn, except those that are stalled.
     pub fn look(&self, mut look: impl FnMut(&C)) {
         for shard in self.all() {
-            shard.hosted.try_lock(Patience::Long).inspect(|hosted| _ = hosted.core().inspect(|core| look(core)));
+            shard.hosted.try_lock(LockTimeout::Long).inspect(|hosted| _ = hosted.core().inspect(|core| look(core)));
         }
     }
 
@@ -467,7 +467,7 @@ impl<C: Kind> Host<C> {
     pub fn load(&self, now: Now) -> bool {
         // Only one that is loaded can be stalled.
         let begins =
-            |shard: &Shared<C>| shard.hosted.try_lock(Patience::Long).is_some_and(|mut one| one.begin_loading());
+            |shard: &Shared<C>| shard.hosted.try_lock(LockTimeout::Long).is_some_and(|mut one| one.begin_loading());
         let Some(shard) = self.all().into_iter().find(begins) else { return false };
         let partition = Arc::clone(&shard.hosted.lock().partition);
         let loaded = partition.open().then(|| loading::load(C::new(&self.settings), &partition));

@@ -17,7 +17,7 @@ use protocol::{
     types::{Now, Str},
 };
 
-use crate::{answer::Reply, node::Node, replicas::partition::Partition, request::Context, stall::Patience};
+use crate::{answer::Reply, node::Node, replicas::partition::Partition, request::Context, stall::LockTimeout};
 
 /// By directory and topic.
 type Sizes = SortedMap<String, SortedMap<String, Vec<DescribeLogDirsPartition>>>;
@@ -61,7 +61,7 @@ pub fn handle(
         let is_in = |asked: &SortedMap<&[u8], SortedSet<i32>>| {
             asked.get(partition.topic().as_bytes()).is_some_and(|indexes| indexes.contains(&partition.index()))
         };
-        if !asked.as_ref().is_none_or(is_in) || !partition.is_open() || partition.is_stalled(Patience::Long) {
+        if !asked.as_ref().is_none_or(is_in) || !partition.is_open() || partition.is_stalled(LockTimeout::Long) {
             continue;
         }
         let topics = sizes.entry(to.name.clone()).or_default();

@@ -53,7 +53,7 @@ use crate::{
         partition::{FetchWaiter, Isolation, Partition},
     },
     request::{Context, Rights},
-    stall::Patience,
+    stall::LockTimeout,
 };
 
 /// The replica id of a client that inspects logs instead of consuming them.
@@ -79,9 +79,9 @@ pub fn handle(
     // Tools ask about all partitions of a broker at once, and must not take it for dead. Others get the usual time,
     // because librdkafka does not retry.
     let is_in_a_hurry = replica_id == DEBUGGING || (1..=HURRY_MS).contains(&request.timeout_ms);
-    let patience = if is_in_a_hurry { Patience::Long } else { Patience::Request };
+    let lock_timeout = if is_in_a_hurry { LockTimeout::Long } else { LockTimeout::Request };
     let (replicas, version) = (Arc::clone(&node.replicas), cx.version());
-    let search = Search { replicas, rights, version, isolation, replica_id, patience };
+    let search = Search { replicas, rights, version, isolation, replica_id, lock_timeout };
     let response = search.answer(&request);
     if !is_incomplete(&response) {
         return response.into();
@@ -106,7 +106,7 @@ fn is_incomplete(response: &ListOffsetsResponse<'_>) -> bool {
 
 /// What the answer depends on besides the request.
 struct Search {
-    patience: Patience,
+    lock_timeout: LockTimeout,
     replicas: Arc<Replicas>,
     rights: Option<Rights>,
     version: i16,
@@ -196,7 +196,8 @@ impl Search {
         waiter: Option<&Arc<FetchWaiter>>,
     ) -> ListOffsetsPartitionResponse {
         let partition_index = asked.partition_index;
-        let found = super::find_within(&self.replicas, self.rights.as_ref(), (topic, partition_index), self.patience);
+        let found =
+            super::find_within(&self.replicas, self.rights.as_ref(), (topic, partition_index), self.lock_timeout);
         let found = found.and_then(|partition| {
             waiter.into_iter().for_each(|waiter| partition.register(waiter, 0, false));
             find(&partition, self.version, (self.isolation, self.replica_id), asked)

@@ -28,7 +28,7 @@ use crate::{
     node::Node,
     replicas::partition::{Marked, TransactionEnd},
     request::Context,
-    stall::Patience,
+    stall::LockTimeout,
 };
 
 /// How long a marker may take to be committed. Kafka's `request.timeout.ms`.
@@ -86,7 +86,7 @@ fn end_of(marker: &WritableTxnMarker<'_>) -> TransactionEnd {
 }
 
 fn write(node: &Node, topic: &TopicKey, index: i32, end: &TransactionEnd, now: Now) -> Result<Marked, ErrorCode> {
-    let partition = node.replicas.topics.find_within(topic, index, Patience::Long)?;
+    let partition = node.replicas.topics.find_within(topic, index, LockTimeout::Long)?;
     if partition.topic() == CONSUMER_OFFSETS {
         return node.groups.host.mark(index, end, now).map_err(|code| match code {
             ErrorCode::COORDINATOR_LOAD_IN_PROGRESS

@@ -34,7 +34,7 @@ use super::{
     remote::activity::Cause,
     topics::Topic,
 };
-use crate::stall::Patience;
+use crate::stall::LockTimeout;
 
 impl Replicas {
     /// Takes up the partitions of this node when it starts.
@@ -151,7 +151,7 @@ impl Replicas {
             let term = term.filter(|_| here.is_some() || !self.stalled.is_in_the_way(&topic.name, index));
             if let Some(here) = here.filter(|here| term.is_some() && here.is_offline())
                 && may_begin_empty(partition, self.published.broker_id())
-                && !here.is_stalled(Patience::Short)
+                && !here.is_stalled(LockTimeout::Short)
                 && here.open_again()
             {
                 self.fetchers.follow(here, per_leader);

@@ -28,7 +28,7 @@ use crate::{
     notify::Notify,
     pace::{Pace, Pay, Step},
     replicas::{Replicas, partition::Partition},
-    stall::Patience,
+    stall::LockTimeout,
 };
 
 /// The name of this work.
@@ -335,7 +335,8 @@ fn find(replicas: &Replicas, now: Now, config: &CleanerConfig) -> Option<Running
     }
     let wall = replicas.steady_now(now);
     let mut compacted = replicas.topics.partitions();
-    compacted.retain(|one| one.config().topic.cleanup_compact && !one.is_offline() && !one.is_stalled(Patience::Long));
+    compacted
+        .retain(|one| one.config().topic.cleanup_compact && !one.is_offline() && !one.is_stalled(LockTimeout::Long));
     {
         let mut state = replicas.cleaner.state.lock();
         state.last_run = Some(now.mono);

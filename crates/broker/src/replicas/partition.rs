@@ -39,7 +39,7 @@ use storage::{
 
 use crate::{
     replicas::{log_dirs::DataDir, remote::RemoteLogManager},
-    stall::{DiskLock, Patience},
+    stall::{DiskLock, LockTimeout},
 };
 
 mod config;
@@ -457,7 +457,8 @@ impl Partition {
     /// The same without waiting long: of a stalled partition, the size at the last check for syncs.
     #[must_use]
     pub fn recent_size(&self) -> u64 {
-        self.try_inner(Patience::Long).map_or_else(|| self.last_size.load(Ordering::Relaxed), |inner| inner.log.size())
+        self.try_inner(LockTimeout::Long)
+            .map_or_else(|| self.last_size.load(Ordering::Relaxed), |inner| inner.log.size())
     }
 
     /// One past the last committed record.
@@ -632,7 +633,7 @@ impl Partition {
         unique: Uuid,
         code: ErrorCode,
     ) -> Option<(Result<Option<DeletedDir>, String>, Follows)> {
-        let mut state = self.try_lock(Patience::Short)?;
+        let mut state = self.try_lock(LockTimeout::Short)?;
         let inner = match &mut *state {
             State::Open(inner) if self.is_open() => inner,
             State::Pending(..) => {

@@ -41,7 +41,7 @@ use replication::remote_log::{Copies, Copy, PartitionKey, Record, State, metadat
 use storage::{Disk, disk::OpenFileLimits};
 
 use super::{Replicas, partition::Partition};
-use crate::{notify::Notify, stall::Patience};
+use crate::{notify::Notify, stall::LockTimeout};
 
 pub mod activity;
 pub(crate) mod copier;
@@ -308,7 +308,7 @@ impl Replicas {
     /// The open partitions of this node whose topics are tiered, without those that are stalled.
     fn tiered(&self) -> Vec<Arc<Partition>> {
         let mut partitions = self.topics.partitions();
-        partitions.retain(|partition| partition.config().remote.is_some() && !partition.is_stalled(Patience::Long));
+        partitions.retain(|partition| partition.config().remote.is_some() && !partition.is_stalled(LockTimeout::Long));
         partitions
     }
 }

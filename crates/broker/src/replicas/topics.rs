@@ -19,7 +19,7 @@ use protocol::{
 };
 use replication::fetch_session::TopicKey;
 
-use crate::{metrics::Traffic, replicas::partition::Partition, stall::Patience};
+use crate::{metrics::Traffic, replicas::partition::Partition, stall::LockTimeout};
 
 type Map<K, V> = IndexMap<K, V, foldhash::fast::FixedState>;
 
@@ -78,7 +78,7 @@ impl Topics {
     /// UNKNOWN_TOPIC_OR_PARTITION; UNKNOWN_TOPIC_ID for an unknown topic id; NOT_LEADER_OR_FOLLOWER if only other nodes
     /// hold the partition; KAFKA_STORAGE_ERROR if the log could not be opened, or has been stalled for long.
     pub fn find(&self, topic: &TopicKey, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
-        self.find_within(topic, partition, Patience::Request)
+        self.find_within(topic, partition, LockTimeout::Request)
     }
 
     /// The same for threads that serve other partitions, too.
@@ -89,10 +89,10 @@ impl Topics {
         &self,
         topic: &TopicKey,
         partition: i32,
-        patience: Patience,
+        lock_timeout: LockTimeout,
     ) -> Result<Arc<Partition>, ErrorCode> {
         let partition = self.held(topic, partition)?;
-        if !partition.is_stalled(patience) && partition.open() {
+        if !partition.is_stalled(lock_timeout) && partition.open() {
             Ok(partition)
         } else {
             Err(ErrorCode::KAFKA_STORAGE_ERROR)
@@ -145,7 +145,7 @@ impl Topics {
 
     /// The same without those that are stalled, for work that goes through all of them and comes again.
     pub fn responsive(&self) -> impl Iterator<Item = Arc<Partition>> + use<> {
-        self.partitions().into_iter().filter(|partition| !partition.is_stalled(Patience::Long))
+        self.partitions().into_iter().filter(|partition| !partition.is_stalled(LockTimeout::Long))
     }
 
     /// All partitions, whether or not their logs are open.

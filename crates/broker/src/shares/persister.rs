@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// When to give up and answer the caller with an error.
-const PATIENCE_MS: u64 = 30_000;
+const RETRY_TIMEOUT_MS: u64 = 30_000;
 
 /// How long one attempt may take.
 const ANSWER_MS: u64 = 10_000;
@@ -67,7 +67,7 @@ pub(super) struct StateRequest {
 impl Shares {
     /// Queues a request to a share coordinator for the worker.
     pub(super) fn send(&self, key: SharePartitionKey, body: Body, to: To, now: Now) {
-        let give_up_at = now.mono.plus_ms(PATIENCE_MS);
+        let give_up_at = now.mono.plus_ms(RETRY_TIMEOUT_MS);
         let errand = StateRequest { key, body, to, way: Way::Due(now.mono), backoff_ms: BACKOFF_MS.0, give_up_at };
         self.errands.lock().push(errand);
         self.notify.notify_one();

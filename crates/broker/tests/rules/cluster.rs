@@ -32,7 +32,7 @@ use network::{Call, Unread};
 use crate::requests::{CLUSTER, START, Settings, config};
 
 /// How long anything may take that a test waits for.
-const PATIENCE_MS: u64 = 30_000;
+const WAIT_TIMEOUT_MS: u64 = 30_000;
 
 /// One node, running or not.
 pub(crate) struct Member {
@@ -324,7 +324,7 @@ impl Cluster {
 
     /// Lets time pass until something is true.
     pub(crate) fn until(&mut self, what: &str, is_true: impl Fn(&Self) -> bool) {
-        let end = self.now.mono.plus_ms(PATIENCE_MS);
+        let end = self.now.mono.plus_ms(WAIT_TIMEOUT_MS);
         while !is_true(self) {
             assert!(self.now.mono < end, "in vain: {what}\n{}", self.tell());
             self.step();

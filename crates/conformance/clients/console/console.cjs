@@ -12,7 +12,7 @@ const axe = require('axe-core')
 const [milena, browserPath] = process.argv.slice(2)
 
 /** How long to wait for what has to happen. A check that fails takes this long, others do not. */
-const PATIENCE = 60_000
+const WAIT_TIMEOUT = 60_000
 
 /** @type {import('node:child_process').ChildProcess[]} */
 const children = []
@@ -100,8 +100,8 @@ async function main () {
     await page.getByRole('searchbox').focus()
     await page.keyboard.type('order-4711')
     await page.keyboard.press('Enter')
-    await page.getByText('{"order":"order-4711","note":"<i>&</i>"}').waitFor({ timeout: PATIENCE })
-    await page.getByText('That is all: 1 record.').waitFor({ timeout: PATIENCE })
+    await page.getByText('{"order":"order-4711","note":"<i>&</i>"}').waitFor({ timeout: WAIT_TIMEOUT })
+    await page.getByText('That is all: 1 record.').waitFor({ timeout: WAIT_TIMEOUT })
     await context.close()
   })
 
@@ -113,8 +113,8 @@ async function main () {
       return { pid: Number(found.stdout.trim()) }
     })()
     process.kill(pid, 'SIGKILL')
-    await page.getByRole('heading', { name: /orders.* fewer replicas/ }).waitFor({ timeout: PATIENCE })
-    await page.getByText(/Start broker 3/).waitFor({ timeout: PATIENCE })
+    await page.getByRole('heading', { name: /orders.* fewer replicas/ }).waitFor({ timeout: WAIT_TIMEOUT })
+    await page.getByText(/Start broker 3/).waitFor({ timeout: WAIT_TIMEOUT })
     await page.close()
   })
   await browser.close()

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	count    = 100
-	patience = 90 * time.Second
+	count       = 100
+	waitTimeout = 90 * time.Second
 )
 
 var (
@@ -97,14 +97,14 @@ func equal(what string, got, wanted any) error {
 // until waits for a condition; an error counts as "not yet".
 func until(what string, condition func() (bool, error)) error {
 	var last error
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		done, err := condition()
 		if done && err == nil {
 			return nil
 		}
 		last = err
 	}
-	return fmt.Errorf("%s: not after %v, last error %v", what, patience, last)
+	return fmt.Errorf("%s: not after %v, last error %v", what, waitTimeout, last)
 }
 
 func refused(wanted kafka.Error, err error) error {
@@ -288,7 +288,7 @@ func number(message kafka.Message) int {
 
 // read returns the next n messages of a reader without committing them.
 func read(reader *kafka.Reader, n int) ([]kafka.Message, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	var seen []kafka.Message
 	for len(seen) < n {

@@ -41,7 +41,7 @@ public final class Cells {
     static final String PREFIX = System.getenv("PREFIX");
     static final Map<String, Object> SERVERS = servers();
     static final int COUNT = 100;
-    static final Duration PATIENCE = Duration.ofSeconds(90);
+    static final Duration WAIT_TIMEOUT = Duration.ofSeconds(90);
     static final List<String> CODECS = List.of("none", "gzip", "snappy", "lz4", "zstd");
 
     interface Check {
@@ -151,7 +151,7 @@ public final class Cells {
 
     /** Waits for a condition; an error of the broker counts as "not yet". */
     static void until(String what, Callable<Boolean> condition) throws Exception {
-        long end = System.nanoTime() + PATIENCE.toNanos();
+        long end = System.nanoTime() + WAIT_TIMEOUT.toNanos();
         Exception last = null;
         while (System.nanoTime() < end) {
             try {
@@ -163,7 +163,7 @@ public final class Cells {
             }
             Thread.sleep(50);
         }
-        throw new AssertionError(what + ": not after " + PATIENCE + ", last error " + last);
+        throw new AssertionError(what + ": not after " + WAIT_TIMEOUT + ", last error " + last);
     }
 
     static <T> T get(Future<T> future) throws Exception {
@@ -316,7 +316,7 @@ public final class Cells {
 
         void leave() throws Exception {
             leaving = true;
-            join(PATIENCE.toMillis());
+            join(WAIT_TIMEOUT.toMillis());
             equal("failure of a member", failure, null);
         }
     }

@@ -39,7 +39,7 @@ public final class Chain {
     /** Milliseconds between two numbers. */
     static final int GAP_MS = 50;
     /** How long nothing may come out in the end, while the stages finish. */
-    static final long PATIENCE_NS = 120_000_000_000L;
+    static final long WAIT_TIMEOUT_NS = 120_000_000_000L;
 
     static final AtomicReference<String> WRONG = new AtomicReference<>();
     static final AtomicLong SENT = new AtomicLong();
@@ -63,7 +63,7 @@ public final class Chain {
                 if (PASSED.get() != last) {
                     last = PASSED.get();
                     since = System.nanoTime();
-                } else if (System.nanoTime() - since > PATIENCE_NS) {
+                } else if (System.nanoTime() - since > WAIT_TIMEOUT_NS) {
                     fail("only " + last + " of " + SENT + " records came out of the chain");
                 }
             }
@@ -222,7 +222,7 @@ public final class Chain {
     /** Reads a whole topic again. */
     static void compare(int stage, String letters) {
         long[] next = {0, 1, 2};
-        long deadline = System.nanoTime() + PATIENCE_NS;
+        long deadline = System.nanoTime() + WAIT_TIMEOUT_NS;
         try (var consumer = reader(stage)) {
             for (long count = 0; count < SENT.get() && WRONG.get() == null; ) {
                 for (var record : consumer.poll(Duration.ofMillis(100))) {

@@ -52,7 +52,7 @@ public final class Directories {
     /** The timestamp of the first record. Recent, because a log forgets producers by the time of their records. */
     static final long BEGINNING = System.currentTimeMillis() - 3_600_000;
     static final Duration POLL = Duration.ofMillis(500);
-    static final long PATIENCE_MS = 60_000;
+    static final long WAIT_TIMEOUT_MS = 60_000;
 
     enum Fate { SEEN, ABORTED, OPEN }
 
@@ -345,7 +345,7 @@ public final class Directories {
         var at = new TopicPartition("compacted", 0);
         long begin = System.currentTimeMillis();
         while (read(at, "read_uncommitted").size() > log(at).size() / 2) {
-            ensure(System.currentTimeMillis() < begin + PATIENCE_MS, "the node does not compact");
+            ensure(System.currentTimeMillis() < begin + WAIT_TIMEOUT_MS, "the node does not compact");
             Thread.sleep(100);
         }
     }
@@ -370,7 +370,8 @@ public final class Directories {
             var next = new HashMap<TopicPartition, Long>();
             long begin = System.currentTimeMillis();
             for (int records = 0; records < 500;) {
-                ensure(System.currentTimeMillis() < begin + PATIENCE_MS, "the group reads only " + records + " records");
+                ensure(System.currentTimeMillis() < begin + WAIT_TIMEOUT_MS,
+                    "the group reads only " + records + " records");
                 for (var record : consumer.poll(POLL)) {
                     var at = new TopicPartition(record.topic(), record.partition());
                     long from = next.getOrDefault(at, Math.max(committed.getOrDefault(at, 0L), starts.getOrDefault(at, 0L)));
@@ -509,7 +510,7 @@ public final class Directories {
             long end = consumer.endOffsets(List.of(at)).get(at);
             long begin = System.currentTimeMillis();
             while (consumer.position(at) < end) {
-                ensure(System.currentTimeMillis() < begin + PATIENCE_MS,
+                ensure(System.currentTimeMillis() < begin + WAIT_TIMEOUT_MS,
                     at + ": reading stays at " + consumer.position(at) + " of " + end);
                 consumer.poll(POLL).forEach(read::add);
             }

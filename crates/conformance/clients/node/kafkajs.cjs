@@ -17,7 +17,7 @@ CompressionCodecs[CompressionTypes.ZSTD] = () => ({
 
 const PREFIX = process.env.PREFIX
 const COUNT = 100
-const PATIENCE_MS = 90_000
+const WAIT_TIMEOUT_MS = 90_000
 const CODECS = {
   none: CompressionTypes.None,
   gzip: CompressionTypes.GZIP,
@@ -53,7 +53,7 @@ function records (count = COUNT) {
 }
 
 async function until (what, condition) {
-  const end = Date.now() + PATIENCE_MS
+  const end = Date.now() + WAIT_TIMEOUT_MS
   let last
   while (Date.now() < end) {
     try {
@@ -65,7 +65,7 @@ async function until (what, condition) {
     }
     await sleep(50)
   }
-  throw new Error(`${what}: not after ${PATIENCE_MS / 1000} s, last ${last}`)
+  throw new Error(`${what}: not after ${WAIT_TIMEOUT_MS / 1000} s, last ${last}`)
 }
 
 function report (feature, outcome, detail = '') {

@@ -22,7 +22,7 @@ CA = os.environ.get("CA")
 CERTIFICATE = os.environ.get("CERTIFICATE")
 COUNT = 100
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
-PATIENCE = 90
+WAIT_TIMEOUT = 90
 INVALID_TOPIC_EXCEPTION = 17
 UNKNOWN_TOPIC_OR_PARTITION = 3
 MESSAGE_TOO_LARGE = 10
@@ -51,9 +51,9 @@ def expect(what, got, wanted):
         raise AssertionError(f"{what}: {str(got)[:300]} instead of {str(wanted)[:300]}")
 
 
-def until(what, condition, patience=PATIENCE):
+def until(what, condition, timeout=WAIT_TIMEOUT):
     """Waits until `condition` returns something true; an error of the broker counts as "not yet"."""
-    end = time.monotonic() + patience
+    end = time.monotonic() + timeout
     last = None
     while time.monotonic() < end:
         try:
@@ -63,7 +63,7 @@ def until(what, condition, patience=PATIENCE):
         except BrokerError as error:
             last = error
         time.sleep(0.1)
-    raise AssertionError(f"{what}: not after {patience} s, last {str(last)[:300]}")
+    raise AssertionError(f"{what}: not after {timeout} s, last {str(last)[:300]}")
 
 
 def refused(code, action):
@@ -126,7 +126,7 @@ class Member(threading.Thread):
 
     def leave(self):
         self.leaving.set()
-        self.join(PATIENCE)
+        self.join(WAIT_TIMEOUT)
         expect("failure of a member", self.failure, None)
 
 
@@ -201,14 +201,14 @@ def rebalanced(adapter):
     tries = getattr(adapter, "tries_to_join", 1)
     for last in range(tries):
         try:
-            return rebalanced_once(adapter, "group" if last == 0 else f"group-{last}", PATIENCE / tries)
+            return rebalanced_once(adapter, "group" if last == 0 else f"group-{last}", WAIT_TIMEOUT / tries)
         except AssertionError as error:
             if last == tries - 1 or "partitions each" not in str(error):
                 raise
             print(f"{error}; once more", file=sys.stderr)
 
 
-def rebalanced_once(adapter, name, patience):
+def rebalanced_once(adapter, name, timeout):
     topic, group = PREFIX + name, PREFIX + name
     adapter.create_topic(topic, 6, {})
     until("topic", lambda: adapter.partition_count(topic) == 6)
@@ -216,10 +216,10 @@ def rebalanced_once(adapter, name, patience):
     # One after the other: kafka-python sometimes gets stuck if three join at the same time, even with Apache Kafka.
     for share in [6, 3, 2]:
         members.append(Member(adapter, group, topic))
-        until(f"{share} partitions each", lambda: all([member.holds(share) for member in members]), patience)
+        until(f"{share} partitions each", lambda: all([member.holds(share) for member in members]), timeout)
     leaver = members.pop()
     leaver.leave()
-    until("3 partitions each", lambda: all([member.holds(3) for member in members]), patience)
+    until("3 partitions each", lambda: all([member.holds(3) for member in members]), timeout)
     sent = records(lambda i: i % 6, 60)
     adapter.produce(topic, sent, "none", False)
     until("60 records", lambda: sum(len(member.seen) for member in members) >= 60)

@@ -17,7 +17,7 @@ BOOTSTRAP = os.environ["BOOTSTRAP"]
 # The longest time in seconds between two polls. kafka-python 3.0.12 needs such a limit. If the transaction coordinator refuses
 # the connection, because it has just died, `Sender._maybe_send_pending_request` drops the request, and the application waits
 # for the answer for ever.
-PATIENCE = 8
+STALL_TIMEOUT = 8
 
 
 class Confluent:
@@ -169,14 +169,14 @@ class Watch(threading.Thread):
         self.last = time.monotonic()
 
     def run(self):
-        while time.monotonic() < self.last + PATIENCE:
+        while time.monotonic() < self.last + STALL_TIMEOUT:
             time.sleep(0.5)
         if self.client is not None:
             # Otherwise the others of the group wait until its session ends.
             leaving = threading.Thread(target=self.client.close, daemon=True)
             leaving.start()
             leaving.join(2)
-        begin_again(f"{PATIENCE} s without a sign of life")
+        begin_again(f"{STALL_TIMEOUT} s without a sign of life")
 
 
 def main():

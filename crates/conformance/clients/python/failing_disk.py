@@ -31,7 +31,7 @@ from nodes import Node, missing, quiet
 
 TOPIC = "kept"
 PARTITIONS = 4
-PATIENCE = 60
+WAIT_TIMEOUT = 60
 DIRECTORIES = ["one", "two"]
 
 
@@ -55,11 +55,11 @@ class Sender:
             self.count += 1
 
     def wait(self, what, is_true):
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + WAIT_TIMEOUT
         while not is_true():
             self.producer.poll(0.01)
             if time.monotonic() > deadline:
-                sys.exit(f"{what}: not after {PATIENCE} s")
+                sys.exit(f"{what}: not after {WAIT_TIMEOUT} s")
 
 
 def begin(node):

@@ -11,7 +11,7 @@ from kafka.structs import OffsetAndMetadata
 import cells
 
 SERVERS = {"bootstrap_servers": cells.BOOTSTRAP, "security_protocol": cells.PROTOCOL,
-           "bootstrap_timeout_ms": 1000 * cells.PATIENCE, "ssl_cafile": cells.CA, "ssl_certfile": cells.CERTIFICATE}
+           "bootstrap_timeout_ms": 1000 * cells.WAIT_TIMEOUT, "ssl_cafile": cells.CA, "ssl_certfile": cells.CERTIFICATE}
 if cells.MECHANISM:
     SERVERS |= {"sasl_mechanism": cells.MECHANISM, "sasl_plain_username": cells.USERNAME,
                 "sasl_plain_password": cells.PASSWORD}

@@ -34,7 +34,7 @@ PARTITIONS = 4
 # The config to change. Its value starts here, so that no record becomes too old.
 CONFIG = "retention.ms"
 FIRST_VALUE = 10**12
-PATIENCE = 60
+WAIT_TIMEOUT = 60
 
 
 class Records:
@@ -110,7 +110,7 @@ class Numbers:
 def work_until_cut(node, disk, records, numbers, chance):
     """Works until the power is gone and the node is dead; returns what was acknowledged before."""
     numbers.begin(node)
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + WAIT_TIMEOUT
     # Wait until there is something of each kind to lose.
     enough, before = chance.randrange(20, 200), numbers.last
     while len(records.acknowledged) < enough or min(numbers.commit, numbers.config) <= before:
@@ -118,7 +118,7 @@ def work_until_cut(node, disk, records, numbers, chance):
         numbers.go_on()
         if time.monotonic() > deadline:
             sys.exit(f"only {len(records.acknowledged)} records, commit {numbers.commit} and config {numbers.config} of "
-                     f"{numbers.last} are acknowledged after {PATIENCE} s; see {node.log}")
+                     f"{numbers.last} are acknowledged after {WAIT_TIMEOUT} s; see {node.log}")
     until = time.monotonic() + chance.random() * 0.2
     while time.monotonic() < until:
         records.go_on()

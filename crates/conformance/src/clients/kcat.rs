@@ -16,7 +16,7 @@ use crate::logins::Login;
 use crate::process::{self, Background, Output};
 use crate::wire;
 
-const PATIENCE: Duration = Duration::from_secs(90);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 const COUNT: u32 = 100;
 /// What its messages contain after a wrong password, a certificate that it refuses, and one that the node refuses.
 const REFUSALS: [&str; 3] = ["authentication error", "SSL handshake failed", "SSL alert"];
@@ -63,7 +63,7 @@ pub(super) fn log_in(scene: &Scene) -> Result<()> {
     let kcat = Kcat { scene };
     // It goes on after a refused login, so we do not wait for its end.
     let list = Background::start(&mut kcat.command(&["-L", "-m", "60"]))?;
-    let answer = list.wait_for("answer", PATIENCE, |lines| {
+    let answer = list.wait_for("answer", WAIT_TIMEOUT, |lines| {
         let is_answer =
             |line: &&String| REFUSALS.iter().any(|refusal| line.contains(refusal)) || line.starts_with("Metadata for");
         lines.iter().find(is_answer).cloned()
@@ -102,7 +102,7 @@ impl Kcat<'_> {
     }
 
     fn run(&self, args: &[&str], input: &str) -> Result<Output> {
-        process::run(&mut self.command(args), input, PATIENCE)
+        process::run(&mut self.command(args), input, WAIT_TIMEOUT)
     }
 
     fn send(&self, topic: &str, text: &str, options: &[&str]) -> Result<Output> {
@@ -162,16 +162,16 @@ impl Kcat<'_> {
         let hold = |members: &[Background], count: usize| {
             let wait = |member: &Background| {
                 let what = format!("assignment of {count} partitions");
-                member.wait_for(&what, PATIENCE, |lines| (assigned(lines, &topic) == count).then_some(()))
+                member.wait_for(&what, WAIT_TIMEOUT, |lines| (assigned(lines, &topic) == count).then_some(()))
             };
             members.iter().try_for_each(wait)
         };
         hold(&members, 2)?;
-        members.pop().context("three members")?.terminate(PATIENCE)?;
+        members.pop().context("three members")?.terminate(WAIT_TIMEOUT)?;
         hold(&members, 3)?;
         self.send(&topic, &lines(0..60, |_| String::new()), &[])?.success()?;
         let keys = |lines: &[String]| lines.iter().filter(|line| line.starts_with("key-")).cloned().collect::<Vec<_>>();
-        let mut all = process::until("60 records", PATIENCE, || {
+        let mut all = process::until("60 records", WAIT_TIMEOUT, || {
             let all: Vec<String> = members.iter().flat_map(|member| keys(&member.lines())).collect();
             (all.len() >= 60).then_some(all)
         })?;
@@ -179,7 +179,7 @@ impl Kcat<'_> {
         let mut wanted: Vec<String> = (0..60).map(|number| format!("key-{number}")).collect();
         wanted.sort();
         ensure!(all == wanted, "{} records arrived: {all:?}", all.len());
-        members.iter_mut().try_for_each(|member| member.terminate(PATIENCE).map(drop))
+        members.iter_mut().try_for_each(|member| member.terminate(WAIT_TIMEOUT).map(drop))
     }
 
     fn timestamp(&self) -> Result<()> {

@@ -12,7 +12,7 @@ use crate::features::CODECS;
 use crate::kafka::Kafka;
 use crate::process::{self, Background, Output};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 const COUNT: u32 = 100;
 
 pub(super) fn walk(kafka: &Kafka, scene: &Scene, phase: Phase, tell: &mut dyn FnMut(&str, Outcome)) {
@@ -102,7 +102,7 @@ impl Tools<'_> {
     }
 
     fn run(&self, program: &str, args: &[&str], input: &str) -> Result<Output> {
-        process::run(&mut self.command(program, args), input, PATIENCE).context(program.to_owned())
+        process::run(&mut self.command(program, args), input, WAIT_TIMEOUT).context(program.to_owned())
     }
 
     /// Repeats the command until its output is as expected: another call may not see an acknowledged change at once.
@@ -191,22 +191,22 @@ impl Tools<'_> {
         let hold = |members: &[Background], count: usize| {
             let wait = |member: &Background| {
                 let what = format!("assignment of {count} partitions");
-                member.wait_for(&what, PATIENCE, |lines| (assigned(lines) == count).then_some(()))
+                member.wait_for(&what, WAIT_TIMEOUT, |lines| (assigned(lines) == count).then_some(()))
             };
             members.iter().try_for_each(wait)
         };
         hold(&members, 2)?;
-        members.pop().context("three members")?.terminate(PATIENCE)?;
+        members.pop().context("three members")?.terminate(WAIT_TIMEOUT)?;
         hold(&members, 3)?;
         let told = self.run("verifiable-producer", &["--topic", &topic, "--max-messages", "60"], "")?.success()?;
         ensure!(told.contains("\"sent\":60,\"acked\":60"), "{told}");
-        let mut all = process::until("60 records", PATIENCE, || {
+        let mut all = process::until("60 records", WAIT_TIMEOUT, || {
             let all: Vec<u32> = members.iter().flat_map(|member| values(&member.lines())).collect();
             (all.len() >= 60).then_some(all)
         })?;
         all.sort_unstable();
         ensure!(all == (0..60).collect::<Vec<_>>(), "{} records arrived: {all:?}", all.len());
-        members.iter_mut().try_for_each(|member| member.terminate(PATIENCE).map(drop))
+        members.iter_mut().try_for_each(|member| member.terminate(WAIT_TIMEOUT).map(drop))
     }
 
     /// Continues where `resume` left its group: at the end, and empty.

@@ -25,7 +25,7 @@ const MEMBERS: usize = 2;
 /// Records that must come out of the chain after each event.
 const PASSED_MIN: u64 = 40;
 /// The maximum time in which nothing comes out, and for the judge to compare all topics.
-const PATIENCE: Duration = Duration::from_secs(300);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 /// Longer than the timeouts of transactions and of members, which are 10 s.
 const ABSENCE: Duration = Duration::from_secs(13);
 
@@ -80,7 +80,7 @@ pub(super) fn play(mut cluster: Cluster, programs: &Programs<'_>, length: Durati
     let bootstrap = cluster.bootstrap();
     let letters = STAGES.map(|(_, letter)| letter);
     let judge = Background::start(&mut java(programs.class_path, &bootstrap, "Chain", &letters))?;
-    judge.wait_for("topics", PATIENCE, |lines| said(lines, "ready").next().map(drop))?;
+    judge.wait_for("topics", WAIT_TIMEOUT, |lines| said(lines, "ready").next().map(drop))?;
     let mut chain = Chain { cluster, judge, members: Vec::new() };
     for (stage, (client, letter)) in STAGES.into_iter().enumerate() {
         for member in 0..MEMBERS {
@@ -220,7 +220,7 @@ impl Chain {
     fn ask(&mut self, order: &str, answer: &str) -> Result<String> {
         let asked = said(&self.judge.lines(), answer).count();
         self.judge.tell(order)?;
-        self.judge.wait_for(answer, PATIENCE, |lines| said(lines, answer).nth(asked).map(str::to_owned))
+        self.judge.wait_for(answer, WAIT_TIMEOUT, |lines| said(lines, answer).nth(asked).map(str::to_owned))
     }
 
     fn wait_for_more(&self) -> Result<()> {
@@ -230,7 +230,7 @@ impl Chain {
         let is_enough = |lines: &[String]| {
             (passed(lines) >= before + PASSED_MIN || said(lines, "wrong").next().is_some()).then_some(())
         };
-        self.judge.wait_for(&format!("{PASSED_MIN} more records, after {before}"), PATIENCE, is_enough)?;
+        self.judge.wait_for(&format!("{PASSED_MIN} more records, after {before}"), WAIT_TIMEOUT, is_enough)?;
         self.check()
     }
 

@@ -21,7 +21,7 @@ use crate::process;
 use super::network::{self, Network};
 
 /// Time limit for a start and for catching up. Apache Kafka refuses a killed node for nine seconds.
-const PATIENCE: Duration = Duration::from_secs(180);
+const NODE_TIMEOUT: Duration = Duration::from_secs(180);
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 /// One directory id for each node, for voters that the metadata log names.
 const DIRECTORIES: [&str; 3] = ["3Db5QLSqSZieL3rJBUUegA", "L3zMBUQ2TF6kX9kpEUhAhQ", "Qx0WmTgMRFyhTfJkeTbG8A"];
@@ -179,7 +179,7 @@ impl Cluster {
                 format
                     .args(["--add-scram", &format!("SCRAM-SHA-512=[name={},password={}]", SCRAM.user, SCRAM.password)]);
             }
-            process::run(&mut format, "", PATIENCE)?.success()?;
+            process::run(&mut format, "", NODE_TIMEOUT)?.success()?;
             let product = cluster.product(kind);
             let prefix = cluster.network.as_ref().map_or_else(Vec::new, |network| network.prefix(place));
             let node = Node::configured(product, home, port).at(hosts[place].clone(), prefix);
@@ -209,7 +209,7 @@ impl Cluster {
             if self.entry == Entry::Secured {
                 let mut add = Command::new(&self.milena);
                 add.args(["acl", "add", &principal]).args(words).args(["--bootstrap-server", &self.bootstrap()]);
-                process::run(add.args(self.command_config()), "", PATIENCE)?.success()?;
+                process::run(add.args(self.command_config()), "", NODE_TIMEOUT)?.success()?;
             }
         }
         Ok(())
@@ -270,8 +270,8 @@ impl Cluster {
             if let Ok(State { controller: Some(controller), is_whole: true }) = state {
                 return Ok(controller);
             }
-            if begin.elapsed() > PATIENCE {
-                bail!("the cluster is not whole after {} s: {state:?}", PATIENCE.as_secs());
+            if begin.elapsed() > NODE_TIMEOUT {
+                bail!("the cluster is not whole after {} s: {state:?}", NODE_TIMEOUT.as_secs());
             }
             thread::sleep(Duration::from_millis(100));
         }
@@ -291,7 +291,7 @@ impl Cluster {
     pub(super) fn tool(&self, name: &str, words: &[&str]) -> Result<String> {
         let mut program = self.kafka.program(name);
         program.args(["--bootstrap-server", &self.bootstrap()]).args(self.command_config()).args(words);
-        process::run(&mut program, "", PATIENCE)?.success().with_context(|| format!("{name} {}", words.join(" ")))
+        process::run(&mut program, "", NODE_TIMEOUT)?.success().with_context(|| format!("{name} {}", words.join(" ")))
     }
 
     /// With these words, commands of both products log in.
@@ -303,7 +303,7 @@ impl Cluster {
         let mut describe = Command::new(&self.milena);
         describe.args(["cluster", "describe", "--output", "json", "--bootstrap-server", &self.bootstrap()]);
         describe.args(self.command_config());
-        let text = process::run(&mut describe, "", PATIENCE)?.success()?;
+        let text = process::run(&mut describe, "", NODE_TIMEOUT)?.success()?;
         let ill = number(&text, "under_replicated_partitions")? + number(&text, "leaderless_partitions")?;
         let up = text.matches("\"state\": \"up\"").count();
         let quorum = text.split_once("\"quorum\":").context("no quorum")?.1;

@@ -12,7 +12,7 @@ use super::scenes::Stage;
 use crate::judges::numbers::{PARTITIONS, TOPIC};
 use crate::process;
 
-const PATIENCE: Duration = Duration::from_secs(180);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 /// So few bytes a second that a move does not end by itself.
 const SLOW: &str = "1000";
 const FAST: &str = "50000000";
@@ -69,7 +69,7 @@ impl Stage {
             if said.matches("is completed").count() == PARTITIONS as usize {
                 break;
             }
-            ensure!(begin.elapsed() < PATIENCE, "not moved: {said}");
+            ensure!(begin.elapsed() < WAIT_TIMEOUT, "not moved: {said}");
             thread::sleep(Duration::from_millis(500));
         }
         let found = self.replicas(topics)?;
@@ -89,7 +89,7 @@ impl Stage {
 
     /// `kill -9` of the active controller, and a start.
     fn kill_controller(&mut self) -> Result<()> {
-        let controller = process::until("active controller", PATIENCE, || self.cluster.controller())?;
+        let controller = process::until("active controller", WAIT_TIMEOUT, || self.cluster.controller())?;
         self.cluster.node(controller).kill()?;
         thread::sleep(Duration::from_secs(1));
         self.cluster.node(controller).start().map(drop)

@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 
 use crate::process;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What this machine lacks; `None` if it can do that.
 pub(super) fn missing() -> Option<&'static str> {
@@ -32,7 +32,7 @@ pub(super) fn run_inside(marker: &str) -> Result<ExitStatus> {
 }
 
 fn ip(words: &str) -> Result<()> {
-    let output = process::run(Command::new("ip").args(words.split(' ')), "", PATIENCE)?;
+    let output = process::run(Command::new("ip").args(words.split(' ')), "", WAIT_TIMEOUT)?;
     output.success().map(drop).with_context(|| format!("ip {words}"))
 }
 

@@ -20,7 +20,7 @@ use crate::kafka::Kafka;
 use crate::node::{Node, Product};
 use crate::process;
 
-const PATIENCE: Duration = Duration::from_secs(300);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// What is asked, in the order of the answers.
 const QUESTIONS: [&str; 2] = ["definitions", "values"];
@@ -39,7 +39,7 @@ pub fn judge(kafka: &Kafka, milena: &Path, scratch: &Path) -> Result<Verdicts> {
     let mut java = Command::new("java");
     java.args(["-XX:+UseSerialGC", "-cp", &class_path, "Configs"]).arg(milena).arg(node.address());
     java.arg(sources.join("differences.tsv")).arg(&home);
-    let output = process::run(&mut java, "", PATIENCE)?;
+    let output = process::run(&mut java, "", WAIT_TIMEOUT)?;
     node.stop()?;
     verdicts(&output, &QUESTIONS, &home.join("differences.txt"))
 }

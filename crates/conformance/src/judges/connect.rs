@@ -17,7 +17,7 @@ use crate::kafka::Kafka;
 use crate::node::{Node, Product, free_port};
 use crate::process::{self, Background};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// How often the node is killed.
 const KILLS: u32 = 3;
 /// Lines that are written before the first kill and after each.
@@ -45,7 +45,7 @@ pub fn judge(product: Product, home: &Path) -> Result<String> {
     for (name, config, file) in [("source", source_config, &from), ("sink", sink_config, &to)] {
         let config = format!("{{{config}, \"file\": {:?}}}", file.display().to_string());
         // The worker refuses connectors while it starts and while it rebalances.
-        process::until(&format!("the connector {name}"), PATIENCE, || put(port, name, &config).ok())?;
+        process::until(&format!("the connector {name}"), WAIT_TIMEOUT, || put(port, name, &config).ok())?;
     }
 
     let mut expected = Vec::new();
@@ -66,14 +66,14 @@ pub fn judge(product: Product, home: &Path) -> Result<String> {
             let lines = text.lines().collect::<BTreeSet<_>>();
             expected.iter().all(|line| lines.contains(line.as_str())).then_some(())
         };
-        process::until(&format!("all lines after {turn} kills"), PATIENCE, copied)?;
+        process::until(&format!("all lines after {turn} kills"), WAIT_TIMEOUT, copied)?;
     }
 
     let mut consumer = kafka.program("console-consumer");
     consumer.args(["--bootstrap-server", &node.address(), "--topic", "lines", "--from-beginning"]);
     consumer.args(["--isolation-level", "read_committed", "--timeout-ms", "5000"]);
     // It ends with an error if nothing comes any more, which is what we wait for.
-    let topic = process::run(&mut consumer, "", PATIENCE)?.stdout;
+    let topic = process::run(&mut consumer, "", WAIT_TIMEOUT)?.stdout;
     let topic = topic.lines().collect::<Vec<_>>();
     ensure!(
         topic == expected,
@@ -105,7 +105,7 @@ fn worker_properties(bootstrap: &str, port: u16) -> String {
 /// Creates a connector through the worker's REST interface.
 fn put(port: u16, name: &str, config: &str) -> Result<()> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
     write!(
         stream,
         "PUT /connectors/{name}/config HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\

@@ -8,7 +8,7 @@ use anyhow::Result;
 use super::{Verdicts, verdicts};
 use crate::{clients, process};
 
-const PATIENCE: Duration = Duration::from_secs(300);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Where Debian's package puts the browser. Playwright does not look for it.
 const CHROMIUM: &str = "/usr/bin/chromium";
@@ -36,6 +36,6 @@ pub fn judge(milena: &Path, scratch: &Path) -> Result<Result<Verdicts, String>> 
     fs::create_dir_all(&home)?;
     let mut node = Command::new("node");
     node.arg(clients::sources().join("console/console.cjs")).arg(milena).arg(CHROMIUM).env("NODE_PATH", modules);
-    let output = process::run(&mut node, "", PATIENCE)?;
+    let output = process::run(&mut node, "", WAIT_TIMEOUT)?;
     verdicts(&output, &QUESTIONS, &home.join("output.txt")).map(Ok)
 }

@@ -15,7 +15,7 @@ use crate::clients;
 use crate::kafka::Kafka;
 use crate::process;
 
-const PATIENCE: Duration = Duration::from_secs(300);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Loads every log of a coordinator below `folder`; gives how many logs and records.
 ///
@@ -26,7 +26,7 @@ pub fn judge(kafka: &Kafka, folder: &Path, scratch: &Path) -> Result<String> {
     let class_path = clients::compile(kafka, &sources, &scratch.join("coordinators"))?;
     let mut java = Command::new("java");
     java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", &class_path, "Load"]).arg(folder);
-    let output = process::run(&mut java, "", PATIENCE)?;
+    let output = process::run(&mut java, "", WAIT_TIMEOUT)?;
     ensure!(output.status.success(), "{}: {}", output.status, output.tail());
     verdict(&output.stdout)
 }

@@ -15,7 +15,7 @@ use crate::kafka::Kafka;
 use crate::node::{Node, Product};
 use crate::process::Background;
 
-const PATIENCE: Duration = Duration::from_secs(180);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 /// The turns of each broker, and whether a turn ends with `kill -9`. Each broker follows the other after both kinds of
 /// end, and never itself.
 const TURNS: [[bool; 2]; 4] = [[false, false], [true, true], [false, true], [true, false]];
@@ -76,7 +76,7 @@ pub(super) fn ask(clients: &mut Background, order: &str) -> Result<String> {
     };
     let before = verdicts(&clients.lines()).len();
     clients.tell(order)?;
-    let verdict = clients.wait_for(order, PATIENCE, |lines| verdicts(lines).get(before).cloned())?;
+    let verdict = clients.wait_for(order, WAIT_TIMEOUT, |lines| verdicts(lines).get(before).cloned())?;
     match verdict.split_once('\t') {
         Some(("ok", detail)) => Ok(detail.to_owned()),
         _ => bail!("{order}: {verdict}"),

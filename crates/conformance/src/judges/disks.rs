@@ -12,7 +12,7 @@ use crate::clients::sources;
 use crate::process;
 
 /// Time limit for one power cut and the starts of the node before and after it.
-const PATIENCE: Duration = Duration::from_secs(60);
+const POWER_CUT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The exit code of a program if this machine cannot run it.
 const CANNOT: i32 = 77;
 
@@ -38,7 +38,7 @@ impl Disks<'_> {
     pub fn cut_power(&self, file_system: &str, cuts: u32, left: &Path) -> Verdict {
         let (number, left) = (cuts.to_string(), left.to_string_lossy());
         let args = ["--fs", file_system, "--cuts", &number, "--leave", &left];
-        self.ask("power_cut.py", &args, PATIENCE * (cuts + 1))
+        self.ask("power_cut.py", &args, POWER_CUT_TIMEOUT * (cuts + 1))
     }
 
     /// Makes the disk of a node `full`, `failed` or `half-failed`, and then repairs it.
@@ -46,7 +46,7 @@ impl Disks<'_> {
     /// # Errors
     /// Fails if the node does not do what `failing_disk.py` expects, or if an acknowledged record is missing.
     pub fn fail(&self, how: &str) -> Verdict {
-        self.ask("failing_disk.py", &[how], PATIENCE * 5)
+        self.ask("failing_disk.py", &[how], POWER_CUT_TIMEOUT * 5)
     }
 
     fn ask(&self, program: &str, args: &[&str], limit: Duration) -> Verdict {

@@ -15,7 +15,7 @@ use anyhow::{Context, Result, ensure};
 use crate::kafka::Kafka;
 use crate::process;
 
-const PATIENCE: Duration = Duration::from_secs(300);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 const READABLE: [&str; 6] = ["log", "index", "timeindex", "txnindex", "snapshot", "checkpoint"];
 /// What the program prints about an invalid batch or record.
 const REMARKS: [&str; 4] = ["isvalid: false", "isValid: false", "invalid bytes at the end of", ", skipping."];
@@ -70,7 +70,7 @@ pub fn judge(kafka: &Kafka, milena: Option<&Path>, data: &Path) -> Result<usize>
             let list: Vec<String> = part.iter().map(|file| file.display().to_string()).collect();
             let mut dump = kafka.program("dump-log");
             dump.args([kind.decoder(), "--files", &list.join(",")]);
-            let output = process::run(&mut dump, "", PATIENCE)?;
+            let output = process::run(&mut dump, "", WAIT_TIMEOUT)?;
             ensure!(output.status.success(), "DumpLogSegments on {kind:?}: {}: {}", output.status, output.tail());
             let read = output.stdout.lines().filter(|line| line.starts_with("Dumping ")).count();
             ensure!(read == part.len(), "DumpLogSegments read {read} of {} files of {kind:?}", part.len());
@@ -78,7 +78,7 @@ pub fn judge(kafka: &Kafka, milena: Option<&Path>, data: &Path) -> Result<usize>
             if let Some(milena) = milena.filter(|_| kind != Kind::Data) {
                 let mut dump = Command::new(milena);
                 dump.args(["dump-log", kind.decoder(), "--files", &list.join(",")]);
-                let ours = process::run(&mut dump, "", PATIENCE)?;
+                let ours = process::run(&mut dump, "", WAIT_TIMEOUT)?;
                 complaints.extend(said_otherwise(&output.stdout, &ours.stdout));
             }
         }

@@ -13,7 +13,7 @@ use crate::kafka::Kafka;
 use crate::node::{Node, Product};
 use crate::process;
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// The minimum number of records to copy.
 const ACKNOWLEDGED_MIN: u64 = 5_000;
 
@@ -45,7 +45,7 @@ pub fn judge(kafka: &Kafka, class_path: &str, product: Product, home: &Path) -> 
             if said.matches("completed successfully").count() == PARTITIONS as usize {
                 break;
             }
-            ensure!(begin.elapsed() < PATIENCE, "not moved to {}: {said}", dir.display());
+            ensure!(begin.elapsed() < WAIT_TIMEOUT, "not moved to {}: {said}", dir.display());
             thread::sleep(Duration::from_millis(100));
         }
     }
@@ -61,5 +61,5 @@ pub fn judge(kafka: &Kafka, class_path: &str, product: Product, home: &Path) -> 
 fn reassign(kafka: &Kafka, node: &Node, plan: &Path, what: &str) -> Result<String> {
     let mut program = kafka.program("reassign-partitions");
     program.args(["--bootstrap-server", &node.address(), "--reassignment-json-file"]).arg(plan).arg(what);
-    process::run(&mut program, "", PATIENCE)?.success().with_context(|| format!("kafka-reassign-partitions {what}"))
+    process::run(&mut program, "", WAIT_TIMEOUT)?.success().with_context(|| format!("kafka-reassign-partitions {what}"))
 }

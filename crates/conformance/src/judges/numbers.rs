@@ -9,7 +9,7 @@ use anyhow::{Result, bail};
 use crate::node::Node;
 use crate::process::Background;
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// The topic of the numbers.
 pub const TOPIC: &str = "numbers";
 /// The group that reads them, in clusters.
@@ -57,7 +57,7 @@ impl Numbers {
     pub fn pause(&mut self) -> Result<Pause> {
         let asked = pauses(&self.0.lines()).len();
         self.0.tell("pause")?;
-        self.0.wait_for("pause", PATIENCE, |lines| pauses(lines).get(asked).copied())
+        self.0.wait_for("pause", WAIT_TIMEOUT, |lines| pauses(lines).get(asked).copied())
     }
 
     /// Waits until `count` more records are acknowledged.
@@ -67,7 +67,7 @@ impl Numbers {
     pub fn wait_for_more(&self, count: u64) -> Result<()> {
         let before = acknowledged(&self.0.lines());
         let what = format!("{count} more acknowledged records, after {before}");
-        self.0.wait_for(&what, PATIENCE, |lines| (acknowledged(lines) >= before + count).then_some(()))
+        self.0.wait_for(&what, WAIT_TIMEOUT, |lines| (acknowledged(lines) >= before + count).then_some(()))
     }
 
     /// Stops the producer and lets it read everything back; returns its summary.
@@ -76,10 +76,10 @@ impl Numbers {
     /// Fails if a send failed, or if a record is lost, duplicated or out of order.
     pub fn finish(mut self) -> Result<String> {
         self.0.tell("finish")?;
-        let verdict = self.0.wait_for("verdict", 2 * PATIENCE, |lines| {
+        let verdict = self.0.wait_for("verdict", 2 * WAIT_TIMEOUT, |lines| {
             lines.iter().find_map(|line| line.strip_prefix("verdict\t").map(str::to_owned))
         })?;
-        self.0.wait(PATIENCE)?;
+        self.0.wait(WAIT_TIMEOUT)?;
         match verdict.split_once('\t') {
             Some(("ok", detail)) => Ok(detail.to_owned()),
             _ => bail!("{verdict}"),

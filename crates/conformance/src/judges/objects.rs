@@ -23,7 +23,7 @@ use crate::node::free_port;
 use crate::process::{self, Background};
 
 /// How long a step of a node or an emulator may take.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 const MOTO: &str = "moto[server]==5.2.7";
 const AZURITE: &str = "azurite@3.35.0 @azure/storage-blob@12.29.1";
@@ -76,7 +76,7 @@ pub fn judge(milena: &Path, start: Start, home: &Path) -> Result<Result<String, 
     node.ask(&create.collect::<Vec<_>>(), "")?;
     node.ask(&["produce", "orders"], &records)?;
     let partition = home.join("first/orders-0");
-    process::until("old segments leave the disk", PATIENCE, || {
+    process::until("old segments leave the disk", WAIT_TIMEOUT, || {
         tiers::segments(&partition).is_ok_and(|count| count == 1).then_some(())
     })?;
     let read = node.ask(&["consume", "orders", "--from-beginning"], "")?;
@@ -105,14 +105,15 @@ impl<'a> Dev<'a> {
         let mut dev = Command::new(milena);
         dev.args(["dev", "--port", &port, "--remote", store.url, "--data-dir"]).arg(data).args(options);
         let process = Background::start(dev.envs(store.environment.iter().map(|(name, value)| (name, value))))?;
-        process.wait_for("node", PATIENCE, |lines| lines.iter().any(|line| line.contains("ready")).then_some(()))?;
+        process
+            .wait_for("node", WAIT_TIMEOUT, |lines| lines.iter().any(|line| line.contains("ready")).then_some(()))?;
         Ok(Self { milena, address: format!("127.0.0.1:{port}"), _process: process })
     }
 
     fn ask(&self, arguments: &[&str], input: &str) -> Result<String> {
         let mut command = Command::new(self.milena);
         command.args(arguments).args(["--bootstrap-server", &self.address]);
-        process::run(&mut command, input, PATIENCE)?.success().with_context(|| arguments.join(" "))
+        process::run(&mut command, input, WAIT_TIMEOUT)?.success().with_context(|| arguments.join(" "))
     }
 }
 
@@ -120,7 +121,7 @@ impl<'a> Dev<'a> {
 fn emulator(command: &mut Command, port: u16) -> Result<Background> {
     let emulator = Background::start(command)?;
     let connect = || TcpStream::connect(("127.0.0.1", port)).is_ok().then_some(());
-    process::until("the emulator of the store listens", PATIENCE, connect)?;
+    process::until("the emulator of the store listens", WAIT_TIMEOUT, connect)?;
     Ok(emulator)
 }
 
@@ -173,7 +174,7 @@ fn azure() -> Result<Result<Store, &'static str>> {
     let endpoint = format!("http://127.0.0.1:{port}/{name}");
     let account = format!("DefaultEndpointsProtocol=http;AccountName={name};AccountKey={key};BlobEndpoint={endpoint};");
     let mut node = Command::new("node");
-    process::run(node.args(["-e", NEW_CONTAINER, &account]).env("NODE_PATH", modules), "", PATIENCE)?.success()?;
+    process::run(node.args(["-e", NEW_CONTAINER, &account]).env("NODE_PATH", modules), "", WAIT_TIMEOUT)?.success()?;
     let environment = vec![
         ("AZURE_STORAGE_ENDPOINT", endpoint),
         ("AZURE_STORAGE_ACCOUNT_NAME", name.to_owned()),

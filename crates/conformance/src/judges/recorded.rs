@@ -17,7 +17,7 @@ use anyhow::{Context, Result, ensure};
 use crate::process;
 use crate::recorder::{Exchange, Kind};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The preferred maximum length of a committed exchange. If all exchanges of a kind are longer, we take the shortest.
 const COMMITTED_LEN: usize = 1_000;
@@ -33,7 +33,7 @@ pub fn judge(milena: &Path, kept: &BTreeMap<Kind, Vec<Exchange>>) -> Result<Stri
     let wire = |command: &str, lines: &[&str]| -> Result<Vec<String>> {
         let mut wire = Command::new(milena);
         wire.args(["wire", command, "--framed"]);
-        let said = process::run(&mut wire, &(lines.join("\n") + "\n"), PATIENCE)?.success()?;
+        let said = process::run(&mut wire, &(lines.join("\n") + "\n"), WAIT_TIMEOUT)?.success()?;
         let lines: Vec<String> = said.lines().map(str::to_owned).collect();
         ensure!(lines.len() == count, "{} results for {count} lines", lines.len());
         Ok(lines)

@@ -13,7 +13,7 @@ use crate::kafka::Kafka;
 use crate::node::{Node, Product};
 use crate::process::{self, Background};
 
-const PATIENCE: Duration = Duration::from_secs(300);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 const GUARANTEES: [&str; 2] = ["exactly_once_v2", "at_least_once"];
 /// How many tasks an application has: its topic has four partitions, and the words go through another four.
 const TASKS: u32 = 8;
@@ -44,7 +44,7 @@ pub fn judge(product: Product, home: &Path) -> Result<String> {
         Background::start(java.env("BOOTSTRAP", node.address()))
     };
     let mut check = java(&[&["check"][..], &GUARANTEES].concat())?;
-    check.wait_for("topics", PATIENCE, |lines| lines.iter().any(|line| line == "topics").then_some(()))?;
+    check.wait_for("topics", WAIT_TIMEOUT, |lines| lines.iter().any(|line| line == "topics").then_some(()))?;
     let start = |guarantee: &str, number: u32| {
         let folder = home.join(format!("{guarantee}-{number}"));
         java(&["run", guarantee, &folder.display().to_string()])
@@ -87,9 +87,9 @@ pub fn judge_replay(product: Product, home: &Path) -> Result<String> {
     let mut java = Command::new("java");
     java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", &class_path, "Replay"]);
     let mut replay = Background::start(java.arg(home.join("state")).env("BOOTSTRAP", node.address()))?;
-    replay.wait_for("written", PATIENCE, |lines| lines.iter().any(|line| line == "written").then_some(()))?;
+    replay.wait_for("written", WAIT_TIMEOUT, |lines| lines.iter().any(|line| line == "written").then_some(()))?;
     let partitions = (0..4).map(|partition| node.data().join(format!("orders-{partition}"))).collect::<Vec<_>>();
-    process::until("old segments leave the disk", PATIENCE, || {
+    process::until("old segments leave the disk", WAIT_TIMEOUT, || {
         partitions.iter().all(|partition| tiers::segments(partition).is_ok_and(|count| count <= 1)).then_some(())
     })?;
     replay.tell("go on")?;
@@ -99,7 +99,7 @@ pub fn judge_replay(product: Product, home: &Path) -> Result<String> {
 }
 
 fn wait_for_verdict(program: &Background) -> Result<String> {
-    program.wait_for("verdict", PATIENCE, |lines| {
+    program.wait_for("verdict", WAIT_TIMEOUT, |lines| {
         lines.iter().find_map(|line| line.strip_prefix("verdict\t").map(str::to_owned))
     })
 }
@@ -114,7 +114,7 @@ fn passed(verdict: &str) -> Result<String> {
 
 /// Waits until an instance has at least so many tasks.
 fn wait_for_tasks(application: &Background, count: u32) -> Result<()> {
-    application.wait_for(&format!("{count} tasks"), PATIENCE, |lines| {
+    application.wait_for(&format!("{count} tasks"), WAIT_TIMEOUT, |lines| {
         let last = lines.iter().rev().find_map(|line| line.strip_prefix("tasks\t"))?;
         last.parse::<u32>().is_ok_and(|tasks| tasks >= count).then_some(())
     })

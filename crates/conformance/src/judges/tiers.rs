@@ -16,7 +16,7 @@ use crate::kafka::Kafka;
 use crate::node::{Node, Product};
 use crate::process::{self, Background};
 
-const PATIENCE: Duration = Duration::from_secs(180);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Both brokers move and delete segments all the time, and do not wait after their start.
 pub const SETTINGS: [&str; 12] = [
@@ -58,7 +58,7 @@ pub fn judge(class_path: &str, milena: Product, home: &Path) -> Result<String> {
         }
         if turn < 2 {
             directories::ask(&mut clients, &format!("write {turn} transactions")).with_context(about)?;
-            process::until("old segments leave the disk", PATIENCE, || is_moved(&node.data()).then_some(()))
+            process::until("old segments leave the disk", WAIT_TIMEOUT, || is_moved(&node.data()).then_some(()))
                 .with_context(about)?;
         }
         node.stop().with_context(about)?;

@@ -20,7 +20,7 @@ use crate::clients;
 use crate::kafka::Kafka;
 use crate::process;
 
-const PATIENCE: Duration = Duration::from_secs(900);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// The checks, in the order of the results.
 pub const QUESTIONS: [&str; 3] = ["structure", "bytes", "framed"];
@@ -58,7 +58,7 @@ pub fn judge(kafka: &Kafka, milena: &Path, values: &Values, scratch: &Path) -> R
     let mut java = Command::new("java");
     java.args(["-XX:+UseSerialGC", "-cp", &class_path, "Wire"]).arg(milena).arg(sources.join("differences.tsv"));
     java.args([values.seed.to_string(), values.count.to_string()]).args(&values.message);
-    let output = process::run(&mut java, "", PATIENCE)?;
+    let output = process::run(&mut java, "", WAIT_TIMEOUT)?;
     let due = if values.message.is_some() { &QUESTIONS[1..2] } else { &QUESTIONS[..] };
     verdicts(&output, due, &scratch.join("wire-failures.txt"))
 }

@@ -15,7 +15,7 @@ use crate::process;
 /// Tests in one JVM. Its start takes some seconds, and a test can end it.
 const TOGETHER: usize = 20;
 /// Kafka's own time limit for a test is a minute, and some run several times.
-const PATIENCE: Duration = Duration::from_secs(150);
+const TEST_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// Where nodes listen, unless the environment has other `PORTS`.
 const PORTS: &str = "19000-19999";
@@ -83,7 +83,7 @@ fn run_one(jars: &Jars, subject: &Subject, tests: &[&Test], work: &Path) -> Resu
         .env("PORTS", env::var("PORTS").unwrap_or_else(|_| PORTS.to_owned()))
         .env("WORK", work)
         .env("RESULTS", &results);
-    let end = match process::run(&mut java, "", PATIENCE * (tests.len() as u32 + 1)) {
+    let end = match process::run(&mut java, "", TEST_TIMEOUT * (tests.len() as u32 + 1)) {
         Ok(output) => format!("{}: {}", output.status, output.tail()),
         Err(error) => format!("{error:#}"),
     };

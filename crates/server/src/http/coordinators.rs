@@ -13,7 +13,7 @@ use std::{
     sync::Arc,
 };
 
-use broker::{node::Node, replicas::partition::Partition, stall::Patience};
+use broker::{node::Node, replicas::partition::Partition, stall::LockTimeout};
 use coordinator::transaction::Status;
 use parking_lot::Mutex;
 use prometheus_client::{
@@ -139,7 +139,7 @@ fn lags(node: &Node, ages: &Ages, now: Now) -> Vec<Lag> {
     });
     let lag = |(group, topic, index, next): (Arc<str>, Arc<str>, i32, Offset)| {
         let held = node.replicas.topics.by_name(&topic)?;
-        let is_known = |partition: &&Arc<Partition>| partition.is_open() && !partition.is_stalled(Patience::Long);
+        let is_known = |partition: &&Arc<Partition>| partition.is_open() && !partition.is_stalled(LockTimeout::Long);
         let partition = Arc::clone(held.partition(index).filter(is_known)?);
         let records = partition.high_watermark().0.saturating_sub(next.0).max(0);
         Some(Lag { group, partition, next, records, ms: (records == 0).then_some(0) })

@@ -19,7 +19,7 @@ use protocol::{
     },
 };
 
-use crate::server::{PATIENCE, TestServer};
+use crate::server::{TestServer, WAIT_TIMEOUT};
 
 const EVERYWHERE: (&str, &str) = ("listeners", "PLAINTEXT://:0,CONTROLLER://127.0.0.1:0");
 
@@ -100,7 +100,7 @@ fn other_nodes_and_health_checks_are_served_while_clients_keep_all_their_threads
     let scrapes = (0..4).map(|_| get(&server, "/metrics")).collect::<Vec<_>>();
     server.connect_to(server.controller()).assert_open();
     let mut health = get(&server, "/health");
-    health.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    health.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
     let mut answer = String::new();
     health.read_to_string(&mut answer).expect("an answer");
     assert!(answer.ends_with("\r\n\r\nok\n"), "{answer}");

@@ -17,7 +17,7 @@ use security::{
 };
 use tls::rustls::ClientConnection;
 
-use crate::server::{Client, PATIENCE, TestServer};
+use crate::server::{Client, TestServer, WAIT_TIMEOUT};
 
 const USERS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required \
                      username=\"ann\" password=\"a\" user_ann=\"a\";";
@@ -120,7 +120,7 @@ fn unfinished_logins_of_nodes_and_clients_do_not_keep_each_other_out() {
 fn a_tls_hello_at_a_listener_without_tls_gets_a_close_and_no_reset() {
     let server = server();
     let mut stream = TcpStream::connect(server.address()).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     // With a post-quantum key share, a hello is larger than the first read.
     stream.write_all(&[&[22, 3, 1, 6, 0][..], &[0; 0x600]].concat()).unwrap();
     assert_eq!(stream.read(&mut [0]).map_err(|error| error.kind()), Ok(0));
@@ -156,7 +156,7 @@ fn a_damaged_record_behind_a_tls_handshake_leaves_the_budget_of_others_as_it_was
     let connector = tls::client(&config.unwrap()).unwrap();
     let mut client = ClientConnection::new(Arc::clone(&connector.config), connector.server_name("localhost")).unwrap();
     let mut stream = TcpStream::connect(server.address()).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     client.write_tls(&mut stream).unwrap();
     while client.is_handshaking() {
         assert!(client.read_tls(&mut stream).unwrap() > 0);

@@ -12,7 +12,7 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 use crate::{
     batches::batch,
     requests::{only_produced, produce_request},
-    server::{Client, PATIENCE, TestServer, make_topic},
+    server::{Client, TestServer, WAIT_TIMEOUT, make_topic},
 };
 
 const LIMIT: u64 = 128;
@@ -57,7 +57,7 @@ fn idle_connections_keep_nobody_out_and_take_nothing_from_the_logs() {
         assert!(Client::to(address).try_ask(0, &ApiVersionsRequest::default()).is_some(), "{address}");
     }
     let mut probe = TcpStream::connect(http).expect("it listens");
-    probe.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    probe.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
     probe.write_all(b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("a request");
     let mut answer = String::new();
     probe.read_to_string(&mut answer).expect("an answer");

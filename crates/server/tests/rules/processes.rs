@@ -33,7 +33,7 @@ use crate::{
 const NODE: &str = "MILENA_TEST_NODE";
 
 /// How long a test waits for what has to come.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 #[ignore = "it is another process for the test below"]
@@ -140,7 +140,7 @@ fn kill_and_wait(cluster: &mut Cluster, dead: usize) -> Duration {
     let died_at = clock.now().mono;
     let lasts = || clock.now().mono.since(died_at);
     while leaders(&mut client).iter().any(|leader| *leader == dead as i32 + 1 || *leader == -1) {
-        assert!(lasts() < PATIENCE, "others lead");
+        assert!(lasts() < WAIT_TIMEOUT, "others lead");
     }
     lasts()
 }

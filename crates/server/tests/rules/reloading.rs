@@ -37,7 +37,7 @@ use tls::rustls::{ClientConnection, StreamOwned};
 
 use crate::{
     requests::{CLUSTER, START, new_id},
-    server::{Client, PATIENCE},
+    server::{Client, WAIT_TIMEOUT},
 };
 
 /// The ports of the listeners. `ADMIN` has neither TLS nor logins.
@@ -185,7 +185,7 @@ impl Cluster {
         let connector = tls::client(&config.unwrap()).unwrap();
         let connection = ClientConnection::new(Arc::clone(&connector.config), connector.server_name("node")).unwrap();
         let socket = TcpStream::connect(self.address(id, port)).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         StreamOwned::new(connection, socket)
     }
 
@@ -262,7 +262,7 @@ fn stop<const N: usize>(servers: [Server; N]) {
 fn until(what: &str, mut is_true: impl FnMut() -> bool) {
     let is_soon_true = (0..600).any(|_| {
         is_true() || {
-            Notify::default().pause(PATIENCE / 600);
+            Notify::default().pause(WAIT_TIMEOUT / 600);
             false
         }
     });

@@ -21,7 +21,7 @@ use tempfile::TempDir;
 use crate::requests::{Settings, config, decode_frame, format_dirs};
 
 /// How long a test waits for what has to come.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A server in a directory that goes with it.
 pub(crate) struct TestServer {
@@ -134,8 +134,8 @@ impl Client {
     /// Connects with a server.
     pub(crate) fn to(address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).expect("the server accepts");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
-        stream.set_write_timeout(Some(PATIENCE)).expect("a timeout");
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
+        stream.set_write_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
         Self { stream, correlation_id: 0 }
     }
 

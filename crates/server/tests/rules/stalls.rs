@@ -41,7 +41,7 @@ use crate::{
         CLUSTER, START, bytes, config, fetch_partition, fetch_request, new_id, only_fetched, only_produced,
         produce_request,
     },
-    server::{Client, PATIENCE, settings_in},
+    server::{Client, WAIT_TIMEOUT, settings_in},
 };
 
 /// The topic whose files hang, and what their paths have in common.
@@ -54,7 +54,7 @@ fn crowd() -> usize {
 }
 
 fn until(what: &str, mut is_true: impl FnMut() -> bool) {
-    let is_soon_true = (0..PATIENCE.as_millis() / 5).any(|_| {
+    let is_soon_true = (0..WAIT_TIMEOUT.as_millis() / 5).any(|_| {
         Notify::default().pause(Duration::from_millis(5));
         is_true()
     });
@@ -182,7 +182,7 @@ impl Nodes {
 
     fn page(&self, node: usize, path: &str) -> String {
         let mut stream = TcpStream::connect(self.servers[node].http().expect("it has the listener")).expect("a page");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
         write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").expect("a request");
         let mut answer = String::new();
         stream.read_to_string(&mut answer).expect("an answer");

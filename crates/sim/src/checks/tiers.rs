@@ -24,7 +24,7 @@ use crate::{
 const DECOMPRESSED_MAX: usize = 1 << 20;
 
 /// So often a fetch may return nothing before it counts as stuck: the node opens one copy after another.
-const PATIENCE: usize = 10_000;
+const EMPTY_FETCHES_MAX: usize = 10_000;
 
 /// What is known of tiered partitions, by topic and index.
 #[derive(Debug, Default)]
@@ -132,7 +132,7 @@ impl World {
                 }
             }
             waited = if position > before { 0 } else { waited + 1 };
-            if waited > PATIENCE {
+            if waited > EMPTY_FETCHES_MAX {
                 return Err(format!("nothing comes at {position}, before the end {end}"));
             }
         }

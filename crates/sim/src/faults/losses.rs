@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// A node that has not stopped after this time is killed.
-const PATIENCE_NS: u64 = 30_000_000_000;
+const STOP_TIMEOUT_NS: u64 = 30_000_000_000;
 
 /// A disk as it was at some time, and what it had in sync then, by the indexes that the history has.
 #[derive(Debug)]
@@ -76,7 +76,7 @@ impl World {
         let Some(&host) = self.outage.to_stop.last() else { return Ok(()) };
         if self.hosts[host].node.is_none() {
             self.outage.to_stop.pop();
-        } else if self.time_ns > self.outage.since_ns + PATIENCE_NS {
+        } else if self.time_ns > self.outage.since_ns + STOP_TIMEOUT_NS {
             // Without a majority of the controllers nobody lets it go.
             self.die(host, Death::Kill);
         } else if !self.expects(|event| matches!(event, Event::Leave { .. })) {

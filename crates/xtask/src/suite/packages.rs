@@ -13,7 +13,7 @@ use anyhow::{Context, Result, bail, ensure};
 use super::Count;
 use crate::package::{self, Packages, output_of};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Installs the Debian package `$2` as any machine does, on top of this one's files, while all that is written stays in
 /// memory below the empty folder `$1`. Then the service's command runs as the service's user, on the listeners `$3`.
@@ -92,7 +92,7 @@ fn works(node: &mut Command, port: u16, client: &Path) -> Result<()> {
     let mut child = node.stdout(Stdio::null()).spawn().with_context(|| format!("starting {node:?}"))?;
     let said = loop {
         let said = round_trip(client, port);
-        if said.is_ok() || begin.elapsed() > PATIENCE || child.try_wait()?.is_some() {
+        if said.is_ok() || begin.elapsed() > WAIT_TIMEOUT || child.try_wait()?.is_some() {
             break said;
         }
         std::thread::sleep(Duration::from_millis(100));

@@ -32,7 +32,7 @@ use crate::{
         topics::Topic,
     },
     request::Rights,
-    stall::{self, Patience},
+    stall::{self, LockTimeout},
 };
 
 pub(super) type Answer = WithRanges<FetchResponse<'static>>;
@@ -166,10 +166,11 @@ fn check_read(rights: &Rights, topic: &TopicKey) -> Result<(), ErrorCode> {
 
 impl Waiting {
     /// How long a follower waits for one partition. Producers of all others wait for its fetch.
-    fn patience(&self) -> Option<Patience> {
+    fn lock_timeout(&self) -> Option<LockTimeout> {
         // Only an incremental response can leave a partition out. In others it gets an error.
-        let patience = if matches!(self.kind, Kind::Incremental(_)) { Patience::Short } else { Patience::Long };
-        self.follower.map(|_| patience)
+        let lock_timeout =
+            if matches!(self.kind, Kind::Incremental(_)) { LockTimeout::Short } else { LockTimeout::Long };
+        self.follower.map(|_| lock_timeout)
     }
 
     /// The partition that the fetch names; `None` if it is left for the next request.
@@ -179,11 +180,11 @@ impl Waiting {
         rights: Option<&Rights>,
         FetchPartition { topic, partition, .. }: &FetchPartition,
     ) -> Option<Result<Arc<Partition>, ErrorCode>> {
-        let Some(patience) = self.patience() else {
+        let Some(lock_timeout) = self.lock_timeout() else {
             let allowed = rights.map_or(Ok(()), |rights| check_read(rights, topic));
             return Some(allowed.and_then(|()| find(replicas, rights, topic, *partition)));
         };
-        let found = replicas.topics.find_within(topic, *partition, patience);
+        let found = replicas.topics.find_within(topic, *partition, lock_timeout);
         let may_be_used = |held: Arc<Partition>| !held.is_offline() && !held.needs_space();
         let is_stalled = matches!(found, Err(ErrorCode::KAFKA_STORAGE_ERROR))
             && replicas.topics.held(topic, *partition).is_ok_and(may_be_used);
@@ -250,7 +251,7 @@ impl Waiting {
                         only_from_leader: self.follower.is_some() || self.version < 11,
                         current_leader_epoch: wanted.current_leader_epoch,
                         last_fetched_epoch: wanted.last_fetched_epoch,
-                        patience: self.patience(),
+                        lock_timeout: self.lock_timeout(),
                     };
                     let registered =
                         if listens { partition.register_for(&request, &self.waiter, *slot) } else { Ok(()) };
@@ -335,7 +336,7 @@ impl Waiting {
             if wanted.offset >= outcome.end || outcome.is_remote {
                 continue;
             }
-            let Some(ahead) = partition.bytes_ahead(wanted.offset, self.isolation, self.patience()) else {
+            let Some(ahead) = partition.bytes_ahead(wanted.offset, self.isolation, self.lock_timeout()) else {
                 attempt.urgent = true;
                 return;
             };

@@ -21,7 +21,7 @@ use super::{AppendError, Follows, Partition, Produced, Read, ReadError, ReadRequ
 use crate::{
     answer::{Ticket, promise},
     replicas::log_dirs::DataDir,
-    stall::Patience,
+    stall::LockTimeout,
 };
 
 /// Whether a batch is committed.
@@ -275,7 +275,7 @@ impl Partition {
     /// Checks for followers that have lagged for too long. Call this regularly.
     pub fn look_at_followers(&self, now: Monotonic) -> Follows {
         let lag_max = self.config.load().lag_max;
-        let Some(mut state) = self.try_lock(Patience::Long) else { return Follows::default() };
+        let Some(mut state) = self.try_lock(LockTimeout::Long) else { return Follows::default() };
         state.tell_leader(|leader| leader.look_at_followers(now, lag_max))
     }
 
@@ -295,7 +295,7 @@ impl Partition {
 
     /// The same with the size of the current ISR; `None` while the partition is stalled.
     pub(crate) fn try_proposal(&self) -> Option<Option<(Proposal, usize)>> {
-        self.try_lock(Patience::Short).map(|mut state| state.proposal())
+        self.try_lock(LockTimeout::Short).map(|mut state| state.proposal())
     }
 
     /// Takes the controller's answer to a proposal.
@@ -303,7 +303,7 @@ impl Partition {
     /// # Returns
     /// The side effects, and whether to send the same proposal again. A stalled partition treats the answer as lost.
     pub fn answered(&self, asked: &Proposal, verdict: &Verdict) -> (Follows, bool) {
-        let Some(mut state) = self.try_lock(Patience::Short) else { return (Follows::default(), true) };
+        let Some(mut state) = self.try_lock(LockTimeout::Short) else { return (Follows::default(), true) };
         let State::Open(inner) = &mut *state else { return Default::default() };
         let Some(leader) = inner.role.leader() else { return Default::default() };
         let (is_moved, settled) = leader.answered(asked, verdict);

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use parking_lot::{MappedMutexGuard, MutexGuard};
 
 use super::{Follows, Inner, Partition, State, Term};
-use crate::{replicas::log_dirs::Stall, stall::Patience};
+use crate::{replicas::log_dirs::Stall, stall::LockTimeout};
 
 type Change = Box<dyn FnOnce(&Partition, &mut State) -> Follows + Send>;
 
@@ -37,9 +37,9 @@ impl Partition {
         self.up_to_date(self.state.lock())
     }
 
-    pub(super) fn try_lock(&self, patience: Patience) -> Option<MutexGuard<'_, State>> {
-        let state = self.state.try_lock(patience);
-        if state.is_none() && self.state.has_exhausted(Patience::Long) && self.is_open() {
+    pub(super) fn try_lock(&self, lock_timeout: LockTimeout) -> Option<MutexGuard<'_, State>> {
+        let state = self.state.try_lock(lock_timeout);
+        if state.is_none() && self.state.has_exhausted(LockTimeout::Long) && self.is_open() {
             self.report_stall();
         }
         state.map(|state| self.up_to_date(state))
@@ -64,8 +64,8 @@ impl Partition {
     }
 
     /// The same; `None` if the partition is stalled.
-    pub(super) fn try_inner(&self, patience: Patience) -> Option<MappedMutexGuard<'_, Inner>> {
-        Some(MutexGuard::map(self.try_lock(patience)?, |state| self.opened(state)))
+    pub(super) fn try_inner(&self, lock_timeout: LockTimeout) -> Option<MappedMutexGuard<'_, Inner>> {
+        Some(MutexGuard::map(self.try_lock(lock_timeout)?, |state| self.opened(state)))
     }
 
     pub(super) fn opened<'a>(&self, state: &'a mut State) -> &'a mut Inner {
@@ -75,15 +75,15 @@ impl Partition {
         }
     }
 
-    /// Whether disk work keeps the partition locked for longer than `patience`.
+    /// Whether disk work keeps the partition locked for longer than `lock_timeout`.
     #[must_use]
-    pub fn is_stalled(&self, patience: Patience) -> bool {
-        self.try_lock(patience).is_none()
+    pub fn is_stalled(&self, lock_timeout: LockTimeout) -> bool {
+        self.try_lock(lock_timeout).is_none()
     }
 
     /// Makes a change now or, if the partition is stalled, before the next access to it.
     pub(super) fn change(&self, change: impl FnOnce(&Self, &mut State) -> Follows + Send + 'static) -> Follows {
-        if let Some(mut state) = self.try_lock(Patience::Short) {
+        if let Some(mut state) = self.try_lock(LockTimeout::Short) {
             return change(self, &mut state);
         }
         let mut inbox = self.inbox.lock();
@@ -94,7 +94,7 @@ impl Partition {
 
     /// The side effects of the changes that were late; `None` while the partition is still stalled.
     pub(in crate::replicas) fn take_late(&self) -> Option<Vec<Follows>> {
-        drop(self.try_lock(Patience::Short)?);
+        drop(self.try_lock(LockTimeout::Short)?);
         Some(std::mem::take(&mut self.inbox.lock().follows))
     }
 

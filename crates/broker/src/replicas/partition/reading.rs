@@ -20,7 +20,7 @@ use storage::{
 use super::{FetchWaiter, Inner, Partition, Role};
 use crate::{
     replicas::remote::{Searched, Wanted},
-    stall::Patience,
+    stall::LockTimeout,
 };
 
 /// Which records a reader may see.
@@ -55,7 +55,7 @@ pub struct ReadRequest {
     /// The epoch of the record before `offset` in the reader's own log; negative if it sent none.
     pub last_fetched_epoch: LeaderEpoch,
     /// How long it waits for a stalled partition; `None` for as long as it takes.
-    pub patience: Option<Patience>,
+    pub lock_timeout: Option<LockTimeout>,
 }
 
 impl Default for ReadRequest {
@@ -69,7 +69,7 @@ impl Default for ReadRequest {
             only_from_leader: false,
             current_leader_epoch: LeaderEpoch::NONE,
             last_fetched_epoch: LeaderEpoch::NONE,
-            patience: None,
+            lock_timeout: None,
         }
     }
 }
@@ -128,7 +128,7 @@ pub enum ReadError {
     },
     /// The records are only in the remote store, and a worker is opening the copy. It wakes the partition's readers.
     Opening,
-    /// The reader's [patience](ReadRequest::patience) has run out.
+    /// The reader's [timeout](ReadRequest::lock_timeout) for the lock has expired.
     Stalled,
 }
 
@@ -184,12 +184,13 @@ impl Partition {
     /// # Errors
     /// [`ReadError::Stalled`].
     pub fn register_for(&self, request: &ReadRequest, waiter: &Arc<FetchWaiter>, slot: Slot) -> Result<(), ReadError> {
-        self.inner_within(request.patience)?.waiters.add(waiter, slot, request.follower.is_some());
+        self.inner_within(request.lock_timeout)?.waiters.add(waiter, slot, request.follower.is_some());
         Ok(())
     }
 
-    fn inner_within(&self, patience: Option<Patience>) -> Result<MappedMutexGuard<'_, Inner>, ReadError> {
-        patience.map_or_else(|| Ok(self.inner()), |patience| self.try_inner(patience).ok_or(ReadError::Stalled))
+    fn inner_within(&self, lock_timeout: Option<LockTimeout>) -> Result<MappedMutexGuard<'_, Inner>, ReadError> {
+        lock_timeout
+            .map_or_else(|| Ok(self.inner()), |lock_timeout| self.try_inner(lock_timeout).ok_or(ReadError::Stalled))
     }
 
     /// Finds the records that a reader asks for.
@@ -206,19 +207,19 @@ impl Partition {
 
     /// Loads the index that a read needs, without the lock. Then locks the partition.
     pub(super) fn warm(&self, request: &ReadRequest) -> Result<MappedMutexGuard<'_, Inner>, ReadError> {
-        let inner = self.inner_within(request.patience)?;
+        let inner = self.inner_within(request.lock_timeout)?;
         let wanted = u64::try_from(request.max_bytes).unwrap_or(0);
         let Some(lookup) = inner.log.cold_lookup(request.offset, wanted) else { return Ok(inner) };
         drop(inner);
         lookup.bring_in();
-        self.inner_within(request.patience)
+        self.inner_within(request.lock_timeout)
     }
 
     /// How many bytes there are from `offset` on, for a reader that waits for more. `None` if waiting is pointless: new
     /// records could not join the same response, there is an error to return, or the partition is stalled.
     #[must_use]
-    pub fn bytes_ahead(&self, offset: Offset, isolation: Isolation, patience: Option<Patience>) -> Option<i64> {
-        let mut inner = self.inner_within(patience).ok()?;
+    pub fn bytes_ahead(&self, offset: Offset, isolation: Isolation, lock_timeout: Option<LockTimeout>) -> Option<i64> {
+        let mut inner = self.inner_within(lock_timeout).ok()?;
         let until = inner.last_offset(isolation);
         let ahead = inner.log.bytes_ahead(offset, until).ok()??;
         Some(i64::try_from(ahead).unwrap_or(i64::MAX))

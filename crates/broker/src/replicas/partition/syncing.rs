@@ -12,7 +12,7 @@ use protocol::types::{Now, Offset};
 use storage::{AppendError, DiskError, SmallSync, SyncJob, SyncScope};
 
 use super::{Follows, Inner, Partition};
-use crate::stall::Patience;
+use crate::stall::LockTimeout;
 
 impl Partition {
     /// Whether records need a sync before they count.
@@ -48,7 +48,7 @@ impl Partition {
             return (SmallSync::Large, Follows::default());
         }
         // A worker for large syncs has the time to wait for it.
-        let Some(mut inner) = self.try_inner(Patience::Short) else { return (SmallSync::Large, Follows::default()) };
+        let Some(mut inner) = self.try_inner(LockTimeout::Short) else { return (SmallSync::Large, Follows::default()) };
         let begun = inner.log.small_sync_job();
         if !matches!(begun, Ok(SmallSync::Large)) {
             // Clear this under the lock: later appends queue the partition again.

@@ -39,7 +39,7 @@ const ANSWER_MS: u64 = 15_000;
 /// The pause after a failed request.
 const RETRY_MS: u64 = 200;
 /// The node reports a failure after this time without success.
-const PATIENCE_MS: u64 = 60_000;
+const FAILURE_TIMEOUT_MS: u64 = 60_000;
 /// The most bytes in one response. The allocator keeps the memory of a larger one.
 const BYTES_MAX: i32 = 256 << 10;
 /// The most that a batch may decompress to.
@@ -457,7 +457,7 @@ impl Progress {
 
     /// Why the topic has been of no use for a while.
     fn trouble(&self, now: Monotonic) -> Option<String> {
-        let is_long = |since: Monotonic| since.plus_ms(PATIENCE_MS) <= now;
+        let is_long = |since: Monotonic| since.plus_ms(FAILURE_TIMEOUT_MS) <= now;
         if let Some(write) = self.writes.iter().find(|write| is_long(write.since))
             && let (Some(refusal), WriteState::Due(_) | WriteState::Asked(_)) = (&write.refusal, &write.state)
         {

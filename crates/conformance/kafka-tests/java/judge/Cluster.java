@@ -307,14 +307,14 @@ public abstract class Cluster {
      */
     public void ensureConsistentMetadata() throws InterruptedException {
         List<Node> alive = alive();
-        long patience = System.currentTimeMillis() + 3_000;
+        long deadline = System.currentTimeMillis() + 3_000;
         until(60_000, "brokers tell different metadata", () -> {
             Set<String> views = new HashSet<>();
             for (Node n : alive)
                 try (Wire w = wire(n)) {
                     MetadataResponse m = w.metadata(null);
                     views.add(view(m));
-                    if (System.currentTimeMillis() < patience && !logs(w).containsAll(own(m, n.id))) return false;
+                    if (System.currentTimeMillis() < deadline && !logs(w).containsAll(own(m, n.id))) return false;
                 }
             return views.size() <= 1;
         });

@@ -10,7 +10,7 @@ use tokio::{runtime::Runtime, sync::oneshot};
 use super::*;
 
 /// Only a test that fails waits this long.
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 fn pool(size: usize) -> (Arc<Pool>, Runtime) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_time().build().unwrap();
@@ -21,7 +21,7 @@ fn pool(size: usize) -> (Arc<Pool>, Runtime) {
 fn echo(pool: &Arc<Pool>, before: impl Fn() + Send + 'static) -> (TcpStream, Task<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-    client.set_read_timeout(Some(PATIENCE)).unwrap();
+    client.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let stream = listener.accept().unwrap().0;
     stream.set_nonblocking(true).unwrap();
     let socket = Socket::new(stream, pool).unwrap();
@@ -58,14 +58,14 @@ fn however_many_tasks_block_the_others_are_served() {
         let (disk, tell) = (Arc::clone(&disk), tell.clone());
         let (mut client, task) = echo(&pool, move || tell.send(()).map(|()| drop(disk.read())).unwrap());
         client.write_all(b"x").unwrap();
-        blocked.recv_timeout(PATIENCE).expect("a thread takes it");
+        blocked.recv_timeout(WAIT_TIMEOUT).expect("a thread takes it");
         waiting.push((client, task));
         other.write_all(b"x").unwrap();
         assert!(is_answered(&mut other), "beside {} that wait", waiting.len());
     }
     drop(frozen);
     assert!(waiting.iter_mut().all(|(client, _)| is_answered(client)));
-    pool.stop(PATIENCE);
+    pool.stop(WAIT_TIMEOUT);
     assert_eq!(pool.state.lock().threads, 0);
 }
 
@@ -84,10 +84,10 @@ fn a_task_runs_although_the_one_that_woke_it_blocks() {
     }
     let _first = pool.spawn(async move {
         wake.send(()).unwrap();
-        tell.send(released.recv_timeout(PATIENCE)).unwrap();
+        tell.send(released.recv_timeout(WAIT_TIMEOUT)).unwrap();
     });
     assert_eq!(told.recv().unwrap(), Ok(()));
-    pool.stop(PATIENCE);
+    pool.stop(WAIT_TIMEOUT);
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn tasks_that_never_wait_keep_no_socket_waiting() {
         assert!(is_answered(&mut client));
     }
     drop(busy);
-    pool.stop(PATIENCE);
+    pool.stop(WAIT_TIMEOUT);
 }
 
 #[test]
@@ -121,5 +121,5 @@ fn a_task_that_is_dropped_closes_its_socket_and_a_panic_ends_only_its_task() {
     assert!(is_answered(&mut client));
     drop(task);
     assert_eq!(client.read(&mut [0]).unwrap(), 0);
-    pool.stop(PATIENCE);
+    pool.stop(WAIT_TIMEOUT);
 }
