@@ -32,9 +32,9 @@ use protocol::{
 
 use crate::{
     answer::{Reply, promise},
-    chance::Chance,
     published::{Committed, Mark, Published},
     quorum::{AppendFailed, LoadError, Quorum, replay_batch},
+    random::Random,
 };
 
 /// The response to a decision that is too large: Kafka's response to one of more than 10,000 records.
@@ -215,13 +215,13 @@ impl std::error::Error for BeginError {}
 pub struct QuorumController {
     active: Mutex<Option<Active>>,
     quorum: Arc<Quorum>,
-    chance: Chance,
+    random: Random,
     node_id: i32,
     file: metadata::config::Overrides,
     unstable_features: bool,
     producer_ids_per_block: i64,
     /// Detects brokers whose processes are dead.
-    pub(crate) deaths: deaths::FailureDetector,
+    pub(crate) failure_detector: failure_detector::FailureDetector,
     session_timeout_ms: u64,
     registration: ControllerRegistration,
     bootstrap: Vec<MetadataRecord>,
@@ -245,17 +245,17 @@ impl QuorumController {
         config: &ServerConfig,
         registration: ControllerRegistration,
         bootstrap: Vec<MetadataRecord>,
-        chance: Chance,
+        random: Random,
     ) -> Self {
         Self {
             active: Mutex::default(),
             quorum,
-            chance,
+            random,
             node_id: config.node_id,
             file: config.file.clone(),
             unstable_features: config.unstable_feature_versions,
             producer_ids_per_block: config.producer_ids_per_block,
-            deaths: deaths::FailureDetector::new(&config.inter_broker_listener_name),
+            failure_detector: failure_detector::FailureDetector::new(&config.inter_broker_listener_name),
             session_timeout_ms: config.quorum.broker_session_timeout_ms,
             registration,
             bootstrap,
@@ -329,7 +329,7 @@ impl QuorumController {
         let mut locked = self.active.lock();
         let Some(active) = &mut *locked else { return Reply::Now(Err(NotController)) };
         let around = Circumstances {
-            ids: &mut || self.chance.uuid(),
+            ids: &mut || self.random.uuid(),
             log_end: self.quorum.status().log_end,
             now: now.mono,
             incarnation_id: self.registration.incarnation_id,
@@ -431,11 +431,11 @@ impl QuorumController {
 
     /// Notes a heartbeat of a broker, and the address it came from. Returns whether that broker was thought dead.
     pub(crate) fn heard(&self, id: BrokerId, epoch: i64, from: SocketAddr, now: Now) -> bool {
-        // Release `active` before `deaths` is locked: `notice_deaths` locks them in the other order.
+        // Release `active` before `failure_detector` is locked: `notice_deaths` locks them in the other order.
         let is_registered = self.active.lock().as_ref().is_some_and(|active| {
             active.controller.image().cluster.broker(id).is_some_and(|broker| broker.epoch == epoch)
         });
-        if !is_registered || !self.deaths.heard(id, from) {
+        if !is_registered || !self.failure_detector.heard(id, from) {
             return false;
         }
         self.note_refusing(id, false, now);
@@ -472,7 +472,7 @@ impl QuorumController {
     }
 }
 
-mod deaths;
+mod failure_detector;
 pub mod joining;
 pub mod registrar;
 mod unclean_recovery;

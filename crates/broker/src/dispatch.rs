@@ -39,7 +39,7 @@ use crate::{
     controller::{Decision, NotController},
     handlers::{
         self as h,
-        rights::{Checked, Guarded, check, guard},
+        authorization::{Checked, Guarded, check, guard},
     },
     node::Node,
     request::{Context, FORWARDED, On, Peer, Rights, SERVED, is_served, versions},

@@ -14,7 +14,6 @@
 pub mod answer;
 pub mod authenticator;
 pub mod broker;
-pub mod chance;
 pub mod controller;
 pub mod coordinators;
 pub mod dispatch;
@@ -28,6 +27,7 @@ pub mod pace;
 pub mod pipeline;
 pub mod published;
 pub mod quorum;
+pub mod random;
 pub mod replicas;
 pub mod request;
 pub mod shares;

@@ -27,7 +27,6 @@ use crate::{
         Broker,
         membership::{self, Membership},
     },
-    chance::Chance,
     controller::{
         BeginError, QuorumController,
         joining::AutoJoin,
@@ -47,6 +46,7 @@ use crate::{
     outbox::{Destination, Outbox, Purpose},
     published::Published,
     quorum::{self, AppendFailed, LoadError, Quorum},
+    random::Random,
     replicas::{
         Replicas,
         log_dirs::LogDirs,
@@ -139,7 +139,7 @@ pub struct Node {
     /// Decides who may do what; `None` if everybody may do everything.
     pub authorizer: Option<Arc<Authorizer>>,
     /// The source of random numbers, seeded by the driver.
-    pub chance: Arc<Chance>,
+    pub random: Arc<Random>,
     /// Incremental fetch sessions.
     pub sessions: Arc<Mutex<FetchSessions<Arc<FetchWaiter>>>>,
     /// Whether followers may have to ask for other partitions.
@@ -196,11 +196,11 @@ impl fmt::Debug for Node {
 impl Node {
     /// Locks the log directories and opens the metadata log. [`Node::open`] does the rest.
     pub(crate) fn assemble(config: ServerConfig, disk: Arc<dyn Disk>, seed: u64, now: Now) -> Result<Self, OpenError> {
-        let (config, chance) = (Arc::new(config), Arc::new(Chance::from_seed(seed)));
-        let (dirs, leftovers) = LogDirs::open(&disk, &config, &chance)?;
+        let (config, random) = (Arc::new(config), Arc::new(Random::from_seed(seed)));
+        let (dirs, leftovers) = LogDirs::open(&disk, &config, &random)?;
         let outbox = Arc::new(Outbox::of(BrokerId(config.node_id)));
         let loaded = quorum::load(&dirs.metadata().log_dir, &config, Arc::clone(&outbox), now)?;
-        let incarnation = chance.uuid();
+        let incarnation = random.uuid();
         let runs_after_crash = dirs.all().any(|dir| dir.log_dir.clean_shutdown().is_none());
 
         let cluster_id = dirs.metadata().log_dir.meta().cluster_id.clone();
@@ -211,7 +211,7 @@ impl Node {
             &config,
             registration.clone(),
             loaded.bootstrap,
-            Chance::from_seed(chance.u64()),
+            Random::from_seed(random.u64()),
         );
         let introduction = membership::introduction(&config, &cluster_id, &dirs, incarnation);
         let published = Arc::new(Published::new(config.node_id, incarnation, config.file.clone()));
@@ -226,7 +226,7 @@ impl Node {
             Arc::clone(&published),
             dirs,
             leftovers,
-            Arc::clone(&chance),
+            Arc::clone(&random),
             now,
         ));
         let notifies = Notifies::default();
@@ -235,7 +235,7 @@ impl Node {
             codec(&config, "offsets.topic.compression.codec"),
             Arc::clone(&published),
             Arc::clone(&replicas),
-            Arc::clone(&chance),
+            Arc::clone(&random),
             // Groups cause few effects, so the worker that runs their timers handles them as well.
             Notifies { effects: Arc::clone(&notifies.timers), ..notifies.clone() },
         );
@@ -276,7 +276,7 @@ impl Node {
             outdated: Outdated::default(),
             authorizer: Authorizer::of_file(&config.file),
             logins: Logins::new(Arc::clone(&config), Arc::clone(&published), on_disk),
-            chance,
+            random,
             sessions: Arc::new(Mutex::new(FetchSessions::new(config.network.fetch_session_cache_slots as usize))),
             calls: Calls::default(),
             published,

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! This module knows storage, the published metadata and itself, but no node, request or socket. What other parts have
-//! to act on is returned, or kept until they ask: where replicas are ([`places`]), and which directories have failed.
+//! to act on is returned, or kept until they ask: where replicas are ([`dir_assignments`]), and which directories have
+//! failed.
 //!
 //! Source: Kafka `ReplicaManager`, `LogManager`.
 
@@ -18,20 +19,20 @@ use parking_lot::Mutex;
 use protocol::types::{Now, Offset, Timestamp, TopicPartition, Uuid};
 use storage::{Checkpoint, DeletedDir, RetiredSegments};
 
-use crate::{chance::Chance, notify::Notify, published::Published};
+use crate::{notify::Notify, published::Published, random::Random};
 
 mod assigned;
 pub mod cleaner;
 pub mod clock;
+mod deferred;
+pub mod dir_assignments;
 pub mod fetcher;
 mod giving_way;
-mod late;
 pub mod log_dirs;
 pub mod log_starts;
 pub mod mover;
 mod opening;
 pub mod partition;
-pub mod places;
 pub mod remote;
 pub mod scrubber;
 pub mod space;
@@ -43,15 +44,15 @@ pub mod trash;
 use self::{
     cleaner::Cleaner,
     clock::RetentionClock,
+    deferred::Deferred,
+    dir_assignments::DirAssignments,
     fetcher::Fetchers,
     giving_way::GivingWay,
-    late::Late,
     log_dirs::{DataDir, LogDirs},
     log_starts::LogStarts,
     mover::Mover,
     opening::ToOpen,
     partition::{Follows, Partition},
-    places::Places,
     remote::RemoteLogManager,
     scrubber::Scrubber,
     sync_queue::SyncQueue,
@@ -89,7 +90,7 @@ pub struct Replicas {
     /// Old segments that are not on the disk any more.
     pub remote: Arc<RemoteLogManager>,
     /// Directories of partitions that the controller does not know yet.
-    pub places: Places,
+    pub dir_assignments: DirAssignments,
     /// Partitions that want to propose another ISR to the controller.
     proposing: Mutex<Vec<Arc<Partition>>>,
     /// Files to remove later.
@@ -99,10 +100,10 @@ pub struct Replicas {
     /// Partitions whose logs to open now, after the disk had no space for them.
     late: Mutex<Vec<Arc<Partition>>>,
     /// What is left to do for partitions that were stalled.
-    stalled: Late,
+    stalled: Deferred,
     /// Replicas that have left the ISR to others, because the disk is full.
     giving_way: GivingWay,
-    chance: Arc<Chance>,
+    random: Arc<Random>,
     clock: Mutex<RetentionClock>,
 }
 
@@ -117,7 +118,7 @@ impl Replicas {
         published: Arc<Published>,
         dirs: LogDirs,
         leftovers: Vec<DeletedDir>,
-        chance: Arc<Chance>,
+        random: Arc<Random>,
         now: Now,
     ) -> Self {
         let metadata = &dirs.metadata().log_dir;
@@ -137,13 +138,13 @@ impl Replicas {
             cleaner: Cleaner::default(),
             mover: Mover::default(),
             scrubber: Scrubber::default(),
-            places: Places::default(),
+            dir_assignments: DirAssignments::default(),
             proposing: Mutex::default(),
             to_open: ToOpen::default(),
             late: Mutex::default(),
-            stalled: Late::default(),
+            stalled: Deferred::default(),
             giving_way: GivingWay::default(),
-            chance,
+            random,
             trash: Trash::new(leftovers, now),
             clock: Mutex::default(),
         }
@@ -263,7 +264,7 @@ impl Replicas {
 
     /// Notes where a partition is, for the controller.
     fn placed(&self, dir: &DataDir, topic_id: Uuid, index: i32) {
-        self.places.add(topic_id, index, dir.id);
+        self.dir_assignments.add(topic_id, index, dir.id);
     }
 
     /// Takes the partitions in failed directories offline, and returns them.

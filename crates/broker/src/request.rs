@@ -21,13 +21,13 @@ use crate::{
     metrics::Named,
 };
 
+mod authorizer;
 mod log_limit;
 mod outdated;
-mod rights;
 
+pub use authorizer::{Authorizer, Rights};
 pub use log_limit::LogLimit;
 pub use outdated::Outdated;
-pub use rights::{Authorizer, Rights};
 pub use security::Principal;
 
 /// The other end of a connection.
@@ -41,7 +41,7 @@ pub struct Peer {
     /// Whether that is a controller's listener.
     pub is_controller: bool,
     host: OnceLock<Box<str>>,
-    names: OnceLock<Arc<rights::Names>>,
+    names: OnceLock<Arc<authorizer::Names>>,
     /// The program at the other end, once it has said its name.
     pub software: OnceLock<Arc<Named>>,
 }
@@ -73,8 +73,8 @@ impl Peer {
         (self.principal, self.names) = (Arc::new(principal), OnceLock::new());
     }
 
-    fn names(&self) -> Arc<rights::Names> {
-        Arc::clone(self.names.get_or_init(|| Arc::new(rights::Names::of(self))))
+    fn names(&self) -> Arc<authorizer::Names> {
+        Arc::clone(self.names.get_or_init(|| Arc::new(authorizer::Names::of(self))))
     }
 
     /// The address as group records store it: a slash and the IP address. Formatted only once, because every group

@@ -6,7 +6,7 @@
 //!                                  └─────────┘ an acknowledgement counts once it is stored
 //! ```
 //!
-//! - [`led`]: a partition that this node leads, as one share group reads it.
+//! - [`share_partition`]: a partition that this node leads, as one share group reads it.
 //! - [`persister`]: sends requests to share coordinators, on this node or another, and repeats them until there is a
 //!   response.
 //! - [`settings`]: the configs of a share group.
@@ -37,15 +37,15 @@ use replication::{
 use crate::{answer::Ticket, notify::Notify, published::Published, replicas::Replicas};
 
 mod alarms;
-pub mod led;
 pub mod persister;
 pub mod settings;
+pub mod share_partition;
 pub mod tasks;
 
 use alarms::Alarms;
-use led::LeaderSharePartition;
 use persister::{StateRequest, To};
 use settings::Settings;
+use share_partition::LeaderSharePartition;
 use tasks::Task;
 
 /// How often to look for share partitions that are no longer in use.

@@ -181,7 +181,7 @@ pub const LIST: &[Work] = &[
         name: "places",
         workers: |_| 1,
         new: |_| Box::new(Plain(tell_places)),
-        notify: |node| &node.replicas.places.notify,
+        notify: |node| &node.replicas.dir_assignments.notify,
     },
     // Proposes to remove followers that lag for too long from the ISR.
     Work { name: "isr", workers: |_| 1, new: |_| Box::<Lag>::default(), notify: |node| &node.stopping },

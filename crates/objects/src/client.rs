@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use storage::disk::Entry;
 use tokio::time::Instant;
 
-use crate::{failure::Failure, fetched::CHUNK, uplink::Uplink};
+use crate::{cache::CHUNK, failure::Failure, uplink::Uplink};
 
 type Result<T> = std::result::Result<T, Failure>;
 

@@ -10,9 +10,9 @@ use object_store::path::Path as Key;
 use storage::disk::{Disk, DiskError, DiskFile, DiskLock, Entry, FileSystem, LockError, Open, Result};
 
 use crate::{
+    cache::Cache,
     client::Client,
     failure::Failure,
-    fetched::Cache,
     object::Object,
     store::{self, Settings, StoreUrlError},
     tasks::{Task, Tasks},

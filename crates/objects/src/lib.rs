@@ -10,7 +10,7 @@
 //! - [`disk`]: the operations on names.
 //! - [`upload`]: a new file. It is uploaded while it is written.
 //! - [`object`]: a file in the store. Its bytes can be read after they were fetched.
-//! - [`fetched`]: what was fetched, in memory.
+//! - [`cache`]: what was fetched, in memory.
 //! - [`store`]: from a URL and environment variables to a store.
 //! - [`client`]: the requests, and how long to wait for them; [`uplink`] knows that for uploads.
 //! - [`failure`]: the library's errors, for people.
@@ -21,10 +21,10 @@
 //! The library is async, and nothing else here is. Its tasks run on two threads of their own ([`tasks`]), and callers
 //! wait for them.
 
+mod cache;
 mod client;
 mod disk;
 mod failure;
-mod fetched;
 mod object;
 mod store;
 mod tasks;

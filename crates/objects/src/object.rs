@@ -1,6 +1,6 @@
 //! A file in the store. It never changes.
 //!
-//! A segment is fetched in chunks, which are in the [cache](crate::fetched). The other files are read once and as a
+//! A segment is fetched in chunks, which are in the [cache](crate::cache). The other files are read once and as a
 //! whole, and would push segments out of it. So each keeps its own bytes while it is open.
 
 use std::{
@@ -14,9 +14,9 @@ use std::{
 use storage::disk::{DiskError, DiskFile, Result};
 
 use crate::{
+    cache::{CHUNK, Chunk, SegmentId, chunks},
     disk::Place,
     failure::Failure,
-    fetched::{CHUNK, Chunk, SegmentId, chunks},
 };
 
 /// How many chunks one worker fetches at a time. Each takes a connection.

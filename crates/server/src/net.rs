@@ -5,7 +5,7 @@
 //! [`pipeline`](broker::pipeline). Everything between a request and its response is plain functions on the [`Node`].
 //!
 //! - [`listener`]: binds ports, and accepts connections.
-//! - [`places`]: keeps connections within `max.connections` and `max.connections.per.ip`.
+//! - [`connection_quotas`]: keeps connections within `max.connections` and `max.connections.per.ip`.
 //! - [`seats`]: keeps connections within the limit on open files.
 //! - [`unauthenticated`]: which client without a login gives way at a limit, and the memory of such clients.
 //! - [`pool`]: the threads that serve connections, and their sockets.
@@ -14,7 +14,7 @@
 //! - [`tls`]: decrypts and encrypts, on listeners with TLS.
 //! - [`certificates`]: what this node shows and trusts, and when it reads that again.
 //! - [`peers`]: connections to other nodes.
-//! - [`names`]: looks up the addresses of other nodes.
+//! - [`dns`]: looks up the addresses of other nodes.
 //! - [`buffers`]: the memory for incoming requests, and its budget.
 //! - [`host`]: the name of this machine.
 
@@ -31,12 +31,12 @@ use crate::runtime::Clock;
 pub mod buffers;
 pub mod certificates;
 pub mod connection;
+pub mod connection_quotas;
+pub mod dns;
 pub mod host;
 pub mod listener;
-pub mod names;
 mod output;
 pub mod peers;
-pub mod places;
 pub mod pool;
 pub mod seats;
 mod tls;
@@ -63,7 +63,7 @@ pub struct Shared {
     /// The budget for unfinished logins that all listeners for clients share.
     pub logins_of_clients: Arc<unauthenticated::LoginMemory>,
     /// The connections that count for `max.connections`.
-    pub places: Arc<places::Places>,
+    pub quotas: Arc<connection_quotas::ConnectionQuotas>,
     /// The limits for each connection.
     pub limits: Limits,
     /// How many connections the limit on open files allows.

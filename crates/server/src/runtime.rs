@@ -20,8 +20,8 @@ use std::{
 };
 
 use broker::{
-    chance::Chance,
     node::{CloseError, Node, OpenError},
+    random::Random,
 };
 use metadata::config::ServerConfig;
 use parking_lot::Mutex;
@@ -47,14 +47,14 @@ use crate::{
     },
 };
 
-mod obstacles;
 mod open_files;
-mod renewal;
+mod preflight;
+mod reconfiguration;
 mod stores;
 mod threads;
 
-pub use obstacles::{Obstacle, obstacles};
-use renewal::Renewal;
+pub use preflight::{Obstacle, obstacles};
+use reconfiguration::Reconfiguration;
 pub use stores::{Disks, StoreError, check_store};
 use threads::Threads;
 
@@ -125,7 +125,7 @@ fn monotonic() -> u64 {
 ///
 /// # Panics
 /// If the system has no random numbers.
-#[allow(clippy::disallowed_methods, reason = "the one place where the system is asked for chance")]
+#[allow(clippy::disallowed_methods, reason = "the one place where the system is asked for random numbers")]
 #[must_use]
 pub fn seed() -> u64 {
     let mut bytes = [0; 8];
@@ -136,7 +136,7 @@ pub fn seed() -> u64 {
 /// A random secret from the system.
 fn secret() -> [u8; 32] {
     let mut bytes = [0; 32];
-    #[allow(clippy::disallowed_methods, reason = "passwords need true chance")]
+    #[allow(clippy::disallowed_methods, reason = "passwords need true randomness")]
     getrandom::fill(&mut bytes).expect("the system has random numbers");
     bytes
 }
@@ -144,7 +144,7 @@ fn secret() -> [u8; 32] {
 /// A new random id. Never one that Kafka reserves.
 #[must_use]
 pub fn new_uuid() -> Uuid {
-    Chance::from_seed(seed()).uuid()
+    Random::from_seed(seed()).uuid()
 }
 
 /// Why a server did not start.
@@ -277,7 +277,7 @@ pub struct Server {
     shared: Arc<Shared>,
     runtimes: Option<Runtimes>,
     threads: Threads,
-    renewal: Arc<Renewal>,
+    reconfiguration: Arc<Reconfiguration>,
     disks: Disks,
     listeners: Vec<Bound>,
     /// The listeners for clients. They accept no connections until the node is up.
@@ -365,7 +365,7 @@ impl Server {
         let budget = config.network.queued_max_request_bytes.map_or(REQUEST_BYTES_DEFAULT, |bytes| bytes as usize);
         let node = Arc::new(Node::open(config, in_front(Arc::clone(&disks.all)), seed(), clock.now())?);
         node.logins.set_secret(secret());
-        let renewal = Renewal::begin(&node, &certificates);
+        let reconfiguration = Reconfiguration::begin(&node, &certificates);
 
         let (controllers, closed): (Vec<_>, Vec<_>) = bound.into_iter().partition(Listener::is_controller);
         let listeners = closed.iter().chain(&controllers).map(Bound::of).collect();
@@ -374,12 +374,12 @@ impl Server {
         let shared = Arc::new(Shared {
             node,
             certificates,
-            outdated: Arc::clone(&renewal.outdated),
+            outdated: Arc::clone(&reconfiguration.outdated),
             clock,
             buffers: Buffers::new(budget).into(),
             login_buffers: Buffers::new(usize::MAX).into(),
             logins_of_clients: LoginMemory::new(UNAUTHENTICATED_BYTES),
-            places: Arc::default(),
+            quotas: Arc::default(),
             limits,
             connection_limits,
             seats_of_clients: Seats::new(connection_limits.of_clients),
@@ -393,7 +393,7 @@ impl Server {
             runtimes.nodes.spawn(controller.run(Arc::clone(&shared)));
         }
         runtimes.nodes.spawn(peers::run(Arc::clone(&shared.node), Arc::clone(&shared.certificates), clock));
-        runtimes.nodes.spawn(Arc::clone(&renewal).run(clock));
+        runtimes.nodes.spawn(Arc::clone(&reconfiguration).run(clock));
         let http_address = http.as_ref().map(|(_, address)| *address);
         if let Some((socket, _)) = http {
             let shared = Arc::clone(&shared);
@@ -408,7 +408,7 @@ impl Server {
             shared,
             runtimes: Some(runtimes),
             threads,
-            renewal,
+            reconfiguration,
             disks,
             listeners,
             closed,
@@ -425,13 +425,13 @@ impl Server {
     /// A dynamic config that decides who gets in cannot be followed, another process has taken a port in the meantime,
     /// or signals cannot be registered.
     pub fn open(&mut self) -> Result<Option<End>, StartError> {
-        let (shared, renewal) = (Arc::clone(&self.shared), Arc::clone(&self.renewal));
+        let (shared, reconfiguration) = (Arc::clone(&self.shared), Arc::clone(&self.reconfiguration));
         let Shared { node, certificates, .. } = &*shared;
         if !node.is_up() {
             tracing::info!("waiting until this node has joined the cluster");
         }
         let missing = || certificates.why_closed().unwrap_or_else(|| node.still_missing());
-        if let Some(end) = self.wait_for(|_| node.is_up() && renewal.is_current(), missing)? {
+        if let Some(end) = self.wait_for(|_| node.is_up() && reconfiguration.is_current(), missing)? {
             return Ok(Some(end));
         }
         let refused = metadata::config::access::refused_in_metadata(node.published.layers(&node.image()));

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use broker::{
-    chance::Chance,
+    random::Random,
     replicas::log_dirs::{DataDir, LogDirs},
 };
 use metadata::Image;
@@ -49,7 +49,7 @@ impl Host {
         FaultDisk::set_capacity(&disk, u64::MAX);
         end(&disk);
         let disk: Arc<dyn Disk> = Arc::new(disk);
-        let opened = LogDirs::open(&disk, &self.config, &Chance::from_seed(0)).map(|(dirs, _)| dirs);
+        let opened = LogDirs::open(&disk, &self.config, &Random::from_seed(0)).map(|(dirs, _)| dirs);
         let last = image.cluster.broker(self.id()).map(|last| &**last);
         Logs(opened.ok().filter(|dirs| dirs.begin(last, &SortedSet::new(), Uuid([1; 16])).is_ok()))
     }

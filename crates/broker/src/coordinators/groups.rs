@@ -23,8 +23,8 @@ use super::{
 };
 use crate::{
     answer::{Reply, Room, Ticket},
-    chance::Chance,
     published::Published,
+    random::Random,
     replicas::Replicas,
     request::Rights,
 };
@@ -69,7 +69,7 @@ pub struct Groups {
     /// Counts the rebalances of its groups.
     pub rebalances: Arc<RebalanceCounts>,
     metadata: Arc<Current>,
-    chance: Arc<Chance>,
+    random: Arc<Random>,
 }
 
 impl Groups {
@@ -80,7 +80,7 @@ impl Groups {
         compression: Compression,
         published: Arc<Published>,
         replicas: Arc<Replicas>,
-        chance: Arc<Chance>,
+        random: Arc<Random>,
         notifies: Notifies,
     ) -> Self {
         let metadata = Arc::new(Current::new(Arc::clone(&published), Arc::clone(&replicas)));
@@ -90,7 +90,7 @@ impl Groups {
             host: Host::new(settings, published, replicas, notifies).writing(compression),
             rebalances,
             metadata,
-            chance,
+            random,
         }
     }
 
@@ -161,7 +161,7 @@ impl Groups {
             version: client.version,
             client_id: &client_id,
             client_host: client.host,
-            random: self.chance.uuid().0,
+            random: self.random.uuid().0,
             topics: &topics,
             room: &room,
         };

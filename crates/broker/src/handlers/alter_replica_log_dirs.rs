@@ -88,7 +88,7 @@ fn send(node: &Node, topic: &str, index: i32, path: &str) -> Result<(), ErrorCod
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
     if from.id != to.id {
-        let made = to.log_dir.make_future(&id, partition.topic_id(), node.chance.uuid());
+        let made = to.log_dir.make_future(&id, partition.topic_id(), node.random.uuid());
         made.map_err(|error| {
             tracing::error!(?partition, to = to.name, %error, "cannot move a partition");
             ErrorCode::KAFKA_STORAGE_ERROR

@@ -72,7 +72,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
     let numbered = |partitions: Vec<FetchPartition>| (0..).zip(partitions).collect::<Vec<_>>();
     let (kind, partitions, has_others, waiter) = match fetch {
         Ok(Fetch::Sessionless(partitions)) => (Kind::Sessionless, numbered(partitions), false, None),
-        Ok(Fetch::Full(partitions)) => (Kind::Full(node.chance.positive_i32()), numbered(partitions), false, None),
+        Ok(Fetch::Full(partitions)) => (Kind::Full(node.random.positive_i32()), numbered(partitions), false, None),
         Ok(Fetch::Incremental { due, has_others }) => (Kind::Incremental(session.id), due, has_others, waiter),
         Err(refused) => {
             let message = FetchResponse {

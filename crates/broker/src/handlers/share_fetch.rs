@@ -43,7 +43,7 @@ use crate::{
     published::Published,
     replicas::{Replicas, partition::FetchWaiter},
     request::{Context, Rights},
-    shares::{Shares, led::Taken, settings::Settings},
+    shares::{Shares, settings::Settings, share_partition::Taken},
 };
 
 type Answer = WithRanges<ShareFetchResponse<'static>>;

@@ -44,7 +44,7 @@ impl Replicas {
     pub fn begin(&self, now: Now) -> Result<(), storage::LogDirError> {
         let image = self.published.image();
         let unfinished = self.settle_moves(&image, now);
-        self.dirs.settle_doubles(|id| self.assigned(&image, id), || self.chance.uuid())?;
+        self.dirs.settle_doubles(|id| self.assigned(&image, id), || self.random.uuid())?;
         self.set_strays_aside(&image);
         for topic in image.topics.iter() {
             self.place_topic(&image, topic, &mut topic.partitions.keys().copied(), false, now);
@@ -206,8 +206,8 @@ impl Replicas {
                 dir: Arc::clone(&dir),
                 id,
                 topic_id: topic.id,
-                draw: self.chance.u64(),
-                unique: self.chance.uuid(),
+                draw: self.random.u64(),
+                unique: self.random.uuid(),
                 now: now.wall,
             };
             let opener: Opener = Box::new(move |config| opener.open(config));
@@ -225,7 +225,7 @@ impl Replicas {
     pub(super) fn delete(&self, partition: &Arc<Partition>, code: ErrorCode, now: Now) {
         self.mover.forget(partition);
         self.fetchers.forget(partition);
-        let Some((deleted, follows)) = partition.delete(self.chance.uuid(), code) else {
+        let Some((deleted, follows)) = partition.delete(self.random.uuid(), code) else {
             return self.stalled.note_deletion(partition, code);
         };
         self.follow(partition, follows);
@@ -251,7 +251,7 @@ impl Replicas {
                         || dir.log_dir.stored_topic_id(&id).map_or(true, |stored| stored == Some(assigned.topic_id))
                 };
                 if !self.assigned(image, &id).is_some_and(is_its) {
-                    dir.set_aside(&id, self.chance.uuid());
+                    dir.set_aside(&id, self.random.uuid());
                 }
             }
         }
@@ -325,7 +325,7 @@ impl Replicas {
             let config = self.partition_config(image, &topic.name);
             for partition in topic.partitions() {
                 let becomes_tiered = config.remote.is_some() && partition.config().remote.is_none();
-                let follows = partition.set_config(Arc::clone(&config), self.chance.u64());
+                let follows = partition.set_config(Arc::clone(&config), self.random.u64());
                 if let Some(dir) = partition.dir().filter(|_| becomes_tiered) {
                     // From now on, a restart believes a saved start that is below the first segment.
                     drop(self.log_starts.save(&dir));

@@ -370,7 +370,7 @@ fn find(replicas: &Replicas, now: Now, config: &CleanerConfig) -> Option<Running
         map_bytes_max: config.map_bytes_max,
         load_factor: config.load_factor,
         io_bytes: config.io_bytes,
-        secret: [replicas.chance.u64(), replicas.chance.u64()],
+        secret: [replicas.random.u64(), replicas.random.u64()],
     };
     let Some(job) = partition.clean_job(wall, limits) else {
         replicas.cleaner.state.lock().running.remove(&key(&partition));

@@ -77,7 +77,7 @@ impl Replicas {
                 );
                 partition.set_gives_way(true);
                 let key = (partition.topic_id(), partition.index());
-                self.places.add(key.0, key.1, directory::LOST);
+                self.dir_assignments.add(key.0, key.1, directory::LOST);
                 away.insert(key, (partition, now.mono.plus_ms(AWAY_MS)));
             }
         }

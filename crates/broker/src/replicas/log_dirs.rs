@@ -44,7 +44,7 @@ use storage::{
     log_dir::{self, read_meta_properties},
 };
 
-use crate::{chance::Chance, replicas::space::SpaceWatch};
+use crate::{random::Random, replicas::space::SpaceWatch};
 
 /// A log directory that could be used when the node started.
 #[derive(Debug)]
@@ -176,10 +176,10 @@ impl LogDirs {
     pub fn open(
         disk: &Arc<dyn Disk>,
         config: &ServerConfig,
-        chance: &Chance,
+        random: &Random,
     ) -> Result<(Self, Vec<DeletedDir>), LogDirError> {
         let mut unusable = SortedMap::new();
-        check_ensemble(&**disk, config, chance, &mut unusable)?;
+        check_ensemble(&**disk, config, random, &mut unusable)?;
         let all = config.all_log_dirs();
         let limits = LogDirLimits::share(OpenFileLimits::of(disk.open_files_max()), all.len());
         let (mut opened, mut leftovers) = (SortedMap::new(), Vec::new());
@@ -433,7 +433,7 @@ impl LogDirs {
 fn check_ensemble<'c>(
     disk: &dyn Disk,
     config: &'c ServerConfig,
-    chance: &Chance,
+    random: &Random,
     unusable: &mut SortedMap<&'c str, String>,
 ) -> Result<(), LogDirError> {
     let (seen, errors) = examine(disk, config);
@@ -445,7 +445,7 @@ fn check_ensemble<'c>(
     }
     for (path, meta) in seen.into_iter().filter(|(_, meta)| meta.directory_id.is_none()) {
         tracing::info!(dir = path, "gave the log directory an id");
-        log_dir::format(disk, Path::new(path), &MetaProperties { directory_id: Some(chance.uuid()), ..meta })?;
+        log_dir::format(disk, Path::new(path), &MetaProperties { directory_id: Some(random.uuid()), ..meta })?;
     }
     Ok(())
 }

@@ -306,7 +306,7 @@ fn begin(
     let Some(to) = left.or(to.filter(|to| to.id != here.id)) else { return Ok(None) };
     let config = partition.begin_move();
     let future =
-        to.log_dir.future_log(&id(partition), partition.topic_id(), &config, replicas.chance.uuid(), now.wall)?;
+        to.log_dir.future_log(&id(partition), partition.topic_id(), &config, replicas.random.uuid(), now.wall)?;
     tracing::info!(?partition, to = to.name, from = future.end().0, "moving a partition to another log directory");
     Ok(Some(Work { partition: Arc::clone(partition), to: Arc::clone(to), future: Box::new(future), place: here }))
 }

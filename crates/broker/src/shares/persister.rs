@@ -21,7 +21,7 @@ use protocol::{
     types::{LeaderEpoch, Monotonic, Now, Offset, Str},
 };
 
-use super::{Shares, led::LeaderSharePartition};
+use super::{Shares, share_partition::LeaderSharePartition};
 use crate::{
     answer::{Promise, Ticket},
     broker::new_topics::NewTopics,
@@ -47,7 +47,7 @@ pub(super) enum To {
     Writing(Arc<LeaderSharePartition>),
 }
 
-enum Way {
+enum RequestState {
     /// Send it at this time, for the first time or again.
     Due(Monotonic),
     Own(Ticket<Response>),
@@ -59,7 +59,7 @@ pub(super) struct StateRequest {
     key: SharePartitionKey,
     body: Body,
     to: To,
-    way: Way,
+    state: RequestState,
     backoff_ms: u64,
     give_up_at: Monotonic,
 }
@@ -68,7 +68,8 @@ impl Shares {
     /// Queues a request to a share coordinator for the worker.
     pub(super) fn send(&self, key: SharePartitionKey, body: Body, to: To, now: Now) {
         let give_up_at = now.mono.plus_ms(RETRY_TIMEOUT_MS);
-        let errand = StateRequest { key, body, to, way: Way::Due(now.mono), backoff_ms: BACKOFF_MS.0, give_up_at };
+        let errand =
+            StateRequest { key, body, to, state: RequestState::Due(now.mono), backoff_ms: BACKOFF_MS.0, give_up_at };
         self.errands.lock().push(errand);
         self.notify.notify_one();
     }
@@ -135,10 +136,10 @@ impl Shares {
 
 impl StateRequest {
     fn due(&self) -> Monotonic {
-        match &self.way {
-            Way::Due(at) => *at,
-            Way::Own(_) => self.give_up_at,
-            Way::Other(asked) => asked.deadline(),
+        match &self.state {
+            RequestState::Due(at) => *at,
+            RequestState::Own(_) => self.give_up_at,
+            RequestState::Other(asked) => asked.deadline(),
         }
     }
 
@@ -147,20 +148,20 @@ impl StateRequest {
             return Poll::Ready(Response::error(ErrorCode::NONE, None));
         }
         loop {
-            let response = match &mut self.way {
-                Way::Due(at) if *at > now.mono => return Poll::Pending,
-                Way::Due(_) => match self.ask(shares, reach, now) {
-                    Some(way) => {
-                        self.way = way;
+            let response = match &mut self.state {
+                RequestState::Due(at) if *at > now.mono => return Poll::Pending,
+                RequestState::Due(_) => match self.ask(shares, reach, now) {
+                    Some(state) => {
+                        self.state = state;
                         continue;
                     }
                     None => None,
                 },
-                Way::Own(ticket) => match ticket.poll(waker) {
+                RequestState::Own(ticket) => match ticket.poll(waker) {
                     Poll::Pending => return Poll::Pending,
                     Poll::Ready(answer) => answer.ok(),
                 },
-                Way::Other(asked) => match asked.poll(now.mono, waker) {
+                RequestState::Other(asked) => match asked.poll(now.mono, waker) {
                     Poll::Pending => return Poll::Pending,
                     Poll::Ready(answer) => answer.and_then(|answer| read_answer(&self.body, &answer)).ok(),
                 },
@@ -181,7 +182,7 @@ impl StateRequest {
                     return Poll::Ready(Response::error(error, Some(error.message())));
                 }
                 _ => {
-                    self.way = Way::Due(now.mono.plus_ms(self.backoff_ms));
+                    self.state = RequestState::Due(now.mono.plus_ms(self.backoff_ms));
                     self.backoff_ms = (self.backoff_ms * 2).min(BACKOFF_MS.1);
                 }
             }
@@ -189,7 +190,7 @@ impl StateRequest {
     }
 
     /// Sends the request to the current coordinator. `None` if there is none.
-    fn ask(&self, shares: &Shares, reach: Reach<'_>, now: Now) -> Option<Way> {
+    fn ask(&self, shares: &Shares, reach: Reach<'_>, now: Now) -> Option<RequestState> {
         let image = shares.published.image();
         let Some(topic) = image.topics.by_name(SHARE_GROUP_STATE) else {
             reach.new_topics.mention(shares.published.layers(&image), SHARE_GROUP_STATE, None);
@@ -201,10 +202,10 @@ impl StateRequest {
         if leader == shares.published.broker_id() {
             let exists = shares.exists(self.key.topic, self.key.partition);
             let request = Request::Partition { key: self.key.clone(), exists, body: self.body.clone() };
-            return Some(Way::Own(reach.here.ask_in(index, request, now)));
+            return Some(RequestState::Own(reach.here.ask_in(index, request, now)));
         }
         let destination = Destination::Broker { id: leader, purpose: Purpose::ShareState };
-        Some(Way::Other(self.ask_other(reach.outbox, destination, now.mono.plus_ms(ANSWER_MS))))
+        Some(RequestState::Other(self.ask_other(reach.outbox, destination, now.mono.plus_ms(ANSWER_MS))))
     }
 
     fn ask_other(&self, outbox: &Outbox, destination: Destination, deadline: Monotonic) -> PendingResponse {

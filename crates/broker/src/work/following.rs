@@ -73,7 +73,7 @@ impl Node {
 
     /// Queues new replica directories for the broker's next report to the controller. Returns whether there were any.
     pub(super) fn note_places(&self) -> bool {
-        let placed = self.replicas.places.take();
+        let placed = self.replicas.dir_assignments.take();
         let is_any = !placed.is_empty();
         for ((topic_id, index), dir) in placed {
             self.broker.assignments.placed(dir, topic_id, index);

@@ -55,7 +55,7 @@ impl Node {
             self.registrar.retry_at(now.mono),
             self.joiner.as_ref().and_then(|joiner| joiner.retry_at(now.mono)),
             self.controller.due(),
-            self.controller.deaths.due(),
+            self.controller.failure_detector.due(),
             compare_at,
             catch_up_at,
         ];

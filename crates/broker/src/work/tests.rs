@@ -25,9 +25,9 @@ use storage::disk::FaultDisk;
 use super::LIST;
 use crate::{
     answer::Reply,
-    chance::Chance,
     format::{self, Format, Voters},
     node::Node,
+    random::Random,
 };
 
 const NOW: Now = Now { mono: Monotonic(0), wall: Timestamp(1_700_000_000_000) };
@@ -79,10 +79,10 @@ impl Decide for Large {
 }
 
 fn formatted() -> FaultDisk {
-    let (disk, chance) = (FaultDisk::new(1), Chance::from_seed(1));
+    let (disk, random) = (FaultDisk::new(1), Random::from_seed(1));
     let format =
         Format { cluster_id: "bmFtZSBvZiBhIGNsdXN0ZQ", voters: Voters::Standalone, records: format::default_records() };
-    format::format(&disk, &config(), &format, true, &mut || chance.uuid(), NOW.wall).expect("it can be formatted");
+    format::format(&disk, &config(), &format, true, &mut || random.uuid(), NOW.wall).expect("it can be formatted");
     disk
 }
 

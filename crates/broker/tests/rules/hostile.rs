@@ -1,7 +1,7 @@
 //! Bytes that nobody sends by mistake: whatever comes, there is an answer or an end, and nothing breaks.
 
 use broker::{
-    chance::Chance,
+    random::Random,
     request::{On, SERVED, is_served},
 };
 use protocol::{
@@ -22,8 +22,8 @@ use crate::{
 const TRIES: u64 = 300;
 
 /// A number below `limit`.
-fn below(chance: &Chance, limit: usize) -> usize {
-    (chance.u64() % limit as u64) as usize
+fn below(random: &Random, limit: usize) -> usize {
+    (random.u64() % limit as u64) as usize
 }
 
 /// The frame of an empty request at its newest version.
@@ -218,18 +218,18 @@ fn every_api_is_among_those_that_are_tried() {
 fn a_damaged_request_is_answered_or_closes_the_connection() {
     let node = coordinating();
     node.topic("t", 1, &[]);
-    let chance = Chance::from_seed(7);
+    let random = Random::from_seed(7);
     for frame in frames(&node) {
         for _ in 0..TRIES {
             let mut damaged = frame.clone();
-            for _ in 0..=below(&chance, 3) {
+            for _ in 0..=below(&random, 3) {
                 // The size in front and the key stay, so that it is this API that is asked.
-                let at = 6 + below(&chance, damaged.len() - 6);
-                damaged[at] = match below(&chance, 4) {
+                let at = 6 + below(&random, damaged.len() - 6);
+                damaged[at] = match below(&random, 4) {
                     0 => 0xff,
                     1 => 0x7f,
                     2 => 0,
-                    _ => chance.u64() as u8,
+                    _ => random.u64() as u8,
                 };
             }
             // What waits, such as a fetch for ever, is not waited for.
@@ -248,13 +248,13 @@ fn a_damaged_request_of_another_node_is_answered_or_closes_the_connection() {
         let is_there = frames.iter().any(|frame| i16::from_be_bytes([frame[4], frame[5]]) == key.0);
         assert!(*on != On::Controller || is_there, "{key:?}");
     }
-    let chance = Chance::from_seed(8);
+    let random = Random::from_seed(8);
     for frame in &frames {
         for _ in 0..TRIES {
             let mut damaged = frame.clone();
-            for _ in 0..=below(&chance, 3) {
-                let at = 6 + below(&chance, damaged.len() - 6);
-                damaged[at] = chance.u64() as u8;
+            for _ in 0..=below(&random, 3) {
+                let at = 6 + below(&random, damaged.len() - 6);
+                damaged[at] = random.u64() as u8;
             }
             drop(node.send_frame(&damaged));
         }
@@ -267,7 +267,7 @@ fn a_lying_batch_is_refused_or_harmless() {
     for policy in ["header", "walk", "full"] {
         let node = TestNode::new();
         node.topic("t", 1, &[("milena.record.validation", policy)]);
-        let chance = Chance::from_seed(11);
+        let random = Random::from_seed(11);
         let good = [
             batch(&["a", "b", "c"]),
             compressed(Compression::of(CompressionType::Gzip), &["a", "b", "c"]),
@@ -278,8 +278,8 @@ fn a_lying_batch_is_refused_or_harmless() {
         ];
         for batch in good {
             for _ in 0..TRIES {
-                let at = below(&chance, batch.len());
-                let lying = patched(&batch, at, &[chance.u64() as u8]);
+                let at = below(&random, batch.len());
+                let lying = patched(&batch, at, &[random.u64() as u8]);
                 node.produce("t", lying);
             }
         }

@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use broker::{
-    chance::Chance,
     format::{self, Format, Voters},
+    random::Random,
 };
 use metadata::config::{ServerConfig, properties::Properties};
 use protocol::{
@@ -62,7 +62,7 @@ pub(crate) fn config(settings: &Settings) -> ServerConfig {
 
 /// An id that no other directory of this process has.
 pub(crate) fn new_id() -> Uuid {
-    static IDS: LazyLock<Chance> = LazyLock::new(|| Chance::from_seed(1));
+    static IDS: LazyLock<Random> = LazyLock::new(|| Random::from_seed(1));
     IDS.uuid()
 }
 

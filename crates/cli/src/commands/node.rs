@@ -110,6 +110,8 @@ const MOVED: &[(&str, &str)] = &[
     ("milena_broker::shares::store", "milena_broker::shares::persister"),
     ("milena_broker::replicas::remote::open_copies", "milena_broker::replicas::remote::index_cache"),
     ("milena_broker::replicas::remote::outlook", "milena_broker::replicas::remote::forecast"),
+    ("milena_broker::request::rights", "milena_broker::request::authorizer"),
+    ("milena_server::runtime::renewal", "milena_server::runtime::reconfiguration"),
 ];
 
 /// The filter in a text such as `info,milena_server::net=debug`. A node starts even if its operator has mistyped a

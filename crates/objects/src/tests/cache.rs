@@ -5,7 +5,7 @@ use std::sync::Arc;
 use storage::disk::{DiskFile, FileRange};
 
 use super::{Emulator, MIB, add, connect, open, read, settings};
-use crate::{ObjectDisk, Settings, fetched::CHUNK};
+use crate::{ObjectDisk, Settings, cache::CHUNK};
 
 fn start(chunks: u64) -> (Emulator, ObjectDisk) {
     let store = Emulator::start();

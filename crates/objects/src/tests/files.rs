@@ -5,7 +5,7 @@ use std::{io::IoSlice, sync::Arc};
 use storage::disk::{Disk, Open, read_exact};
 
 use super::{MIB, add, begin, content, eventually, open, path, read, start, write};
-use crate::fetched::CHUNK;
+use crate::cache::CHUNK;
 
 #[test]
 fn what_was_written_is_read_back() {

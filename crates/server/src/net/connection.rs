@@ -30,8 +30,8 @@ use super::{
     Shared,
     buffers::{Buffer, Buffers, OverBudget, READ_SIZE},
     certificates::ListsSeen,
+    connection_quotas::QuotaPermit,
     output::{Output, Progress, bring_in},
-    places::Place,
     pool::Socket,
     seats::Seat,
     tls::{Failure, Tls},
@@ -71,7 +71,7 @@ const TRIES_TLS: &str = "the client uses TLS, but the listener does not: change 
 pub struct Admitted {
     pub(super) handle: Arc<Handle>,
     pub(super) seat: Seat,
-    pub(super) place: Place,
+    pub(super) permit: QuotaPermit,
     /// The budget for what it holds before its login.
     pub(super) memory: Arc<LoginMemory>,
 }
@@ -280,7 +280,7 @@ impl Connection {
                 shared.buffers.take_over(buffer, &shared.login_buffers);
             }
             self.note_login_bytes(0);
-            self.admitted.place.note_login();
+            self.admitted.permit.note_login();
             if self.authenticator.is_some() || self.tls.as_ref().is_some_and(|tls| !tls.certificates().is_empty()) {
                 self.admitted.seat.note_login();
             }

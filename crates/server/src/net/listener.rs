@@ -171,7 +171,7 @@ impl Accepting {
             let (handle, max) =
                 (Handle::new(address.ip(), now.mono), shared.node.published.connections_max(&self.name));
             let needs_login = shared.node.logins.are_needed(&self.name) || shared.certificates.of(&self.name).is_some();
-            let Some(place) = shared.places.take(&self.name, is_for_nodes, max, &handle, needs_login) else {
+            let Some(permit) = shared.quotas.take(&self.name, is_for_nodes, max, &handle, needs_login) else {
                 if shared.node.logins.may_log(address.ip(), now) {
                     tracing::info!(%address, listener = %self.name, "connection refused: there are too many");
                 }
@@ -179,7 +179,7 @@ impl Accepting {
             };
             let peer = Peer::new(address, Arc::clone(&self.name), self.is_controller);
             let serve = |seat| {
-                let admitted = Admitted { handle: Arc::clone(&handle), seat, place, memory: Arc::clone(&memory) };
+                let admitted = Admitted { handle: Arc::clone(&handle), seat, permit, memory: Arc::clone(&memory) };
                 serve(stream, peer, Arc::clone(&shared), admitted)
             };
             if !seats.admit(&self.name, &mut tasks, &handle, serve).await {

@@ -40,7 +40,7 @@ use tokio::{
 use crate::{
     net::{
         certificates::{Certificates, ListsSeen},
-        names::Names,
+        dns::Resolver,
     },
     runtime::Clock,
 };
@@ -75,11 +75,11 @@ const API_VERSIONS_VERSION: i16 = 3;
 
 /// Sends everything that `node` asks of other nodes, until the future is dropped.
 pub async fn run(node: Arc<Node>, certificates: Arc<Certificates>, clock: Clock) {
-    let (mut links, names) = (JoinSet::new(), Arc::<Names>::default());
+    let (mut links, resolver) = (JoinSet::new(), Arc::<Resolver>::default());
     loop {
         let destination = poll_fn(|cx| node.outbox.poll_uncarried(cx.waker())).await;
-        let (node, names, certificates) = (Arc::clone(&node), Arc::clone(&names), Arc::clone(&certificates));
-        links.spawn(Link { destination, node, clock, names, certificates }.run());
+        let (node, resolver, certificates) = (Arc::clone(&node), Arc::clone(&resolver), Arc::clone(&certificates));
+        links.spawn(Link { destination, node, clock, resolver, certificates }.run());
     }
 }
 
@@ -93,7 +93,7 @@ pub struct Link {
     /// The clock of this process.
     pub clock: Clock,
     /// Resolves the other node's name.
-    pub names: Arc<Names>,
+    pub resolver: Arc<Resolver>,
     /// What this node shows and trusts.
     pub certificates: Arc<Certificates>,
 }
@@ -203,7 +203,7 @@ impl Link {
         let connector = self.certificates.to(self.destination, &self.node.config);
         let connector = connector.map_err(|reason| Unconnected(NoResponse::NotLoggedIn, io::Error::other(reason)))?;
         let connected = timeout(CONNECT, async {
-            let addresses = self.names.addresses(&host, port).await;
+            let addresses = self.resolver.addresses(&host, port).await;
             let addresses = addresses.map_err(|error| Unconnected(NoResponse::Unresolved, error))?;
             let stream = TcpStream::connect(&*addresses).await?;
             stream.set_nodelay(true)?;

@@ -29,7 +29,7 @@ fn what_a_node_asks_of_itself_can_go_over_a_connection() {
         destination,
         node: Arc::clone(&node),
         clock: Clock::start(),
-        names: Arc::default(),
+        resolver: Arc::default(),
         certificates: Arc::default(),
     };
     let runtime =

@@ -286,7 +286,7 @@ fn begin(replicas: &Replicas, partition: &Partition, segment: SealedSegment, now
     let first = entries.partition_point(|entry| entry.start <= offsets.start).saturating_sub(1);
     let epochs = entries[first..].iter().map(|entry| (entry.epoch, entry.start.max(offsets.start)));
     let copy = Copy {
-        id: replicas.chance.uuid(),
+        id: replicas.random.uuid(),
         epochs: epochs.collect(),
         newest: segment.info.newest,
         size: u32::try_from(segment.info.size).unwrap_or(u32::MAX),

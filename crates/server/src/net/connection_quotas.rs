@@ -18,7 +18,7 @@ use super::unauthenticated::{Handle, Unauthenticated};
 
 /// The connections of a node, by listener.
 #[derive(Debug, Default)]
-pub struct Places(Mutex<SortedMap<Arc<str>, Counts>>);
+pub struct ConnectionQuotas(Mutex<SortedMap<Arc<str>, Counts>>);
 
 /// The connections of a listener.
 #[derive(Debug, Default)]
@@ -56,16 +56,16 @@ impl Counts {
 
 /// Counts a connection until it is dropped.
 #[derive(Debug)]
-pub struct Place {
-    places: Arc<Places>,
+pub struct QuotaPermit {
+    quotas: Arc<ConnectionQuotas>,
     listener: Arc<str>,
     handle: Arc<Handle>,
-    /// Until its login is done, another connection may have taken the place.
+    /// Until its login is done, another connection may have taken its permit.
     is_unauthenticated: bool,
 }
 
-impl Places {
-    /// A place for a new connection, which may have to log in first. `None` if there are too many.
+impl ConnectionQuotas {
+    /// A permit for a new connection, which may have to log in first. `None` if there are too many.
     pub(super) fn take(
         self: &Arc<Self>,
         listener: &Arc<str>,
@@ -73,7 +73,7 @@ impl Places {
         max: ConnectionsMax,
         handle: &Arc<Handle>,
         needs_login: bool,
-    ) -> Option<Place> {
+    ) -> Option<QuotaPermit> {
         let (all, address, now) = (&mut *self.0.lock(), handle.address, handle.opened);
         let own = all.entry(Arc::clone(listener)).or_default();
         own.is_for_nodes = is_for_nodes;
@@ -95,15 +95,15 @@ impl Places {
         if needs_login {
             own.unauthenticated.insert(handle);
         }
-        let (places, listener, handle) = (Arc::clone(self), Arc::clone(listener), Arc::clone(handle));
-        Some(Place { places, listener, handle, is_unauthenticated: needs_login })
+        let (quotas, listener, handle) = (Arc::clone(self), Arc::clone(listener), Arc::clone(handle));
+        Some(QuotaPermit { quotas, listener, handle, is_unauthenticated: needs_login })
     }
 }
 
-impl Place {
+impl QuotaPermit {
     /// Notes that the client has logged in. From now on, no other connection replaces it.
     pub(super) fn note_login(&mut self) {
-        if let Some(counts) = self.places.0.lock().get_mut(&self.listener)
+        if let Some(counts) = self.quotas.0.lock().get_mut(&self.listener)
             && counts.unauthenticated.remove(&self.handle)
         {
             self.is_unauthenticated = false;
@@ -111,9 +111,9 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for QuotaPermit {
     fn drop(&mut self) {
-        if let Some(counts) = self.places.0.lock().get_mut(&self.listener)
+        if let Some(counts) = self.quotas.0.lock().get_mut(&self.listener)
             && (!self.is_unauthenticated || counts.unauthenticated.remove(&self.handle))
         {
             counts.release(self.handle.address);

@@ -17,7 +17,7 @@ use super::{
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(super) struct Late {
+pub(super) struct Deferred {
     /// Those with changes whose side effects are still to come. A replica that is deleted keeps its key for a while.
     changed: Mutex<SortedMap<PartitionKey, Vec<Arc<Partition>>>>,
     /// Those that have to be deleted, and the error for requests that wait. Until then, their directories are in the
@@ -25,7 +25,7 @@ pub(super) struct Late {
     deleted: Mutex<SortedMap<TopicPartition, (Arc<Partition>, ErrorCode)>>,
 }
 
-impl Late {
+impl Deferred {
     pub(super) fn note_change(&self, partition: &Arc<Partition>) {
         let mut changed = self.changed.lock();
         let known = changed.entry(partition.key()).or_default();

@@ -60,7 +60,7 @@ impl Driver for Files {
 }
 
 /// See the [module](self).
-pub(super) struct Renewal {
+pub(super) struct Reconfiguration {
     node: Arc<Node>,
     certificates: Arc<Certificates>,
     changed: Arc<Notify>,
@@ -71,7 +71,7 @@ pub(super) struct Renewal {
     is_current: AtomicBool,
 }
 
-impl Renewal {
+impl Reconfiguration {
     /// Applies the configs that the node knows. Call it before any listener opens.
     pub(super) fn begin(node: &Arc<Node>, certificates: &Arc<Certificates>) -> Arc<Self> {
         let (config, changed) = (Arc::clone(&node.config), Arc::<Notify>::default());
@@ -79,7 +79,7 @@ impl Renewal {
         let providers = Providers::new(&config.references.providers).unwrap_or_default();
         let files = Files { config, providers, certificates: Arc::clone(certificates), changed: Arc::clone(&changed) };
         node.logins.configs.set_driver(Box::new(files));
-        let renewal = Self {
+        let reconfiguration = Self {
             node: Arc::clone(node),
             certificates: Arc::clone(certificates),
             changed,
@@ -87,8 +87,8 @@ impl Renewal {
             first: Mutex::default(),
             is_current: AtomicBool::new(false),
         };
-        renewal.look();
-        Arc::new(renewal)
+        reconfiguration.look();
+        Arc::new(reconfiguration)
     }
 
     /// Whether the listeners follow the metadata of the cluster by now.

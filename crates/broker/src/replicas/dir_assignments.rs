@@ -10,13 +10,13 @@ type Dirs = SortedMap<(Uuid, i32), Uuid>;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub struct Places {
+pub struct DirAssignments {
     dirs: Mutex<Dirs>,
     /// Wakes the worker that reports them.
     pub notify: Notify,
 }
 
-impl Places {
+impl DirAssignments {
     /// Notes the directory of a partition.
     pub(super) fn add(&self, topic_id: Uuid, index: i32, dir: Uuid) {
         self.dirs.lock().insert((topic_id, index), dir);

@@ -8,9 +8,9 @@ use protocol::types::Uuid;
 
 /// A random number generator that threads can share.
 #[derive(Debug)]
-pub struct Chance(Mutex<fastrand::Rng>);
+pub struct Random(Mutex<fastrand::Rng>);
 
-impl Chance {
+impl Random {
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
         Self(Mutex::new(fastrand::Rng::with_seed(seed)))

@@ -240,9 +240,9 @@ impl QuorumController {
     /// Asks brokers that may be dead, and moves leadership away from those that are.
     pub(crate) fn notice_deaths(&self, published: &Published, outbox: &Outbox, now: Now) {
         let (waker, (mark, image)) = (self.quorum.waker(), published.latest());
-        let state = &mut *self.deaths.state.lock();
+        let state = &mut *self.failure_detector.state.lock();
         if std::mem::replace(&mut state.seen, mark.end) != mark.end {
-            state.follow(published.broker_id(), &self.deaths.listener, &image, now.mono);
+            state.follow(published.broker_id(), &self.failure_detector.listener, &image, now.mono);
         }
         let is_active = self.is_active();
         let becomes_active = state.note_active(is_active);
@@ -296,11 +296,11 @@ impl QuorumController {
         else {
             return;
         };
-        let state = &mut *self.deaths.state.lock();
+        let state = &mut *self.failure_detector.state.lock();
         if state.heard_from.contains_key(&id) || !former.shares_log_dir(&claim.log_dirs) {
             return;
         }
-        if let Some(address) = address(former, &self.deaths.listener) {
+        if let Some(address) = address(former, &self.failure_detector.listener) {
             let known = state.brokers.entry(id).or_insert_with(|| Known::new(former.epoch, address, now));
             known.claim(now);
             self.quorum.wake();
@@ -309,7 +309,7 @@ impl QuorumController {
 
     /// Notes that a connection to this node's controller has ended.
     pub fn connection_ended(&self, from: SocketAddr, now: Monotonic) {
-        if self.deaths.connection_ended(from, now) {
+        if self.failure_detector.connection_ended(from, now) {
             self.quorum.wake();
         }
     }
@@ -379,16 +379,16 @@ mod tests {
 
     #[test]
     fn a_broker_that_was_wrongly_thought_dead_is_left_alone_until_it_registers_again() {
-        let (deaths, id, from) =
+        let (failure_detector, id, from) =
             (FailureDetector::new("PLAINTEXT"), BrokerId(2), SocketAddr::from(([127, 0, 0, 1], 50_000)));
         let dead = Known { opinion: Opinion::Dead, ..known(true) };
-        deaths.state.lock().brokers.insert(id, dead);
-        assert!(deaths.heard(id, from), "a false alarm");
-        assert!(!deaths.connection_ended(from, at(0)));
-        assert_eq!(deaths.due(), None);
-        deaths.state.lock().brokers.insert(id, known(true));
-        assert!(!deaths.heard(id, from));
-        assert!(deaths.connection_ended(from, at(0)));
-        assert_eq!(deaths.due(), Some(at(0)));
+        failure_detector.state.lock().brokers.insert(id, dead);
+        assert!(failure_detector.heard(id, from), "a false alarm");
+        assert!(!failure_detector.connection_ended(from, at(0)));
+        assert_eq!(failure_detector.due(), None);
+        failure_detector.state.lock().brokers.insert(id, known(true));
+        assert!(!failure_detector.heard(id, from));
+        assert!(failure_detector.connection_ended(from, at(0)));
+        assert_eq!(failure_detector.due(), Some(at(0)));
     }
 }

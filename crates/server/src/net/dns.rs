@@ -24,26 +24,26 @@ type Found = io::Result<Vec<SocketAddr>>;
 type Lookup = dyn Fn(&str) -> Found + Send + Sync;
 
 /// See the [module](self).
-pub struct Names {
+pub struct Resolver {
     lookup: Box<Lookup>,
     /// Lookups in progress, and the callers that wait for each.
     under_way: Mutex<SortedMap<String, Vec<oneshot::Sender<Found>>>>,
 }
 
-impl fmt::Debug for Names {
+impl fmt::Debug for Resolver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Names").field("under_way", &self.under_way.lock().len()).finish_non_exhaustive()
+        f.debug_struct("Resolver").field("under_way", &self.under_way.lock().len()).finish_non_exhaustive()
     }
 }
 
-impl Default for Names {
+impl Default for Resolver {
     /// Resolves names with the system's resolver.
     fn default() -> Self {
         Self::new(|name| Ok((name, 0).to_socket_addrs()?.collect()))
     }
 }
 
-impl Names {
+impl Resolver {
     fn new(lookup: impl Fn(&str) -> Found + Send + Sync + 'static) -> Self {
         Self { lookup: Box::new(lookup), under_way: Mutex::default() }
     }
@@ -71,8 +71,8 @@ impl Names {
             waiting.push(promise);
             return Ok(());
         }
-        let (names, name) = (Arc::clone(self), host.to_owned());
-        thread::Builder::new().name("lookup".to_owned()).spawn(move || names.look_up(&name))?;
+        let (resolver, name) = (Arc::clone(self), host.to_owned());
+        thread::Builder::new().name("lookup".to_owned()).spawn(move || resolver.look_up(&name))?;
         under_way.insert(host.to_owned(), vec![promise]);
         Ok(())
     }
@@ -110,7 +110,7 @@ mod tests {
     fn a_name_server_that_is_silent_takes_one_thread_for_each_name() {
         let ((begin, begun), (answer, answered)) = (mpsc::channel(), mpsc::channel());
         let answered = Mutex::new(answered);
-        let names = Arc::new(Names::new(move |name| {
+        let resolver = Arc::new(Resolver::new(move |name| {
             if name == "silent" {
                 begin.send(()).expect("the test goes on");
                 answered.lock().recv().expect("the test goes on");
@@ -118,7 +118,7 @@ mod tests {
             Ok(found(0))
         }));
         let ask = || {
-            let mut asked = Box::pin(names.addresses("silent", 9092));
+            let mut asked = Box::pin(resolver.addresses("silent", 9092));
             assert!(matches!(asked.as_mut().poll(&mut Context::from_waker(Waker::noop())), Poll::Pending));
             asked
         };
@@ -127,7 +127,7 @@ mod tests {
         }
         let waits = [ask(), ask()];
         Builder::new_current_thread().build().expect("a runtime").block_on(async {
-            assert_eq!(names.addresses("other", 1).await.expect("it is known"), found(1));
+            assert_eq!(resolver.addresses("other", 1).await.expect("it is known"), found(1));
             answer.send(()).expect("there is a lookup");
             for wait in waits {
                 assert_eq!(wait.await.expect("it is known now"), found(9092));
@@ -138,13 +138,13 @@ mod tests {
 
     #[test]
     fn an_address_needs_no_lookup_and_an_unknown_name_is_an_error_each_time() {
-        let names = Arc::new(Names::new(|_| Err(io::Error::new(io::ErrorKind::NotFound, "no such name"))));
+        let resolver = Arc::new(Resolver::new(|_| Err(io::Error::new(io::ErrorKind::NotFound, "no such name"))));
         Builder::new_current_thread().build().expect("a runtime").block_on(async {
-            assert_eq!(names.addresses("192.0.2.7", 1).await.expect("an address"), found(1));
+            assert_eq!(resolver.addresses("192.0.2.7", 1).await.expect("an address"), found(1));
             let own = "[::1]:2".parse::<SocketAddr>().expect("an address");
-            assert_eq!(names.addresses("::1", 2).await.expect("an address"), [own]);
+            assert_eq!(resolver.addresses("::1", 2).await.expect("an address"), [own]);
             for _ in 0..2 {
-                let error = names.addresses("unknown", 1).await.expect_err("nobody knows it");
+                let error = resolver.addresses("unknown", 1).await.expect_err("nobody knows it");
                 assert_eq!((error.kind(), error.to_string()), (io::ErrorKind::NotFound, "no such name".to_owned()));
             }
         });
