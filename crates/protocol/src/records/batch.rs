@@ -368,24 +368,11 @@ pub fn patch_placement(batch: &mut [u8], base_offset: Offset, leader_epoch: Lead
     put(batch, LEADER_EPOCH_AT, leader_epoch.0.to_be_bytes());
 }
 
-/// Gives all records of a batch the timestamp `now`: sets the LogAppendTime bit and the max timestamp, keeps the base
-/// timestamp, and updates the CRC.
+/// Sets the timestamp type and the max timestamp, keeps the base timestamp, and updates the CRC. With LogAppendTime,
+/// all records of the batch then have the max timestamp.
 ///
 /// # Panics
 /// If `batch` is not exactly one complete batch.
-pub fn patch_log_append_time(batch: &mut [u8], now: Timestamp) {
-    patch_timestamps(batch, TimestampType::LogAppendTime, now);
-}
-
-/// Uses the producer's timestamps, of which `max_timestamp` is the largest: clears the LogAppendTime bit, sets the max
-/// timestamp, and updates the CRC.
-///
-/// # Panics
-/// If `batch` is not exactly one complete batch.
-pub fn patch_max_timestamp(batch: &mut [u8], max_timestamp: Timestamp) {
-    patch_timestamps(batch, TimestampType::CreateTime, max_timestamp);
-}
-
 pub(super) fn patch_timestamps(batch: &mut [u8], timestamp_type: TimestampType, max_timestamp: Timestamp) {
     let attributes = Attributes(i16::from_be_bytes(field(batch, ATTRIBUTES_AT)));
     put(batch, ATTRIBUTES_AT, attributes.with_timestamp_type(timestamp_type).0.to_be_bytes());
