@@ -23,26 +23,28 @@ use std::{
 
 use parking_lot::Mutex;
 use protocol::{
-    sorted::{SortedMap, SortedSet},
+    sorted::SortedSet,
     types::{BrokerId, Offset, Timestamp, TopicPartition, Uuid},
 };
 
 use crate::{
     LogConfig, PARTITION_METADATA,
-    checkpoint::{Checkpoint, parse_copy, parse_offsets},
+    checkpoint::{Checkpoint, parse_offsets},
     disk::{
-        Disk, DiskError, DiskLock, FileSystem, LockError, Open, OpenFileLimits, OsDisk, pass_missing, read_file,
-        replace_file, temporary_path, wait_in_shortage, write_file,
+        Disk, DiskError, DiskLock, FileSystem, LockError, OpenFileLimits, OsDisk, read_file, replace_file,
+        wait_in_shortage, write_file,
     },
     journal,
-    log::{Damage, DeletedDir, Log, OpenError, OpenInput, OpenWarning, StoppedLog},
-    manifest::{self, Change, Manifest, ManifestEntry},
+    log::{Damage, DeletedDir, Log, OpenError, OpenInput, OpenWarning},
+    manifest::Change,
     names::{DirName, deleted_dir_name, parse_dir_name, stray_dir_name},
-    shared::{Books, LOST_WRITES, Owner, Shared},
+    shared::{LOST_WRITES, Owner, Shared},
     space::SpaceStatus,
 };
 
+mod closing;
 mod error;
+mod incarnation;
 mod meta_properties;
 mod moves;
 #[cfg(test)]
@@ -56,8 +58,6 @@ const LOCK: &str = ".lock";
 const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 /// If there is less space than this, a start or a stop uses the reserve.
 const START_BYTES: u64 = 16 << 20;
-/// If there are more files than this, the whole file system is synced instead.
-const SINGLE_SYNCS_MAX: usize = 64;
 
 /// How much a log directory may keep open or in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -503,142 +503,6 @@ impl LogDir {
         DeletedDir::of(&self.shared, &from, dir)
     }
 
-    /// Starts a manifest for this incarnation in the directory of the metadata log. From now on our own files are used.
-    ///
-    /// # Arguments
-    /// - `last`: the incarnation in the last registration of this node in the metadata log; `None` if there is none.
-    /// - `incarnation`: the one with which it will register now.
-    ///
-    /// # Returns
-    /// Whether Milena was the last program to use the directory. If not, everything is taken from Kafka's files and the
-    /// records.
-    ///
-    /// # Errors
-    /// The disk failed.
-    pub fn begin(&self, last: Option<Uuid>, incarnation: Uuid) -> Result<bool, DiskError> {
-        let last = last.unwrap_or(Uuid::ZERO);
-        let begun = Manifest { incarnation, lineage: incarnation, registered: vec![last], ..Manifest::default() };
-        self.begin_manifest(begun, |found| found.since(last))
-    }
-
-    /// Does the same in another directory of the node, after that of the metadata log. This directory may have been
-    /// offline for some starts; that of the metadata log knows whether another program has run in between.
-    ///
-    /// # Errors
-    /// The disk failed.
-    pub fn begin_beside(&self, metadata: &Self) -> Result<bool, DiskError> {
-        let begun = {
-            let Manifest { incarnation, lineage, ref registered, .. } = metadata.shared.books.lock().manifest;
-            Manifest { incarnation, lineage, registered: registered.clone(), ..Manifest::default() }
-        };
-        let (lineage, registered) = (begun.lineage, begun.registered.clone());
-        self.begin_manifest(begun, |found| (found.lineage == lineage).then_some(registered))
-    }
-
-    /// `ours` returns the registered incarnations for the next manifest, if the existing one is ours.
-    fn begin_manifest(
-        &self,
-        mut begun: Manifest,
-        ours: impl FnOnce(&Manifest) -> Option<Vec<Uuid>>,
-    ) -> Result<bool, DiskError> {
-        let path = self.shared.root.join(manifest::FILE_NAME);
-        let found = match read_file(&*self.shared.disk, &path, 256 << 20) {
-            Ok(bytes) => Manifest::from_bytes(&bytes).and_then(|found| {
-                begun.registered = ours(&found)?;
-                Some(found)
-            }),
-            Err(error) if error.is_missing() => None,
-            Err(error) => return Err(error),
-        };
-        let (disk, root) = (&*self.shared.disk, &self.shared.root);
-        match &found {
-            Some(found) => self
-                .shared
-                .with_reserve(|| journal::replay(disk, root, found.incarnation))
-                .inspect_err(|_| self.shared.note_lost_writes())?,
-            None => journal::remove(disk, root)?,
-        }
-        let mut books = self.shared.books.lock();
-        let trusted = found.is_some();
-        let found = found.unwrap_or_else(|| Manifest { lineage: begun.lineage, ..Manifest::default() });
-        let mut next = Manifest { lineage: found.lineage, ..begun };
-        for (partition, &entry) in &found.partitions {
-            // A directory that was created but never synced may be gone after a power cut, without any loss.
-            if entry.durable && !books.dirs.contains(partition) {
-                books.promised.insert(partition.clone(), entry.topic_id);
-            }
-            if entry.durable || books.dirs.contains(partition) {
-                next.partitions.insert(partition.clone(), entry);
-            }
-        }
-        let unknown = |partition: &&TopicPartition| !next.partitions.contains_key(*partition);
-        for partition in books.dirs.iter().filter(unknown).cloned().collect::<Vec<_>>() {
-            let topic_id = self.stored_topic_id(&partition)?.or_else(|| found.removed.get(&partition).copied());
-            // If it is ours and has no id, it was never synced: see `Owner::Unknown`.
-            if topic_id.is_some() || !trusted {
-                let entry = ManifestEntry { topic_id: topic_id.unwrap_or_default(), durable: false };
-                next.partitions.insert(partition, entry);
-            }
-        }
-        // The offsets of a deleted partition mean nothing for the next one with its name.
-        let Books { dirs, futures, promised, checkpoints, unsaved, .. } = &mut *books;
-        for (kind, offsets) in checkpoints {
-            let before = offsets.len();
-            if self.believe_copy(*kind, trusted, offsets)? {
-                unsaved.insert(*kind);
-            }
-            offsets.retain(|partition, _| {
-                dirs.contains(partition) || futures.contains_key(partition) || promised.contains_key(partition)
-            });
-            if offsets.len() < before {
-                unsaved.insert(*kind);
-            }
-        }
-        let bytes = next.to_bytes();
-        replace_file(&*self.shared.disk, &path, &bytes)?;
-        let file = self.shared.disk.open(&path, Open::Existing)?;
-        books.manifest_file = Some((file, bytes.len() as u64));
-        books.manifest = next;
-        books.trusted = trusted;
-        drop(books);
-        Checkpoint::ALL.into_iter().try_for_each(|kind| self.shared.save(kind))?;
-        Ok(trusted)
-    }
-
-    /// Uses the offsets in our own copy of a checkpoint, if that is valid and no other program has used the directory
-    /// since. Returns whether Kafka's file differs.
-    fn believe_copy(
-        &self,
-        kind: Checkpoint,
-        trusted: bool,
-        offsets: &mut SortedMap<TopicPartition, Offset>,
-    ) -> Result<bool, DiskError> {
-        let Some(name) = kind.copy_name() else { return Ok(false) };
-        let path = self.shared.root.join(name);
-        let copy = match read_file(&*self.shared.disk, &path, 256 << 20) {
-            Ok(bytes) => parse_copy(&bytes),
-            Err(error) if error.is_missing() => return Ok(false),
-            Err(error) => return Err(error),
-        };
-        if !trusted {
-            self.shared.disk.unlink(&path)?;
-            self.shared.disk.sync_dir(&self.shared.root)?;
-            return Ok(false);
-        }
-        // If the file of recovery points was deleted, the operator wants a check of everything. But if it cannot be
-        // read, damage must not be treated as a torn tail.
-        let Some(copy) = copy.filter(|_| kind != Checkpoint::RecoveryPoint || !self.removed.contains(&kind)) else {
-            return Ok(false);
-        };
-        // The metadata log is already open, and has set its own offsets.
-        let mut believed = copy;
-        believed.retain(|partition, _| !is_metadata(partition));
-        believed.extend(offsets.iter().filter(|(partition, _)| is_metadata(partition)).map(|(p, o)| (p.clone(), *o)));
-        let differs = believed != *offsets;
-        *offsets = believed;
-        Ok(differs)
-    }
-
     /// Opens the log of a partition. It only has a directory once it has records.
     ///
     /// It must not be open already. Before [`LogDir::begin`], only the metadata log can be opened.
@@ -760,88 +624,6 @@ impl LogDir {
     pub fn write_checkpoint(&self, kind: Checkpoint) -> Result<(), DiskError> {
         self.shared.books.lock().unsaved.insert(kind);
         self.shared.save(kind)
-    }
-
-    /// Releases the reserve if the files of a clean stop may need it. Call this before the logs are stopped.
-    pub fn make_room_to_stop(&self) {
-        self.shared.make_room(START_BYTES);
-    }
-
-    /// Ends the use of the directory after a clean stop: syncs what the logs left, writes the checkpoints and the
-    /// marker, and releases `.lock`.
-    ///
-    /// # Arguments
-    /// - `stopped`: the results of [`Log::stop`] for all logs that were opened.
-    /// - `broker_epoch`: the epoch of this run; -1 if it never registered.
-    ///
-    /// # Errors
-    /// The disk failed, or the directory was already offline. The next start then recovers.
-    pub fn close(&self, stopped: Vec<StoppedLog>, broker_epoch: i64) -> Result<(), DiskError> {
-        let _waiting = wait_in_shortage();
-        self.sync_and_close(&stopped, broker_epoch).inspect_err(|_| self.shared.note_lost_writes())
-    }
-
-    fn sync_and_close(&self, stopped: &[StoppedLog], broker_epoch: i64) -> Result<(), DiskError> {
-        let (disk, root) = (&*self.shared.disk, &self.shared.root);
-        if let Some(reason) = self.shared.offline() {
-            return Err(DiskError::new("close", root, std::io::Error::other(&*reason)));
-        }
-        let many = stopped.iter().map(|log| log.unsynced.len()).sum::<usize>() > SINGLE_SYNCS_MAX;
-        if !(many && self.file_system.sync()?) {
-            for log in stopped {
-                for path in &log.unsynced {
-                    disk.open(path, Open::Existing)?.sync()?;
-                }
-            }
-        }
-        for path in stopped.iter().flat_map(|log| &log.unnamed) {
-            disk.rename(&temporary_path(path), path)?;
-        }
-        // Do this before writing the recovery points: recovery does not check the part below them for anything that an
-        // outdated file lacks.
-        if !(many && self.file_system.sync()?) {
-            stopped.iter().filter_map(|log| log.unsynced_dir.as_ref()).try_for_each(|dir| disk.sync_dir(dir))?;
-            disk.sync_dir(root)?;
-        }
-        self.shared.journal.close(&self.shared)?;
-        for log in stopped {
-            self.shared.set_checkpoint(Checkpoint::RecoveryPoint, &log.partition, Some(log.end));
-            self.shared.set_checkpoint(Checkpoint::LogStart, &log.partition, log.start_inside.then_some(log.start));
-        }
-        for kind in [Checkpoint::RecoveryPoint, Checkpoint::HighWatermark, Checkpoint::LogStart] {
-            // Write it even if nothing has changed: after its first stop, Apache Kafka's files have a line count.
-            self.write_checkpoint(kind)?;
-        }
-        self.close_manifest()?;
-        self.forget_lost_writes(stopped)?;
-        replace_file(disk, &root.join(CLEAN_SHUTDOWN), CleanShutdown { broker_epoch }.to_text().as_bytes())?;
-        disk.unlink(&root.join(LOCK))
-    }
-
-    /// Deletes [`LOST_WRITES`], unless there is a log that was not opened, and so not written again.
-    fn forget_lost_writes(&self, stopped: &[StoppedLog]) -> Result<(), DiskError> {
-        if !self.shared.has_lost_writes.load(Ordering::Acquire) {
-            return Ok(());
-        }
-        let opened: SortedSet<_> = stopped.iter().map(|log| &log.partition).collect();
-        let books = self.shared.books.lock();
-        if !books.futures.is_empty() || !books.dirs.iter().all(|partition| opened.contains(partition)) {
-            return Ok(());
-        }
-        pass_missing(self.shared.disk.unlink(&self.shared.root.join(LOST_WRITES)))
-    }
-
-    /// Writes a new manifest: everything that exists now is on disk.
-    fn close_manifest(&self) -> Result<(), DiskError> {
-        let mut books = self.shared.books.lock();
-        if books.manifest_file.take().is_none() {
-            return Ok(());
-        }
-        let mut last = std::mem::take(&mut books.manifest);
-        for (partition, entry) in &mut last.partitions {
-            entry.durable |= books.dirs.contains(partition);
-        }
-        replace_file(&*self.shared.disk, &self.shared.root.join(manifest::FILE_NAME), &last.to_bytes())
     }
 }
 

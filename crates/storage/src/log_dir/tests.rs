@@ -4,7 +4,7 @@ use protocol::{
 };
 
 use super::*;
-use crate::{AppendOrigin, SmallSync, SyncScope, disk::FaultDisk, disk::FaultRule};
+use crate::{AppendOrigin, SmallSync, StoppedLog, SyncScope, disk::FaultDisk, disk::FaultRule};
 
 const ROOT: &str = "/var/lib/milena";
 const NOW: Timestamp = Timestamp(1_000_000);

@@ -1,0 +1,127 @@
+//! Cuts logs as a follower does, also without disk space or descriptors.
+
+use super::*;
+
+#[test]
+fn after_a_cut_within_a_batch_nothing_is_durable_that_is_not_there() {
+    let mut node = Node::new(&FaultDisk::new(1));
+    let mut log = node.open(small());
+    for _ in 0..2 {
+        append(&mut log, &batch(3)).unwrap();
+    }
+    sync(&mut log, SyncScope::Records);
+    log.truncate_to(Offset(4)).unwrap();
+    assert_eq!((log.end(), log.durable()), (Offset(3), Offset(3)));
+    drop(log);
+    let (log, warnings) = node.try_open(small()).unwrap();
+    assert_eq!((log.end(), warnings.len()), (Offset(3), 0));
+}
+
+#[test]
+fn a_cut_log_goes_on_where_it_was_cut() {
+    let mut node = Node::new(&FaultDisk::new(1));
+    let mut log = node.open(LogConfig { segment_bytes: 600, index_interval_bytes: 1, ..small() });
+    for i in 0..30 {
+        log.begin_epoch(LeaderEpoch(i / 10));
+        append(&mut log, &sequenced(1, 0, i, 1)).unwrap();
+    }
+    sync(&mut log, SyncScope::Records);
+    log.truncate_to(Offset(40)).unwrap();
+    assert_eq!(log.end(), Offset(30));
+    log.truncate_to(Offset(12)).unwrap();
+    assert_eq!((log.end(), log.durable(), log.epochs().latest()), (Offset(12), Offset(12), Some(LeaderEpoch(1))));
+    assert_eq!(read_all(&log).len(), 12);
+    let repeat = append(&mut log, &sequenced(1, 0, 11, 1)).unwrap();
+    assert_eq!((repeat.offsets.start, repeat.repeated), (Offset(11), Some(NOW)));
+    assert_eq!(offsets(append(&mut log, &sequenced(1, 0, 12, 1))), (12, 13));
+    log.truncate_fully(Offset(100), NOW).unwrap();
+    assert_eq!((log.start(), log.end(), log.epochs().latest()), (Offset(100), Offset(100), None));
+    assert_eq!(offsets(append(&mut log, &batch(1))), (100, 101));
+    node.stop(log);
+    let log = node.open(small());
+    assert_eq!((log.start(), log.end()), (Offset(100), Offset(101)));
+}
+
+/// The scrubber continues at a position in a file, but that file may have other batches by then.
+#[test]
+fn a_log_that_is_cut_and_written_again_during_a_scrub_is_not_damaged() {
+    let mut node = Node::new(&FaultDisk::new(1));
+    let mut log = node.open(small());
+    for _ in 0..10 {
+        append(&mut log, &batch(1)).unwrap();
+    }
+    let mut scrub = log.scrub(None).unwrap().unwrap();
+    let (_, cursor) = scrub.run(1);
+    log.truncate_to(Offset(0)).unwrap();
+    for _ in 0..10 {
+        append(&mut log, &batch(3)).unwrap();
+    }
+    let (mut checked, mut cursor) = (0, Some(cursor));
+    while let Some(mut scrub) = log.scrub(cursor).unwrap() {
+        let (bytes, next) = scrub.run(u64::MAX);
+        assert!(scrub.is_clean());
+        (checked, cursor) = (checked + bytes, Some(next));
+    }
+    assert_eq!(checked, log.size());
+}
+
+/// A synced log of several segments, with a saved recovery point.
+fn long_log(node: &mut Node) -> Log {
+    let mut log = node.open(small());
+    (0..40).for_each(|_| _ = append(&mut log, &batch(2)).unwrap());
+    sync(&mut log, SyncScope::Checkpoint);
+    node.dir.as_ref().unwrap().save_checkpoint(Checkpoint::RecoveryPoint).unwrap();
+    log
+}
+
+#[test]
+fn a_truncation_without_space_does_not_begin() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = long_log(&mut node);
+    disk.set_capacity(0);
+    assert_eq!(log.truncate_to(Offset(10)), Err(TruncateError::NotNow(AppendError::DiskFull)));
+    assert_eq!((log.end(), log.is_usable()), (Offset(80), true));
+    disk.set_capacity(u64::MAX);
+    assert_eq!((log.truncate_to(Offset(10)), log.end()), (Ok(()), Offset(10)));
+}
+
+#[test]
+fn a_truncation_in_a_shortage_does_not_begin_or_is_completed() {
+    for after in 0..12 {
+        let disk = FaultDisk::new(1);
+        let mut node = Node::new(&disk);
+        let mut log = long_log(&mut node);
+        disk.run_short(after, 0);
+        let cut = log.truncate_to(Offset(10));
+        assert_eq!(matches!(cut, Err(TruncateError::NotNow(AppendError::Shortage(_)))), after == 0, "{cut:?}");
+        let end = Offset(if after == 0 { 80 } else { 10 });
+        assert_eq!((log.end(), log.is_usable()), (end, true));
+        drop(log);
+        disk.crash();
+        assert_eq!(node.open(small()).end(), end);
+    }
+}
+
+#[test]
+fn a_follower_behind_its_leaders_start_makes_room_on_a_full_disk() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(small());
+    (0..300).for_each(|_| _ = append(&mut log, &batch(2)).unwrap());
+    sync(&mut log, SyncScope::Checkpoint);
+    node.dir.as_ref().unwrap().save_checkpoint(Checkpoint::RecoveryPoint).unwrap();
+    let (free, total) = disk.space(Path::new(ROOT)).unwrap();
+    disk.set_capacity(total - free);
+    disk.keep_history();
+    assert_eq!(log.truncate_fully(Offset(1000), NOW), Ok(()));
+    assert_eq!((log.start(), log.end()), (Offset(1000), Offset(1000)));
+    for before in disk.take_history() {
+        before.set_capacity(u64::MAX);
+        before.crash();
+        let mut node = Node { disk: Arc::new(before), root: ROOT.into(), starts: node.starts, dir: None };
+        let log = node.open(small());
+        assert!([600, 1000].contains(&log.end().0), "{}", log.end());
+        read_all(&log);
+    }
+}

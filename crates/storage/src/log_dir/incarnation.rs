@@ -1,0 +1,155 @@
+//! Begins an incarnation in a log directory: decides whether our own files can be trusted, and starts a new manifest.
+//!
+//! Apache Kafka may have run on the directory since Milena did, and it does not update these files.
+
+use protocol::{
+    sorted::SortedMap,
+    types::{Offset, TopicPartition, Uuid},
+};
+
+use super::{LogDir, is_metadata};
+use crate::{
+    checkpoint::{Checkpoint, parse_copy},
+    disk::{DiskError, Open, read_file, replace_file},
+    journal,
+    manifest::{self, Manifest, ManifestEntry},
+    shared::Books,
+};
+
+impl LogDir {
+    /// Starts a manifest for this incarnation in the directory of the metadata log. From now on our own files are used.
+    ///
+    /// # Arguments
+    /// - `last`: the incarnation in the last registration of this node in the metadata log; `None` if there is none.
+    /// - `incarnation`: the one with which it will register now.
+    ///
+    /// # Returns
+    /// Whether Milena was the last program to use the directory. If not, everything is taken from Kafka's files and the
+    /// records.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn begin(&self, last: Option<Uuid>, incarnation: Uuid) -> Result<bool, DiskError> {
+        let last = last.unwrap_or(Uuid::ZERO);
+        let begun = Manifest { incarnation, lineage: incarnation, registered: vec![last], ..Manifest::default() };
+        self.begin_manifest(begun, |found| found.since(last))
+    }
+
+    /// Does the same in another directory of the node, after that of the metadata log. This directory may have been
+    /// offline for some starts; that of the metadata log knows whether another program has run in between.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn begin_beside(&self, metadata: &Self) -> Result<bool, DiskError> {
+        let begun = {
+            let Manifest { incarnation, lineage, ref registered, .. } = metadata.shared.books.lock().manifest;
+            Manifest { incarnation, lineage, registered: registered.clone(), ..Manifest::default() }
+        };
+        let (lineage, registered) = (begun.lineage, begun.registered.clone());
+        self.begin_manifest(begun, |found| (found.lineage == lineage).then_some(registered))
+    }
+
+    /// `ours` returns the registered incarnations for the next manifest, if the existing one is ours.
+    fn begin_manifest(
+        &self,
+        mut begun: Manifest,
+        ours: impl FnOnce(&Manifest) -> Option<Vec<Uuid>>,
+    ) -> Result<bool, DiskError> {
+        let path = self.shared.root.join(manifest::FILE_NAME);
+        let found = match read_file(&*self.shared.disk, &path, 256 << 20) {
+            Ok(bytes) => Manifest::from_bytes(&bytes).and_then(|found| {
+                begun.registered = ours(&found)?;
+                Some(found)
+            }),
+            Err(error) if error.is_missing() => None,
+            Err(error) => return Err(error),
+        };
+        let (disk, root) = (&*self.shared.disk, &self.shared.root);
+        match &found {
+            Some(found) => self
+                .shared
+                .with_reserve(|| journal::replay(disk, root, found.incarnation))
+                .inspect_err(|_| self.shared.note_lost_writes())?,
+            None => journal::remove(disk, root)?,
+        }
+        let mut books = self.shared.books.lock();
+        let trusted = found.is_some();
+        let found = found.unwrap_or_else(|| Manifest { lineage: begun.lineage, ..Manifest::default() });
+        let mut next = Manifest { lineage: found.lineage, ..begun };
+        for (partition, &entry) in &found.partitions {
+            // A directory that was created but never synced may be gone after a power cut, without any loss.
+            if entry.durable && !books.dirs.contains(partition) {
+                books.promised.insert(partition.clone(), entry.topic_id);
+            }
+            if entry.durable || books.dirs.contains(partition) {
+                next.partitions.insert(partition.clone(), entry);
+            }
+        }
+        let unknown = |partition: &&TopicPartition| !next.partitions.contains_key(*partition);
+        for partition in books.dirs.iter().filter(unknown).cloned().collect::<Vec<_>>() {
+            let topic_id = self.stored_topic_id(&partition)?.or_else(|| found.removed.get(&partition).copied());
+            // If it is ours and has no id, it was never synced: see `Owner::Unknown`.
+            if topic_id.is_some() || !trusted {
+                let entry = ManifestEntry { topic_id: topic_id.unwrap_or_default(), durable: false };
+                next.partitions.insert(partition, entry);
+            }
+        }
+        // The offsets of a deleted partition mean nothing for the next one with its name.
+        let Books { dirs, futures, promised, checkpoints, unsaved, .. } = &mut *books;
+        for (kind, offsets) in checkpoints {
+            let before = offsets.len();
+            if self.believe_copy(*kind, trusted, offsets)? {
+                unsaved.insert(*kind);
+            }
+            offsets.retain(|partition, _| {
+                dirs.contains(partition) || futures.contains_key(partition) || promised.contains_key(partition)
+            });
+            if offsets.len() < before {
+                unsaved.insert(*kind);
+            }
+        }
+        let bytes = next.to_bytes();
+        replace_file(&*self.shared.disk, &path, &bytes)?;
+        let file = self.shared.disk.open(&path, Open::Existing)?;
+        books.manifest_file = Some((file, bytes.len() as u64));
+        books.manifest = next;
+        books.trusted = trusted;
+        drop(books);
+        Checkpoint::ALL.into_iter().try_for_each(|kind| self.shared.save(kind))?;
+        Ok(trusted)
+    }
+
+    /// Uses the offsets in our own copy of a checkpoint, if that is valid and no other program has used the directory
+    /// since. Returns whether Kafka's file differs.
+    fn believe_copy(
+        &self,
+        kind: Checkpoint,
+        trusted: bool,
+        offsets: &mut SortedMap<TopicPartition, Offset>,
+    ) -> Result<bool, DiskError> {
+        let Some(name) = kind.copy_name() else { return Ok(false) };
+        let path = self.shared.root.join(name);
+        let copy = match read_file(&*self.shared.disk, &path, 256 << 20) {
+            Ok(bytes) => parse_copy(&bytes),
+            Err(error) if error.is_missing() => return Ok(false),
+            Err(error) => return Err(error),
+        };
+        if !trusted {
+            self.shared.disk.unlink(&path)?;
+            self.shared.disk.sync_dir(&self.shared.root)?;
+            return Ok(false);
+        }
+        // If the file of recovery points was deleted, the operator wants a check of everything. But if it cannot be
+        // read, damage must not be treated as a torn tail.
+        let Some(copy) = copy.filter(|_| kind != Checkpoint::RecoveryPoint || !self.removed.contains(&kind)) else {
+            return Ok(false);
+        };
+        // The metadata log is already open, and has set its own offsets.
+        let mut believed = copy;
+        believed.retain(|partition, _| !is_metadata(partition));
+        believed.extend(offsets.iter().filter(|(partition, _)| is_metadata(partition)).map(|(p, o)| (p.clone(), *o)));
+        let differs = believed != *offsets;
+        *offsets = believed;
+        Ok(differs)
+    }
+}
