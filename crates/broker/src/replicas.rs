@@ -6,9 +6,10 @@
 //!           opener · cleaner · mover · scrubber ─▶ partition ───────┴▶ Replicas::follow ─▶ sync queue, requests
 //! ```
 //!
-//! This module knows storage, the published metadata and itself, but no node, request or socket. What other parts have
-//! to act on is returned, or kept until they ask: where replicas are ([`dir_assignments`]), and which directories have
-//! failed.
+//! This module knows storage, the published metadata and the outbox, but no node, handler or socket. It sends requests
+//! only to leaders of partitions: [`fetcher`] fetches their records, and [`remote`] reads and writes the remote log
+//! metadata. What other parts have to act on is returned, or kept until they ask: where replicas are
+//! ([`dir_assignments`]), and which directories have failed.
 //!
 //! Source: Kafka `ReplicaManager`, `LogManager`.
 

@@ -153,13 +153,13 @@ fn placing_a_batch_leaves_its_crc_alone() {
 fn log_append_time_is_each_records_timestamp_and_can_be_taken_back() {
     let mut bytes = three_records(CompressionType::None);
     let original = bytes.clone();
-    batch::patch_timestamps(&mut bytes, TimestampType::LogAppendTime, Timestamp(7_000));
+    patch_timestamps(&mut bytes, TimestampType::LogAppendTime, Timestamp(7_000));
     let batch = RecordBatch::new(&bytes).unwrap();
     assert!(batch.crc_is_valid());
     assert_eq!((batch.base_timestamp, batch.max_timestamp), (Timestamp(1000), Timestamp(7_000)));
     assert!(batch.records(batch.body()).all(|record| record.unwrap().timestamp == Timestamp(7_000)));
 
-    batch::patch_timestamps(&mut bytes, TimestampType::CreateTime, Timestamp(1005));
+    patch_timestamps(&mut bytes, TimestampType::CreateTime, Timestamp(1005));
     assert_eq!(bytes, original);
 }
 
