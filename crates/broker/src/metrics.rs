@@ -1,7 +1,7 @@
 //! The counters of a node.
 //!
 //! Counting takes no lock, only a relaxed addition. Values that can be read from the state, such as the sizes and ends
-//! of logs, are not counted here: `server::http` collects them when they are asked for.
+//! of logs, are not counted here: `server::metrics` reads them at each scrape.
 
 use std::sync::{
     Arc,

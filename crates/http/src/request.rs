@@ -1,11 +1,8 @@
 //! The head of a request.
 
-use httparse::Header;
+use hyper::{Method, http::request::Parts};
 
 use crate::{Response, Status};
-
-/// The most headers to accept.
-pub(crate) const HEADERS_MAX: usize = 100;
 
 /// A request for a page.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,12 +15,6 @@ pub struct Request {
     pub host: String,
     /// The content of its `Accept` headers.
     pub accept: String,
-    /// Whether it asks only for the head of the response.
-    pub(crate) is_head: bool,
-}
-
-pub(crate) fn too_large() -> Response {
-    Response::text(Status::HeadTooLarge, "the head of the request is too large\n")
 }
 
 impl Request {
@@ -39,46 +30,22 @@ impl Request {
         self.query.iter().any(|(known, _)| known == name)
     }
 
-    /// Reads the head of a request. `None` if it is incomplete.
-    pub(crate) fn read(head: &[u8]) -> Result<Option<Self>, Response> {
-        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-        let mut request = httparse::Request::new(&mut headers);
-        match request.parse(head) {
-            Ok(httparse::Status::Partial) => return Ok(None),
-            Ok(httparse::Status::Complete(_)) => {}
-            Err(httparse::Error::TooManyHeaders) => return Err(too_large()),
-            Err(error) => return Err(Response::text(Status::BadRequest, format!("{error}\n"))),
+    /// The request with this head, or the response that refuses it.
+    pub(crate) fn new(head: &Parts) -> Result<Self, Response> {
+        if !matches!(head.method, Method::GET | Method::HEAD) {
+            let refusal = Response::text(Status::MethodNotAllowed, "pages can only be read\n");
+            return Err(Response { headers: vec![("allow", "GET, HEAD".to_owned())], ..refusal });
         }
-        let is_head = match request.method {
-            Some("GET") => false,
-            Some("HEAD") => true,
-            _ => {
-                let refusal = Response::text(Status::MethodNotAllowed, "pages can only be read\n");
-                return Err(Response { headers: vec![("allow", "GET, HEAD".to_owned())], ..refusal });
-            }
-        };
-        let all = |name: &str| {
-            let found = request.headers.iter().filter(|header| header.name.eq_ignore_ascii_case(name));
-            found.map(|Header { value, .. }| String::from_utf8_lossy(value)).collect::<Vec<_>>()
-        };
-        let host = all("host").first().map(|host| without_port(host).to_owned()).unwrap_or_default();
-        let (path, query) = target(request.path.unwrap_or_default());
-        let pairs = query.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            (decoded(name), decoded(value))
-        });
-        let (path, query, accept) = (path.to_owned(), pairs.collect(), all("accept").join(","));
-        Ok(Some(Self { path, query, host, accept, is_head }))
+        let all = |name| head.headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
+        let pairs = head.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
+        let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+        Ok(Self {
+            path: head.uri.path().to_owned(),
+            query: pairs.map(|(name, value)| (decoded(name), decoded(value))).collect(),
+            host: all("host").next().map(|host| without_port(&host).to_owned()).unwrap_or_default(),
+            accept: all("accept").collect::<Vec<_>>().join(","),
+        })
     }
-}
-
-/// The path and the query of a request target. Proxies may send a whole URL.
-fn target(target: &str) -> (&str, &str) {
-    let path = match target.strip_prefix("http://") {
-        Some(rest) => rest.find('/').map_or("/", |start| &rest[start..]),
-        None => target,
-    };
-    path.split_once('?').unwrap_or((path, ""))
 }
 
 fn without_port(host: &str) -> &str {
@@ -107,12 +74,11 @@ mod tests {
 
     #[test]
     fn a_request_is_read_as_browsers_write_it() {
-        let head = b"GET /console/topic?name=a%2F%C3%BC+b&x&=1 HTTP/1.1\r\nHost: [::1]:8081\r\n\r\n";
-        let request = Request::read(head).unwrap().unwrap();
+        let head = hyper::Request::get("/console/topic?name=a%2F%C3%BC+b&x&=1").header("Host", "[::1]:8081");
+        let request = Request::new(&head.body(()).unwrap().into_parts().0).unwrap();
         assert_eq!((request.path.as_str(), request.host.as_str()), ("/console/topic", "[::1]"));
         assert_eq!((request.get("name"), request.get("x"), request.get("none")), ("a/\u{fc} b", "", ""));
         assert!(request.has("x") && !request.has("none"));
-        assert!(Request::read(&head[..40]).unwrap().is_none());
         assert_eq!(decoded("100%+%4"), "100% %4");
     }
 }

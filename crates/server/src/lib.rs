@@ -8,7 +8,7 @@
 //!
 //! The simulator is the other driver of the same [`Node`](broker::node::Node).
 
-pub mod http;
+mod metrics;
 pub mod net;
 pub mod providers;
 pub mod runtime;

@@ -35,12 +35,12 @@ use tokio::{
 };
 
 use crate::{
-    http,
+    metrics,
     net::{
         BindError, Limits, Listener, Shared,
         buffers::Buffers,
         certificates::{CertificateError, Certificates},
-        host, peers,
+        host, listener, peers,
         pool::Pool,
         seats::Seats,
         unauthenticated::LoginMemory,
@@ -261,7 +261,7 @@ impl Runtimes {
                 .build()
         };
         let listeners = runtime("listeners", 1, COLD_READS_MAX)?;
-        let nodes = runtime("nodes", NODE_THREADS, COLD_READS_MAX + http::SCRAPES_MAX)?;
+        let nodes = runtime("nodes", NODE_THREADS, COLD_READS_MAX + metrics::SCRAPES_MAX)?;
         let downloads =
             Builder::new_current_thread().thread_name("downloads").max_blocking_threads(DOWNLOADS_MAX).build()?;
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
@@ -353,7 +353,7 @@ impl Server {
         let entered = runtimes.nodes.enter();
         let bound = bind_all(&mut config)?;
         let http = match &config.http_listener {
-            Some(address) => Some(http::bind(&address.host, address.port).map_err(|source| BindError {
+            Some(address) => Some(listener::listening(&address.host, address.port).map_err(|source| BindError {
                 listener: "milena.http.listener".to_owned(),
                 address: format!("{}:{}", address.host, address.port),
                 holder: None,
@@ -361,6 +361,8 @@ impl Server {
             })?),
             None => None,
         };
+        let http_address = http.as_ref().map(|(_, address)| *address);
+        let http = http.map(|(socket, _)| tokio::net::TcpListener::from_std(socket)).transpose()?;
         let limits = limits(&config);
         let budget = config.network.queued_max_request_bytes.map_or(REQUEST_BYTES_DEFAULT, |bytes| bytes as usize);
         let node = Arc::new(Node::open(config, in_front(Arc::clone(&disks.all)), seed(), clock.now())?);
@@ -394,14 +396,8 @@ impl Server {
         }
         runtimes.nodes.spawn(peers::run(Arc::clone(&shared.node), Arc::clone(&shared.certificates), clock));
         runtimes.nodes.spawn(Arc::clone(&reconfiguration).run(clock));
-        let http_address = http.as_ref().map(|(_, address)| *address);
-        if let Some((socket, _)) = http {
-            let shared = Arc::clone(&shared);
-            runtimes.nodes.spawn(async move {
-                if let Err(error) = http::serve(socket, shared).await {
-                    tracing::error!(%error, "the HTTP listener failed");
-                }
-            });
+        if let Some(socket) = http {
+            runtimes.nodes.spawn(metrics::serve(socket, Arc::clone(&shared)));
         }
         drop(entered);
         Ok(Self {

@@ -9,12 +9,7 @@
 //! - `metrics`: the whole cluster for Prometheus.
 //! - `search`: finds records by their text.
 
-use std::{
-    io,
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener},
-    pin::Pin,
-    sync::Arc,
-};
+use std::{io, net::TcpListener, pin::Pin, sync::Arc};
 
 use client::ClusterOptions;
 use tokio::task::LocalSet;
@@ -56,7 +51,7 @@ pub type Ask = fn(ClusterOptions, Vec<String>) -> Pin<Box<dyn Future<Output = Re
 /// Decodes a record: its topic, key and value. `None` if it does not know the topic.
 pub type Decode = fn(&str, Option<&[u8]>, Option<&[u8]>) -> Option<String>;
 
-/// Serves the console until the future is dropped.
+/// Serves the console on a socket that does not block, until the future is dropped.
 ///
 /// # Errors
 /// The socket failed.
@@ -65,24 +60,4 @@ pub async fn serve(socket: TcpListener, options: Options) -> io::Result<()> {
     // One thread is enough for the pages, and leaves the others to the node.
     let pages = listener::serve(socket, move |request| console::answer(Arc::clone(&state), request));
     LocalSet::new().run_until(pages).await
-}
-
-/// A socket for the console. Without a host, it listens on all addresses of the machine. If its port is in use, and
-/// `or_any` allows it, the system chooses another one.
-///
-/// # Errors
-/// The address is unknown, or the port is in use.
-pub fn bind(host: &str, port: u16, or_any: bool) -> io::Result<(TcpListener, SocketAddr)> {
-    let listen = |port| match host {
-        // Some machines have no IPv6.
-        "" => TcpListener::bind(&[(Ipv6Addr::UNSPECIFIED, port).into(), (Ipv4Addr::UNSPECIFIED, port).into()][..]),
-        _ => TcpListener::bind((host, port)),
-    };
-    let socket = match listen(port) {
-        Err(error) if or_any && error.kind() == io::ErrorKind::AddrInUse => listen(0)?,
-        socket => socket?,
-    };
-    socket.set_nonblocking(true)?;
-    let address = socket.local_addr()?;
-    Ok((socket, address))
 }

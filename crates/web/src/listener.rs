@@ -1,4 +1,7 @@
 //! Accepts browsers.
+//!
+//! The node's HTTP listener closes connections to let a health check in at once. Here a newcomer waits instead, because
+//! a page may follow new records for hours.
 
 use std::{cell::RefCell, io, net::IpAddr, rc::Rc, sync::Arc, time::Duration};
 

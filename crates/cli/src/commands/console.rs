@@ -14,7 +14,7 @@ use metadata::config::{
     value::{Address, parse_address},
 };
 use serde_json::json;
-use server::runtime::Server;
+use server::{net::listener::listening, runtime::Server};
 
 use super::dump_log::payload;
 use crate::context::{Context, Shared};
@@ -43,7 +43,7 @@ pub(crate) async fn run(context: &mut Context, command: &Console) -> Result<()> 
     let Some(address) = parse_address(&command.listen) else {
         bail!(crate::failure::Usage(format!("--listen {}: write HOST:PORT", command.listen)));
     };
-    let bound = web::bind(&address.host, address.port, false);
+    let bound = listening(&address.host, address.port);
     let (socket, address) = bound.with_context(|| format!("cannot listen on {}", command.listen))?;
     if context.out.is_json() {
         context.out.json(&json!({ "url": url(address) }))?;
@@ -85,7 +85,10 @@ fn url(address: SocketAddr) -> String {
 pub(super) fn beside(servers: &str) -> String {
     let start = || {
         let cluster = ClusterOptions::bootstrap(servers)?;
-        let (socket, address) = web::bind("127.0.0.1", PORT, true)?;
+        let (socket, address) = match listening("127.0.0.1", PORT) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => listening("127.0.0.1", 0)?,
+            bound => bound?,
+        };
         serve(socket, options(&cluster, address))?;
         Ok::<_, Error>(url(address))
     };
@@ -108,7 +111,7 @@ impl OfNode {
             return Ok(None);
         };
         let Address { host, port } = &web.listener;
-        let bound = web::bind(host, *port, false);
+        let bound = listening(host, *port);
         let (socket, address) =
             bound.with_context(|| format!("milena.web.listener: cannot listen on {host}:{port}"))?;
         Ok(Some(Self { socket, address, config: web, asks }))

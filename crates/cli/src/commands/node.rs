@@ -102,9 +102,12 @@ pub(crate) fn run(mut server: Server, when_up: impl FnOnce(&Server)) -> Result<(
     }
 }
 
-/// Modules that have moved, with their old names first. A filter with an old name still shows their lines.
+/// Modules that have moved, with their old names first. A filter with an old name still shows their lines. If a module
+/// has moved twice, the later move comes later.
 const MOVED: &[(&str, &str)] = &[
     ("milena_broker", "milena_server"),
+    ("milena_server::http", "milena_server::metrics"),
+    ("milena_server::metrics::pages", "milena_server::metrics::listener"),
     ("milena_broker::node", "milena_broker::work"),
     ("milena_broker::dispatch", "milena_broker::request"),
     ("milena_broker::shares::store", "milena_broker::shares::persister"),
@@ -126,8 +129,12 @@ fn filter(text: &str) -> Targets {
     }
     let mut filter = Targets::new();
     for (target, level) in parts.iter().flat_map(Targets::iter) {
-        let moved = MOVED.iter().filter(|(old, _)| target.starts_with(old));
-        filter = filter.with_targets(moved.map(|(old, new)| (target.replacen(old, new, 1), level)));
+        let mut names = vec![target.to_owned()];
+        for (old, new) in MOVED {
+            let moved = names.iter().filter(|name| name.starts_with(old)).map(|name| name.replacen(old, new, 1));
+            names.extend(moved.collect::<Vec<_>>());
+        }
+        filter = filter.with_targets(names.into_iter().map(|name| (name, level)));
     }
     // A level that the operator sets for a new name replaces the one that follows from an old name.
     for parsed in &parts {
@@ -148,9 +155,11 @@ mod tests {
     #[test]
     fn filters_with_old_names_of_modules_show_the_same_lines() {
         for (text, shown, hidden) in [
-            ("warn,milena_broker::net=debug", "milena_server::net::listener", "milena_server::http"),
+            ("warn,milena_broker::net=debug", "milena_server::net::listener", "milena_server::metrics"),
             ("warn,milena_server::net=debug", "milena_server::net", "milena_broker::node"),
-            ("off,milena_broker=debug", "milena_server::http", "milena_raft"),
+            ("off,milena_broker=debug", "milena_server::metrics", "milena_raft"),
+            ("off,milena_server::http=debug", "milena_server::metrics::listener", "milena_server::net"),
+            ("off,milena_broker::http::pages=debug", "milena_server::metrics::listener", "milena_server::net"),
             ("off,milena_broker::node=debug", "milena_broker::work::leaving", "milena_broker::quorum"),
             ("milena_server=debug,milena_broker=warn", "milena_server::net", "milena_broker::node"),
         ] {

@@ -211,11 +211,16 @@ async fn serve(stream: TcpStream, peer: Peer, shared: Arc<Shared>, admitted: Adm
     }
 }
 
-/// A listening socket. Call it within a tokio runtime.
-pub(crate) fn listening(host: &str, port: u16) -> io::Result<TcpListener> {
+/// A socket that listens at once and does not block, and its address. The HTTP listener and the console use it.
+///
+/// # Errors
+/// The host is unknown, or the port is taken.
+pub fn listening(host: &str, port: u16) -> io::Result<(std::net::TcpListener, SocketAddr)> {
     let socket = bound(host, port)?;
     socket.listen(BACKLOG)?;
-    TcpListener::from_std(socket.into())
+    let socket = std::net::TcpListener::from(socket);
+    let address = socket.local_addr()?;
+    Ok((socket, address))
 }
 
 /// A bound socket. Without a host, it covers all IPv4 and IPv6 addresses of the machine.

@@ -70,7 +70,7 @@ pub(super) async fn answer(state: &Arc<State>, request: &Request) -> Response {
             _ = page.send(last.into_text() + &frame.after).await;
         }
     });
-    Response { body: Body::Grows(parts), ..Response::new(Status::Ok, HTML, "") }
+    Response { body: Body::Streamed(parts), ..Response::new(Status::Ok, HTML, "") }
 }
 
 fn form(request: &Request) -> Html {

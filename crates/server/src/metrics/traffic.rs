@@ -4,17 +4,14 @@
 //!
 //! Source: Kafka `BrokerTopicMetrics`.
 
-use std::{fmt, sync::Arc};
+use std::sync::Arc;
 
 use broker::{
     metrics::{Counter, Traffic},
     node::Node,
     replicas::topics::Topic,
 };
-use prometheus_client::{
-    encoding::{DescriptorEncoder, EncodeMetric},
-    metrics::{MetricType, counter::ConstCounter},
-};
+use http::metrics::Writer;
 
 /// A counter of [`Traffic`]: its name after `kafka_server_brokertopicmetrics_`, and what it counts.
 type Of = (&'static str, &'static str, fn(&Traffic) -> &Counter);
@@ -30,17 +27,13 @@ const COUNTERS: [Of; 7] = [
 ];
 
 /// Writes the traffic of all topics, and of each that this broker holds.
-pub(super) fn encode(node: &Node, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+pub(super) fn write(node: &Node, out: &mut Writer) {
     let topics: Vec<Arc<Topic>> = node.replicas.topics.all();
     for (name, help, counter) in COUNTERS {
-        let name = format!("kafka_server_brokertopicmetrics_{name}");
-        let mut family = encoder.encode_descriptor(&name, help, None, MetricType::Counter)?;
+        let mut family = out.counters(&format!("kafka_server_brokertopicmetrics_{name}"), help);
         for topic in &topics {
-            let count = counter(&topic.traffic).get();
-            ConstCounter::new(count).encode(family.encode_family(&[("topic", &*topic.name)])?)?;
+            family.series(&[("topic", &topic.name)], counter(&topic.traffic).get());
         }
-        // The total has no label, and comes last because it ends the family.
-        ConstCounter::new(counter(&node.metrics.traffic).get()).encode(family)?;
+        family.series(&[], counter(&node.metrics.traffic).get());
     }
-    Ok(())
 }

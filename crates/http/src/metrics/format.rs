@@ -1,13 +1,8 @@
 //! The text formats of metrics, and the choice between them.
-//!
-//! The registry writes OpenMetrics. In Prometheus' older format, the HELP and TYPE lines of a counter also end its name
-//! with `_total`, and there is no `# EOF`.
-
-use std::iter::once;
 
 /// A text format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Format {
+pub enum Format {
     /// `text/plain`, version 0.0.4. Every scraper can read it.
     Text,
     OpenMetrics,
@@ -15,7 +10,8 @@ pub(super) enum Format {
 
 impl Format {
     /// The format that a client prefers, from its Accept header.
-    pub(super) fn wanted(accept: &str) -> Self {
+    #[must_use]
+    pub fn wanted(accept: &str) -> Self {
         let (mut best, mut most) = (Self::Text, 0.0);
         for one in accept.split(',') {
             let mut parts = one.split(';').map(str::trim);
@@ -41,39 +37,13 @@ impl Format {
     }
 
     /// The content type of the format.
-    pub(super) const fn kind(self) -> &'static str {
+    #[must_use]
+    pub const fn kind(self) -> &'static str {
         match self {
             Self::Text => "text/plain; version=0.0.4; charset=utf-8",
             Self::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
         }
     }
-
-    /// Converts a page from OpenMetrics to this format.
-    pub(super) fn page(self, open_metrics: String) -> String {
-        match self {
-            Self::Text => text(&open_metrics),
-            Self::OpenMetrics => open_metrics,
-        }
-    }
-}
-
-/// The length of `# HELP ` and `# TYPE `.
-const MARK: usize = 7;
-
-fn text(open_metrics: &str) -> String {
-    let mut page = String::with_capacity(open_metrics.len() + open_metrics.len() / 16);
-    let lines = || open_metrics.lines().filter(|line| !line.starts_with("# UNIT ") && *line != "# EOF");
-    // The TYPE line of a metric follows its HELP line.
-    for (line, next) in lines().zip(lines().skip(1).chain(once(""))) {
-        let typed = if line.starts_with("# HELP ") { next } else { line };
-        let is_counter = typed.starts_with("# TYPE ") && typed.ends_with(" counter");
-        match line.get(MARK..).and_then(|named| named.split_once(' ')) {
-            Some((name, rest)) if is_counter => page.extend([&line[..MARK], name, "_total ", rest]),
-            _ => page.push_str(line),
-        }
-        page.push('\n');
-    }
-    page
 }
 
 #[cfg(test)]
@@ -96,15 +66,5 @@ mod tests {
         ] {
             assert_eq!(Format::wanted(accept), wanted, "{accept}");
         }
-    }
-
-    #[test]
-    fn counters_have_the_name_of_their_samples() {
-        let open = "# HELP a Help, a counter.\n# TYPE a counter\n# UNIT a bytes\na_total{b=\"# EOF\"} 1\n\
-                    # HELP c Help.\n# TYPE c gauge\nc 2\n# EOF\n";
-        let text = "# HELP a_total Help, a counter.\n# TYPE a_total counter\na_total{b=\"# EOF\"} 1\n\
-                    # HELP c Help.\n# TYPE c gauge\nc 2\n";
-        assert_eq!(Format::Text.page(open.to_owned()), text);
-        assert_eq!(Format::OpenMetrics.page(open.to_owned()), open);
     }
 }

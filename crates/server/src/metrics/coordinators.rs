@@ -7,19 +7,12 @@
 //!
 //! Source: Kafka `GroupCoordinatorMetrics`, `ReplicaManager.lateTransactionsCount`.
 
-use std::{
-    cmp::Reverse,
-    fmt::{self, Write as _},
-    sync::Arc,
-};
+use std::{cmp::Reverse, sync::Arc};
 
 use broker::{node::Node, replicas::partition::Partition, stall::LockTimeout};
 use coordinator::transaction::Status;
+use http::metrics::{Family, Number, Writer};
 use parking_lot::Mutex;
-use prometheus_client::{
-    encoding::{DescriptorEncoder, EncodeMetric},
-    metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
-};
 use protocol::{
     sorted::SortedMap,
     types::{Now, Offset, ProducerId, Timestamp, Uuid},
@@ -56,18 +49,13 @@ struct Lag {
 }
 
 /// Writes all metrics of coordinators.
-pub(super) fn encode(
-    node: &Node,
-    ages: &Ages,
-    encoder: &mut DescriptorEncoder<'_>,
-    now: Now,
-) -> Result<(), fmt::Error> {
-    encode_groups(node, encoder)?;
-    encode_lag(&lags(node, ages, now), encoder)?;
-    encode_transactions(node, encoder, now)
+pub(super) fn write(node: &Node, ages: &Ages, now: Now, out: &mut Writer) {
+    write_groups(node, out);
+    write_lag(&lags(node, ages, now), out);
+    write_transactions(node, now, out);
 }
 
-fn encode_groups(node: &Node, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+fn write_groups(node: &Node, out: &mut Writer) {
     let (mut groups, mut offsets) = (SortedMap::<(&str, &str), i64>::new(), 0);
     node.groups.host.look(|coordinator| {
         for (kind, count) in coordinator.group_counts() {
@@ -80,20 +68,19 @@ fn encode_groups(node: &Node, encoder: &mut DescriptorEncoder<'_>) -> Result<(),
         groups.iter().filter(|(kind, _)| is_meant(kind)).map(|(_, count)| count).sum::<i64>()
     };
     let mut gauge = |name: &str, help: &str, value: i64| {
-        let name = format!("kafka_coordinator_group_groupmetadatamanager_{name}");
-        ConstGauge::new(value).encode(encoder.encode_descriptor(&name, help, None, MetricType::Gauge)?)
+        out.gauge(&format!("kafka_coordinator_group_groupmetadatamanager_{name}"), help, value);
     };
-    gauge("numoffsets", "Committed offsets", offsets)?;
-    gauge("numgroups", "Classic groups", count("classic", None))?;
+    gauge("numoffsets", "Committed offsets", offsets);
+    gauge("numgroups", "Classic groups", count("classic", None));
     for state in ["PreparingRebalance", "CompletingRebalance", "Stable", "Empty", "Dead"] {
         let name = format!("numgroups{}", state.to_lowercase());
-        gauge(&name, &format!("Classic groups in the state {state}"), count("classic", Some(state)))?;
+        gauge(&name, &format!("Classic groups in the state {state}"), count("classic", Some(state)));
     }
     let of = "kafka_server_groupcoordinatormetrics";
     let name = format!("{of}_group_count");
-    let mut family = encoder.encode_descriptor(&name, "Groups", None, MetricType::Gauge)?;
+    let mut family = out.gauges(&name, "Groups");
     for kind in ["classic", "consumer", "share", "streams"] {
-        ConstGauge::new(count(kind, None)).encode(family.encode_family(&[("protocol", kind)])?)?;
+        family.series(&[("protocol", &kind)], count(kind, None));
     }
     let states: [(&str, &[&str]); 3] = [
         ("consumer", &["Empty", "Assigning", "Reconciling", "Stable", "Dead"]),
@@ -102,30 +89,25 @@ fn encode_groups(node: &Node, encoder: &mut DescriptorEncoder<'_>) -> Result<(),
     ];
     for (kind, states) in states {
         let (name, help) = (format!("{of}_{kind}_group_count"), format!("Groups of the type {kind} by state"));
-        let mut family = encoder.encode_descriptor(&name, &help, None, MetricType::Gauge)?;
+        let mut family = out.gauges(&name, &help);
         for state in states {
-            ConstGauge::new(count(kind, Some(state))).encode(family.encode_family(&[("state", *state)])?)?;
+            family.series(&[("state", state)], count(kind, Some(state)));
         }
     }
 
     let rebalances = &node.groups.rebalances;
-    let mut gauge = |name: &str, help: &str, value: u64| {
-        let value = i64::try_from(value).unwrap_or(i64::MAX);
-        let name = format!("{of}_{name}");
-        ConstGauge::new(value).encode(encoder.encode_descriptor(&name, help, None, MetricType::Gauge)?)
-    };
+    let mut gauge = |name: &str, help: &str, value: u64| out.gauge(&format!("{of}_{name}"), help, value);
     let help = "Rebalances that classic groups have completed";
-    gauge("group_completed_rebalance_count", help, rebalances.completed_classic())?;
+    gauge("group_completed_rebalance_count", help, rebalances.completed_classic());
     for kind in ["consumer", "share", "streams"] {
         let begun = rebalances.begun().filter(|(of, ..)| *of == kind).map(|(.., count)| count).sum();
-        gauge(&format!("{kind}_group_rebalance_count"), &format!("Rebalances of the type {kind}"), begun)?;
+        gauge(&format!("{kind}_group_rebalance_count"), &format!("Rebalances of the type {kind}"), begun);
     }
     let help = "Rebalances by the type of the group and the cause";
-    let mut family = encoder.encode_descriptor("milena_group_rebalances", help, None, MetricType::Counter)?;
+    let mut family = out.counters("milena_group_rebalances", help);
     for (kind, cause, count) in rebalances.begun() {
-        ConstCounter::new(count).encode(family.encode_family(&[("protocol", kind), ("cause", cause)])?)?;
+        family.series(&[("protocol", &kind), ("cause", &cause)], count);
     }
-    Ok(())
 }
 
 /// The lag of groups in the partitions that this broker hosts. If there are too many, only the largest are included.
@@ -169,25 +151,23 @@ fn lags(node: &Node, ages: &Ages, now: Now) -> Vec<Lag> {
     lags
 }
 
-fn encode_lag(lags: &[Lag], encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-    let labels = |lag: &Lag| [label(&lag.group), lag.partition.topic().to_owned(), lag.partition.index().to_string()];
-    let named = |[group, topic, partition]: &[String; 3]| {
-        [("group", group.clone()), ("topic", topic.clone()), ("partition", partition.clone())]
-    };
+fn write_lag(lags: &[Lag], out: &mut Writer) {
+    fn series(family: &mut Family<'_>, Lag { group, partition, .. }: &Lag, value: impl Number) {
+        family.series(&[("group", group), ("topic", &partition.topic()), ("partition", &partition.index())], value);
+    }
     let help = "Committed records that a group has not read, in partitions that its coordinator holds";
-    let mut family = encoder.encode_descriptor("milena_group_lag_records", help, None, MetricType::Gauge)?;
+    let mut family = out.gauges("milena_group_lag_records", help);
     for lag in lags {
-        ConstGauge::new(lag.records).encode(family.encode_family(&named(&labels(lag)))?)?;
+        series(&mut family, lag, lag.records);
     }
     let help = "How long ago the record was written that a group reads next";
-    let mut family = encoder.encode_descriptor("milena_group_lag_seconds", help, None, MetricType::Gauge)?;
+    let mut family = out.gauges("milena_group_lag_seconds", help);
     for (lag, ms) in lags.iter().filter_map(|lag| Some((lag, lag.ms?))) {
-        ConstGauge::new(ms as f64 / 1000.0).encode(family.encode_family(&named(&labels(lag)))?)?;
+        series(&mut family, lag, ms as f64 / 1000.0);
     }
-    Ok(())
 }
 
-fn encode_transactions(node: &Node, encoder: &mut DescriptorEncoder<'_>, now: Now) -> Result<(), fmt::Error> {
+fn write_transactions(node: &Node, now: Now, out: &mut Writer) {
     let mut states = Status::ALL.map(|status| (status, 0));
     let (mut oldest, mut owners) = (None::<Timestamp>, SortedMap::<ProducerId, Arc<str>>::new());
     node.transactions.host.look(|coordinator| {
@@ -201,9 +181,9 @@ fn encode_transactions(node: &Node, encoder: &mut DescriptorEncoder<'_>, now: No
     });
     let seconds = |since: Timestamp| now.wall.0.saturating_sub(since.0).max(0) as f64 / 1000.0;
     let help = "Transactional ids that this broker coordinates, by the state of their last transaction";
-    let mut family = encoder.encode_descriptor("milena_transactions", help, None, MetricType::Gauge)?;
+    let mut family = out.gauges("milena_transactions", help);
     for (status, count) in states {
-        ConstGauge::new(count).encode(family.encode_family(&[("state", status.name())])?)?;
+        family.series(&[("state", &status.name())], count);
     }
     let ids = states.iter().map(|(_, count)| *count).sum::<i64>();
     let open_ms = oldest.map_or(0, |since| now.wall.0.saturating_sub(since.0).max(0));
@@ -212,11 +192,10 @@ fn encode_transactions(node: &Node, encoder: &mut DescriptorEncoder<'_>, now: No
         ("transactional_id_count", "Transactional ids that this broker coordinates", ids),
     ] {
         let name = format!("kafka_server_transaction_coordinator_metrics_{name}");
-        ConstGauge::new(value).encode(encoder.encode_descriptor(&name, help, None, MetricType::Gauge)?)?;
+        out.gauge(&name, help, value);
     }
     let help = "Age of the oldest open transaction that this broker coordinates; 0 if there is none";
-    let descriptor = encoder.encode_descriptor("milena_transaction_oldest_seconds", help, None, MetricType::Gauge)?;
-    ConstGauge::new(oldest.map_or(0.0, seconds)).encode(descriptor)?;
+    out.gauge("milena_transaction_oldest_seconds", help, oldest.map_or(0.0, seconds));
 
     let image = node.image();
     let late_ms = i64::from(node.published.layers(&image).int("transaction.max.timeout.ms")) + LATE_MS;
@@ -231,51 +210,25 @@ fn encode_transactions(node: &Node, encoder: &mut DescriptorEncoder<'_>, now: No
             held.push((partition, open, began));
         }
     }
-    let mut gauge = |name: &str, help: &str, value: i64| {
-        ConstGauge::new(value).encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)
-    };
     let name = "kafka_server_replicamanager_partitionswithlatetransactionscount";
-    gauge(name, "Partitions with a transaction that should have timed out", late)?;
-    let hanging = node.hanging.hanging(&node.replicas).len() as i64;
-    gauge("milena_transactions_hanging", "Open transactions that no coordinator knows; the log names them", hanging)?;
+    out.gauge(name, "Partitions with a transaction that should have timed out", late);
+    let hanging = node.hanging.hanging(&node.replicas).len();
+    let help = "Open transactions that no coordinator knows; the log names them";
+    out.gauge("milena_transactions_hanging", help, hanging);
     let help = "Age of the transaction at which readers of committed records stand still, and who holds it";
     let name = "milena_log_last_stable_offset_held_seconds";
-    let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+    let mut family = out.gauges(name, help);
     for (partition, open, began) in held {
-        let labels = [
-            ("topic", partition.topic().to_owned()),
-            ("partition", partition.index().to_string()),
-            ("offset", open.start.to_string()),
-            ("producer_id", open.producer_id.to_string()),
-            // Empty if another broker coordinates the transaction.
-            ("transactional_id", owners.get(&open.producer_id).map(|id| label(id)).unwrap_or_default()),
-        ];
-        ConstGauge::new(seconds(began)).encode(family.encode_family(&labels)?)?;
-    }
-    Ok(())
-}
-
-/// Escapes a text for a label, because the encoder writes labels as they are.
-pub(super) fn label(text: &str) -> String {
-    text.chars().fold(String::with_capacity(text.len()), |mut label, char| {
-        let written = match char {
-            '\\' => label.write_str("\\\\"),
-            '"' => label.write_str("\\\""),
-            '\n' => label.write_str("\\n"),
-            char => label.write_char(char),
-        };
-        written.expect("a string takes everything");
-        label
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::label;
-
-    #[test]
-    fn no_group_can_break_the_page() {
-        assert_eq!(label("a\"} 1\nb\\"), r#"a\"} 1\nb\\"#);
-        assert_eq!(label("größe-1"), "größe-1");
+        family.series(
+            &[
+                ("topic", &partition.topic()),
+                ("partition", &partition.index()),
+                ("offset", &open.start),
+                ("producer_id", &open.producer_id),
+                // Empty if another broker coordinates the transaction.
+                ("transactional_id", &owners.get(&open.producer_id).map_or("", |id| id)),
+            ],
+            seconds(began),
+        );
     }
 }

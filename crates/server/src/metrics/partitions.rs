@@ -5,17 +5,14 @@
 //!
 //! Source: Kafka `ReplicaManager`, `Partition.isUnderReplicated`, `ControllerMetadataMetrics`.
 
-use std::{fmt, ops::Deref};
+use std::ops::Deref;
 
 use broker::node::Node;
+use http::metrics::Writer;
 use metadata::{
     Image,
     config::{BrokerLayers, Overrides, ResourceType, table, value::Value},
     image::PartitionImage,
-};
-use prometheus_client::{
-    encoding::{DescriptorEncoder, EncodeMetric},
-    metrics::{MetricType, gauge::ConstGauge},
 };
 use protocol::types::BrokerId;
 
@@ -76,35 +73,8 @@ fn min_isr(layers: BrokerLayers<'_>, overrides: &Overrides) -> usize {
     }
 }
 
-/// Why a rolling restart has to wait for this broker: some of its replicas are not in sync.
-///
-/// Only replicas that can copy from a leader count. After a power cut, all nodes would otherwise wait for each other,
-/// and Kubernetes starts the next one only when this one is ready. Replicas that a reassignment adds do not count
-/// either: they may take hours.
-pub(super) fn out_of_sync(image: &Image, broker: BrokerId) -> Option<String> {
-    let topics = image.topics.iter();
-    let mut behind = topics.flat_map(|topic| {
-        let partitions = topic.partitions.iter().filter(|(_, partition)| catches_up(partition, broker));
-        partitions.map(|(index, _)| format!("{}-{index}", topic.name))
-    });
-    let first = behind.next()?;
-    Some(match behind.count() {
-        0 => format!("the replica of {first} is not in sync yet"),
-        more => format!("the replicas of {first} and {more} more partitions are not in sync yet"),
-    })
-}
-
-fn catches_up(partition: &PartitionImage, broker: BrokerId) -> bool {
-    let is_in = |ids: &[BrokerId]| ids.contains(&broker);
-    let is_complete = is_in(&partition.isr) || is_in(&partition.adding_replicas);
-    is_in(&partition.replicas) && !is_complete && partition.leader.is_some()
-}
-
 /// Writes all metrics of partitions and brokers.
-pub(super) fn encode(
-    node: &Node,
-    gauge: &mut dyn FnMut(&str, &str, i64) -> Result<(), fmt::Error>,
-) -> Result<(), fmt::Error> {
+pub(super) fn write(node: &Node, out: &mut Writer) {
     let image = node.image();
     let partitions = node.with_layers(&image, |layers| Partitions::of(&image, layers, node.broker_id));
     let fenced = image.cluster.brokers.values().filter(|broker| broker.fenced).count();
@@ -115,7 +85,7 @@ pub(super) fn encode(
         ("atminisrpartitioncount", "Partitions it leads at min.insync.replicas", partitions.at_min_isr),
     ];
     for (name, help, value) in of_broker {
-        gauge(&format!("kafka_server_replicamanager_{name}"), help, value)?;
+        out.gauge(&format!("kafka_server_replicamanager_{name}"), help, value);
     }
     let of_controller = [
         ("globaltopiccount", "Topics", image.topics.len() as i64),
@@ -126,16 +96,16 @@ pub(super) fn encode(
         ("fencedbrokercount", "Brokers that are fenced: down, or not ready yet", fenced as i64),
     ];
     for (name, help, value) in of_controller {
-        gauge(&format!("kafka_controller_kafkacontroller_{name}"), help, value)?;
+        out.gauge(&format!("kafka_controller_kafkacontroller_{name}"), help, value);
     }
-    Ok(())
+    write_led(node, out);
 }
 
 /// A metric of a partition: its name, what it says, and its value.
 type OfPartition = (&'static str, &'static str, fn(&PartitionImage, &Partitions) -> i64);
 
 /// Writes the replicas of each partition that this broker leads.
-pub(super) fn encode_partitions(node: &Node, encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+fn write_led(node: &Node, out: &mut Writer) {
     let image = node.image();
     let mut led = Vec::new();
     node.with_layers(&image, |layers| {
@@ -160,22 +130,20 @@ pub(super) fn encode_partitions(node: &Node, encoder: &mut DescriptorEncoder<'_>
     ];
     for (name, help, value) in values {
         let name = format!("kafka_cluster_partition_{name}");
-        let mut family = encoder.encode_descriptor(&name, help, None, MetricType::Gauge)?;
+        let mut family = out.gauges(&name, help);
         for (topic, index, partition, counts) in &led {
-            let labels = [("topic", topic.as_str()), ("partition", index.as_str())];
-            ConstGauge::new(value(partition, counts)).encode(family.encode_family(&labels)?)?;
+            family.series(&[("topic", topic), ("partition", index)], value(partition, counts));
         }
     }
-    Ok(())
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use protocol::types::LeaderEpoch;
 
     use super::*;
 
-    fn partition(leader: Option<i32>, isr: &[i32]) -> PartitionImage {
+    pub(crate) fn partition(leader: Option<i32>, isr: &[i32]) -> PartitionImage {
         let ids = |ids: &[i32]| ids.iter().copied().map(BrokerId).collect::<Vec<_>>();
         PartitionImage {
             leader: leader.map(BrokerId),
@@ -184,16 +152,6 @@ mod tests {
             isr: ids(isr),
             ..PartitionImage::default()
         }
-    }
-
-    #[test]
-    fn only_a_replica_that_can_copy_from_a_leader_keeps_a_broker_from_being_ready() {
-        let catches_up = |partition: &PartitionImage| catches_up(partition, BrokerId(3));
-        let behind = partition(Some(1), &[1, 2]);
-        assert!(catches_up(&behind));
-        assert!(!catches_up(&partition(Some(1), &[1, 2, 3])));
-        assert!(!catches_up(&partition(None, &[1])), "it waits for another node to start");
-        assert!(!catches_up(&PartitionImage { adding_replicas: vec![BrokerId(3)], ..behind }), "a move takes hours");
     }
 
     #[test]

@@ -1,44 +1,21 @@
 //! The remote store, under the names of Kafka's metrics (KIP-405, KIP-963).
 
-use std::{fmt, sync::Arc};
+use std::sync::Arc;
 
-use broker::{
-    node::Node,
-    replicas::{
-        partition::Partition,
-        remote::forecast::{Failure, forecast},
-    },
-};
-use prometheus_client::{
-    encoding::{DescriptorEncoder, EncodeMetric},
-    metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
-};
-use protocol::types::Monotonic;
-
-use super::coordinators::label;
-
-/// A line about what is wrong with the store; empty if nothing is.
-pub(super) fn warning(node: &Node, now: Monotonic) -> String {
-    let Some(Failure { reason, left, .. }) = node.replicas.remote.failure(now) else { return String::new() };
-    let left = left.map(|left| format!(" ({})", forecast(left))).unwrap_or_default();
-    format!("warning: the remote store fails: {reason}{left}\n")
-}
+use broker::{node::Node, replicas::partition::Partition};
+use http::metrics::Writer;
 
 /// Writes all metrics of the store. A node without one has none.
-pub(super) fn encode(
-    node: &Node,
-    partitions: &[Arc<Partition>],
-    encoder: &mut DescriptorEncoder<'_>,
-) -> Result<(), fmt::Error> {
+pub(super) fn write(node: &Node, partitions: &[Arc<Partition>], out: &mut Writer) {
     let remote = &node.replicas.remote;
     let name = "milena_remote_storage_failure";
     let help = "1 while the remote store fails or a partition cannot be copied there, with the reason";
-    let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+    let mut family = out.gauges(name, help);
     if let Some(reason) = remote.activity.failure() {
-        ConstGauge::new(1_i64).encode(family.encode_family(&[("reason", label(&reason))])?)?;
+        family.series(&[("reason", &reason)], 1);
     }
     if !remote.is_on() {
-        return Ok(());
+        return;
     }
     let done = &remote.activity;
     for (name, help, counter) in [
@@ -51,9 +28,7 @@ pub(super) fn encode(
         ("remotedeleterequests", "Copies deleted from the remote store", &done.deletions),
         ("remotedeleteerrors", "Deletions that failed", &done.deletion_errors),
     ] {
-        let name = format!("kafka_server_brokertopicmetrics_{name}");
-        let metric = ConstCounter::new(counter.get());
-        metric.encode(encoder.encode_descriptor(&name, help, None, MetricType::Counter)?)?;
+        out.counter(&format!("kafka_server_brokertopicmetrics_{name}"), help, counter.get());
     }
     let tiered = partitions.iter().filter(|partition| partition.config().remote.is_some() && partition.is_led());
     let values = tiered.map(|partition| {
@@ -70,9 +45,6 @@ pub(super) fn encode(
     .into_iter()
     .zip(sums)
     {
-        let name = format!("kafka_server_brokertopicmetrics_{name}");
-        let metric = ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX));
-        metric.encode(encoder.encode_descriptor(&name, help, None, MetricType::Gauge)?)?;
+        out.gauge(&format!("kafka_server_brokertopicmetrics_{name}"), help, value);
     }
-    Ok(())
 }

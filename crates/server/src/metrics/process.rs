@@ -1,39 +1,41 @@
 //! What the process takes from the machine, by the names of Prometheus' own client libraries.
+//!
+//! Source: Kafka `LinuxIoMetricsCollector`, for the traffic of disks.
 
-use std::{fmt, fs};
+use std::fs;
 
-use prometheus_client::{
-    encoding::{DescriptorEncoder, EncodeMetric},
-    metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
-};
+use http::metrics::Writer;
 use rustix::{
     param::page_size,
     process::{Resource, getrlimit},
 };
 
-/// Writes CPU time, memory and open files, as far as the system reports them.
-pub(super) fn encode(encoder: &mut DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+/// Writes CPU time, memory, open files and disk traffic, as far as the system reports them.
+pub(super) fn write(out: &mut Writer) {
     // Fields 14 and 15 count the ticks in the process and in the kernel for it. The name before them may have spaces.
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields = stat.rsplit_once(") ").map(|(_, rest)| rest.split(' ').collect::<Vec<_>>()).unwrap_or_default();
     let ticks = |at: usize| fields.get(at)?.parse::<f64>().ok();
     if let (Some(user), Some(system)) = (ticks(11), ticks(12)) {
         let seconds = (user + system) / rustix::param::clock_ticks_per_second() as f64;
-        let metric = ConstCounter::new(seconds);
-        metric.encode(encoder.encode_descriptor("process_cpu_seconds", "CPU time", None, MetricType::Counter)?)?;
+        out.counter("process_cpu_seconds", "CPU time", seconds);
     }
     let pages = fields.get(21).and_then(|pages| pages.parse::<i64>().ok());
     let files = fs::read_dir("/proc/self/fd").map(|files| files.count() as i64).ok();
     let files_max = getrlimit(Resource::Nofile).current.and_then(|most| i64::try_from(most).ok());
     let bytes = pages.map(|pages| pages * page_size() as i64);
+    let io = fs::read_to_string("/proc/self/io").unwrap_or_default();
+    let disk = |field| io.lines().find_map(|line| line.strip_prefix(field)?.trim().parse::<i64>().ok());
+    let (read, written) = (disk("read_bytes: "), disk("write_bytes: "));
     for (name, help, value) in [
         ("process_resident_memory_bytes", "Memory in use", bytes),
         ("process_open_fds", "Open files and sockets", files),
         ("process_max_fds", "The most that the system allows", files_max),
+        ("kafka_server_kafkaserver_linux_disk_read_bytes", "Bytes that the process had to read from disks", read),
+        ("kafka_server_kafkaserver_linux_disk_write_bytes", "Bytes that the process wrote to disks", written),
     ] {
         if let Some(value) = value {
-            ConstGauge::new(value).encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)?;
+            out.gauge(name, help, value);
         }
     }
-    Ok(())
 }

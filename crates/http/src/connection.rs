@@ -1,0 +1,118 @@
+//! Serves a connection, and limits the time and memory that a client can take.
+//!
+//! A connection carries one request, and both listeners rely on that: an idle client holds no place, and each request
+//! follows a handshake with the current certificates and lists of revoked ones. Keep-alive would need other guards.
+
+use std::{fmt, mem, pin::Pin, sync::Mutex, time::Duration};
+
+use hyper::{body::Incoming, http::request::Parts, server::conn::http1::Builder, service::service_fn};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, AsyncWriteExt as _},
+    sync::{mpsc, oneshot},
+    time::{sleep, timeout},
+};
+
+use crate::{Body, Request, Response, io::Io};
+
+/// The largest request head to accept. A browser with many cookies sends about 4 KiB. hyper allows 100 headers.
+const HEAD_MAX: usize = 16 * 1024;
+
+/// How long a client may take to send a request, to receive a page, or to receive a part of a streamed one.
+pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// hyper answers malformed and oversized requests itself, but cannot answer one that is incomplete.
+const REQUEST_TIMEOUT: &[u8] = b"HTTP/1.1 408 Request Timeout\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+
+/// Why a client did not get a whole page.
+#[derive(Debug)]
+pub enum ExchangeError {
+    /// It did not send its request in time.
+    SlowRequest,
+    /// It did not take the response in time.
+    SlowResponse,
+    /// It left, or sent something that is not HTTP.
+    Protocol(hyper::Error),
+}
+
+impl fmt::Display for ExchangeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::SlowRequest => write!(f, "the client sent no complete request in {CLIENT_TIMEOUT:?}"),
+            Self::SlowResponse => write!(f, "the client did not take the response in {CLIENT_TIMEOUT:?}"),
+            Self::Protocol(error) => error.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for ExchangeError {}
+
+/// A request that hyper has read, and where it waits for the response.
+type Call = (Parts, oneshot::Sender<Response>);
+
+/// Reads a request, sends the answer, and closes the connection.
+///
+/// # Errors
+/// The client left, took too long, or does not speak HTTP.
+pub async fn exchange<F: Future<Output = Response>>(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin,
+    answer: impl FnOnce(Request) -> F,
+) -> Result<(), ExchangeError> {
+    let (stream, (caller, mut calls)) = (Mutex::new(stream), mpsc::channel(1));
+    let respond = async {
+        let Ok(Some((head, reply))) = timeout(CLIENT_TIMEOUT, calls.recv()).await else {
+            return ExchangeError::SlowRequest;
+        };
+        let response = match Request::new(&head) {
+            Ok(request) => answer(request).await,
+            Err(refusal) => refusal,
+        };
+        send(response, reply, Io(&stream)).await;
+        ExchangeError::SlowResponse
+    };
+    let error = tokio::select! {
+        biased;
+        ended = run_hyper(Io(&stream), caller) => return ended.map_err(ExchangeError::Protocol),
+        error = respond => error,
+    };
+    if let (ExchangeError::SlowRequest, Ok(mut stream)) = (&error, stream.into_inner().map_err(drop)) {
+        _ = timeout(CLIENT_TIMEOUT, stream.write_all(REQUEST_TIMEOUT)).await;
+    }
+    Err(error)
+}
+
+/// Runs hyper until the connection ends. The channel and the box keep the caller's types out of hyper's generic code,
+/// so the build compiles that only once.
+fn run_hyper(io: Io<'_>, caller: mpsc::Sender<Call>) -> Pin<Box<dyn Future<Output = hyper::Result<()>> + Send + '_>> {
+    let service = service_fn(move |request: hyper::Request<Incoming>| {
+        let (reply, response) = oneshot::channel();
+        _ = caller.try_send((request.into_parts().0, reply));
+        async { response.await.expect("`exchange` replies, or drops this future first").into_hyper() }
+    });
+    let mut http = Builder::new();
+    http.keep_alive(false).max_header_size(HEAD_MAX).max_buf_size(HEAD_MAX).header_read_timeout(None);
+    // A probe such as `nc` closes its end after the request, and still wants the answer.
+    http.half_close(true);
+    // Otherwise hyper copies each page into its own buffer.
+    http.writev(true);
+    Box::pin(http.serve_connection(io, service))
+}
+
+/// Hands a response to hyper, and returns when the client has had its time. hyper has no timeout for writes.
+async fn send(mut response: Response, reply: oneshot::Sender<Response>, io: Io<'_>) {
+    let (to_hyper, relayed) = mpsc::channel(1);
+    let parts = match &mut response.body {
+        Body::Whole(_) => None,
+        Body::Streamed(parts) => Some(mem::replace(parts, relayed)),
+    };
+    _ = reply.send(response);
+    if let Some(mut parts) = parts {
+        // A page may stay quiet for hours. Its source must stop when the reader leaves, not at the next write.
+        while let Some(part) = tokio::select! { part = parts.recv() => part, () = io.closed() => None } {
+            if timeout(CLIENT_TIMEOUT, to_hyper.send(part)).await.is_err() {
+                return;
+            }
+        }
+    }
+    drop(to_hyper);
+    sleep(CLIENT_TIMEOUT).await;
+}

@@ -1,0 +1,92 @@
+//! How busy the node is, as the dashboards of Strimzi and Confluent ask for it.
+//!
+//! Apache Kafka has queues between the threads that read requests, those that handle them, and those that answer. Here,
+//! one thread does all three. So nothing waits in a queue, and the share of idle time is the same for all.
+//!
+//! Source: Kafka `SocketServer`, `RequestChannel`, `KafkaRaftMetrics`.
+
+use http::metrics::Writer;
+use protocol::sorted::SortedMap;
+
+use super::rates::Rates;
+use crate::net::Shared;
+
+/// Metrics of steps that Milena does not have.
+const NEVER: [(&str, &str); 3] = [
+    ("kafka_network_requestchannel_responsequeuesize", "Responses that wait for a thread: none ever do"),
+    ("kafka_network_acceptor_acceptorblockedpercent", "Time that new clients wait for a thread: none ever do"),
+    ("kafka_controller_kafkacontroller_metadataerrorcount", "Unusable metadata: a node that finds any stops"),
+];
+
+/// Batches that were converted to another format: Milena stores what producers send, and consumers get that.
+const CONVERSIONS: [&str; 2] = ["producemessageconversions", "fetchmessageconversions"];
+
+/// What the names of their numbers begin with.
+const FETCHES: &str = "fetches of ";
+
+/// The states of a broker, in Kafka's numbers.
+const STARTING: i64 = 1;
+const RUNNING: i64 = 3;
+
+/// Writes the metrics.
+pub(super) fn write(shared: &Shared, rates: &Rates, out: &mut Writer) {
+    let node = &shared.node;
+    let mut numbers = SortedMap::new();
+    numbers.insert("busy".to_owned(), shared.clients.busy_time().as_secs_f64());
+    let quorum = node.quorum.status();
+    numbers.insert("metadata".to_owned(), quorum.log_end.0 as f64);
+    let (commits, took) = quorum.commits;
+    numbers.insert("commits".to_owned(), commits as f64);
+    numbers.insert("commit ms".to_owned(), took.as_secs_f64() * 1000.0);
+    for ((leader, index), fetches) in node.replicas.fetchers.fetches() {
+        numbers.insert(format!("{FETCHES}{leader} {index}"), fetches as f64);
+    }
+    let listeners = shared.of_listeners.lock().clone();
+    for (listener, connections) in &listeners {
+        numbers.insert(format!("opened {listener}"), connections.opened as f64);
+        numbers.insert(format!("closed {listener}"), (connections.opened - connections.open) as f64);
+    }
+    let rates = rates.per_second(shared.clock.now().mono, numbers);
+
+    let idle = (1.0 - rates["busy"]).clamp(0.0, 1.0);
+    let help = "Share of their time that the threads for clients are idle";
+    out.gauge("kafka_network_socketserver_networkprocessoravgidle_percent", help, idle);
+    out.gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", help, idle);
+    let queued = shared.clients.queued() as f64;
+    out.gauge("kafka_network_requestchannel_requestqueuesize", "Connections that wait for a thread", queued);
+    for (name, help) in NEVER {
+        out.gauge(name, help, 0.0);
+    }
+    let state = if node.is_up() { RUNNING } else { STARTING };
+    out.gauge("kafka_server_kafkaserver_brokerstate", "1 while it starts, 3 when it runs", state as f64);
+    let (appended, fetched) = if quorum.is_active { (rates["metadata"], 0.0) } else { (0.0, rates["metadata"]) };
+    let help = "Metadata records that this node writes in a second as the active controller";
+    out.gauge("kafka_server_raftmetrics_append_records_rate", help, appended);
+    let help = "Metadata records that this node reads in a second from the active controller";
+    out.gauge("kafka_server_raftmetrics_fetch_records_rate", help, fetched);
+
+    let slowest = rates.iter().filter(|(name, _)| name.starts_with(FETCHES)).map(|(_, rate)| *rate);
+    let name = "kafka_server_replicafetchermanager_minfetchrate";
+    let help = "Requests in a second to the leader that this broker asks least often";
+    out.gauges(name, help).series(&[("clientId", &"Replica")], slowest.reduce(f64::min).unwrap_or(0.0));
+
+    let took = if rates["commits"] > 0.0 { rates["commit ms"] / rates["commits"] } else { 0.0 };
+    let help = "Milliseconds until what this node decides as the active controller is committed";
+    out.gauge("kafka_server_raftmetrics_commit_latency_avg", help, took);
+
+    let mut per_listener = |name: &str, help: &str, of: &str| {
+        let name = format!("kafka_server_socket_server_metrics_connection_{name}");
+        let mut family = out.gauges(&name, help);
+        for listener in listeners.keys() {
+            let rate = rates[&format!("{of} {listener}")];
+            family.series(&[("listener", listener)], rate);
+        }
+    };
+    per_listener("creation_rate", "Connections that begin in a second", "opened");
+    per_listener("close_rate", "Connections that end in a second", "closed");
+
+    for name in CONVERSIONS {
+        let name = format!("kafka_server_brokertopicmetrics_{name}");
+        out.counter(&name, "Batches converted to another format: none ever are", 0);
+    }
+}

@@ -1,0 +1,56 @@
+//! Requests, logins, connections and certificates.
+//!
+//! Source: Kafka `RequestMetrics`, `Selector.SelectorMetrics`.
+
+use std::sync::atomic::Ordering;
+
+use broker::authenticator::Counts;
+use http::metrics::Writer;
+
+use crate::net::Shared;
+
+pub(super) fn write(shared: &Shared, out: &mut Writer) {
+    let counters = &shared.node.metrics;
+    let unreadable = counters.requests_refused.get();
+    out.counter("milena_network_requests_unreadable", "Requests that could not be read", unreadable);
+    out.gauge("milena_network_request_buffer_bytes", "Memory that requests arrive in", shared.buffers.used());
+    let mut family = out.counters("kafka_network_requestmetrics_requests", "Requests by API");
+    // Fetch counts twice, as in Apache Kafka.
+    let fetches =
+        [("FetchConsumer", counters.consumer_fetches.get()), ("FetchFollower", counters.follower_fetches.get())];
+    for (api, count) in counters.requests.iter().chain(fetches) {
+        family.series(&[("request", &api)], count);
+    }
+
+    let logins = shared.node.logins.counts();
+    let mut per_listener = |name: &str, help: &str, value: fn(&Counts) -> u64| {
+        let mut family = out.counters(&format!("kafka_server_socketservermetrics_{name}"), help);
+        for (listener, counts) in &logins {
+            family.series(&[("listener", listener)], value(counts));
+        }
+    };
+    per_listener("successful_authentication", "Clients that logged in", |counts| counts.succeeded);
+    per_listener("failed_authentication", "Clients that could not log in", |counts| counts.failed);
+    per_listener("successful_reauthentication", "Logins that were renewed", |counts| counts.renewed);
+    per_listener("expired_connections_killed", "Connections whose login had ended", |counts| counts.ended);
+
+    let connections = shared.connections.load(Ordering::Relaxed);
+    out.gauge("kafka_server_socketservermetrics_connection_count", "Connections", connections);
+    let mut family = out.gauges("kafka_server_socket_server_metrics_connection_count", "Connections by listener");
+    for (listener, connections) in shared.of_listeners.lock().iter() {
+        family.series(&[("listener", listener)], connections.open);
+    }
+    let mut family = out.gauges("kafka_server_socketservermetrics_connections", "Connections by program");
+    for ((name, version), count) in counters.software.all() {
+        family.series(&[("client_software_name", &name), ("client_software_version", &version)], count);
+    }
+
+    let left = shared.certificates.left_ms(shared.clock.now().wall);
+    if !left.is_empty() {
+        let help = "Seconds until the certificate of a listener expires";
+        let mut family = out.gauges("milena_certificate_seconds_left", help);
+        for (listener, left) in left {
+            family.series(&[("listener", &listener)], left / 1000);
+        }
+    }
+}
