@@ -1,6 +1,8 @@
 // Opens the console in Chromium, as people see it, and prints a line for each check: its name, `ok` or `fail`, and why.
 //
-// usage: node console.cjs MILENA CHROMIUM
+// usage: node console.cjs MILENA CHROMIUM PICTURE
+//
+// PICTURE is the PNG file to write: the first page, with a broker down.
 
 'use strict'
 
@@ -9,7 +11,7 @@ const readline = require('node:readline')
 const { chromium } = require('playwright-core')
 const axe = require('axe-core')
 
-const [milena, browserPath] = process.argv.slice(2)
+const [milena, browserPath, picture] = process.argv.slice(2)
 
 /** How long to wait for what has to happen. A check that fails takes this long, others do not. */
 const WAIT_TIMEOUT = 60_000
@@ -71,11 +73,24 @@ async function examine (page) {
   if (width > screen) throw new Error(`${page.url()} is ${width} pixels wide`)
 }
 
+/**
+ * Adds the traffic of a small shop, so that the pages have something to show.
+ * @param {string} server
+ */
+function addTraffic (server) {
+  run(server, ['topic', 'create', 'payments', 'shipments', '--partitions', '6'])
+  for (const [topic, count] of [['orders', 24_000], ['payments', 18_000], ['shipments', 9_000]]) {
+    const line = (_, i) => `${JSON.stringify({ order: `order-${100_000 + i}`, customer: i % 977, cents: i * 37 % 9_000 })}\n`
+    run(server, ['produce', topic], Array.from({ length: count }, line).join(''))
+  }
+}
+
 async function main () {
   const [, server] = await start(['dev', '--nodes', '3', '--ephemeral', '--port', '0'], /--bootstrap-server (\S+)/)
   run(server, ['topic', 'create', 'orders', '--replica-assignment', '3:1:2'])
   run(server, ['produce', 'orders'], '{"order":"order-4711","note":"<i>&</i>"}\n{"order":"order-4712"}\n')
-  run(server, ['consume', 'orders', '--group', 'billing'])
+  addTraffic(server)
+  run(server, ['consume', 'orders', '--group', 'billing', '--format', ''])
   const [, url] = await start(['console', '--listen', '127.0.0.1:0', '-b', server], /(http:\/\/\S+)/)
   const browser = await chromium.launch({ executablePath: browserPath, args: ['--no-sandbox'] })
 
@@ -115,6 +130,15 @@ async function main () {
     process.kill(pid, 'SIGKILL')
     await page.getByRole('heading', { name: /orders.* fewer replicas/ }).waitFor({ timeout: WAIT_TIMEOUT })
     await page.getByText(/Start broker 3/).waitFor({ timeout: WAIT_TIMEOUT })
+    await page.close()
+  })
+
+  await check('a picture', async () => {
+    const page = await browser.newPage({ viewport: { width: 1100, height: 660 } })
+    await page.goto(url)
+    // Until its session ends, the broker only counts as unreachable.
+    await page.getByText(/Broker 3 has been down/).first().waitFor({ timeout: WAIT_TIMEOUT })
+    await page.screenshot({ path: picture })
     await page.close()
   })
   await browser.close()

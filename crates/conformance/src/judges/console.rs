@@ -1,5 +1,7 @@
 //! Is the console usable? `clients/console/console.cjs` opens it in Chromium, wide and narrow, light and dark, by
 //! keyboard and without script. axe looks for what keeps people out.
+//!
+//! It also takes the picture for the docs. With `UPDATE=1`, that replaces `docs/console.png`.
 
 use std::{fs, path::Path, process::Command, time::Duration};
 
@@ -17,7 +19,7 @@ const CHROMIUM: &str = "/usr/bin/chromium";
 const PACKAGES: &str = "playwright-core@1 axe-core@4";
 
 /// What is asked, in the order of the answers.
-const QUESTIONS: [&str; 4] = ["every page", "every page on a phone", "a record by its text", "a broker that dies"];
+const QUESTIONS: [&str; 5] = ["every page", "every page on a phone", "a record by its text", "a broker that dies", "a picture"];
 
 /// Asks the binary `milena`. The inner `Err` says what is missing.
 ///
@@ -34,8 +36,11 @@ pub fn judge(milena: &Path, scratch: &Path) -> Result<Result<Verdicts, String>> 
     }
     let home = scratch.join("console");
     fs::create_dir_all(&home)?;
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
+    let picture = if std::env::var_os("UPDATE").is_some() { &docs } else { &home }.join("console.png");
     let mut node = Command::new("node");
-    node.arg(clients::sources().join("console/console.cjs")).arg(milena).arg(CHROMIUM).env("NODE_PATH", modules);
+    node.arg(clients::sources().join("console/console.cjs")).arg(milena).arg(CHROMIUM).arg(picture);
+    node.env("NODE_PATH", modules);
     let output = process::run(&mut node, "", WAIT_TIMEOUT)?;
     verdicts(&output, &QUESTIONS, &home.join("output.txt")).map(Ok)
 }
