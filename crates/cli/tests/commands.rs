@@ -37,6 +37,8 @@ mod secure;
 mod settings;
 #[path = "commands/share_groups.rs"]
 mod share_groups;
+#[path = "commands/start.rs"]
+mod start;
 #[path = "commands/tiers.rs"]
 mod tiers;
 #[path = "commands/transactions.rs"]

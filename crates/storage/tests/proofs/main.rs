@@ -6,7 +6,7 @@
 //! - [`full_disk`]: a disk that is full at each single write.
 //! - [`switches`]: known bugs of other storage engines, switched on one at a time; some check must notice each.
 //!
-//! `docs/storage-proofs.md` has the method and the figures.
+//! `docs/testing.md` explains the method.
 
 extern crate milena_storage as storage;
 
