@@ -19,7 +19,8 @@ const CHROMIUM: &str = "/usr/bin/chromium";
 const PACKAGES: &str = "playwright-core@1 axe-core@4";
 
 /// What is asked, in the order of the answers.
-const QUESTIONS: [&str; 5] = ["every page", "every page on a phone", "a record by its text", "a broker that dies", "a picture"];
+const QUESTIONS: [&str; 5] =
+    ["every page", "every page on a phone", "a record by its text", "a broker that dies", "a picture"];
 
 /// Asks the binary `milena`. The inner `Err` says what is missing.
 ///

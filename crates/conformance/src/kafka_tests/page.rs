@@ -15,8 +15,8 @@ Apache Kafka publishes its integration tests. We run those of 4.3.1 that need br
 ";
 
 const SUBJECT_TABLE: &str = "
-Tests fail because Milena lacks something, or differs on purpose. They cannot run if they look into a JVM that has a broker: they
-read its metrics, for example, or bring a plug-in for it. [results.tsv](../crates/conformance/kafka-tests/results.tsv) has a
+Tests fail because Milena lacks something, or differs on purpose. They cannot run if they need a broker in their own JVM,
+for example to read its metrics or to load a plugin. [results.tsv](../crates/conformance/kafka-tests/results.tsv) has a
 line for each test.
 
 To repeat this, run `cargo xtask kafka-tests`. It needs Java 17 with Maven.
@@ -27,17 +27,10 @@ To repeat this, run `cargo xtask kafka-tests`. It needs Java 17 with Maven.
 |---|---:|---:|---:|---|
 ";
 
-const CLASS_TABLE: &str = "
-## By class
-
-| class | pass | fail | cannot run |
-|---|---:|---:|---:|
-";
-
 const LACKING: &str = "
-## What is missing
+## By reason
 
-| missing | tests that fail | test classes not tried yet |
+| reason | tests that fail | test classes not run yet |
 |---|---:|---|
 ";
 
@@ -87,7 +80,6 @@ const FAIL: usize = 1;
 const JVM: usize = 2;
 
 pub(super) fn page(record: &Record) -> String {
-    let mut classes: BTreeMap<&str, [usize; 3]> = BTreeMap::new();
     let mut lacking: BTreeMap<usize, (usize, BTreeSet<&str>)> = BTreeMap::new();
     let mut subjects: BTreeMap<usize, ([usize; 3], BTreeMap<&str, usize>)> = BTreeMap::new();
     let mut all = [0; 3];
@@ -107,7 +99,6 @@ pub(super) fn page(record: &Record) -> String {
             }
         };
         counts[kind] += 1;
-        classes.entry(class).or_default()[kind] += 1;
         all[kind] += 1;
     }
     let mut page = TOP.to_owned();
@@ -116,10 +107,6 @@ pub(super) fn page(record: &Record) -> String {
     for (subject, (count, needs)) in subjects {
         let needs = needs.into_iter().map(|(need, tests)| format!("{need} ({tests})")).collect::<Vec<_>>().join(", ");
         let _ = writeln!(page, "| {} |{}|{}|", SUBJECTS[subject].0, numbers(count), cell(&needs));
-    }
-    page.push_str(CLASS_TABLE);
-    for (class, count) in classes {
-        let _ = writeln!(page, "| {class} |{}|", numbers(count));
     }
     page.push_str(LACKING);
     for (capability, (tests, untried)) in lacking {

@@ -1,5 +1,5 @@
 //! `kafka-tests/results.tsv`: what is known of each test. One line each: class, method and result, where the method `*`
-//! stands for those of the class that have no line of their own, because nobody has tried them.
+//! stands for those of the class that have no line of their own, because they have not been run.
 //!
 //! A result is `pass`, `slow` (it passes, but takes longer than [`QUICK`]), `leaks threads` (it passes, but at times
 //! reports threads that it has left in its own JVM), `jvm` (it needs a broker in its own JVM), or the
@@ -22,27 +22,28 @@ use super::{
 /// Tests that take longer do not take part in samples.
 const QUICK: Duration = Duration::from_secs(3);
 
-/// What tests may lack, and what that means.
+/// Why a test fails or has not been run: the word in the file, and what it means.
 pub(super) const CAPABILITIES: &[(&str, &str)] = &[
-    ("authorization", "ACLs"),
-    ("authentication", "TLS, SASL, SCRAM users and delegation tokens"),
-    ("quotas", "Limits for clients, users, addresses and replication"),
-    ("log levels", "Changing the log level of a running broker"),
-    ("client telemetry", "Metrics that clients send to the broker (KIP-714)"),
-    ("cordoned directories", "Log directories that take no new partitions (KIP-1066)"),
+    ("authorization", "Milena has ACLs, but we have not run this class"),
+    (
+        "authentication",
+        "Milena lacks Kerberos, OAUTHBEARER and delegation tokens. It has TLS, PLAIN and SCRAM, but we have not run \
+         these classes",
+    ),
+    ("quotas", "Milena lacks quotas"),
+    ("log levels", "Milena cannot change the log level of a running broker"),
+    ("client telemetry", "Milena does not collect metrics from clients (KIP-714)"),
     (
         "damaged records",
-        "On purpose: consumers wait at damaged records until somebody looks, see [differences](decisions/differences.md)",
+        "On purpose: consumers get an error for damaged records, see [differences](decisions/differences.md)",
     ),
-    ("every API", "These tests want to see all of Kafka's APIs advertised; Milena advertises only what works"),
-    ("configs of Milena", "On purpose: these tests want to see no configs but Kafka's, and Milena has some of its own"),
-    (
-        "wording",
-        "On purpose: these tests compare an error message word by word, or lists whose order Kafka leaves to chance",
-    ),
+    ("every API", "These tests expect all of Kafka's APIs; Milena advertises only those that work"),
+    ("configs of Milena", "On purpose: these tests expect only Kafka's configs, and Milena has some of its own"),
+    ("unknown listeners", "On purpose: these tests set TLS configs for a listener that does not exist"),
+    ("wording", "On purpose: these tests compare an error message word by word, or rely on the order of a list"),
     (
         "new topics",
-        "On purpose: these tests expect to hear that a topic does not exist while it is created, see \
+        "On purpose: these tests expect a topic to be unknown while it is created, see \
          [differences](decisions/differences.md)",
     ),
     (
