@@ -58,7 +58,11 @@ fn the_commands_of_the_start_page_print_what_it_shows() {
     let home = tempfile::tempdir().unwrap();
     let start = |command: &str| {
         let mut milena = Command::new(MILENA);
-        milena.args(command.split(' ').skip(1)).current_dir(home.path()).stdout(Stdio::piped());
+        milena
+            .args(command.split(' ').skip(1))
+            .current_dir(home.path())
+            .env("MILENA_LOG", "warn")
+            .stdout(Stdio::piped());
         Background(milena.spawn().unwrap())
     };
     let mut steps = steps();
