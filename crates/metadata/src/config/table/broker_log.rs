@@ -33,8 +33,8 @@ configs! { pub(super) static LOG, Kafka:
         "The codec in which batches are stored; `producer` keeps what the producer chose.";
     "compression.gzip.level", Int, "-1", GzipLevel, ClusterWide, Works,
         "Level used when the broker compresses with gzip; -1 for gzip's own default.";
-    "compression.lz4.level", Int, "9", Between(1, 17), ClusterWide, Works,
-        "Level used when the broker compresses with lz4.";
+    "compression.lz4.level", Int, "9", Between(1, 17), ClusterWide, NotNeeded,
+        "Has no effect: Milena's LZ4 library has only one level. Every client can read the result.";
     "compression.zstd.level", Int, "3", Between(-131_072, 22), ClusterWide, Works,
         "Level used when the broker compresses with zstd.";
     "log.segment.bytes", Int, "1073741824", AtLeast(1_048_576), ClusterWide, Works,

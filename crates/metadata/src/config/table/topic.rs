@@ -13,8 +13,8 @@ configs! { pub(super) static TOPIC, Kafka:
     "compression.gzip.level", Int, "-1", GzipLevel, Resource, Works,
         "Level used when the broker compresses with gzip; -1 for gzip's own default.",
         from [Synonym::same("compression.gzip.level")];
-    "compression.lz4.level", Int, "9", Between(1, 17), Resource, Works,
-        "Level used when the broker compresses with lz4.",
+    "compression.lz4.level", Int, "9", Between(1, 17), Resource, NotNeeded,
+        "Has no effect: Milena's LZ4 library has only one level. Every client can read the result.",
         from [Synonym::same("compression.lz4.level")];
     "compression.type", String, "producer", OneOf(COMPRESSION_TYPES), Resource, Works,
         "The codec in which batches are stored; `producer` keeps what the producer chose.",
