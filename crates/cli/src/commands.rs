@@ -1,5 +1,14 @@
 //! The commands, one file each.
 
+use anyhow::Result;
+use client::Admin;
+use tools::{
+    List,
+    deletion::{Deletion, Outcome},
+};
+
+use crate::context::Out;
+
 pub(crate) mod acl;
 pub(crate) mod cluster;
 pub(crate) mod config;
@@ -9,7 +18,6 @@ pub(crate) mod dev;
 pub(crate) mod dump_log;
 pub(crate) mod format;
 pub(crate) mod group;
-mod health;
 pub(crate) mod help_files;
 pub(crate) mod node;
 pub(crate) mod produce;
@@ -17,17 +25,14 @@ pub(crate) mod random_uuid;
 mod restore;
 pub(crate) mod server;
 pub(crate) mod storage;
-mod tiers;
 pub(crate) mod topic;
 pub(crate) mod transaction;
 pub(crate) mod user;
 pub(crate) mod wire;
 
 /// Warns that a list is not complete, if some partitions of the topic that it comes from have no leader.
-async fn warn_of_offline(admin: &client::Admin, program: &str, topic: &str, what: &str) -> anyhow::Result<()> {
-    let topics = admin.topics(Some(&[topic])).await?;
-    let partitions = topics.iter().flat_map(|topic| &topic.partitions);
-    let offline = partitions.filter(|partition| partition.leader.is_none()).count();
+async fn warn_of_offline(admin: &Admin, program: &str, topic: &str, what: &str) -> Result<()> {
+    let offline = tools::topic::leaderless_partitions(admin, topic).await?;
     if offline > 0 {
         let has = if offline == 1 { "has" } else { "have" };
         let offline = crate::text::counted(offline as i64, "partition");
@@ -37,4 +42,19 @@ async fn warn_of_offline(admin: &client::Admin, program: &str, topic: &str, what
         );
     }
     Ok(())
+}
+
+fn print_deletions(out: &mut Out, deletions: &List<Deletion>) -> Result<()> {
+    for Deletion { name, outcome, .. } in &deletions.items {
+        match outcome {
+            Outcome::Deleted => out.line(format!("Deleted {name}"))?,
+            Outcome::DidNotExist => out.line(format!("{name} does not exist"))?,
+            Outcome::Refused => {}
+        }
+    }
+    Ok(())
+}
+
+fn strs(names: &[String]) -> Vec<&str> {
+    names.iter().map(String::as_str).collect()
 }

@@ -13,8 +13,12 @@ use clap::{Args, ValueEnum};
 use client::{Admin, Cluster, ClusterOptions, escape};
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
+use tools::{
+    List, ToJson, command_config,
+    error::{Batch, BatchError},
+};
 
-use crate::{client_file, failure, terminal, text::Table};
+use crate::{failure, terminal, text::Table};
 
 /// The options of every command that talks to a cluster.
 #[derive(Clone, Debug, Args)]
@@ -98,20 +102,6 @@ impl Context {
     }
 }
 
-/// Runs a command, and returns what it prints as JSON, or else the error as JSON.
-pub(crate) async fn kept(
-    options: ClusterOptions,
-    command: impl AsyncFnOnce(&mut Context) -> Result<()>,
-) -> Result<String, String> {
-    let out = Out { json: true, bold: false, program: terminal::program(None, None), sink: Sink::Kept(Vec::new()) };
-    let mut context = Context { options, connected: RefCell::default(), out };
-    command(&mut context).await.map_err(|error| failure::in_json(&error).to_string())?;
-    match context.out.sink {
-        Sink::Kept(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
-        Sink::Stdout(_) => unreachable!("it was made above"),
-    }
-}
-
 /// Runs a command, reports an error if it fails, and returns the exit code.
 pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Result<()>) -> ExitCode {
     let timeout = Duration::from_secs(shared.timeout);
@@ -122,10 +112,12 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
     options.connect.request_timeout = timeout;
     options.connect.client_id = "milena-cli".to_owned();
     let json = shared.output.is_json();
+    let warn = &mut |warning| terminal::note!("warning: {warning}");
     if let Some(file) = &shared.command_config
-        && let Err(error) = client_file::apply(file, &mut options, shared.bootstrap_server.is_none())
+        && let Err(error) = command_config::apply(file, &mut options, shared.bootstrap_server.is_none(), warn)
     {
-        return if json { failure::report(Err(error), json) } else { failure::report_lines(Err(error)) };
+        let failed = Err(error.into());
+        return if json { failure::report(failed, json) } else { failure::report_lines(failed) };
     }
     let servers = shared.bootstrap_server.as_ref().map(|options| &options.bootstrap[..]);
     let file = shared.command_config.as_ref().map(|file| file.to_string_lossy());
@@ -152,28 +144,13 @@ pub(crate) async fn stopped() -> io::Result<()> {
     }
 }
 
-/// Where output goes.
-enum Sink {
-    Stdout(BufWriter<StdoutLock<'static>>),
-    Kept(Vec<u8>),
-}
-
-impl Sink {
-    fn writer(&mut self) -> &mut dyn Write {
-        match self {
-            Self::Stdout(stdout) => stdout,
-            Self::Kept(bytes) => bytes,
-        }
-    }
-}
-
 /// The output of a command. Only [`bytes`](Self::bytes) prints control characters as they are.
 pub(crate) struct Out {
     json: bool,
     bold: bool,
     /// How a command begins that this one suggests.
     pub(crate) program: String,
-    sink: Sink,
+    stdout: BufWriter<StdoutLock<'static>>,
 }
 
 impl Out {
@@ -181,12 +158,41 @@ impl Out {
     pub(crate) fn new(json: bool) -> Self {
         let stdout = io::stdout();
         let bold = stdout.is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-        Self { json, bold, program: terminal::program(None, None), sink: Sink::Stdout(BufWriter::new(stdout.lock())) }
+        Self { json, bold, program: terminal::program(None, None), stdout: BufWriter::new(stdout.lock()) }
     }
 
     /// Whether JSON is wanted.
     pub(crate) fn is_json(&self) -> bool {
         self.json
+    }
+
+    /// Prints the result of an operation: its JSON, or else what `text` prints.
+    pub(crate) fn print<T: ToJson>(&mut self, value: &T, text: impl FnOnce(&mut Self, &T) -> Result<()>) -> Result<()> {
+        if self.json { Ok(self.json(&value.to_json())?) } else { text(self, value) }
+    }
+
+    /// Prints what a batch has done, and then fails if a part of it has.
+    pub(crate) fn print_batch<T: ToJson>(
+        &mut self,
+        Batch { results, error }: Batch<T>,
+        text: fn(&mut Self, &List<T>) -> Result<()>,
+    ) -> Result<()> {
+        // A program would take the list for complete.
+        if !(self.json && matches!(error, Some(BatchError::Interrupted(_)))) {
+            self.print(&results, text)?;
+        }
+        error.map_or(Ok(()), |error| Err(error.into()))
+    }
+
+    /// Prints each item, with an empty line between them.
+    pub(crate) fn paragraphs<T>(&mut self, items: &[T], text: fn(&mut Self, &T) -> Result<()>) -> Result<()> {
+        for (i, item) in items.iter().enumerate() {
+            if i > 0 {
+                self.line("")?;
+            }
+            text(self, item)?;
+        }
+        Ok(())
     }
 
     /// Prints a line.
@@ -196,7 +202,7 @@ impl Out {
 
     /// The same, but the control characters in `kept` are not escaped.
     pub(crate) fn line_keeping(&mut self, line: &str, kept: &[char]) -> io::Result<()> {
-        writeln!(self.sink.writer(), "{}", escape::controls_except(line, kept).trim_end())
+        writeln!(self.stdout, "{}", escape::controls_except(line, kept).trim_end())
     }
 
     /// Prints a line that suggests commands, each between backticks.
@@ -206,11 +212,7 @@ impl Out {
 
     /// Prints a title, in bold on a terminal.
     pub(crate) fn title(&mut self, title: &str) -> io::Result<()> {
-        if self.bold {
-            writeln!(self.sink.writer(), "\x1b[1m{}\x1b[0m", escape::controls(title))
-        } else {
-            self.line(title)
-        }
+        if self.bold { writeln!(self.stdout, "\x1b[1m{}\x1b[0m", escape::controls(title)) } else { self.line(title) }
     }
 
     /// Prints a table, indented by `indent` spaces. An empty table prints nothing.
@@ -229,11 +231,11 @@ impl Out {
 
     /// Prints bytes as they are.
     pub(crate) fn bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.sink.writer().write_all(bytes)
+        self.stdout.write_all(bytes)
     }
 
     /// Writes everything that was printed so far.
     pub(crate) fn flush(&mut self) -> io::Result<()> {
-        self.sink.writer().flush()
+        self.stdout.flush()
     }
 }

@@ -140,42 +140,8 @@ fn insert_bytes(object: &mut Map<String, Value>, name: &str, bytes: Option<&[u8]
     let text = bytes.and_then(|bytes| std::str::from_utf8(bytes).ok());
     object.insert(name.to_owned(), json!(text));
     if let (Some(bytes), None) = (bytes, text) {
-        object.insert(format!("{name}_base64"), json!(base64(bytes)));
+        object.insert(format!("{name}_base64"), json!(tools::base64::encode(bytes)));
     }
-}
-
-const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
-pub(crate) fn base64(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for chunk in bytes.chunks(3) {
-        let byte = |i: usize| u32::from(chunk.get(i).copied().unwrap_or(0));
-        let bits = byte(0) << 16 | byte(1) << 8 | byte(2);
-        for i in 0..4 {
-            let digit = DIGITS[(bits >> (18 - 6 * i) & 0x3f) as usize];
-            text.push(if i <= chunk.len() { char::from(digit) } else { '=' });
-        }
-    }
-    text
-}
-
-/// Decodes [`base64`]; `None` if the text is not valid.
-pub(crate) fn from_base64(text: &str) -> Option<Vec<u8>> {
-    let digits = text.trim_end_matches('=');
-    if !text.len().is_multiple_of(4) || text.len() - digits.len() > 2 {
-        return None;
-    }
-    let mut bytes = Vec::with_capacity(text.len() / 4 * 3);
-    let (mut bits, mut count) = (0u32, 0);
-    for digit in digits.bytes() {
-        bits = bits << 6 | DIGITS.iter().position(|d| *d == digit)? as u32;
-        count += 6;
-        if count >= 8 {
-            count -= 8;
-            bytes.push((bits >> count) as u8);
-        }
-    }
-    Some(bytes)
 }
 
 #[cfg(test)]
@@ -222,10 +188,5 @@ mod tests {
         assert_eq!(json["key"], Value::Null);
         assert!(json.get("key_base64").is_none());
         assert_eq!(json["headers"][1], json!({ "key": "b", "value": null }));
-        assert_eq!(["", "f", "fo", "foo"].map(|t| base64(t.as_bytes())), ["", "Zg==", "Zm8=", "Zm9v"]);
-        for bytes in [&b""[..], b"f", b"fo", b"foo", &[0xff, 0xfe, 0x3f, 0]] {
-            assert_eq!(from_base64(&base64(bytes)).as_deref(), Some(bytes));
-        }
-        assert!(["Zg", "Zg=", "Z===", "Z g=", "====", "Zm9v\u{e9}=="].iter().all(|text| from_base64(text).is_none()));
     }
 }

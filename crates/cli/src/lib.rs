@@ -1,8 +1,8 @@
 //! `milena`: broker, controller and command line in one binary.
 //!
-//! Each command is a file in [`commands`], with its options and its output. They share little: [`context`] (the cluster
-//! and the output format), [`text`] (tables and numbers), [`terminal`] (warnings and questions), and [`failure`]
-//! (hints and exit codes).
+//! Each command is a file in [`commands`], with its options and its output. What the console needs as well is in the
+//! crate [`tools`]. Commands share little: [`context`] (the cluster and the output format), [`text`] (tables and
+//! numbers), [`terminal`] (warnings and questions), and [`failure`] (hints and exit codes).
 //!
 //! It is a library with a `main.rs` of a few lines, because cargo starts to compile a library before its dependencies
 //! are complete, but a program only afterwards.
@@ -11,15 +11,11 @@
 #![warn(clippy::print_stderr)]
 
 mod ask;
-mod client_file;
 mod commands;
 mod context;
 mod failure;
 mod format;
 mod input;
-mod java;
-mod referenced;
-mod small_file;
 mod terminal;
 mod text;
 mod usage;
@@ -136,19 +132,6 @@ pub fn main() -> ExitCode {
         Command::RandomUuid(command) => failure::report(commands::random_uuid::run(&command), false),
         Command::HelpFiles(command) => failure::report(commands::help_files::run(&command), false),
     }
-}
-
-/// Runs a command that only asks a cluster, and returns what it prints with `--output json`, or else the error as JSON.
-async fn asked(cluster: client::ClusterOptions, words: Vec<String>) -> Result<String, String> {
-    context::kept(cluster, async |context| match Cli::try_parse_from(words)?.command {
-        Command::Topic(command) => commands::topic::run(context, &command).await,
-        Command::Config(command) => commands::config::run(context, &command).await,
-        Command::Group(command) => commands::group::run(context, &command).await,
-        Command::Transaction(command) => commands::transaction::run(context, &command).await,
-        Command::Cluster(command) => commands::cluster::run(context, &command).await,
-        _ => anyhow::bail!("this command does more than to ask a cluster"),
-    })
-    .await
 }
 
 #[cfg(test)]

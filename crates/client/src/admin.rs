@@ -22,10 +22,9 @@ mod transactions;
 
 pub use cluster::{ClusterDescription, ClusterNode, LogDir, Quorum, QuorumReplica, ReplicaSize};
 pub use configs::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource, ResourceType};
-pub(crate) use describe_group::describe_groups;
-pub use describe_group::{GroupDescription, GroupMember, Rebalance, assigned};
-pub use groups::{CommittedOffset, GroupListing};
-pub(crate) use groups::{NAMES_MAX, Stability, committed_offsets, offsets_to_commit};
+pub use describe_group::{GroupDescription, GroupMember, Rebalance, assigned, describe_groups};
+pub use groups::{CommittedOffset, GroupListing, NAMES_MAX};
+pub(crate) use groups::{Stability, committed_offsets, offsets_to_commit};
 pub use offsets::{ListedOffset, OffsetSpec, list_offsets};
 pub use reassignments::Reassignment;
 pub use security::{AclEntry, ScramChange, ScramUser, is_disabled};

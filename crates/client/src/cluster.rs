@@ -36,7 +36,7 @@ mod metadata;
 
 pub use bootstrap::BootstrapError;
 pub use error::ClusterError;
-pub(crate) use metadata::owned;
+pub use metadata::owned;
 pub use metadata::{Broker, Clash, Metadata, Partition, Topic};
 
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(20);

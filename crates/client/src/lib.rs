@@ -9,7 +9,6 @@
 //!   client does.
 //! - [`consumer`]: reads partitions from given positions; [`group`] shares them with other members of a group.
 //! - [`admin`]: topics, configs, groups, offsets and the cluster.
-//! - [`report`]: what is wrong with a cluster, and why.
 //! - [`search`]: selects records by their text.
 //!
 //! Nothing is cached on disk, and nothing is retried forever: every operation has a deadline and its own errors.
@@ -23,7 +22,6 @@ pub mod group;
 pub mod instant;
 pub mod partitioner;
 pub mod producer;
-pub mod report;
 pub mod search;
 
 pub use admin::Admin;

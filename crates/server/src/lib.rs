@@ -10,5 +10,4 @@
 
 mod metrics;
 pub mod net;
-pub mod providers;
 pub mod runtime;

@@ -1,26 +1,27 @@
 //! The pages: what they have in common, and which of them answers a request.
 
-use std::sync::Arc;
+use std::{error::Error, sync::Arc};
 
-use client::{
-    admin::AdminError,
-    report::{Part, Sentence, words},
-};
 use http::{Request, Response, Status};
 use protocol::types::Timestamp;
+use tools::{
+    cluster::{Part, Sentence},
+    human,
+};
 
 use crate::{
     html,
     html::{Html, link},
     listener::is_local_name,
     metrics,
-    state::{Shot, State},
+    state::{CachedSnapshot, State},
 };
 
 mod brokers;
 mod configs;
 mod groups;
 mod health;
+mod json;
 mod records;
 mod table;
 mod topics;
@@ -54,14 +55,15 @@ impl Page {
 /// Why there is no page.
 enum Failure {
     /// The cluster did not answer.
-    Cluster(AdminError),
+    Cluster(String),
     /// There is no such thing.
     Missing(String),
 }
 
-impl<E: Into<AdminError>> From<E> for Failure {
+impl<E: Error + 'static> From<E> for Failure {
     fn from(error: E) -> Self {
-        Self::Cluster(error.into())
+        // The address of the page already says what the request was about.
+        Self::Cluster(tools::error::causes(&error).last().map(ToString::to_string).unwrap_or_default())
     }
 }
 
@@ -74,7 +76,7 @@ pub(crate) async fn answer(state: Arc<State>, request: Request) -> Response {
         return Response::text(Status::Forbidden, text);
     }
     if request.accept.contains("application/json") && !request.accept.contains("text/html") {
-        return json(&state, &request).await;
+        return json::answer(&state, &request).await;
     }
     let file = |kind, text| Response::new(Status::Ok, kind, text);
     let path = request.path.trim_end_matches('/');
@@ -99,28 +101,6 @@ pub(crate) async fn answer(state: Arc<State>, request: Request) -> Response {
         Ok(page) => html_page(Status::Ok, whole(path, &page)),
         Err(failure) => failed(path, failure),
     }
-}
-
-/// The content of a page, with the keys of the command that prints the same.
-async fn json(state: &Arc<State>, request: &Request) -> Response {
-    let or = |name, default| Some(request.get(name)).filter(|value| !value.is_empty()).unwrap_or(default);
-    // What follows `--` is never an option, whatever it is called.
-    let command = match request.path.trim_end_matches('/') {
-        "" | "/console" | "/console/brokers" => vec!["cluster", "describe"],
-        "/console/topics" => vec!["topic", "list"],
-        "/console/topic" => vec!["topic", "describe", "--", request.get("name")],
-        "/console/groups" => vec!["group", "list"],
-        "/console/group" => vec!["group", "describe", "--", request.get("id")],
-        "/console/transactions" => vec!["transaction", "open"],
-        "/console/configs" => vec!["config", "describe", "--", or("kind", "broker"), or("name", "default")],
-        _ => return Response::text(Status::NotAcceptable, "This page has no JSON. `milena consume` prints records.\n"),
-    };
-    let words = ["milena"].into_iter().chain(command).map(str::to_owned).collect();
-    let (status, text) = match (state.options.ask)(state.options.cluster.clone(), words).await {
-        Ok(text) => (Status::Ok, text),
-        Err(error) => (Status::ServiceUnavailable, error),
-    };
-    Response::new(status, "application/json", text)
 }
 
 async fn metrics(state: &Arc<State>) -> Response {
@@ -154,20 +134,20 @@ fn redirect(to: &str) -> Response {
 
 /// Goes to the topic, group or broker of that name, or else looks for the text in records.
 async fn find(state: &Arc<State>, name: &str) -> Response {
-    if let Ok(shot) = state.shot().await {
-        let picture = &shot.picture;
-        if picture.topics.iter().any(|topic| topic.name == name) {
+    if let Ok(cached) = state.snapshot().await {
+        let snapshot = &cached.report.snapshot;
+        if snapshot.topics.iter().any(|topic| topic.name == name) {
             return redirect(&link("/console/topic", &[("name", name)]));
         }
-        if picture.cluster.nodes.iter().any(|node| node.id.to_string() == name || node.host == name) {
+        if snapshot.cluster.nodes.iter().any(|node| node.id.to_string() == name || node.host == name) {
             return redirect("/console/brokers");
         }
         if let Ok(admin) = state.admin().await
-            && admin.list_groups().await.is_ok_and(|groups| groups.iter().any(|group| group.id == name))
+            && tools::group::exists(&admin, name).await.unwrap_or(false)
         {
             return redirect(&link("/console/group", &[("id", name)]));
         }
-        if picture.topics.iter().any(|topic| topic.name.contains(name)) {
+        if snapshot.topics.iter().any(|topic| topic.name.contains(name)) {
             return redirect(&link("/console/topics", &[("q", name)]));
         }
     }
@@ -224,9 +204,9 @@ fn time(at: Timestamp) -> Html {
     html!("<time datetime=\"{}\">{} UTC</time>", text, short)
 }
 
-/// When a picture was taken.
-fn taken(shot: &Shot) -> Html {
-    html!("<p class=\"quiet\">As of {}</p>", time(shot.picture.taken_at))
+/// When a snapshot was taken.
+fn taken(cached: &CachedSnapshot) -> Html {
+    html!("<p class=\"quiet\">As of {}</p>", time(cached.report.snapshot.taken_at))
 }
 
 /// A state: its sign and its word, in its colour.
@@ -265,7 +245,12 @@ fn sentence(sentence: &Sentence, program: &str) -> Html {
     whole
 }
 
+/// A number that may be unknown.
+fn count(number: Option<i64>) -> Html {
+    html!("{}", number.map_or_else(|| "?".to_owned(), human::count))
+}
+
 /// How long ago something was.
 fn ago(ms: i64) -> String {
-    words::duration(u64::try_from(ms).unwrap_or(0))
+    human::duration(u64::try_from(ms).unwrap_or(0))
 }

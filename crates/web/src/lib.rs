@@ -1,15 +1,16 @@
 //! The web console: what is wrong with a cluster, and its topics, groups, brokers, transactions, configs and records.
 //!
-//! It is a Kafka client, so it also shows clusters of Apache Kafka. Each page is HTML that works without script.
+//! It gets what it shows from [`tools`], as a Kafka client, so it also shows clusters of Apache Kafka. Each page is
+//! HTML that works without script.
 //!
 //! - `listener`: accepts browsers.
 //! - [`html`]: pages in which all text stays text.
-//! - `state`: what all pages share: the connection to the cluster, and its last picture.
+//! - `state`: what all pages share: the connection to the cluster, and its last snapshot.
 //! - `console`: a file for each page.
 //! - `metrics`: the whole cluster for Prometheus.
 //! - `search`: finds records by their text.
 
-use std::{io, net::TcpListener, pin::Pin, sync::Arc};
+use std::{io, net::TcpListener, sync::Arc};
 
 use client::ClusterOptions;
 use tokio::task::LocalSet;
@@ -39,17 +40,7 @@ pub struct Options {
     pub shows_records: bool,
     /// How many bytes of records all searches read in a second.
     pub read_rate: u64,
-    /// Shows records of Kafka's own topics as text.
-    pub decode: Decode,
-    /// Gives programs the content of a page.
-    pub ask: Ask,
 }
-
-/// Runs a `milena` command, and returns what it prints with `--output json`, or else the error as JSON.
-pub type Ask = fn(ClusterOptions, Vec<String>) -> Pin<Box<dyn Future<Output = Result<String, String>>>>;
-
-/// Decodes a record: its topic, key and value. `None` if it does not know the topic.
-pub type Decode = fn(&str, Option<&[u8]>, Option<&[u8]>) -> Option<String>;
 
 /// Serves the console on a socket that does not block, until the future is dropped.
 ///

@@ -5,13 +5,10 @@
 
 use std::sync::Arc;
 
-use client::{
-    admin::AdminError,
-    cluster::Partition,
-    report::{Offsets, Picture, Place},
-};
+use client::{admin::AdminError, cluster::Partition};
 use http::metrics::{Format, Writer};
 use protocol::{sorted::SortedMap, types::Offset};
+use tools::cluster::{ClusterSnapshot, Offsets, Place};
 
 use crate::state::State;
 
@@ -20,33 +17,33 @@ use crate::state::State;
 /// # Errors
 /// The cluster does not answer.
 pub(crate) async fn page(state: &Arc<State>) -> Result<String, AdminError> {
-    let shot = state.shot().await?;
-    let starts = shot.picture.starts(&state.admin().await?).await;
-    Ok(text(&shot.picture, &starts))
+    let cached = state.snapshot().await?;
+    let starts = cached.report.snapshot.starts(&state.admin().await?).await;
+    Ok(text(&cached.report.snapshot, &starts))
 }
 
-fn text(picture: &Picture, starts: &Offsets) -> String {
+fn text(snapshot: &ClusterSnapshot, starts: &Offsets) -> String {
     let mut out = Writer::new(Format::Text);
-    let nodes = &picture.cluster.nodes;
-    let up = nodes.iter().filter(|node| picture.brokers.state(node.id) == "up");
+    let nodes = &snapshot.cluster.nodes;
+    let up = nodes.iter().filter(|node| snapshot.brokers.state(node.id) == "up");
     out.gauge("kafka_brokers", "Brokers that work", up.clone().count());
     let mut family = out.gauges("kafka_broker_info", "A broker's address");
     for node in up {
         family.series(&[("id", &node.id), ("address", &format!("{}:{}", node.host, node.port))], 1);
     }
     let mut family = out.gauges("kafka_topic_partitions", "Partitions of a topic");
-    for topic in picture.topics.iter() {
+    for topic in snapshot.topics.iter() {
         family.series(&[("topic", &topic.name)], topic.partitions.len());
     }
-    partitions(picture, starts, &mut out);
-    groups(picture, &mut out);
+    partitions(snapshot, starts, &mut out);
+    groups(snapshot, &mut out);
     out.finish().1
 }
 
-fn partitions(picture: &Picture, starts: &Offsets, out: &mut Writer) {
+fn partitions(snapshot: &ClusterSnapshot, starts: &Offsets, out: &mut Writer) {
     let mut of_each = |name: &str, help: &str, value: &dyn Fn(Place, &Partition) -> Option<i64>| {
         let mut family = out.gauges(&format!("kafka_topic_partition_{name}"), help);
-        for (place, topic) in picture.topics.iter().enumerate() {
+        for (place, topic) in snapshot.topics.iter().enumerate() {
             for (at, partition) in topic.partitions.iter().enumerate() {
                 if let Some(value) = value((place, at), partition) {
                     family.series(&[("topic", &topic.name), ("partition", &partition.index)], value);
@@ -55,7 +52,7 @@ fn partitions(picture: &Picture, starts: &Offsets, out: &mut Writer) {
         }
     };
     let known = |offset: Option<Offset>| offset.filter(|offset| offset.0 >= 0).map(|offset| offset.0);
-    of_each("current_offset", "Next offset to write", &|place, _| known(picture.ends.get(place)));
+    of_each("current_offset", "Next offset to write", &|place, _| known(snapshot.ends.get(place)));
     of_each("oldest_offset", "First offset that can be read", &|place, _| known(starts.get(place)));
     of_each("leader", "Broker that leads it", &|_, partition| partition.leader.map(|id| id.0.into()));
     of_each("replicas", "Its replicas", &|_, partition| Some(partition.replicas.len() as i64));
@@ -68,16 +65,16 @@ fn partitions(picture: &Picture, starts: &Offsets, out: &mut Writer) {
     });
 }
 
-fn groups(picture: &Picture, out: &mut Writer) {
+fn groups(snapshot: &ClusterSnapshot, out: &mut Writer) {
     // Members of a share group do not read in order, so it has no current offset.
-    let groups = || picture.groups.all.iter().filter(|group| !group.is_share());
-    let lag = |(place, next): (Place, Offset)| Some((picture.ends.get(place)?.0 - next.0).max(0));
+    let groups = || snapshot.groups.all.iter().filter(|group| !group.is_share());
+    let lag = |(place, next): (Place, Offset)| Some((snapshot.ends.get(place)?.0 - next.0).max(0));
     let mut of_each = |name: &str, help: &str, value: &dyn Fn((Place, Offset)) -> Option<i64>| {
         let name = format!("kafka_consumergroup_{name}");
         let (mut family, mut sums) = (out.gauges(&name, help), SortedMap::<(&str, &str), i64>::new());
         for group in groups() {
             for ((place, at), value) in group.committed().filter_map(|one| Some((one.0, value(one)?))) {
-                let topic = &picture.topics[place];
+                let topic = &snapshot.topics[place];
                 let index = topic.partitions[at].index;
                 family.series(&[("consumergroup", &group.id), ("topic", &topic.name), ("partition", &index)], value);
                 *sums.entry((&group.id, &topic.name)).or_default() += value;

@@ -7,7 +7,7 @@ use std::{sync::Mutex, time::Duration};
 
 use client::{
     Cluster,
-    admin::{AdminError, OffsetSpec, list_offsets},
+    admin::{AdminError, OffsetSpec},
     consumer::{ConsumeError, ConsumedRecord, Consumer, ConsumerOptions, Isolation},
     partitioner::partition_of,
     search::{Wanted, newest},
@@ -20,6 +20,7 @@ use tokio::{
     sync::mpsc,
     time::{Instant, sleep_until},
 };
+use tools::offsets::{self, PartitionOffsets};
 
 /// The length of the first slice.
 const FIRST_MS: i64 = 60_000;
@@ -27,11 +28,11 @@ const FIRST_MS: i64 = 60_000;
 /// A search ends after so many records.
 pub(crate) const FOUND_MAX: usize = 1000;
 
-/// How much a broker returns at a time. Over a slow link, more would take longer than [`PATIENCE`].
+/// How much a broker returns at a time. Over a slow link, more would take longer than [`STALL_TIMEOUT`].
 const ANSWER_MAX: i32 = 4 << 20;
 
 /// How long a partition may return nothing before it is left out.
-const PATIENCE: Duration = Duration::from_secs(5);
+const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Limits what all searches read together, so that the cluster has time for others.
 #[derive(Debug)]
@@ -58,7 +59,7 @@ impl Pace {
 }
 
 /// The partitions where clients put a key: Java's by murmur2, librdkafka by CRC-32, Sarama by FNV-1a.
-pub(crate) fn homes(key: &[u8], partitions: i32) -> [i32; 3] {
+pub(crate) fn key_partitions(key: &[u8], partitions: i32) -> [i32; 3] {
     let crc32 = !key
         .iter()
         .fold(!0_u32, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), |crc, _| (crc >> 1) ^ (0xedb8_8320 * (crc & 1))));
@@ -69,7 +70,7 @@ pub(crate) fn homes(key: &[u8], partitions: i32) -> [i32; 3] {
 
 /// What to look for.
 #[derive(Clone, Debug)]
-pub(crate) struct Question {
+pub(crate) struct Query {
     pub(crate) wanted: Wanted,
     pub(crate) partitions: Vec<TopicPartition>,
     /// How far to go back.
@@ -89,11 +90,9 @@ pub(crate) enum Event {
     LeftOut(Vec<TopicPartition>),
 }
 
-type Offsets = SortedMap<TopicPartition, Offset>;
-
 /// Where a page of results ended, so that the next one goes on there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Cut {
+pub(crate) struct Cursor {
     /// When its last record was written.
     pub(crate) at: Timestamp,
     /// How many records with that time it had, and pages before it.
@@ -103,57 +102,58 @@ pub(crate) struct Cut {
     pub(crate) slice_end: Timestamp,
 }
 
-/// Answers a question, from the newest records or from a cut on. Stops when the page is closed. Returns how many
-/// records match, and where it was cut if there may be more.
+/// Runs a query, from the newest records or from a cursor on. Stops when the page is closed. Returns how many
+/// records match, and a cursor if there may be more.
 ///
 /// # Errors
 /// The cluster does not answer.
 pub(crate) async fn search(
     cluster: &Cluster,
     pace: &Pace,
-    question: &Question,
-    mut cut: Option<Cut>,
+    query: &Query,
+    mut cursor: Option<Cursor>,
     events: &mpsc::Sender<Event>,
-) -> Result<(usize, Option<Cut>), AdminError> {
-    let mut ends = offsets(cluster, question, OffsetSpec::Latest).await?;
-    if let Some(cut) = cut {
-        ends.extend(offsets(cluster, question, OffsetSpec::Timestamp(cut.slice_end)).await?);
+) -> Result<(usize, Option<Cursor>), AdminError> {
+    let mut ends = offsets(cluster, query, OffsetSpec::Latest).await?;
+    if let Some(cursor) = cursor {
+        ends.extend(offsets(cluster, query, OffsetSpec::Timestamp(cursor.slice_end)).await?);
     }
-    let (mut to, mut length) = (cut.map_or_else(client::instant::now, |cut| Timestamp(cut.at.0 + 1)), FIRST_MS);
+    let (mut to, mut length) =
+        (cursor.map_or_else(client::instant::now, |cursor| Timestamp(cursor.at.0 + 1)), FIRST_MS);
     // No record is as late as that, but the clock of a producer can be ahead of ours.
-    let mut slice_end = cut.map_or(Timestamp(i64::MAX), |cut| cut.slice_end);
+    let mut slice_end = cursor.map_or(Timestamp(i64::MAX), |cursor| cursor.slice_end);
     let (mut found, mut next) = (0, None);
-    // A record at the cut may be older than the question wants, for example if its producer has set the time.
-    while found < FOUND_MAX && (to > question.since || cut.is_some()) && !events.is_closed() {
-        let from = Timestamp((to.0 - length).max(question.since.0.min(to.0)));
-        let mut starts = offsets(cluster, question, OffsetSpec::Timestamp(from)).await?;
+    // A record at the cursor may be older than the query wants, for example if its producer has set the time.
+    while found < FOUND_MAX && (to > query.since || cursor.is_some()) && !events.is_closed() {
+        let from = Timestamp((to.0 - length).max(query.since.0.min(to.0)));
+        let mut starts = offsets(cluster, query, OffsetSpec::Timestamp(from)).await?;
         // Without later records, a partition has nothing in this slice.
         ends.iter().for_each(|(partition, end)| _ = starts.entry(partition.clone()).or_insert(*end));
         let slice = starts.iter().filter_map(|(partition, start)| {
             let end = *ends.get(partition)?;
             (*start < end).then(|| (partition.clone(), (*start, end)))
         });
-        let (mut records, left_out) = read(cluster, pace, slice.collect(), question, cut).await?;
-        if let Some(cut) = cut {
-            let shown = records.iter().take_while(|record| record.timestamp == cut.at).count().min(cut.shown);
+        let (mut records, left_out) = read(cluster, pace, slice.collect(), query, cursor).await?;
+        if let Some(cursor) = cursor {
+            let shown = records.iter().take_while(|record| record.timestamp == cursor.at).count().min(cursor.shown);
             records.drain(..shown);
         }
         newest(&mut records, FOUND_MAX - found);
         found += records.len();
         if let Some(at) = records.last().map(|record| record.timestamp).filter(|_| found == FOUND_MAX) {
-            let before = cut.filter(|cut| cut.at == at).map_or(0, |cut| cut.shown);
+            let before = cursor.filter(|cursor| cursor.at == at).map_or(0, |cursor| cursor.shown);
             let shown = before + records.iter().rev().take_while(|record| record.timestamp == at).count();
-            next = Some(Cut { at, shown, slice_end });
+            next = Some(Cursor { at, shown, slice_end });
         }
-        let mut told = vec![Event::Found(records), Event::Reached(from)];
+        let mut news = vec![Event::Found(records), Event::Reached(from)];
         if !left_out.is_empty() {
-            told.push(Event::LeftOut(left_out));
+            news.push(Event::LeftOut(left_out));
         }
-        for event in told {
+        for event in news {
             // A closed channel is noticed above.
             _ = events.send(event).await;
         }
-        (ends, to, slice_end, length, cut) = (starts, from, from, length * 2, None);
+        (ends, to, slice_end, length, cursor) = (starts, from, from, length * 2, None);
     }
     Ok((found, next))
 }
@@ -165,38 +165,35 @@ pub(crate) async fn search(
 pub(crate) async fn last(
     cluster: &Cluster,
     pace: &Pace,
-    question: &Question,
+    query: &Query,
     count: usize,
 ) -> Result<(Vec<ConsumedRecord>, Vec<TopicPartition>), AdminError> {
-    let ends = offsets(cluster, question, OffsetSpec::Latest).await?;
-    let starts = offsets(cluster, question, OffsetSpec::Earliest).await?;
+    let ends = offsets(cluster, query, OffsetSpec::Latest).await?;
+    let starts = offsets(cluster, query, OffsetSpec::Earliest).await?;
     let slice = ends.into_iter().filter_map(|(partition, end)| {
         let start = (*starts.get(&partition)?).max(end.plus(-(count as i64)));
         (start < end).then_some((partition, (start, end)))
     });
-    let (mut records, left_out) = read(cluster, pace, slice.collect(), question, None).await?;
+    let (mut records, left_out) = read(cluster, pace, slice.collect(), query, None).await?;
     newest(&mut records, count);
     Ok((records, left_out))
 }
 
 /// The offsets at one place of each partition that has a record there.
-async fn offsets(cluster: &Cluster, question: &Question, spec: OffsetSpec) -> Result<Offsets, AdminError> {
-    let places = question.partitions.iter().map(|partition| (partition.clone(), spec)).collect();
-    let listed = list_offsets(cluster, &places, question.isolation).await?;
-    let known = listed.into_iter().filter_map(|(partition, at)| Some((partition, at.ok()?.offset)));
-    Ok(known.filter(|(_, offset)| *offset >= Offset(0)).collect())
+async fn offsets(cluster: &Cluster, query: &Query, spec: OffsetSpec) -> Result<PartitionOffsets, AdminError> {
+    offsets::at(cluster, &query.partitions, spec, query.isolation).await
 }
 
 /// Reads from the first to the second offset of each partition, and returns the records that match, the newest first.
-/// With a cut, only those that are not newer. Also returns the partitions that could not be read.
+/// With a cursor, only those that are not newer. Also returns the partitions that could not be read.
 async fn read(
     cluster: &Cluster,
     pace: &Pace,
     slice: SortedMap<TopicPartition, (Offset, Offset)>,
-    question: &Question,
-    cut: Option<Cut>,
+    query: &Query,
+    cursor: Option<Cursor>,
 ) -> Result<(Vec<ConsumedRecord>, Vec<TopicPartition>), AdminError> {
-    let isolation = question.isolation;
+    let isolation = query.isolation;
     let options = ConsumerOptions {
         max_wait: Duration::from_millis(100),
         max_bytes: ANSWER_MAX,
@@ -205,8 +202,8 @@ async fn read(
     };
     let mut consumer = Consumer::new(cluster.clone(), options);
     consumer.assign(slice.iter().map(|(partition, (start, _))| (partition.clone(), *start)).collect());
-    // Those of the cut's millisecond that were shown have to be counted once more.
-    let kept = FOUND_MAX + cut.map_or(0, |cut| cut.shown);
+    // Those of the cursor's millisecond that were shown have to be counted once more.
+    let kept = FOUND_MAX + cursor.map_or(0, |cursor| cursor.shown);
     let (mut found, mut left_out, mut moved) = (Vec::new(), Vec::new(), Instant::now());
     loop {
         let is_read = |(partition, at): &(&TopicPartition, &Offset)| **at >= slice[*partition].1;
@@ -237,11 +234,11 @@ async fn read(
         };
         if !done.is_empty() || *consumer.positions() != before {
             moved = Instant::now();
-        } else if moved.elapsed() > PATIENCE {
+        } else if moved.elapsed() > STALL_TIMEOUT {
             left_out.extend(consumer.positions().keys().cloned());
             consumer.assign(SortedMap::new());
         }
-        let bytes = question.wanted.select(records, &slice, cut.map(|cut| cut.at), &mut found);
+        let bytes = query.wanted.select(records, &slice, cursor.map(|cursor| cursor.at), &mut found);
         if found.len() > 2 * kept {
             newest(&mut found, kept);
         }
@@ -258,8 +255,8 @@ mod tests {
     #[test]
     fn a_key_is_looked_for_where_clients_put_it() {
         // As CRC-32 and FNV-1a of their own standards' examples.
-        assert_eq!(homes(b"123456789", i32::MAX)[1], (0xcbf4_3926_u32 % 0x7fff_ffff) as i32);
-        assert_eq!(homes(b"foobar", i32::MAX)[2], (0xbf9c_f968_u32 as i32).abs());
-        assert_eq!(homes(b"order-4711", 1), [0; 3]);
+        assert_eq!(key_partitions(b"123456789", i32::MAX)[1], (0xcbf4_3926_u32 % 0x7fff_ffff) as i32);
+        assert_eq!(key_partitions(b"foobar", i32::MAX)[2], (0xbf9c_f968_u32 as i32).abs());
+        assert_eq!(key_partitions(b"order-4711", 1), [0; 3]);
     }
 }

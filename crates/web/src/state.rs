@@ -5,26 +5,23 @@ use std::{
     time::{Duration, Instant},
 };
 
-use client::{
-    Admin, Cluster,
-    admin::AdminError,
-    report::{Picture, Problem, problems},
-};
+use client::{Admin, Cluster, admin::AdminError};
 use protocol::sorted::SortedMap;
 use tokio::{
     sync::{Mutex, OnceCell, Semaphore},
     task::spawn_local,
 };
+use tools::cluster::{self, ClusterReport};
 
 use crate::{Options, search::Pace};
 
-/// How old a picture may be before a page asks for a new one.
+/// How old a snapshot may be before a page asks for a new one.
 const FRESH: Duration = Duration::from_secs(5);
 
-/// How old a picture may be to be shown at all.
+/// How old a snapshot may be to be shown at all.
 const STALE: Duration = Duration::from_secs(30);
 
-/// Between two pictures, the console rests for so many times as long as the last one took, but not longer than
+/// Between two snapshots, the console rests for so many times as long as the last one took, but not longer than
 /// [`STALE`].
 const REST: u32 = 20;
 
@@ -32,14 +29,13 @@ const REST: u32 = 20;
 const SEARCHES_MAX: usize = 4;
 
 /// How long a page waits for a cluster or a broker that does not answer.
-const PATIENCE: Duration = Duration::from_secs(4);
+const CLUSTER_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// A picture of the cluster, and what is wrong in it.
+/// A snapshot of the cluster, and what is wrong in it.
 #[derive(Debug)]
-pub(crate) struct Shot {
-    pub(crate) picture: Picture,
-    pub(crate) problems: Vec<Problem>,
-    /// The records that were written to each topic in a second, between the last two pictures.
+pub(crate) struct CachedSnapshot {
+    pub(crate) report: ClusterReport,
+    /// The records that were written to each topic in a second, between the last two snapshots.
     pub(crate) rates: SortedMap<String, f64>,
     began: Instant,
     took: Duration,
@@ -51,15 +47,15 @@ pub(crate) struct State {
     pub(crate) searches: Arc<Semaphore>,
     pub(crate) pace: Pace,
     cluster: OnceCell<Cluster>,
-    last: std::sync::Mutex<Option<Arc<Shot>>>,
-    /// Held while a picture is taken. Has the last failure, and when it came.
+    last: std::sync::Mutex<Option<Arc<CachedSnapshot>>>,
+    /// Held while a snapshot is taken. Has the last failure, and when it came.
     taking: Mutex<Option<(Instant, AdminError)>>,
 }
 
 impl State {
     pub(crate) fn new(mut options: Options) -> Self {
-        options.cluster.retry_for = options.cluster.retry_for.min(PATIENCE);
-        options.cluster.connect.connect_timeout = options.cluster.connect.connect_timeout.min(PATIENCE);
+        options.cluster.retry_for = options.cluster.retry_for.min(CLUSTER_TIMEOUT);
+        options.cluster.connect.connect_timeout = options.cluster.connect.connect_timeout.min(CLUSTER_TIMEOUT);
         // Milena's brokers tell their own command line more than Kafka's protocol has fields for.
         "milena-cli".clone_into(&mut options.cluster.connect.client_id);
         Self {
@@ -72,29 +68,29 @@ impl State {
         }
     }
 
-    /// What pictures are taken with, once the cluster has answered.
+    /// What snapshots are taken with, once the cluster has answered.
     pub(crate) async fn admin(&self) -> Result<Admin, AdminError> {
         let mut options = self.options.cluster.clone();
-        options.connect.request_timeout = options.connect.request_timeout.min(PATIENCE);
+        options.connect.request_timeout = options.connect.request_timeout.min(CLUSTER_TIMEOUT);
         Ok(Admin::new(self.cluster.get_or_try_init(|| Cluster::connect(options)).await?.clone()))
     }
 
-    /// Connections to read records with. A broker answers the requests of a connection one after the other, so a
-    /// picture would have to wait for records.
-    pub(crate) async fn reader(&self) -> Result<Cluster, AdminError> {
+    /// New connections, for work that can take long. A broker answers the requests of a connection one after the other,
+    /// so a snapshot would have to wait for it.
+    pub(crate) async fn connect(&self) -> Result<Cluster, AdminError> {
         Ok(Cluster::connect(self.options.cluster.clone()).await?)
     }
 
-    fn last(&self) -> Option<Arc<Shot>> {
+    fn last(&self) -> Option<Arc<CachedSnapshot>> {
         self.last.lock().expect("nothing panics while it holds this lock").clone()
     }
 
-    /// The last picture. If it is a little old, a new one is taken behind the page.
-    pub(crate) async fn shot(self: &Arc<Self>) -> Result<Arc<Shot>, AdminError> {
+    /// The last snapshot. If it is a little old, a new one is taken behind the page.
+    pub(crate) async fn snapshot(self: &Arc<Self>) -> Result<Arc<CachedSnapshot>, AdminError> {
         if let Some(last) = self.last() {
             let age = last.began.elapsed();
-            // A picture that took long because a broker is silent soon has other news.
-            let rest = if last.picture.missing.is_empty() { (last.took * REST).min(STALE) } else { FRESH };
+            // A snapshot that took long because a broker is silent soon has other news.
+            let rest = if last.report.snapshot.missing.is_empty() { (last.took * REST).min(STALE) } else { FRESH };
             if age < FRESH.max(rest) {
                 return Ok(last);
             }
@@ -107,23 +103,23 @@ impl State {
         self.take(FRESH).await
     }
 
-    /// Takes a picture, unless there is one that is younger than `age` by now.
-    async fn take(&self, age: Duration) -> Result<Arc<Shot>, AdminError> {
+    /// Takes a snapshot, unless there is one that is younger than `age` by now.
+    async fn take(&self, age: Duration) -> Result<Arc<CachedSnapshot>, AdminError> {
         let asked = Instant::now();
         let mut failed = self.taking.lock().await;
         if let Some(last) = self.last().filter(|last| last.began.elapsed() < age) {
             return Ok(last);
         }
-        // Pages that have waited for the same picture need not try it one after the other.
+        // Pages that have waited for the same snapshot need not try it one after the other.
         if let Some((_, error)) = failed.as_ref().filter(|(at, _)| *at > asked) {
             return Err(error.clone());
         }
         let began = Instant::now();
-        let taken = async { Picture::take(&self.admin().await?).await };
-        let picture = taken.await.inspect_err(|error| *failed = Some((Instant::now(), error.clone())))?;
-        let rates = self.last().map(|last| picture.rates(&last.picture)).unwrap_or_default();
-        let shot = Arc::new(Shot { problems: problems(&picture), picture, rates, began, took: began.elapsed() });
-        *self.last.lock().expect("nothing panics while it holds this lock") = Some(Arc::clone(&shot));
-        Ok(shot)
+        let taken = async { cluster::describe(&self.admin().await?).await };
+        let report = taken.await.inspect_err(|error| *failed = Some((Instant::now(), error.clone())))?;
+        let rates = self.last().map(|last| report.snapshot.rates(&last.report.snapshot)).unwrap_or_default();
+        let cached = Arc::new(CachedSnapshot { report, rates, began, took: began.elapsed() });
+        *self.last.lock().expect("nothing panics while it holds this lock") = Some(Arc::clone(&cached));
+        Ok(cached)
     }
 }

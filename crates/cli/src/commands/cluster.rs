@@ -2,19 +2,16 @@
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use client::{
-    admin::{LogDir, Quorum, QuorumReplica},
-    escape,
-    report::{
-        Missing, Picture, Problem,
-        health::{State, alike, summary},
-        problems,
-    },
-};
+use client::{admin::Quorum, escape};
 use protocol::types::BrokerId;
-use serde_json::{Value, json};
+use tools::{
+    cluster::{
+        ClusterReport, ClusterSnapshot, Missing, Problem,
+        health::{alike, summary},
+    },
+    tiered_storage,
+};
 
-use super::{health, tiers};
 use crate::{
     context::{Context, Out, Shared},
     text::{self, Table},
@@ -93,7 +90,7 @@ enum Action {
 }
 
 /// How many lines to show about partitions with problems. JSON has all of them.
-const ILL_SHOWN: usize = 20;
+const UNHEALTHY_SHOWN: usize = 20;
 
 /// How much of a list of partitions to show.
 const PARTITIONS_LEN: usize = 20;
@@ -105,14 +102,7 @@ const WIDTH: usize = 80;
 pub(crate) async fn run(context: &mut Context, command: &Cluster) -> Result<()> {
     let admin = context.admin().await?;
     match &command.action {
-        Action::Describe => {
-            let picture = Picture::take(&admin).await?;
-            let problems = problems(&picture);
-            if context.out.is_json() {
-                return Ok(context.out.json(&describe_json(&picture, &problems))?);
-            }
-            describe_text(&mut context.out, &picture, &problems)
-        }
+        Action::Describe => context.out.print(&tools::cluster::describe(&admin).await?, print_report),
         Action::Balance(options) => balance::run(context, &admin, options).await,
         Action::Drain(options) => drain::run(context, &admin, options).await,
         Action::Remove { broker } => remove::run(context, &admin, BrokerId(*broker)).await,
@@ -121,7 +111,7 @@ pub(crate) async fn run(context: &mut Context, command: &Cluster) -> Result<()> 
 }
 
 /// Prints the problems, or that there are none. A cluster is well only if all brokers say so.
-fn tell(out: &mut Out, problems: &[Problem], missing: &[Missing]) -> Result<()> {
+fn print_problems(out: &mut Out, problems: &[Problem], missing: &[Missing]) -> Result<()> {
     let paragraph = |out: &mut Out, text: &str| -> Result<()> {
         text::wrap(&escape::controls(text), WIDTH - 4).iter().try_for_each(|line| out.line(format!("    {line}")))?;
         Ok(())
@@ -153,20 +143,12 @@ fn tell(out: &mut Out, problems: &[Problem], missing: &[Missing]) -> Result<()> 
     Ok(out.line("")?)
 }
 
-fn sum(dirs: &[LogDir], part: fn(&LogDir) -> Option<i64>) -> Option<i64> {
-    dirs.iter().map(part).reduce(|a, b| Some(a? + b?)).flatten()
-}
-
-fn used(dir: &LogDir) -> Option<i64> {
-    Some(dir.replicas.iter().map(|replica| replica.size).sum())
-}
-
-fn describe_text(out: &mut Out, picture: &Picture, problems: &[Problem]) -> Result<()> {
-    let Picture { cluster, topics, brokers, ill, .. } = picture;
-    let quorum = picture.quorum.as_ref();
+fn print_report(out: &mut Out, ClusterReport { snapshot, problems }: &ClusterReport) -> Result<()> {
+    let ClusterSnapshot { cluster, topics, brokers, unhealthy, .. } = snapshot;
+    let quorum = snapshot.quorum.as_ref();
     out.title(&format!("Cluster {}", cluster.id))?;
     out.line("")?;
-    tell(out, problems, &picture.missing)?;
+    print_problems(out, problems, &snapshot.missing)?;
     match quorum {
         Some(quorum) => {
             let leader = quorum.leader.map_or_else(|| "none".to_owned(), |id| format!("node {id}"));
@@ -180,13 +162,13 @@ fn describe_text(out: &mut Out, picture: &Picture, problems: &[Problem]) -> Resu
             None => out.line("  controller  none answers: most of them may be down, and metadata cannot change")?,
         },
     }
-    let partitions: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
+    let partitions = snapshot.partitions().count();
     let counts =
         format!("{}, {}", text::counted(topics.len() as i64, "topic"), text::counted(partitions as i64, "partition"));
-    let health = match &ill[..] {
+    let health = match &unhealthy[..] {
         [] if partitions == 0 => "no partitions".to_owned(),
         [] => "all led, all in sync".to_owned(),
-        ill => summary(ill),
+        unhealthy => summary(unhealthy),
     };
     out.line(format!("  topics      {counts}: {health}"))?;
     let on = cluster.features.iter().filter(|feature| feature.level > 0);
@@ -199,9 +181,7 @@ fn describe_text(out: &mut Out, picture: &Picture, problems: &[Problem]) -> Resu
     out.line("")?;
     let mut table = Table::new(&[">BROKER", "ADDRESS", "RACK", "STATE", ">LEADS", ">HOLDS", ">DATA", ">FREE"]);
     for node in &cluster.nodes {
-        let all = || topics.iter().flat_map(|topic| &topic.partitions);
-        let leads = all().filter(|partition| partition.leader == Some(node.id)).count();
-        let holds = all().filter(|partition| partition.replicas.contains(&node.id)).count();
+        let load = snapshot.load(node.id);
         table.row([
             node.id.to_string(),
             format!("{}:{}", node.host, node.port),
@@ -210,27 +190,27 @@ fn describe_text(out: &mut Out, picture: &Picture, problems: &[Problem]) -> Resu
                 Some(ms) => format!("down for {}", text::duration(ms)),
                 None => brokers.state(node.id).to_owned(),
             },
-            leads.to_string(),
-            holds.to_string(),
-            text::or_dash(sum(brokers.dirs(node.id), used).map(text::size)),
-            text::or_dash(sum(brokers.dirs(node.id), |dir| dir.usable_bytes).map(text::size)),
+            load.leaders.to_string(),
+            load.replicas.to_string(),
+            text::or_dash(load.used_bytes.map(text::size)),
+            text::or_dash(load.usable_bytes.map(text::size)),
         ]);
     }
     out.table(&table, 2)?;
-    if let Some(hint) = tiers::replicas_hint(topics, cluster.nodes.len()) {
+    if let Some(hint) = tiered_storage::replicas_hint(topics, cluster.nodes.len()) {
         out.line(format!("  {hint}"))?;
     }
 
-    if !ill.is_empty() {
+    if !unhealthy.is_empty() {
         out.line("")?;
         let mut table = Table::new(&["TOPIC", "PARTITIONS", "STATE", "BECAUSE"]);
-        let groups = alike(ill);
-        for (topic, health, partitions) in groups.iter().take(ILL_SHOWN) {
+        let groups = alike(unhealthy);
+        for (topic, health, partitions) in groups.iter().take(UNHEALTHY_SHOWN) {
             let partitions = text::shortened(&text::ranges(partitions), PARTITIONS_LEN);
             table.row([(*topic).to_owned(), partitions, health.state.to_string(), health.reasons()]);
         }
         out.table(&table, 2)?;
-        if let Some(more) = groups.len().checked_sub(ILL_SHOWN).filter(|more| *more > 0) {
+        if let Some(more) = groups.len().checked_sub(UNHEALTHY_SHOWN).filter(|more| *more > 0) {
             out.line(format!("  and {} more; --output json shows all", text::count(more as i64)))?;
         }
     }
@@ -269,90 +249,4 @@ fn last_fetch(at: i64, now: i64) -> String {
         0..2 => "now".to_owned(),
         seconds => format!("{} s ago", text::count(seconds)),
     }
-}
-
-fn describe_json(picture: &Picture, problems: &[Problem]) -> Value {
-    let Picture { cluster, topics, brokers, ill, .. } = picture;
-    let quorum = picture.quorum.as_ref();
-    let nodes = cluster.nodes.iter().map(|node| {
-        let dirs = brokers.dirs(node.id).iter().map(|dir| {
-            json!({
-                "path": dir.path,
-                "error": dir.error.as_ref().map(ToString::to_string),
-                "used_bytes": used(dir),
-                "total_bytes": dir.total_bytes,
-                "usable_bytes": dir.usable_bytes,
-            })
-        });
-        json!({
-            "id": node.id.0,
-            "host": node.host,
-            "port": node.port,
-            "rack": node.rack,
-            "fenced": node.fenced,
-            "state": brokers.state(node.id),
-            "down_since_ms": node.fenced_at.map(|at| at.0),
-            "log_dirs": dirs.collect::<Vec<_>>(),
-        })
-    });
-    let replica = |replica: &QuorumReplica| {
-        json!({
-            "id": replica.id.0,
-            "directory_id": replica.directory_id.to_string(),
-            "log_end_offset": replica.log_end_offset.0,
-            "last_fetch_timestamp": replica.last_fetch.0,
-            "last_caught_up_timestamp": replica.last_caught_up.0,
-        })
-    };
-    // Any broker claims to be the controller, unless there is no quorum.
-    let controller = quorum.map_or(cluster.controller, |quorum| quorum.leader);
-    let quorum = quorum.map(|quorum| {
-        json!({
-            "leader": quorum.leader.map(|id| id.0),
-            "leader_epoch": quorum.leader_epoch.0,
-            "high_watermark": quorum.high_watermark.0,
-            "voters": quorum.voters.iter().map(replica).collect::<Vec<_>>(),
-            "observers": quorum.observers.iter().map(replica).collect::<Vec<_>>(),
-        })
-    });
-    let features = cluster.features.iter().map(|feature| {
-        json!({
-            "name": feature.name,
-            "level": feature.level,
-            "supported_min": feature.supported_min,
-            "supported_max": feature.supported_max,
-        })
-    });
-    let clashes =
-        picture.clashes.iter().map(|clash| json!({ "address": clash.address, "brokers": health::ids(&clash.brokers) }));
-    let count = |state: State| ill.iter().filter(|ill| ill.health.state == state).count();
-    let all = topics.iter().flat_map(|topic| &topic.partitions);
-    let lack_replicas = all.filter(|partition| partition.isr.len() < partition.replicas.len()).count();
-    let ill = ill.iter().map(|ill| {
-        json!({
-            "topic": ill.partition.topic,
-            "partition": ill.partition.partition,
-            "state": ill.health.state.key(),
-            "missing_replicas": health::replicas(&ill.health, &ill.health.missing),
-            "awaited_brokers": health::ids(&ill.health.awaited),
-        })
-    });
-    json!({
-        "problems": problems.iter().map(health::problem).collect::<Vec<_>>(),
-        "unanswered": picture.missing.iter().map(health::missing).collect::<Vec<_>>(),
-        "cluster_id": cluster.id,
-        "controller": controller.map(|id| id.0),
-        "topics": topics.len(),
-        "partitions": topics.iter().map(|topic| topic.partitions.len()).sum::<usize>(),
-        "leaderless_partitions": count(State::Offline),
-        "moving_partitions": count(State::Moving),
-        "under_replicated_partitions": lack_replicas - count(State::Moving),
-        "at_min_isr_partitions": count(State::AtMinIsr),
-        "under_min_isr_partitions": count(State::UnderMinIsr),
-        "unhealthy_partitions": ill.collect::<Vec<_>>(),
-        "brokers": nodes.collect::<Vec<_>>(),
-        "address_clashes": clashes.collect::<Vec<_>>(),
-        "quorum": quorum,
-        "features": features.collect::<Vec<_>>(),
-    })
 }

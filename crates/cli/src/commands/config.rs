@@ -2,18 +2,14 @@
 
 use std::str::FromStr;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Result, bail};
 use clap::{Args, Subcommand, ValueEnum};
-use client::{
-    Admin,
-    admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource, ResourceType},
-};
-use metadata::config::{ConfigDef, table};
-use security::secret;
-use serde_json::{Value, json};
+use client::admin::{ConfigChange, ConfigEntry, ConfigOp, ResourceType};
+use tools::config::{self, AlterPlan, Altered, Configs, Selection};
 
+use super::strs;
 use crate::{
-    context::{Context, Shared},
+    context::{Context, Out, Shared},
     failure::Usage,
     text::{self, Table},
 };
@@ -87,6 +83,18 @@ enum Kind {
     ClientMetrics,
 }
 
+impl From<Kind> for ResourceType {
+    fn from(kind: Kind) -> Self {
+        match kind {
+            Kind::Topic => Self::Topic,
+            Kind::Broker => Self::Broker,
+            Kind::BrokerLogger => Self::BrokerLogger,
+            Kind::Group => Self::Group,
+            Kind::ClientMetrics => Self::ClientMetrics,
+        }
+    }
+}
+
 /// `name=value` on the command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Assignment {
@@ -110,146 +118,63 @@ impl Assignment {
     pub(crate) fn config(&self) -> (String, String) {
         (self.name.trim().to_owned(), self.value.trim().to_owned())
     }
+}
 
-    pub(crate) fn change(&self, op: ConfigOp) -> ConfigChange {
-        let (name, value) = self.config();
-        ConfigChange { name, op, value: Some(value) }
-    }
+/// The changes that these assignments ask for.
+pub(super) fn changes(assignments: &[Assignment], op: ConfigOp) -> Vec<ConfigChange> {
+    assignments
+        .iter()
+        .map(Assignment::config)
+        .map(|(name, value)| ConfigChange { name, op, value: Some(value) })
+        .collect()
+}
+
+/// The changes that reset these configs.
+pub(super) fn resets(names: &[String]) -> Vec<ConfigChange> {
+    names.iter().map(|name| ConfigChange { name: name.clone(), op: ConfigOp::Delete, value: None }).collect()
 }
 
 /// Runs the command.
 pub(crate) async fn run(context: &mut Context, command: &Config) -> Result<()> {
     match &command.action {
         Action::Describe { kind, name, configs, all, docs } => {
-            let resource = resource(*kind, name)?;
-            let admin = context.admin().await?;
-            describe(context, &admin, &resource, configs, *all, *docs).await
+            let resource = config::resource((*kind).into(), name)?;
+            let selection = Selection { names: &strs(configs), defaults: *all, documentation: *docs };
+            let configs = config::describe(&context.admin().await?, resource, selection).await?;
+            context.out.print(&configs, print_configs)
         }
         Action::Alter { kind, name, set, unset, append, subtract, dry_run } => {
-            let with = |assignments: &[Assignment], op| assignments.iter().map(|a| a.change(op)).collect::<Vec<_>>();
-            let mut changes = with(set, ConfigOp::Set);
-            changes.extend(unset.iter().map(|name| ConfigChange {
-                name: name.clone(),
-                op: ConfigOp::Delete,
-                value: None,
-            }));
-            changes.extend(with(append, ConfigOp::Append));
-            changes.extend(with(subtract, ConfigOp::Subtract));
+            let (append, subtract) = (changes(append, ConfigOp::Append), changes(subtract, ConfigOp::Subtract));
+            let changes = [changes(set, ConfigOp::Set), resets(unset), append, subtract].concat();
             if changes.is_empty() {
-                return Err(Usage("say what to change: --set, --unset, --append or --subtract".to_owned()).into());
+                bail!(Usage("say what to change: --set, --unset, --append or --subtract".to_owned()));
             }
-            let resource = resource(*kind, name)?;
-            check_values(&changes)?;
-            check_names(&resource, &changes)?;
-            let admin = context.admin().await?;
-            admin.alter_configs(&resource, &changes, *dry_run).await.with_context(|| about(&resource))?;
-            altered(context, &resource, &changes, *dry_run)?;
-            if !context.out.is_json()
-                && let Some(note) = super::tiers::note_after(&admin, &resource, &changes).await
-            {
-                context.out.line(note)?;
-            }
-            Ok(())
+            let plan = AlterPlan::new(config::resource((*kind).into(), name)?, changes)?;
+            let altered = plan.apply(&context.admin().await?, *dry_run).await?;
+            context.out.print(&altered, |out, Altered { resource, changes, dry_run, note }| {
+                print_changed(out, &config::label(resource), changes, None, *dry_run, *note)
+            })
         }
     }
 }
 
-/// Refuses a secret in the value of a config that is not for secrets: the broker would store it, or repeat it in an
-/// error. `kafka-configs` takes several configs with commas between them, so people try that here.
-fn check_values(changes: &[ConfigChange]) -> Result<(), Usage> {
-    for ConfigChange { name, value, .. } in changes {
-        if secret::may_be_in(name) {
-            return Err(Usage("a name seems to have a key or a password in it, and is not shown".to_owned()));
-        }
-        if table::find_broker(name).zip(value.as_deref()).is_some_and(|(def, value)| def.is_misplaced_secret(value)) {
-            return Err(Usage(format!("{name}: {}", secret::IN_A_VALUE)));
-        }
+fn print_configs(out: &mut Out, Configs { resource, entries, has_documentation }: &Configs) -> Result<()> {
+    if entries.is_empty() {
+        out.line(format!("Nothing is set for {}: all configs have their defaults.", config::label(resource)))?;
+        return Ok(out.line("--all shows them.")?);
     }
-    Ok(())
-}
-
-/// Refuses misspelt broker configs. Brokers accept every name, because it may belong to a plugin, and ignore unknown
-/// ones.
-fn check_names(resource: &ConfigResource, changes: &[ConfigChange]) -> Result<(), Usage> {
-    let kind = metadata::config::ResourceType::Broker;
-    let is_unknown = |change: &&ConfigChange| {
-        resource.kind == ResourceType::Broker
-            && change.op != ConfigOp::Delete
-            && table::find_broker(&change.name).is_none()
-    };
-    let misspelt = |change: &ConfigChange| Some((change.name.clone(), table::misspelt(kind, &change.name)?));
-    match changes.iter().filter(is_unknown).find_map(misspelt) {
-        Some((name, meant)) => Err(Usage(format!("brokers have no config '{name}'; did you mean {meant}?"))),
-        None => Ok(()),
-    }
-}
-
-fn resource(kind: Kind, name: &str) -> Result<ConfigResource, Usage> {
-    let kind = match kind {
-        Kind::Topic => ResourceType::Topic,
-        Kind::Broker => ResourceType::Broker,
-        Kind::BrokerLogger => ResourceType::BrokerLogger,
-        Kind::Group => ResourceType::Group,
-        Kind::ClientMetrics => ResourceType::ClientMetrics,
-    };
-    let is_broker = matches!(kind, ResourceType::Broker | ResourceType::BrokerLogger);
-    let name = if kind == ResourceType::Broker && name == "default" { "" } else { name };
-    if is_broker && !name.is_empty() && name.parse::<i32>().is_err() {
-        return Err(Usage(format!("'{name}' is not the id of a broker; `milena cluster describe` lists them")));
-    }
-    Ok(ConfigResource { kind, name: name.to_owned() })
-}
-
-fn about(resource: &ConfigResource) -> String {
-    match (resource.kind, resource.name.as_str()) {
-        (ResourceType::Broker, "") => "all brokers".to_owned(),
-        (kind, name) => format!("{} '{name}'", kind.name()),
-    }
-}
-
-async fn describe(
-    context: &mut Context,
-    admin: &Admin,
-    resource: &ConfigResource,
-    names: &[String],
-    all: bool,
-    docs: bool,
-) -> Result<()> {
-    let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let wanted = (!names.is_empty()).then_some(&names[..]);
-    let entries = admin.describe_configs(resource, wanted, docs).await.with_context(|| about(resource))?;
-    if let Some(missing) = names.iter().find(|name| !entries.iter().any(|entry| entry.name == **name)) {
-        anyhow::bail!("{} has no config '{missing}'", about(resource));
-    }
-    let is_set = |entry: &&ConfigEntry| all || !names.is_empty() || entry.source != ConfigSource::Default;
-    let shown: Vec<&ConfigEntry> = entries.iter().filter(is_set).collect();
-    if context.out.is_json() {
-        let configs: Vec<Value> = shown.iter().map(|entry| entry_json(entry, docs)).collect();
-        let value = json!({ "type": resource.kind.name(), "name": resource.name, "configs": configs });
-        return Ok(context.out.json(&value)?);
-    }
-    if shown.is_empty() {
-        context.out.line(format!("Nothing is set for {}: all configs have their defaults.", about(resource)))?;
-        return Ok(context.out.line("--all shows them.")?);
-    }
-    if docs {
-        for (i, entry) in shown.iter().enumerate() {
-            if i > 0 {
-                context.out.line("")?;
-            }
-            context.out.title(&format!("{} = {}", entry.name, value(entry)))?;
-            context.out.line(format!("  from: {}", entry.source.name()))?;
-            for line in text::wrap(&entry.documentation, 96) {
-                context.out.line(format!("  {line}"))?;
-            }
-        }
-        return Ok(());
+    if *has_documentation {
+        return out.paragraphs(entries, |out, entry| {
+            out.title(&format!("{} = {}", entry.name, value(entry)))?;
+            out.line(format!("  from: {}", entry.source.name()))?;
+            Ok(text::wrap(&entry.documentation, 96).iter().try_for_each(|line| out.line(format!("  {line}")))?)
+        });
     }
     let mut table = Table::new(&["CONFIG", "VALUE", "FROM"]);
-    for entry in shown {
+    for entry in entries {
         table.row([entry.name.clone(), value(entry), entry.source.name().to_owned()]);
     }
-    Ok(context.out.table(&table, 0)?)
+    Ok(out.table(&table, 0)?)
 }
 
 fn value(entry: &ConfigEntry) -> String {
@@ -261,43 +186,22 @@ fn value(entry: &ConfigEntry) -> String {
     }
 }
 
-fn entry_json(entry: &ConfigEntry, docs: bool) -> Value {
-    let mut json = json!({
-        "name": entry.name,
-        "value": entry.value,
-        "source": entry.source.name(),
-        "read_only": entry.read_only,
-        "sensitive": entry.sensitive,
-    });
-    if docs {
-        json["documentation"] = json!(entry.documentation);
-    }
-    json
-}
-
-fn altered(context: &mut Context, resource: &ConfigResource, changes: &[ConfigChange], dry_run: bool) -> Result<()> {
-    if context.out.is_json() {
-        let names: Vec<&str> = changes.iter().map(|change| change.name.as_str()).collect();
-        let value =
-            json!({ "type": resource.kind.name(), "name": resource.name, "changed": !dry_run, "configs": names });
-        return Ok(context.out.json(&value)?);
-    }
+/// Prints what has changed: the configs, and then `more`.
+pub(super) fn print_changed(
+    out: &mut Out,
+    subject: &str,
+    changes: &[ConfigChange],
+    more: Option<String>,
+    dry_run: bool,
+    note: Option<&str>,
+) -> Result<()> {
     let verb = if dry_run { "Could change" } else { "Changed" };
-    let is_secret = |name: &str| {
-        resource.kind == ResourceType::Broker && table::find_broker(name).is_none_or(ConfigDef::is_sensitive)
-    };
-    let changes = changes.iter().map(|change| match &change.value {
-        Some(_) if is_secret(&change.name) => {
-            describe_change(&ConfigChange { value: Some("(hidden)".to_owned()), ..change.clone() })
-        }
-        _ => describe_change(change),
-    });
-    let changes = changes.collect::<Vec<_>>();
-    Ok(context.out.line(format!("{verb} {}: {}", about(resource), changes.join(", ")))?)
+    let changes = changes.iter().map(describe_change).chain(more).collect::<Vec<_>>();
+    out.line(format!("{verb} {subject}: {}", changes.join(", ")))?;
+    Ok(note.map_or(Ok(()), |note| out.line(note))?)
 }
 
-/// Describes a change in a few words.
-pub(crate) fn describe_change(change: &ConfigChange) -> String {
+fn describe_change(change: &ConfigChange) -> String {
     let value = change.value.as_deref().unwrap_or_default();
     match change.op {
         ConfigOp::Set => format!("{} = {value}", change.name),

@@ -16,7 +16,6 @@ use metadata::config::{
 use serde_json::json;
 use server::{net::listener::listening, runtime::Server};
 
-use super::dump_log::payload;
 use crate::context::{Context, Shared};
 
 /// The default port of a console.
@@ -67,8 +66,6 @@ fn options(cluster: &ClusterOptions, address: SocketAddr) -> web::Options {
         hosts: vec![server::net::host::canonical_name()],
         shows_records: address.ip().is_loopback(),
         read_rate: web::READ_RATE,
-        decode: payload::of_topic,
-        ask: |cluster, words| Box::pin(crate::asked(cluster, words)),
     }
 }
 

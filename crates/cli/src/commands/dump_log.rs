@@ -12,10 +12,10 @@ use std::{
 use anyhow::{Context as _, Result, bail};
 use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
+use tools::record_decoder::Decoder;
 
 mod batches;
 mod files;
-pub(super) mod payload;
 
 use crate::{
     context::{Out, OutputKind},
@@ -23,7 +23,6 @@ use crate::{
     text,
 };
 use batches::Batches;
-use payload::Decoder;
 
 /// Print and check the files of a log directory
 #[derive(Debug, Args)]

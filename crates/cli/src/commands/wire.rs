@@ -11,13 +11,12 @@ use std::io;
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use protocol::{
-    codec::{DecodeProblem, Reader, Writer},
+    codec::{Reader, Writer},
     registry::{self, Entry},
 };
 use serde_json::Value;
+use tools::message::{self, frame};
 
-pub(super) mod frame;
-mod json;
 mod list;
 #[cfg(test)]
 mod page;
@@ -173,16 +172,7 @@ fn decode(lines: &Lines, given: Option<Entry>, line: &str) -> Result<String, Str
         (None, _) => return Err("write NAME VERSION HEX".to_owned()),
     };
     let bytes = unhex(hex)?;
-    decode_message(entry, version, &mut Reader::new(&bytes)).map(|json| json.to_string())
-}
-
-/// Decodes the message, which must be everything that is left.
-fn decode_message(entry: Entry, version: i16, reader: &mut Reader<'_>) -> Result<Value, String> {
-    let message = entry.schema.decode(reader, version).map_err(|error| error.to_string())?;
-    match reader.remaining() {
-        0 => Ok(json::of(&*message, Some(version))),
-        count => Err(reader.error(DecodeProblem::TrailingBytes { count }).to_string()),
-    }
+    message::decode(entry, version, &mut Reader::new(&bytes)).map(|json| json.to_string())
 }
 
 fn encode(lines: &Lines, given: Option<Entry>, line: &str) -> Result<String, String> {
@@ -201,18 +191,9 @@ fn encode(lines: &Lines, given: Option<Entry>, line: &str) -> Result<String, Str
     if lines.framed {
         frame::encode(entry, version, &json, &mut writer)?;
     } else {
-        encode_message(entry, version, &json, &mut writer)?;
+        message::encode(entry, version, &json, &mut writer)?;
     }
     Ok(hex(&writer.into_bytes()))
-}
-
-fn encode_message(entry: Entry, version: i16, json: &Value, writer: &mut Writer) -> Result<(), String> {
-    let mut message = (entry.schema.body.new)();
-    if !entry.schema.versions.contains(version) {
-        return Err(format!("{} has no version {version}", entry.schema.name));
-    }
-    json::set(&mut *message, json, version)?;
-    entry.schema.encode(&*message, writer, version).map_err(|error| error.to_string())
 }
 
 fn hex(bytes: &[u8]) -> String {

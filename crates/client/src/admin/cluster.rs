@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// How long to wait for one of several brokers. If it is silent, another broker soon takes over its work.
-pub(super) const PATIENCE: Duration = Duration::from_secs(3);
+pub(super) const FAILOVER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The topic of the metadata quorum.
 const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -105,6 +105,14 @@ pub struct LogDir {
     pub is_cordoned: bool,
     /// The replicas in it.
     pub replicas: Vec<ReplicaSize>,
+}
+
+impl LogDir {
+    /// The size of all its replicas in bytes.
+    #[must_use]
+    pub fn used_bytes(&self) -> i64 {
+        self.replicas.iter().map(|replica| replica.size).sum()
+    }
 }
 
 /// A replica in a log directory.
@@ -232,7 +240,7 @@ impl Admin {
         request: &R,
     ) -> Result<Answer, ClusterError> {
         let connection = self.cluster.connection(Node::Any).await?;
-        let within = PATIENCE.min(self.cluster.options().connect.request_timeout);
+        let within = FAILOVER_TIMEOUT.min(self.cluster.options().connect.request_timeout);
         Ok(connection.call_at(request, connection.version::<R>()?, within).await?)
     }
 

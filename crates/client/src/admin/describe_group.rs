@@ -161,7 +161,10 @@ impl Admin {
 
 /// Describes groups of the same type, in the words of ListGroups, which this broker coordinates. Groups that are gone
 /// are omitted.
-pub(crate) async fn describe_groups(
+///
+/// # Errors
+/// There was no response.
+pub async fn describe_groups(
     connection: &Connection,
     kind: &str,
     groups: &[&str],

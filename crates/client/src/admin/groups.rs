@@ -6,7 +6,6 @@ use protocol::{
         delete_groups::DeleteGroupsRequest,
         list_groups::ListGroupsRequest,
         offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic},
-        offset_delete::{OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic},
         offset_fetch::{
             OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
         },
@@ -15,7 +14,7 @@ use protocol::{
     types::{LeaderEpoch, Offset, TopicPartition},
 };
 
-use super::{Admin, AdminError, Refusal, cluster::PATIENCE};
+use super::{Admin, AdminError, Refusal, cluster::FAILOVER_TIMEOUT};
 use crate::{
     Connection,
     cluster::{Attempt, Cluster, ClusterError, Node, owned},
@@ -23,7 +22,7 @@ use crate::{
 
 /// The newest versions of OffsetCommit and OffsetFetch that use topic names. Later ones use ids, and if a topic was
 /// deleted, an old commit may not have one.
-pub(crate) const NAMES_MAX: i16 = 9;
+pub const NAMES_MAX: i16 = 9;
 
 /// The first version in which OffsetFetch can ask for stable offsets.
 const REQUIRE_STABLE_MIN: i16 = 7;
@@ -82,7 +81,7 @@ impl Admin {
     pub async fn list_groups(&self) -> Result<Vec<GroupListing>, AdminError> {
         let ask = async |connection: Connection| {
             let version = connection.version::<ListGroupsRequest<'_>>()?;
-            let answer = connection.call_at(&ListGroupsRequest::default(), version, PATIENCE).await?;
+            let answer = connection.call_at(&ListGroupsRequest::default(), version, FAILOVER_TIMEOUT).await?;
             let response = answer.read::<ListGroupsRequest<'_>>()?;
             let listed = response.groups.iter().map(|group| GroupListing {
                 id: owned(&group.group_id),
@@ -152,32 +151,6 @@ impl Admin {
                 let answer = connection.call(&request).await?;
                 let response = answer.read::<DeleteGroupsRequest<'_>>()?;
                 let code = response.results.first().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |r| r.error_code);
-                Ok(Attempt::of(code, [code]))
-            })
-            .await?;
-        Ok(Refusal::check(code, None)?)
-    }
-
-    /// Deletes the offset of a group for one partition.
-    ///
-    /// # Errors
-    /// There was no response, or the request was refused.
-    pub async fn delete_offset(&self, group: &str, partition: &TopicPartition) -> Result<(), AdminError> {
-        let request = OffsetDeleteRequest {
-            group_id: group.into(),
-            topics: vec![OffsetDeleteRequestTopic {
-                name: (&partition.topic).into(),
-                partitions: vec![OffsetDeleteRequestPartition { partition_index: partition.partition }],
-            }],
-        };
-        let code = self
-            .cluster
-            .retrying(Node::Coordinator(group), async |connection| {
-                let answer = connection.call(&request).await?;
-                let response = answer.read::<OffsetDeleteRequest<'_>>()?;
-                let of_partition = response.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
-                let code = [response.error_code].into_iter().chain(of_partition).find(|code| code.is_error());
-                let code = code.unwrap_or(ErrorCode::NONE);
                 Ok(Attempt::of(code, [code]))
             })
             .await?;

@@ -12,7 +12,7 @@ use protocol::{
     types::{BrokerId, Offset, ProducerEpoch, ProducerId, Timestamp, TopicPartition},
 };
 
-use super::{Admin, AdminError, Refusal, cluster::PATIENCE, topics::unmentioned};
+use super::{Admin, AdminError, Refusal, cluster::FAILOVER_TIMEOUT, topics::unmentioned};
 use crate::{
     Connection,
     cluster::{ClusterError, Node, owned},
@@ -94,7 +94,7 @@ impl Admin {
         };
         let ask = async |connection: Connection| {
             let version = connection.version::<ListTransactionsRequest<'_>>()?;
-            let answer = connection.call_at(&request, version, PATIENCE).await?;
+            let answer = connection.call_at(&request, version, FAILOVER_TIMEOUT).await?;
             let response = answer.read::<ListTransactionsRequest<'_>>()?;
             let listed = response.transaction_states.iter().map(|one| TransactionListing {
                 id: owned(&one.transactional_id),

@@ -166,7 +166,8 @@ fn some_broker(id: BrokerId) -> Option<BrokerId> {
 }
 
 /// Converts a string of the protocol.
-pub(crate) fn owned(text: &Str<'_>) -> String {
+#[must_use]
+pub fn owned(text: &Str<'_>) -> String {
     text.to_text().into_owned()
 }
 

@@ -23,13 +23,11 @@ use metadata::config::{
 };
 use parking_lot::Mutex;
 use protocol::sorted::SortedMap;
+use providers::Providers;
 use tokio::sync::Notify;
 
 use super::Clock;
-use crate::{
-    net::certificates::{Certificates, Renew},
-    providers::Providers,
-};
+use crate::net::certificates::{Certificates, Renew};
 
 /// How often to look whether a store has changed, or what a reference names.
 const LOOKED_AT_EVERY: Duration = Duration::from_secs(5);

@@ -14,7 +14,7 @@ use broker::{
     notify::Notify,
 };
 use metadata::config::{BrokerLayers, ResourceType, ServerConfig, properties::Properties, resolved::Resolved};
-use milena_server::{providers, runtime::Server};
+use milena_server::runtime::Server;
 use protocol::{
     ErrorCode,
     api::{FRAME_SIZE_LEN, request_frame},

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use client::admin::{ConfigEntry, ConfigResource, ResourceType};
+use client::admin::{ConfigEntry, ConfigResource, ConfigSource, ResourceType};
 use http::Request;
+use tools::config::{self, Selection};
 
 use super::{
     Failure, Page,
@@ -16,23 +17,24 @@ use crate::{
 };
 
 pub(super) async fn page(of: &Arc<State>, request: &Request) -> Result<Page, Failure> {
-    let (shot, admin) = (of.shot().await?, of.admin().await?);
+    let (cached, admin) = (of.snapshot().await?, of.admin().await?);
     let (kind, what) = match request.get("kind") {
         "topic" => (ResourceType::Topic, "topic"),
         "group" => (ResourceType::Group, "group"),
         _ => (ResourceType::Broker, "broker"),
     };
-    let first = shot.picture.cluster.nodes.iter().find(|node| !node.fenced).map(|node| node.id.0.to_string());
+    let first = cached.report.snapshot.cluster.nodes.iter().find(|node| !node.fenced).map(|node| node.id.0.to_string());
     let name = match request.get("name") {
         "" => first.unwrap_or_default(),
         name => name.to_owned(),
     };
     let filter = request.get("q");
-    let entries = admin.describe_configs(&ConfigResource { kind, name: name.clone() }, None, false).await?;
+    let all = Selection { defaults: true, ..Selection::default() };
+    let entries = config::describe(&admin, ConfigResource { kind, name: name.clone() }, all).await?.entries;
     let mut shown = entries.iter().filter(|entry| entry.name.contains(filter)).collect::<Vec<_>>();
     // Values that were set come first.
-    shown.sort_by_key(|entry| (entry.source == client::admin::ConfigSource::Default, &entry.name));
-    let brokers = shot.picture.cluster.nodes.iter().map(|node| {
+    shown.sort_by_key(|entry| (entry.source == ConfigSource::Default, &entry.name));
+    let brokers = cached.report.snapshot.cluster.nodes.iter().map(|node| {
         let id = node.id.0.to_string();
         let here = what == "broker" && id == name;
         let to = link("/console/configs", &[("name", &id), ("q", filter)]);

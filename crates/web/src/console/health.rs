@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use client::report::{Missing, Problem, Severity};
+use tools::cluster::{Missing, Problem, Severity};
 
 use super::{Failure, Page, brokers, sentence, taken, time};
 use crate::{html, html::Html, state::State};
 
 pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
-    let shot = state.shot().await?;
-    let (problems, missing) = (&shot.problems, &shot.picture.missing);
+    let cached = state.snapshot().await?;
+    let (problems, missing) = (&cached.report.problems, &cached.report.snapshot.missing);
     let count = problems.iter().filter(|problem| problem.severity != Severity::Note).count();
     let title = match (count, missing.len()) {
         (0, 0) => "All is well".to_owned(),
@@ -25,7 +25,7 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
     if !missing.is_empty() {
         main.push(unanswered(missing));
     }
-    main.push(html!("<h2>Brokers</h2>{}{}", brokers::table(&shot.picture), taken(&shot)));
+    main.push(html!("<h2>Brokers</h2>{}{}", brokers::table(&cached.report.snapshot), taken(&cached)));
     Ok(Page::live(title, main))
 }
 

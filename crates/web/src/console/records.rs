@@ -6,7 +6,6 @@ use client::{
     admin::{AdminError, OffsetSpec},
     cluster::Topic,
     consumer::{ConsumedRecord, Consumer, ConsumerOptions, Isolation},
-    report::words,
     search::Wanted,
 };
 use http::{Body, Request, Response, Status};
@@ -15,12 +14,13 @@ use tokio::{
     sync::{OwnedSemaphorePermit, mpsc},
     task::spawn_local,
 };
+use tools::{human, record_decoder};
 
 use super::{HTML, frame, html_page, time, topic};
 use crate::{
-    Decode, html,
+    html,
     html::{Html, link},
-    search::{self, Cut, Event, FOUND_MAX, Question},
+    search::{self, Cursor, Event, FOUND_MAX, Query},
     state::State,
 };
 
@@ -129,7 +129,7 @@ async fn fill(
     page: &mpsc::Sender<String>,
     _place: OwnedSemaphorePermit,
 ) -> Result<Html, AdminError> {
-    let (cluster, admin) = (state.reader().await?, state.admin().await?);
+    let (cluster, admin) = (state.connect().await?, state.admin().await?);
     let pattern = request.get("topics");
     let topics = admin.topics(None).await?;
     let wanted = topics.iter().filter(|topic| is_wanted(pattern, &topic.name, topic.internal)).collect::<Vec<_>>();
@@ -139,12 +139,12 @@ async fn fill(
     let text = request.get("text");
     let is_key = !request.get("key").is_empty();
     // Clients put a key into one partition, so there is no need to read the others.
-    let is_home = |topic: &Topic, index: i32| match request.get("key") {
-        "1" => search::homes(text.as_bytes(), topic.partitions.len() as i32).contains(&index),
+    let may_have_key = |topic: &Topic, index: i32| match request.get("key") {
+        "1" => search::key_partitions(text.as_bytes(), topic.partitions.len() as i32).contains(&index),
         _ => true,
     };
     let partitions = wanted.iter().flat_map(|topic| {
-        let read = topic.partitions.iter().filter(|partition| is_home(topic, partition.index));
+        let read = topic.partitions.iter().filter(|partition| may_have_key(topic, partition.index));
         read.map(|partition| (TopicPartition::new(topic.name.clone(), partition.index), partition.leader))
     });
     let (led, offline) = partitions.partition::<Vec<_>, _>(|(_, leader)| leader.is_some());
@@ -156,22 +156,20 @@ async fn fill(
     let since = if minutes == 0 { 0 } else { (client::instant::now().0 - minutes * 60_000).max(0) };
     // Later pages go back as far as the first one, however long it was read.
     let since = request.get("from").parse().unwrap_or(since);
-    let question = Question {
+    let query = Query {
         wanted: Wanted::new(text, is_key),
         partitions: names(led),
         since: Timestamp(since),
         isolation: if request.get("all").is_empty() { Isolation::ReadCommitted } else { Isolation::ReadUncommitted },
     };
-    let decode = state.options.decode;
-    let show = |one: &ConsumedRecord| record(one, decode);
     let say = async |text: Html| page.send(text.into_text()).await;
     if !request.get("follow").is_empty() {
-        return follow(&cluster, &question, page, decode).await;
+        return follow(&cluster, &query, page).await;
     }
     if text.is_empty() && !is_key {
-        let (records, left_out) = search::last(&cluster, &state.pace, &question, NEWEST).await?;
-        let list = records.iter().map(show).collect::<Html>();
-        let count = words::counted(records.len() as i64, "record");
+        let (records, left_out) = search::last(&cluster, &state.pace, &query, NEWEST).await?;
+        let list = records.iter().map(record).collect::<Html>();
+        let count = human::counted(records.len() as i64, "record");
         return Ok(html!(
             "<p class=\"quiet\">The newest {}</p><ol class=\"records\">{}</ol>{}",
             count,
@@ -180,23 +178,23 @@ async fn fill(
         ));
     }
     let number = |name| request.get(name).parse::<i64>().ok();
-    let cut = number("before").zip(number("shown")).zip(number("within")).map(|((at, shown), slice_end)| Cut {
+    let cursor = number("before").zip(number("shown")).zip(number("within")).map(|((at, shown), slice_end)| Cursor {
         at: Timestamp(at),
         shown: usize::try_from(shown).unwrap_or(0).min(SHOWN_MAX),
         slice_end: Timestamp(slice_end),
     });
-    let (events, mut told) = mpsc::channel(4);
+    let (events, mut received) = mpsc::channel(4);
     let answering = async {
         let mut count = 0;
-        while let Some(event) = told.recv().await {
+        while let Some(event) = received.recv().await {
             let text = match event {
                 Event::Found(records) if records.is_empty() => continue,
                 Event::Found(records) => {
                     count += records.len();
-                    html!("<ol class=\"records\">{}</ol>\n", records.iter().map(show).collect::<Html>())
+                    html!("<ol class=\"records\">{}</ol>\n", records.iter().map(record).collect::<Html>())
                 }
                 Event::Reached(at) => {
-                    let count = words::counted(count as i64, "record");
+                    let count = human::counted(count as i64, "record");
                     html!("<p class=\"quiet progress\">{}, searched back to {}</p>\n", count, time(at))
                 }
                 Event::LeftOut(partitions) => missing(&partitions),
@@ -206,10 +204,10 @@ async fn fill(
                 break;
             }
         }
-        drop(told);
+        drop(received);
     };
     let searching = async {
-        let found = search::search(&cluster, &state.pace, &question, cut, &events).await;
+        let found = search::search(&cluster, &state.pace, &query, cursor, &events).await;
         drop(events);
         found
     };
@@ -221,21 +219,21 @@ async fn fill(
         link("/console/records", &asked.into_iter().filter(is_kept).chain(others.iter().copied()).collect::<Vec<_>>())
     };
     let mut end = match found? {
-        (0, _) if cut.is_some() => html!("<p>That is all.</p>"),
+        (0, _) if cursor.is_some() => html!("<p>That is all.</p>"),
         (0, _) => html!("<p>No record has this text.</p>"),
-        (_, Some(Cut { shown: SHOWN_MAX.., .. })) => {
+        (_, Some(Cursor { shown: SHOWN_MAX.., .. })) => {
             html!("<p>The search ends here, because more than {} records have the same time.</p>", SHOWN_MAX as i64)
         }
-        (_, Some(Cut { at, shown, slice_end })) => {
+        (_, Some(Cursor { at, shown, slice_end })) => {
             let numbers = [at.0, shown as i64, slice_end.0, since];
             let [at, shown, slice_end, since] = numbers.map(|number| number.to_string());
             html!(
                 "<p>These are {} records. <a href=\"{}\">Look further back</a></p>",
-                words::count(FOUND_MAX as i64),
+                human::count(FOUND_MAX as i64),
                 but(&[("before", &at), ("shown", &shown), ("within", &slice_end), ("from", &since)])
             )
         }
-        (count, _) => html!("<p>That is all: {}.</p>", words::counted(count as i64, "record")),
+        (count, _) => html!("<p>That is all: {}.</p>", human::counted(count as i64, "record")),
     };
     if request.get("key") == "1" {
         end.push(html!(
@@ -247,15 +245,10 @@ async fn fill(
 }
 
 /// Sends new records until the page is closed.
-async fn follow(
-    cluster: &client::Cluster,
-    question: &Question,
-    page: &mpsc::Sender<String>,
-    decode: Decode,
-) -> Result<Html, AdminError> {
-    let options = ConsumerOptions { isolation: question.isolation, ..ConsumerOptions::default() };
+async fn follow(cluster: &client::Cluster, query: &Query, page: &mpsc::Sender<String>) -> Result<Html, AdminError> {
+    let options = ConsumerOptions { isolation: query.isolation, ..ConsumerOptions::default() };
     let mut consumer = Consumer::new(cluster.clone(), options);
-    let starts = question.partitions.iter().map(|partition| (partition.clone(), OffsetSpec::Latest)).collect();
+    let starts = query.partitions.iter().map(|partition| (partition.clone(), OffsetSpec::Latest)).collect();
     let failed = |error: client::consumer::ConsumeError| {
         html!("<p><span class=\"state stopped\">■ stopped</span> {}.</p>", error.to_string())
     };
@@ -271,8 +264,8 @@ async fn follow(
             Ok(records) => records,
             Err(error) => return Ok(failed(error)),
         };
-        let wanted = records.iter().filter(|record| question.wanted.has(record));
-        text = wanted.map(|one| record(one, decode)).collect::<Html>().into_text() + "\n";
+        let wanted = records.iter().filter(|record| query.wanted.has(record));
+        text = wanted.map(record).collect::<Html>().into_text() + "\n";
     }
 }
 
@@ -282,14 +275,14 @@ fn missing(partitions: &[TopicPartition]) -> Html {
         [one] => html!("<p><span class=\"state risk\">▲ left out</span> {} cannot be read.</p>", one.to_string()),
         [one, ..] => html!(
             "<p><span class=\"state risk\">▲ left out</span> {} cannot be read, {} among them.</p>",
-            words::counted(partitions.len() as i64, "partition"),
+            human::counted(partitions.len() as i64, "partition"),
             one.to_string()
         ),
     }
 }
 
-fn record(record: &ConsumedRecord, decode: Decode) -> Html {
-    let decoded = decode(&record.topic, record.key.as_deref(), record.value.as_deref());
+fn record(record: &ConsumedRecord) -> Html {
+    let decoded = record_decoder::of_topic(&record.topic, record.key.as_deref(), record.value.as_deref());
     let part = |bytes: &Option<Vec<u8>>, none: &str| match bytes {
         Some(bytes) => text(bytes),
         None => html!("<span class=\"quiet\">{}</span>", none),
@@ -307,7 +300,7 @@ fn record(record: &ConsumedRecord, decode: Decode) -> Html {
         time(record.timestamp),
         topic(&record.topic),
         record.partition,
-        words::count(record.offset.0),
+        human::count(record.offset.0),
         content,
         headers.collect::<Html>(),
     )

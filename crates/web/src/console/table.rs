@@ -95,7 +95,7 @@ impl<'a> List<'a> {
         let first = if rows.is_empty() { 0 } else { (page - 1) * ROWS + 1 };
         let mut around = html!(
             "<p class=\"quiet\">{}{} </p>",
-            client::report::words::counted(count as i64, noun),
+            tools::human::counted(count as i64, noun),
             if pages > 1 { format!(", here {first} to {}", first + rows.len() - 1) } else { String::new() }
         );
         if pages > 1 {

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use client::report::words;
-use protocol::sorted::{SortedMap, SortedSet};
+use protocol::{sorted::SortedMap, types::Timestamp};
+use tools::{human, transaction};
 
 use super::{
     Failure, Page, ago, state_of,
@@ -18,24 +18,17 @@ const OPEN_MS: i64 = 10_000;
 /// From this age on, it is a problem.
 const LONG_MS: i64 = 10 * 60 * 1000;
 
-/// The states of a transaction that has not ended.
-const OPEN: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
-
 pub(super) async fn page(of: &Arc<State>) -> Result<Page, Failure> {
-    let (shot, admin) = (of.shot().await?, of.admin().await?);
-    let listed = admin.list_transactions(&OPEN, &SortedSet::new()).await?;
-    let described = if listed.is_empty() { Vec::new() } else { admin.describe_transactions(&listed).await? };
-    let now = shot.picture.taken_at;
-    let age = |started: Option<protocol::types::Timestamp>| started.map_or(0, |at| now.0 - at.0);
-    let mut open = described.into_iter().filter(|one| age(one.started) > OPEN_MS).collect::<Vec<_>>();
-    open.sort_by_key(|one| one.started);
+    let (cached, admin) = (of.snapshot().await?, of.admin().await?);
+    let now = cached.report.snapshot.taken_at;
+    let open = transaction::open_before(&admin, Timestamp(now.0 - OPEN_MS)).await?;
     let rows = open.iter().map(|one| {
         let mut topics = SortedMap::<&str, usize>::new();
         one.partitions.iter().for_each(|partition| *topics.entry(partition.topic.as_str()).or_insert(0) += 1);
         let topics = topics.into_iter().map(|(name, count)| {
-            html!("{} <span class=\"quiet\">{}</span> ", topic(name), words::counted(count as i64, "partition"))
+            html!("{} <span class=\"quiet\">{}</span> ", topic(name), human::counted(count as i64, "partition"))
         });
-        let age = age(one.started);
+        let age = one.started.map_or(0, |at| now.0 - at.0);
         let class = if age > LONG_MS { "risk" } else { "" };
         [
             html!("{}", one.id),
@@ -51,11 +44,11 @@ pub(super) async fn page(of: &Arc<State>) -> Result<Page, Failure> {
         (Column::Fact, "Producer id"),
     ];
     let main = match open.is_empty() {
-        true => html!("<h1>Transactions</h1><p>None has been open for more than 10 seconds.</p>{}", taken(&shot)),
+        true => html!("<h1>Transactions</h1><p>None has been open for more than 10 seconds.</p>{}", taken(&cached)),
         false => html!(
             "<h1>Transactions</h1><p>Readers of committed records wait for these.</p>{}{}",
             table("Open transactions", columns, rows),
-            taken(&shot)
+            taken(&cached)
         ),
     };
     Ok(Page::live("Transactions", main))

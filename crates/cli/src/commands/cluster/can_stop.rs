@@ -65,7 +65,7 @@ impl Losses {
 
 /// Runs the command.
 pub(super) async fn run(context: &mut Context, admin: &Admin, id: BrokerId, wait: bool) -> Result<()> {
-    let patience = context.options().retry_for;
+    let timeout = context.options().retry_for;
     let (mut heard_at, mut has_told) = (Instant::now(), false);
     let losses = loop {
         let begin = Instant::now();
@@ -79,7 +79,7 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, id: BrokerId, wait
                 }
             }
             // While a controller restarts, there may be none for a moment.
-            Err(error) if !wait || heard_at.elapsed() > patience => return Err(error),
+            Err(error) if !wait || heard_at.elapsed() > timeout => return Err(error),
             Err(_) => {}
         }
         // In a large cluster, these questions cost the brokers time.

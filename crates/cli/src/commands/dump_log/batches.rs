@@ -13,11 +13,9 @@ use protocol::{
     types::Offset,
 };
 use serde_json::json;
+use tools::record_decoder::{self, Decoder};
 
-use super::{
-    Printer,
-    payload::{self, Decoder},
-};
+use super::Printer;
 
 /// The most that a compressed batch may decompress to, in bytes.
 const DECOMPRESSED_SIZE_MAX: usize = 1 << 30;
@@ -272,7 +270,7 @@ fn print_record(
     decoder: Decoder,
 ) -> Result<()> {
     let decoder = if batch.header().attributes.is_control() { Decoder::Control } else { decoder };
-    let parts = payload::decode(decoder, record);
+    let parts = record_decoder::decode(decoder, record);
     let size = |bytes: Option<&[u8]>| bytes.map_or(-1, |bytes| bytes.len() as i64);
     let header_keys: Vec<String> =
         record.headers.map(|header| String::from_utf8_lossy(header.key).into_owned()).collect();
@@ -289,7 +287,7 @@ fn print_record(
                 record.timestamp,
                 size(record.key),
                 size(record.value),
-                payload::line(&parts),
+                record_decoder::line(&parts),
             )
         },
         || {

@@ -10,11 +10,15 @@ use metadata::config::{
     value::InvalidValue,
 };
 use protocol::sorted::SortedSet;
+use providers::Redaction;
 use security::{Mechanism, jaas::JaasFile};
-use server::providers;
+use tools::{
+    jvm_options::{self, JvmOptionError, JvmOptions},
+    small_file,
+};
 
 use super::doubts;
-use crate::{commands::node, java, referenced::Referenced, small_file, terminal::note};
+use crate::{commands::node, terminal::note};
 
 /// The result of reading a file.
 pub(super) struct Reading {
@@ -22,7 +26,7 @@ pub(super) struct Reading {
     pub(super) config: Result<ServerConfig, Vec<ServerConfigError>>,
     /// Warnings.
     pub(super) notices: Vec<Notice>,
-    referenced: Referenced,
+    redaction: Redaction,
 }
 
 /// Reads the file at `path`. `overrides` replace its settings.
@@ -62,23 +66,23 @@ pub(super) fn read(path: &Path, overrides: &[(String, String)]) -> Result<Readin
     }
     notices.extend(doubts);
     notices.sort_by_key(|notice| notice.line.unwrap_or(usize::MAX));
-    Ok(Reading { config, notices, referenced: Referenced::of(&written) }.without_secrets())
+    Ok(Reading { config, notices, redaction: Redaction::of(&written) }.without_secrets())
 }
 
 impl Reading {
     /// Adds what only a node that starts needs: logins, the options of the JVM, and a look at the files that it names.
     pub(super) fn for_start(self) -> Self {
-        let Self { config, mut notices, referenced } = self;
-        let config = config.and_then(|config| with_options(config, &java::Options::of_node())).map(|(config, more)| {
+        let Self { config, mut notices, redaction } = self;
+        let config = config.and_then(|config| with_options(config, &JvmOptions::of_node())).map(|(config, more)| {
             notices.extend(more.into_iter().chain(doubts::of(&config)));
             config
         });
-        Self { config, notices, referenced }.without_secrets()
+        Self { config, notices, redaction }.without_secrets()
     }
 
     fn without_secrets(mut self) -> Self {
         let errors = self.config.as_mut().err().map(Vec::as_mut_slice).unwrap_or_default();
-        self.referenced.hide(errors, &mut self.notices);
+        self.redaction.hide(errors, &mut self.notices);
         self
     }
 }
@@ -86,9 +90,9 @@ impl Reading {
 /// Follows the options of the JVM, or refuses them, and checks the logins.
 fn with_options(
     mut config: ServerConfig,
-    options: &java::Options,
+    options: &JvmOptions,
 ) -> Result<(ServerConfig, Vec<Notice>), Vec<ServerConfigError>> {
-    let rule = |error: anyhow::Error| ServerConfigError::Rule(format!("{error:#}"));
+    let rule = |error: JvmOptionError| ServerConfigError::Rule(error.to_string());
     let own = config.listeners.iter().chain(&config.controller_listeners);
     let own = own.map(|Listener { name, protocol, .. }| (name.clone(), *protocol));
     let listeners: Vec<_> =
@@ -99,7 +103,7 @@ fn with_options(
     let has_crl = |listener: &str| {
         config.ssl(BrokerLayers::of_file(&config.file), listener).ok().is_none_or(|ssl| ssl.revocation_lists.is_some())
     };
-    let uses = java::Uses { tls: !with_tls.is_empty(), crl: with_tls.iter().all(|(name, _)| has_crl(name)) };
+    let uses = jvm_options::Uses { tls: !with_tls.is_empty(), crl: with_tls.iter().all(|(name, _)| has_crl(name)) };
     let mut errors = Vec::new();
     if uses.tls || !with_logins.is_empty() {
         errors.extend(options.not_followed(uses).into_iter().map(ServerConfigError::Rule));

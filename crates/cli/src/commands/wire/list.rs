@@ -7,8 +7,8 @@ use protocol::{
     schema::{FieldSchema, Kind, Listener, Struct, Versions},
 };
 use serde_json::{Value as Json, json};
+use tools::message;
 
-use super::json;
 use crate::{
     context::{Out, OutputKind},
     text::{self, Table},
@@ -113,7 +113,7 @@ fn with_fields(entry: &Entry) -> Json {
 fn fields(new: &dyn Struct) -> Json {
     let described = new.schema().fields.iter().enumerate().map(|(i, field)| {
         let mut described = field_of(field);
-        described["default"] = json::of_value(new.field(i), None);
+        described["default"] = message::json::of_value(new.field(i), None);
         if let Some(schema) = innermost(field.kind) {
             described["fields"] = fields(&*(schema.new)());
         }

@@ -42,7 +42,7 @@ fn every_frame_tells_what_it_holds() {
         if entry.kind == MessageKind::Control {
             message.field_mut(0).set(protocol::schema::Scalar::Int(version.into())).unwrap();
         }
-        let mut json = json::of(&*message, Some(version));
+        let mut json = tools::message::json::of(&*message, Some(version));
         if entry.kind == MessageKind::Request {
             let header = json!({
                 "requestApiKey": schema.key, "requestApiVersion": version, "correlationId": 7, "clientId": null,

@@ -1,0 +1,103 @@
+//! `milena group reset-offsets`: lets a group read records again, or skip them.
+//!
+//! It changes nothing without `--execute`, and only shows the new offsets.
+
+use anyhow::Result;
+use clap::Args;
+use client::Admin;
+use protocol::types::{Offset, Timestamp};
+use tools::group::reset_offsets::{Move, ResetPlan, Scope, Target};
+
+use crate::{
+    commands::strs,
+    context::Out,
+    instant,
+    text::{self, Table},
+};
+
+/// Move the offsets of a group that has no members; without --execute, only show the result
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  milena group reset-offsets billing --topic orders --to-earliest
+  milena group reset-offsets billing --topic orders -p 3 --to-offset 9 --execute
+  milena group reset-offsets billing --all-topics --execute \\
+    --to-datetime 2026-11-25T08:00:00Z
+  milena group reset-offsets billing --all-topics --shift-by -100 --execute")]
+pub(crate) struct ResetOffsets {
+    /// The group; created if it does not exist
+    group: String,
+    #[command(flatten)]
+    scope: ScopeArgs,
+    /// Move only this partition of the topics; may be repeated
+    #[arg(short, long = "partition", value_name = "N", value_delimiter = ',', requires = "topics", value_parser = clap::value_parser!(i32).range(0..))]
+    partitions: Vec<i32>,
+    #[command(flatten)]
+    target: TargetArgs,
+    /// Change the offsets
+    #[arg(long)]
+    execute: bool,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+struct ScopeArgs {
+    /// A topic to move the offsets of; may be repeated
+    #[arg(short, long = "topic", value_name = "TOPIC", value_delimiter = ',')]
+    topics: Vec<String>,
+    /// All topics that the group has committed offsets for
+    #[arg(long)]
+    all_topics: bool,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+struct TargetArgs {
+    /// Move to the first record
+    #[arg(long)]
+    to_earliest: bool,
+    /// Move to the end
+    #[arg(long)]
+    to_latest: bool,
+    /// Move to this offset
+    #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
+    to_offset: Option<i64>,
+    /// Move to the first record at or after this time
+    #[arg(long, value_name = "TIME", value_parser = instant::parse)]
+    to_datetime: Option<Timestamp>,
+    /// Move forward by this many records, or back if it is negative
+    #[arg(long, value_name = "N", allow_hyphen_values = true)]
+    shift_by: Option<i64>,
+}
+
+/// Shows the new offsets, and sets them with `--execute`.
+pub(super) async fn run(out: &mut Out, admin: &Admin, command: &ResetOffsets) -> Result<()> {
+    let (names, partitions) = (&strs(&command.scope.topics), &command.partitions);
+    let scope = if command.scope.all_topics { Scope::AllTopics } else { Scope::Topics { names, partitions } };
+    let target = match command.target {
+        TargetArgs { to_offset: Some(offset), .. } => Target::Offset(Offset(offset)),
+        TargetArgs { to_datetime: Some(time), .. } => Target::Datetime(time),
+        TargetArgs { shift_by: Some(by), .. } => Target::ShiftBy(by),
+        TargetArgs { to_earliest: true, .. } => Target::Earliest,
+        _ => Target::Latest,
+    };
+    let plan = ResetPlan::new(admin, &command.group, scope, target).await?;
+    out.print(&if command.execute { plan.apply(admin).await? } else { plan }, print_plan)
+}
+
+fn print_plan(out: &mut Out, ResetPlan { group, target, moves, is_applied, .. }: &ResetPlan) -> Result<()> {
+    if let Target::Datetime(time) = target {
+        out.line(format!("To {}:", instant::show(*time)))?;
+    }
+    let mut table = Table::new(&["TOPIC", ">PARTITION", ">FROM", ">TO", ">LAG THEN"]);
+    for Move { partition, from, to, lag } in moves {
+        let (topic, index) = (partition.topic.clone(), partition.partition.to_string());
+        table.row([topic, index, text::or_dash(*from), to.to_string(), text::count(*lag)]);
+    }
+    out.table(&table, 0)?;
+    out.line("")?;
+    let offsets = text::counted(moves.len() as i64, "offset");
+    Ok(out.line(match is_applied {
+        true => format!("Moved {offsets} of {group}."),
+        false => format!("Nothing has changed. Add --execute to move {offsets} of {group}."),
+    })?)
+}

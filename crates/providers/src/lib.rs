@@ -1,0 +1,382 @@
+//! Kafka's three config providers, which read what [references](metadata::config::providers) name.
+//!
+//! ```properties
+//! config.providers=file
+//! config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider
+//! config.providers.file.param.allowed.paths=/etc/kafka
+//! ssl.keystore.password=${file:/etc/kafka/secrets.properties:keystore}
+//! ```
+//!
+//! Only a file says which providers there are, and what they may read. A user with AlterConfigs can send references,
+//! and gets the errors. So no error has a value, or tells anything about a place that is not allowed.
+//!
+//! Source: Kafka `AbstractConfig.resolveConfigVariables`, `FileConfigProvider`, `DirectoryConfigProvider`,
+//! `EnvVarConfigProvider`, `AllowedPaths`.
+
+use std::{
+    fmt,
+    fs::File,
+    io::{self, Read as _},
+    path::{Component, Path, PathBuf},
+};
+
+use metadata::config::{
+    Overrides,
+    properties::Properties,
+    providers::{EMPTY, FileReferences, PROVIDERS, Reference, is_emptied, is_of_security, replace, unclosed_provider},
+    table,
+};
+use protocol::sorted::SortedMap;
+use security::{mapping::Pattern, secret};
+
+mod redaction;
+
+pub use redaction::Redaction;
+
+/// The largest file with values.
+const BYTES_MAX: u64 = 1 << 20;
+
+/// Why a value cannot be resolved. It never contains a value.
+#[derive(Debug)]
+pub enum ResolveError {
+    /// The class of a provider is none of Kafka's.
+    Class { provider: String, class: String },
+    /// `allowlist.pattern` is no regular expression.
+    Pattern { provider: String, reason: String },
+    /// There is no such provider. The text may be a password that only looks like a reference, so it is left out.
+    NoProvider,
+    /// A reference has no value, and has run on into other text, which is left out.
+    Unclosed,
+    /// The references name nothing, and an empty value would let more clients in.
+    Empty,
+    /// A provider has no value for a reference.
+    Value { reference: String, problem: Problem },
+    /// The config in which that happened.
+    In { config: String, error: Box<Self> },
+}
+
+/// Why a provider has no value.
+#[derive(Debug)]
+pub enum Problem {
+    /// This parameter of the provider forbids it.
+    NotAllowed(&'static str),
+    Unreadable(io::ErrorKind),
+    NoFile,
+    NoFileName,
+    TooLarge,
+    NoProperties,
+    NoText,
+    NoLine(String),
+    NoVariable(String),
+}
+
+impl fmt::Display for ResolveError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Class { provider, class } => write!(
+                f,
+                "{PROVIDERS}.{provider}.class is '{class}', but Milena has no plugins; it has FileConfigProvider, \
+                 DirectoryConfigProvider and EnvVarConfigProvider of org.apache.kafka.common.config.provider"
+            ),
+            Self::Pattern { provider, reason } => {
+                write!(f, "{PROVIDERS}.{provider}.param.allowlist.pattern cannot be used: {reason}")
+            }
+            Self::NoProvider => {
+                write!(f, "it has a reference ${{PROVIDER:…}}, but {PROVIDERS} in the node's file lacks that provider")
+            }
+            Self::Empty => f.write_str(EMPTY),
+            Self::Unclosed => f.write_str("a reference in it has no value, and seems to be one that lacks its }"),
+            Self::Value { reference, problem } => write!(f, "{reference}: {problem}"),
+            Self::In { config, error } => write!(f, "{config}: {error}"),
+        }
+    }
+}
+
+impl std::error::Error for ResolveError {}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotAllowed(parameter) => write!(f, "{parameter} does not allow it"),
+            Self::Unreadable(error) => write!(f, "cannot read it: {error}"),
+            Self::NoFile => f.write_str("it is not a regular file"),
+            Self::NoFileName => f.write_str("the key is not the name of a file"),
+            Self::TooLarge => f.write_str("the file is larger than 1 MiB"),
+            Self::NoProperties => f.write_str("the file cannot be read as properties"),
+            Self::NoText => f.write_str("it is not UTF-8"),
+            Self::NoLine(key) => write!(f, "the file has no line {key}=…"),
+            Self::NoVariable(key) => write!(f, "there is no variable {key}"),
+        }
+    }
+}
+
+impl From<io::Error> for Problem {
+    fn from(error: io::Error) -> Self {
+        Self::Unreadable(error.kind())
+    }
+}
+
+/// Resolves the references in the file of a client, and removes the configs of the providers. A reference to a provider
+/// that the file does not have stays as it is.
+///
+/// # Errors
+/// A provider is not one of Kafka's, or a value cannot be found.
+pub fn resolve_for_client(properties: &mut Properties) -> Result<(), ResolveError> {
+    resolve_file(properties, |_| false).map(drop)
+}
+
+/// The same for the file of a node, where the text of a reference must not become a password.
+///
+/// # Errors
+/// Also if a password or a key has a reference to a provider that the file does not have.
+pub fn resolve_for_node(properties: &mut Properties) -> Result<FileReferences, ResolveError> {
+    resolve_file(properties, |name| {
+        table::find_broker(name).is_some_and(|def| def.is_sensitive() && is_of_security(def))
+    })
+}
+
+fn resolve_file(properties: &mut Properties, is_secret: fn(&str) -> bool) -> Result<FileReferences, ResolveError> {
+    let own = properties.iter().filter(|property| property.key.starts_with(PROVIDERS));
+    let configs = own.map(|property| (property.key.clone(), property.value.clone())).collect();
+    let providers = Providers::new(&configs)?;
+    let (mut written, mut failed) = (Overrides::new(), None);
+    properties.edit(|property| {
+        if property.key.starts_with(PROVIDERS) {
+            // Without providers, these lines get a warning.
+            return providers.0.is_empty();
+        }
+        // Of several lines with a name, the last one counts.
+        written.remove(&property.key);
+        let resolved = match is_secret(&property.key) {
+            true => providers.resolve(&property.value),
+            false => replace(&property.value, |reference| providers.value(reference)),
+        };
+        let is_empty = |value: &str| table::find_broker(&property.key).is_some_and(|def| is_emptied(def, value));
+        let resolved = resolved.and_then(|value| match value != property.value && is_empty(&value) {
+            true => Err(ResolveError::Empty),
+            false => Ok(value),
+        });
+        match resolved {
+            Ok(value) if value == property.value => {}
+            Ok(value) => {
+                written.insert(property.key.clone(), std::mem::replace(&mut property.value, value));
+                property.in_java = None;
+            }
+            Err(error) => {
+                _ = failed.get_or_insert(ResolveError::In { config: property.key.clone(), error: error.into() })
+            }
+        }
+        true
+    });
+    failed.map_or(Ok(FileReferences { providers: configs, written }), Err)
+}
+
+/// The providers of a file, by their names.
+#[derive(Debug, Default)]
+pub struct Providers(SortedMap<String, Provider>);
+
+#[derive(Debug)]
+enum Provider {
+    /// A properties file, and a key in it.
+    File(AllowedPaths),
+    /// A directory, and a file in it whose text is the value.
+    Directory(AllowedPaths),
+    /// A variable of the environment whose name matches the pattern, if there is one.
+    EnvVar(Option<Pattern>),
+}
+
+impl Providers {
+    /// The providers that `configs` describe.
+    ///
+    /// # Errors
+    /// One of them is not Kafka's, or its pattern is not valid.
+    pub fn new(configs: &Overrides) -> Result<Self, ResolveError> {
+        let names = configs.get(PROVIDERS).into_iter().flat_map(|names| list(names));
+        let provider = |name: &str| {
+            let option = |option: &str| configs.get(&format!("{PROVIDERS}.{name}.{option}")).map(|text| text.trim());
+            let paths = option("param.allowed.paths").filter(|paths| !paths.is_empty());
+            let allowed = AllowedPaths(paths.map(|paths| list(paths).map(PathBuf::from).collect()));
+            let class = option("class").unwrap_or_default();
+            match class.strip_prefix("org.apache.kafka.common.config.provider.").unwrap_or(class) {
+                "FileConfigProvider" => Ok(Provider::File(allowed)),
+                "DirectoryConfigProvider" => Ok(Provider::Directory(allowed)),
+                "EnvVarConfigProvider" => match option("param.allowlist.pattern").map(Pattern::new).transpose() {
+                    Ok(pattern) => Ok(Provider::EnvVar(pattern)),
+                    Err(reason) => Err(ResolveError::Pattern { provider: name.to_owned(), reason }),
+                },
+                _ => {
+                    let class = if secret::may_be_in(class) { "[hidden]" } else { class };
+                    Err(ResolveError::Class { provider: name.to_owned(), class: class.to_owned() })
+                }
+            }
+        };
+        names.map(|name| Ok((name.to_owned(), provider(name)?))).collect::<Result<_, _>>().map(Self)
+    }
+
+    /// The text with all its references replaced.
+    ///
+    /// # Errors
+    /// One of them has no provider, or no value.
+    pub fn resolve(&self, text: &str) -> Result<String, ResolveError> {
+        if unclosed_provider(text).is_some_and(|name| self.0.contains_key(name)) {
+            return Err(ResolveError::Unclosed);
+        }
+        replace(text, |reference| self.value(reference)?.ok_or(ResolveError::NoProvider).map(Some))
+    }
+
+    /// `None` if there is no such provider.
+    fn value(&self, reference: Reference<'_>) -> Result<Option<String>, ResolveError> {
+        let value = self.0.get(reference.provider).map(|provider| provider.value(reference)).transpose();
+        // It then runs on to the end of the next reference, across other passwords.
+        let is_open = [reference.path, reference.key].iter().any(|part| part.contains(['"', '\'', '{', '\n']));
+        value.map_err(|problem| match is_open {
+            true => ResolveError::Unclosed,
+            false => ResolveError::Value { reference: reference.to_string(), problem },
+        })
+    }
+}
+
+fn list(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim).filter(|element| !element.is_empty())
+}
+
+impl Provider {
+    fn value(&self, Reference { path, key, .. }: Reference<'_>) -> Result<String, Problem> {
+        match self {
+            Self::EnvVar(Some(pattern)) if !pattern.matches(key) => Err(Problem::NotAllowed("allowlist.pattern")),
+            Self::EnvVar(_) => {
+                let value = std::env::var_os(key).ok_or_else(|| Problem::NoVariable(key.to_owned()))?;
+                value.into_string().map_err(|_| Problem::NoText)
+            }
+            Self::File(allowed) => {
+                let file = Properties::read(&allowed.read(Path::new(path))?).map_err(|_| Problem::NoProperties)?;
+                file.get(key).map(str::to_owned).ok_or_else(|| Problem::NoLine(key.to_owned()))
+            }
+            Self::Directory(_) if key.contains('/') || key == ".." => Err(Problem::NoFileName),
+            Self::Directory(allowed) => {
+                String::from_utf8(allowed.read(&Path::new(path).join(key))?).map_err(|_| Problem::NoText)
+            }
+        }
+    }
+}
+
+/// Only files below these may be read; `None` for all.
+#[derive(Debug)]
+struct AllowedPaths(Option<Vec<PathBuf>>);
+
+impl AllowedPaths {
+    fn read(&self, path: &Path) -> Result<Vec<u8>, Problem> {
+        let path = self.admit(path)?;
+        // To open a pipe would wait for its writer.
+        if !path.metadata()?.is_file() {
+            return Err(Problem::NoFile);
+        }
+        let mut bytes = Vec::new();
+        File::open(path)?.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
+        if bytes.len() as u64 > BYTES_MAX { Err(Problem::TooLarge) } else { Ok(bytes) }
+    }
+
+    /// The path to read, if it is allowed.
+    fn admit(&self, path: &Path) -> Result<PathBuf, Problem> {
+        let Some(allowed) = &self.0 else { return Ok(path.to_owned()) };
+        // Otherwise a way out and back in would show which directories there are outside.
+        let path = without_parents(&std::path::absolute(path)?);
+        // A link could lead elsewhere.
+        let has = |real: &Path| allowed.iter().any(|dir| dir.canonicalize().is_ok_and(|dir| real.starts_with(dir)));
+        match path.canonicalize() {
+            Ok(real) if has(&real) => Ok(real),
+            Err(error) if allowed.iter().any(|dir| path.starts_with(dir)) => Err(error.into()),
+            _ => Err(Problem::NotAllowed("allowed.paths")),
+        }
+    }
+}
+
+/// An absolute path without `..`, as Java's `Path.normalize` makes it.
+fn without_parents(path: &Path) -> PathBuf {
+    let mut normal = PathBuf::new();
+    for component in path.components() {
+        match component {
+            Component::ParentDir => _ = normal.pop(),
+            other => normal.push(other),
+        }
+    }
+    normal
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The value of the last line in a node's file with all three providers.
+    fn resolved(dir: &Path, lines: &str) -> Result<String, String> {
+        std::fs::write(dir.join("secrets.properties"), "key=a\\u00fc=b\n").unwrap();
+        let package = "org.apache.kafka.common.config.provider";
+        let text = format!(
+            "config.providers=file,dir,env\nconfig.providers.file.class={package}.FileConfigProvider\n\
+             config.providers.dir.class={package}.DirectoryConfigProvider\n\
+             config.providers.env.class={package}.EnvVarConfigProvider\n{}\n",
+            lines.replace("DIR", &dir.display().to_string())
+        );
+        let mut properties = Properties::parse(&text).unwrap();
+        resolve_for_node(&mut properties).map_err(|error| error.to_string())?;
+        assert_eq!(properties.iter().count(), 1, "the configs of the providers are gone");
+        Ok(properties.iter().last().unwrap().value.clone())
+    }
+
+    #[test]
+    fn values_come_from_files_directories_and_the_environment() {
+        let dir = tempfile::tempdir().unwrap();
+        let resolved = |lines| resolved(dir.path(), lines);
+        assert_eq!(resolved("a=x ${file:DIR/secrets.properties:key} ${other:a} ${").unwrap(), "x aü=b ${other:a} ${");
+        assert_eq!(resolved("a=${dir:DIR:secrets.properties}").unwrap(), "key=a\\u00fc=b\n");
+        assert_eq!(resolved("a=${env:CARGO_PKG_NAME}").unwrap(), env!("CARGO_PKG_NAME"));
+        for (lines, reason) in [
+            ("a=${file:DIR/secrets.properties:none}", "no line none="),
+            ("a=${file:DIR/none:key}", "cannot read it"),
+            ("a=${file:DIR:key}", "not a regular file"),
+            ("a=${dir:DIR:../x}", "not the name of a file"),
+            ("a=${env:MILENA_NOT_SET}", "no variable"),
+            ("config.providers.env.class=com.example.Vault", "has no plugins"),
+            ("listener.name.a.plain.sasl.jaas.config=Module required user_a=\"${other:a}\";", "lacks that provider"),
+        ] {
+            let error = resolved(lines).unwrap_err();
+            assert!(error.contains(reason), "{lines}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_pattern_must_match_the_whole_name_of_a_variable() {
+        let dir = tempfile::tempdir().unwrap();
+        let with = |pattern: &str| {
+            let allowed = format!("config.providers.env.param.allowlist.pattern={pattern}");
+            resolved(dir.path(), &format!("{allowed}\na=${{env:CARGO_PKG_NAME}}"))
+        };
+        for pattern in [".*", "OTHER|CARGO_.*"] {
+            assert_eq!(with(pattern).unwrap(), env!("CARGO_PKG_NAME"));
+        }
+        for pattern in ["", "CARGO", "CARGO|NAME"] {
+            assert!(with(pattern).unwrap_err().ends_with("allowlist.pattern does not allow it"), "{pattern}");
+        }
+        assert!(with("A)|(.*").unwrap_err().contains("cannot be used"));
+    }
+
+    #[test]
+    fn errors_tell_nothing_about_paths_that_are_not_allowed() {
+        let dir = tempfile::tempdir().unwrap();
+        let inside = dir.path().join("in");
+        std::fs::create_dir(&inside).unwrap();
+        std::fs::write(inside.join("own"), "key=fine").unwrap();
+        std::os::unix::fs::symlink(dir.path().join("secrets.properties"), inside.join("link")).unwrap();
+        let at = |path: &str| {
+            let allowed = "config.providers.file.param.allowed.paths=DIR/other, DIR/in";
+            resolved(dir.path(), &format!("{allowed}\na=${{file:DIR/{path}:key}}"))
+        };
+        for path in ["in/own", "none/../in/own"] {
+            assert_eq!(at(path).unwrap(), "fine");
+        }
+        assert!(at("in/none").unwrap_err().contains("cannot read it"));
+        for path in ["secrets.properties", "none", "inner", "in/../secrets.properties", "in/../none", "in/link"] {
+            assert!(at(path).unwrap_err().ends_with("allowed.paths does not allow it"), "{path}");
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Describes a cluster: what is wrong with it, and why. In Kafka, `ClusterTool`, `MetadataQuorumCommand`,
+//! `LogDirsCommand` and `FeatureCommand` each show a part of this.
+//!
+//! A [`ClusterSnapshot`] is what all brokers answer at one moment. It takes few requests, sent side by side, however
+//! many partitions and groups there are, and no silent broker holds it up. The problems follow from it without any
+//! further request.
+
+use std::{future::poll_fn, pin::pin, task::Poll, time::Duration};
+
+use client::{Admin, admin::AdminError};
+
+mod brokers;
+mod groups;
+pub mod health;
+pub(crate) mod json;
+mod problems;
+mod record_ages;
+mod remote_storage;
+mod replica_lag;
+mod sentence;
+mod snapshot;
+
+pub use brokers::Brokers;
+pub use groups::{Group, Groups, Offsets, Place, SlowGroup};
+pub use problems::{Kind, Problem, Severity};
+pub(crate) use record_ages::ages_ms;
+pub use remote_storage::StoreFailure;
+pub use replica_lag::{Lag, Limits};
+pub(crate) use replica_lag::{LagQuery, explain};
+pub use sentence::{Part, Sentence};
+pub use snapshot::{BrokerLoad, ClusterSnapshot, Missing};
+
+/// A cluster at one moment, and what is wrong with it.
+#[derive(Debug)]
+pub struct ClusterReport {
+    pub snapshot: ClusterSnapshot,
+    /// The worst first.
+    pub problems: Vec<Problem>,
+}
+
+/// Asks all brokers, and finds the problems.
+///
+/// # Errors
+/// No broker described the cluster and its topics.
+pub async fn describe(admin: &Admin) -> Result<ClusterReport, AdminError> {
+    let snapshot = ClusterSnapshot::take(admin).await?;
+    Ok(ClusterReport { problems: problems::problems(&snapshot), snapshot })
+}
+
+/// How long to wait for a broker's first answers. A snapshot is for finding problems, so silent brokers must not delay
+/// it for long.
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(2200);
+
+/// Runs futures side by side, in this task, until all of them are done.
+async fn join_all<T>(futures: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {
+    let mut running = futures.into_iter().map(|future| (Box::pin(future), None)).collect::<Vec<_>>();
+    let all = poll_fn(|context| {
+        for (future, done) in running.iter_mut().filter(|(_, done)| done.is_none()) {
+            if let Poll::Ready(value) = future.as_mut().poll(context) {
+                *done = Some(value);
+            }
+        }
+        if running.iter().all(|(_, done)| done.is_some()) { Poll::Ready(()) } else { Poll::Pending }
+    });
+    pin!(all).await;
+    running.into_iter().filter_map(|(_, done)| done).collect()
+}

@@ -1,0 +1,151 @@
+//! The brokers as the cluster sees them and as they are seen from here, and the content of their disks.
+
+use client::{
+    Admin,
+    admin::{AdminError, ClusterNode, LogDir},
+    cluster::{ClusterError, Partition, Topic},
+};
+use protocol::{
+    sorted::{SortedMap, SortedSet},
+    types::{BrokerId, Timestamp, TopicPartition},
+};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::{ANSWER_TIMEOUT, join_all, replica_lag::holder};
+
+/// From this part of a disk on, it is about to be full.
+pub(super) const CROWDED_PERCENT: i64 = 85;
+
+/// Whether the volume of a log directory is about to be full.
+pub(super) fn is_crowded(dir: &LogDir) -> bool {
+    let Some((total, free)) = dir.total_bytes.filter(|total| *total > 0).zip(dir.usable_bytes) else { return false };
+    ((total - free) as f64 / total as f64 * 100.0) as i64 >= CROWDED_PERCENT
+}
+
+/// The state of the brokers, and the content of their disks.
+#[derive(Debug, Default)]
+pub struct Brokers {
+    pub(super) up: SortedSet<BrokerId>,
+    /// How long brokers have been down in milliseconds, if known.
+    pub(super) down_ms: SortedMap<BrokerId, i64>,
+    pub(super) unreachable: SortedSet<BrokerId>,
+    /// The log directories of the brokers that have answered.
+    pub(super) dirs: SortedMap<BrokerId, Vec<LogDir>>,
+    /// The brokers that cannot open their log of a partition, although its directory works.
+    pub(super) offline_logs: SortedMap<TopicPartition, Vec<BrokerId>>,
+    /// The brokers that partitions are being moved to.
+    pub(super) moves: SortedMap<TopicPartition, Vec<BrokerId>>,
+}
+
+impl Brokers {
+    /// The state according to the cluster: the controller takes some seconds to notice a silent broker.
+    pub fn of(nodes: &[ClusterNode], now: Timestamp) -> Self {
+        let up = nodes.iter().filter(|node| !node.fenced).map(|node| node.id);
+        let down_ms = nodes.iter().filter_map(|node| Some((node.id, (now.0 - node.fenced_at?.0).max(0))));
+        Self { up: up.collect(), down_ms: down_ms.collect(), ..Self::default() }
+    }
+
+    /// Asks which partitions are being moved. Without an answer, their new replicas are reported as lagging.
+    pub async fn look_for_moves(&mut self, admin: &Admin) {
+        self.moves = admin.moves().await.unwrap_or_default();
+    }
+
+    /// The brokers that a partition is being moved to.
+    pub(super) fn moves_to(&self, topic: &str, partition: i32) -> &[BrokerId] {
+        if self.moves.is_empty() {
+            return &[];
+        }
+        self.moves.get(&TopicPartition::new(topic, partition)).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether replicas of a partition are out of sync. The brokers that it is being moved to do not count yet.
+    pub fn lacks_replicas(&self, topic: &str, partition: &Partition) -> bool {
+        let coming = self.moves_to(topic, partition.index);
+        partition.replicas.iter().any(|replica| !partition.isr.contains(replica) && !coming.contains(replica))
+    }
+
+    /// Asks brokers for their log directories. This also shows which brokers cannot be reached from here.
+    pub async fn look_at(&mut self, admin: &Admin, ids: impl IntoIterator<Item = BrokerId>) {
+        let is_open = |id: &BrokerId| self.is_up(*id) && self.is_reachable(*id) && !self.dirs.contains_key(id);
+        let ids = ids.into_iter().filter(is_open).collect::<SortedSet<_>>();
+        let asked = ids.iter().map(async |id| (*id, timeout(ANSWER_TIMEOUT, admin.describe_log_dirs(*id)).await));
+        for (id, answer) in join_all(asked).await {
+            match answer {
+                Ok(Ok(dirs)) => _ = self.dirs.insert(id, dirs),
+                Err(_) | Ok(Err(AdminError::Cluster(ClusterError::Broker { .. }))) => _ = self.unreachable.insert(id),
+                // A broker that is shutting down or refuses the request can be reached.
+                Ok(Err(_)) => {}
+            }
+        }
+    }
+
+    /// Finds the replicas whose log is offline. The metadata do not show them, but they are missing in the log
+    /// directories of their broker. So is a replica that is being created, which is why the broker has to confirm it.
+    pub async fn look_for_offline_logs(&mut self, admin: &Admin, topics: &[Topic], by: Instant) {
+        let asked = self.dirs.iter().map(async |(id, dirs)| {
+            let replicas = dirs.iter().flat_map(|dir| &dir.replicas).map(|replica| &replica.partition);
+            let listed = replicas.map(|one| (one.topic.as_str(), one.partition)).collect::<SortedSet<_>>();
+            let unlisted = topics.iter().flat_map(|topic| {
+                let held = topic.partitions.iter().filter(|one| one.replicas.contains(id) && !one.offline.contains(id));
+                let unlisted = held.filter(|one| !listed.contains(&(topic.name.as_str(), one.index)));
+                unlisted.map(|one| TopicPartition::new(topic.name.as_str(), one.index))
+            });
+            let unlisted = unlisted.collect::<SortedSet<_>>();
+            if unlisted.is_empty() {
+                return None;
+            }
+            Some((*id, timeout_at(by, admin.offline_logs(*id, &unlisted)).await.ok()?.ok()?))
+        });
+        let found = join_all(asked).await;
+        for (id, partitions) in found.into_iter().flatten() {
+            partitions.into_iter().for_each(|partition| self.offline_logs.entry(partition).or_default().push(id));
+        }
+    }
+
+    /// The brokers whose log of a partition is offline.
+    pub(super) fn offline_logs(&self, topic: &str, partition: i32) -> &[BrokerId] {
+        if self.offline_logs.is_empty() {
+            return &[];
+        }
+        self.offline_logs.get(&TopicPartition::new(topic, partition)).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether a broker is up, according to the cluster.
+    pub(super) fn is_up(&self, id: BrokerId) -> bool {
+        self.up.contains(&id)
+    }
+
+    /// Whether a broker can be reached from here, as far as we know.
+    pub fn is_reachable(&self, id: BrokerId) -> bool {
+        !self.unreachable.contains(&id)
+    }
+
+    /// The log directories of a broker, if it was asked and has answered.
+    pub fn dirs(&self, id: BrokerId) -> &[LogDir] {
+        self.dirs.get(&id).map_or(&[], Vec::as_slice)
+    }
+
+    /// The size of a replica, if its broker was asked and has answered.
+    pub(crate) fn replica_size(&self, id: BrokerId, partition: &TopicPartition) -> Option<i64> {
+        holder(self.dirs(id), partition).map(|(_, size)| size)
+    }
+
+    /// Forgets the log directories of a broker.
+    pub fn forget_dirs(&mut self, id: BrokerId) {
+        self.dirs.remove(&id);
+    }
+
+    /// How long a broker has been down in milliseconds, if it is down and this is known.
+    pub fn down_ms(&self, id: BrokerId) -> Option<i64> {
+        self.down_ms.get(&id).copied()
+    }
+
+    /// The state of a broker in a word.
+    pub fn state(&self, id: BrokerId) -> &'static str {
+        match () {
+            () if !self.up.contains(&id) => "down",
+            () if self.unreachable.contains(&id) => "unreachable",
+            () => "up",
+        }
+    }
+}

@@ -1,0 +1,418 @@
+//! The state of partitions, and why some of their replicas are missing.
+
+use std::fmt;
+
+use client::{
+    admin::LogDir,
+    cluster::{Partition, Topic},
+};
+use protocol::{
+    sorted::SortedMap,
+    types::{BrokerId, TopicPartition},
+};
+
+use super::{Brokers, Sentence, brokers::is_crowded, replica_lag::Lag, sentence::say};
+use crate::human;
+
+/// The state of a partition, from good to bad.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum State {
+    Good,
+    /// It is being moved to other brokers, and all its old replicas are in sync.
+    Moving,
+    /// Replicas are missing, and enough are left.
+    UnderReplicated,
+    /// Replicas are missing, and exactly `min.insync.replicas` are left.
+    AtMinIsr,
+    /// Fewer than `min.insync.replicas` are left: producers with acks=all are refused.
+    UnderMinIsr,
+    /// It has no leader: it can be neither written nor read.
+    Offline,
+}
+
+impl State {
+    /// The state in JSON.
+    pub fn key(self) -> &'static str {
+        match self {
+            Self::Good => "good",
+            Self::Moving => "moving",
+            Self::UnderReplicated => "under_replicated",
+            Self::AtMinIsr => "at_min_isr",
+            Self::UnderMinIsr => "under_min_isr",
+            Self::Offline => "offline",
+        }
+    }
+}
+
+impl fmt::Display for State {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Good => "good",
+            Self::Moving => "moving",
+            Self::UnderReplicated => "under-replicated",
+            Self::AtMinIsr => "at min.insync.replicas",
+            Self::UnderMinIsr => "below min.insync.replicas",
+            Self::Offline => "offline",
+        })
+    }
+}
+
+/// Why a replica is missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Why {
+    Down,
+    Unreachable,
+    DiskFailed,
+    /// The broker cannot open its log.
+    LogOffline,
+    DiskFull,
+    /// `kafka-reassign-partitions --throttle` limits its replication.
+    Throttled,
+    Behind,
+    /// It is not in sync, and has no leader to copy from.
+    Stuck,
+    /// It has all records, and will be in sync in a moment.
+    CaughtUp,
+}
+
+/// All reasons, the worst first.
+const WHY: [Why; 9] = [
+    Why::Down,
+    Why::Unreachable,
+    Why::DiskFailed,
+    Why::LogOffline,
+    Why::DiskFull,
+    Why::Throttled,
+    Why::Behind,
+    Why::Stuck,
+    Why::CaughtUp,
+];
+
+impl Why {
+    /// Why the metadata call a replica offline, by the log directories of its broker. Milena also reports a replica as
+    /// lost while its disk is full, and for a moment after that.
+    fn of_offline(dirs: Option<&Vec<LogDir>>) -> Self {
+        match dirs.filter(|dirs| !dirs.is_empty() && dirs.iter().all(|dir| dir.error.is_none())) {
+            Some(dirs) if dirs.iter().any(is_crowded) => Self::DiskFull,
+            Some(_) => Self::Behind,
+            None => Self::DiskFailed,
+        }
+    }
+
+    /// The reason in JSON.
+    pub fn key(self) -> &'static str {
+        match self {
+            Self::Down => "down",
+            Self::Unreachable => "unreachable",
+            Self::DiskFailed => "disk_failed",
+            Self::LogOffline => "log_offline",
+            Self::DiskFull => "disk_full",
+            Self::Throttled => "throttled",
+            Self::Behind | Self::Stuck => "behind",
+            Self::CaughtUp => "caught_up",
+        }
+    }
+}
+
+/// The state of a partition, and its missing replicas.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Health {
+    pub state: State,
+    /// The number of replicas, without those that the partition is being moved to.
+    pub replicas: usize,
+    /// The missing replicas.
+    pub missing: SortedMap<BrokerId, Why>,
+    /// Replicas in sync that delay producers with acks=all.
+    pub slow: SortedMap<BrokerId, Why>,
+    /// What the missing and the slow replicas lack, as far as this is known.
+    pub lags: SortedMap<BrokerId, Lag>,
+    /// Brokers that are down and may have records that the others lack, while the partition has no leader.
+    pub awaited: Vec<BrokerId>,
+}
+
+impl Health {
+    /// The state of a partition that needs `min_isr` replicas in sync.
+    pub fn of(topic: &str, partition: &Partition, min_isr: usize, brokers: &Brokers) -> Self {
+        let new = brokers.moves_to(topic, partition.index);
+        let offline = brokers.offline_logs(topic, partition.index);
+        // The controller may not have noticed yet that the leader is silent, and does not know of offline logs.
+        let leader = partition.leader.filter(|id| !brokers.unreachable.contains(id) && !offline.contains(id));
+        let why = |id: &BrokerId| match () {
+            () if !brokers.up.contains(id) => Some(Why::Down),
+            () if partition.offline.contains(id) => Some(Why::of_offline(brokers.dirs.get(id))),
+            () if offline.contains(id) => Some(Why::LogOffline),
+            () if partition.isr.contains(id) && partition.leader != Some(*id) => None,
+            () if brokers.unreachable.contains(id) => Some(Why::Unreachable),
+            () if partition.isr.contains(id) => None,
+            () if leader.is_none() => Some(Why::Stuck),
+            () => Some(Why::Behind),
+        };
+        let missing: SortedMap<_, _> = partition.replicas.iter().filter_map(|id| Some((*id, why(id)?))).collect();
+        let (in_sync, all) =
+            (partition.isr.iter().filter(|id| !offline.contains(id)).count(), partition.replicas.len());
+        // A move to a replica that is offline never ends.
+        let is_stuck = missing.values().any(|why| matches!(why, Why::DiskFailed | Why::LogOffline));
+        let replicas = partition.replicas.iter().filter(|id| !new.contains(id)).count();
+        let least = min_isr.min(replicas);
+        let state = match () {
+            () if leader.is_none() => State::Offline,
+            () if in_sync == all => State::Good,
+            () if in_sync >= replicas && is_stuck => State::UnderReplicated,
+            () if in_sync >= replicas => State::Moving,
+            () if in_sync < least => State::UnderMinIsr,
+            () if in_sync == least => State::AtMinIsr,
+            () => State::UnderReplicated,
+        };
+        Self { state, replicas, missing, slow: SortedMap::new(), lags: SortedMap::new(), awaited: Vec::new() }
+    }
+
+    /// Why replicas are missing, for people.
+    pub fn reasons(&self) -> String {
+        let reasons = self.explain(&self.missing);
+        match &self.awaited[..] {
+            [] => reasons,
+            [one] => format!("{reasons}; start broker {one}, which may have records that the others lack"),
+            all => {
+                let all = all.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+                format!("{reasons}; start brokers {all}, which may have records that the others lack")
+            }
+        }
+    }
+
+    /// The replicas that delay producers with acks=all and the reasons, for people; empty if there are none.
+    pub fn slow(&self) -> String {
+        self.explain(&self.slow)
+    }
+
+    fn explain(&self, replicas: &SortedMap<BrokerId, Why>) -> String {
+        // These are parts of a longer sentence.
+        let plain = |reason: &Sentence| reason.0.iter().map(ToString::to_string).collect::<String>();
+        let mut all = Vec::new();
+        for why in WHY {
+            let of_it = || replicas.iter().filter(|(_, its)| **its == why).map(|(id, _)| *id);
+            // Brokers without a known lag are listed together.
+            let alike = of_it().filter(|id| !self.lags.contains_key(id)).collect::<Vec<_>>();
+            if !alike.is_empty() {
+                all.push(plain(&reason(why, &alike, None)));
+            }
+            all.extend(of_it().filter_map(|id| Some(plain(&reason(why, &[id], Some(self.lags.get(&id)?))))));
+        }
+        all.join(", ")
+    }
+}
+
+/// Says why some brokers lack a partition.
+pub(super) fn reason(why: Why, ids: &[BrokerId], lag: Option<&Lag>) -> Sentence {
+    let one = ids.len() == 1;
+    let (is, lags) = if one { (" is", " lags") } else { (" are", " lag") };
+    let brokers = ids.to_vec();
+    let by = lag.map_or_else(String::new, |lag| format!(" by {lag}"));
+    match why {
+        Why::Down => say![brokers, is, " down"],
+        Why::Unreachable => say![brokers, " cannot be reached"],
+        Why::DiskFailed => say!["a disk of ", brokers, " failed"],
+        Why::LogOffline => say![brokers, " cannot open the log"],
+        Why::DiskFull if by.is_empty() => say!["a disk of ", brokers, " is full"],
+        Why::DiskFull => say!["a disk of ", brokers, " is full, and it lags behind", by],
+        Why::Throttled => say![brokers, is, " throttled and", lags, " behind", by],
+        Why::Behind => say![brokers, lags, " behind", by],
+        Why::Stuck => say![brokers, " may lack its last records"],
+        Why::CaughtUp if one => say![brokers, " has just caught up"],
+        Why::CaughtUp => say![brokers, " have just caught up"],
+    }
+}
+
+/// A partition with a problem.
+#[derive(Clone, Debug)]
+pub struct UnhealthyPartition {
+    pub partition: TopicPartition,
+    pub leader: Option<BrokerId>,
+    pub health: Health,
+}
+
+/// The partitions with a problem, the worst first. `min_isr` has the `min.insync.replicas` of topics.
+pub(super) fn unhealthy(
+    topics: &[Topic],
+    min_isr: &SortedMap<String, usize>,
+    brokers: &Brokers,
+) -> Vec<UnhealthyPartition> {
+    let mut all = Vec::new();
+    for topic in topics {
+        let min_isr = min_isr.get(&topic.name).copied().unwrap_or(1);
+        for partition in &topic.partitions {
+            let health = Health::of(&topic.name, partition, min_isr, brokers);
+            if health.state != State::Good {
+                let place = TopicPartition::new(topic.name.as_str(), partition.index);
+                all.push(UnhealthyPartition { partition: place, leader: partition.leader, health });
+            }
+        }
+    }
+    all.sort_by_key(|one| std::cmp::Reverse(one.health.state));
+    all
+}
+
+/// Groups the partitions of each topic that have the same problem, in the order of `unhealthy`. Adds up what their
+/// replicas lack.
+pub fn alike(unhealthy: &[UnhealthyPartition]) -> Vec<(&str, Health, Vec<i32>)> {
+    let mut groups = Vec::<(&str, Health, Vec<i32>)>::new();
+    for UnhealthyPartition { partition: TopicPartition { topic, partition }, health, .. } in unhealthy {
+        let is_alike = |other: &Health| {
+            (other.state, &other.missing, &other.awaited) == (health.state, &health.missing, &health.awaited)
+        };
+        // The partitions of a topic that are in the same state follow each other.
+        let mut of_topic = groups.iter_mut().rev().take_while(|(name, ..)| name == topic);
+        match of_topic.find(|(_, other, _)| is_alike(other)) {
+            Some((_, sum, partitions)) => {
+                partitions.push(*partition);
+                health.lags.iter().for_each(|(id, lag)| sum.lags.entry(*id).or_default().add(lag));
+            }
+            None => groups.push((topic, health.clone(), vec![*partition])),
+        }
+    }
+    groups
+}
+
+/// How many partitions are in each bad state, in words, the worst first; empty if there are no problems.
+pub fn summary(unhealthy: &[UnhealthyPartition]) -> String {
+    let states = [State::Offline, State::UnderMinIsr, State::AtMinIsr, State::UnderReplicated, State::Moving];
+    let count = |state: State| unhealthy.iter().filter(|one| one.health.state == state).count();
+    let counted = states.into_iter().map(|state| (state, count(state))).filter(|(_, count)| *count > 0);
+    counted.map(|(state, count)| format!("{} {state}", human::count(count as i64))).collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::{ErrorCode, types::LeaderEpoch};
+
+    use super::*;
+
+    fn ids(ids: &[i32]) -> Vec<BrokerId> {
+        ids.iter().copied().map(BrokerId).collect()
+    }
+
+    fn health(
+        leader: Option<i32>,
+        isr: &[i32],
+        offline: &[i32],
+        fenced: &[i32],
+        unreachable: &[i32],
+    ) -> (State, String) {
+        let partition = Partition {
+            index: 0,
+            leader: leader.map(BrokerId),
+            leader_epoch: LeaderEpoch(0),
+            replicas: ids(&[1, 2, 3]),
+            isr: ids(isr),
+            offline: ids(offline),
+            error: ErrorCode::NONE,
+        };
+        let is_up = |id: &BrokerId| !fenced.contains(&id.0);
+        let up = ids(&[1, 2, 3]).into_iter().filter(is_up).collect();
+        let brokers = Brokers { up, unreachable: ids(unreachable).into_iter().collect(), ..Brokers::default() };
+        let health = Health::of("t", &partition, 2, &brokers);
+        (health.state, health.reasons())
+    }
+
+    #[test]
+    fn a_partition_is_as_bad_as_its_replicas_and_says_why() {
+        assert_eq!(health(Some(1), &[1, 2, 3], &[], &[], &[2]), (State::Good, String::new()));
+        assert_eq!(health(Some(1), &[1, 2], &[3], &[3], &[]), (State::AtMinIsr, "broker 3 is down".to_owned()));
+        let reasons = "a disk of broker 2 failed, broker 3 lags behind".to_owned();
+        assert_eq!(health(Some(1), &[1], &[2], &[], &[]), (State::UnderMinIsr, reasons));
+        assert_eq!(health(Some(1), &[1], &[], &[], &[2, 3]).1, "brokers 2 and 3 cannot be reached");
+        let reasons = "broker 3 is down, brokers 1 and 2 may lack its last records".to_owned();
+        assert_eq!(health(None, &[3], &[3], &[3], &[]), (State::Offline, reasons));
+        let reasons = "broker 1 cannot be reached".to_owned();
+        assert_eq!(health(Some(1), &[1, 2, 3], &[], &[], &[1]), (State::Offline, reasons));
+    }
+
+    #[test]
+    fn a_disk_that_works_is_not_called_failed() {
+        let dir = |usable_bytes| LogDir {
+            path: "/data".to_owned(),
+            error: None,
+            total_bytes: Some(100),
+            usable_bytes: Some(usable_bytes),
+            is_cordoned: false,
+            replicas: Vec::new(),
+        };
+        assert_eq!(Why::of_offline(Some(&vec![dir(1)])), Why::DiskFull);
+        assert_eq!(Why::of_offline(Some(&vec![dir(90)])), Why::Behind);
+    }
+
+    #[test]
+    fn an_offline_replica_is_a_problem_whether_it_leads_is_in_sync_or_is_the_target_of_a_move() {
+        let place = TopicPartition::new("t", 0);
+        let judge = |offline: i32, isr: &[i32], moves_to: &[i32]| {
+            let partition = Partition {
+                index: 0,
+                leader: Some(BrokerId(1)),
+                leader_epoch: LeaderEpoch(0),
+                replicas: ids(&[1, 2, 3]),
+                isr: ids(isr),
+                offline: Vec::new(),
+                error: ErrorCode::NONE,
+            };
+            let brokers = Brokers {
+                up: ids(&[1, 2, 3]).into_iter().collect(),
+                offline_logs: [(place.clone(), ids(&[offline]))].into_iter().collect(),
+                moves: [(place.clone(), ids(moves_to))].into_iter().collect(),
+                ..Brokers::default()
+            };
+            let health = Health::of("t", &partition, 1, &brokers);
+            assert_eq!(health.reasons(), format!("broker {offline} cannot open the log"));
+            health.state
+        };
+        assert_eq!(judge(1, &[1, 2, 3], &[]), State::Offline);
+        assert_eq!(judge(3, &[1, 2, 3], &[]), State::UnderReplicated);
+        assert_eq!(judge(3, &[1, 2], &[3]), State::UnderReplicated);
+    }
+
+    #[test]
+    fn partitions_with_the_same_trouble_are_told_together_with_all_that_their_replicas_lack() {
+        let lag = |records| Lag { records, bytes: 1024 * records, age_ms: Some(1000 * records) };
+        let unhealthy = |partition, why, records| {
+            let (missing, lags) = ([(BrokerId(3), why)], [(BrokerId(3), lag(records))]);
+            let (missing, lags) = (missing.into_iter().collect(), lags.into_iter().collect());
+            UnhealthyPartition {
+                partition: TopicPartition::new("orders", partition),
+                leader: None,
+                health: Health {
+                    state: State::AtMinIsr,
+                    replicas: 3,
+                    missing,
+                    slow: SortedMap::new(),
+                    lags,
+                    awaited: Vec::new(),
+                },
+            }
+        };
+        let unhealthy =
+            [unhealthy(0, Why::Throttled, 2), unhealthy(1, Why::Behind, 1), unhealthy(2, Why::Throttled, 3)];
+        let told = alike(&unhealthy).into_iter().map(|(_, health, partitions)| (health.reasons(), partitions));
+        let throttled = "broker 3 is throttled and lags behind by 5 records (5.0 KiB, 3.0 s)".to_owned();
+        let behind = "broker 3 lags behind by 1 record (1.0 KiB, 1.0 s)".to_owned();
+        assert_eq!(told.collect::<Vec<_>>(), [(throttled, vec![0, 2]), (behind, vec![1])]);
+    }
+
+    #[test]
+    fn a_partition_that_is_being_moved_lacks_nothing_until_one_of_its_own_replicas_does() {
+        let partition = |isr: &[i32]| Partition {
+            index: 0,
+            leader: Some(BrokerId(1)),
+            leader_epoch: LeaderEpoch(0),
+            replicas: ids(&[1, 2, 3]),
+            isr: ids(isr),
+            offline: Vec::new(),
+            error: ErrorCode::NONE,
+        };
+        let moves = [(TopicPartition::new("t", 0), ids(&[3]))].into_iter().collect();
+        let brokers = Brokers { up: ids(&[1, 2, 3]).into_iter().collect(), moves, ..Brokers::default() };
+        let state = |isr: &[i32]| Health::of("t", &partition(isr), 1, &brokers).state;
+        assert_eq!([state(&[1, 2]), state(&[1, 2, 3]), state(&[1])], [State::Moving, State::Good, State::AtMinIsr]);
+        assert_eq!(Health::of("u", &partition(&[1, 2]), 1, &brokers).state, State::UnderReplicated);
+        // The list of topics counts partitions that lack a replica.
+        let lacks = |topic, isr: &[i32]| brokers.lacks_replicas(topic, &partition(isr));
+        assert_eq!([lacks("t", &[1, 2]), lacks("t", &[1, 3]), lacks("u", &[1, 2])], [false, true, true]);
+    }
+}

@@ -1,0 +1,152 @@
+//! The report on a cluster as JSON.
+
+use client::admin::QuorumReplica;
+use protocol::{sorted::SortedMap, types::BrokerId};
+use serde_json::{Value, json};
+
+use super::{
+    ClusterReport, ClusterSnapshot, Missing, Part, Problem, Sentence,
+    health::{Health, State, Why},
+};
+use crate::ToJson;
+
+impl ToJson for ClusterReport {
+    fn to_json(&self) -> Value {
+        let Self { snapshot, problems } = self;
+        let ClusterSnapshot { cluster, topics, brokers, unhealthy, .. } = snapshot;
+        let quorum = snapshot.quorum.as_ref();
+        let nodes = cluster.nodes.iter().map(|node| {
+            let dirs = brokers.dirs(node.id).iter().map(|dir| {
+                json!({
+                    "path": dir.path,
+                    "error": dir.error.as_ref().map(ToString::to_string),
+                    "used_bytes": dir.used_bytes(),
+                    "total_bytes": dir.total_bytes,
+                    "usable_bytes": dir.usable_bytes,
+                })
+            });
+            json!({
+                "id": node.id.0,
+                "host": node.host,
+                "port": node.port,
+                "rack": node.rack,
+                "fenced": node.fenced,
+                "state": brokers.state(node.id),
+                "down_since_ms": node.fenced_at.map(|at| at.0),
+                "log_dirs": dirs.collect::<Vec<_>>(),
+            })
+        });
+        let replica = |replica: &QuorumReplica| {
+            json!({
+                "id": replica.id.0,
+                "directory_id": replica.directory_id.to_string(),
+                "log_end_offset": replica.log_end_offset.0,
+                "last_fetch_timestamp": replica.last_fetch.0,
+                "last_caught_up_timestamp": replica.last_caught_up.0,
+            })
+        };
+        // Any broker claims to be the controller, unless there is no quorum.
+        let controller = quorum.map_or(cluster.controller, |quorum| quorum.leader);
+        let quorum = quorum.map(|quorum| {
+            json!({
+                "leader": quorum.leader.map(|id| id.0),
+                "leader_epoch": quorum.leader_epoch.0,
+                "high_watermark": quorum.high_watermark.0,
+                "voters": quorum.voters.iter().map(replica).collect::<Vec<_>>(),
+                "observers": quorum.observers.iter().map(replica).collect::<Vec<_>>(),
+            })
+        });
+        let features = cluster.features.iter().map(|feature| {
+            json!({
+                "name": feature.name,
+                "level": feature.level,
+                "supported_min": feature.supported_min,
+                "supported_max": feature.supported_max,
+            })
+        });
+        let clashes = snapshot
+            .clashes
+            .iter()
+            .map(|clash| json!({ "address": clash.address, "brokers": clash.brokers.to_json() }));
+        let count = |state: State| unhealthy.iter().filter(|one| one.health.state == state).count();
+        let lack_replicas =
+            snapshot.partitions().filter(|partition| partition.isr.len() < partition.replicas.len()).count();
+        let unhealthy = unhealthy.iter().map(|one| {
+            json!({
+                "topic": one.partition.topic,
+                "partition": one.partition.partition,
+                "state": one.health.state.key(),
+                "missing_replicas": replicas(&one.health, &one.health.missing),
+                "awaited_brokers": one.health.awaited.to_json(),
+            })
+        });
+        json!({
+            "problems": problems.iter().map(problem).collect::<Vec<_>>(),
+            "unanswered": snapshot.missing.iter().map(missing).collect::<Vec<_>>(),
+            "cluster_id": cluster.id,
+            "controller": controller.map(|id| id.0),
+            "topics": topics.len(),
+            "partitions": snapshot.partitions().count(),
+            "leaderless_partitions": count(State::Offline),
+            "moving_partitions": count(State::Moving),
+            "under_replicated_partitions": lack_replicas - count(State::Moving),
+            "at_min_isr_partitions": count(State::AtMinIsr),
+            "under_min_isr_partitions": count(State::UnderMinIsr),
+            "unhealthy_partitions": unhealthy.collect::<Vec<_>>(),
+            "brokers": nodes.collect::<Vec<_>>(),
+            "address_clashes": clashes.collect::<Vec<_>>(),
+            "quorum": quorum,
+            "features": features.collect::<Vec<_>>(),
+        })
+    }
+}
+
+/// Replicas that are missing or slow, and the reasons.
+pub(crate) fn replicas(health: &Health, replicas: &SortedMap<BrokerId, Why>) -> Value {
+    let replicas = replicas.iter().map(|(id, why)| {
+        let lag = health.lags.get(id);
+        json!({
+            "broker": id.0,
+            "reason": why.key(),
+            "lag_records": lag.map(|lag| lag.records),
+            "lag_bytes": lag.map(|lag| lag.bytes),
+            "lag_ms": lag.and_then(|lag| lag.age_ms),
+        })
+    });
+    replicas.collect()
+}
+
+/// A problem: its sentences, and the names in them, none left out.
+fn problem(problem: &Problem) -> Value {
+    let (mut topics, mut groups, mut brokers) = (Vec::new(), Vec::new(), Vec::new());
+    for Sentence(parts) in [&problem.what, &problem.why] {
+        for part in parts {
+            match part {
+                Part::Text(_) | Part::Name(_) => {}
+                Part::Topics(names) => topics.extend(names),
+                Part::Groups(names) => groups.extend(names),
+                Part::Brokers(ids) => brokers.extend(ids.iter().map(|id| id.0)),
+            }
+        }
+    }
+    topics.sort();
+    topics.dedup();
+    brokers.sort_unstable();
+    brokers.dedup();
+    json!({
+        "severity": problem.severity.key(),
+        "kind": problem.kind.key(),
+        "what": problem.what.to_string(),
+        "why": problem.why.to_string(),
+        "helps": problem.helps.to_string(),
+        "since_ms": problem.since.map(|at| at.0),
+        "topics": topics,
+        "groups": groups,
+        "brokers": brokers,
+    })
+}
+
+/// A request that got no answer.
+fn missing(missing: &Missing) -> Value {
+    json!({ "broker": missing.broker.map(|id| id.0), "what": missing.what, "error": missing.error })
+}

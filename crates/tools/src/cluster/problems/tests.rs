@@ -1,0 +1,209 @@
+//! Snapshots, and what is wrong in them.
+
+use client::{
+    admin::{ClusterDescription, ClusterNode, Quorum, QuorumReplica, ReplicaSize, TransactionDescription},
+    cluster::{Clash, Partition, Topic},
+};
+use protocol::{
+    ErrorCode,
+    types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Uuid},
+};
+
+use super::*;
+use crate::cluster::{Brokers, Groups, Missing, Offsets, health::unhealthy};
+
+const NOW: Timestamp = Timestamp(1_000_000_000);
+
+fn ids(ids: &[i32]) -> Vec<BrokerId> {
+    ids.iter().copied().map(BrokerId).collect()
+}
+
+/// A topic: its name, and for each partition its leader and the replicas in sync.
+type OfTopic<'a> = (&'a str, &'a [(i32, &'a [i32])]);
+
+/// Three brokers, of which `down` have been down for a minute. Each topic has a partition for each list of its leader
+/// and its in-sync replicas, and needs two of them.
+fn snapshot(down: &[i32], topics: &[OfTopic<'_>]) -> ClusterSnapshot {
+    let node = |id: i32| {
+        let fenced = down.contains(&id);
+        let fenced_at = fenced.then_some(Timestamp(NOW.0 - 60_000));
+        ClusterNode { id: BrokerId(id), host: "h".to_owned(), port: id, rack: None, fenced, fenced_at }
+    };
+    let nodes = [1, 2, 3].map(node).to_vec();
+    let partition = |(index, (leader, isr)): (i32, &(i32, &[i32]))| Partition {
+        index,
+        leader: Some(BrokerId(*leader)).filter(|id| id.0 >= 0),
+        leader_epoch: LeaderEpoch(0),
+        replicas: ids(&[1, 2, 3]),
+        isr: ids(isr),
+        offline: Vec::new(),
+        error: ErrorCode::NONE,
+    };
+    let topic = |(name, partitions): &(&str, &[(i32, &[i32])])| Topic {
+        name: (*name).to_owned(),
+        id: Uuid::ZERO,
+        internal: false,
+        error: ErrorCode::NONE,
+        partitions: (0..).zip(*partitions).map(partition).collect(),
+    };
+    let topics = topics.iter().map(topic).collect::<Vec<_>>();
+    let brokers = Brokers::of(&nodes, NOW);
+    let min_isr = topics.iter().map(|topic| (topic.name.clone(), 2)).collect();
+    ClusterSnapshot {
+        taken_at: NOW,
+        cluster: ClusterDescription { id: "c".to_owned(), controller: Some(BrokerId(1)), nodes, features: Vec::new() },
+        quorum: None,
+        unhealthy: unhealthy(&topics, &min_isr, &brokers),
+        topics,
+        brokers,
+        limits: SortedMap::new(),
+        stores: SortedMap::new(),
+        clashes: Vec::new(),
+        ends: Offsets::default(),
+        groups: Groups::default(),
+        transactions: Vec::new(),
+        missing: Vec::new(),
+    }
+}
+
+/// The severity, kind and first sentence of each problem.
+fn told(snapshot: &ClusterSnapshot) -> Vec<(Severity, Kind, String)> {
+    let problem = |problem: Problem| (problem.severity, problem.kind, problem.what.to_string());
+    problems(snapshot).into_iter().map(problem).collect()
+}
+
+#[test]
+fn a_healthy_cluster_has_no_problems() {
+    assert_eq!(told(&snapshot(&[], &[("orders", &[(1, &[1, 2, 3]), (2, &[2, 3, 1])])])), []);
+}
+
+#[test]
+fn everything_that_suffers_from_a_broker_is_one_problem() {
+    let mut snapshot = snapshot(&[3], &[("a", &[(1, &[1]), (-1, &[3])]), ("b", &[(1, &[1, 2]), (2, &[2])])]);
+    snapshot
+        .unhealthy
+        .iter_mut()
+        .for_each(|one| one.health.awaited = if one.leader.is_none() { ids(&[3]) } else { vec![] });
+    let all = problems(&snapshot);
+    assert_eq!(all.len(), 1, "{all:?}");
+    assert_eq!((all[0].severity, all[0].kind), (Severity::Stopped, Kind::PartitionsOffline));
+    let what = "1 partition of a can be neither read nor written. Producers with acks=all are refused in 2 partitions \
+                of a and b";
+    assert_eq!(all[0].what.to_string(), what);
+    assert!(all[0].why.to_string().starts_with("Broker 3 has been down for 60.0 s. "), "{}", all[0].why);
+    assert!(all[0].helps.to_string().starts_with("Start broker 3: it may have records"), "{}", all[0].helps);
+    assert_eq!(all[0].since, Some(Timestamp(NOW.0 - 60_000)));
+}
+
+#[test]
+fn a_broker_that_is_down_is_a_risk_while_its_partitions_work() {
+    let all = told(&snapshot(&[3], &[("a", &[(1, &[1, 2]), (2, &[1, 2])])]));
+    let what = "2 partitions of a have fewer replicas than planned. If another broker fails, 2 partitions may refuse \
+                producers";
+    assert_eq!(all, [(Severity::AtRisk, Kind::BrokerDown, what.to_owned())]);
+    let all = told(&snapshot(&[3], &[]));
+    assert_eq!(all, [(Severity::AtRisk, Kind::BrokerDown, "Broker 3 is down".to_owned())]);
+}
+
+#[test]
+fn partitions_with_different_causes_are_different_problems() {
+    let all = problems(&snapshot(&[], &[("a", &[(1, &[1, 2])]), ("b", &[(1, &[1, 3]), (1, &[1, 3])])]));
+    let why = all.iter().map(|problem| (problem.kind, problem.why.to_string())).collect::<Vec<_>>();
+    let lags = |id| (Kind::ReplicasMissing, format!("Broker {id} lags behind"));
+    assert_eq!(why, [lags(2), lags(3)]);
+}
+
+#[test]
+fn groups_that_wait_for_something_else_are_told_with_it() {
+    let mut snapshot = snapshot(&[], &[("a", &[(1, &[1, 2, 3])]), ("b", &[(1, &[1, 2, 3])])]);
+    let group = |id: &str, topic, state: &str| SlowGroup {
+        id: id.to_owned(),
+        state: state.to_owned(),
+        partitions: vec![TopicPartition::new(topic, 0)],
+    };
+    snapshot.groups.slow = vec![group("x", "a", "Stable"), group("y", "b", "Stable"), group("z", "b", "Assigning")];
+    snapshot.groups.abandoned = vec!["old".to_owned()];
+    snapshot.transactions = vec![TransactionDescription {
+        id: "t".to_owned(),
+        coordinator: BrokerId(1),
+        state: "Ongoing".to_owned(),
+        producer_id: ProducerId(7),
+        producer_epoch: ProducerEpoch(0),
+        timeout_ms: 0,
+        started: Some(Timestamp(NOW.0 - 7_200_000)),
+        partitions: vec![TopicPartition::new("a", 0)],
+    }];
+    let told = told(&snapshot).into_iter().map(|(.., what)| what).collect::<Vec<_>>();
+    let expected = [
+        "Transaction t has been open for 2 h. Groups that wait for it: x",
+        "Group z is more than 10 minutes behind",
+        "Group y is more than 10 minutes behind",
+        "1 group has unread records, but no members",
+    ];
+    assert_eq!(told, expected);
+}
+
+#[test]
+fn a_full_disk_stops_producers_and_a_crowded_one_is_a_risk() {
+    let mut snapshot = snapshot(&[], &[]);
+    let dir = |free, error| LogDir {
+        path: "/data".to_owned(),
+        error,
+        is_cordoned: false,
+        total_bytes: Some(1000),
+        usable_bytes: Some(free),
+        replicas: vec![ReplicaSize {
+            partition: TopicPartition::new("orders", 0),
+            size: 7,
+            offset_lag: 0,
+            is_future: false,
+        }],
+    };
+    let refusal = client::admin::Refusal { code: ErrorCode::KAFKA_STORAGE_ERROR, message: String::new() };
+    let dirs = [(1, dir(0, None)), (2, dir(150, None)), (3, dir(500, Some(refusal)))];
+    snapshot.brokers.dirs = dirs.map(|(id, dir)| (BrokerId(id), vec![dir])).into_iter().collect();
+    let told = told(&snapshot);
+    let expected = [
+        (Severity::Stopped, Kind::DiskFailed, "Broker 3 has lost a log directory"),
+        (Severity::Stopped, Kind::DiskFull, "A disk of broker 1 is full: producers are refused there"),
+        (Severity::AtRisk, Kind::DiskFull, "A disk of broker 2 is more than 85 % full"),
+    ];
+    assert_eq!(told, expected.map(|(severity, kind, what)| (severity, kind, what.to_owned())));
+}
+
+#[test]
+fn what_does_not_answer_is_a_problem_even_if_the_cluster_does_not_know_yet() {
+    let mut snapshot = snapshot(&[], &[]);
+    snapshot.brokers.unreachable.insert(BrokerId(2));
+    snapshot.missing.push(Missing { broker: Some(BrokerId(2)), what: "anything", error: "no route".to_owned() });
+    snapshot.cluster.controller = None;
+    snapshot.clashes = vec![Clash { address: "localhost:9092".to_owned(), brokers: ids(&[1, 3]) }];
+    let kinds = told(&snapshot).into_iter().map(|(_, kind, _)| kind).collect::<Vec<_>>();
+    assert_eq!(kinds, [Kind::NoController, Kind::SharedAddress, Kind::BrokerDown]);
+}
+
+#[test]
+fn a_controller_that_is_no_broker_is_missed_by_the_quorum() {
+    let mut snapshot = snapshot(&[], &[]);
+    let voter = |id, last_fetch| QuorumReplica {
+        id: BrokerId(id),
+        directory_id: Uuid::ZERO,
+        log_end_offset: Offset(0),
+        last_fetch: Timestamp(last_fetch),
+        last_caught_up: Timestamp(last_fetch),
+    };
+    snapshot.quorum = Some(Quorum {
+        leader: Some(BrokerId(11)),
+        leader_epoch: LeaderEpoch(1),
+        high_watermark: Offset(0),
+        voters: vec![voter(11, NOW.0), voter(12, NOW.0 - 500), voter(13, NOW.0 - 60_000)],
+        observers: Vec::new(),
+    });
+    let told = told(&snapshot);
+    assert_eq!(told, [(Severity::AtRisk, Kind::ControllerDown, "Controller 13 is down".to_owned())]);
+    // Its broker answers, so it is not down: it may have a new disk.
+    let id = snapshot.cluster.nodes[0].id;
+    snapshot.quorum.as_mut().unwrap().voters[2].id = id;
+    let what = format!("Controller {id} does not count in the quorum");
+    assert_eq!(self::told(&snapshot), [(Severity::AtRisk, Kind::ControllerDown, what)]);
+}

@@ -1,0 +1,264 @@
+//! Finds out how far replicas are behind, and what slows them down.
+
+use std::fmt;
+
+use client::{
+    Admin,
+    admin::{AdminError, ConfigResource, LogDir, ResourceType},
+};
+use protocol::{
+    sorted::{SortedMap, SortedSet},
+    types::{BrokerId, Offset, TopicPartition},
+};
+use tokio::time::{Instant, timeout_at};
+
+use super::{
+    Brokers, ages_ms,
+    health::{Health, Why},
+    join_all,
+};
+use crate::human;
+
+/// For at most this many partitions of a broker, we look up the age of the missing records, because that means reading
+/// them.
+const AGES_MAX: usize = 100;
+
+/// A replica in sync is slow if it lacks a record that is older than this.
+const SLOW_MS: i64 = 1000;
+
+/// The records that a replica lacks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Lag {
+    pub records: i64,
+    pub bytes: i64,
+    /// How long ago the first of these records was written.
+    pub age_ms: Option<i64>,
+}
+
+impl Lag {
+    pub fn add(&mut self, other: &Self) {
+        self.records += other.records;
+        self.bytes += other.bytes;
+        self.age_ms = self.age_ms.max(other.age_ms);
+    }
+}
+
+impl fmt::Display for Lag {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({}", human::counted(self.records, "record"), human::size(self.bytes))?;
+        if let Some(age) = self.age_ms.and_then(|ms| u64::try_from(ms).ok()) {
+            write!(f, ", {}", human::duration(age))?;
+        }
+        f.write_str(")")
+    }
+}
+
+/// A partition whose replicas may lag. [`explain`] writes what it finds into `health`.
+pub(crate) struct LagQuery<'a> {
+    pub(crate) partition: TopicPartition,
+    pub(crate) leader: Option<BrokerId>,
+    /// Replicas that are in sync, but may be slow.
+    pub(crate) in_sync: Vec<BrokerId>,
+    pub(crate) health: &'a mut Health,
+}
+
+impl LagQuery<'_> {
+    /// The replicas that may be behind.
+    fn followers(&self) -> Vec<BrokerId> {
+        let missing = self.health.missing.iter().filter(|(_, why)| **why == Why::Behind).map(|(id, _)| *id);
+        missing.chain(self.in_sync.iter().copied().filter(|id| Some(*id) != self.leader)).collect()
+    }
+}
+
+/// Finds out how far replicas are behind, and whether a full disk or a throttle is the reason; and which brokers
+/// partitions without a leader wait for. Details that are still unknown at `by` are omitted.
+pub(crate) async fn explain(admin: &Admin, brokers: &mut Brokers, mut queries: Vec<LagQuery<'_>>, by: Instant) {
+    let can_tell = |query: &LagQuery<'_>| query.leader.is_some() && !query.followers().is_empty();
+    // The logs to look at, by broker.
+    let mut logs = SortedMap::<BrokerId, SortedSet<TopicPartition>>::new();
+    for query in queries.iter().filter(|query| can_tell(query)) {
+        for id in query.followers().into_iter().chain(query.leader) {
+            logs.entry(id).or_default().insert(query.partition.clone());
+        }
+    }
+    brokers.look_at(admin, logs.keys().copied()).await;
+    let brokers = &*brokers;
+    logs.retain(|id, _| brokers.is_reachable(*id));
+    let topics = logs.values().flat_map(SortedSet::iter).map(|partition| partition.topic.as_str());
+    let topics = topics.collect::<SortedSet<_>>();
+    let (awaited, ends, slowness) = tokio::join!(
+        awaited(admin, brokers, &queries, by),
+        log_ends(admin, &logs, &queries, by),
+        Slowness::find(admin, logs.keys().copied(), &topics, by),
+    );
+    for query in queries.iter_mut().filter(|query| query.leader.is_none()) {
+        query.health.awaited = awaited.get(&query.partition).cloned().unwrap_or_default();
+    }
+    queries.retain(|query| can_tell(query) && query.leader.is_some_and(|leader| brokers.is_reachable(leader)));
+    let mut next = SortedMap::<BrokerId, SortedMap<TopicPartition, Offset>>::new();
+    for query in &mut queries {
+        let Some(leader) = query.leader else { continue };
+        let end_of = |id: BrokerId| ends.get(&id)?.get(&query.partition).copied();
+        for id in query.followers() {
+            if !brokers.is_reachable(id) {
+                query.health.slow.insert(id, Why::Unreachable);
+                continue;
+            }
+            let (Some(all), Some(end)) = (end_of(leader), end_of(id)) else { continue };
+            let health = &mut *query.health;
+            let is_missing = health.missing.contains_key(&id);
+            let records = (all.0 - end.0).max(0);
+            if records == 0 {
+                if is_missing {
+                    health.missing.insert(id, Why::CaughtUp);
+                }
+                continue;
+            }
+            let why = slowness.why(&query.partition, leader, (id, brokers.dirs(id)));
+            if is_missing { &mut health.missing } else { &mut health.slow }.insert(id, why);
+            let size = |id| brokers.replica_size(id, &query.partition).unwrap_or(0);
+            let bytes = (size(leader) - size(id)).max(0);
+            health.lags.insert(id, Lag { records, bytes, age_ms: None });
+            let next = next.entry(id).or_default();
+            if next.len() < AGES_MAX {
+                next.insert(query.partition.clone(), end);
+            }
+        }
+    }
+    let read = next.into_iter().map(async |(id, next)| (id, ages_ms(admin.cluster().clone(), next, by).await));
+    let ages = join_all(read).await.into_iter().collect::<SortedMap<_, _>>();
+    for LagQuery { partition, health: Health { slow, lags, .. }, .. } in queries {
+        for (id, lag) in lags.iter_mut() {
+            lag.age_ms = ages.get(id).and_then(|ages| ages.get(&partition).copied());
+        }
+        // A younger record is still on its way.
+        slow.retain(|id, why| *why == Why::Unreachable || lags.get(id).is_some_and(|lag| lag.age_ms >= Some(SLOW_MS)));
+    }
+}
+
+/// The brokers that have to come back before partitions can have a leader.
+async fn awaited(
+    admin: &Admin,
+    brokers: &Brokers,
+    queries: &[LagQuery<'_>],
+    by: Instant,
+) -> SortedMap<TopicPartition, Vec<BrokerId>> {
+    let leaderless = queries.iter().filter(|query| query.leader.is_none());
+    let topics = leaderless.map(|query| query.partition.topic.as_str()).collect::<SortedSet<_>>();
+    if topics.is_empty() {
+        return SortedMap::new();
+    }
+    let topics = topics.iter().copied().collect::<Vec<_>>();
+    let asked = timeout_at(by, admin.awaited(&topics, |id| brokers.state(id) == "up")).await;
+    asked.ok().and_then(Result::ok).unwrap_or_default()
+}
+
+/// The ends of the logs, by broker. Followers are asked first: otherwise records that are written meanwhile could make
+/// a lag negative.
+async fn log_ends(
+    admin: &Admin,
+    logs: &SortedMap<BrokerId, SortedSet<TopicPartition>>,
+    queries: &[LagQuery<'_>],
+    by: Instant,
+) -> SortedMap<BrokerId, SortedMap<TopicPartition, Offset>> {
+    let leaders = queries.iter().filter_map(|query| query.leader).collect::<SortedSet<_>>();
+    let (led, copied) = logs.iter().partition::<Vec<_>, _>(|(id, _)| leaders.contains(id));
+    let mut ends = SortedMap::new();
+    for logs in [copied, led] {
+        let asked = logs.into_iter().map(async |(id, partitions)| {
+            let ends = timeout_at(by, admin.log_ends(*id, partitions)).await;
+            Some((*id, ends.ok()?.ok()?))
+        });
+        ends.extend(join_all(asked).await.into_iter().flatten());
+    }
+    ends
+}
+
+/// The settings that may slow replicas down.
+struct Slowness {
+    limits: SortedMap<BrokerId, Limits>,
+    /// The throttled replicas of each topic: first for leaders, then for followers.
+    throttled: SortedMap<String, [String; 2]>,
+}
+
+impl Slowness {
+    async fn find(admin: &Admin, ids: impl Iterator<Item = BrokerId>, topics: &SortedSet<&str>, by: Instant) -> Self {
+        const NAMES: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
+        let topics = topics.iter().copied().collect::<Vec<_>>();
+        let limits = ids.map(async |id| Some((id, timeout_at(by, Limits::of(admin, id)).await.ok()?.ok()?)));
+        let (limits, throttled) =
+            tokio::join!(join_all(limits), timeout_at(by, admin.describe_topic_configs(&topics, NAMES)));
+        Self {
+            limits: limits.into_iter().flatten().collect(),
+            throttled: throttled.ok().and_then(Result::ok).unwrap_or_default(),
+        }
+    }
+
+    /// The reason why a follower is behind.
+    fn why(&self, partition: &TopicPartition, leader: BrokerId, (id, dirs): (BrokerId, &[LogDir])) -> Why {
+        let limits = |id| self.limits.get(&id);
+        let is_listed = |list: usize, id| {
+            self.throttled.get(&partition.topic).is_some_and(|lists| is_listed(&lists[list], partition.partition, id))
+        };
+        match () {
+            () if limits(id)
+                .is_some_and(|limits| holder(dirs, partition).is_some_and(|(dir, _)| limits.is_full(dir))) =>
+            {
+                Why::DiskFull
+            }
+            () if limits(id).is_some_and(|limits| limits.follower) && is_listed(1, id) => Why::Throttled,
+            () if limits(leader).is_some_and(|limits| limits.leader) && is_listed(0, leader) => Why::Throttled,
+            () => Why::Behind,
+        }
+    }
+}
+
+/// The directory that contains a replica, and the replica's size.
+pub(super) fn holder<'a>(dirs: &'a [LogDir], partition: &TopicPartition) -> Option<(&'a LogDir, i64)> {
+    let size = |dir: &LogDir| {
+        // They are sorted. A replica that moves to another directory is in both.
+        let first = dir.replicas.partition_point(|replica| replica.partition < *partition);
+        let found = dir.replicas[first..].iter().take_while(|replica| replica.partition == *partition);
+        found.filter(|replica| !replica.is_future).map(|replica| replica.size).next()
+    };
+    dirs.iter().find_map(|dir| Some((dir, size(dir)?)))
+}
+
+/// The limits of a broker.
+#[derive(Debug, Default)]
+pub struct Limits {
+    /// Whether its replication traffic is limited, as a leader and as a follower.
+    leader: bool,
+    follower: bool,
+    /// How many bytes have to stay free on its disks.
+    reserve: i64,
+}
+
+impl Limits {
+    pub(super) async fn of(admin: &Admin, id: BrokerId) -> Result<Self, AdminError> {
+        const NAMES: [&str; 3] =
+            ["leader.replication.throttled.rate", "follower.replication.throttled.rate", "milena.disk.reserve.bytes"];
+        let resource = ConfigResource { kind: ResourceType::Broker, name: id.to_string() };
+        let found = admin.describe_configs(&resource, Some(&NAMES), false).await?;
+        let [leader, follower, reserve] = NAMES.map(|name| {
+            let entry = found.iter().find(|entry| entry.name == name);
+            entry.and_then(|entry| entry.value.as_ref()?.parse::<i64>().ok())
+        });
+        let is_limit = |rate: Option<i64>| rate.is_some_and(|rate| rate < i64::MAX);
+        Ok(Self { leader: is_limit(leader), follower: is_limit(follower), reserve: reserve.unwrap_or(0) })
+    }
+
+    /// Whether replicas in a directory have no room to grow. On a small disk, the broker keeps only a fraction of it
+    /// free. It accepts records again only when there is somewhat more free space than that.
+    pub(super) fn is_full(&self, dir: &LogDir) -> bool {
+        let (Some(free), Some(total)) = (dir.usable_bytes, dir.total_bytes) else { return false };
+        let reserve = self.reserve.min(total / 32);
+        free < reserve + reserve / 4
+    }
+}
+
+/// Whether a replica is in a list such as `0:1,0:2`, or in `*`.
+fn is_listed(list: &str, partition: i32, id: BrokerId) -> bool {
+    let replica = format!("{partition}:{id}");
+    list.split(',').map(str::trim).any(|one| one == "*" || one == replica)
+}

@@ -1,0 +1,374 @@
+//! Takes a snapshot of a cluster, and adds up its numbers.
+
+use std::time::Duration;
+
+use client::{
+    Admin, Cluster, Connection,
+    admin::{AdminError, ClusterDescription, LogDir, Quorum, Refusal, TransactionDescription, TransactionListing},
+    cluster::{Clash, ClusterError, Node, Partition, Topic, owned},
+    connection::CallError,
+    instant::now,
+};
+use protocol::{
+    messages::list_transactions::ListTransactionsRequest,
+    sorted::{SortedMap, SortedSet},
+    types::{BrokerId, Timestamp, TopicPartition},
+};
+use tokio::time::{Instant, timeout_at};
+
+use super::{
+    ANSWER_TIMEOUT, Brokers, Groups, LagQuery, StoreFailure,
+    brokers::is_crowded,
+    explain,
+    groups::{self, Offsets},
+    health::{UnhealthyPartition, unhealthy},
+    join_all,
+    replica_lag::Limits,
+};
+use crate::transaction::OPEN_STATES;
+
+/// How long all requests may take after the metadata has arrived.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_millis(2900);
+
+/// All nodes fetch metadata about twice a second.
+const SILENT_MS: i64 = 2000;
+
+/// The first version in which ListTransactions can look for old transactions.
+const DURATION_MIN: i16 = 1;
+
+/// A cluster at one moment.
+#[derive(Debug)]
+pub struct ClusterSnapshot {
+    /// When it was taken, by the clock of this machine.
+    pub taken_at: Timestamp,
+    /// The nodes and features. `controller` is `None` if no controller answers.
+    pub cluster: ClusterDescription,
+    /// The metadata quorum; `None` if no controller answers, or if the cluster does not use KRaft.
+    pub quorum: Option<Quorum>,
+    /// All topics that we may see, by name.
+    pub topics: Vec<Topic>,
+    /// The brokers and their disks.
+    pub brokers: Brokers,
+    /// The brokers on whose disks records have no room any more, or are about to.
+    pub limits: SortedMap<BrokerId, Limits>,
+    /// The brokers that cannot use their remote store.
+    pub stores: SortedMap<BrokerId, StoreFailure>,
+    /// Brokers that advertise the same address.
+    pub clashes: Vec<Clash>,
+    /// The partitions with a problem, the worst first.
+    pub unhealthy: Vec<UnhealthyPartition>,
+    /// Where the partitions end.
+    pub ends: Offsets,
+    /// The groups.
+    pub groups: Groups,
+    /// The transactions that have been open for over ten minutes.
+    pub transactions: Vec<TransactionDescription>,
+    /// What did not answer.
+    pub missing: Vec<Missing>,
+}
+
+/// A request without an answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Missing {
+    /// The broker; `None` if any could have answered.
+    pub broker: Option<BrokerId>,
+    /// What we do not know, such as `groups`.
+    pub what: &'static str,
+    /// Why there is no answer.
+    pub error: String,
+}
+
+/// What a broker has to do, and what its disks hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BrokerLoad {
+    /// How many partitions it leads.
+    pub leaders: usize,
+    pub replicas: usize,
+    /// The size of its replicas; `None` if it has not answered.
+    pub used_bytes: Option<i64>,
+    pub usable_bytes: Option<i64>,
+}
+
+/// The answers of a broker.
+struct Answers {
+    groups: Result<Vec<groups::Group>, AdminError>,
+    transactions: Result<Vec<TransactionListing>, AdminError>,
+    ends: Result<Vec<groups::End>, AdminError>,
+    store: Option<StoreFailure>,
+    dirs: Result<Vec<LogDir>, AdminError>,
+}
+
+impl ClusterSnapshot {
+    /// Asks all brokers. What does not answer in time is in `missing`.
+    pub(super) async fn take(admin: &Admin) -> Result<Self, AdminError> {
+        let (cluster, topics) = tokio::join!(admin.describe_cluster(), admin.topics(None));
+        let (mut cluster, topics) = (cluster?, topics?);
+        let taken_at = now();
+        let (first, by) = (Instant::now() + ANSWER_TIMEOUT, Instant::now() + SNAPSHOT_TIMEOUT);
+        let mut missing = Vec::new();
+
+        let up = cluster.nodes.iter().filter(|node| !node.fenced);
+        let clashes = Clash::among(up.clone().map(|node| (node.id, format!("{}:{}", node.host, node.port))));
+        // Of brokers with the same address, always the same one would answer.
+        let is_double = |id: BrokerId| clashes.iter().any(|clash| clash.brokers[1..].contains(&id));
+        let led = groups::by_leader(&topics);
+        let asked = up.map(|node| node.id).filter(|id| !is_double(*id)).map(async |id| {
+            let led = led.get(&id).map_or(&[][..], Vec::as_slice);
+            (id, ask(admin, id, led, &topics, first).await)
+        });
+        let lacking = topics.iter().filter(|topic| topic.partitions.iter().any(|p| p.isr.len() < p.replicas.len()));
+        let lacking = lacking.map(|topic| topic.name.as_str()).collect::<Vec<_>>();
+        let (controller, answers, min_isr) = tokio::join!(
+            ask_controller(admin, first),
+            join_all(asked),
+            timeout_at(first, admin.describe_topic_configs(&lacking, ["min.insync.replicas"])),
+        );
+
+        let (quorum, moves) = controller;
+        let quorum = match quorum {
+            Err(AdminError::Cluster(ClusterError::Call(CallError::TimedOut { .. }))) => {
+                // The broker only names a broker that forwards requests.
+                cluster.controller = None;
+                None
+            }
+            quorum => keep(&mut missing, None, "quorum", quorum).flatten(),
+        };
+        find_silence(&mut cluster, quorum.as_ref());
+        let mut brokers = Brokers::of(&cluster.nodes, taken_at);
+        if cluster.controller.is_some() || quorum.is_some() {
+            brokers.moves = keep(&mut missing, None, "partitions that are being moved", moves).unwrap_or_default();
+        }
+        let (mut groups, mut transactions, mut ends) = (Vec::new(), Vec::new(), Offsets::none(&topics));
+        let mut stores = SortedMap::new();
+        for (id, answers) in answers {
+            let answers = match answers {
+                Ok(answers) => answers,
+                Err(error) => {
+                    brokers.unreachable.insert(id);
+                    missing.push(Missing { broker: Some(id), what: "all answers", error });
+                    continue;
+                }
+            };
+            groups.extend(keep(&mut missing, Some(id), "groups", answers.groups).unwrap_or_default());
+            let found = keep(&mut missing, Some(id), "transactions", answers.transactions);
+            transactions.extend(found.unwrap_or_default());
+            ends.extend(keep(&mut missing, Some(id), "ends of partitions", answers.ends).unwrap_or_default());
+            stores.extend(answers.store.map(|failure| (id, failure)));
+            if let Some(dirs) = keep(&mut missing, Some(id), "log directories", answers.dirs) {
+                brokers.dirs.insert(id, dirs);
+            }
+        }
+        let min_isr = min_isr.unwrap_or_else(|_| Err(late()));
+        let min_isr = keep(&mut missing, None, "min.insync.replicas", min_isr).unwrap_or_default();
+        let min_isr = min_isr.into_iter().filter_map(|(topic, [value])| Some((topic, value.parse().ok()?))).collect();
+        brokers.look_for_offline_logs(admin, &topics, by).await;
+        let mut unhealthy = unhealthy(&topics, &min_isr, &brokers);
+
+        let queries = unhealthy.iter_mut().map(|one| LagQuery {
+            partition: one.partition.clone(),
+            leader: one.leader,
+            in_sync: Vec::new(),
+            health: &mut one.health,
+        });
+        let queries = queries.collect();
+        let crowded = brokers.dirs.iter().filter(|(_, dirs)| dirs.iter().any(is_crowded)).map(|(id, _)| *id);
+        let crowded = crowded.collect::<Vec<_>>();
+        let limits =
+            crowded.into_iter().map(async |id| Some((id, timeout_at(by, Limits::of(admin, id)).await.ok()?.ok()?)));
+        let described = async {
+            if transactions.is_empty() {
+                return Ok(Vec::new());
+            }
+            timeout_at(by, admin.describe_transactions(&transactions)).await.unwrap_or_else(|_| Err(late()))
+        };
+        let ((), groups, limits, transactions) = tokio::join!(
+            explain(admin, &mut brokers, queries, by),
+            groups::judge(admin, groups, &ends, &topics, taken_at, by),
+            join_all(limits),
+            described,
+        );
+        let mut transactions = keep(&mut missing, None, "long transactions", transactions).unwrap_or_default();
+        let is_long = |began: Timestamp| taken_at.0 - began.0 > groups::SLOW_MS;
+        transactions.retain(|transaction| transaction.started.is_some_and(is_long));
+        // We do not know which of these brokers has answered.
+        clashes.iter().flat_map(|clash| &clash.brokers).for_each(|id| brokers.forget_dirs(*id));
+        let limits = limits.into_iter().flatten().collect();
+        Ok(Self {
+            taken_at,
+            cluster,
+            quorum,
+            topics,
+            brokers,
+            limits,
+            stores,
+            clashes,
+            unhealthy,
+            ends,
+            groups,
+            transactions,
+            missing,
+        })
+    }
+
+    /// Asks where the partitions begin.
+    pub async fn starts(&self, admin: &Admin) -> Offsets {
+        groups::starts(admin, &self.topics, Instant::now() + ANSWER_TIMEOUT).await
+    }
+
+    /// The records that were written to each topic in a second, since an earlier snapshot.
+    #[must_use]
+    pub fn rates(&self, before: &Self) -> SortedMap<String, f64> {
+        let seconds = (self.taken_at.0 - before.taken_at.0).max(1) as f64 / 1000.0;
+        let written = |(place, topic): (usize, &Topic)| {
+            let old = before.topics.binary_search_by(|old| old.name.cmp(&topic.name)).ok()?;
+            let count = (0..topic.partitions.len()).filter_map(|partition| {
+                // After a topic has been created again, it ends before the old one.
+                Some((self.ends.get((place, partition))?.0 - before.ends.get((old, partition))?.0).max(0))
+            });
+            Some((topic.name.clone(), count.sum::<i64>() as f64 / seconds))
+        };
+        self.topics.iter().enumerate().filter_map(written).collect()
+    }
+
+    /// The partitions of all topics.
+    pub fn partitions(&self) -> impl Iterator<Item = &Partition> {
+        self.topics.iter().flat_map(|topic| &topic.partitions)
+    }
+
+    /// Adds up the partitions and the log directories of a broker.
+    #[must_use]
+    pub fn load(&self, id: BrokerId) -> BrokerLoad {
+        let sum =
+            |part: fn(&LogDir) -> Option<i64>| self.brokers.dirs(id).iter().map(part).reduce(|a, b| Some(a? + b?));
+        BrokerLoad {
+            leaders: self.partitions().filter(|partition| partition.leader == Some(id)).count(),
+            replicas: self.partitions().filter(|partition| partition.replicas.contains(&id)).count(),
+            used_bytes: sum(|dir| Some(dir.used_bytes())).flatten(),
+            usable_bytes: sum(|dir| dir.usable_bytes).flatten(),
+        }
+    }
+
+    /// The bytes of each topic on all disks, as far as brokers have answered.
+    #[must_use]
+    pub fn topic_sizes(&self) -> SortedMap<&str, i64> {
+        let mut sizes = SortedMap::new();
+        for replica in self.brokers.dirs.values().flatten().flat_map(|dir| &dir.replicas) {
+            *sizes.entry(replica.partition.topic.as_str()).or_insert(0) += replica.size;
+        }
+        sizes
+    }
+
+    /// How many records a group has not read in some topics, which `is_meant` selects by their places in `topics`.
+    /// `None` if it reads none of them; the inner `None` if a partition has no leader who answers.
+    pub fn lag(&self, group: &groups::Group, is_meant: impl Fn(usize) -> bool) -> Option<Option<i64>> {
+        let committed = group.committed().filter(|((topic, _), _)| is_meant(*topic));
+        let lags = committed.map(|(place, next)| Some((self.ends.get(place)?.0 - next.0).max(0)));
+        lags.reduce(|sum, lag| Some(sum? + lag?))
+    }
+
+    /// The partitions that have no leader who answers.
+    pub(super) fn offline(&self) -> SortedSet<&TopicPartition> {
+        let offline = self.unhealthy.iter().filter(|one| one.health.state == super::health::State::Offline);
+        offline.map(|one| &one.partition).collect()
+    }
+}
+
+/// The error of a request that took too long.
+fn late() -> AdminError {
+    let message = "there was no answer in time".to_owned();
+    Refusal { code: protocol::ErrorCode::REQUEST_TIMED_OUT, message }.into()
+}
+
+/// The answer, or `None` and a note that it is missing.
+fn keep<T>(
+    missing: &mut Vec<Missing>,
+    broker: Option<BrokerId>,
+    what: &'static str,
+    answer: Result<T, AdminError>,
+) -> Option<T> {
+    answer.map_err(|error| missing.push(Missing { broker, what, error: error.to_string() })).ok()
+}
+
+/// Asks a broker everything that only it knows.
+async fn ask(
+    admin: &Admin,
+    id: BrokerId,
+    led: &[(usize, usize)],
+    topics: &[Topic],
+    by: Instant,
+) -> Result<Answers, String> {
+    let connection = match timeout_at(by, admin.cluster().connection(Node::Broker(id))).await {
+        Ok(Ok(connection)) => connection,
+        Ok(Err(error)) => return Err(error.to_string()),
+        Err(_) => return Err(late().to_string()),
+    };
+    // The log directories come last, because that takes longest.
+    let (groups, transactions, ends, store, dirs) = tokio::join!(
+        groups::coordinated(&connection, id, topics, by),
+        old_transactions(&connection, id, by),
+        groups::ends(&connection, led, topics, by),
+        timeout_at(by, StoreFailure::of(admin, id)),
+        timeout_at(by, admin.describe_log_dirs(id)),
+    );
+    let (ends, dirs) = (ends.map_err(AdminError::from), dirs.unwrap_or_else(|_| Err(late())));
+    match (&groups, &transactions, &dirs) {
+        (Err(error), Err(_), Err(_)) if !matches!(error, AdminError::Refused(_)) => Err(error.to_string()),
+        _ => Ok(Answers { groups, transactions, ends, store: store.ok().flatten(), dirs }),
+    }
+}
+
+/// The transactions of a coordinator that have been open for long, and possibly younger ones.
+async fn old_transactions(
+    connection: &Connection,
+    coordinator: BrokerId,
+    by: Instant,
+) -> Result<Vec<TransactionListing>, AdminError> {
+    let version = connection.version::<ListTransactionsRequest<'_>>().map_err(ClusterError::from)?;
+    let request = ListTransactionsRequest {
+        state_filters: OPEN_STATES.map(Into::into).to_vec(),
+        duration_filter: if version < DURATION_MIN { -1 } else { groups::SLOW_MS },
+        ..ListTransactionsRequest::default()
+    };
+    let answer = groups::call(connection, &request, version, by).await?;
+    let response = answer.read::<ListTransactionsRequest<'_>>().map_err(ClusterError::from)?;
+    if response.error_code.is_error() {
+        return Err(Refusal { code: response.error_code, message: String::new() }.into());
+    }
+    let listed = response.transaction_states.iter().map(|one| TransactionListing {
+        id: owned(&one.transactional_id),
+        producer_id: one.producer_id,
+        state: owned(&one.transaction_state),
+        coordinator,
+    });
+    Ok(listed.collect())
+}
+
+type Moves = SortedMap<TopicPartition, Vec<BrokerId>>;
+
+/// Asks the controller. Without one, brokers do not answer these requests, nor any later ones on the same connection.
+/// So it gets a connection of its own.
+async fn ask_controller(admin: &Admin, by: Instant) -> (Result<Option<Quorum>, AdminError>, Result<Moves, AdminError>) {
+    let mut options = admin.cluster().options().clone();
+    options.connect.request_timeout = by.saturating_duration_since(Instant::now());
+    match timeout_at(by, Cluster::connect(options)).await {
+        Ok(Ok(cluster)) => {
+            let admin = Admin::new(cluster);
+            tokio::join!(admin.describe_quorum(), admin.moves())
+        }
+        Ok(Err(error)) => (Err(error.clone().into()), Err(error.into())),
+        Err(_) => (Err(late()), Err(late())),
+    }
+}
+
+/// Finds out since when the brokers that are down have been silent. A broker is fenced some seconds after its last
+/// request.
+fn find_silence(cluster: &mut ClusterDescription, quorum: Option<&Quorum>) {
+    let replicas = || quorum.into_iter().flat_map(|quorum| quorum.voters.iter().chain(&quorum.observers));
+    let now = replicas().map(|replica| replica.last_fetch.0).max().unwrap_or(0);
+    for node in cluster.nodes.iter_mut().filter(|node| node.fenced) {
+        // A broker that still fetches is not down.
+        let heard_at = replicas().find(|replica| replica.id == node.id).map(|replica| replica.last_fetch);
+        let heard_at = heard_at.filter(|at| at.0 >= 0 && now - at.0 >= SILENT_MS);
+        node.fenced_at = node.fenced_at.into_iter().chain(heard_at).min();
+    }
+}

@@ -1,0 +1,213 @@
+//! The file of `--command-config`: the same configs of a client that Kafka's tools read.
+
+use std::{fmt, path::Path, time::Duration};
+
+use client::ClusterOptions;
+use metadata::config::{
+    properties::{Properties, Property, has_name},
+    server::SecurityProtocol,
+    table,
+};
+use providers::Redaction;
+use security::{
+    Credentials, Mechanism,
+    jaas::{self, Module},
+    secret,
+    ssl::{CRL, SslConfig},
+};
+
+use crate::{
+    jvm_options::{JvmOptions, Uses},
+    small_file::{self, ReadError},
+};
+
+/// What Milena reads from the file, beside the configs of TLS.
+const READ: [&str; 6] =
+    ["bootstrap.servers", "client.id", "request.timeout.ms", "sasl.jaas.config", "sasl.mechanism", "security.protocol"];
+
+/// The configs of clients whose names do not look like names, because they have no dot.
+const WORDS: [&str; 2] = ["acks", "retries"];
+
+/// What the configs of TLS begin with.
+const SSL: &str = "ssl.";
+
+/// Why the file cannot be used.
+#[derive(Debug)]
+pub enum CommandConfigError {
+    Unreadable(ReadError),
+    NoProperties {
+        file: String,
+        reason: String,
+    },
+    /// A config is wrong. The reason is only text, because the values of references are taken out of it.
+    Invalid {
+        file: String,
+        reason: String,
+    },
+}
+
+impl fmt::Display for CommandConfigError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unreadable(error) => error.fmt(f),
+            Self::NoProperties { file, reason } => write!(f, "{file} cannot be read as properties: {reason}"),
+            Self::Invalid { file, reason } => write!(f, "{file}: {reason}"),
+        }
+    }
+}
+
+impl std::error::Error for CommandConfigError {}
+
+/// Applies the file to `options`.
+///
+/// # Arguments
+/// - `names_servers`: whether its `bootstrap.servers` count, because the user has named no others.
+/// - `warn`: gets each warning. Some come before an error, and may explain it.
+pub fn apply(
+    path: &Path,
+    options: &mut ClusterOptions,
+    names_servers: bool,
+    warn: &mut dyn FnMut(String),
+) -> Result<(), CommandConfigError> {
+    let file = path.display();
+    let invalid = |reason| CommandConfigError::Invalid { file: file.to_string(), reason };
+    let bytes = small_file::read(path).map_err(CommandConfigError::Unreadable)?;
+    let mut properties = Properties::read(&bytes)
+        .map_err(|error| CommandConfigError::NoProperties { file: file.to_string(), reason: error.to_string() })?;
+    let written = properties.clone();
+    providers::resolve_for_client(&mut properties).map_err(|error| invalid(error.to_string()))?;
+    for (place, what) in properties.nameless(is_nameless) {
+        warn(format!("{file}: {place}: {what}"));
+    }
+    let jvm = JvmOptions::of_tool();
+    let unused = apply_to(&properties, &jvm, options, names_servers);
+    let unused = unused.map_err(|reason| invalid(Redaction::of(&written).hidden(&reason).unwrap_or(reason)))?;
+    if options.connect.tls.is_some() {
+        jvm.not_followed(Uses { tls: true, crl: properties.get(CRL).is_some() }).into_iter().for_each(&mut *warn);
+    }
+    if !unused.is_empty() {
+        warn(format!("{file}: no effect here: {}", unused.join(", ")));
+    }
+    let lists = options.connect.tls.as_ref().and_then(tls::Connector::lists);
+    lists.and_then(|lists| lists.outdated(client::instant::now().0)).into_iter().for_each(warn);
+    Ok(())
+}
+
+fn is_nameless(entry: &Property) -> bool {
+    let key = entry.key.as_str();
+    !has_name(key, &entry.value) && !READ.contains(&key) && !WORDS.contains(&key) && table::find_broker(key).is_none()
+}
+
+/// Returns the configs that have no effect, or what is wrong.
+fn apply_to<'a>(
+    properties: &'a Properties,
+    jvm: &JvmOptions,
+    options: &mut ClusterOptions,
+    names_servers: bool,
+) -> Result<Vec<&'a str>, String> {
+    let text = |name: &str| properties.get(name).map(str::trim).filter(|text| !text.is_empty());
+    for Property { key, value, .. } in properties.iter() {
+        let is_misplaced = match table::find_broker(key) {
+            Some(def) => def.is_misplaced_secret(value),
+            None => READ.contains(&key.as_str()) && secret::may_be_in(value),
+        };
+        if is_misplaced {
+            return Err(format!("{key}: {}", secret::IN_A_VALUE));
+        }
+    }
+    let named = properties.iter().filter(|entry| !is_nameless(entry));
+    let mut unused: Vec<&str> =
+        named.map(|property| property.key.as_str()).filter(|name| !READ.contains(name)).collect();
+    let protocol = text("security.protocol").unwrap_or("PLAINTEXT");
+    let Some(protocol) = SecurityProtocol::from_name(&protocol.to_ascii_uppercase()) else {
+        return Err(format!(
+            "security.protocol: there is no {protocol}; use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"
+        ));
+    };
+    if let Some(servers) = text("bootstrap.servers").filter(|_| names_servers) {
+        options.bootstrap = ClusterOptions::bootstrap(servers).map_err(within("bootstrap.servers"))?.bootstrap;
+    }
+    if let Some(id) = text("client.id") {
+        id.clone_into(&mut options.connect.client_id);
+    }
+    if let Some(ms) = text("request.timeout.ms") {
+        let ms = ms.parse().map_err(within(&format!("request.timeout.ms: {ms} is not a number of milliseconds")))?;
+        options.connect.request_timeout = options.connect.request_timeout.min(Duration::from_millis(ms));
+    }
+    match protocol.has_logins() {
+        true => options.connect.login = Some(credentials(properties, jvm)?.into()),
+        false => unused.extend(["sasl.jaas.config", "sasl.mechanism"].iter().filter(|name| text(name).is_some())),
+    }
+    if protocol.has_tls() {
+        unused.retain(|name| !name.starts_with(SSL) && *name != CRL);
+        let mut config = SslConfig::read(|name| properties.get(name)).map_err(|error| error.to_string())?;
+        config.trust_store = config.trust_store.or_else(|| jvm.trust_store());
+        options.connect.tls = Some(tls::client(&config).map_err(|error| error.to_string())?);
+    }
+    Ok(unused)
+}
+
+fn credentials(properties: &Properties, jvm: &JvmOptions) -> Result<Credentials, String> {
+    let name = properties.get("sasl.mechanism").unwrap_or("GSSAPI").trim();
+    let mechanism = Mechanism::from_name(name).ok_or_else(|| {
+        format!("sasl.mechanism: Milena does not have {name}; use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
+    })?;
+    let (modules, place) = match properties.get("sasl.jaas.config") {
+        Some(text) => (vec![Module::parse(text).map_err(within("sasl.jaas.config"))?], "sasl.jaas.config"),
+        None => {
+            let file = jvm.jaas_file().map_err(|error| error.to_string())?;
+            (file.section("KafkaClient").unwrap_or_default().to_vec(), "section KafkaClient of the JAAS file")
+        }
+    };
+    modules.iter().try_for_each(Module::is_known).map_err(within(place))?;
+    jaas::credentials(&modules, mechanism).ok_or_else(|| {
+        let class = mechanism.login_module();
+        let line = format!("sasl.jaas.config={class} required username=\"NAME\" password=\"PASSWORD\";");
+        format!("it does not say who you are; write {line}")
+    })
+}
+
+/// Puts the place of an error before its text.
+fn within<E: fmt::Display>(place: &str) -> impl Fn(E) -> String {
+    move |error| format!("{place}: {error}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(text: &str) -> Result<(ClusterOptions, Vec<String>), String> {
+        let mut options = ClusterOptions::bootstrap("localhost:9092").unwrap();
+        let properties = Properties::parse(text).unwrap();
+        let unused =
+            apply_to(&properties, &JvmOptions::default(), &mut options, true)?.into_iter().map(str::to_owned).collect();
+        Ok((options, unused))
+    }
+
+    #[test]
+    fn the_file_of_a_java_client_says_who_you_are() {
+        let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
+        let text = format!(
+            "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nacks=all\nrequest.timeout.ms=5000\n\
+             bootstrap.servers=prod:9092\n\
+             sasl.jaas.config={module} required username=\"ann\" password=\"secret\";\n"
+        );
+        let (options, unused) = read(&text).unwrap();
+        assert_eq!(options.bootstrap, ClusterOptions::bootstrap("prod:9092").unwrap().bootstrap);
+        let login = options.connect.login.unwrap();
+        assert_eq!((login.mechanism, &*login.user, login.password.reveal()), (Mechanism::Plain, "ann", "secret"));
+        assert_eq!((options.connect.request_timeout, unused), (Duration::from_secs(5), vec!["acks".to_owned()]));
+        for (text, reason) in [
+            (text.replace("SASL_PLAINTEXT", "TLS"), "there is no TLS"),
+            (text.replace("SASL_PLAINTEXT", "SASL_SSL") + "ssl.truststore.location=/nowhere.jks", "/nowhere.jks"),
+            (text.replace("=PLAIN\n", "=GSSAPI\n"), "does not have GSSAPI"),
+            (text.replace("org.apache.kafka.common", "com.example"), "cannot run com.example."),
+            (text.replace("sasl.jaas", "x"), "it does not say who you are"),
+            (text.replace(" password=\"secret\"", ""), "it does not say who you are"),
+        ] {
+            let error = read(&text).map(|_| ()).unwrap_err();
+            assert!(error.contains(reason) && !error.contains("secret"), "{error}");
+        }
+        assert_eq!(read(&text.replace("SASL_PLAINTEXT", "PLAINTEXT")).unwrap().1.len(), 3, "it would not log in");
+    }
+}

@@ -1,0 +1,215 @@
+//! Describes and changes the configs of topics, brokers and groups, as Kafka's `ConfigCommand` does.
+
+use std::fmt;
+
+use client::{
+    Admin,
+    admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource, ResourceType},
+};
+use metadata::config::{ConfigDef, table};
+use security::secret;
+use serde_json::{Value, json};
+
+use crate::{
+    ToJson,
+    error::{RequestError, operation_error},
+    tiered_storage,
+};
+
+/// A mistake that shows without asking a broker.
+#[derive(Debug)]
+pub enum InputError {
+    NoKind(String),
+    NoBrokerId(String),
+    SecretInName,
+    /// The broker would store the secret, or repeat it in an error. `kafka-configs` takes several configs with commas
+    /// between them, so people try that here.
+    SecretInValue {
+        name: String,
+    },
+    /// Brokers accept every name, because it may belong to a plugin, and ignore unknown ones.
+    Misspelt {
+        name: String,
+        meant: &'static str,
+    },
+}
+
+impl fmt::Display for InputError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoKind(kind) => {
+                write!(f, "'{kind}' is no kind of resource; use one of {}", KINDS.map(ResourceType::name).join(", "))
+            }
+            Self::NoBrokerId(name) => {
+                write!(f, "'{name}' is not the id of a broker; `milena cluster describe` lists them")
+            }
+            Self::SecretInName => f.write_str("a name seems to have a key or a password in it, and is not shown"),
+            Self::SecretInValue { name } => write!(f, "{name}: {}", secret::IN_A_VALUE),
+            Self::Misspelt { name, meant } => write!(f, "brokers have no config '{name}'; did you mean {meant}?"),
+        }
+    }
+}
+
+impl std::error::Error for InputError {}
+
+const KINDS: [ResourceType; 5] = {
+    use ResourceType::{Broker, BrokerLogger, ClientMetrics, Group, Topic};
+    [Topic, Broker, BrokerLogger, Group, ClientMetrics]
+};
+
+/// The kind of resource with this name.
+pub fn kind(name: &str) -> Result<ResourceType, InputError> {
+    KINDS.into_iter().find(|kind| kind.name() == name).ok_or_else(|| InputError::NoKind(name.to_owned()))
+}
+
+/// The resource that a user names. The broker `default` means all brokers.
+pub fn resource(kind: ResourceType, name: &str) -> Result<ConfigResource, InputError> {
+    let is_broker = matches!(kind, ResourceType::Broker | ResourceType::BrokerLogger);
+    let name = if kind == ResourceType::Broker && name == "default" { "" } else { name };
+    if is_broker && !name.is_empty() && name.parse::<i32>().is_err() {
+        return Err(InputError::NoBrokerId(name.to_owned()));
+    }
+    Ok(ConfigResource { kind, name: name.to_owned() })
+}
+
+/// What a sentence calls a resource.
+#[must_use]
+pub fn label(resource: &ConfigResource) -> String {
+    match (resource.kind, resource.name.as_str()) {
+        (ResourceType::Broker, "") => "all brokers".to_owned(),
+        (kind, name) => format!("{} '{name}'", kind.name()),
+    }
+}
+
+/// Which configs to describe. By default, those that somebody has set.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Selection<'a> {
+    /// Only these, whether or not they are set.
+    pub names: &'a [&'a str],
+    /// Also those that nobody has set.
+    pub defaults: bool,
+    pub documentation: bool,
+}
+
+/// Configs of a resource, by name.
+#[derive(Debug)]
+pub struct Configs {
+    pub resource: ConfigResource,
+    pub entries: Vec<ConfigEntry>,
+    pub has_documentation: bool,
+}
+
+/// Why configs cannot be described.
+#[derive(Debug)]
+pub enum DescribeError {
+    NoSuchConfig { resource: ConfigResource, name: String },
+    Request(RequestError),
+}
+operation_error!(DescribeError);
+
+impl fmt::Display for DescribeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoSuchConfig { resource, name } => write!(f, "{} has no config '{name}'", label(resource)),
+            Self::Request(error) => error.fmt(f),
+        }
+    }
+}
+
+pub async fn describe(
+    admin: &Admin,
+    resource: ConfigResource,
+    selection: Selection<'_>,
+) -> Result<Configs, DescribeError> {
+    let Selection { names, defaults, documentation } = selection;
+    let entries = admin.describe_configs(&resource, (!names.is_empty()).then_some(names), documentation).await;
+    let mut entries = entries.map_err(|error| RequestError::new(label(&resource), error))?;
+    if let Some(name) = names.iter().find(|name| !entries.iter().any(|entry| entry.name == **name)) {
+        return Err(DescribeError::NoSuchConfig { resource, name: (*name).to_owned() });
+    }
+    entries.retain(|entry| defaults || !names.is_empty() || entry.source != ConfigSource::Default);
+    Ok(Configs { resource, entries, has_documentation: documentation })
+}
+
+impl ToJson for Configs {
+    fn to_json(&self) -> Value {
+        let configs = self.entries.iter().map(|entry| {
+            let mut json = json!({
+                "name": entry.name,
+                "value": entry.value,
+                "source": entry.source.name(),
+                "read_only": entry.read_only,
+                "sensitive": entry.sensitive,
+            });
+            if self.has_documentation {
+                json["documentation"] = json!(entry.documentation);
+            }
+            json
+        });
+        json!({ "type": self.resource.kind.name(), "name": self.resource.name, "configs": configs.collect::<Value>() })
+    }
+}
+
+/// Changes of configs that have passed the guards. It has no `Debug`, because values can be secrets.
+pub struct AlterPlan {
+    resource: ConfigResource,
+    changes: Vec<ConfigChange>,
+}
+
+/// Configs that were changed, or could be.
+#[derive(Debug)]
+pub struct Altered {
+    pub resource: ConfigResource,
+    /// Without the values that may be secrets.
+    pub changes: Vec<ConfigChange>,
+    pub dry_run: bool,
+    /// What the configs now mean that a user may not expect.
+    pub note: Option<&'static str>,
+}
+
+impl AlterPlan {
+    /// Checks the names and values.
+    pub fn new(resource: ConfigResource, changes: Vec<ConfigChange>) -> Result<Self, InputError> {
+        for ConfigChange { name, value, .. } in &changes {
+            if secret::may_be_in(name) {
+                return Err(InputError::SecretInName);
+            }
+            if table::find_broker(name).zip(value.as_deref()).is_some_and(|(def, value)| def.is_misplaced_secret(value))
+            {
+                return Err(InputError::SecretInValue { name: name.clone() });
+            }
+        }
+        for ConfigChange { name, op, .. } in &changes {
+            if resource.kind == ResourceType::Broker
+                && *op != ConfigOp::Delete
+                && table::find_broker(name).is_none()
+                && let Some(meant) = table::misspelt(metadata::config::ResourceType::Broker, name)
+            {
+                return Err(InputError::Misspelt { name: name.clone(), meant });
+            }
+        }
+        Ok(Self { resource, changes })
+    }
+
+    /// Changes the configs, or only checks whether that is possible.
+    pub async fn apply(self, admin: &Admin, dry_run: bool) -> Result<Altered, RequestError> {
+        let Self { resource, mut changes } = self;
+        let altered = admin.alter_configs(&resource, &changes, dry_run).await;
+        altered.map_err(|error| RequestError::new(label(&resource), error))?;
+        let note = tiered_storage::note_after(admin, &resource, &changes).await;
+        for ConfigChange { name, value, .. } in &mut changes {
+            if resource.kind == ResourceType::Broker && table::find_broker(name).is_none_or(ConfigDef::is_sensitive) {
+                *value = value.as_ref().map(|_| "(hidden)".to_owned());
+            }
+        }
+        Ok(Altered { resource, changes, dry_run, note })
+    }
+}
+
+impl ToJson for Altered {
+    fn to_json(&self) -> Value {
+        let Self { resource, changes, dry_run, .. } = self;
+        let names = changes.iter().map(|change| change.name.as_str()).collect::<Value>();
+        json!({ "type": resource.kind.name(), "name": resource.name, "changed": !dry_run, "configs": names })
+    }
+}

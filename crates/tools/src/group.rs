@@ -1,0 +1,59 @@
+//! Lists and describes groups, and moves their offsets, as Kafka's `ConsumerGroupCommand` and `ShareGroupCommand` do.
+//! [`crate::deletion`] deletes them.
+
+use client::{
+    Admin,
+    admin::{AdminError, GroupDescription, GroupListing},
+};
+use protocol::{
+    sorted::SortedMap,
+    types::{Offset, TopicPartition},
+};
+use serde_json::{Value, json};
+
+use crate::{List, ToJson};
+
+mod describe;
+pub mod reset_offsets;
+
+pub use describe::{GroupReport, Progress, describe, describe_briefly};
+
+/// All groups, by id.
+pub async fn list(admin: &Admin) -> Result<List<GroupListing>, AdminError> {
+    Ok(List::new("groups", admin.list_groups().await?))
+}
+
+/// Whether there is a group with this id. Coordinators describe an unknown group as if it were dead.
+pub async fn exists(admin: &Admin, id: &str) -> Result<bool, AdminError> {
+    Ok(admin.list_groups().await?.iter().any(|group| group.id == id))
+}
+
+impl ToJson for GroupListing {
+    fn to_json(&self) -> Value {
+        json!({ "group": self.id, "state": self.state, "type": self.kind, "protocol_type": self.protocol_type })
+    }
+}
+
+/// How far a group has read a partition.
+#[derive(Debug)]
+pub struct Position {
+    /// The committed offset. For a share group, this is the first offset that it has not finished.
+    pub offset: Offset,
+    metadata: String,
+    /// The lag according to the broker: a share group may have finished records after its offset.
+    lag: Option<i64>,
+}
+
+fn is_share(group: &GroupDescription) -> bool {
+    group.protocol_type == "share"
+}
+
+async fn positions(admin: &Admin, id: &str, is_share: bool) -> Result<SortedMap<TopicPartition, Position>, AdminError> {
+    Ok(if is_share {
+        let read = admin.share_progress(id).await?.into_iter();
+        read.map(|(place, at)| (place, Position { offset: at.start, metadata: String::new(), lag: at.lag })).collect()
+    } else {
+        let read = admin.committed_offsets(id, None).await?.into_iter();
+        read.map(|(place, at)| (place, Position { offset: at.offset, metadata: at.metadata, lag: None })).collect()
+    })
+}

@@ -1,0 +1,183 @@
+//! Lets a group read records again, or skip them. The new offsets always stay within the range of the partition.
+
+use std::fmt;
+
+use client::{Admin, admin::OffsetSpec, instant};
+use protocol::{
+    sorted::SortedSet,
+    types::{Offset, Timestamp, TopicPartition},
+};
+use serde_json::{Value, json};
+
+use super::{is_share, positions};
+use crate::{
+    ToJson,
+    error::{RequestError, about, operation_error},
+    offsets::PartitionOffsets,
+};
+
+/// The partitions whose offsets move.
+#[derive(Clone, Copy, Debug)]
+pub enum Scope<'a> {
+    /// All that the group has an offset for.
+    AllTopics,
+    /// These partitions of each topic; all of them if the list is empty.
+    Topics { names: &'a [&'a str], partitions: &'a [i32] },
+}
+
+/// Where the offsets move.
+#[derive(Clone, Copy, Debug)]
+pub enum Target {
+    Earliest,
+    Latest,
+    Offset(Offset),
+    /// The first record at or after this time.
+    Datetime(Timestamp),
+    /// Forward by so many records, or back.
+    ShiftBy(i64),
+}
+
+/// The old and the new offset of a group in a partition.
+#[derive(Debug)]
+pub struct Move {
+    pub partition: TopicPartition,
+    pub from: Option<Offset>,
+    pub to: Offset,
+    /// The lag at the new offset.
+    pub lag: i64,
+}
+
+/// The new offsets of a group.
+#[derive(Debug)]
+pub struct ResetPlan {
+    pub group: String,
+    pub target: Target,
+    pub moves: Vec<Move>,
+    pub is_applied: bool,
+    is_share: bool,
+}
+
+/// Why there is no plan.
+#[derive(Debug)]
+pub enum ResetError {
+    NoOffsets { group: String },
+    NoSuchPartition(TopicPartition),
+    NothingToShift(TopicPartition),
+    Request(RequestError),
+}
+operation_error!(ResetError);
+
+impl fmt::Display for ResetError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoOffsets { group } => {
+                write!(f, "group '{group}' has no committed offsets; name the topics with --topic")
+            }
+            Self::NoSuchPartition(TopicPartition { topic, partition }) => {
+                write!(f, "topic '{topic}' has no partition {partition}")
+            }
+            Self::NothingToShift(partition) => {
+                write!(f, "the group has no offset for {partition}, so --shift-by cannot move it")
+            }
+            Self::Request(error) => error.fmt(f),
+        }
+    }
+}
+
+impl ResetPlan {
+    /// Finds the new offsets.
+    pub async fn new(admin: &Admin, group: &str, scope: Scope<'_>, target: Target) -> Result<Self, ResetError> {
+        // A group that does not exist yet becomes a consumer group.
+        let is_share = admin.describe_group(group).await.is_ok_and(|group| is_share(&group));
+        let positions = positions(admin, group, is_share).await.map_err(about("group", group))?;
+        let partitions = match scope {
+            Scope::AllTopics if positions.is_empty() => return Err(ResetError::NoOffsets { group: group.to_owned() }),
+            Scope::AllTopics => positions.keys().cloned().collect(),
+            Scope::Topics { names, partitions } => select(admin, names, partitions).await?,
+        };
+        let starts = offsets(admin, &partitions, OffsetSpec::Earliest).await?;
+        let ends = offsets(admin, &partitions, OffsetSpec::Latest).await?;
+        let times = match target {
+            Target::Datetime(time) => offsets(admin, &partitions, OffsetSpec::Timestamp(time)).await?,
+            _ => PartitionOffsets::new(),
+        };
+        let mut moves = Vec::new();
+        for partition in partitions.iter() {
+            let (start, end) = (starts[partition], ends[partition]);
+            let from = positions.get(partition).map(|position| position.offset);
+            let to = match (target, from) {
+                (Target::Earliest, _) => start,
+                (Target::Latest, _) => end,
+                (Target::Offset(offset), _) => offset,
+                // After the last record there is only the end.
+                (Target::Datetime(_), _) => {
+                    times.get(partition).copied().filter(|at| *at != Offset::NONE).unwrap_or(end)
+                }
+                (Target::ShiftBy(by), Some(from)) => Offset(from.0.saturating_add(by)),
+                (Target::ShiftBy(_), None) => return Err(ResetError::NothingToShift(partition.clone())),
+            };
+            let to = to.clamp(start, end.max(start));
+            moves.push(Move { partition: partition.clone(), from, to, lag: end.0 - to.0 });
+        }
+        Ok(Self { group: group.to_owned(), target, moves, is_applied: false, is_share })
+    }
+
+    /// Sets the offsets. The coordinator refuses that while the group has members.
+    pub async fn apply(self, admin: &Admin) -> Result<Self, RequestError> {
+        let offsets = self.moves.iter().map(|one| (one.partition.clone(), one.to)).collect();
+        let set = match self.is_share {
+            true => admin.set_share_offsets(&self.group, &offsets).await,
+            false => admin.set_offsets(&self.group, &offsets).await,
+        };
+        set.map_err(about("group", &self.group))?;
+        Ok(Self { is_applied: true, ..self })
+    }
+}
+
+async fn select(admin: &Admin, topics: &[&str], wanted: &[i32]) -> Result<SortedSet<TopicPartition>, ResetError> {
+    let mut partitions = SortedSet::new();
+    for &name in topics {
+        let topic = admin.cluster().topic(name, false).await?;
+        let indexes = topic.partitions.iter().map(|partition| partition.index).collect::<Vec<_>>();
+        if let Some(absent) = wanted.iter().find(|index| !indexes.contains(index)) {
+            return Err(ResetError::NoSuchPartition(TopicPartition::new(name, *absent)));
+        }
+        let indexes = if wanted.is_empty() { &indexes } else { wanted };
+        partitions.extend(indexes.iter().map(|index| TopicPartition::new(name, *index)));
+    }
+    Ok(partitions)
+}
+
+/// The offsets at a position. A plan needs all of them.
+async fn offsets(
+    admin: &Admin,
+    partitions: &SortedSet<TopicPartition>,
+    spec: OffsetSpec,
+) -> Result<PartitionOffsets, RequestError> {
+    let places = partitions.iter().map(|partition| (partition.clone(), spec)).collect();
+    let listed = admin.list_offsets(&places).await?.into_iter().map(|(partition, listed)| match listed {
+        Ok(listed) => Ok((partition, listed.offset)),
+        Err(code) => Err(RequestError::new(format!("cannot get the offsets of {partition}"), code)),
+    });
+    listed.collect()
+}
+
+impl ToJson for ResetPlan {
+    fn to_json(&self) -> Value {
+        let offsets = self.moves.iter().map(|Move { partition, from, to, lag }| {
+            json!({
+                "topic": partition.topic,
+                "partition": partition.partition,
+                "old_offset": from.map(|offset| offset.0),
+                "new_offset": to.0,
+                "lag": lag,
+            })
+        });
+        json!({
+            "group": self.group,
+            "executed": self.is_applied,
+            "to_datetime": if let Target::Datetime(time) = self.target { Some(instant::show(time)) } else { None },
+            "offsets": offsets.collect::<Value>(),
+        })
+    }
+}

@@ -1,0 +1,47 @@
+//! Results as JSON. Programs rely on its keys, so they stay the same from release to release.
+
+use protocol::types::{BrokerId, TopicPartition};
+use serde_json::{Value, json};
+
+/// A result that programs can read.
+pub trait ToJson {
+    fn to_json(&self) -> Value;
+}
+
+/// The result of an operation on several topics, groups or transactions.
+#[derive(Debug)]
+pub struct List<T> {
+    /// The name of the items in JSON.
+    key: &'static str,
+    pub items: Vec<T>,
+}
+
+impl<T> List<T> {
+    pub(crate) fn new(key: &'static str, items: Vec<T>) -> Self {
+        Self { key, items }
+    }
+}
+
+impl<T: ToJson> ToJson for List<T> {
+    fn to_json(&self) -> Value {
+        Value::from_iter([(self.key, self.items.to_json())])
+    }
+}
+
+impl<T: ToJson> ToJson for [T] {
+    fn to_json(&self) -> Value {
+        self.iter().map(T::to_json).collect()
+    }
+}
+
+impl ToJson for BrokerId {
+    fn to_json(&self) -> Value {
+        self.0.into()
+    }
+}
+
+impl ToJson for TopicPartition {
+    fn to_json(&self) -> Value {
+        json!({ "topic": self.topic, "partition": self.partition })
+    }
+}

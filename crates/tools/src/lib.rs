@@ -1,0 +1,26 @@
+//! What the commands do, without a terminal or a page around it. Kafka has the same layer under the same name.
+//!
+//! An operation asks a cluster and returns a plain value. The command line and the console only render it, and
+//! [`ToJson`] gives both the same JSON. A change has two steps: making its plan runs the guards and changes nothing,
+//! and the plan's `apply` carries it out.
+
+pub mod base64;
+pub mod cluster;
+pub mod command_config;
+pub mod config;
+pub mod deletion;
+pub mod error;
+pub mod failure;
+pub mod group;
+pub mod human;
+mod json;
+pub mod jvm_options;
+pub mod message;
+pub mod offsets;
+pub mod record_decoder;
+pub mod small_file;
+pub mod tiered_storage;
+pub mod topic;
+pub mod transaction;
+
+pub use json::{List, ToJson};

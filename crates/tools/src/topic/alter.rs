@@ -1,0 +1,119 @@
+//! Changes the configs of a topic, and adds partitions.
+
+use std::fmt;
+
+use client::{
+    Admin,
+    admin::{AdminError, ConfigChange, ConfigResource, ResourceType},
+};
+use metadata::topic_name::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
+use protocol::sorted::SortedSet;
+use serde_json::{Value, json};
+
+use crate::{
+    ToJson,
+    error::{RequestError, about, operation_error},
+    human, tiered_storage,
+};
+
+/// A change of a topic that has passed the guards.
+#[derive(Debug)]
+pub struct AlterPlan {
+    name: String,
+    partitions: Option<i32>,
+    changes: Vec<ConfigChange>,
+}
+
+/// A topic that was changed, or could be.
+#[derive(Debug)]
+pub struct Altered {
+    pub name: String,
+    /// The new number of partitions.
+    pub partitions: Option<i32>,
+    pub changes: Vec<ConfigChange>,
+    pub dry_run: bool,
+    /// What its configs now mean that a user may not expect.
+    pub note: Option<&'static str>,
+}
+
+/// Why a topic cannot be changed.
+#[derive(Debug)]
+pub enum AlterError {
+    /// Coordinators keep some `state` of `users` in it. The number of partitions determines which partition has a
+    /// certain state, so they would look for it elsewhere and find nothing.
+    InUse {
+        name: String,
+        state: &'static str,
+        users: String,
+    },
+    Request(RequestError),
+}
+operation_error!(AlterError);
+
+impl fmt::Display for AlterError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::InUse { name, state, users } => write!(
+                f,
+                "topic '{name}': it is in use: with another number of partitions, the {state} of {users} could get lost"
+            ),
+            Self::Request(error) => error.fmt(f),
+        }
+    }
+}
+
+impl AlterPlan {
+    /// Checks that the topic can have so many partitions.
+    pub async fn new(
+        admin: &Admin,
+        name: &str,
+        partitions: Option<i32>,
+        changes: Vec<ConfigChange>,
+    ) -> Result<Self, AlterError> {
+        if let Some(count) = partitions {
+            if let Some((state, users)) = coordinator_state(admin, name).await.map_err(about("topic", name))? {
+                return Err(AlterError::InUse { name: name.to_owned(), state, users });
+            }
+            // Before any config changes: a shorter retention deletes records at once.
+            admin.create_partitions(name, count, true).await.map_err(about("topic", name))?;
+        }
+        Ok(Self { name: name.to_owned(), partitions, changes })
+    }
+
+    /// Changes the topic, or only checks whether that is possible.
+    pub async fn apply(self, admin: &Admin, dry_run: bool) -> Result<Altered, RequestError> {
+        let Self { name, partitions, changes } = self;
+        let mut note = None;
+        if !changes.is_empty() {
+            let resource = ConfigResource { kind: ResourceType::Topic, name: name.clone() };
+            admin.alter_configs(&resource, &changes, dry_run).await.map_err(about("topic", &name))?;
+            note = tiered_storage::note_after(admin, &resource, &changes).await;
+        }
+        if let Some(count) = partitions {
+            admin.create_partitions(&name, count, dry_run).await.map_err(about("topic", &name))?;
+        }
+        Ok(Altered { name, partitions, changes, dry_run, note })
+    }
+}
+
+/// What coordinators keep in a topic, and of whom; `None` if they keep nothing there.
+async fn coordinator_state(admin: &Admin, topic: &str) -> Result<Option<(&'static str, String)>, AdminError> {
+    let (count, noun, state) = match topic {
+        CONSUMER_OFFSETS => (admin.list_groups().await?.len(), "group", "committed offsets"),
+        SHARE_GROUP_STATE => {
+            let groups = admin.list_groups().await?;
+            (groups.iter().filter(|group| group.kind == "Share").count(), "share group", "offsets")
+        }
+        TRANSACTION_STATE => {
+            (admin.list_transactions(&[], &SortedSet::new()).await?.len(), "transactional id", "transactions")
+        }
+        _ => return Ok(None),
+    };
+    Ok((count > 0).then(|| (state, human::counted(count as i64, noun))))
+}
+
+impl ToJson for Altered {
+    fn to_json(&self) -> Value {
+        json!({ "name": self.name, "changed": !self.dry_run, "partitions": self.partitions })
+    }
+}

@@ -1,0 +1,87 @@
+//! Creates topics.
+
+use client::{
+    Admin,
+    admin::{AdminError, CreatedTopic, NewTopic},
+};
+use protocol::ErrorCode;
+use serde_json::{Value, json};
+
+use crate::{
+    List, ToJson,
+    error::{Batch, BatchError, about},
+    tiered_storage,
+};
+
+/// The topics to create. The controller has the guards, and a dry run asks it.
+#[derive(Debug)]
+pub struct CreatePlan {
+    pub topics: Vec<NewTopic>,
+    /// Whether it is no error if a topic exists.
+    pub if_not_exists: bool,
+}
+
+/// What has become of a new topic.
+#[derive(Debug)]
+pub struct Creation {
+    pub name: String,
+    pub outcome: Outcome,
+}
+
+#[derive(Debug)]
+pub enum Outcome {
+    /// It was created, or could be. `note` is what its configs mean that a user may not expect.
+    Accepted {
+        topic: CreatedTopic,
+        dry_run: bool,
+        note: Option<&'static str>,
+    },
+    Existed,
+    Refused,
+}
+
+impl CreatePlan {
+    /// Creates the topics, or only checks whether that is possible.
+    pub async fn apply(self, admin: &Admin, dry_run: bool) -> Batch<Creation> {
+        let (mut results, mut refused) = (List::new("topics", Vec::new()), Vec::new());
+        for new in self.topics {
+            let outcome = match admin.create_topic(&new, dry_run).await {
+                Ok(mut topic) => {
+                    // Old brokers do not repeat the numbers.
+                    topic.partitions = topic.partitions.or(new.partitions);
+                    topic.replication_factor = topic.replication_factor.or(new.replication_factor);
+                    Outcome::Accepted { note: tiered_storage::note(&topic.configs), topic, dry_run }
+                }
+                Err(AdminError::Refused(refusal))
+                    if self.if_not_exists && refusal.code == ErrorCode::TOPIC_ALREADY_EXISTS =>
+                {
+                    Outcome::Existed
+                }
+                Err(error @ AdminError::Refused(_)) => {
+                    refused.push(about("topic", &new.name)(error));
+                    Outcome::Refused
+                }
+                Err(error) => {
+                    return Batch { results, error: Some(BatchError::Interrupted(about("topic", &new.name)(error))) };
+                }
+            };
+            results.items.push(Creation { name: new.name, outcome });
+        }
+        Batch { results, error: BatchError::refused(refused) }
+    }
+}
+
+impl ToJson for Creation {
+    fn to_json(&self) -> Value {
+        let Outcome::Accepted { topic, dry_run, .. } = &self.outcome else {
+            return json!({ "name": self.name, "created": false });
+        };
+        json!({
+            "name": self.name,
+            "created": !dry_run,
+            "id": Some(topic.id).filter(|id| !id.is_zero()).map(|id| id.to_string()),
+            "partitions": topic.partitions,
+            "replication_factor": topic.replication_factor,
+        })
+    }
+}

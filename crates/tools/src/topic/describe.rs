@@ -1,0 +1,203 @@
+//! Describes topics: their configs, and the offsets, size and health of each partition.
+
+use std::time::Duration;
+
+use client::{
+    Admin,
+    admin::{AdminError, ConfigEntry, ConfigResource, ConfigSource, OffsetSpec, ResourceType},
+    cluster::{ClusterError, Partition, Topic},
+    consumer::Isolation,
+    instant,
+};
+use protocol::{
+    ErrorCode,
+    types::{Offset, TopicPartition},
+};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::replication_factor;
+use crate::{
+    List, ToJson,
+    cluster::{Brokers, LagQuery, explain, health::Health, json::replicas},
+    offsets, tiered_storage,
+};
+
+/// How long to look for the reasons of problems.
+const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+pub struct TopicDescription {
+    pub topic: Topic,
+    /// The configs that are set on the topic itself.
+    pub configs: Vec<ConfigEntry>,
+    /// In the order of the partitions of `topic`.
+    pub partitions: Vec<PartitionDescription>,
+}
+
+/// What the metadata do not say about a partition. Offsets and size are `None` without a leader who answers.
+#[derive(Debug)]
+pub struct PartitionDescription {
+    pub health: Health,
+    pub start: Option<Offset>,
+    pub end: Option<Offset>,
+    /// The bytes on the leader's disk.
+    pub size: Option<i64>,
+    /// The first offset on the disk, in a tiered topic.
+    pub local_start: Option<Offset>,
+    /// The first offset that will be copied to the remote store.
+    pub next_copy: Option<Offset>,
+}
+
+impl PartitionDescription {
+    #[must_use]
+    pub fn records(&self) -> Option<i64> {
+        Some(self.end?.0 - self.start?.0)
+    }
+}
+
+impl TopicDescription {
+    fn new(topic: Topic, mut configs: Vec<ConfigEntry>, brokers: &Brokers) -> Self {
+        let min_isr = configs.iter().find(|entry| entry.name == "min.insync.replicas");
+        let min_isr = min_isr.and_then(|entry| entry.value.as_ref()?.parse().ok()).unwrap_or(1);
+        let describe = |partition: &Partition| PartitionDescription {
+            health: Health::of(&topic.name, partition, min_isr, brokers),
+            start: None,
+            end: None,
+            size: partition.leader.and_then(|leader| brokers.replica_size(leader, &place(&topic, partition))),
+            local_start: None,
+            next_copy: None,
+        };
+        configs.retain(|entry| entry.source == ConfigSource::Topic);
+        Self { partitions: topic.partitions.iter().map(describe).collect(), topic, configs }
+    }
+
+    /// Each partition with its description.
+    pub fn iter(&self) -> impl Iterator<Item = (&Partition, &PartitionDescription)> {
+        self.topic.partitions.iter().zip(&self.partitions)
+    }
+
+    #[must_use]
+    pub fn is_tiered(&self) -> bool {
+        tiered_storage::is_tiered(|name| self.configs.iter().find(|entry| entry.name == name)?.value.as_deref())
+    }
+}
+
+/// Describes these topics, or all except Kafka's own if there are no names.
+pub async fn describe(admin: &Admin, names: &[&str]) -> Result<List<TopicDescription>, AdminError> {
+    let topics = find(admin, names).await?;
+    let mut brokers = Brokers::of(&admin.describe_cluster().await?.nodes, instant::now());
+    let holders = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas);
+    brokers.look_at(admin, holders.copied()).await;
+    brokers.look_for_offline_logs(admin, &topics, Instant::now() + EXPLAIN_TIMEOUT).await;
+    brokers.look_for_moves(admin).await;
+    let mut all = Vec::new();
+    for topic in topics {
+        let configs = configs(admin, &topic).await?;
+        all.push(TopicDescription::new(topic, configs, &brokers));
+    }
+    add_range(admin, &mut all, &brokers).await?;
+    let queries = all.iter_mut().flat_map(|TopicDescription { topic, partitions, .. }| {
+        topic.partitions.iter().zip(partitions).map(|(partition, described)| LagQuery {
+            partition: place(topic, partition),
+            leader: partition.leader,
+            // For all topics, that would take too long.
+            in_sync: if names.is_empty() { Vec::new() } else { partition.isr.clone() },
+            health: &mut described.health,
+        })
+    });
+    explain(admin, &mut brokers, queries.collect(), Instant::now() + EXPLAIN_TIMEOUT).await;
+    for tiered in all.chunks_mut(1).filter(|one| one[0].is_tiered()) {
+        add_offsets(admin, tiered, &brokers, OffsetSpec::EarliestLocal, |one| &mut one.local_start).await?;
+        add_offsets(admin, tiered, &brokers, OffsetSpec::EarliestPendingUpload, |one| &mut one.next_copy).await?;
+    }
+    Ok(List::new("topics", all))
+}
+
+/// Describes a topic for a page that repeats this every few seconds. It relies on the `brokers` of a snapshot, looks
+/// neither for tiers nor for lags, and leaves out the configs or offsets that it does not get.
+pub async fn describe_briefly(admin: &Admin, name: &str, brokers: &Brokers) -> Result<TopicDescription, AdminError> {
+    let unknown = || ClusterError::Topic { topic: name.to_owned(), code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION };
+    let topic = find(admin, &[name]).await?.pop().ok_or_else(unknown)?;
+    let configs = configs(admin, &topic).await.unwrap_or_default();
+    let mut described = TopicDescription::new(topic, configs, brokers);
+    _ = add_range(admin, std::slice::from_mut(&mut described), brokers).await;
+    Ok(described)
+}
+
+async fn find(admin: &Admin, names: &[&str]) -> Result<Vec<Topic>, AdminError> {
+    let mut topics = admin.topics((!names.is_empty()).then_some(names)).await?;
+    topics.retain(|topic| !names.is_empty() || !topic.internal);
+    match topics.iter().find(|topic| topic.error.is_error()) {
+        Some(topic) => Err(ClusterError::Topic { topic: topic.name.clone(), code: topic.error }.into()),
+        None => Ok(topics),
+    }
+}
+
+async fn configs(admin: &Admin, topic: &Topic) -> Result<Vec<ConfigEntry>, AdminError> {
+    admin.describe_configs(&ConfigResource { kind: ResourceType::Topic, name: topic.name.clone() }, None, false).await
+}
+
+/// Adds where the partitions begin and end.
+async fn add_range(admin: &Admin, topics: &mut [TopicDescription], brokers: &Brokers) -> Result<(), AdminError> {
+    add_offsets(admin, topics, brokers, OffsetSpec::Earliest, |one| &mut one.start).await?;
+    add_offsets(admin, topics, brokers, OffsetSpec::Latest, |one| &mut one.end).await
+}
+
+/// Sets a field of each partition to its offset at a position.
+async fn add_offsets(
+    admin: &Admin,
+    topics: &mut [TopicDescription],
+    brokers: &Brokers,
+    spec: OffsetSpec,
+    field: fn(&mut PartitionDescription) -> &mut Option<Offset>,
+) -> Result<(), AdminError> {
+    let mut wanted = Vec::new();
+    for TopicDescription { topic, partitions, .. } in topics {
+        // A partition without a leader who answers would leave the others without an answer.
+        let is_led = |partition: &Partition| partition.leader.is_some_and(|leader| brokers.is_reachable(leader));
+        let led = topic.partitions.iter().zip(partitions).filter(|(partition, _)| is_led(partition));
+        wanted.extend(led.map(|(partition, described)| (place(topic, partition), field(described))));
+    }
+    let places = wanted.iter().map(|(place, _)| place);
+    let found = offsets::at(admin.cluster(), places, spec, Isolation::ReadUncommitted).await?;
+    wanted.into_iter().for_each(|(place, offset)| *offset = found.get(&place).copied());
+    Ok(())
+}
+
+fn place(topic: &Topic, partition: &Partition) -> TopicPartition {
+    TopicPartition::new(topic.name.as_str(), partition.index)
+}
+
+impl ToJson for TopicDescription {
+    fn to_json(&self) -> Value {
+        let number = |offset: Option<Offset>| offset.map(|offset| offset.0);
+        let partitions = self.iter().map(|(partition, described @ PartitionDescription { health, .. })| {
+            json!({
+                "partition": partition.index,
+                "leader": partition.leader.map(|id| id.0),
+                "leader_epoch": partition.leader_epoch.0,
+                "replicas": partition.replicas.to_json(),
+                "isr": partition.isr.to_json(),
+                "offline": partition.offline.to_json(),
+                "state": health.state.key(),
+                "missing_replicas": replicas(health, &health.missing),
+                "awaited_brokers": health.awaited.to_json(),
+                "slow_replicas": replicas(health, &health.slow),
+                "start_offset": number(described.start),
+                "local_start_offset": number(described.local_start),
+                "next_copy_offset": number(described.next_copy),
+                "end_offset": number(described.end),
+                "size_bytes": described.size,
+            })
+        });
+        json!({
+            "name": self.topic.name,
+            "id": self.topic.id.to_string(),
+            "internal": self.topic.internal,
+            "replication_factor": replication_factor(&self.topic),
+            "configs": self.configs.iter().map(|config| (&config.name, config.value.as_deref())).collect::<Value>(),
+            "partitions": partitions.collect::<Value>(),
+        })
+    }
+}

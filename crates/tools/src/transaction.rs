@@ -1,0 +1,75 @@
+//! Lists, describes and ends transactions, as Kafka's `TransactionsCommand` does.
+
+use client::{
+    Admin,
+    admin::{AdminError, TransactionDescription, TransactionListing},
+};
+use protocol::{sorted::SortedSet, types::Timestamp};
+use serde_json::{Value, json};
+
+use crate::{
+    List, ToJson,
+    error::{RequestError, about},
+};
+
+mod decision;
+mod end;
+mod open;
+
+pub use decision::Decision;
+pub use end::{EndError, EndPlan, Ended, TerminateError, TerminatePlan, Terminated};
+pub use open::{BlockingTransaction, find_hanging, open};
+
+/// The state of a transaction whose end is not decided.
+pub const ONGOING: &str = "Ongoing";
+
+/// The states of a transaction that has not ended.
+pub(crate) const OPEN_STATES: [&str; 3] = [ONGOING, "PrepareCommit", "PrepareAbort"];
+
+/// The transactional ids in these states, or all if there are no states.
+pub async fn list(admin: &Admin, states: &[&str]) -> Result<List<TransactionListing>, AdminError> {
+    Ok(List::new("transactions", admin.list_transactions(states, &SortedSet::new()).await?))
+}
+
+pub async fn describe(admin: &Admin, ids: &[&str]) -> Result<List<TransactionDescription>, RequestError> {
+    let mut all = Vec::new();
+    for id in ids {
+        all.push(admin.describe_transaction(id).await.map_err(about("transactional id", id))?);
+    }
+    Ok(List::new("transactions", all))
+}
+
+/// The transactions that began before a time and have not ended, the oldest first. Unlike [`open`], it asks only the
+/// coordinators, so it is cheap with many partitions, and misses transactions that hang.
+pub async fn open_before(admin: &Admin, time: Timestamp) -> Result<Vec<TransactionDescription>, AdminError> {
+    let mut open = admin.describe_transactions(&list(admin, &OPEN_STATES).await?.items).await?;
+    open.retain(|one| one.started.is_some_and(|started| started < time));
+    open.sort_by_key(|one| one.started);
+    Ok(open)
+}
+
+impl ToJson for TransactionListing {
+    fn to_json(&self) -> Value {
+        json!({
+            "transactional_id": self.id,
+            "state": self.state,
+            "producer_id": self.producer_id.0,
+            "coordinator": self.coordinator.0,
+        })
+    }
+}
+
+impl ToJson for TransactionDescription {
+    fn to_json(&self) -> Value {
+        json!({
+            "transactional_id": self.id,
+            "state": self.state,
+            "producer_id": self.producer_id.0,
+            "producer_epoch": self.producer_epoch.0,
+            "coordinator": self.coordinator.0,
+            "timeout_ms": self.timeout_ms,
+            "started_at_ms": self.started.map(|time| time.0),
+            "partitions": self.partitions.to_json(),
+        })
+    }
+}

@@ -1,0 +1,57 @@
+//! The content of a page for programs: the JSON of the command that shows the same.
+
+use std::error::Error;
+
+use client::{Admin, admin::AdminError, escape};
+use http::{Request, Response, Status};
+use tools::{
+    List, ToJson, cluster,
+    config::{self, Selection},
+    failure::{self, Failure},
+    group, topic, transaction,
+};
+
+use crate::state::State;
+
+const JSON: &str = "application/json";
+
+pub(super) async fn answer(state: &State, request: &Request) -> Response {
+    match content(state, request).await {
+        Ok(Some(content)) => {
+            let text = format!("{:#}\n", content.to_json());
+            Response::new(Status::Ok, JSON, escape::controls_except(&text, &['\n']))
+        }
+        Ok(None) => Response::text(Status::NotAcceptable, "This page has no JSON. `milena consume` prints records.\n"),
+        Err(error) => {
+            let failure = Failure::of(&*error);
+            let status = match failure.status {
+                // The address names something that no cluster can have.
+                failure::Status::Usage => Status::NotFound,
+                failure::Status::Failed | failure::Status::Unreachable => Status::ServiceUnavailable,
+            };
+            Response::new(status, JSON, failure.to_json().to_string())
+        }
+    }
+}
+
+/// `None` if the page has no JSON.
+async fn content(state: &State, request: &Request) -> Result<Option<Box<dyn ToJson>>, Box<dyn Error>> {
+    let or = |name, default| Some(request.get(name)).filter(|value| !value.is_empty()).unwrap_or(default);
+    let admin = async || Ok::<_, AdminError>(Admin::new(state.connect().await?));
+    Ok(Some(match request.path.trim_end_matches('/') {
+        "" | "/console" | "/console/brokers" => Box::new(cluster::describe(&admin().await?).await?),
+        "/console/topics" => Box::new(topic::list(&admin().await?, false).await?),
+        "/console/topic" => {
+            let names = request.get("name").split(',').collect::<Vec<_>>();
+            Box::new(topic::describe(&admin().await?, &names).await?)
+        }
+        "/console/groups" => Box::new(group::list(&admin().await?).await?),
+        "/console/group" => Box::new(List::from(vec![group::describe(&admin().await?, request.get("id")).await?])),
+        "/console/transactions" => Box::new(transaction::open(&admin().await?, &[]).await?),
+        "/console/configs" => {
+            let resource = config::resource(config::kind(or("kind", "broker"))?, or("name", "default"))?;
+            Box::new(config::describe(&admin().await?, resource, Selection::default()).await?)
+        }
+        _ => return Ok(None),
+    }))
+}
