@@ -65,6 +65,8 @@ pub(crate) struct Segment {
     /// The positions of the last few batches in the active segment.
     recent: VecDeque<Recent>,
     bytes_since_entry: u64,
+    /// From this position on, each batch has an entry in the index, and begins where the one before it ends.
+    dense_from: u64,
     /// The transactions that were aborted by markers in this segment.
     pub(crate) aborted: Aborted,
     /// Whether there are transaction markers.
@@ -207,6 +209,7 @@ impl Segment {
             index: Index::Held { index: SegmentIndex::default(), largest: None },
             recent: VecDeque::new(),
             bytes_since_entry: 0,
+            dense_from: 0,
             aborted: Aborted::Unknown,
             has_markers: false,
             is_resumed: false,
@@ -225,7 +228,7 @@ impl Segment {
     pub(crate) fn resume(&mut self, index: SegmentIndex, position: u64) {
         let largest = index.times.last().map(|last| (last.timestamp, self.base.plus(i64::from(last.relative_offset))));
         self.index = Index::Held { index, largest };
-        self.size = position;
+        (self.size, self.dense_from) = (position, position);
         self.is_resumed = true;
         // The batches that the index covers have not been checked.
         self.examined.get_mut().whole = position..position;
@@ -302,7 +305,11 @@ impl Segment {
         if largest.is_none_or(|(timestamp, _)| header.max_timestamp > timestamp) && header.max_timestamp.0 >= 0 {
             *largest = Some((header.max_timestamp, last));
         }
-        if self.bytes_since_entry > u64::from(index_interval) {
+        let has_entry = self.bytes_since_entry > u64::from(index_interval);
+        if !has_entry || header.base_offset != self.next {
+            self.dense_from = position + size;
+        }
+        if has_entry {
             let position = u32::try_from(position).expect("a segment is closed before it has 4 GiB");
             index.offsets.push(OffsetEntry { relative_offset: relative_last, position });
             note_largest(index, *largest, self.base);
@@ -328,7 +335,7 @@ impl Segment {
     /// Adds a damaged part at the end of the file.
     pub(crate) fn note_hole(&mut self, hole: Hole) {
         assert_eq!(hole.positions.start, self.size, "a hole is where the next batch should be");
-        self.size = hole.positions.end;
+        (self.size, self.dense_from) = (hole.positions.end, hole.positions.end);
         self.next = self.next.max(hole.offsets.end);
         self.bytes_since_entry += hole.positions.end - hole.positions.start;
         let examined = self.examined.get_mut();
@@ -565,6 +572,9 @@ impl Segment {
             return Ok(None);
         }
         let target = relative(self.base, offset).unwrap_or(if offset < self.base { 0 } else { u32::MAX });
+        if let Some(place) = self.locate_in_index(target) {
+            return Ok(Some(place));
+        }
         let (entry, next) =
             self.with_index(shared, dir, |index| (index.entry_below(target), index.entry_above(target)))?;
         // Each large batch has an entry. A consumer asks for the first offset of one, which saves the read of the one
@@ -578,6 +588,20 @@ impl Segment {
             return Ok(Some(place));
         }
         self.first_batch(shared, dir, entry, |header| header.last_offset() >= offset)
+    }
+
+    /// The batch with this relative offset, if the index alone shows where it is. An index from a file has no checksum,
+    /// so only one in memory counts.
+    fn locate_in_index(&self, target: u32) -> Option<Place> {
+        let Index::Held { index, .. } = &self.index else { return None };
+        let at = index.offsets.partition_point(|entry| entry.relative_offset < target);
+        let &[before, entry, behind] = index.offsets.get(at.checked_sub(1)?..)?.first_chunk()?;
+        let position = u64::from(entry.position);
+        (u64::from(before.position) >= self.dense_from && self.is_examined(position)).then(|| Place {
+            base: self.base.plus(i64::from(before.relative_offset) + 1),
+            position,
+            size: u64::from(behind.position) - position,
+        })
     }
 
     /// The batch that an entry of the index names, if it is there.

@@ -504,3 +504,27 @@ fn megabytes_are_synced_early_once_somebody_waits_for_small_syncs() {
     log.sync_done(&job, job.run()).unwrap();
     assert!(is_due_soon(&mut log) && is_due_soon(&mut log));
 }
+
+#[test]
+fn batches_are_found_by_the_index_alone_where_each_has_an_entry() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(LogConfig { index_interval_bytes: 200, ..LogConfig::default() });
+    // A batch of one record is smaller than the interval, so the one behind it has no entry.
+    let counts = (0..400).map(|number| if number < 200 && number % 7 == 3 { 1 } else { 5 + number % 3 });
+    let (mut places, mut position) = (Vec::new(), 0);
+    for count in counts {
+        let (bytes, base) = (batch(count), log.end());
+        append(&mut log, &bytes).unwrap();
+        places.push((base, log.end(), position, bytes.len() as u64));
+        position += bytes.len() as u64;
+    }
+    for (number, (base, next, position, size)) in places.into_iter().enumerate() {
+        let before = disk.bytes_read();
+        for offset in base.0..next.0 {
+            let read = log.read(Offset(offset), 1, log.end(), true).unwrap().unwrap();
+            assert_eq!((read.base, read.range.position, read.range.len), (base, position, size));
+        }
+        assert!(number < 205 || disk.bytes_read() == before, "a header was read to find batch {number}");
+    }
+}
