@@ -35,9 +35,9 @@ use site::Site;
 pub(crate) enum Case {
     /// Nothing
     Alone,
-    /// A writer of 200 MB/s, with requests of 1 MB and segments of 256 MiB that retention deletes
+    /// A writer with requests of 1 MB and segments of 256 MiB that retention deletes
     Writer,
-    /// The writer, and a reader of 100 MB/s that misses the page cache
+    /// The writer, and a reader at half its rate that misses the page cache
     Reader,
     /// The writer, whose segments are copied to a folder
     Store,
@@ -72,8 +72,8 @@ impl Case {
     fn title(self) -> &'static str {
         match self {
             Self::Alone => "alone",
-            Self::Writer => "beside a writer of 200 MB/s",
-            Self::Reader => "beside the writer and a reader of 100 MB/s",
+            Self::Writer => "beside a writer",
+            Self::Reader => "beside the writer and a reader",
             Self::Store => "beside the writer, with copies to a store",
             Self::Moves => "beside the writer, while a broker is added and drained",
             Self::SyncedAlone => "synced, alone",
@@ -88,6 +88,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) cases: Vec<Case>,
     /// How many replicas each partition has.
     pub(crate) nodes: usize,
+    /// The writer's bytes a second.
+    pub(crate) rate: u64,
     pub(crate) rounds: usize,
     /// Of a pass.
     pub(crate) length: Duration,

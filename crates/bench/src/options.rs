@@ -114,6 +114,9 @@ pub(crate) struct Cli {
     /// Nodes in the row neighbours, 1 or 3. With 3, every partition has three replicas and the same leader
     #[arg(long, default_value_t = 1)]
     nodes: usize,
+    /// MB/s of the writer in the row neighbours. With three nodes, the disk gets three times as much
+    #[arg(long, value_name = "MB/S", default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..=100_000))]
+    rate: u64,
     /// Length of a pass in the row neighbours
     #[arg(long, default_value_t = 20)]
     seconds: u64,
@@ -175,7 +178,7 @@ impl Cli {
         let has_case = |case| row == Row::Neighbours && self.cases().contains(&case);
         let has_load = row.is_data() || matches!(row, Row::Cluster | Row::Replication);
         match option {
-            "case" | "nodes" | "seconds" => row == Row::Neighbours,
+            "case" | "nodes" | "rate" | "seconds" => row == Row::Neighbours,
             "address" => row.is_data() || row == Row::Neighbours,
             "floor" if row == Row::Neighbours => !self.milena.is_empty(),
             "floor" => !matches!(row, Row::Idle | Row::Topics | Row::Durable | Row::Tls | Row::Growth | Row::Objects),
@@ -215,6 +218,7 @@ impl Cli {
         neighbours::Plan {
             cases: self.cases(),
             nodes: self.nodes,
+            rate: self.rate * 1_000_000,
             rounds: self.rounds,
             length: Duration::from_secs(self.seconds),
             warm: Duration::from_secs_f64(self.warm),

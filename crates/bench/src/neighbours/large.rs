@@ -19,9 +19,6 @@ use crate::{
 
 /// The size of a batch, and of a fetch.
 pub(super) const BATCH_BYTES: u64 = 1_000_000;
-/// Bytes a second.
-pub(super) const WRITE_RATE: u64 = 200_000_000;
-const READ_RATE: u64 = 100_000_000;
 /// The connections of the writer, each with one request at a time.
 const WRITERS: u64 = 4;
 /// After so many batches, the reader takes what it has read out of the page cache. To drop all at the end of the topic
@@ -31,6 +28,8 @@ const FORGET_EVERY: u64 = 8;
 pub(super) struct Neighbours<'a> {
     site: &'a Site,
     payload: &'a Payload,
+    /// The writer's bytes a second. The reader takes half as many.
+    rate: u64,
     begin: Instant,
     is_over: AtomicBool,
     /// Bytes that were acknowledged.
@@ -41,8 +40,8 @@ pub(super) struct Neighbours<'a> {
 
 impl<'a> Neighbours<'a> {
     /// Neighbours whose first requests are due now.
-    pub(super) fn new(site: &'a Site, payload: &'a Payload) -> Self {
-        Self { site, payload, begin: Instant::now(), is_over: false.into(), written: 0.into(), read: 0.into() }
+    pub(super) fn new(site: &'a Site, payload: &'a Payload, rate: u64) -> Self {
+        Self { site, payload, rate, begin: Instant::now(), is_over: false.into(), written: 0.into(), read: 0.into() }
     }
 
     pub(super) fn end(&self) {
@@ -61,7 +60,7 @@ impl<'a> Neighbours<'a> {
         let frame = &self.payload.frames(self.site.leader(), topic)?.remove(0);
         let write = |mut number: u64| {
             let (mut route, mut frame) = (Route::open(self.site, topic, 0)?, frame.clone());
-            while self.wait(number * BATCH_BYTES, WRITE_RATE) {
+            while self.wait(number * BATCH_BYTES, self.rate) {
                 route.produce_encoded(&mut frame, self.payload)?;
                 self.written.fetch_add(BATCH_BYTES, Ordering::Relaxed);
                 number += WRITERS;
@@ -81,7 +80,7 @@ impl<'a> Neighbours<'a> {
         let size = segments.iter().map(|segment| segment.bytes).sum::<u64>();
         let mut route = Route::open(self.site, topic, 0)?;
         let (mut offset, mut position) = (Offset(0), 0);
-        while self.wait(self.read.load(Ordering::Relaxed), READ_RATE) {
+        while self.wait(self.read.load(Ordering::Relaxed), self.rate / 2) {
             route.fetch(&mut offset, BATCH_BYTES as i32, |batch| {
                 ensure!(batch.crc == self.payload.crc, "a batch differs from what was written");
                 position += BATCH_BYTES;

@@ -12,7 +12,7 @@ use protocol::{records::RecordBatch, types::Timestamp};
 
 use super::{
     Case, Plan,
-    large::{self, BATCH_BYTES, Neighbours, WRITE_RATE},
+    large::{self, BATCH_BYTES, Neighbours},
     route::Route,
     site::Site,
     small::Flow,
@@ -40,9 +40,8 @@ const LOG_BYTES: u64 = 768 << 20;
 const LEAD_IN: Duration = Duration::from_secs(3);
 /// Without a writer: until connections are open and followers fetch.
 const LEAD_IN_ALONE: Duration = Duration::from_secs(1);
-/// Bytes a second for the moves of each broker: the usual 64 MiB beyond what the writer writes, because a copy of its
-/// partition could never catch up with less.
-const MOVE_LIMIT: u64 = WRITE_RATE + (64 << 20);
+/// Bytes a second for the moves of each broker, beyond what the writer writes: a copy of its partition has to catch up.
+const MOVE_LIMIT: u64 = 64 << 20;
 /// Three and four brokers can both have equal shares of so many.
 const MOVED_PARTITIONS: usize = 24;
 /// What ListOffsets takes for the first offset of a log, and for the first one on the broker's disk.
@@ -96,7 +95,7 @@ pub(super) fn run(case: Case, site: &Site, apart: Option<&Site>, length: Duratio
     }
     let mut watched = large.as_ref().map(|topic| Route::open(busy, topic, 0)).transpose()?;
 
-    let (flow, neighbours) = (Flow::new(), Neighbours::new(busy, &payload));
+    let (flow, neighbours) = (Flow::new(), Neighbours::new(busy, &payload, plan.rate));
     let mut count = || -> Result<Counted> {
         let start = watched.as_mut().map(|route| route.offset(first)).transpose()?.filter(|start| start.0 >= 0);
         Ok(Counted {
@@ -175,7 +174,7 @@ fn cold_topic(case: Case, site: &Site, payload: &Payload, volume: u64) -> Result
 fn add_and_drain(site: &Site, topic: &Topic, length: Duration, plan: &Plan<'_>) -> Result<()> {
     let (cluster, product) = site.own.as_ref().context("there is no broker to add")?;
     let tool = plan.only_by_kafka.then(Kafka::fetch).transpose()?;
-    let mover = Mover::new(product, tool.as_ref(), MOVE_LIMIT);
+    let mover = Mover::new(product, tool.as_ref(), plan.rate + MOVE_LIMIT);
     let (topics, added, begin) = (std::slice::from_ref(topic), plan.nodes + 1, Instant::now());
     while begin.elapsed() < length {
         mover.spread(cluster, topics, added)?;
