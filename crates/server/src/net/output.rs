@@ -48,7 +48,7 @@ const SPARE_MIN: usize = 4 * 1024;
 const COPIED_MAX: usize = 256 * 1024;
 
 thread_local! {
-    /// The memory of the last response with copied ranges. New memory would have to be zeroed.
+    /// The memory of the largest response that this thread has sent. New memory would have to be zeroed.
     static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
@@ -267,7 +267,7 @@ impl Output {
                 if let Some(Chunk::Bytes(bytes, _)) = self.chunks.pop_front()
                     && (SPARE_MIN..=COPIED_MAX).contains(&bytes.capacity())
                 {
-                    SPARE.set(bytes);
+                    SPARE.set(std::cmp::max_by_key(SPARE.take(), bytes, Vec::len));
                 }
                 self.cached_until = 0;
             }
@@ -320,7 +320,7 @@ fn read_into_cache(range: &FileRange) -> io::Result<()> {
 /// page cache.
 fn copied(bytes: &[u8], ranges: &[(usize, FileRange)], length: usize) -> io::Result<Option<Chunk>> {
     let size = bytes.len() + length;
-    let spare = (size >= SPARE_MIN).then(|| SPARE.take()).filter(|spare| (size..=2 * size).contains(&spare.len()));
+    let spare = (size >= SPARE_MIN).then(|| SPARE.take()).filter(|spare| spare.len() >= size);
     let mut whole = spare.unwrap_or_else(|| vec![0; size]);
     // What lies before this is from another response, and is never sent.
     let start = whole.len() - size;
