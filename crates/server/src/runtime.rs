@@ -7,8 +7,9 @@
 //! |---|---|---|
 //! | `clients` | the connections to the listeners of the broker, in a [`Pool`] | yes |
 //! | `controllers` | the same for the controller, so that the quorum does not queue behind clients | yes |
+//! | `followers` | the connections on which this node fetches from leaders, and the writes of what arrives | yes |
 //! | `listeners` | accept the connections of clients, and run their timers; further ones read cold data | only those |
-//! | `nodes` | connections to other nodes, the HTTP listener, and signals | no |
+//! | `nodes` | all other connections to other nodes, the HTTP listener, and signals | no |
 //! | one for each worker in [`work`](broker::work) | everything else | as the list says |
 
 use std::{
@@ -68,8 +69,9 @@ const DOWNLOADS_MAX: usize = 32;
 /// Threads for connections to other nodes, and as many for those to the controller.
 const NODE_THREADS: usize = 2;
 
-/// The fewest threads for clients. With more than there are cores, a few can wait for a disk without being replaced.
-const CLIENT_THREADS_MIN: usize = 4;
+/// The fewest threads for clients, and for followers. With more than there are cores, a few can wait for a disk without
+/// being replaced.
+const POOL_THREADS_MIN: usize = 4;
 
 /// How long a stop waits for each kind of threads. One that is stuck on a disk may never end.
 const STOP_TIMEOUT: Duration = Duration::from_millis(500);
@@ -234,12 +236,14 @@ struct Runtimes {
 struct Pools {
     clients: Arc<Pool>,
     controllers: Arc<Pool>,
+    followers: Arc<Pool>,
 }
 
 impl Pools {
     fn stop(&self) {
         self.clients.stop(STOP_TIMEOUT);
         self.controllers.stop(STOP_TIMEOUT);
+        self.followers.stop(STOP_TIMEOUT);
     }
 }
 
@@ -264,11 +268,13 @@ impl Runtimes {
         let nodes = runtime("nodes", NODE_THREADS, COLD_READS_MAX + metrics::SCRAPES_MAX)?;
         let downloads =
             Builder::new_current_thread().thread_name("downloads").max_blocking_threads(DOWNLOADS_MAX).build()?;
-        let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
-        let clients = Pool::start("clients", cores.max(CLIENT_THREADS_MIN), clock, listeners.handle().clone())?;
+        let threads = std::thread::available_parallelism().map_or(1, NonZero::get).max(POOL_THREADS_MIN);
+        let clients = Pool::start("clients", threads, clock, listeners.handle().clone())?;
         let controllers = Pool::start("controllers", NODE_THREADS, clock, nodes.handle().clone())
             .inspect_err(|_| clients.stop(Duration::ZERO))?;
-        Ok(Self { listeners, nodes, pools: Pools { clients, controllers }, downloads })
+        let followers = Pool::start("followers", threads, clock, nodes.handle().clone())
+            .inspect_err(|_| [&clients, &controllers].into_iter().for_each(|pool| pool.stop(Duration::ZERO)))?;
+        Ok(Self { listeners, nodes, pools: Pools { clients, controllers, followers }, downloads })
     }
 }
 
@@ -394,7 +400,8 @@ impl Server {
         for controller in controllers {
             runtimes.nodes.spawn(controller.run(Arc::clone(&shared)));
         }
-        runtimes.nodes.spawn(peers::run(Arc::clone(&shared.node), Arc::clone(&shared.certificates), clock));
+        let followers = Arc::clone(&runtimes.pools.followers);
+        runtimes.nodes.spawn(peers::run(Arc::clone(&shared.node), Arc::clone(&shared.certificates), followers, clock));
         runtimes.nodes.spawn(Arc::clone(&reconfiguration).run(clock));
         if let Some(socket) = http {
             runtimes.nodes.spawn(metrics::serve(socket, Arc::clone(&shared)));

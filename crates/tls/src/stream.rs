@@ -21,19 +21,19 @@ const READ_SIZE: usize = 64 * 1024;
 
 /// A connection to a server.
 #[derive(Debug)]
-pub enum Stream {
+pub enum Stream<S = TcpStream> {
     /// Not encrypted.
-    Plain(TcpStream),
+    Plain(S),
     /// Encrypted.
-    Tls(Box<TlsStream<BufReader<TcpStream>>>),
+    Tls(Box<TlsStream<BufReader<S>>>),
 }
 
-impl Stream {
+impl<S: AsyncRead + AsyncWrite + Unpin> Stream<S> {
     /// Begins TLS on a new connection to `host`, if there is a `connector`.
     ///
     /// # Errors
     /// The server does not use TLS, shows a certificate that is not good, or does not accept ours.
-    pub async fn begin(stream: TcpStream, connector: Option<&Connector>, host: &str) -> io::Result<Self> {
+    pub async fn begin(stream: S, connector: Option<&Connector>, host: &str) -> io::Result<Self> {
         let Some(connector) = connector else { return Ok(Self::Plain(stream)) };
         let name = connector.server_name(host);
         let stream = BufReader::with_capacity(READ_SIZE, stream);
@@ -72,13 +72,13 @@ macro_rules! delegate {
     };
 }
 
-impl AsyncRead for Stream {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Stream<S> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         delegate!(self, poll_read, cx, into)
     }
 }
 
-impl AsyncWrite for Stream {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Stream<S> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         delegate!(self, poll_write, cx, bytes)
     }

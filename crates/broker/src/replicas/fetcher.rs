@@ -17,6 +17,9 @@
 //! kinds. No worker waits for a link that another one has. If one is stuck in a partition, the others are
 //! [rescued](rescue).
 //!
+//! A driver whose thread may wait for a disk can [deliver](Fetchers::deliver) a response and [write](step_once) it
+//! there. That saves two switches between threads for each fetch, and the records are still in the CPU's cache.
+//!
 //! Source: Kafka `ReplicaFetcherManager`, `AbstractFetcherManager`.
 
 use std::{
@@ -34,7 +37,13 @@ use super::{
     Replicas,
     partition::{Partition, following::Source},
 };
-use crate::{metrics::Counter, notify::Notify, outbox::Outbox, pace::Step, published::Published};
+use crate::{
+    metrics::Counter,
+    notify::{NAP, Notify},
+    outbox::Outbox,
+    pace::Step,
+    published::Published,
+};
 
 mod link;
 mod messages;
@@ -123,6 +132,24 @@ struct Links {
     of: SortedMap<Key, (LinkId, Arc<Partition>)>,
     /// The partitions in which workers are stuck. Their links go on without them.
     stuck: Vec<(Key, Arc<Progress>)>,
+    /// How many calls of [`Fetchers::deliver`] are running.
+    deliveries: usize,
+}
+
+impl Links {
+    /// The links that a worker may take, once they have something to do.
+    fn free(&self, per_leader: usize) -> impl Iterator<Item = (&LinkId, &Slot)> {
+        let mut taken = [0; 3];
+        self.slots.iter().filter(|(_, slot)| slot.link.is_none()).for_each(|(id, _)| taken[id.load() as usize] += 1);
+        let has_worker = move |load: Load| taken[load as usize] < load.workers_max(per_leader);
+        self.slots.iter().filter(move |(id, slot)| slot.link.is_some() && has_worker(id.load()))
+    }
+}
+
+impl Slot {
+    fn is_ready(&self, now: Monotonic) -> bool {
+        self.is_woken || self.due.is_some_and(|due| due <= now)
+    }
 }
 
 /// See the [module](self).
@@ -150,10 +177,15 @@ struct Knock {
 impl Wake for Knock {
     fn wake(self: Arc<Self>) {
         let Some(links) = self.links.upgrade() else { return };
-        if let Some(slot) = links.lock().slots.get_mut(&self.id) {
+        let mut links = links.lock();
+        if let Some(slot) = links.slots.get_mut(&self.id) {
             slot.is_woken = true;
         }
-        self.notify.notify_one();
+        let needs_worker = links.deliveries == 0;
+        drop(links);
+        if needs_worker {
+            self.notify.notify_one();
+        }
     }
 }
 
@@ -220,6 +252,13 @@ impl Fetchers {
         self.notify.notify_one();
     }
 
+    /// Lets `answer` pass a response to the outbox without waking a worker. The caller has to call [`step_once`] next.
+    pub fn deliver(&self, answer: impl FnOnce()) {
+        self.links.lock().deliveries += 1;
+        answer();
+        self.links.lock().deliveries -= 1;
+    }
+
     /// How many requests for records each link has sent, by its leader and number.
     #[must_use]
     pub fn fetches(&self) -> Vec<((BrokerId, usize), u64)> {
@@ -258,18 +297,13 @@ impl Fetchers {
     /// Takes a link that has something to do. If there is none, returns when to look again.
     fn take(&self, per_leader: usize, now: Monotonic) -> Result<(LinkId, Box<Link>, News, Waker), Step> {
         let mut links = self.links.lock();
-        let mut taken = [0; 3];
-        links.slots.iter().filter(|(_, slot)| slot.link.is_none()).for_each(|(id, _)| taken[id.load() as usize] += 1);
-        let has_worker = |load: Load| taken[load as usize] < load.workers_max(per_leader);
-        let free = links.slots.iter().filter(|(id, slot)| slot.link.is_some() && has_worker(id.load()));
-        let is_ready = |slot: &Slot| slot.is_woken || slot.due.is_some_and(|due| due <= now);
-        let ready = free.clone().filter(|(_, slot)| is_ready(slot)).map(|(id, _)| *id);
-        let Some(id) = ready.clone().min_by_key(|id| id.load() != Load::Light) else {
+        let ready = || links.free(per_leader).filter(|(_, slot)| slot.is_ready(now)).map(|(id, _)| *id);
+        let Some(id) = ready().min_by_key(|id| id.load() != Load::Light) else {
             // A worker that has a link looks again afterwards.
-            let due = free.filter_map(|(_, slot)| slot.due).min();
+            let due = links.free(per_leader).filter_map(|(_, slot)| slot.due).min();
             return Err(due.map_or(Step::Wait, Step::Rest));
         };
-        if ready.count() > 1 {
+        if ready().count() > 1 {
             // Wake another worker for it.
             self.notify.notify_one();
         }
@@ -320,4 +354,15 @@ pub fn step(replicas: &Replicas, outbox: &Outbox, broker_epoch: i64, now: Now) -
     let due = link.step(news, &link::Around { replicas, outbox, broker_epoch, settings, waker: &waker, now });
     fetchers.put_back(id, link, due);
     Step::Again
+}
+
+/// Does one [`step`] on a thread that is no worker, and leaves the rest to the workers.
+pub fn step_once(replicas: &Replicas, outbox: &Outbox, broker_epoch: i64, now: Now) {
+    step(replicas, outbox, broker_epoch, now);
+    let fetchers = &replicas.fetchers;
+    let per_leader = fetchers.settings(&replicas.published).per_leader;
+    // Workers that sleep know nothing of this step, but they look by themselves after a nap.
+    if fetchers.links.lock().free(per_leader).any(|(_, slot)| slot.is_ready(now.mono + NAP)) {
+        fetchers.notify.notify_one();
+    }
 }

@@ -6,6 +6,9 @@
 //! After each failure it waits longer. When a connection ends, its pending requests fail, and their callers decide
 //! whether to try again.
 //!
+//! The links on which a follower fetches run in a [`Pool`], and the thread that has read a response also writes its
+//! records.
+//!
 //! Source: Kafka `NetworkClient`, `InterBrokerSendThread`.
 
 use std::{
@@ -21,7 +24,8 @@ use std::{
 use broker::{
     metrics::Channel,
     node::Node,
-    outbox::{Destination, NoResponse, OutgoingRequest, RawResponse, Versions},
+    outbox::{Destination, NoResponse, OutgoingRequest, Purpose, RawResponse, Versions},
+    replicas::fetcher,
 };
 use protocol::{
     api::{self, Api, ApiKey, NextFrame},
@@ -29,9 +33,8 @@ use protocol::{
     types::Monotonic,
 };
 use security::login::{Login, Next};
-use tls::Stream;
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
+    io::AsyncWriteExt,
     net::TcpStream,
     task::JoinSet,
     time::{sleep, timeout},
@@ -41,9 +44,14 @@ use crate::{
     net::{
         certificates::{Certificates, ListsSeen},
         dns::Resolver,
+        pool::Pool,
     },
     runtime::Clock,
 };
+
+mod transport;
+
+use transport::{Stream, Transport, receive};
 
 /// How long connecting may take: Kafka's `socket.connection.setup.timeout.ms`.
 const CONNECT: Duration = Duration::from_secs(10);
@@ -74,12 +82,20 @@ const RENEWED_PERCENT: u64 = 85;
 const API_VERSIONS_VERSION: i16 = 3;
 
 /// Sends everything that `node` asks of other nodes, until the future is dropped.
-pub async fn run(node: Arc<Node>, certificates: Arc<Certificates>, clock: Clock) {
+pub async fn run(node: Arc<Node>, certificates: Arc<Certificates>, followers: Arc<Pool>, clock: Clock) {
     let (mut links, resolver) = (JoinSet::new(), Arc::<Resolver>::default());
     loop {
         let destination = poll_fn(|cx| node.outbox.poll_uncarried(cx.waker())).await;
         let (node, resolver, certificates) = (Arc::clone(&node), Arc::clone(&resolver), Arc::clone(&certificates));
-        links.spawn(Link { destination, node, clock, resolver, certificates }.run());
+        let fetches = matches!(destination, Destination::Broker { purpose: Purpose::Fetch(_), .. });
+        let pool = fetches.then(|| Arc::clone(&followers));
+        let link = Link { destination, node, clock, resolver, certificates, pool }.run();
+        if fetches {
+            let task = followers.spawn(link).fallible();
+            links.spawn(async { _ = task.await });
+        } else {
+            links.spawn(link);
+        }
     }
 }
 
@@ -96,6 +112,8 @@ pub struct Link {
     pub resolver: Arc<Resolver>,
     /// What this node shows and trusts.
     pub certificates: Arc<Certificates>,
+    /// The pool in which it runs, if a follower fetches on it.
+    pub pool: Option<Arc<Pool>>,
 }
 
 impl Drop for Link {
@@ -208,6 +226,7 @@ impl Link {
             let stream = TcpStream::connect(&*addresses).await?;
             stream.set_nodelay(true)?;
             let noted = Noted::new(&self.node, stream.local_addr()?);
+            let stream = Transport::new(stream, self.pool.as_ref())?;
             let mut stream = Stream::begin(stream, connector.as_ref(), &host).await.map_err(|error| {
                 tracing::warn!(to = %self.destination, %host, "this node cannot use TLS with another one: {error}");
                 Unconnected(NoResponse::NotLoggedIn, error)
@@ -282,7 +301,7 @@ impl Link {
                 true => Err(io::Error::other("its certificate is revoked")),
                 false => Ok(()),
             };
-        let (mut reader, mut writer) = tokio::io::split(connected.stream);
+        let mut stream = connected.stream;
         let mut received = Vec::new();
         let mut to_send = Some(first);
         loop {
@@ -297,9 +316,9 @@ impl Link {
                         check_certificate()?;
                         let left = outgoing.deadline.since(self.clock.now().mono);
                         let send = async {
-                            writer.write_all(&frame).await?;
+                            stream.write_all(&frame).await?;
                             // TLS may keep the end of what it has encrypted.
-                            writer.flush().await
+                            stream.flush().await
                         };
                         timeout(left, send).await.map_err(|_| End::TimedOut)??;
                     }
@@ -317,7 +336,7 @@ impl Link {
             let oldest = under_way.front().map(|(.., deadline)| deadline.since(self.clock.now().mono));
             tokio::select! {
                 outgoing = self.next(), if under_way.len() < UNDER_WAY_MAX && !is_ending => to_send = Some(outgoing),
-                read = reader.read_buf(&mut received) => {
+                read = receive(&mut stream, &mut received) => {
                     if read? == 0 {
                         return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
                     }
@@ -347,14 +366,25 @@ impl Link {
                         metrics.responses.add(1);
                         metrics.bytes_in.add(frame.len() as u64);
                     }
-                    let answer = RawResponse::new(frame, api::FRAME_SIZE_LEN, version);
-                    self.node.outbox.answered(correlation_id, Ok(answer));
+                    self.deliver(correlation_id, RawResponse::new(frame, api::FRAME_SIZE_LEN, version));
                     under_way.pop_front();
                 }
                 _ => return Err(io::Error::new(io::ErrorKind::InvalidData, "an answer to something else")),
             }
         }
         Ok(())
+    }
+
+    fn deliver(&self, correlation_id: i32, response: RawResponse) {
+        let answer = || self.node.outbox.answered(correlation_id, Ok(response));
+        let Some(pool) = &self.pool else { return answer() };
+        self.node.replicas.fetchers.deliver(answer);
+        // A task of its own: if a disk hangs, this connection has to serve the other partitions.
+        let (node, clock) = (Arc::clone(&self.node), self.clock);
+        let write = async move {
+            fetcher::step_once(&node.replicas, &node.outbox, node.broker.membership.epoch(), clock.now());
+        };
+        pool.spawn(write).detach();
     }
 }
 
@@ -380,7 +410,7 @@ async fn read_frame(stream: &mut Stream) -> io::Result<Vec<u8>> {
         if let Some(frame) = take_frame(&mut received)? {
             return Ok(frame);
         }
-        if stream.read_buf(&mut received).await? == 0 {
+        if receive(stream, &mut received).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
     }

@@ -220,14 +220,14 @@ impl Pool {
         state.busy.0 / self.size as u32
     }
 
-    /// Ends the threads, and waits at most `patience` for them. A future that is cancelled afterwards is dropped by the
+    /// Ends the threads, and waits at most `timeout` for them. A future that is cancelled afterwards is dropped by the
     /// next call.
-    pub fn stop(&self, patience: Duration) {
+    pub fn stop(&self, timeout: Duration) {
         let mut state = self.state.lock();
         state.is_stopping = true;
         self.watchdog.notify_one();
         self.write_bell();
-        self.ended.wait_while_for(&mut state, |state| state.threads > 0, patience);
+        self.ended.wait_while_for(&mut state, |state| state.threads > 0, timeout);
         while let Some(runnable) = state.queue.pop_front() {
             // Its future may wake others when it is dropped.
             MutexGuard::unlocked(&mut state, || drop(runnable));

@@ -17,9 +17,10 @@ use std::{
 
 use parking_lot::Mutex;
 use rustix::{
+    buffer::spare_capacity,
     event::epoll::{self, EventData, EventFlags},
     io::{Errno, retry_on_intr},
-    net::{RecvFlags, recv},
+    net::{RecvFlags, SendFlags, recv, send},
 };
 
 use super::Pool;
@@ -121,8 +122,20 @@ impl Socket {
     /// # Errors
     /// The connection has failed.
     pub fn read(&self, into: &mut [u8]) -> io::Result<Option<usize>> {
-        let room = into.len();
-        let read = match retry_on_intr(|| recv(self, &mut *into, RecvFlags::empty())) {
+        self.note_read(into.len(), retry_on_intr(|| recv(self, &mut *into, RecvFlags::empty())))
+    }
+
+    /// The same into the spare capacity of a vector, which need not be zeroed first.
+    ///
+    /// # Errors
+    /// The connection has failed.
+    pub fn read_to(&self, bytes: &mut Vec<u8>) -> io::Result<Option<usize>> {
+        let room = bytes.capacity() - bytes.len();
+        self.note_read(room, retry_on_intr(|| recv(self, spare_capacity(bytes), RecvFlags::empty())))
+    }
+
+    fn note_read(&self, room: usize, read: Result<(usize, usize), Errno>) -> io::Result<Option<usize>> {
+        let read = match read {
             Ok((count, _)) => Some(count),
             Err(Errno::AGAIN) => None,
             Err(error) => return Err(error.into()),
@@ -131,6 +144,30 @@ impl Socket {
             self.readiness.may_read.store(false, Ordering::Release);
         }
         Ok(read)
+    }
+
+    /// Calls `read` if that may find something, and otherwise wakes the task once it may.
+    pub fn poll_read(
+        &self,
+        cx: &Context<'_>,
+        read: impl FnOnce(&Self) -> io::Result<Option<usize>>,
+    ) -> Poll<io::Result<usize>> {
+        if self.may_read()
+            && let Some(count) = read(self)?
+        {
+            return Poll::Ready(Ok(count));
+        }
+        self.wake_when_readable(cx)?;
+        Poll::Pending
+    }
+
+    /// Writes as much as the socket takes, or wakes the task once it takes something.
+    pub fn poll_write(&self, cx: &Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        match retry_on_intr(|| send(self, bytes, SendFlags::NOSIGNAL)) {
+            Err(Errno::AGAIN) => self.wake_at(EventFlags::OUT, cx)?,
+            sent => return Poll::Ready(Ok(sent?)),
+        }
+        Poll::Pending
     }
 
     /// Wakes the task once there is something to read.
