@@ -17,8 +17,6 @@
 pub mod group;
 #[cfg(test)]
 mod kept;
-#[cfg(test)]
-mod known_bugs;
 pub mod metadata_hash;
 mod partition_for;
 pub mod pattern;

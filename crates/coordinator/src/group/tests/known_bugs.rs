@@ -1,4 +1,4 @@
-//! See [`crate::known_bugs`], and what no other test here covers of them.
+//! The bug switches in `docs/testing.md`, and what no other test here covers of them.
 
 use super::{
     timeouts,

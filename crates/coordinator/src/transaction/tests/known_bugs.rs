@@ -1,4 +1,4 @@
-//! See [`crate::known_bugs`].
+//! The bug switches in `docs/testing.md`.
 
 use super::{markers, requests, time};
 use protocol::bugs::are_noticed;

@@ -13,8 +13,7 @@ configs! { pub(super) static NETWORK, Kafka:
          `listeners`; 0.0.0.0 cannot be advertised.";
     "listener.security.protocol.map", String, "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
         Any, PerBroker, Works,
-        "The security protocol of each listener name, as `NAME:PROTOCOL` pairs. PLAINTEXT and \
-         SASL_PLAINTEXT are supported so far.";
+        "The security protocol of each listener name, as `NAME:PROTOCOL` pairs.";
     "inter.broker.listener.name", String, none, Any, ReadOnly, Works,
         "The listener brokers use to reach each other. Set this or `security.inter.broker.protocol`, not \
          both.";

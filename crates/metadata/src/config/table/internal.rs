@@ -30,7 +30,7 @@ configs! { pub(super) static INTERNAL, Internal:
         "The largest batch of the metadata log; for tests.";
     "internal.metadata.delete.delay.millis", Long, "60000", Any, ReadOnly, NoEffectYet,
         "How long deleted files of the metadata log are kept; for tests.";
-    "unclean.leader.election.interval.ms", Long, "300000", AtLeast(1), ReadOnly, NoEffectYet,
+    "unclean.leader.election.interval.ms", Long, "300000", AtLeast(1), ReadOnly, Works,
         "How often the controller looks for partitions that need an unclean election.";
     "group.consumer.regex.refresh.interval.ms", Int, "600000", AtLeast(10_000), ReadOnly, NotNeeded,
         "How often a subscription by pattern is matched again. Milena does so whenever a topic comes or goes.";
