@@ -93,6 +93,8 @@ struct Job {
     has_offset: bool,
     /// Whether a commit was requested, so that its result is in doubt.
     is_doubtful: bool,
+    /// Whether the member has lost the partition meanwhile. Another one may have gone on from `next`.
+    is_lost: bool,
 }
 
 /// See the [module](self).
@@ -157,6 +159,7 @@ impl Copier {
                     todo: VecDeque::from([Step::Leave]),
                     has_offset: false,
                     is_doubtful: false,
+                    is_lost: false,
                 });
             }
             2 => {
@@ -188,7 +191,7 @@ impl Copier {
         self.position = None;
         match &mut self.job {
             None => {}
-            Some(job) if job.is_doubtful => {}
+            Some(job) if job.is_doubtful => job.is_lost = true,
             Some(job) if self.producer.is_second => job.todo = VecDeque::from([Step::End { is_commit: false }]),
             Some(_) => self.drop_job(cx),
         }
@@ -444,7 +447,7 @@ impl Copier {
             cx.history.copies.transactions += 1;
         }
         // A consumer usually knows its position. At random, it fetches the committed offset again.
-        self.position = Some((job.partition, job.next)).filter(|_| is_commit && cx.rng.bool());
+        self.position = Some((job.partition, job.next)).filter(|_| is_commit && cx.rng.bool() && !job.is_lost);
         // In the first version of the protocol, a batch of the aborted transaction may still be in flight, so get a new
         // epoch.
         self.has_epoch = is_commit || self.producer.is_second;
@@ -478,7 +481,7 @@ impl Copier {
             (true, false) => VecDeque::from([Step::Write, Step::Commit, end]),
             (true, true) => VecDeque::from([Step::Commit, Step::Write, end]),
         };
-        self.job = Some(Job { partition, copies, next, todo, has_offset: false, is_doubtful: false });
+        self.job = Some(Job { partition, copies, next, todo, has_offset: false, is_doubtful: false, is_lost: false });
         Ok(ErrorCode::NONE)
     }
 
