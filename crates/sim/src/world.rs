@@ -287,8 +287,13 @@ impl World {
                 self.die(host, Death::PowerCut);
             }
         }
-        let until = self.time_ns + REST_NS;
+        let mut until = self.time_ns + REST_NS;
+        let mut is_draining = self.is_draining();
         while !self.is_at_rest() {
+            // Balancing begins when the last drain has ended, and may copy the same logs again.
+            if is_draining && !self.is_draining() {
+                (until, is_draining) = (self.time_ns + REST_NS, false);
+            }
             if self.time_ns > until {
                 let waiting = self.clients.iter().filter(|one| !one.client.is_done(&self.history));
                 let names = waiting.map(|one| format!("{} ", one.client.name())).collect::<String>();

@@ -59,6 +59,11 @@ impl World {
         !self.options.moves || self.balancing.is_done
     }
 
+    /// Whether the command is emptying a broker.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.options.moves && self.balancing.drained.is_some()
+    }
+
     /// The command looks at the cluster, and goes on.
     pub(crate) fn balance(&mut self) -> Result<(), String> {
         if self.balancing.is_done {
