@@ -567,6 +567,8 @@ impl Server {
             pools.stop();
             listeners.shutdown_timeout(STOP_TIMEOUT);
             nodes.shutdown_timeout(STOP_TIMEOUT);
+            // Like a worker, a follower may be opening a log. That has to end before the directory is closed.
+            pools.followers.stop(Duration::MAX);
             drop(pools);
             downloads.shutdown_background();
         }

@@ -252,7 +252,8 @@ impl Fetchers {
         self.notify.notify_one();
     }
 
-    /// Lets `answer` pass a response to the outbox without waking a worker. The caller has to call [`step_once`] next.
+    /// Lets `answer` pass a response to the outbox without waking a worker. The caller has to call [`step_once`] next,
+    /// or wake one.
     pub fn deliver(&self, answer: impl FnOnce()) {
         self.links.lock().deliveries += 1;
         answer();

@@ -2,7 +2,7 @@
 //!
 //! Source: Kafka `LogManager.deleteLogs`, `file.delete.delay.ms`.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use protocol::types::{Monotonic, Now};
@@ -20,6 +20,8 @@ pub struct Trash {
     files: Mutex<Vec<(Monotonic, Files)>>,
     /// Whether a disk has asked for space since the worker last looked.
     is_hurried: AtomicBool,
+    /// When the last files were added. It tells a worker that is still deleting others how late it is.
+    added_at: AtomicU64,
     /// Wakes the worker that removes them.
     pub notify: Notify,
 }
@@ -40,16 +42,18 @@ impl Trash {
 
     /// Adds the directory of a log, to be removed after `delay_ms`.
     pub(super) fn add_dir(&self, dir: DeletedDir, delay_ms: u64, now: Now) {
-        self.add(now.mono.plus_ms(delay_ms), Files::Dir(dir));
+        self.add(Files::Dir(dir), delay_ms, now);
     }
 
     /// Adds renamed segments. They bring their own delay.
     pub(super) fn add_segments(&self, segments: RetiredSegments, now: Now) {
-        self.add(now.mono.plus_ms(segments.delay_ms), Files::Segments(segments));
+        let delay_ms = segments.delay_ms;
+        self.add(Files::Segments(segments), delay_ms, now);
     }
 
-    fn add(&self, at: Monotonic, files: Files) {
-        self.files.lock().push((at, files));
+    fn add(&self, files: Files, delay_ms: u64, now: Now) {
+        self.files.lock().push((now.mono.plus_ms(delay_ms), files));
+        self.added_at.fetch_max(now.mono.0, Ordering::Relaxed);
         self.notify.notify_one();
     }
 
@@ -77,8 +81,9 @@ impl Trash {
             Vec::<(Monotonic, Files)>::from_iter(due)
         };
         let was_hurried = self.is_hurried.swap(false, Ordering::Relaxed);
-        let is_behind = due.iter().any(|(at, _)| at.plus_ms(BEHIND_MS) < now.mono);
-        let has_time = || !is_behind && !was_hurried && !self.is_hurried.load(Ordering::Relaxed);
+        let Some(late_from) = due.iter().map(|(at, _)| at.plus_ms(BEHIND_MS)).min() else { return };
+        let is_behind = || late_from < now.mono.max(Monotonic(self.added_at.load(Ordering::Relaxed)));
+        let has_time = || !is_behind() && !was_hurried && !self.is_hurried.load(Ordering::Relaxed);
         for (_, files) in due {
             let removed = match files {
                 Files::Segments(segments) => segments.remove_gently(&has_time),

@@ -380,9 +380,14 @@ impl Link {
         let Some(pool) = &self.pool else { return answer() };
         self.node.replicas.fetchers.deliver(answer);
         // A task of its own: if a disk hangs, this connection has to serve the other partitions.
-        let (node, clock) = (Arc::clone(&self.node), self.clock);
+        let (node, clock, own) = (Arc::clone(&self.node), self.clock, Arc::clone(pool));
         let write = async move {
-            fetcher::step_once(&node.replicas, &node.outbox, node.broker.membership.epoch(), clock.now());
+            // The last idle thread has to watch the other connections.
+            if own.share() {
+                fetcher::step_once(&node.replicas, &node.outbox, node.broker.membership.epoch(), clock.now());
+            } else {
+                node.replicas.fetchers.notify.notify_one();
+            }
         };
         pool.spawn(write).detach();
     }

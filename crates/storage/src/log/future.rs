@@ -197,7 +197,7 @@ impl FutureLog {
         }
         self.sync(SyncScope::Records)?;
         if let Some(retired) = self.log.retire_segments(now, self.log.end)? {
-            self.on_disk(retired.rename().and_then(|()| retired.remove()))?;
+            self.on_disk(retired.rename().and_then(|()| retired.remove_gently(&|| true)))?;
         }
         Ok(())
     }

@@ -204,7 +204,7 @@ impl LogDir {
                 Ok(_) | Err(OpenError::Missing { .. } | OpenError::OtherTopic { .. }) => {}
             }
             if let Some(dir) = self.remove_future(partition)? {
-                dir.remove()?;
+                dir.remove_gently(&|| true)?;
             }
         }
         self.make_future(partition, topic_id, unique)?;
