@@ -98,6 +98,15 @@ pub(crate) fn or_dash(thing: Option<impl ToString>) -> String {
     thing.map_or_else(|| "-".to_owned(), |thing| thing.to_string())
 }
 
+/// The sum of some numbers, as `show` writes it. If one is unknown, the sum is only a minimum, and 0 becomes `unknown`.
+pub(crate) fn total(parts: impl Iterator<Item = Option<i64>>, show: fn(i64) -> String, unknown: &str) -> String {
+    match parts.fold((0, true), |(sum, is_whole), part| (sum + part.unwrap_or(0), is_whole && part.is_some())) {
+        (sum, true) => show(sum),
+        (0, false) => unknown.to_owned(),
+        (sum, false) => format!("at least {}", show(sum)),
+    }
+}
+
 /// Breaks text at spaces into lines of at most `width` characters; only a single word may be longer. A command
 /// between backticks is one word: a part of it, copied alone, could do something else.
 pub(crate) fn wrap(text: &str, width: usize) -> Vec<String> {

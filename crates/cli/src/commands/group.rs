@@ -137,10 +137,11 @@ fn print_report(out: &mut Out, report: &GroupReport) -> Result<()> {
     let protocol = if group.protocol.is_empty() { String::new() } else { format!(", {} assignor", group.protocol) };
     out.line(format!("  state    {}{protocol}", group.state))?;
     out.line(format!("  members  {}", group.members.len()))?;
-    let lag: i64 = progress.iter().filter_map(Progress::lag).sum();
+    let lags = progress.iter().filter(|p| p.position.is_some()).map(Progress::lag);
+    let lag = text::total(lags, |sum| text::counted(sum, "record"), "unknown");
     let age = progress.iter().filter_map(|p| p.age_ms).max().and_then(|ms| u64::try_from(ms).ok());
     let age = age.map_or_else(String::new, |ms| format!(", the oldest written {} ago", text::duration(ms)));
-    out.line(format!("  lag      {}{age}", text::counted(lag, "record")))?;
+    out.line(format!("  lag      {lag}{age}"))?;
     if !progress.is_empty() {
         out.line("")?;
         let mut table = Table::new(&["TOPIC", ">PARTITION", ">COMMITTED", ">END", ">LAG", "READ BY", "AT"]);

@@ -225,7 +225,6 @@ const TIERS_AT: usize = 5;
 
 fn print_description(out: &mut Out, described: &TopicDescription) -> Result<()> {
     let (TopicDescription { topic, configs, partitions }, is_tiered) = (described, described.is_tiered());
-    let sum = |part: fn(&PartitionDescription) -> Option<i64>| partitions.iter().filter_map(part).sum::<i64>();
     out.title(&topic.name)?;
     if !topic.id.is_zero() {
         out.line(format!("  id          {}", topic.id))?;
@@ -235,9 +234,11 @@ fn print_description(out: &mut Out, described: &TopicDescription) -> Result<()> 
     let factor = if least == most { most.to_string() } else { format!("{least} to {most}") };
     let count = text::counted(partitions.len() as i64, "partition");
     out.line(format!("  partitions  {count}, replication factor {factor}"))?;
-    let records = text::counted(sum(PartitionDescription::records), "record");
+    let records = partitions.iter().map(PartitionDescription::records);
+    let records = text::total(records, |sum| text::counted(sum, "record"), "an unknown number of records");
+    let size = text::total(partitions.iter().map(|one| one.size), text::size, "of unknown size");
     let on_the_disk = if is_tiered { " on the disk" } else { "" };
-    out.line(format!("  holds       {records}, {}{on_the_disk}", text::size(sum(|one| one.size))))?;
+    out.line(format!("  holds       {records}, {size}{on_the_disk}"))?;
     for (i, config) in configs.iter().enumerate() {
         let label = if i == 0 { "configs" } else { "" };
         out.line(format!("  {label:<10}  {} = {}", config.name, config.value.as_deref().unwrap_or("(hidden)")))?;

@@ -148,6 +148,31 @@ fn groups_are_listed_right_after_the_only_broker_that_knows_some_of_them_has_die
 }
 
 #[test]
+fn what_a_partition_without_a_leader_holds_does_not_count_as_nothing() {
+    let data = tempfile::tempdir().unwrap();
+    let (dev, lesson) = Dev::start(data.path());
+    let (_, at) = lesson.lines().last().unwrap().split_once("--bootstrap-server").unwrap();
+    let run = |input: &str, command: &str| {
+        let line = format!("printf '{input}' | {MILENA} {command} -b {at}");
+        let output = Command::new("sh").args(["-ec", &line]).output().unwrap();
+        assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    };
+    for (topic, broker) in [("kept", 1), ("lost", 3)] {
+        run("", &format!("topic create {topic} --replica-assignment {broker}"));
+        run("a\nb\n", &format!("produce {topic}"));
+    }
+    run("", "group reset-offsets one --topic lost --to-earliest --execute");
+    run("", "group reset-offsets both --topic kept,lost --to-earliest --execute");
+    dev.stop(3);
+    let topics = run("", "topic describe");
+    assert!(topics.contains("holds       2 records, "), "{topics}");
+    assert!(topics.contains("holds       an unknown number of records, of unknown size\n"), "{topics}");
+    let groups = run("", "group describe one both");
+    assert!(groups.contains("lag      unknown\n") && groups.contains("lag      at least 2 records"), "{groups}");
+}
+
+#[test]
 fn a_cluster_without_a_controller_is_described_by_the_broker_that_is_left() {
     const TRIES_MAX: u32 = 600;
     let data = tempfile::tempdir().unwrap();
