@@ -116,7 +116,7 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
     if let Some(file) = &shared.command_config
         && let Err(error) = command_config::apply(file, &mut options, shared.bootstrap_server.is_none(), warn)
     {
-        let failed = Err(error.into());
+        let failed = Err(anyhow::Error::msg(error));
         return if json { failure::report(failed, json) } else { failure::report_lines(failed) };
     }
     let servers = shared.bootstrap_server.as_ref().map(|options| &options.bootstrap[..]);

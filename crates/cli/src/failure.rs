@@ -12,24 +12,13 @@ use client::{
 };
 use metadata::balance::drain::Refusal;
 use protocol::ErrorCode;
+pub(crate) use tools::error::Usage;
 use tools::{
     ToJson as _,
-    failure::{Failure, Status, cluster_error, refused_with},
+    failure::{Failure, cluster_error, refused_with},
 };
 
 use crate::terminal;
-
-/// A mistake on the command line that clap cannot find.
-#[derive(Debug)]
-pub(crate) struct Usage(pub(crate) String);
-
-impl fmt::Display for Usage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Usage {}
 
 /// An error that names several things, each on a line of its own.
 #[derive(Debug)]
@@ -86,12 +75,8 @@ fn in_words(error: &Error, kept: &[char]) -> String {
 }
 
 fn failure(error: &Error) -> Failure {
-    let Failure { message, hint, status } = Failure::of(error.as_ref());
-    Failure {
-        message,
-        hint: own_hint(error).or(hint),
-        status: if error.is::<Usage>() { Status::Usage } else { status },
-    }
+    let failure = Failure::of(error.as_ref());
+    Failure { hint: own_hint(error).or(failure.hint), ..failure }
 }
 
 /// Adds the reason to an error that did not go away with retries: requests for several brokers all went to the same
@@ -155,6 +140,7 @@ mod tests {
         connection::ConnectError,
     };
     use protocol::types::{BrokerId, TopicPartition};
+    use tools::failure::Status;
 
     use super::*;
 

@@ -18,7 +18,7 @@ use security::{
 
 use crate::{
     jvm_options::{JvmOptions, Uses},
-    small_file::{self, ReadError},
+    small_file,
 };
 
 /// What Milena reads from the file, beside the configs of TLS.
@@ -31,34 +31,7 @@ const WORDS: [&str; 2] = ["acks", "retries"];
 /// What the configs of TLS begin with.
 const SSL: &str = "ssl.";
 
-/// Why the file cannot be used.
-#[derive(Debug)]
-pub enum CommandConfigError {
-    Unreadable(ReadError),
-    NoProperties {
-        file: String,
-        reason: String,
-    },
-    /// A config is wrong. The reason is only text, because the values of references are taken out of it.
-    Invalid {
-        file: String,
-        reason: String,
-    },
-}
-
-impl fmt::Display for CommandConfigError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unreadable(error) => error.fmt(f),
-            Self::NoProperties { file, reason } => write!(f, "{file} cannot be read as properties: {reason}"),
-            Self::Invalid { file, reason } => write!(f, "{file}: {reason}"),
-        }
-    }
-}
-
-impl std::error::Error for CommandConfigError {}
-
-/// Applies the file to `options`.
+/// Applies the file to `options`. An error is only text, because the values of references are taken out of it.
 ///
 /// # Arguments
 /// - `names_servers`: whether its `bootstrap.servers` count, because the user has named no others.
@@ -68,20 +41,19 @@ pub fn apply(
     options: &mut ClusterOptions,
     names_servers: bool,
     warn: &mut dyn FnMut(String),
-) -> Result<(), CommandConfigError> {
-    let file = path.display();
-    let invalid = |reason| CommandConfigError::Invalid { file: file.to_string(), reason };
-    let bytes = small_file::read(path).map_err(CommandConfigError::Unreadable)?;
-    let mut properties = Properties::read(&bytes)
-        .map_err(|error| CommandConfigError::NoProperties { file: file.to_string(), reason: error.to_string() })?;
+) -> Result<(), String> {
+    let file = path.display().to_string();
+    let bytes = small_file::read(path)?;
+    let mut properties = Properties::read(&bytes).map_err(within(&format!("{file} cannot be read as properties")))?;
     let written = properties.clone();
-    providers::resolve_for_client(&mut properties).map_err(|error| invalid(error.to_string()))?;
+    providers::resolve_for_client(&mut properties).map_err(within(&file))?;
     for (place, what) in properties.nameless(is_nameless) {
         warn(format!("{file}: {place}: {what}"));
     }
     let jvm = JvmOptions::of_tool();
     let unused = apply_to(&properties, &jvm, options, names_servers);
-    let unused = unused.map_err(|reason| invalid(Redaction::of(&written).hidden(&reason).unwrap_or(reason)))?;
+    let unused =
+        unused.map_err(|reason| Redaction::of(&written).hidden(&reason).unwrap_or(reason)).map_err(within(&file))?;
     if options.connect.tls.is_some() {
         jvm.not_followed(Uses { tls: true, crl: properties.get(CRL).is_some() }).into_iter().for_each(&mut *warn);
     }
@@ -155,8 +127,8 @@ fn credentials(properties: &Properties, jvm: &JvmOptions) -> Result<Credentials,
     let (modules, place) = match properties.get("sasl.jaas.config") {
         Some(text) => (vec![Module::parse(text).map_err(within("sasl.jaas.config"))?], "sasl.jaas.config"),
         None => {
-            let file = jvm.jaas_file().map_err(|error| error.to_string())?;
-            (file.section("KafkaClient").unwrap_or_default().to_vec(), "section KafkaClient of the JAAS file")
+            let modules = jvm.jaas_file()?.section("KafkaClient").unwrap_or_default().to_vec();
+            (modules, "section KafkaClient of the JAAS file")
         }
     };
     modules.iter().try_for_each(Module::is_known).map_err(within(place))?;

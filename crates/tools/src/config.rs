@@ -1,7 +1,5 @@
 //! Describes and changes the configs of topics, brokers and groups, as Kafka's `ConfigCommand` does.
 
-use std::fmt;
-
 use client::{
     Admin,
     admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource, ResourceType},
@@ -12,45 +10,9 @@ use serde_json::{Value, json};
 
 use crate::{
     ToJson,
-    error::{RequestError, operation_error},
+    error::{OperationError, Usage},
     tiered_storage,
 };
-
-/// A mistake that shows without asking a broker.
-#[derive(Debug)]
-pub enum InputError {
-    NoKind(String),
-    NoBrokerId(String),
-    SecretInName,
-    /// The broker would store the secret, or repeat it in an error. `kafka-configs` takes several configs with commas
-    /// between them, so people try that here.
-    SecretInValue {
-        name: String,
-    },
-    /// Brokers accept every name, because it may belong to a plugin, and ignore unknown ones.
-    Misspelt {
-        name: String,
-        meant: &'static str,
-    },
-}
-
-impl fmt::Display for InputError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoKind(kind) => {
-                write!(f, "'{kind}' is no kind of resource; use one of {}", KINDS.map(ResourceType::name).join(", "))
-            }
-            Self::NoBrokerId(name) => {
-                write!(f, "'{name}' is not the id of a broker; `milena cluster describe` lists them")
-            }
-            Self::SecretInName => f.write_str("a name seems to have a key or a password in it, and is not shown"),
-            Self::SecretInValue { name } => write!(f, "{name}: {}", secret::IN_A_VALUE),
-            Self::Misspelt { name, meant } => write!(f, "brokers have no config '{name}'; did you mean {meant}?"),
-        }
-    }
-}
-
-impl std::error::Error for InputError {}
 
 const KINDS: [ResourceType; 5] = {
     use ResourceType::{Broker, BrokerLogger, ClientMetrics, Group, Topic};
@@ -58,16 +20,18 @@ const KINDS: [ResourceType; 5] = {
 };
 
 /// The kind of resource with this name.
-pub fn kind(name: &str) -> Result<ResourceType, InputError> {
-    KINDS.into_iter().find(|kind| kind.name() == name).ok_or_else(|| InputError::NoKind(name.to_owned()))
+pub fn kind(name: &str) -> Result<ResourceType, Usage> {
+    KINDS.into_iter().find(|kind| kind.name() == name).ok_or_else(|| {
+        Usage(format!("'{name}' is no kind of resource; use one of {}", KINDS.map(ResourceType::name).join(", ")))
+    })
 }
 
 /// The resource that a user names. The broker `default` means all brokers.
-pub fn resource(kind: ResourceType, name: &str) -> Result<ConfigResource, InputError> {
+pub fn resource(kind: ResourceType, name: &str) -> Result<ConfigResource, Usage> {
     let is_broker = matches!(kind, ResourceType::Broker | ResourceType::BrokerLogger);
     let name = if kind == ResourceType::Broker && name == "default" { "" } else { name };
     if is_broker && !name.is_empty() && name.parse::<i32>().is_err() {
-        return Err(InputError::NoBrokerId(name.to_owned()));
+        return Err(Usage(format!("'{name}' is not the id of a broker; `milena cluster describe` lists them")));
     }
     Ok(ConfigResource { kind, name: name.to_owned() })
 }
@@ -99,33 +63,16 @@ pub struct Configs {
     pub has_documentation: bool,
 }
 
-/// Why configs cannot be described.
-#[derive(Debug)]
-pub enum DescribeError {
-    NoSuchConfig { resource: ConfigResource, name: String },
-    Request(RequestError),
-}
-operation_error!(DescribeError);
-
-impl fmt::Display for DescribeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoSuchConfig { resource, name } => write!(f, "{} has no config '{name}'", label(resource)),
-            Self::Request(error) => error.fmt(f),
-        }
-    }
-}
-
 pub async fn describe(
     admin: &Admin,
     resource: ConfigResource,
     selection: Selection<'_>,
-) -> Result<Configs, DescribeError> {
+) -> Result<Configs, OperationError> {
     let Selection { names, defaults, documentation } = selection;
     let entries = admin.describe_configs(&resource, (!names.is_empty()).then_some(names), documentation).await;
-    let mut entries = entries.map_err(|error| RequestError::new(label(&resource), error))?;
+    let mut entries = entries.map_err(|error| OperationError::request(label(&resource), error))?;
     if let Some(name) = names.iter().find(|name| !entries.iter().any(|entry| entry.name == **name)) {
-        return Err(DescribeError::NoSuchConfig { resource, name: (*name).to_owned() });
+        return Err(OperationError::Rejected(format!("{} has no config '{name}'", label(&resource))));
     }
     entries.retain(|entry| defaults || !names.is_empty() || entry.source != ConfigSource::Default);
     Ok(Configs { resource, entries, has_documentation: documentation })
@@ -169,33 +116,36 @@ pub struct Altered {
 
 impl AlterPlan {
     /// Checks the names and values.
-    pub fn new(resource: ConfigResource, changes: Vec<ConfigChange>) -> Result<Self, InputError> {
+    pub fn new(resource: ConfigResource, changes: Vec<ConfigChange>) -> Result<Self, Usage> {
         for ConfigChange { name, value, .. } in &changes {
             if secret::may_be_in(name) {
-                return Err(InputError::SecretInName);
+                return Err(Usage("a name seems to have a key or a password in it, and is not shown".to_owned()));
             }
+            // The broker would store the secret, or repeat it in an error. `kafka-configs` takes several configs with
+            // commas between them, so people try that here.
             if table::find_broker(name).zip(value.as_deref()).is_some_and(|(def, value)| def.is_misplaced_secret(value))
             {
-                return Err(InputError::SecretInValue { name: name.clone() });
+                return Err(Usage(format!("{name}: {}", secret::IN_A_VALUE)));
             }
         }
+        // Brokers accept every name, because it may belong to a plugin, and ignore unknown ones.
         for ConfigChange { name, op, .. } in &changes {
             if resource.kind == ResourceType::Broker
                 && *op != ConfigOp::Delete
                 && table::find_broker(name).is_none()
                 && let Some(meant) = table::misspelt(metadata::config::ResourceType::Broker, name)
             {
-                return Err(InputError::Misspelt { name: name.clone(), meant });
+                return Err(Usage(format!("brokers have no config '{name}'; did you mean {meant}?")));
             }
         }
         Ok(Self { resource, changes })
     }
 
     /// Changes the configs, or only checks whether that is possible.
-    pub async fn apply(self, admin: &Admin, dry_run: bool) -> Result<Altered, RequestError> {
+    pub async fn apply(self, admin: &Admin, dry_run: bool) -> Result<Altered, OperationError> {
         let Self { resource, mut changes } = self;
         let altered = admin.alter_configs(&resource, &changes, dry_run).await;
-        altered.map_err(|error| RequestError::new(label(&resource), error))?;
+        altered.map_err(|error| OperationError::request(label(&resource), error))?;
         let note = tiered_storage::note_after(admin, &resource, &changes).await;
         for ConfigChange { name, value, .. } in &mut changes {
             if resource.kind == ResourceType::Broker && table::find_broker(name).is_none_or(ConfigDef::is_sensitive) {

@@ -1,4 +1,4 @@
-//! The errors that operations have in common.
+//! The errors of operations.
 
 use std::{error::Error, fmt};
 
@@ -6,68 +6,70 @@ use client::{admin::AdminError, cluster::ClusterError, consumer::ConsumeError};
 
 use crate::List;
 
-/// A request has failed. The error of the client is its source, so that a hint can follow from it.
+/// A mistake in the input, whatever the state of the cluster.
 #[derive(Debug)]
-pub struct RequestError {
-    /// What the request was about, such as `topic 'orders'`.
-    subject: Option<String>,
-    cause: Box<dyn Error + Send + Sync>,
+pub struct Usage(pub String);
+
+impl fmt::Display for Usage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
 }
 
-impl RequestError {
-    pub(crate) fn new(subject: impl Into<String>, cause: impl Error + Send + Sync + 'static) -> Self {
-        Self { subject: Some(subject.into()), cause: cause.into() }
+impl Error for Usage {}
+
+/// Why an operation on a cluster has failed.
+#[derive(Debug)]
+pub enum OperationError {
+    /// It does not fit the state of the cluster: a guard stops it, or it names something that is not there.
+    Rejected(String),
+    /// A request has failed. The error of the client is its source, so that a hint can follow from it.
+    Request {
+        /// What the request was about, such as `topic 'orders'`.
+        subject: Option<String>,
+        cause: Box<dyn Error + Send + Sync>,
+    },
+}
+
+impl OperationError {
+    pub(crate) fn request(subject: impl Into<String>, cause: impl Error + Send + Sync + 'static) -> Self {
+        Self::Request { subject: Some(subject.into()), cause: cause.into() }
     }
 }
 
 /// Lets an error name what it is about: `.map_err(about("topic", name))`.
-pub(crate) fn about<E: Error + Send + Sync + 'static>(noun: &str, name: &str) -> impl Fn(E) -> RequestError {
-    move |cause| RequestError::new(format!("{noun} '{name}'"), cause)
+pub(crate) fn about<E: Error + Send + Sync + 'static>(noun: &str, name: &str) -> impl Fn(E) -> OperationError {
+    move |cause| OperationError::request(format!("{noun} '{name}'"), cause)
 }
 
-impl fmt::Display for RequestError {
+impl fmt::Display for OperationError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.subject {
-            Some(subject) => f.write_str(subject),
-            None => self.cause.fmt(f),
+        match self {
+            Self::Rejected(text) | Self::Request { subject: Some(text), .. } => f.write_str(text),
+            Self::Request { subject: None, cause } => cause.fmt(f),
         }
     }
 }
 
-impl Error for RequestError {
+impl Error for OperationError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
-        Some(&*self.cause)
+        match self {
+            Self::Rejected(_) => None,
+            Self::Request { cause, .. } => Some(&**cause),
+        }
     }
 }
 
 macro_rules! without_subject {
     ($($cause:ty),*) => {$(
-        impl From<$cause> for RequestError {
+        impl From<$cause> for OperationError {
             fn from(cause: $cause) -> Self {
-                Self { subject: None, cause: cause.into() }
+                Self::Request { subject: None, cause: cause.into() }
             }
         }
     )*};
 }
 without_subject!(AdminError, ClusterError, ConsumeError);
-
-/// Makes an error of an enum that has a variant `Request(RequestError)`.
-macro_rules! operation_error {
-    ($error:ty) => {
-        impl std::error::Error for $error {
-            fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-                if let Self::Request(error) = self { error.source() } else { None }
-            }
-        }
-
-        impl<E: Into<$crate::error::RequestError>> From<E> for $error {
-            fn from(error: E) -> Self {
-                Self::Request(error.into())
-            }
-        }
-    };
-}
-pub(crate) use operation_error;
 
 /// The result of a change to several topics or groups, each of which can fail by itself.
 #[derive(Debug)]
@@ -81,17 +83,17 @@ pub struct Batch<T> {
 #[derive(Debug)]
 pub enum BatchError {
     /// The cluster has refused these, and changed the others.
-    Refused(Vec<RequestError>),
+    Refused(Vec<OperationError>),
     /// A request got no answer, so the batch ended there.
-    Interrupted(RequestError),
+    Interrupted(OperationError),
 }
 
 impl BatchError {
-    pub(crate) fn refused(refused: Vec<RequestError>) -> Option<Self> {
+    pub(crate) fn refused(refused: Vec<OperationError>) -> Option<Self> {
         (!refused.is_empty()).then_some(Self::Refused(refused))
     }
 
-    fn all(&self) -> &[RequestError] {
+    fn all(&self) -> &[OperationError] {
         match self {
             Self::Refused(all) => all,
             Self::Interrupted(one) => std::slice::from_ref(one),

@@ -16,8 +16,7 @@ use serde_json::{Value, json};
 
 use crate::{
     ToJson,
-    config::InputError,
-    error::{chain, message},
+    error::{Usage, chain, message},
 };
 
 /// The kind of a failure. Its number is the exit code.
@@ -44,7 +43,7 @@ impl Failure {
     pub fn of(error: &(dyn Error + 'static)) -> Self {
         let status = match cluster_error(error) {
             Some(ClusterError::Unreachable { .. } | ClusterError::Broker { .. }) => Status::Unreachable,
-            _ if error.is::<InputError>() => Status::Usage,
+            _ if chain(error).any(|cause| cause.is::<Usage>()) => Status::Usage,
             _ => Status::Failed,
         };
         Self { message: message(error), hint: hint(error), status }
@@ -193,16 +192,13 @@ fn connect_hint(tried: &[ConnectError]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        error::{BatchError, about},
-        group::reset_offsets::ResetError,
-    };
+    use crate::error::{BatchError, OperationError, about};
 
     #[test]
     fn the_error_of_an_operation_keeps_the_hint_and_the_exit_code_of_its_cause() {
         let tried = vec![ConnectError::Refused { address: "h:1".to_owned() }];
         let cause = AdminError::from(ClusterError::Unreachable { tried });
-        let failure = Failure::of(&ResetError::from(cause.clone()));
+        let failure = Failure::of(&OperationError::from(cause.clone()));
         assert_eq!((failure.message, failure.status), (cause.to_string(), Status::Unreachable));
 
         let exists =

@@ -12,7 +12,7 @@ use std::{fmt, path::Path};
 use metadata::config::properties::Properties;
 use security::{
     Secret,
-    jaas::{JaasError, JaasFile},
+    jaas::JaasFile,
     ssl::{CRL, TrustStore},
 };
 
@@ -76,40 +76,6 @@ const HARMLESS: [&str; 14] = [
     "com.sun.security.auth.",
 ];
 
-/// Why the options cannot be followed.
-#[derive(Debug)]
-pub enum JvmOptionError {
-    /// The option in this variable names no JAAS file that can be read.
-    JaasOption {
-        variable: &'static str,
-        reason: String,
-    },
-    JaasFile {
-        path: String,
-        error: JaasError,
-    },
-    /// A list of login modules does not allow this one.
-    ForbiddenModule {
-        option: String,
-        variable: &'static str,
-        class: String,
-    },
-}
-
-impl fmt::Display for JvmOptionError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::JaasOption { variable, reason } => write!(f, "-D{JAAS_FILE} in {variable}: {reason}"),
-            Self::JaasFile { path, error } => write!(f, "{path}: {error}"),
-            Self::ForbiddenModule { option, variable, class } => {
-                write!(f, "-D{option} in {variable} does not allow {class}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for JvmOptionError {}
-
 /// An option `-Dname=value`.
 struct SystemProperty {
     name: String,
@@ -141,7 +107,7 @@ impl JvmOptions {
     }
 
     /// The options of a tool. Only the script that starts a node passes `EXTRA_ARGS`.
-    pub fn of_tool() -> Self {
+    pub(crate) fn of_tool() -> Self {
         Self::read(|name| variable(name).filter(|_| name != "EXTRA_ARGS"))
     }
 
@@ -178,9 +144,9 @@ impl JvmOptions {
     }
 
     /// The JAAS file, with the system properties in its values filled in. It is empty if no option names one.
-    pub fn jaas_file(&self) -> Result<JaasFile, JvmOptionError> {
+    pub fn jaas_file(&self) -> Result<JaasFile, String> {
         let Some(SystemProperty { value, variable, .. }) = self.find(JAAS_FILE) else { return Ok(JaasFile::default()) };
-        let unusable = |reason: &dyn fmt::Display| JvmOptionError::JaasOption { variable, reason: reason.to_string() };
+        let unusable = |reason: &dyn fmt::Display| format!("-D{JAAS_FILE} in {variable}: {reason}");
         // A second `=` tells Java to read no other file, and Milena never does.
         let path = security::jaas::expand(value.trim_matches(['"', '\'', '=']), &|name| self.get(name));
         let path = path.map_err(|error| unusable(&error))?;
@@ -190,18 +156,17 @@ impl JvmOptions {
         }
         let text = small_file::read(Path::new(path)).map_err(|error| unusable(&error))?;
         let file = JaasFile::parse(&String::from_utf8_lossy(&text), &|name| self.get(name));
-        file.map_err(|error| JvmOptionError::JaasFile { path: path.to_owned(), error })
+        file.map_err(|error| format!("{path}: {error}"))
     }
 
     /// Fails if an option forbids this login module.
-    pub fn allow_module(&self, class: &str) -> Result<(), JvmOptionError> {
+    pub fn allow_module(&self, class: &str) -> Result<(), String> {
         let lists =
             [("org.apache.kafka.allowed.login.modules", true), ("org.apache.kafka.disallowed.login.modules", false)];
         let list = lists.into_iter().find_map(|(name, allows)| Some((self.find(name)?, allows)));
         let Some((SystemProperty { name, value, variable }, allows)) = list else { return Ok(()) };
         let is_listed = value.split(',').any(|listed| listed.trim() == class);
-        let forbidden = || JvmOptionError::ForbiddenModule { option: name.clone(), variable, class: class.to_owned() };
-        (is_listed == allows).then_some(()).ok_or_else(forbidden)
+        if is_listed == allows { Ok(()) } else { Err(format!("-D{name} in {variable} does not allow {class}")) }
     }
 
     /// The trust store that counts where the configs name none.

@@ -9,7 +9,7 @@ mod alter;
 mod create;
 mod describe;
 
-pub use alter::{AlterError, AlterPlan, Altered};
+pub use alter::{AlterPlan, Altered};
 pub use create::{CreatePlan, Creation, Outcome};
 pub use describe::{PartitionDescription, TopicDescription, describe, describe_briefly};
 

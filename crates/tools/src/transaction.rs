@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::{
     List, ToJson,
-    error::{RequestError, about},
+    error::{OperationError, about},
 };
 
 mod decision;
@@ -17,7 +17,7 @@ mod end;
 mod open;
 
 pub use decision::Decision;
-pub use end::{EndError, EndPlan, Ended, TerminateError, TerminatePlan, Terminated};
+pub use end::{EndPlan, Ended, TerminatePlan, Terminated};
 pub use open::{BlockingTransaction, find_hanging, open};
 
 /// The state of a transaction whose end is not decided.
@@ -31,7 +31,7 @@ pub async fn list(admin: &Admin, states: &[&str]) -> Result<List<TransactionList
     Ok(List::new("transactions", admin.list_transactions(states, &SortedSet::new()).await?))
 }
 
-pub async fn describe(admin: &Admin, ids: &[&str]) -> Result<List<TransactionDescription>, RequestError> {
+pub async fn describe(admin: &Admin, ids: &[&str]) -> Result<List<TransactionDescription>, OperationError> {
     let mut all = Vec::new();
     for id in ids {
         all.push(admin.describe_transaction(id).await.map_err(about("transactional id", id))?);

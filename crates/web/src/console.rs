@@ -82,7 +82,7 @@ pub(crate) async fn answer(state: Arc<State>, request: Request) -> Response {
     let path = request.path.trim_end_matches('/');
     let page = match path {
         "" => return redirect("/console"),
-        "/metrics" => return metrics(&state).await,
+        "/metrics" => return metrics::answer(&state).await,
         "/console/console.css" => return file("text/css; charset=utf-8", include_str!("console/console.css")),
         "/console/console.js" => return file("text/javascript; charset=utf-8", include_str!("console/console.js")),
         "/console/find" => return find(&state, request.get("q")).await,
@@ -101,14 +101,6 @@ pub(crate) async fn answer(state: Arc<State>, request: Request) -> Response {
         Ok(page) => html_page(Status::Ok, whole(path, &page)),
         Err(failure) => failed(path, failure),
     }
-}
-
-async fn metrics(state: &Arc<State>) -> Response {
-    let (status, text) = match metrics::page(state).await {
-        Ok(text) => (Status::Ok, text),
-        Err(error) => (Status::ServiceUnavailable, format!("{error}\n")),
-    };
-    Response::new(status, "text/plain; version=0.0.4; charset=utf-8", text)
 }
 
 fn failed(path: &str, failure: Failure) -> Response {

@@ -6,23 +6,23 @@
 use std::sync::Arc;
 
 use client::{admin::AdminError, cluster::Partition};
-use http::metrics::{Format, Writer};
+use http::{
+    Response, Status,
+    metrics::{Format, Writer},
+};
 use protocol::{sorted::SortedMap, types::Offset};
 use tools::cluster::{ClusterSnapshot, Offsets, Place};
 
 use crate::state::State;
 
-/// The page.
-///
-/// # Errors
-/// The cluster does not answer.
-pub(crate) async fn page(state: &Arc<State>) -> Result<String, AdminError> {
-    let cached = state.snapshot().await?;
-    let starts = cached.report.snapshot.starts(&state.admin().await?).await;
-    Ok(text(&cached.report.snapshot, &starts))
+pub(crate) async fn answer(state: &Arc<State>) -> Response {
+    page(state).await.unwrap_or_else(|error| Response::text(Status::ServiceUnavailable, format!("{error}\n")))
 }
 
-fn text(snapshot: &ClusterSnapshot, starts: &Offsets) -> String {
+async fn page(state: &Arc<State>) -> Result<Response, AdminError> {
+    let cached = state.snapshot().await?;
+    let snapshot = &cached.report.snapshot;
+    let starts = snapshot.starts(&state.admin().await?).await;
     let mut out = Writer::new(Format::Text);
     let nodes = &snapshot.cluster.nodes;
     let up = nodes.iter().filter(|node| snapshot.brokers.state(node.id) == "up");
@@ -35,9 +35,10 @@ fn text(snapshot: &ClusterSnapshot, starts: &Offsets) -> String {
     for topic in snapshot.topics.iter() {
         family.series(&[("topic", &topic.name)], topic.partitions.len());
     }
-    partitions(snapshot, starts, &mut out);
+    partitions(snapshot, &starts, &mut out);
     groups(snapshot, &mut out);
-    out.finish().1
+    let (kind, text) = out.finish();
+    Ok(Response::new(Status::Ok, kind, text))
 }
 
 fn partitions(snapshot: &ClusterSnapshot, starts: &Offsets, out: &mut Writer) {

@@ -46,7 +46,7 @@ impl Brokers {
     }
 
     /// Asks which partitions are being moved. Without an answer, their new replicas are reported as lagging.
-    pub async fn look_for_moves(&mut self, admin: &Admin) {
+    pub(crate) async fn look_for_moves(&mut self, admin: &Admin) {
         self.moves = admin.moves().await.unwrap_or_default();
     }
 
@@ -59,7 +59,7 @@ impl Brokers {
     }
 
     /// Whether replicas of a partition are out of sync. The brokers that it is being moved to do not count yet.
-    pub fn lacks_replicas(&self, topic: &str, partition: &Partition) -> bool {
+    pub(crate) fn lacks_replicas(&self, topic: &str, partition: &Partition) -> bool {
         let coming = self.moves_to(topic, partition.index);
         partition.replicas.iter().any(|replica| !partition.isr.contains(replica) && !coming.contains(replica))
     }
@@ -81,7 +81,7 @@ impl Brokers {
 
     /// Finds the replicas whose log is offline. The metadata do not show them, but they are missing in the log
     /// directories of their broker. So is a replica that is being created, which is why the broker has to confirm it.
-    pub async fn look_for_offline_logs(&mut self, admin: &Admin, topics: &[Topic], by: Instant) {
+    pub(crate) async fn look_for_offline_logs(&mut self, admin: &Admin, topics: &[Topic], by: Instant) {
         let asked = self.dirs.iter().map(async |(id, dirs)| {
             let replicas = dirs.iter().flat_map(|dir| &dir.replicas).map(|replica| &replica.partition);
             let listed = replicas.map(|one| (one.topic.as_str(), one.partition)).collect::<SortedSet<_>>();
@@ -128,11 +128,6 @@ impl Brokers {
     /// The size of a replica, if its broker was asked and has answered.
     pub(crate) fn replica_size(&self, id: BrokerId, partition: &TopicPartition) -> Option<i64> {
         holder(self.dirs(id), partition).map(|(_, size)| size)
-    }
-
-    /// Forgets the log directories of a broker.
-    pub fn forget_dirs(&mut self, id: BrokerId) {
-        self.dirs.remove(&id);
     }
 
     /// How long a broker has been down in milliseconds, if it is down and this is known.

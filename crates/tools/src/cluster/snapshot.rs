@@ -191,7 +191,7 @@ impl ClusterSnapshot {
         let is_long = |began: Timestamp| taken_at.0 - began.0 > groups::SLOW_MS;
         transactions.retain(|transaction| transaction.started.is_some_and(is_long));
         // We do not know which of these brokers has answered.
-        clashes.iter().flat_map(|clash| &clash.brokers).for_each(|id| brokers.forget_dirs(*id));
+        clashes.iter().flat_map(|clash| &clash.brokers).for_each(|id| _ = brokers.dirs.remove(id));
         let limits = limits.into_iter().flatten().collect();
         Ok(Self {
             taken_at,

@@ -20,7 +20,7 @@ use super::{Position, is_share, positions};
 use crate::{
     List, ToJson,
     cluster::ages_ms,
-    error::{RequestError, about},
+    error::{OperationError, about},
     offsets,
     transaction::{self, BlockingTransaction},
 };
@@ -119,7 +119,7 @@ impl GroupReport {
     }
 }
 
-pub async fn describe(admin: &Admin, id: &str) -> Result<GroupReport, RequestError> {
+pub async fn describe(admin: &Admin, id: &str) -> Result<GroupReport, OperationError> {
     let report = async {
         let group = admin.describe_group(id).await?;
         let positions = positions(admin, id, is_share(&group)).await?;

@@ -1,7 +1,5 @@
 //! Lets a group read records again, or skip them. The new offsets always stay within the range of the partition.
 
-use std::fmt;
-
 use client::{Admin, admin::OffsetSpec, instant};
 use protocol::{
     sorted::SortedSet,
@@ -12,7 +10,7 @@ use serde_json::{Value, json};
 use super::{is_share, positions};
 use crate::{
     ToJson,
-    error::{RequestError, about, operation_error},
+    error::{OperationError, about},
     offsets::PartitionOffsets,
 };
 
@@ -57,41 +55,17 @@ pub struct ResetPlan {
     is_share: bool,
 }
 
-/// Why there is no plan.
-#[derive(Debug)]
-pub enum ResetError {
-    NoOffsets { group: String },
-    NoSuchPartition(TopicPartition),
-    NothingToShift(TopicPartition),
-    Request(RequestError),
-}
-operation_error!(ResetError);
-
-impl fmt::Display for ResetError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoOffsets { group } => {
-                write!(f, "group '{group}' has no committed offsets; name the topics with --topic")
-            }
-            Self::NoSuchPartition(TopicPartition { topic, partition }) => {
-                write!(f, "topic '{topic}' has no partition {partition}")
-            }
-            Self::NothingToShift(partition) => {
-                write!(f, "the group has no offset for {partition}, so --shift-by cannot move it")
-            }
-            Self::Request(error) => error.fmt(f),
-        }
-    }
-}
-
 impl ResetPlan {
     /// Finds the new offsets.
-    pub async fn new(admin: &Admin, group: &str, scope: Scope<'_>, target: Target) -> Result<Self, ResetError> {
+    pub async fn new(admin: &Admin, group: &str, scope: Scope<'_>, target: Target) -> Result<Self, OperationError> {
         // A group that does not exist yet becomes a consumer group.
         let is_share = admin.describe_group(group).await.is_ok_and(|group| is_share(&group));
         let positions = positions(admin, group, is_share).await.map_err(about("group", group))?;
         let partitions = match scope {
-            Scope::AllTopics if positions.is_empty() => return Err(ResetError::NoOffsets { group: group.to_owned() }),
+            Scope::AllTopics if positions.is_empty() => {
+                let reason = format!("group '{group}' has no committed offsets; name the topics with --topic");
+                return Err(OperationError::Rejected(reason));
+            }
             Scope::AllTopics => positions.keys().cloned().collect(),
             Scope::Topics { names, partitions } => select(admin, names, partitions).await?,
         };
@@ -114,7 +88,10 @@ impl ResetPlan {
                     times.get(partition).copied().filter(|at| *at != Offset::NONE).unwrap_or(end)
                 }
                 (Target::ShiftBy(by), Some(from)) => Offset(from.0.saturating_add(by)),
-                (Target::ShiftBy(_), None) => return Err(ResetError::NothingToShift(partition.clone())),
+                (Target::ShiftBy(_), None) => {
+                    let reason = format!("the group has no offset for {partition}, so --shift-by cannot move it");
+                    return Err(OperationError::Rejected(reason));
+                }
             };
             let to = to.clamp(start, end.max(start));
             moves.push(Move { partition: partition.clone(), from, to, lag: end.0 - to.0 });
@@ -123,7 +100,7 @@ impl ResetPlan {
     }
 
     /// Sets the offsets. The coordinator refuses that while the group has members.
-    pub async fn apply(self, admin: &Admin) -> Result<Self, RequestError> {
+    pub async fn apply(self, admin: &Admin) -> Result<Self, OperationError> {
         let offsets = self.moves.iter().map(|one| (one.partition.clone(), one.to)).collect();
         let set = match self.is_share {
             true => admin.set_share_offsets(&self.group, &offsets).await,
@@ -134,13 +111,13 @@ impl ResetPlan {
     }
 }
 
-async fn select(admin: &Admin, topics: &[&str], wanted: &[i32]) -> Result<SortedSet<TopicPartition>, ResetError> {
+async fn select(admin: &Admin, topics: &[&str], wanted: &[i32]) -> Result<SortedSet<TopicPartition>, OperationError> {
     let mut partitions = SortedSet::new();
     for &name in topics {
         let topic = admin.cluster().topic(name, false).await?;
         let indexes = topic.partitions.iter().map(|partition| partition.index).collect::<Vec<_>>();
         if let Some(absent) = wanted.iter().find(|index| !indexes.contains(index)) {
-            return Err(ResetError::NoSuchPartition(TopicPartition::new(name, *absent)));
+            return Err(OperationError::Rejected(format!("topic '{name}' has no partition {absent}")));
         }
         let indexes = if wanted.is_empty() { &indexes } else { wanted };
         partitions.extend(indexes.iter().map(|index| TopicPartition::new(name, *index)));
@@ -153,11 +130,11 @@ async fn offsets(
     admin: &Admin,
     partitions: &SortedSet<TopicPartition>,
     spec: OffsetSpec,
-) -> Result<PartitionOffsets, RequestError> {
+) -> Result<PartitionOffsets, OperationError> {
     let places = partitions.iter().map(|partition| (partition.clone(), spec)).collect();
     let listed = admin.list_offsets(&places).await?.into_iter().map(|(partition, listed)| match listed {
         Ok(listed) => Ok((partition, listed.offset)),
-        Err(code) => Err(RequestError::new(format!("cannot get the offsets of {partition}"), code)),
+        Err(code) => Err(OperationError::request(format!("cannot get the offsets of {partition}"), code)),
     });
     listed.collect()
 }

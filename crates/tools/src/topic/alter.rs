@@ -1,7 +1,5 @@
 //! Changes the configs of a topic, and adds partitions.
 
-use std::fmt;
-
 use client::{
     Admin,
     admin::{AdminError, ConfigChange, ConfigResource, ResourceType},
@@ -12,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::{
     ToJson,
-    error::{RequestError, about, operation_error},
+    error::{OperationError, about},
     human, tiered_storage,
 };
 
@@ -36,32 +34,6 @@ pub struct Altered {
     pub note: Option<&'static str>,
 }
 
-/// Why a topic cannot be changed.
-#[derive(Debug)]
-pub enum AlterError {
-    /// Coordinators keep some `state` of `users` in it. The number of partitions determines which partition has a
-    /// certain state, so they would look for it elsewhere and find nothing.
-    InUse {
-        name: String,
-        state: &'static str,
-        users: String,
-    },
-    Request(RequestError),
-}
-operation_error!(AlterError);
-
-impl fmt::Display for AlterError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::InUse { name, state, users } => write!(
-                f,
-                "topic '{name}': it is in use: with another number of partitions, the {state} of {users} could get lost"
-            ),
-            Self::Request(error) => error.fmt(f),
-        }
-    }
-}
-
 impl AlterPlan {
     /// Checks that the topic can have so many partitions.
     pub async fn new(
@@ -69,10 +41,11 @@ impl AlterPlan {
         name: &str,
         partitions: Option<i32>,
         changes: Vec<ConfigChange>,
-    ) -> Result<Self, AlterError> {
+    ) -> Result<Self, OperationError> {
         if let Some(count) = partitions {
             if let Some((state, users)) = coordinator_state(admin, name).await.map_err(about("topic", name))? {
-                return Err(AlterError::InUse { name: name.to_owned(), state, users });
+                let risk = format!("with another number of partitions, the {state} of {users} could get lost");
+                return Err(OperationError::Rejected(format!("topic '{name}': it is in use: {risk}")));
             }
             // Before any config changes: a shorter retention deletes records at once.
             admin.create_partitions(name, count, true).await.map_err(about("topic", name))?;
@@ -81,7 +54,7 @@ impl AlterPlan {
     }
 
     /// Changes the topic, or only checks whether that is possible.
-    pub async fn apply(self, admin: &Admin, dry_run: bool) -> Result<Altered, RequestError> {
+    pub async fn apply(self, admin: &Admin, dry_run: bool) -> Result<Altered, OperationError> {
         let Self { name, partitions, changes } = self;
         let mut note = None;
         if !changes.is_empty() {
@@ -96,7 +69,8 @@ impl AlterPlan {
     }
 }
 
-/// What coordinators keep in a topic, and of whom; `None` if they keep nothing there.
+/// What coordinators keep in a topic, and of whom; `None` if they keep nothing there. The number of partitions
+/// determines which partition has a certain state, so with more of them they would look elsewhere and find nothing.
 async fn coordinator_state(admin: &Admin, topic: &str) -> Result<Option<(&'static str, String)>, AdminError> {
     let (count, noun, state) = match topic {
         CONSUMER_OFFSETS => (admin.list_groups().await?.len(), "group", "committed offsets"),

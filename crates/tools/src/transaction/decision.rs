@@ -22,7 +22,7 @@ use protocol::{
 };
 use tokio::time::{Duration, Instant};
 
-use crate::error::RequestError;
+use crate::error::OperationError;
 
 /// How a transaction has to end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) async fn decisions(
     admin: &Admin,
     hanging: &[&OpenTransaction],
-) -> Result<Vec<Option<Decision>>, RequestError> {
+) -> Result<Vec<Option<Decision>>, OperationError> {
     let mut found = vec![Vec::new(); hanging.len()];
     let Some(since) = hanging.iter().map(|open| open.last_write.0).min() else { return Ok(Vec::new()) };
     // A producer can set any timestamp.

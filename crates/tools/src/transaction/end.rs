@@ -1,7 +1,5 @@
 //! Ends transactions that nobody else ends: through their coordinator, or in one partition if they hang.
 
-use std::fmt;
-
 use client::{
     Admin,
     admin::{AdminError, OpenTransaction, TransactionDescription},
@@ -12,7 +10,7 @@ use serde_json::{Value, json};
 use super::{BlockingTransaction, Decision, ONGOING, decision::decisions, open::find_where};
 use crate::{
     ToJson,
-    error::{RequestError, about, operation_error},
+    error::{OperationError, about},
 };
 
 /// Aborts the open transaction of a transactional id, and fences its producer.
@@ -23,36 +21,18 @@ pub struct TerminatePlan(TransactionDescription);
 #[derive(Debug)]
 pub struct Terminated(pub TransactionDescription);
 
-/// Why a transaction cannot be terminated.
-#[derive(Debug)]
-pub enum TerminateError {
-    NotOpen { id: String, state: String },
-    Request(RequestError),
-}
-operation_error!(TerminateError);
-
-impl fmt::Display for TerminateError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotOpen { id, state } => {
-                write!(f, "transactional id '{id}' has no open transaction; its state is {state}")
-            }
-            Self::Request(error) => error.fmt(f),
-        }
-    }
-}
-
 impl TerminatePlan {
     /// Checks that the id has an open transaction. For an unknown id, the request would create a new one.
-    pub async fn new(admin: &Admin, id: &str) -> Result<Self, TerminateError> {
+    pub async fn new(admin: &Admin, id: &str) -> Result<Self, OperationError> {
         let found = admin.describe_transaction(id).await.map_err(about("transactional id", id))?;
-        match found.state == ONGOING {
-            true => Ok(Self(found)),
-            false => Err(TerminateError::NotOpen { id: found.id, state: found.state }),
+        if found.state != ONGOING {
+            let reason = format!("transactional id '{id}' has no open transaction; its state is {}", found.state);
+            return Err(OperationError::Rejected(reason));
         }
+        Ok(Self(found))
     }
 
-    pub async fn apply(self, admin: &Admin) -> Result<Terminated, RequestError> {
+    pub async fn apply(self, admin: &Admin) -> Result<Terminated, OperationError> {
         admin.terminate_transaction(&self.0.id).await.map_err(about("transactional id", &self.0.id))?;
         Ok(Terminated(self.0))
     }
@@ -75,48 +55,6 @@ pub struct Ended {
     pub decision: Decision,
 }
 
-/// Why a transaction cannot be ended in a partition.
-#[derive(Debug)]
-pub enum EndError {
-    NotOpen {
-        partition: TopicPartition,
-        start: Offset,
-    },
-    /// It does not hang: its coordinator will end it.
-    HasOwner {
-        id: String,
-        state: String,
-        wanted: Decision,
-    },
-    /// Its producer has decided otherwise.
-    Contradicts {
-        decided: Decision,
-        wanted: Decision,
-    },
-    Request(RequestError),
-}
-operation_error!(EndError);
-
-impl fmt::Display for EndError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotOpen { partition, start } => {
-                write!(f, "no transaction is open in {partition} that begins at offset {start}")
-            }
-            Self::HasOwner { id, state, wanted } => write!(
-                f,
-                "it belongs to transactional id '{id}' ({state}), which will end it; --force {}s it here all the same",
-                wanted.verb()
-            ),
-            Self::Contradicts { decided, wanted } => {
-                let (done, verb, wanted) = (decided.done(), decided.verb(), wanted.verb());
-                write!(f, "it was {done}, so use `milena transaction {verb}`; --force {wanted}s it all the same")
-            }
-            Self::Request(error) => error.fmt(f),
-        }
-    }
-}
-
 impl EndPlan {
     /// Finds the transaction that begins at `start`. Without `force`, it has to hang, and must not have been decided
     /// otherwise.
@@ -126,18 +64,22 @@ impl EndPlan {
         start: Offset,
         wanted: Decision,
         force: bool,
-    ) -> Result<Self, EndError> {
+    ) -> Result<Self, OperationError> {
         let is_it = |open: &OpenTransaction| open.partition == partition && open.start == start;
         let found = find_where(admin, &[&partition.topic], is_it).await?;
         let Some(BlockingTransaction { open, owner, .. }) = found.into_iter().next() else {
-            return Err(EndError::NotOpen { partition, start });
+            let reason = format!("no transaction is open in {partition} that begins at offset {start}");
+            return Err(OperationError::Rejected(reason));
         };
         if !force {
+            let verb = wanted.verb();
             if let Some(TransactionDescription { id, state, .. }) = owner {
-                return Err(EndError::HasOwner { id, state, wanted });
+                let reason = format!("it belongs to transactional id '{id}' ({state}), which will end it");
+                return Err(OperationError::Rejected(format!("{reason}; --force {verb}s it here all the same")));
             }
             if let Some(decided) = decisions(admin, &[&open]).await?.pop().flatten().filter(|one| *one != wanted) {
-                return Err(EndError::Contradicts { decided, wanted });
+                let reason = format!("it was {}, so use `milena transaction {}`", decided.done(), decided.verb());
+                return Err(OperationError::Rejected(format!("{reason}; --force {verb}s it all the same")));
             }
         }
         Ok(Self(Ended { open, decision: wanted }))

@@ -9,7 +9,7 @@ use protocol::sorted::{SortedMap, SortedSet};
 use serde_json::{Value, json};
 
 use super::decision::{Decision, decisions};
-use crate::{List, ToJson, error::RequestError};
+use crate::{List, ToJson, error::OperationError};
 
 /// A transaction that has been open for longer than this is worth a look.
 const LONG_MS: i64 = 5000;
@@ -47,9 +47,9 @@ pub async fn open(admin: &Admin, topics: &[&str]) -> Result<List<BlockingTransac
 }
 
 /// Those of them that no coordinator will ever end.
-pub async fn find_hanging(admin: &Admin, topics: &[&str]) -> Result<List<BlockingTransaction>, RequestError> {
+pub async fn find_hanging(admin: &Admin, topics: &[&str]) -> Result<List<BlockingTransaction>, OperationError> {
     const UNSEEN: &str = "a live transaction that you may not see would look as if it hung";
-    admin.check_sight_of_transactions().await.map_err(|error| RequestError::new(UNSEEN, error))?;
+    admin.check_sight_of_transactions().await.map_err(|error| OperationError::request(UNSEEN, error))?;
     let mut found = open(admin, topics).await?;
     found.items.retain(|one| one.owner.is_none());
     Ok(found)

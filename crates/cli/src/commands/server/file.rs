@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Error, Result};
 use metadata::config::{
     BrokerLayers, Notice, ServerConfig,
     properties::{Properties, Property},
@@ -13,7 +13,7 @@ use protocol::sorted::SortedSet;
 use providers::Redaction;
 use security::{Mechanism, jaas::JaasFile};
 use tools::{
-    jvm_options::{self, JvmOptionError, JvmOptions},
+    jvm_options::{self, JvmOptions},
     small_file,
 };
 
@@ -32,7 +32,7 @@ pub(super) struct Reading {
 /// Reads the file at `path`. `overrides` replace its settings.
 pub(super) fn read(path: &Path, overrides: &[(String, String)]) -> Result<Reading> {
     let file = path.display();
-    let bytes = small_file::read(path)?;
+    let bytes = small_file::read(path).map_err(Error::msg)?;
     let mut properties = Properties::read(&bytes).with_context(|| format!("{file} cannot be read as properties"))?;
     for (name, value) in overrides {
         properties.set(name, value);
@@ -92,7 +92,7 @@ fn with_options(
     mut config: ServerConfig,
     options: &JvmOptions,
 ) -> Result<(ServerConfig, Vec<Notice>), Vec<ServerConfigError>> {
-    let rule = |error: JvmOptionError| ServerConfigError::Rule(error.to_string());
+    let rule = ServerConfigError::Rule;
     let own = config.listeners.iter().chain(&config.controller_listeners);
     let own = own.map(|Listener { name, protocol, .. }| (name.clone(), *protocol));
     let listeners: Vec<_> =
@@ -106,7 +106,7 @@ fn with_options(
     let uses = jvm_options::Uses { tls: !with_tls.is_empty(), crl: with_tls.iter().all(|(name, _)| has_crl(name)) };
     let mut errors = Vec::new();
     if uses.tls || !with_logins.is_empty() {
-        errors.extend(options.not_followed(uses).into_iter().map(ServerConfigError::Rule));
+        errors.extend(options.not_followed(uses).into_iter().map(rule));
     }
     config.default_trust_store = options.trust_store();
     let jaas_file = if with_logins.is_empty() { Ok(JaasFile::default()) } else { options.jaas_file() };
