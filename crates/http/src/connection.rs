@@ -3,7 +3,15 @@
 //! A connection carries one request, and both listeners rely on that: an idle client holds no place, and each request
 //! follows a handshake with the current certificates and lists of revoked ones. Keep-alive would need other guards.
 
-use std::{fmt, mem, pin::Pin, sync::Mutex, time::Duration};
+use std::{
+    fmt, mem,
+    pin::Pin,
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use hyper::{body::Incoming, http::request::Parts, server::conn::http1::Builder, service::service_fn};
 use tokio::{
@@ -12,16 +20,16 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::{Body, Request, Response, io::Io};
+use crate::{
+    Body, Request, Response,
+    io::{HyperIo, Io},
+};
 
 /// The largest request head to accept. A browser with many cookies sends about 4 KiB. hyper allows 100 headers.
 const HEAD_MAX: usize = 16 * 1024;
 
 /// How long a client may take to send a request, to receive a page, or to receive a part of a streamed one.
 pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// hyper answers malformed and oversized requests itself, but cannot answer one that is incomplete.
-const REQUEST_TIMEOUT: &[u8] = b"HTTP/1.1 408 Request Timeout\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
 
 /// Why a client did not get a whole page.
 #[derive(Debug)]
@@ -46,6 +54,22 @@ impl fmt::Display for ExchangeError {
 
 impl std::error::Error for ExchangeError {}
 
+impl ExchangeError {
+    /// The response for a client whose request hyper has not accepted; `None` if the client has left.
+    fn refusal(&self) -> Option<String> {
+        let (status, text) = match self {
+            Self::SlowRequest => ("408 Request Timeout", self.to_string()),
+            Self::Protocol(error) if error.is_parse_too_large() => {
+                ("431 Request Header Fields Too Large", "the head of the request is too large".to_owned())
+            }
+            Self::Protocol(error) if error.is_parse() => ("400 Bad Request", error.to_string()),
+            Self::Protocol(_) | Self::SlowResponse => return None,
+        };
+        let headers = format!("connection: close\r\ncontent-type: text/plain\r\ncontent-length: {}", text.len() + 1);
+        Some(format!("HTTP/1.1 {status}\r\n{headers}\r\n\r\n{text}\n"))
+    }
+}
+
 /// A request that hyper has read, and where it waits for the response.
 type Call = (Parts, oneshot::Sender<Response>);
 
@@ -58,6 +82,7 @@ pub async fn exchange<F: Future<Output = Response>>(
     answer: impl FnOnce(Request) -> F,
 ) -> Result<(), ExchangeError> {
     let (stream, (caller, mut calls)) = (Mutex::new(stream), mpsc::channel(1));
+    let has_request = AtomicBool::new(false);
     let respond = async {
         let Ok(Some((head, reply))) = timeout(CLIENT_TIMEOUT, calls.recv()).await else {
             return ExchangeError::SlowRequest;
@@ -71,19 +96,29 @@ pub async fn exchange<F: Future<Output = Response>>(
     };
     let error = tokio::select! {
         biased;
-        ended = run_hyper(Io(&stream), caller) => return ended.map_err(ExchangeError::Protocol),
+        ended = run_hyper(Io(&stream), &has_request, caller) => match ended {
+            Ok(()) => return Ok(()),
+            Err(error) => ExchangeError::Protocol(error),
+        },
         error = respond => error,
     };
-    if let (ExchangeError::SlowRequest, Ok(mut stream)) = (&error, stream.into_inner().map_err(drop)) {
-        _ = timeout(CLIENT_TIMEOUT, stream.write_all(REQUEST_TIMEOUT)).await;
+    let refusal = error.refusal().filter(|_| !has_request.into_inner());
+    if let (Some(refusal), Ok(mut stream)) = (refusal, stream.into_inner().map_err(drop)) {
+        let refuse = async { stream.write_all(refusal.as_bytes()).await.and(stream.shutdown().await) };
+        _ = timeout(CLIENT_TIMEOUT, refuse).await;
     }
     Err(error)
 }
 
 /// Runs hyper until the connection ends. The channel and the box keep the caller's types out of hyper's generic code,
 /// so the build compiles that only once.
-fn run_hyper(io: Io<'_>, caller: mpsc::Sender<Call>) -> Pin<Box<dyn Future<Output = hyper::Result<()>> + Send + '_>> {
+fn run_hyper<'a>(
+    io: Io<'a>,
+    has_request: &'a AtomicBool,
+    caller: mpsc::Sender<Call>,
+) -> Pin<Box<dyn Future<Output = hyper::Result<()>> + Send + 'a>> {
     let service = service_fn(move |request: hyper::Request<Incoming>| {
+        has_request.store(true, Ordering::Relaxed);
         let (reply, response) = oneshot::channel();
         _ = caller.try_send((request.into_parts().0, reply));
         async { response.await.expect("`exchange` replies, or drops this future first").into_hyper() }
@@ -94,7 +129,7 @@ fn run_hyper(io: Io<'_>, caller: mpsc::Sender<Call>) -> Pin<Box<dyn Future<Outpu
     http.half_close(true);
     // Otherwise hyper copies each page into its own buffer.
     http.writev(true);
-    Box::pin(http.serve_connection(io, service))
+    Box::pin(http.serve_connection(HyperIo::new(io, has_request), service))
 }
 
 /// Hands a response to hyper, and returns when the client has had its time. hyper has no timeout for writes.

@@ -31,6 +31,7 @@ impl Client {
                 "/large" => Response::text(Status::Ok, "x".repeat(100 * WINDOW)),
                 "/stream" => Response { body: Body::Streamed(parts), ..Response::text(Status::Ok, "") },
                 "/go" => Response { headers: vec![("location", request.get("to").into())], ..ok() },
+                "/echo" => Response::text(Status::Ok, request.get("text").to_owned() + &request.accept),
                 "/slow" => {
                     sleep(3 * CLIENT_TIMEOUT).await;
                     ok()
@@ -74,6 +75,14 @@ async fn a_page_is_found_by_its_path() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_query_may_have_any_character_as_it_was_typed() {
+    for character in ('!'..='~').chain(['ü']).filter(|character| !"#&+".contains(*character)) {
+        let request = format!("GET /echo?text={character} HTTP/1.1\r\nAccept: \"<>\r\n\r\n");
+        check(&request, "200", &format!("{character}\"<>")).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn head_has_the_length_of_the_page_and_no_text() {
     let response = Client::sends("HEAD /health HTTP/1.1\r\n\r\n").await.response().await;
     assert!(response.contains("\r\ncontent-length: 3\r\n") && response.ends_with("\r\n\r\n"), "{response}");
@@ -85,7 +94,8 @@ async fn what_is_no_request_for_a_page_is_refused() {
     for body in ["", "content-length: 99999999999\r\nexpect: 100-continue\r\n", "transfer-encoding: chunked\r\n"] {
         check(&format!("POST /health HTTP/1.1\r\n{body}\r\n"), "405", "pages can only be read\n").await;
     }
-    check("\0\0\0\x12\0\x12\0\0", "400", "").await;
+    check("\0\0\0\x12\0\x12\0\0", "400", "invalid HTTP method parsed\n").await;
+    check("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "400", "invalid HTTP version parsed (found HTTP2 preface)\n").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -96,8 +106,9 @@ async fn the_head_of_a_request_may_arrive_in_parts_but_has_a_limit() {
         client.stream.write_all(part.as_bytes()).await.unwrap();
     }
     assert!(client.response().await.ends_with("\r\n\r\nok\n"));
-    check(&format!("GET /health HTTP/1.1\r\nHost: {}", "a".repeat(16 * 1024)), "431", "").await;
-    check(&format!("GET /health HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(101)), "431", "").await;
+    let refusal = "the head of the request is too large\n";
+    check(&format!("GET /health HTTP/1.1\r\nHost: {}", "a".repeat(16 * 1024)), "431", refusal).await;
+    check(&format!("GET /health HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(101)), "431", refusal).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -116,7 +127,7 @@ async fn a_probe_that_closes_its_end_gets_the_page_however_long_that_takes() {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_that_trickles_in_gets_no_more_time_than_silence() {
-    check("", "408", "").await;
+    check("", "408", "the client sent no complete request in 30s\n").await;
     let (began, mut client) = (Instant::now(), Client::sends("GET /").await);
     while client.stream.write_all(b"a").await.is_ok() {
         assert!(began.elapsed() <= CLIENT_TIMEOUT + SECOND);
