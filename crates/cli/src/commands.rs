@@ -44,6 +44,11 @@ async fn warn_of_offline(admin: &Admin, program: &str, topic: &str, what: &str) 
     Ok(())
 }
 
+/// What to say about an empty list: `none`, or `none_visible` if ACLs may have left something out of it.
+async fn if_empty<T>(admin: &Admin, items: &[T], [none, none_visible]: [&'static str; 2]) -> &'static str {
+    if items.is_empty() && tools::cluster::may_hide(admin).await { none_visible } else { none }
+}
+
 fn print_deletions(out: &mut Out, deletions: &List<Deletion>) -> Result<()> {
     for Deletion { name, outcome, .. } in &deletions.items {
         match outcome {

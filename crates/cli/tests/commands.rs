@@ -296,6 +296,9 @@ fn the_name_that_was_meant_is_given_for_a_misspelt_config() {
         (&["topic", "create", "clicks", "--config", "retention.mss=1"][..], "retention.ms"),
         (&["topic", "alter", "orders", "--set", "clean.policy=compact"], "cleanup.policy"),
         (&["config", "alter", "group", "g", "--set", "consumer.session.timeout=1"], "consumer.session.timeout.ms"),
+        (&["topic", "alter", "orders", "--unset", "retention.m"], "retention.ms"),
+        (&["config", "alter", "topic", "orders", "--unset", "retention.m"], "retention.ms"),
+        (&["config", "alter", "broker", "default", "--unset", "log.retention.m"], "log.retention.ms"),
         // A broker accepts any name, because plugins may have configs too.
         (&["config", "alter", "broker", "default", "--set", "log.retention.m=1"], "log.retention.ms"),
     ] {

@@ -7,7 +7,10 @@
 
 use std::{future::poll_fn, pin::pin, task::Poll, time::Duration};
 
-use client::{Admin, admin::AdminError};
+use client::{
+    Admin,
+    admin::{AdminError, is_disabled},
+};
 
 mod brokers;
 mod groups;
@@ -45,6 +48,12 @@ pub struct ClusterReport {
 pub async fn describe(admin: &Admin) -> Result<ClusterReport, AdminError> {
     let snapshot = ClusterSnapshot::take(admin).await?;
     Ok(ClusterReport { problems: problems::problems(&snapshot), snapshot })
+}
+
+/// Whether ACLs may hide something from this user. Brokers leave that out of their lists without a word.
+pub async fn may_hide(admin: &Admin) -> bool {
+    // Only the refusal matters, so this asks for few ACLs.
+    !matches!(admin.acls(Some("User:ANONYMOUS")).await, Err(AdminError::Refused(refusal)) if is_disabled(&refusal))
 }
 
 /// How long to wait for a broker's first answers. A snapshot is for finding problems, so silent brokers must not delay

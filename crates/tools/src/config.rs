@@ -2,9 +2,10 @@
 
 use client::{
     Admin,
-    admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource, ResourceType},
+    admin::{AdminError, ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource, Refusal, ResourceType},
 };
 use metadata::config::{ConfigDef, table};
+use protocol::ErrorCode;
 use security::secret;
 use serde_json::{Value, json};
 
@@ -132,8 +133,7 @@ impl AlterPlan {
         for ConfigChange { name, op, .. } in &changes {
             if resource.kind == ResourceType::Broker
                 && *op != ConfigOp::Delete
-                && table::find_broker(name).is_none()
-                && let Some(meant) = table::misspelt(metadata::config::ResourceType::Broker, name)
+                && let Some(meant) = misspelt_for_brokers(name)
             {
                 return Err(Usage(format!("brokers have no config '{name}'; did you mean {meant}?")));
             }
@@ -144,7 +144,7 @@ impl AlterPlan {
     /// Changes the configs, or only checks whether that is possible.
     pub async fn apply(self, admin: &Admin, dry_run: bool) -> Result<Altered, OperationError> {
         let Self { resource, mut changes } = self;
-        let altered = admin.alter_configs(&resource, &changes, dry_run).await;
+        let altered = alter(admin, &resource, &changes, dry_run).await;
         altered.map_err(|error| OperationError::request(label(&resource), error))?;
         let note = tiered_storage::note_after(admin, &resource, &changes).await;
         for ConfigChange { name, value, .. } in &mut changes {
@@ -154,6 +154,43 @@ impl AlterPlan {
         }
         Ok(Altered { resource, changes, dry_run, note })
     }
+}
+
+/// The config of brokers that was meant, if this name is none.
+fn misspelt_for_brokers(name: &str) -> Option<&'static str> {
+    table::misspelt(metadata::config::ResourceType::Broker, name).filter(|_| table::find_broker(name).is_none())
+}
+
+/// Changes configs. Brokers accept every name that is to be unset, so a typing error would look like a success.
+pub(crate) async fn alter(
+    admin: &Admin,
+    resource: &ConfigResource,
+    changes: &[ConfigChange],
+    dry_run: bool,
+) -> Result<(), AdminError> {
+    use metadata::config::ResourceType::{Group, Topic};
+    for ConfigChange { name, .. } in changes.iter().filter(|change| change.op == ConfigOp::Delete) {
+        let doubt = match resource.kind {
+            // In the words of brokers, from which the hint follows.
+            ResourceType::Topic if table::find(Topic, name).is_none() => {
+                Some(format!("Unknown topic config name: {name}"))
+            }
+            ResourceType::Group if table::find(Group, name).is_none() => {
+                Some(format!("Unknown group config name: {name}"))
+            }
+            ResourceType::Broker => {
+                misspelt_for_brokers(name).map(|meant| format!("'{name}' is not set; did you mean {meant}?"))
+            }
+            _ => None,
+        };
+        // Other brokers may know more configs than we do, and one that was set by mistake has to go away again.
+        if let Some(message) = doubt
+            && !admin.describe_configs(resource, None, false).await?.iter().any(|entry| entry.name == *name)
+        {
+            return Err(Refusal { code: ErrorCode::INVALID_CONFIG, message }.into());
+        }
+    }
+    admin.alter_configs(resource, changes, dry_run).await
 }
 
 impl ToJson for Altered {

@@ -79,7 +79,12 @@ pub fn cluster_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Cluster
 /// The code that a broker refused the request with, if that caused this error.
 #[must_use]
 pub fn refused_with(error: &(dyn Error + 'static)) -> Option<ErrorCode> {
-    if let Some(ClusterError::Topic { code, .. }) = cluster_error(error) {
+    if let Some(
+        ClusterError::Topic { code, .. }
+        | ClusterError::Coordinator { code, .. }
+        | ClusterError::TransactionCoordinator { code, .. },
+    ) = cluster_error(error)
+    {
         return Some(*code);
     }
     refusal(error).map(|refusal| refusal.code).or_else(|| {
@@ -88,6 +93,31 @@ pub fn refused_with(error: &(dyn Error + 'static)) -> Option<ErrorCode> {
             _ => None,
         })
     })
+}
+
+/// Whether the ACLs do not allow what was asked for.
+#[must_use]
+pub fn is_denied(error: &(dyn Error + 'static)) -> bool {
+    matches!(
+        refused_with(error),
+        Some(
+            ErrorCode::TOPIC_AUTHORIZATION_FAILED
+                | ErrorCode::GROUP_AUTHORIZATION_FAILED
+                | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+                | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+        )
+    )
+}
+
+/// Whether the topic or group that was asked for does not exist.
+#[must_use]
+pub fn is_absent(error: &(dyn Error + 'static)) -> bool {
+    matches!(
+        refused_with(error),
+        Some(
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::INVALID_TOPIC_EXCEPTION | ErrorCode::GROUP_ID_NOT_FOUND
+        )
+    )
 }
 
 fn refusal<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Refusal> {
@@ -105,6 +135,9 @@ fn misspelt(error: &(dyn Error + 'static)) -> Option<&'static str> {
 }
 
 fn hint(error: &(dyn Error + 'static)) -> Option<String> {
+    if is_denied(error) {
+        return Some("`milena acl check` says who may do what, and `milena acl add` allows it.".to_owned());
+    }
     match cluster_error(error) {
         Some(ClusterError::Unreachable { tried }) => return Some(connect_hint(tried)),
         Some(ClusterError::Broker { .. }) => {
@@ -148,12 +181,6 @@ fn hint(error: &(dyn Error + 'static)) -> Option<String> {
             "`milena topic list` shows all topics; `milena topic create NAME` creates one."
         }
         ErrorCode::TOPIC_ALREADY_EXISTS => "`milena topic describe NAME` shows it. Use --if-not-exists to ignore this.",
-        ErrorCode::TOPIC_AUTHORIZATION_FAILED
-        | ErrorCode::GROUP_AUTHORIZATION_FAILED
-        | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
-        | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => {
-            "`milena acl check` says who may do what, and `milena acl add` allows it."
-        }
         ErrorCode::INVALID_REPLICATION_FACTOR => "`milena cluster describe` shows the brokers.",
         ErrorCode::GROUP_ID_NOT_FOUND => "`milena group list` shows all groups.",
         ErrorCode::NON_EMPTY_GROUP | ErrorCode::UNKNOWN_MEMBER_ID => {

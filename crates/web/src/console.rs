@@ -5,7 +5,8 @@ use std::{error::Error, sync::Arc};
 use http::{Request, Response, Status};
 use protocol::types::Timestamp;
 use tools::{
-    cluster::{Part, Sentence},
+    cluster::{ClusterSnapshot, Part, Sentence},
+    failure::{is_absent, is_denied},
     human,
 };
 
@@ -58,12 +59,19 @@ enum Failure {
     Cluster(String),
     /// There is no such thing.
     Missing(String),
+    /// The ACLs do not let the user of the console see it.
+    Denied(String),
 }
 
 impl<E: Error + 'static> From<E> for Failure {
     fn from(error: E) -> Self {
         // The address of the page already says what the request was about.
-        Self::Cluster(tools::error::causes(&error).last().map(ToString::to_string).unwrap_or_default())
+        let text = tools::error::causes(&error).last().map(ToString::to_string).unwrap_or_default();
+        match () {
+            () if is_denied(&error) => Self::Denied(text),
+            () if is_absent(&error) => Self::Missing(format!("{text}.")),
+            () => Self::Cluster(text),
+        }
     }
 }
 
@@ -106,6 +114,9 @@ pub(crate) async fn answer(state: Arc<State>, request: Request) -> Response {
 fn failed(path: &str, failure: Failure) -> Response {
     let (status, title, text) = match failure {
         Failure::Missing(text) => (Status::NotFound, "Not found", text),
+        Failure::Denied(error) => {
+            (Status::Forbidden, "Not authorized", format!("The ACLs do not let the console's user see this: {error}."))
+        }
         Failure::Cluster(error) => (Status::ServiceUnavailable, "No answer", format!("{error}.")),
     };
     let main = html!("<h1>{}</h1><p>{}</p>", title, text);
@@ -199,6 +210,17 @@ fn time(at: Timestamp) -> Html {
 /// When a snapshot was taken.
 fn taken(cached: &CachedSnapshot) -> Html {
     html!("<p class=\"quiet\">As of {}</p>", time(cached.report.snapshot.taken_at))
+}
+
+/// Says that a part of a page is not known, and why.
+fn unknown(text: &str) -> Html {
+    html!("<p>{} {}</p>", state_of("risk", "? not known"), text)
+}
+
+/// Says that a list has only what the user may see, where ACLs may apply.
+fn only_visible(state: &State, snapshot: &ClusterSnapshot) -> Option<Html> {
+    let may_hide = snapshot.is_restricted() || state.options.cluster.connect.login.is_some();
+    may_hide.then(|| html!("<p class=\"quiet\">This is only what the console's user may see.</p>"))
 }
 
 /// A state: its sign and its word, in its colour.

@@ -72,17 +72,22 @@ fn groups(snapshot: &ClusterSnapshot, out: &mut Writer) {
     let lag = |(place, next): (Place, Offset)| Some((snapshot.ends.get(place)?.0 - next.0).max(0));
     let mut of_each = |name: &str, help: &str, value: &dyn Fn((Place, Offset)) -> Option<i64>| {
         let name = format!("kafka_consumergroup_{name}");
-        let (mut family, mut sums) = (out.gauges(&name, help), SortedMap::<(&str, &str), i64>::new());
+        let (mut family, mut sums) = (out.gauges(&name, help), SortedMap::<(&str, &str), Option<i64>>::new());
         for group in groups() {
-            for ((place, at), value) in group.committed().filter_map(|one| Some((one.0, value(one)?))) {
+            for ((place, at), value) in group.committed().map(|one| (one.0, value(one))) {
                 let topic = &snapshot.topics[place];
                 let index = topic.partitions[at].index;
-                family.series(&[("consumergroup", &group.id), ("topic", &topic.name), ("partition", &index)], value);
-                *sums.entry((&group.id, &topic.name)).or_default() += value;
+                if let Some(value) = value {
+                    family
+                        .series(&[("consumergroup", &group.id), ("topic", &topic.name), ("partition", &index)], value);
+                }
+                // The sum of only some partitions would clear an alert in the middle of an outage.
+                let sum = sums.entry((&group.id, &topic.name)).or_insert(Some(0));
+                *sum = sum.zip(value).map(|(sum, value)| sum + value);
             }
         }
         let mut family = out.gauges(&format!("{name}_sum"), &format!("{help}, in all partitions of a topic"));
-        for ((group, topic), sum) in sums {
+        for ((group, topic), sum) in sums.into_iter().filter_map(|(of, sum)| Some((of, sum?))) {
             family.series(&[("consumergroup", &group), ("topic", &topic)], sum);
         }
     };

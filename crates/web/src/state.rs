@@ -5,7 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use client::{Admin, Cluster, admin::AdminError};
+use client::{
+    Admin, Cluster,
+    admin::{AdminError, ClusterNode},
+};
 use protocol::sorted::SortedMap;
 use tokio::{
     sync::{Mutex, OnceCell, Semaphore},
@@ -15,10 +18,10 @@ use tools::cluster::{self, ClusterReport};
 
 use crate::{Options, search::Pace};
 
-/// How old a snapshot may be before a page asks for a new one.
+/// For how long a snapshot is shown without asking the cluster.
 const FRESH: Duration = Duration::from_secs(5);
 
-/// How old a snapshot may be to be shown at all.
+/// For how long a snapshot is shown at most.
 const STALE: Duration = Duration::from_secs(30);
 
 /// Between two snapshots, the console rests for so many times as long as the last one took, but not longer than
@@ -37,7 +40,7 @@ pub(crate) struct CachedSnapshot {
     pub(crate) report: ClusterReport,
     /// The records that were written to each topic in a second, between the last two snapshots.
     pub(crate) rates: SortedMap<String, f64>,
-    began: Instant,
+    ended: Instant,
     took: Duration,
 }
 
@@ -85,29 +88,36 @@ impl State {
         self.last.lock().expect("nothing panics while it holds this lock").clone()
     }
 
-    /// The last snapshot. If it is a little old, a new one is taken behind the page.
+    /// The last snapshot, or a new one if that is due. Pages wait for it: the old one may say that all is well with a
+    /// cluster that is gone.
     pub(crate) async fn snapshot(self: &Arc<Self>) -> Result<Arc<CachedSnapshot>, AdminError> {
         if let Some(last) = self.last() {
-            let age = last.began.elapsed();
+            let (age, snapshot) = (last.ended.elapsed(), &last.report.snapshot);
             // A snapshot that took long because a broker is silent soon has other news.
-            let rest = if last.report.snapshot.missing.is_empty() { (last.took * REST).min(STALE) } else { FRESH };
-            if age < FRESH.max(rest) {
-                return Ok(last);
-            }
-            if age < STALE {
-                let this = Arc::clone(self);
-                spawn_local(async move { this.take(age).await.map(drop) });
+            let may_rest = snapshot.missing.iter().all(|missing| missing.is_denied);
+            let is_resting = may_rest && age < (last.took * REST).min(STALE);
+            if age < FRESH || is_resting && self.has_same_brokers(&snapshot.cluster.nodes).await {
                 return Ok(last);
             }
         }
-        self.take(FRESH).await
+        // In a task of its own, it is finished for the next page even if this one is closed.
+        let this = Arc::clone(self);
+        spawn_local(async move { this.take().await }).await.expect("taking a snapshot does not panic")
     }
 
-    /// Takes a snapshot, unless there is one that is younger than `age` by now.
-    async fn take(&self, age: Duration) -> Result<Arc<CachedSnapshot>, AdminError> {
+    /// Whether the cluster answers, and the same brokers are up. That is one small request, however large it is.
+    async fn has_same_brokers(&self, before: &[ClusterNode]) -> bool {
+        let up =
+            |nodes: &[ClusterNode]| nodes.iter().filter(|node| !node.fenced).map(|node| node.id).collect::<Vec<_>>();
+        let Ok(admin) = self.admin().await else { return false };
+        admin.describe_cluster().await.is_ok_and(|now| up(&now.nodes) == up(before))
+    }
+
+    /// Takes a snapshot, unless there is a fresh one by now.
+    async fn take(&self) -> Result<Arc<CachedSnapshot>, AdminError> {
         let asked = Instant::now();
         let mut failed = self.taking.lock().await;
-        if let Some(last) = self.last().filter(|last| last.began.elapsed() < age) {
+        if let Some(last) = self.last().filter(|last| last.ended.elapsed() < FRESH) {
             return Ok(last);
         }
         // Pages that have waited for the same snapshot need not try it one after the other.
@@ -118,7 +128,7 @@ impl State {
         let taken = async { cluster::describe(&self.admin().await?).await };
         let report = taken.await.inspect_err(|error| *failed = Some((Instant::now(), error.clone())))?;
         let rates = self.last().map(|last| report.snapshot.rates(&last.report.snapshot)).unwrap_or_default();
-        let cached = Arc::new(CachedSnapshot { report, rates, began, took: began.elapsed() });
+        let cached = Arc::new(CachedSnapshot { report, rates, ended: Instant::now(), took: began.elapsed() });
         *self.last.lock().expect("nothing panics while it holds this lock") = Some(Arc::clone(&cached));
         Ok(cached)
     }

@@ -133,8 +133,9 @@ fn print_problems(out: &mut Out, problems: &[Problem], missing: &[Missing]) -> R
         }
         return Ok(());
     }
-    out.title("? no answer: there may be more problems")?;
-    for Missing { broker, what, error } in missing {
+    let why = if missing.iter().all(|one| one.is_denied) { "not authorized" } else { "no answer" };
+    out.title(&format!("? {why}: there may be more problems"))?;
+    for Missing { broker, what, error, .. } in missing {
         match broker {
             Some(id) => paragraph(out, &format!("{what} of broker {id}: {error}"))?,
             None => paragraph(out, &format!("{what}: {error}"))?,

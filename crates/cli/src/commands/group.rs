@@ -15,7 +15,7 @@ use tools::{
 
 mod reset_offsets;
 
-use super::{print_deletions, strs, transaction, warn_of_offline};
+use super::{if_empty, print_deletions, strs, transaction, warn_of_offline};
 use crate::{
     context::{Context, Out, Shared},
     instant,
@@ -61,7 +61,8 @@ pub(crate) async fn run(context: &mut Context, command: &Group) -> Result<()> {
         Action::List => {
             let groups = group::list(&admin).await?;
             warn_of_offline(&admin, &out.program, CONSUMER_OFFSETS, "groups").await?;
-            out.print(&groups, print_list)
+            let none = if_empty(&admin, &groups.items, NO_GROUPS).await;
+            out.print(&groups, |out, groups| print_list(out, groups, none))
         }
         Action::Describe { groups } => describe(out, &admin, groups).await,
         Action::Delete { groups } => {
@@ -71,11 +72,14 @@ pub(crate) async fn run(context: &mut Context, command: &Group) -> Result<()> {
     }
 }
 
-const NO_GROUPS: &str = "There are no groups. `milena consume TOPIC --group GROUP` creates one.";
+const NO_GROUPS: [&str; 2] = [
+    "There are no groups. `milena consume TOPIC --group GROUP` creates one.",
+    "There are no groups that this user may see. `milena acl check` says who may do what.",
+];
 
-fn print_list(out: &mut Out, groups: &List<GroupListing>) -> Result<()> {
+fn print_list(out: &mut Out, groups: &List<GroupListing>, if_none: &str) -> Result<()> {
     if groups.items.is_empty() {
-        return Ok(out.advice(NO_GROUPS)?);
+        return Ok(out.advice(if_none)?);
     }
     let mut table = Table::new(&["GROUP", "STATE", "TYPE", "OF"]);
     for group in &groups.items {
@@ -106,7 +110,7 @@ async fn describe(out: &mut Out, admin: &Admin, groups: &[String]) -> Result<()>
     if out.is_json() {
         out.json(&List::from(all).to_json())?;
     } else if ids.is_empty() {
-        out.advice(NO_GROUPS)?;
+        out.advice(if_empty(admin, &ids, NO_GROUPS).await)?;
     }
     Ok(())
 }
@@ -137,8 +141,12 @@ fn print_report(out: &mut Out, report: &GroupReport) -> Result<()> {
     let protocol = if group.protocol.is_empty() { String::new() } else { format!(", {} assignor", group.protocol) };
     out.line(format!("  state    {}{protocol}", group.state))?;
     out.line(format!("  members  {}", group.members.len()))?;
-    let lags = progress.iter().filter(|p| p.position.is_some()).map(Progress::lag);
-    let lag = text::total(lags, |sum| text::counted(sum, "record"), "unknown");
+    // Without an offset, the members decide where they begin. Only in an empty partition does that not matter.
+    let lags = progress.iter().filter(|p| p.position.is_some() || p.end.is_none_or(|end| end.0 > 0)).map(Progress::lag);
+    let lag = match progress.iter().any(|p| p.position.is_some()) {
+        true => text::total(lags, |sum| text::counted(sum, "record"), "unknown"),
+        false => "unknown, without committed offsets".to_owned(),
+    };
     let age = progress.iter().filter_map(|p| p.age_ms).max().and_then(|ms| u64::try_from(ms).ok());
     let age = age.map_or_else(String::new, |ms| format!(", the oldest written {} ago", text::duration(ms)));
     out.line(format!("  lag      {lag}{age}"))?;

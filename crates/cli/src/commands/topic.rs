@@ -17,7 +17,7 @@ use tools::{
 
 use super::{
     config::{self, Assignment},
-    print_deletions, strs,
+    if_empty, print_deletions, strs,
 };
 use crate::{
     context::{Context, Out, Shared},
@@ -156,8 +156,16 @@ pub(crate) async fn run(context: &mut Context, command: &Topic) -> Result<()> {
                 None => out.print_batch(batch, print_creations),
             }
         }
-        Action::List { internal } => out.print(&topic::list(&admin, *internal).await?, print_list),
-        Action::Describe { names } => out.print(&topic::describe(&admin, &strs(names)).await?, print_descriptions),
+        Action::List { internal } => {
+            let topics = topic::list(&admin, *internal).await?;
+            let none = if_empty(&admin, &topics.items, NO_TOPICS).await;
+            out.print(&topics, |out, topics| print_list(out, topics, none))
+        }
+        Action::Describe { names } => {
+            let topics = topic::describe(&admin, &strs(names)).await?;
+            let none = if_empty(&admin, &topics.items, NO_TOPICS).await;
+            out.print(&topics, |out, topics| print_descriptions(out, topics, none))
+        }
         Action::Alter { name, partitions, set, unset, dry_run } => {
             let changes = [config::changes(set, ConfigOp::Set), config::resets(unset)].concat();
             if partitions.is_none() && changes.is_empty() {
@@ -173,7 +181,10 @@ pub(crate) async fn run(context: &mut Context, command: &Topic) -> Result<()> {
     }
 }
 
-const NO_TOPICS: &str = "There are no topics yet. `milena topic create NAME` creates one.";
+const NO_TOPICS: [&str; 2] = [
+    "There are no topics yet. `milena topic create NAME` creates one.",
+    "There are no topics that this user may see. `milena acl check` says who may do what.",
+];
 
 fn print_creations(out: &mut Out, creations: &List<Creation>) -> Result<()> {
     let mut first_note = None;
@@ -195,9 +206,9 @@ fn print_creations(out: &mut Out, creations: &List<Creation>) -> Result<()> {
     Ok(first_note.map_or(Ok(()), |note| out.line(note))?)
 }
 
-fn print_list(out: &mut Out, topics: &List<TopicListing>) -> Result<()> {
+fn print_list(out: &mut Out, topics: &List<TopicListing>, if_none: &str) -> Result<()> {
     if topics.items.is_empty() {
-        return Ok(out.advice(NO_TOPICS)?);
+        return Ok(out.advice(if_none)?);
     }
     let mut table = Table::new(&["TOPIC", ">PARTITIONS", ">REPLICAS", "HEALTH"]);
     for TopicListing { topic, leaderless, under_replicated } in &topics.items {
@@ -213,9 +224,9 @@ fn print_list(out: &mut Out, topics: &List<TopicListing>) -> Result<()> {
     Ok(out.table(&table, 0)?)
 }
 
-fn print_descriptions(out: &mut Out, topics: &List<TopicDescription>) -> Result<()> {
+fn print_descriptions(out: &mut Out, topics: &List<TopicDescription>, if_none: &str) -> Result<()> {
     if topics.items.is_empty() {
-        out.advice(NO_TOPICS)?;
+        out.advice(if_none)?;
     }
     out.paragraphs(&topics.items, print_description)
 }

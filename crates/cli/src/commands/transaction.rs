@@ -13,7 +13,7 @@ use tools::{
     transaction::{self, BlockingTransaction, Decision, EndPlan, Ended, TerminatePlan, Terminated},
 };
 
-use super::{strs, warn_of_offline};
+use super::{if_empty, strs, warn_of_offline};
 use crate::{
     context::{Context, Out, Shared},
     instant,
@@ -127,7 +127,9 @@ pub(crate) async fn run(context: &mut Context, command: &Transaction) -> Result<
             let listed =
                 transaction::list(&admin, &states.iter().map(|one| one.get_name()).collect::<Vec<_>>()).await?;
             warn_of_offline(&admin, &out.program, TRANSACTION_STATE, "transactional ids").await?;
-            out.print(&listed, print_list)
+            let none = ["There are no such transactions.", "There are no such transactions that this user may see."];
+            let none = if_empty(&admin, &listed.items, none).await;
+            out.print(&listed, |out, listed| print_list(out, listed, none))
         }
         Action::Describe { ids } => {
             let described = transaction::describe(&admin, &strs(ids)).await?;
@@ -135,11 +137,15 @@ pub(crate) async fn run(context: &mut Context, command: &Transaction) -> Result<
         }
         Action::Open { topics } => {
             let open = transaction::open(&admin, &strs(topics)).await?;
-            out.print(&open, |out, open| print_open(out, &open.items, "No transaction is open."))
+            let none = ["No transaction is open.", "No transaction is open in the topics that this user may see."];
+            let none = if_empty(&admin, &open.items, none).await;
+            out.print(&open, |out, open| print_open(out, &open.items, none))
         }
         Action::FindHanging { topics } => {
             let hanging = transaction::find_hanging(&admin, &strs(topics)).await?;
-            out.print(&hanging, |out, hanging| print_open(out, &hanging.items, "No transaction hangs."))
+            let none = ["No transaction hangs.", "No transaction hangs in the topics that this user may see."];
+            let none = if_empty(&admin, &hanging.items, none).await;
+            out.print(&hanging, |out, hanging| print_open(out, &hanging.items, none))
         }
         Action::Terminate { id } => {
             let terminated = TerminatePlan::new(&admin, id).await?.apply(&admin).await?;
@@ -152,9 +158,9 @@ pub(crate) async fn run(context: &mut Context, command: &Transaction) -> Result<
     }
 }
 
-fn print_list(out: &mut Out, listed: &List<TransactionListing>) -> Result<()> {
+fn print_list(out: &mut Out, listed: &List<TransactionListing>, if_none: &str) -> Result<()> {
     if listed.items.is_empty() {
-        return Ok(out.line("There are no such transactions.")?);
+        return Ok(out.line(if_none)?);
     }
     let mut table = Table::new(&["TRANSACTIONAL ID", "STATE", ">PRODUCER ID", ">COORDINATOR"]);
     for one in &listed.items {

@@ -4,10 +4,25 @@ use std::{
     io::{BufRead, BufReader, Read, Write},
     net::TcpStream,
     process::{Child, Command, Stdio},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
-use super::{MILENA, Node};
+use super::{MILENA, Node, nodes::Dev};
+
+/// What follows the host in a request for JSON.
+const FOR_JSON: &str = "localhost\r\nAccept: application/json";
+
+/// Repeats an attempt until it has a result.
+pub(super) fn eventually<T>(attempt: impl Fn() -> Option<T>) -> T {
+    let began = Instant::now();
+    loop {
+        if let Some(result) = attempt() {
+            return result;
+        }
+        assert!(began.elapsed() < Duration::from_secs(120), "it does not happen");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
 
 /// `milena console` for a node.
 struct Console {
@@ -24,8 +39,12 @@ impl Drop for Console {
 
 impl Console {
     fn of(node: &Node) -> Self {
-        let args = ["console", "--listen", "127.0.0.1:0", "-b", &node.address];
-        let mut process = Command::new(MILENA).args(args).stdout(Stdio::piped()).spawn().unwrap();
+        Self::with(&["-b", &node.address])
+    }
+
+    fn with(options: &[&str]) -> Self {
+        let args = ["console", "--listen", "127.0.0.1:0"];
+        let mut process = Command::new(MILENA).args(args).args(options).stdout(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
         BufReader::new(process.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let address = line.trim().rsplit_once("http://").unwrap().1.replace("localhost", "127.0.0.1");
@@ -43,6 +62,11 @@ impl Console {
         let mut page = String::new();
         self.ask(path, host).read_to_string(&mut page).unwrap();
         page
+    }
+
+    /// A page, as soon as the cluster answers.
+    fn answered(&self, path: &str) -> String {
+        eventually(|| Some(self.page(path, "localhost")).filter(|page| !page.starts_with("HTTP/1.1 503")))
     }
 }
 
@@ -114,13 +138,113 @@ fn programs_get_what_the_commands_print() {
         ("/console/topic?name=orders", &["topic", "describe", "orders"]),
         ("/console/groups", &["group", "list"]),
     ] {
-        let page = console.page(path, "localhost\r\nAccept: application/json");
+        let page = console.page(path, FOR_JSON);
         let (head, body) = page.split_once("\r\n\r\n").unwrap();
         assert!(head.contains("content-type: application/json"), "{head}");
         assert_eq!(body, node.ok(&[command, &["--output", "json"]].concat()));
     }
-    let page = console.page("/console/topic?name=--help", "localhost\r\nAccept: application/json");
-    assert!(page.starts_with("HTTP/1.1 503") && page.contains("\"error\""), "{page}");
+    for path in ["/console/topic?name=--help", "/console/group?id=none"] {
+        // The first request for a group has to wait for the topic of offsets.
+        let page = eventually(|| Some(console.page(path, FOR_JSON)).filter(|page| !page.contains("COORDINATOR")));
+        assert!(page.starts_with("HTTP/1.1 404") && page.contains("\"error\""), "{page}");
+    }
+}
+
+#[test]
+fn a_cluster_that_is_gone_is_not_shown_as_it_was() {
+    let node = Node::start();
+    let console = Console::of(&node);
+    assert!(console.answered("/metrics").contains("kafka_brokers "));
+    drop(node);
+    // For so long, the documentation allows the old answer.
+    std::thread::sleep(Duration::from_secs(5));
+    for path in ["/metrics", "/console"] {
+        let page = console.page(path, "localhost");
+        assert!(page.starts_with("HTTP/1.1 503"), "{path}: {page}");
+    }
+}
+
+/// Three nodes and the address of the first. The group `billing` has this coordinator, and has not read the two
+/// records in each partition of `orders`, which are on brokers 1 and 3.
+fn three_nodes(data: &std::path::Path, coordinator: u8) -> (Dev, String) {
+    let (dev, lesson) = Dev::start(data);
+    let (_, all) = lesson.lines().last().unwrap().split_once("--bootstrap-server").unwrap();
+    let first = all.trim().split(',').next().unwrap();
+    for command in [
+        &format!("topic create __consumer_offsets --replica-assignment {coordinator}"),
+        "topic create orders --replica-assignment 1,3",
+        "produce orders -p 0",
+        "produce orders -p 1",
+        "group reset-offsets billing --topic orders --to-earliest --execute",
+    ] {
+        let line = format!("printf 'a\\nb\\n' | {MILENA} {command} -b {first}");
+        let output = Command::new("sh").args(["-ec", &line]).output().unwrap();
+        assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+    }
+    (dev, first.to_owned())
+}
+
+/// A process that is stopped. It could not notice the end of the test, so it is killed then.
+struct Frozen<'a>(&'a str);
+
+impl Drop for Frozen<'_> {
+    fn drop(&mut self) {
+        let _ = Command::new("kill").args(["-KILL", self.0]).status();
+    }
+}
+
+#[test]
+fn the_groups_of_a_silent_coordinator_are_not_said_to_be_none() {
+    let data = tempfile::tempdir().unwrap();
+    let (dev, first) = three_nodes(data.path(), 3);
+    let frozen = Frozen(&dev.1[2]);
+    assert!(Command::new("kill").args(["-STOP", frozen.0]).status().unwrap().success());
+    let console = Console::with(&["-b", &first]);
+    for path in ["/console/groups", "/console/topic?name=orders"] {
+        let page = console.answered(path);
+        assert!(page.contains("Groups may be missing"), "{path}: {page}");
+        assert!(!page.contains("0 groups") && !page.contains("No group reads it"), "{path}: {page}");
+    }
+    let page = console.page("/console/group?id=billing", "localhost");
+    assert!(page.starts_with("HTTP/1.1 503"), "{page}");
+}
+
+#[test]
+fn the_lag_of_some_partitions_is_not_given_as_the_sum_of_all() {
+    let data = tempfile::tempdir().unwrap();
+    let (dev, first) = three_nodes(data.path(), 1);
+    dev.stop(3);
+    let console = Console::with(&["-b", &first]);
+    let known = "kafka_consumergroup_lag{consumergroup=\"billing\",topic=\"orders\",partition=\"0\"} 2";
+    let page = eventually(|| Some(console.answered("/metrics")).filter(|page| page.contains(known)));
+    assert!(!page.contains("kafka_consumergroup_lag_sum{"), "{page}");
+    assert!(page.contains("kafka_consumergroup_current_offset_sum{"), "{page}");
+}
+
+#[test]
+fn what_a_user_may_not_see_is_not_said_to_be_absent() {
+    let node = Node::start_with(tempfile::tempdir().unwrap(), &["--secure".as_ref()]);
+    let file = |user| node.data.path().join(format!("{user}.properties")).to_str().unwrap().to_owned();
+    let (admin, app) = (file("admin"), file("app"));
+    node.ok(&["topic", "create", "t", "--command-config", &admin]);
+    node.ok(&["group", "reset-offsets", "g", "-t", "t", "--to-earliest", "--execute", "--command-config", &admin]);
+    let as_app = |line: &'static str| line.split(' ').chain(["--command-config", &app]).collect::<Vec<_>>();
+    for line in ["topic list", "topic describe", "group list", "group describe", "transaction list", "transaction open"]
+    {
+        let said = node.ok(&as_app(line));
+        assert!(said.contains("that this user may see"), "{line}: {said}");
+    }
+    for line in ["group describe g", "group delete g", "group reset-offsets g -t t --to-earliest"] {
+        let (_, said) = node.fails(&as_app(line));
+        assert!(said.contains(" acl check`") && !said.contains("not available"), "{line}: {said}");
+    }
+    let console = Console::with(&["-b", &node.address, "--command-config", &app]);
+    eventually(|| console.answered("/console").contains("? not authorized").then_some(()));
+    for path in ["/console/topic?name=t", "/console/group?id=g"] {
+        for page in [console.answered(path), console.page(path, FOR_JSON)] {
+            assert!(page.starts_with("HTTP/1.1 403"), "{path}: {page}");
+        }
+    }
 }
 
 #[test]

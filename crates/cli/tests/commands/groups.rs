@@ -81,6 +81,19 @@ fn members_of_the_new_protocol_share_partitions_and_read_nothing_twice() {
 }
 
 #[test]
+fn a_group_with_members_and_without_commits_has_no_known_lag_and_cannot_be_reset() {
+    let node = Node::start();
+    node.ok(&["topic", "create", "orders"]);
+    let (sender, _records) = channel();
+    let _member = Member::start(&node, "only", &sender);
+    let describe = || String::from_utf8(node.run(&["group", "describe", "billing"], "").stdout).unwrap();
+    let said = super::console::eventually(|| Some(describe()).filter(|said| said.contains("orders")));
+    assert!(said.contains("lag      unknown"), "{said}");
+    let said = node.ok(&["group", "reset-offsets", "billing", "--topic", "orders", "--to-earliest"]);
+    assert!(said.contains("Stop the members of billing first"), "{said}");
+}
+
+#[test]
 fn a_group_that_lacks_only_the_marker_of_a_transaction_has_read_everything() {
     let node = Node::start();
     node.ok(&["topic", "create", "orders"]);

@@ -94,7 +94,7 @@ fn a_directory_that_is_empty_beside_others_may_have_lost_its_disk() {
 }
 
 /// `milena dev --nodes 3`, and the process ids of its nodes. It is killed with the test, and then its nodes stop too.
-pub(super) struct Dev(Child, Vec<String>);
+pub(super) struct Dev(Child, pub(super) Vec<String>);
 
 impl Drop for Dev {
     fn drop(&mut self) {

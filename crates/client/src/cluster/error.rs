@@ -107,6 +107,15 @@ impl fmt::Display for ClusterError {
                 )
             }
             Self::NoLeader { partition, code } => write!(f, "partition {partition} has no leader ({code})"),
+            Self::Coordinator { group, code: code @ ErrorCode::GROUP_AUTHORIZATION_FAILED } => {
+                write!(f, "this user is not authorized for group '{group}' ({code})")
+            }
+            Self::TransactionCoordinator {
+                transactional_id,
+                code: code @ ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+            } => {
+                write!(f, "this user is not authorized for transactional id '{transactional_id}' ({code})")
+            }
             Self::Coordinator { group, code } => {
                 write!(f, "the coordinator of group '{group}' is not available: {} ({code})", code.message())
             }

@@ -9,6 +9,7 @@ use client::{
     connection::CallError,
     instant::now,
 };
+use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::{
     messages::list_transactions::ListTransactionsRequest,
     sorted::{SortedMap, SortedSet},
@@ -25,7 +26,7 @@ use super::{
     join_all,
     replica_lag::Limits,
 };
-use crate::transaction::OPEN_STATES;
+use crate::{failure::is_denied, transaction::OPEN_STATES};
 
 /// How long all requests may take after the metadata has arrived.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_millis(2900);
@@ -35,6 +36,10 @@ const SILENT_MS: i64 = 2000;
 
 /// The first version in which ListTransactions can look for old transactions.
 const DURATION_MIN: i16 = 1;
+
+/// What is missing if a broker does not answer at all, and if it does not list its groups.
+const ALL_ANSWERS: &str = "all answers";
+const GROUPS: &str = "groups";
 
 /// A cluster at one moment.
 #[derive(Debug)]
@@ -76,6 +81,8 @@ pub struct Missing {
     pub what: &'static str,
     /// Why there is no answer.
     pub error: String,
+    /// Whether the broker has answered that this user may not know it.
+    pub is_denied: bool,
 }
 
 /// What a broker has to do, and what its disks hold.
@@ -145,11 +152,11 @@ impl ClusterSnapshot {
                 Ok(answers) => answers,
                 Err(error) => {
                     brokers.unreachable.insert(id);
-                    missing.push(Missing { broker: Some(id), what: "all answers", error });
+                    missing.push(Missing { broker: Some(id), what: ALL_ANSWERS, error, is_denied: false });
                     continue;
                 }
             };
-            groups.extend(keep(&mut missing, Some(id), "groups", answers.groups).unwrap_or_default());
+            groups.extend(keep(&mut missing, Some(id), GROUPS, answers.groups).unwrap_or_default());
             let found = keep(&mut missing, Some(id), "transactions", answers.transactions);
             transactions.extend(found.unwrap_or_default());
             ends.extend(keep(&mut missing, Some(id), "ends of partitions", answers.ends).unwrap_or_default());
@@ -215,19 +222,33 @@ impl ClusterSnapshot {
         groups::starts(admin, &self.topics, Instant::now() + ANSWER_TIMEOUT).await
     }
 
-    /// The records that were written to each topic in a second, since an earlier snapshot.
+    /// The records that were written to each topic in a second, since an earlier snapshot. Leaves out the topics of
+    /// which an end is not known.
     #[must_use]
     pub fn rates(&self, before: &Self) -> SortedMap<String, f64> {
         let seconds = (self.taken_at.0 - before.taken_at.0).max(1) as f64 / 1000.0;
         let written = |(place, topic): (usize, &Topic)| {
             let old = before.topics.binary_search_by(|old| old.name.cmp(&topic.name)).ok()?;
-            let count = (0..topic.partitions.len()).filter_map(|partition| {
+            let count = (0..topic.partitions.len()).map(|partition| {
                 // After a topic has been created again, it ends before the old one.
                 Some((self.ends.get((place, partition))?.0 - before.ends.get((old, partition))?.0).max(0))
             });
-            Some((topic.name.clone(), count.sum::<i64>() as f64 / seconds))
+            Some((topic.name.clone(), count.sum::<Option<i64>>()? as f64 / seconds))
         };
         self.topics.iter().enumerate().filter_map(written).collect()
+    }
+
+    /// Whether groups may be missing, because a coordinator has not answered or there is none for some of them.
+    #[must_use]
+    pub fn may_lack_groups(&self) -> bool {
+        self.missing.iter().any(|missing| !missing.is_denied && [ALL_ANSWERS, GROUPS].contains(&missing.what))
+            || self.offline().iter().any(|partition| partition.topic == CONSUMER_OFFSETS)
+    }
+
+    /// Whether ACLs have kept something out of this snapshot.
+    #[must_use]
+    pub fn is_restricted(&self) -> bool {
+        self.missing.iter().any(|missing| missing.is_denied)
     }
 
     /// The partitions of all topics.
@@ -286,7 +307,9 @@ fn keep<T>(
     what: &'static str,
     answer: Result<T, AdminError>,
 ) -> Option<T> {
-    answer.map_err(|error| missing.push(Missing { broker, what, error: error.to_string() })).ok()
+    answer
+        .map_err(|error| missing.push(Missing { broker, what, error: error.to_string(), is_denied: is_denied(&error) }))
+        .ok()
 }
 
 /// Asks a broker everything that only it knows.

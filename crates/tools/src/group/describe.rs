@@ -71,6 +71,14 @@ impl GroupReport {
         Self { progress: progress.collect(), group, transactions: Vec::new() }
     }
 
+    /// Brokers before Kafka 4.0 describe an unknown group as if it were dead.
+    fn check_exists(&self) -> Result<(), Refusal> {
+        match self.group.state == "Dead" && self.progress.is_empty() {
+            true => Err(Refusal { code: ErrorCode::GROUP_ID_NOT_FOUND, message: String::new() }),
+            false => Ok(()),
+        }
+    }
+
     /// The members that read a partition. In a share group, there may be several.
     pub fn readers(&self, partition: &TopicPartition) -> impl Iterator<Item = &GroupMember> {
         self.group.members.iter().filter(|member| member.assignment.contains(partition))
@@ -124,9 +132,7 @@ pub async fn describe(admin: &Admin, id: &str) -> Result<GroupReport, OperationE
         let group = admin.describe_group(id).await?;
         let positions = positions(admin, id, is_share(&group)).await?;
         let mut report = GroupReport::new(group, positions);
-        if report.group.state == "Dead" && report.progress.is_empty() {
-            return Err(Refusal { code: ErrorCode::GROUP_ID_NOT_FOUND, message: String::new() }.into());
-        }
+        report.check_exists()?;
         report.add_ends(admin).await?;
         report.add_ages(admin).await?;
         report.add_transactions(admin).await?;
@@ -136,13 +142,20 @@ pub async fn describe(admin: &Admin, id: &str) -> Result<GroupReport, OperationE
 }
 
 /// Describes a group for a page that repeats this every few seconds. It has only committed offsets, which a share group
-/// lacks, looks neither for ages nor for transactions, and leaves out the offsets that it does not get.
-pub async fn describe_briefly(admin: &Admin, id: &str) -> Result<GroupReport, AdminError> {
+/// lacks, and looks neither for ages nor for transactions. If it does not get the offsets, it also returns why.
+pub async fn describe_briefly(admin: &Admin, id: &str) -> Result<(GroupReport, Option<AdminError>), AdminError> {
     let (group, positions) = tokio::join!(admin.describe_group(id), positions(admin, id, false));
-    let mut report = GroupReport::new(group?, positions.unwrap_or_default());
-    report.progress.retain(|one| one.position.is_some());
-    _ = report.add_ends(admin).await;
-    Ok(report)
+    let group = group?;
+    if is_share(&group) {
+        return Ok((GroupReport { group, progress: Vec::new(), transactions: Vec::new() }, None));
+    }
+    let error = positions.as_ref().err().cloned();
+    let mut report = GroupReport::new(group, positions.unwrap_or_default());
+    if error.is_none() {
+        report.check_exists()?;
+    }
+    let ends = report.add_ends(admin).await;
+    Ok((report, error.or(ends.err())))
 }
 
 impl From<Vec<GroupReport>> for List<GroupReport> {

@@ -52,6 +52,8 @@ pub struct ResetPlan {
     pub target: Target,
     pub moves: Vec<Move>,
     pub is_applied: bool,
+    /// Whether the group has members, which have to stop before the offsets can move.
+    pub has_members: bool,
     is_share: bool,
 }
 
@@ -59,7 +61,9 @@ impl ResetPlan {
     /// Finds the new offsets.
     pub async fn new(admin: &Admin, group: &str, scope: Scope<'_>, target: Target) -> Result<Self, OperationError> {
         // A group that does not exist yet becomes a consumer group.
-        let is_share = admin.describe_group(group).await.is_ok_and(|group| is_share(&group));
+        let described = admin.describe_group(group).await;
+        let is_share = described.as_ref().is_ok_and(is_share);
+        let has_members = described.is_ok_and(|group| !group.members.is_empty());
         let positions = positions(admin, group, is_share).await.map_err(about("group", group))?;
         let partitions = match scope {
             Scope::AllTopics if positions.is_empty() => {
@@ -96,7 +100,7 @@ impl ResetPlan {
             let to = to.clamp(start, end.max(start));
             moves.push(Move { partition: partition.clone(), from, to, lag: end.0 - to.0 });
         }
-        Ok(Self { group: group.to_owned(), target, moves, is_applied: false, is_share })
+        Ok(Self { group: group.to_owned(), target, moves, is_applied: false, has_members, is_share })
     }
 
     /// Sets the offsets. The coordinator refuses that while the group has members.

@@ -9,7 +9,7 @@ use protocol::sorted::SortedSet;
 use serde_json::{Value, json};
 
 use crate::{
-    ToJson,
+    ToJson, config,
     error::{OperationError, about},
     human, tiered_storage,
 };
@@ -59,7 +59,7 @@ impl AlterPlan {
         let mut note = None;
         if !changes.is_empty() {
             let resource = ConfigResource { kind: ResourceType::Topic, name: name.clone() };
-            admin.alter_configs(&resource, &changes, dry_run).await.map_err(about("topic", &name))?;
+            config::alter(admin, &resource, &changes, dry_run).await.map_err(about("topic", &name))?;
             note = tiered_storage::note_after(admin, &resource, &changes).await;
         }
         if let Some(count) = partitions {

@@ -13,6 +13,7 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
     let count = problems.iter().filter(|problem| problem.severity != Severity::Note).count();
     let title = match (count, missing.len()) {
         (0, 0) => "All is well".to_owned(),
+        (0, _) if missing.iter().all(|one| one.is_denied) => "Not authorized to see everything".to_owned(),
         (0, _) => "Not all brokers answer".to_owned(),
         (1, _) => "1 problem".to_owned(),
         (count, _) => format!("{count} problems"),
@@ -52,13 +53,14 @@ fn problem(problem: &Problem, program: &str) -> Html {
 
 /// What did not answer. There may be more problems there.
 fn unanswered(missing: &[Missing]) -> Html {
-    let line = |Missing { broker, what, error }: &Missing| {
+    let line = |Missing { broker, what, error, .. }: &Missing| {
         let of = broker.map_or_else(String::new, |id| format!(" of broker {id}"));
         html!("<li>{}{}: {}</li>", *what, of, error)
     };
     html!(
-        "<section class=\"problem note\"><p><span class=\"state\">? no answer</span></p>\
+        "<section class=\"problem note\"><p><span class=\"state\">? {}</span></p>\
          <h2>There may be more problems</h2><ul>{}</ul></section>\n",
+        if missing.iter().all(|one| one.is_denied) { "not authorized" } else { "no answer" },
         missing.iter().map(line).collect::<Html>()
     )
 }

@@ -25,6 +25,8 @@ pub(super) async fn answer(state: &State, request: &Request) -> Response {
         Err(error) => {
             let failure = Failure::of(&*error);
             let status = match failure.status {
+                _ if failure::is_denied(&*error) => Status::Forbidden,
+                _ if failure::is_absent(&*error) => Status::NotFound,
                 // The address names something that no cluster can have.
                 failure::Status::Usage => Status::NotFound,
                 failure::Status::Failed | failure::Status::Unreachable => Status::ServiceUnavailable,

@@ -2,16 +2,16 @@
 
 use std::{cmp::Reverse, sync::Arc};
 
-use client::{admin::AdminError, cluster::ClusterError};
 use http::Request;
 use protocol::{sorted::SortedMap, types::BrokerId};
 use tools::{
     cluster::{ClusterSnapshot, Group, health::State as Health},
+    failure::is_absent,
     human,
 };
 
 use super::{
-    Failure, Page, configs, count, group, groups, state_of,
+    Failure, Page, configs, count, group, groups, only_visible, state_of,
     table::{Column, List, ROWS, table},
     taken, topic,
 };
@@ -63,7 +63,9 @@ pub(super) async fn list(of: &Arc<State>, request: &Request) -> Result<Page, Fai
         (Column::Number, "Records/s"),
         (Column::Figure, "On all disks"),
     ];
-    let main = html!("<h1>Topics</h1>{}{}{}{}", list.form(), table("Topics", columns, rows), around, taken(&cached));
+    let mut main = html!("<h1>Topics</h1>{}{}{}", list.form(), table("Topics", columns, rows), around);
+    main.extend(only_visible(of, snapshot));
+    main.push(taken(&cached));
     Ok(Page::live("Topics", main))
 }
 
@@ -72,8 +74,11 @@ fn readers(snapshot: &ClusterSnapshot, name: &str) -> Html {
     let Some(place) = snapshot.topics.iter().position(|topic| topic.name == name) else { return Html::default() };
     let reads = |one: &Group| snapshot.lag(one, |topic| topic == place);
     let mut readers = snapshot.groups.all.iter().filter_map(|one| Some((one, reads(one)?))).collect::<Vec<_>>();
+    let gaps = groups::gaps(snapshot);
     if readers.is_empty() {
-        return html!("<h2>Groups</h2><p>No group reads it.</p>");
+        let none =
+            if snapshot.is_restricted() { "No group that this user may see reads it." } else { "No group reads it." };
+        return html!("<h2>Groups</h2>{}", gaps.unwrap_or_else(|| html!("<p>{}</p>", none)));
     }
     readers.sort_by_key(|(one, lag)| (Reverse(*lag), one.id.as_str()));
     let total = readers.len();
@@ -86,14 +91,14 @@ fn readers(snapshot: &ClusterSnapshot, name: &str) -> Html {
         true => html!("<p class=\"quiet\">These are the {} with most unread records, of {}.</p>", ROWS, total),
         false => Html::default(),
     };
-    html!("<h2>Groups</h2>{}{}", table("Groups that read this topic", columns, rows), rest)
+    html!("<h2>Groups</h2>{}{}{}", gaps.unwrap_or_default(), table("Groups that read this topic", columns, rows), rest)
 }
 
 pub(super) async fn page(of: &Arc<State>, name: &str) -> Result<Page, Failure> {
     let (cached, admin) = (of.snapshot().await?, of.admin().await?);
     let snapshot = &cached.report.snapshot;
     let described = match tools::topic::describe_briefly(&admin, name, &snapshot.brokers).await {
-        Err(AdminError::Cluster(ClusterError::Topic { .. })) => {
+        Err(error) if is_absent(&error) => {
             return Err(Failure::Missing(format!("There is no topic {name}.")));
         }
         described => described?,

@@ -6,7 +6,7 @@ use protocol::{sorted::SortedMap, types::Timestamp};
 use tools::{human, transaction};
 
 use super::{
-    Failure, Page, ago, state_of,
+    Failure, Page, ago, only_visible, state_of,
     table::{Column, table},
     taken, topic,
 };
@@ -43,12 +43,13 @@ pub(super) async fn page(of: &Arc<State>) -> Result<Page, Failure> {
         (Column::Text, "Topics"),
         (Column::Fact, "Producer id"),
     ];
+    let end = html!("{}{}", only_visible(of, &cached.report.snapshot).unwrap_or_default(), taken(&cached));
     let main = match open.is_empty() {
-        true => html!("<h1>Transactions</h1><p>None has been open for more than 10 seconds.</p>{}", taken(&cached)),
+        true => html!("<h1>Transactions</h1><p>None has been open for more than 10 seconds.</p>{}", end),
         false => html!(
             "<h1>Transactions</h1><p>Readers of committed records wait for these.</p>{}{}",
             table("Open transactions", columns, rows),
-            taken(&cached)
+            end
         ),
     };
     Ok(Page::live("Transactions", main))

@@ -84,7 +84,10 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &ResetOffsets) ->
     out.print(&if command.execute { plan.apply(admin).await? } else { plan }, print_plan)
 }
 
-fn print_plan(out: &mut Out, ResetPlan { group, target, moves, is_applied, .. }: &ResetPlan) -> Result<()> {
+fn print_plan(
+    out: &mut Out,
+    ResetPlan { group, target, moves, is_applied, has_members, .. }: &ResetPlan,
+) -> Result<()> {
     if let Target::Datetime(time) = target {
         out.line(format!("To {}:", instant::show(*time)))?;
     }
@@ -98,6 +101,9 @@ fn print_plan(out: &mut Out, ResetPlan { group, target, moves, is_applied, .. }:
     let offsets = text::counted(moves.len() as i64, "offset");
     Ok(out.line(match is_applied {
         true => format!("Moved {offsets} of {group}."),
+        false if *has_members => {
+            format!("Nothing has changed. Stop the members of {group} first, then add --execute to move {offsets}.")
+        }
         false => format!("Nothing has changed. Add --execute to move {offsets} of {group}."),
     })?)
 }

@@ -175,7 +175,12 @@ fn a_full_disk_stops_producers_and_a_crowded_one_is_a_risk() {
 fn what_does_not_answer_is_a_problem_even_if_the_cluster_does_not_know_yet() {
     let mut snapshot = snapshot(&[], &[]);
     snapshot.brokers.unreachable.insert(BrokerId(2));
-    snapshot.missing.push(Missing { broker: Some(BrokerId(2)), what: "anything", error: "no route".to_owned() });
+    snapshot.missing.push(Missing {
+        broker: Some(BrokerId(2)),
+        what: "anything",
+        error: "no route".to_owned(),
+        is_denied: false,
+    });
     snapshot.cluster.controller = None;
     snapshot.clashes = vec![Clash { address: "localhost:9092".to_owned(), brokers: ids(&[1, 3]) }];
     let kinds = told(&snapshot).into_iter().map(|(_, kind, _)| kind).collect::<Vec<_>>();
