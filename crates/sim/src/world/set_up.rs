@@ -287,6 +287,8 @@ impl World {
             }
             // All at once: one after the other is what happened until now.
             (0..self.hosts.len()).for_each(|host| self.die(host, death));
+            // These starts do not wait for answers to arrive. A late one could name records that are lost by then.
+            drop(self.take_events(|event| matches!(event, Event::Answer { .. })));
             (0..self.hosts.len()).try_for_each(|host| self.start(host))?;
             self.agree()?;
         }
