@@ -31,8 +31,7 @@ pub(crate) mod user;
 pub(crate) mod wire;
 
 /// Warns that a list is not complete, if some partitions of the topic that it comes from have no leader.
-async fn warn_of_offline(admin: &Admin, program: &str, topic: &str, what: &str) -> Result<()> {
-    let offline = tools::topic::leaderless_partitions(admin, topic).await?;
+fn warn_of_offline(offline: usize, program: &str, topic: &str, what: &str) {
     if offline > 0 {
         let has = if offline == 1 { "has" } else { "have" };
         let offline = crate::text::counted(offline as i64, "partition");
@@ -41,7 +40,6 @@ async fn warn_of_offline(admin: &Admin, program: &str, topic: &str, what: &str) 
              see `{program} cluster describe`"
         );
     }
-    Ok(())
 }
 
 /// What to say about an empty list: `none`, or `none_visible` if ACLs may have left something out of it.

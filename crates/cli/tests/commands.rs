@@ -306,6 +306,14 @@ fn the_name_that_was_meant_is_given_for_a_misspelt_config() {
         assert!(text.contains(&format!("id you mean {meant}?")), "{args:?}: {text}");
     }
     node.ok(&["config", "alter", "broker", "default", "--set", "my.plugin.level=1"]);
+    for broker in ["1", "default"] {
+        let (_, text) = node.fails(&["config", "alter", "broker", broker, "--unset", "retension.ms"]);
+        assert!(text.contains("'retension.ms' is not set"), "{text}");
+        // The config of a plugin can be unset, as soon as the broker knows of it.
+        node.ok(&["config", "alter", "broker", broker, "--set", "my.plugin.size=1"]);
+        let unset = ["config", "alter", "broker", broker, "--unset", "my.plugin.size"];
+        console::eventually(|| node.run(&unset, "").status.success().then_some(()));
+    }
     let (code, text) = node.fails(&["config", "describe", "broker", "localhost"]);
     assert!(code == 2 && text.contains("not the id of a broker"), "{text}");
 }

@@ -178,9 +178,13 @@ pub(crate) async fn alter(
             ResourceType::Group if table::find(Group, name).is_none() => {
                 Some(format!("Unknown group config name: {name}"))
             }
-            ResourceType::Broker => {
-                misspelt_for_brokers(name).map(|meant| format!("'{name}' is not set; did you mean {meant}?"))
-            }
+            ResourceType::Broker if table::find_broker(name).is_none() => Some(match misspelt_for_brokers(name) {
+                Some(meant) => format!("'{name}' is not set; did you mean {meant}?"),
+                None => {
+                    let id = if resource.name.is_empty() { "default" } else { &resource.name };
+                    format!("'{name}' is not set; `milena config describe broker {id}` shows what is")
+                }
+            }),
             _ => None,
         };
         // Other brokers may know more configs than we do, and one that was set by mistake has to go away again.

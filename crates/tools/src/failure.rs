@@ -7,6 +7,7 @@ use client::{
     cluster::ClusterError,
     connection::{CallError, ConnectError},
     consumer::ConsumeError,
+    escape,
     group::GroupError,
     producer::ProduceError,
 };
@@ -134,9 +135,35 @@ fn misspelt(error: &(dyn Error + 'static)) -> Option<&'static str> {
     table::nearest(kind, name.trim_end_matches('.'))
 }
 
+/// A right that a denied request needs, in the words of `acl check`. What the error does not name is a placeholder.
+fn right(error: &(dyn Error + 'static)) -> String {
+    // A name that begins with a dash would be taken for an option.
+    let word = |name: &str| if name.starts_with('-') { "NAME".to_owned() } else { escape::for_shell(name).to_string() };
+    if let Some(ProduceError::Refused { partition, code: ErrorCode::TOPIC_AUTHORIZATION_FAILED, .. }) =
+        chain(error).find_map(|cause| cause.downcast_ref())
+    {
+        return format!("produce {}", word(&partition.topic));
+    }
+    match (cluster_error(error), refused_with(error)) {
+        (Some(ClusterError::Topic { topic, .. }), _) => format!("describe topic {}", word(topic)),
+        (Some(ClusterError::Coordinator { group, .. }), _) => format!("describe group {}", word(group)),
+        (Some(ClusterError::TransactionCoordinator { transactional_id, .. }), _) => {
+            format!("describe transactional-id {}", word(transactional_id))
+        }
+        (_, Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED)) => "describe topic TOPIC".to_owned(),
+        (_, Some(ErrorCode::GROUP_AUTHORIZATION_FAILED)) => "describe group GROUP".to_owned(),
+        (_, Some(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)) => "describe transactional-id ID".to_owned(),
+        _ => "describe cluster".to_owned(),
+    }
+}
+
 fn hint(error: &(dyn Error + 'static)) -> Option<String> {
     if is_denied(error) {
-        return Some("`milena acl check` says who may do what, and `milena acl add` allows it.".to_owned());
+        return Some(format!(
+            "`milena acl check User:NAME {}` checks one right of the user NAME; `acl add --help` lists the others, \
+             and how to grant them. That takes the --command-config of an administrator.",
+            right(error)
+        ));
     }
     match cluster_error(error) {
         Some(ClusterError::Unreachable { tried }) => return Some(connect_hint(tried)),

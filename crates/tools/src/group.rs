@@ -5,22 +5,38 @@ use client::{
     Admin,
     admin::{AdminError, GroupDescription, GroupListing},
 };
+use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::{
     sorted::SortedMap,
     types::{Offset, TopicPartition},
 };
 use serde_json::{Value, json};
 
-use crate::{List, ToJson};
+use crate::{ToJson, topic};
 
 mod describe;
 pub mod reset_offsets;
 
 pub use describe::{GroupReport, Progress, describe, describe_briefly};
 
-/// All groups, by id.
-pub async fn list(admin: &Admin) -> Result<List<GroupListing>, AdminError> {
-    Ok(List::new("groups", admin.list_groups().await?))
+/// The groups that have a coordinator, by id.
+#[derive(Debug)]
+pub struct GroupList {
+    pub items: Vec<GroupListing>,
+    /// How many partitions of the topic of offsets have no leader. Their groups are missing.
+    pub leaderless: usize,
+}
+
+/// All groups, as far as they are known.
+pub async fn list(admin: &Admin) -> Result<GroupList, AdminError> {
+    let items = admin.list_groups().await?;
+    Ok(GroupList { items, leaderless: topic::leaderless_partitions(admin, CONSUMER_OFFSETS).await? })
+}
+
+impl ToJson for GroupList {
+    fn to_json(&self) -> Value {
+        json!({ "groups": self.items.to_json(), "may_be_incomplete": self.leaderless > 0 })
+    }
 }
 
 /// Whether there is a group with this id. Coordinators describe an unknown group as if it were dead.

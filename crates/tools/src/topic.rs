@@ -1,6 +1,11 @@
 //! Lists, describes, creates and changes topics, as Kafka's `TopicCommand` does. [`crate::deletion`] deletes them.
 
-use client::{Admin, admin::AdminError, cluster::Topic};
+use client::{
+    Admin,
+    admin::AdminError,
+    cluster::{Partition, Topic},
+    instant,
+};
 use serde_json::{Value, json};
 
 use crate::{List, ToJson, cluster::Brokers};
@@ -17,24 +22,34 @@ pub use describe::{PartitionDescription, TopicDescription, describe, describe_br
 #[derive(Debug)]
 pub struct TopicListing {
     pub topic: Topic,
+    /// Those without a leader who answers.
     pub leaderless: usize,
     pub under_replicated: usize,
+    /// Those with a replica that counts as in sync, although its broker does not answer.
+    pub with_silent_replicas: usize,
 }
 
 /// All topics; Kafka's own ones only with `internal`.
 pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, AdminError> {
     let mut topics = admin.topics(None).await?;
     topics.retain(|topic| internal || !topic.internal);
-    let mut brokers = Brokers::default();
+    let mut brokers = Brokers::of(&admin.describe_cluster().await?.nodes, instant::now());
+    // Without a quorum, the metadata go on naming dead brokers as leaders and as in sync.
+    let partitions = topics.iter().flat_map(|topic| &topic.partitions);
+    let named = partitions.flat_map(|partition| partition.isr.iter().copied().chain(partition.leader));
+    brokers.probe(admin, named).await;
+    let is_offline = |partition: &&Partition| partition.leader.is_none_or(|id| !brokers.is_reachable(id));
+    let offline = topics.iter().map(|topic| topic.partitions.iter().filter(is_offline).count()).collect::<Vec<_>>();
     if topics.iter().any(|topic| under_replicated(topic, &brokers) > 0) {
         brokers.look_for_moves(admin).await;
     }
-    let listing = |topic: Topic| TopicListing {
-        leaderless: leaderless(&topic),
+    let listing = |(topic, leaderless): (Topic, usize)| TopicListing {
+        leaderless,
+        with_silent_replicas: topic.partitions.iter().filter(|one| brokers.has_silent_replicas(one)).count(),
         under_replicated: under_replicated(&topic, &brokers),
         topic,
     };
-    Ok(List::new("topics", topics.into_iter().map(listing).collect()))
+    Ok(List::new("topics", topics.into_iter().zip(offline).map(listing).collect()))
 }
 
 /// How many partitions of a topic have no leader. If coordinators keep their state in it, a list of groups or
@@ -59,7 +74,7 @@ fn under_replicated(topic: &Topic, brokers: &Brokers) -> usize {
 
 impl ToJson for TopicListing {
     fn to_json(&self) -> Value {
-        let Self { topic, leaderless, under_replicated } = self;
+        let Self { topic, leaderless, under_replicated, with_silent_replicas } = self;
         json!({
             "name": topic.name,
             "id": topic.id.to_string(),
@@ -68,6 +83,7 @@ impl ToJson for TopicListing {
             "replication_factor": replication_factor(topic),
             "leaderless": leaderless,
             "under_replicated": under_replicated,
+            "with_silent_replicas": with_silent_replicas,
         })
     }
 }

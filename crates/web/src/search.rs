@@ -115,6 +115,11 @@ pub(crate) async fn search(
     events: &mpsc::Sender<Event>,
 ) -> Result<(usize, Option<Cursor>), AdminError> {
     let mut ends = offsets(cluster, query, OffsetSpec::Latest).await?;
+    let unknown = without_end(query, &ends);
+    if !unknown.is_empty() {
+        // A closed channel is noticed below.
+        _ = events.send(Event::LeftOut(unknown)).await;
+    }
     if let Some(cursor) = cursor {
         ends.extend(offsets(cluster, query, OffsetSpec::Timestamp(cursor.slice_end)).await?);
     }
@@ -170,13 +175,19 @@ pub(crate) async fn last(
 ) -> Result<(Vec<ConsumedRecord>, Vec<TopicPartition>), AdminError> {
     let ends = offsets(cluster, query, OffsetSpec::Latest).await?;
     let starts = offsets(cluster, query, OffsetSpec::Earliest).await?;
+    let unknown = without_end(query, &ends);
     let slice = ends.into_iter().filter_map(|(partition, end)| {
         let start = (*starts.get(&partition)?).max(end.plus(-(count as i64)));
         (start < end).then_some((partition, (start, end)))
     });
     let (mut records, left_out) = read(cluster, pace, slice.collect(), query, None).await?;
     newest(&mut records, count);
-    Ok((records, left_out))
+    Ok((records, [unknown, left_out].concat()))
+}
+
+/// The partitions whose leader has not said where they end, so that they cannot be read.
+fn without_end(query: &Query, ends: &PartitionOffsets) -> Vec<TopicPartition> {
+    query.partitions.iter().filter(|partition| !ends.contains_key(*partition)).cloned().collect()
 }
 
 /// The offsets at one place of each partition that has a record there.

@@ -4,13 +4,13 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use client::{
     Admin,
-    admin::{GroupDescription, GroupListing, GroupMember},
+    admin::{GroupDescription, GroupMember},
 };
 use metadata::topic_name::CONSUMER_OFFSETS;
 use tools::{
     List, ToJson as _,
     deletion::DeletePlan,
-    group::{self, GroupReport, Progress},
+    group::{self, GroupList, GroupReport, Progress},
 };
 
 mod reset_offsets;
@@ -59,9 +59,7 @@ pub(crate) async fn run(context: &mut Context, command: &Group) -> Result<()> {
     let (admin, out) = (context.admin().await?, &mut context.out);
     match &command.action {
         Action::List => {
-            let groups = group::list(&admin).await?;
-            warn_of_offline(&admin, &out.program, CONSUMER_OFFSETS, "groups").await?;
-            let none = if_empty(&admin, &groups.items, NO_GROUPS).await;
+            let (groups, none) = list(&admin, &out.program).await?;
             out.print(&groups, |out, groups| print_list(out, groups, none))
         }
         Action::Describe { groups } => describe(out, &admin, groups).await,
@@ -74,10 +72,21 @@ pub(crate) async fn run(context: &mut Context, command: &Group) -> Result<()> {
 
 const NO_GROUPS: [&str; 2] = [
     "There are no groups. `milena consume TOPIC --group GROUP` creates one.",
-    "There are no groups that this user may see. `milena acl check` says who may do what.",
+    "There are no groups that this user may see. `milena acl list`, run as an administrator, shows the ACLs.",
 ];
 
-fn print_list(out: &mut Out, groups: &List<GroupListing>, if_none: &str) -> Result<()> {
+/// All groups, and what to say if there are none. Warns if some may be missing.
+async fn list(admin: &Admin, program: &str) -> Result<(GroupList, &'static str)> {
+    let groups = group::list(admin).await?;
+    warn_of_offline(groups.leaderless, program, CONSUMER_OFFSETS, "groups");
+    let none = match groups.leaderless {
+        0 => if_empty(admin, &groups.items, NO_GROUPS).await,
+        _ => "It is not known whether there are groups.",
+    };
+    Ok((groups, none))
+}
+
+fn print_list(out: &mut Out, groups: &GroupList, if_none: &str) -> Result<()> {
     if groups.items.is_empty() {
         return Ok(out.advice(if_none)?);
     }
@@ -91,10 +100,15 @@ fn print_list(out: &mut Out, groups: &List<GroupListing>, if_none: &str) -> Resu
 
 /// Prints each group as soon as it is known, because thousands of them take long.
 async fn describe(out: &mut Out, admin: &Admin, groups: &[String]) -> Result<()> {
-    let ids = match groups {
-        [] => group::list(admin).await?.items.into_iter().map(|group| group.id).collect(),
-        groups => groups.to_vec(),
+    let (ids, none) = match groups {
+        [] => {
+            let (all, none) = list(admin, &out.program).await?;
+            (all.items.into_iter().map(|group| group.id).collect(), none)
+        }
+        groups => (groups.to_vec(), ""),
     };
+    // Coordinators leave out the offsets in topics that the user may not see.
+    let may_hide = !out.is_json() && tools::cluster::may_hide(admin).await;
     let mut all = Vec::new();
     for (i, id) in ids.iter().enumerate() {
         let report = group::describe(admin, id).await?;
@@ -105,12 +119,12 @@ async fn describe(out: &mut Out, admin: &Admin, groups: &[String]) -> Result<()>
         if i > 0 {
             out.line("")?;
         }
-        print_report(out, &report)?;
+        print_report(out, &report, may_hide)?;
     }
     if out.is_json() {
         out.json(&List::from(all).to_json())?;
     } else if ids.is_empty() {
-        out.advice(if_empty(admin, &ids, NO_GROUPS).await)?;
+        out.advice(none)?;
     }
     Ok(())
 }
@@ -135,7 +149,7 @@ fn label(group: &GroupDescription, member: &GroupMember) -> String {
     }
 }
 
-fn print_report(out: &mut Out, report: &GroupReport) -> Result<()> {
+fn print_report(out: &mut Out, report: &GroupReport, may_hide: bool) -> Result<()> {
     let GroupReport { group, progress, transactions } = report;
     out.title(&group.id)?;
     let protocol = if group.protocol.is_empty() { String::new() } else { format!(", {} assignor", group.protocol) };
@@ -150,6 +164,9 @@ fn print_report(out: &mut Out, report: &GroupReport) -> Result<()> {
     let age = progress.iter().filter_map(|p| p.age_ms).max().and_then(|ms| u64::try_from(ms).ok());
     let age = age.map_or_else(String::new, |ms| format!(", the oldest written {} ago", text::duration(ms)));
     out.line(format!("  lag      {lag}{age}"))?;
+    if may_hide {
+        out.line("           This covers only the topics that this user may see.")?;
+    }
     if !progress.is_empty() {
         out.line("")?;
         let mut table = Table::new(&["TOPIC", ">PARTITION", ">COMMITTED", ">END", ">LAG", "READ BY", "AT"]);

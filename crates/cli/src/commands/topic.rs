@@ -183,7 +183,7 @@ pub(crate) async fn run(context: &mut Context, command: &Topic) -> Result<()> {
 
 const NO_TOPICS: [&str; 2] = [
     "There are no topics yet. `milena topic create NAME` creates one.",
-    "There are no topics that this user may see. `milena acl check` says who may do what.",
+    "There are no topics that this user may see. `milena acl list`, run as an administrator, shows the ACLs.",
 ];
 
 fn print_creations(out: &mut Out, creations: &List<Creation>) -> Result<()> {
@@ -211,9 +211,10 @@ fn print_list(out: &mut Out, topics: &List<TopicListing>, if_none: &str) -> Resu
         return Ok(out.advice(if_none)?);
     }
     let mut table = Table::new(&["TOPIC", ">PARTITIONS", ">REPLICAS", "HEALTH"]);
-    for TopicListing { topic, leaderless, under_replicated } in &topics.items {
+    for TopicListing { topic, leaderless, under_replicated, with_silent_replicas: silent } in &topics.items {
         let health = match (leaderless, under_replicated) {
             _ if topic.error.is_error() => topic.error.message().to_owned(),
+            (0, 0) if *silent > 0 => format!("{silent} with replicas that do not answer"),
             (0, 0) => "good".to_owned(),
             (0, behind) => format!("{behind} under-replicated"),
             (dead, _) => format!("{dead} without a leader"),

@@ -126,9 +126,13 @@ pub(crate) async fn run(context: &mut Context, command: &Transaction) -> Result<
             let states = state.iter().filter_map(State::to_possible_value).collect::<Vec<_>>();
             let listed =
                 transaction::list(&admin, &states.iter().map(|one| one.get_name()).collect::<Vec<_>>()).await?;
-            warn_of_offline(&admin, &out.program, TRANSACTION_STATE, "transactional ids").await?;
+            let offline = tools::topic::leaderless_partitions(&admin, TRANSACTION_STATE).await?;
+            warn_of_offline(offline, &out.program, TRANSACTION_STATE, "transactional ids");
             let none = ["There are no such transactions.", "There are no such transactions that this user may see."];
-            let none = if_empty(&admin, &listed.items, none).await;
+            let none = match offline {
+                0 => if_empty(&admin, &listed.items, none).await,
+                _ => "It is not known whether there are such transactions.",
+            };
             out.print(&listed, |out, listed| print_list(out, listed, none))
         }
         Action::Describe { ids } => {

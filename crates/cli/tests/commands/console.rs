@@ -236,7 +236,10 @@ fn what_a_user_may_not_see_is_not_said_to_be_absent() {
     }
     for line in ["group describe g", "group delete g", "group reset-offsets g -t t --to-earliest"] {
         let (_, said) = node.fails(&as_app(line));
-        assert!(said.contains(" acl check`") && !said.contains("not available"), "{line}: {said}");
+        assert!(!said.contains("not available"), "{line}: {said}");
+        let (_, suggested) = said.split_once(" acl check ").unwrap();
+        let words = suggested.split('`').next().unwrap().split(' ').collect::<Vec<_>>();
+        node.ok(&[&["acl", "check", "--command-config", &admin], &words[..]].concat());
     }
     let console = Console::with(&["-b", &node.address, "--command-config", &app]);
     eventually(|| console.answered("/console").contains("? not authorized").then_some(()));
@@ -245,6 +248,57 @@ fn what_a_user_may_not_see_is_not_said_to_be_absent() {
             assert!(page.starts_with("HTTP/1.1 403"), "{path}: {page}");
         }
     }
+    let page = console.answered("/console/records?topics=t");
+    assert!(page.contains("user may see has the name t."), "{page}");
+
+    node.ok(&["topic", "create", "seen", "--command-config", &admin]);
+    node.ok(&["acl", "add", "User:app", "consume", "seen", "--group", "g", "--command-config", &admin]);
+    let describe = || String::from_utf8(node.run(&as_app("group describe g"), "").stdout).unwrap();
+    eventually(|| describe().contains("only the topics that this user may see").then_some(()));
+    for (path, text) in [
+        ("/console/group?id=g", "This is only what"),
+        ("/console/records?topics=*&text=x", "was found in what could be read"),
+        ("/console/records?topics=seen&text=x", "No record has this text."),
+    ] {
+        eventually(|| console.answered(path).contains(text).then_some(()));
+    }
+}
+
+#[test]
+fn dead_brokers_are_not_taken_for_well_when_the_quorum_is_gone() {
+    let data = tempfile::tempdir().unwrap();
+    let (dev, first) = three_nodes(data.path(), 3);
+    let run = |line: &str| {
+        let output = Command::new(MILENA).args(line.split(' ')).args(["-b", &first]).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    run("topic create copied --replica-assignment 1:2:3");
+    eventually(|| run("topic list").contains("copied").then_some(()));
+    assert!(Command::new("kill").args(["-KILL", &dev.1[1], &dev.1[2]]).status().unwrap().success());
+    let said = eventually(|| Some(run("topic list")).filter(|said| said.contains("1 without a leader")));
+    assert!(!said.contains("good"), "{said}");
+    let console = Console::with(&["-b", &first]);
+    for path in ["/console/topics", "/console/topic?name=copied"] {
+        let page = console.answered(path);
+        assert!(!page.contains("● in sync"), "{path}: {page}");
+    }
+    let page = console.answered("/console/transactions");
+    assert!(page.contains("Transactions may be missing") && !page.contains("None has been open"), "{page}");
+}
+
+#[test]
+fn what_has_no_leader_is_not_said_to_be_absent() {
+    let data = tempfile::tempdir().unwrap();
+    let (dev, first) = three_nodes(data.path(), 3);
+    dev.stop(3);
+    let console = Console::with(&["-b", &first]);
+    eventually(|| console.page("/console/groups", FOR_JSON).contains("\"may_be_incomplete\": true").then_some(()));
+    for action in ["list", "describe"] {
+        let output = Command::new(MILENA).args(["group", action, "-b", &first]).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stdout), "It is not known whether there are groups.\n");
+    }
+    let page = console.answered("/console/records?topics=orders&text=x");
+    assert!(page.contains("was found in what could be read"), "{page}");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use client::{
     Admin,
     admin::{AdminError, ClusterNode, LogDir},
-    cluster::{ClusterError, Partition, Topic},
+    cluster::{ClusterError, Node, Partition, Topic},
 };
 use protocol::{
     sorted::{SortedMap, SortedSet},
@@ -77,6 +77,19 @@ impl Brokers {
                 Ok(Err(_)) => {}
             }
         }
+    }
+
+    /// Finds out which brokers cannot be reached from here. Unlike [`Self::look_at`], it costs them next to nothing.
+    pub(crate) async fn probe(&mut self, admin: &Admin, ids: impl IntoIterator<Item = BrokerId>) {
+        let ids = ids.into_iter().collect::<SortedSet<_>>();
+        let connect = |id| timeout(ANSWER_TIMEOUT, admin.cluster().connection(Node::Broker(id)));
+        let asked = ids.iter().map(async |id| (!matches!(connect(*id).await, Ok(Ok(_)))).then_some(*id));
+        self.unreachable.extend(join_all(asked).await.into_iter().flatten());
+    }
+
+    /// Whether the metadata call a replica in sync whose broker does not answer. Without a quorum, they stay that way.
+    pub fn has_silent_replicas(&self, partition: &Partition) -> bool {
+        partition.isr.iter().any(|id| !self.is_up(*id) || !self.is_reachable(*id))
     }
 
     /// Finds the replicas whose log is offline. The metadata do not show them, but they are missing in the log

@@ -9,7 +9,7 @@ use client::{
     connection::CallError,
     instant::now,
 };
-use metadata::topic_name::CONSUMER_OFFSETS;
+use metadata::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use protocol::{
     messages::list_transactions::ListTransactionsRequest,
     sorted::{SortedMap, SortedSet},
@@ -37,9 +37,10 @@ const SILENT_MS: i64 = 2000;
 /// The first version in which ListTransactions can look for old transactions.
 const DURATION_MIN: i16 = 1;
 
-/// What is missing if a broker does not answer at all, and if it does not list its groups.
+/// What is missing if a broker does not answer at all, and if it does not list its groups or transactions.
 const ALL_ANSWERS: &str = "all answers";
 const GROUPS: &str = "groups";
+const TRANSACTIONS: &str = "transactions";
 
 /// A cluster at one moment.
 #[derive(Debug)]
@@ -157,7 +158,7 @@ impl ClusterSnapshot {
                 }
             };
             groups.extend(keep(&mut missing, Some(id), GROUPS, answers.groups).unwrap_or_default());
-            let found = keep(&mut missing, Some(id), "transactions", answers.transactions);
+            let found = keep(&mut missing, Some(id), TRANSACTIONS, answers.transactions);
             transactions.extend(found.unwrap_or_default());
             ends.extend(keep(&mut missing, Some(id), "ends of partitions", answers.ends).unwrap_or_default());
             stores.extend(answers.store.map(|failure| (id, failure)));
@@ -241,8 +242,18 @@ impl ClusterSnapshot {
     /// Whether groups may be missing, because a coordinator has not answered or there is none for some of them.
     #[must_use]
     pub fn may_lack_groups(&self) -> bool {
-        self.missing.iter().any(|missing| !missing.is_denied && [ALL_ANSWERS, GROUPS].contains(&missing.what))
-            || self.offline().iter().any(|partition| partition.topic == CONSUMER_OFFSETS)
+        self.lacks_coordinators(GROUPS, CONSUMER_OFFSETS)
+    }
+
+    /// The same for transactions.
+    #[must_use]
+    pub fn may_lack_transactions(&self) -> bool {
+        self.lacks_coordinators(TRANSACTIONS, TRANSACTION_STATE)
+    }
+
+    fn lacks_coordinators(&self, what: &str, topic: &str) -> bool {
+        self.missing.iter().any(|missing| !missing.is_denied && [ALL_ANSWERS, what].contains(&missing.what))
+            || self.offline().iter().any(|partition| partition.topic == topic)
     }
 
     /// Whether ACLs have kept something out of this snapshot.

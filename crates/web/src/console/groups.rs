@@ -124,6 +124,7 @@ pub(super) async fn page(of: &Arc<State>, id: &str) -> Result<Page, Failure> {
             described.rebalances.iter().map(line).collect::<Html>()
         ));
     }
+    main.extend(only_visible(of, snapshot));
     main.push(taken(&cached));
     Ok(Page::live(id, main))
 }

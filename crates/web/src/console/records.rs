@@ -133,8 +133,18 @@ async fn fill(
     let pattern = request.get("topics");
     let topics = admin.topics(None).await?;
     let wanted = topics.iter().filter(|topic| is_wanted(pattern, &topic.name, topic.internal)).collect::<Vec<_>>();
+    // Brokers list only the topics that the user may see.
+    let may_hide = tools::cluster::may_hide(&admin).await;
     if wanted.is_empty() {
-        return Ok(html!("<p>No topic has the name {}.</p>", pattern));
+        let visible = if may_hide { html!(" that the console's user may see") } else { Html::default() };
+        return Ok(html!("<p>No topic{} has the name {}.</p>", visible, pattern));
+    }
+    let is_found = |name: &str| wanted.iter().any(|topic| topic.name == name);
+    let may_lack_topics = may_hide && !pattern.split(',').map(str::trim).all(is_found);
+    if may_lack_topics {
+        let note = html!("<p class=\"quiet\">Only the topics that the console's user may see are read.</p>");
+        // A closed page is noticed below.
+        _ = page.send(note.into_text()).await;
     }
     let text = request.get("text");
     let is_key = !request.get("key").is_empty();
@@ -148,6 +158,7 @@ async fn fill(
         read.map(|partition| (TopicPartition::new(topic.name.clone(), partition.index), partition.leader))
     });
     let (led, offline) = partitions.partition::<Vec<_>, _>(|(_, leader)| leader.is_some());
+    let mut is_partial = may_lack_topics || !offline.is_empty();
     let names = |partitions: Vec<(TopicPartition, _)>| partitions.into_iter().map(|(name, _)| name).collect::<Vec<_>>();
     if page.send(missing(&names(offline)).into_text()).await.is_err() {
         return Ok(Html::default());
@@ -197,7 +208,10 @@ async fn fill(
                     let count = human::counted(count as i64, "record");
                     html!("<p class=\"quiet progress\">{}, searched back to {}</p>\n", count, time(at))
                 }
-                Event::LeftOut(partitions) => missing(&partitions),
+                Event::LeftOut(partitions) => {
+                    is_partial = true;
+                    missing(&partitions)
+                }
             };
             // The search ends with its channel if the page is closed.
             if say(text).await.is_err() {
@@ -219,6 +233,10 @@ async fn fill(
         link("/console/records", &asked.into_iter().filter(is_kept).chain(others.iter().copied()).collect::<Vec<_>>())
     };
     let mut end = match found? {
+        (0, _) if is_partial => {
+            let further = if cursor.is_some() { " further" } else { "" };
+            html!("<p>No{} record with this text was found in what could be read.</p>", further)
+        }
         (0, _) if cursor.is_some() => html!("<p>That is all.</p>"),
         (0, _) => html!("<p>No record has this text.</p>"),
         (_, Some(Cursor { shown: SHOWN_MAX.., .. })) => {
@@ -232,6 +250,9 @@ async fn fill(
                 human::count(FOUND_MAX as i64),
                 but(&[("before", &at), ("shown", &shown), ("within", &slice_end), ("from", &since)])
             )
+        }
+        (count, _) if is_partial => {
+            html!("<p>That is all in what could be read: {}.</p>", human::counted(count as i64, "record"))
         }
         (count, _) => html!("<p>That is all: {}.</p>", human::counted(count as i64, "record")),
     };

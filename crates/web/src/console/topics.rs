@@ -2,6 +2,7 @@
 
 use std::{cmp::Reverse, sync::Arc};
 
+use client::cluster::Topic;
 use http::Request;
 use protocol::{sorted::SortedMap, types::BrokerId};
 use tools::{
@@ -21,9 +22,10 @@ use crate::{
     state::State,
 };
 
-/// A state in words.
-fn state(health: Health) -> Html {
+/// A state in words. `is_silent` says that replicas do not answer which the metadata call in sync.
+fn state(health: Health, is_silent: bool) -> Html {
     match health {
+        Health::Good | Health::Moving if is_silent => state_of("risk", "▲ replicas do not answer"),
         Health::Good => state_of("well", "● in sync"),
         Health::Moving => state_of("well", "● moving"),
         Health::UnderReplicated | Health::AtMinIsr => state_of("risk", &format!("▲ {health}")),
@@ -39,13 +41,16 @@ pub(super) async fn list(of: &Arc<State>, request: &Request) -> Result<Page, Fai
     let mut worst = SortedMap::<&str, Health>::new();
     snapshot.unhealthy.iter().for_each(|one| _ = worst.entry(&one.partition.topic).or_insert(one.health.state));
     let mut topics = snapshot.topics.iter().filter(|topic| topic.name.contains(list.filter)).collect::<Vec<_>>();
+    let is_silent = |topic: &Topic| topic.partitions.iter().any(|one| snapshot.brokers.has_silent_replicas(one));
     // Those with problems first, and Kafka's own last.
-    topics.sort_by_key(|topic| (!worst.contains_key(topic.name.as_str()), topic.internal, &topic.name));
+    topics.sort_by_cached_key(|topic| {
+        (!worst.contains_key(topic.name.as_str()) && !is_silent(topic), topic.internal, &topic.name)
+    });
     let (rows, around) = list.rows(topics, "topic");
     let rows = rows.into_iter().map(|one| {
         [
             topic(&one.name),
-            state(worst.get(one.name.as_str()).copied().unwrap_or(Health::Good)),
+            state(worst.get(one.name.as_str()).copied().unwrap_or(Health::Good), is_silent(one)),
             html!("{}", human::count(one.partitions.len() as i64)),
             html!("{}", tools::topic::replication_factor(one)),
             html!(
@@ -107,7 +112,7 @@ pub(super) async fn page(of: &Arc<State>, name: &str) -> Result<Page, Failure> {
         let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0.to_string()).collect::<Vec<_>>().join(", ");
         [
             html!("partition {}", partition.index),
-            state(one.health.state),
+            state(one.health.state, snapshot.brokers.has_silent_replicas(partition)),
             html!("{}", partition.leader.map_or_else(|| "none".to_owned(), |id| id.0.to_string())),
             html!("{}", ids(&partition.replicas)),
             html!("{}", ids(&partition.isr)),

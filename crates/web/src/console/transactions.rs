@@ -8,7 +8,7 @@ use tools::{human, transaction};
 use super::{
     Failure, Page, ago, only_visible, state_of,
     table::{Column, table},
-    taken, topic,
+    taken, topic, unknown,
 };
 use crate::{html, html::Html, state::State};
 
@@ -44,10 +44,14 @@ pub(super) async fn page(of: &Arc<State>) -> Result<Page, Failure> {
         (Column::Fact, "Producer id"),
     ];
     let end = html!("{}{}", only_visible(of, &cached.report.snapshot).unwrap_or_default(), taken(&cached));
+    let text = "Transactions may be missing here, because not all coordinators answer. The page Health says why.";
+    let gaps = cached.report.snapshot.may_lack_transactions().then(|| unknown(text));
+    let none = || html!("<p>None has been open for more than 10 seconds.</p>");
     let main = match open.is_empty() {
-        true => html!("<h1>Transactions</h1><p>None has been open for more than 10 seconds.</p>{}", end),
+        true => html!("<h1>Transactions</h1>{}{}", gaps.unwrap_or_else(none), end),
         false => html!(
-            "<h1>Transactions</h1><p>Readers of committed records wait for these.</p>{}{}",
+            "<h1>Transactions</h1>{}<p>Readers of committed records wait for these.</p>{}{}",
+            gaps.unwrap_or_default(),
             table("Open transactions", columns, rows),
             end
         ),
