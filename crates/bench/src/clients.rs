@@ -20,7 +20,7 @@ const PAUSE: Duration = Duration::from_millis(2);
 /// So many pauses in a row mean that the broker never will.
 const PAUSES_MAX: u32 = 10_000;
 /// A broker that takes longer has failed.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// What a client does after a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ pub(crate) fn run(clients: &mut [impl Client]) -> Result<()> {
     }
     while left > 0 {
         let pause = paused.front().map(|(until, _): &(Instant, _)| until.saturating_duration_since(Instant::now()));
-        match poll.poll(&mut events, Some(pause.unwrap_or(PATIENCE))) {
+        match poll.poll(&mut events, Some(pause.unwrap_or(TIMEOUT))) {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             polled => polled?,
         }

@@ -33,7 +33,7 @@ const PARTITIONS: i32 = 4;
 const SEGMENTS: u64 = 8;
 /// The file in which a broker records how far its logs are clean.
 const CLEANED: &str = "cleaner-offset-checkpoint";
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Measures the brokers in alternating passes and prints the results; returns the cost per GiB.
 pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64, floor: bool, home: &Path) -> Result<Cost> {
@@ -127,7 +127,7 @@ fn wait_until_clean(data: &Path, topic: &Topic) -> Result<()> {
         if wanted.iter().all(|wanted| noted.lines().any(|line| line == wanted)) {
             return Ok(());
         }
-        ensure!(begin.elapsed() < PATIENCE, "compaction is not done after {} s", PATIENCE.as_secs());
+        ensure!(begin.elapsed() < TIMEOUT, "compaction is not done after {} s", TIMEOUT.as_secs());
         thread::sleep(Duration::from_millis(5));
     }
 }

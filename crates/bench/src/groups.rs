@@ -44,7 +44,7 @@ const HEARTBEAT: Duration = Duration::from_millis(500);
 const REBALANCE_MS: i32 = 300_000;
 const SESSION_MS: i32 = 60_000;
 /// A group that takes longer to settle has failed.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 /// Members only wait, so a small stack is enough.
 const STACK: usize = 256 << 10;
 
@@ -134,7 +134,7 @@ impl Group<'_> {
             if has.len() == count && agree && owned == self.topic.partitions as usize {
                 return Ok(generation);
             }
-            let left = PATIENCE.checked_sub(begin.elapsed());
+            let left = TIMEOUT.checked_sub(begin.elapsed());
             let left = left.with_context(|| format!("{} of {count} members, who own {owned} partitions", has.len()))?;
             (members, _) = self.changed.wait_timeout(members, left).unwrap_or_else(PoisonError::into_inner);
         }
@@ -242,7 +242,7 @@ pub(crate) fn find_coordinator(connection: &mut Connection, key: &str, key_type:
         if found.error_code.is_none() {
             return Ok(());
         }
-        ensure!(is_later(found.error_code) && begin.elapsed() < PATIENCE, "FindCoordinator: {}", found.error_code);
+        ensure!(is_later(found.error_code) && begin.elapsed() < TIMEOUT, "FindCoordinator: {}", found.error_code);
         thread::sleep(Duration::from_millis(50));
     }
 }

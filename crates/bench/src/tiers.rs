@@ -42,7 +42,7 @@ pub(crate) mod objects;
 /// The size of a batch, and of a fetch.
 const SIZE: usize = 1 << 20;
 const SEGMENT: &str = "67108864";
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 /// The configs of a topic that is not tiered yet.
 const KEEP: [(&str, &str); 2] = [("retention.ms", "-1"), ("segment.bytes", SEGMENT)];
 
@@ -165,7 +165,7 @@ fn copy(system: &System, data: &Path, topic: &Topic) -> Result<()> {
     connection.set_config(Some(topic), "local.retention.bytes", "1")?;
     let begin = Instant::now();
     while stored::segments(data, topic, 0)?.len() > 1 {
-        ensure!(begin.elapsed() < PATIENCE, "the segments are still on the disk after {} s", PATIENCE.as_secs());
+        ensure!(begin.elapsed() < TIMEOUT, "the segments are still on the disk after {} s", TIMEOUT.as_secs());
         thread::sleep(Duration::from_millis(20));
     }
     Ok(())

@@ -25,7 +25,7 @@ const PARTITIONS: i32 = 10;
 /// Apache Kafka refuses a request that needs more than 10,000 metadata records.
 const TOPICS_PER_REQUEST: usize = 100;
 /// Partitions that need longer than this will never be ready.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Creates the topics on a new broker of each kind, restarts it several times, and prints the results.
 pub(crate) fn run(launches: &mut [Launch], rounds: usize) -> Result<()> {
@@ -120,7 +120,7 @@ fn until_done(topics: &[Topic], mut ask: impl FnMut(&Partitions<'_>) -> Result<V
         if missing.is_empty() {
             return Ok(());
         }
-        ensure!(begin.elapsed() < PATIENCE, "{} topics are still not ready", missing.len());
+        ensure!(begin.elapsed() < TIMEOUT, "{} topics are still not ready", missing.len());
         // Asking about thousands of partitions costs the broker time. Leave it most of its time for its own work.
         std::thread::sleep((took * 4).max(Duration::from_millis(10)));
     }

@@ -25,7 +25,7 @@ use rustix::{
 mod topics;
 
 /// A broker that takes longer has failed.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// More than any response that we ask for.
 const FRAME_SIZE_MAX: usize = 256 << 20;
 /// The first version of CreateTopics whose response has the id of the topic.
@@ -141,8 +141,8 @@ fn connect(address: &str) -> Result<TcpStream> {
 
 fn configure(socket: &TcpStream) -> Result<()> {
     socket.set_nodelay(true)?;
-    socket.set_read_timeout(Some(PATIENCE))?;
-    socket.set_write_timeout(Some(PATIENCE))?;
+    socket.set_read_timeout(Some(TIMEOUT))?;
+    socket.set_write_timeout(Some(TIMEOUT))?;
     Ok(())
 }
 

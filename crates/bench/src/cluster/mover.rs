@@ -15,7 +15,7 @@ use protocol::messages::list_partition_reassignments::ListPartitionReassignments
 use super::nodes::Cluster;
 use crate::wire::{Connection, Topic};
 
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// When something began and ended.
 pub(crate) type Span = (Instant, Instant);
@@ -84,7 +84,7 @@ impl<'a> Mover<'a> {
 fn aside(command: &Command) -> Result<String> {
     let mut last = Command::new("nice");
     last.args(["-n", "19"]).arg(command.get_program()).args(command.get_args());
-    process::run(&mut last, "", PATIENCE)?.success()
+    process::run(&mut last, "", TIMEOUT)?.success()
 }
 
 /// Moves replicas as `kafka-reassign-partitions` proposes.

@@ -36,7 +36,7 @@ use crate::{
 const VOTERS: usize = 3;
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 /// Apache Kafka needs minutes for ten thousand partitions with three replicas.
-const PATIENCE: Duration = Duration::from_secs(1800);
+const TIMEOUT: Duration = Duration::from_secs(1800);
 /// A node that does not respond by then has failed to start.
 const START: Duration = Duration::from_secs(300);
 
@@ -103,7 +103,7 @@ impl Cluster {
                 Product::Milena(binary) => Command::new(binary),
             };
             format.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(&config);
-            process::run(&mut format, "", PATIENCE)?.success().with_context(|| format!("formatting {name}"))?;
+            process::run(&mut format, "", TIMEOUT)?.success().with_context(|| format!("formatting {name}"))?;
             nodes.push(Node::configured(product.clone(), &home, *port));
         }
         // A node is ready only once there are enough of them.
@@ -189,7 +189,7 @@ impl Cluster {
                 told = Instant::now();
                 eprintln!("Cluster {}: {count} {what} are missing at node {}", self.name, place + 1);
             }
-            ensure!(begin.elapsed() < PATIENCE, "{count} {what} are still missing");
+            ensure!(begin.elapsed() < TIMEOUT, "{count} {what} are still missing");
             // To ask costs the node time. Leave it most of that.
             thread::sleep((asked.elapsed() * 4).max(Duration::from_millis(5)));
         }

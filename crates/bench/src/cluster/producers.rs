@@ -27,7 +27,7 @@ const REQUESTS: usize = 10;
 /// How many there may be at a steady rate. Like those of Kafka, producers then go on while an answer is late.
 const REQUESTS_MAX: usize = 50;
 /// A partition without a leader for so long has failed.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A request that was acknowledged.
 #[derive(Clone, Copy, Debug)]
@@ -135,7 +135,7 @@ impl<'a> Producer<'a> {
                 Some(place) => partition.leader = place,
                 None => self.find_leader(at)?,
             }
-            ensure!(begin.elapsed() < PATIENCE, "a partition has no leader");
+            ensure!(begin.elapsed() < TIMEOUT, "a partition has no leader");
         }
     }
 

@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// A partition without a leader for so long has failed.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause between two lookups of the leader. It is short, because it counts as latency.
 const PAUSE: Duration = Duration::from_millis(2);
 /// What brokers say while a partition gets a leader.
@@ -143,7 +143,7 @@ impl<'a> Route<'a> {
             if error.is_none() {
                 return Ok(());
             }
-            ensure!(PASSING.contains(&error) && begin.elapsed() < PATIENCE, "{api} at {}: {error}", self.topic.name);
+            ensure!(PASSING.contains(&error) && begin.elapsed() < TIMEOUT, "{api} at {}: {error}", self.topic.name);
             if !self.find_leader()? {
                 thread::sleep(PAUSE);
             }

@@ -21,7 +21,7 @@ const SETTINGS: [&str; 5] = [
     "remote.log.manager.task.interval.ms=500",
     "rlmm.config.remote.log.metadata.topic.num.partitions=1",
 ];
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct Site {
     /// `None` for a broker that was running before.
@@ -93,7 +93,7 @@ impl Site {
     pub(super) fn delete(&self, topic: &Topic) -> Result<()> {
         Connection::open(self.leader())?.delete_topic(topic)?;
         for data in self.own.iter().flat_map(|(cluster, _)| cluster.data()) {
-            process::until("deleting the files of a topic", PATIENCE, || {
+            process::until("deleting the files of a topic", TIMEOUT, || {
                 let mut entries = fs::read_dir(&data).ok()?.flatten();
                 entries.all(|entry| !entry.file_name().to_string_lossy().starts_with(&topic.name)).then_some(())
             })?;

@@ -26,7 +26,7 @@ const PRODUCERS: usize = 5;
 /// So that a batch stays below every broker's limit.
 const BATCH_RECORDS_MAX: usize = 500;
 /// If no record arrives for so long, one is lost.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct Flow {
     begin: Instant,
@@ -121,7 +121,7 @@ impl Flow {
             while at.get(missing).is_some_and(Option::is_some) {
                 (missing, progress) = (missing + 1, Instant::now());
             }
-            ensure!(progress.elapsed() < PATIENCE, "record {missing} of the small flow does not arrive");
+            ensure!(progress.elapsed() < TIMEOUT, "record {missing} of the small flow does not arrive");
         }
         Ok(Arrivals { at, changes: route.changes })
     }

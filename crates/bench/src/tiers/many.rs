@@ -14,7 +14,7 @@ use protocol::{
 };
 use replication::remote_log::{Copy, Record, State, metadata_partition};
 
-use super::{Contender, PATIENCE};
+use super::{Contender, TIMEOUT};
 use crate::{
     consume::{self, Plan, Until},
     payload::Payload,
@@ -58,7 +58,7 @@ impl Contender {
         let begin = self.system.restart(|node: &mut Node| node.stop().map(drop))?;
         let plan = Plan { connections: 1, in_flight: 1, fetch_bytes: 1 << 20, until: Until::Bytes(1) };
         while let Err(error) = consume::run(&self.system.target, &self.in_folder, payload, plan) {
-            ensure!(begin.elapsed() < PATIENCE, "no old record: {error:#}");
+            ensure!(begin.elapsed() < TIMEOUT, "no old record: {error:#}");
             thread::sleep(Duration::from_millis(5));
         }
         let first = begin.elapsed().as_secs_f64();

@@ -17,7 +17,7 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Str, Timestamp, Uuid},
 };
 
-use super::{Connection, PATIENCE, Partitions, Topic};
+use super::{Connection, Partitions, TIMEOUT, Topic};
 
 fn config((name, value): &(&str, &str)) -> CreatableTopicConfig<'static> {
     CreatableTopicConfig { name: Str::from((*name).to_owned()), value: Some(Str::from((*value).to_owned())) }
@@ -126,7 +126,7 @@ impl Connection {
     pub(crate) fn wait_usable(&mut self, topic: &Topic, partitions: i32) -> Result<()> {
         let begin = Instant::now();
         while !self.unusable(&vec![(topic, (0..partitions).collect())])?.is_empty() {
-            ensure!(begin.elapsed() < PATIENCE, "{} still has partitions that do not respond", topic.name);
+            ensure!(begin.elapsed() < TIMEOUT, "{} still has partitions that do not respond", topic.name);
             std::thread::sleep(Duration::from_millis(20));
         }
         Ok(())

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::{MILENA, Node, nodes::Dev};
 
 /// How long copying and deleting may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A segment for each batch, and as little as possible on the disk.
 const TIERED: [&str; 6] =
@@ -32,7 +32,7 @@ fn wait_for(node: &Node, wanted: [Value; 2]) {
 fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
     let began = Instant::now();
     while !is_so() {
-        assert!(began.elapsed() < PATIENCE, "not in time: {what}");
+        assert!(began.elapsed() < TIMEOUT, "not in time: {what}");
         thread::sleep(Duration::from_millis(200));
     }
 }
