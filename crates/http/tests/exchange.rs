@@ -170,7 +170,7 @@ async fn the_source_of_a_quiet_page_stops_when_its_reader_leaves() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_streamed_page_that_nobody_reads_takes_little_memory_and_ends() {
+async fn an_unread_streamed_page_takes_little_memory_and_ends() {
     let (client, mut sent) = (Client::sends("GET /stream HTTP/1.1\r\n\r\n").await, 0);
     while timeout(2 * CLIENT_TIMEOUT, client.source.send("x".repeat(4096))).await.expect("an end").is_ok() {
         sent += 4096;

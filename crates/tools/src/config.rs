@@ -46,12 +46,12 @@ pub fn label(resource: &ConfigResource) -> String {
     }
 }
 
-/// Which configs to describe. By default, those that somebody has set.
+/// Which configs to describe. By default, those that are set.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Selection<'a> {
     /// Only these, whether or not they are set.
     pub names: &'a [&'a str],
-    /// Also those that nobody has set.
+    /// Also those that have their default.
     pub defaults: bool,
     pub documentation: bool,
 }

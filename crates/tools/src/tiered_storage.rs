@@ -39,7 +39,7 @@ pub(crate) fn note(configs: &SortedMap<String, String>) -> Option<&'static str> 
 }
 
 /// What to do if `__remote_log_metadata` has fewer replicas than it could. It gets as many as there are brokers when
-/// the first topic is tiered, up to three. Nobody adds any later.
+/// the first topic is tiered, up to three. It gets no more later.
 #[must_use]
 pub fn replicas_hint(topics: &[Topic], brokers: usize) -> Option<String> {
     let metadata = topics.iter().find(|topic| topic.name == REMOTE_LOG_METADATA)?;

@@ -22,7 +22,7 @@
 //!
 //! Locks are taken in this order: `copier` or `expirer`, a partition, `progress`, `metadata_cache`. The workers lock
 //! partitions while they choose their next task, and a partition asks the cache about its copies while it holds its own
-//! lock. Whoever holds `inspector`, `index_cache`, `tier_states`, `reads` or `forecast` takes none of the others.
+//! lock. Code that holds `inspector`, `index_cache`, `tier_states`, `reads` or `forecast` takes none of the others.
 //!
 //! Source: Kafka `RemoteLogManager`.
 

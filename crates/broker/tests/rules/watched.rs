@@ -1,4 +1,4 @@
-//! A disk that lets somebody look at the node while it waits for a sync, and at how it deletes files.
+//! A disk that lets a test look at the node while it waits for a sync, and at how it deletes files.
 
 use std::{
     path::{Path, PathBuf},

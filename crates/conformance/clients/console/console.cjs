@@ -80,7 +80,8 @@ async function examine (page) {
 function addTraffic (server) {
   run(server, ['topic', 'create', 'payments', 'shipments', '--partitions', '6'])
   for (const [topic, count] of [['orders', 24_000], ['payments', 18_000], ['shipments', 9_000]]) {
-    const line = (_, i) => `${JSON.stringify({ order: `order-${100_000 + i}`, customer: i % 977, cents: i * 37 % 9_000 })}\n`
+    const line = (_, i) =>
+      `${JSON.stringify({ order: `order-${100_000 + i}`, customer: i % 977, cents: i * 37 % 9_000 })}\n`
     run(server, ['produce', topic], Array.from({ length: count }, line).join(''))
   }
 }

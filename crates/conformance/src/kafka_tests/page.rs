@@ -15,9 +15,9 @@ Apache Kafka publishes its integration tests. We run those of 4.3.1 that need br
 ";
 
 const SUBJECT_TABLE: &str = "
-Tests fail because Milena lacks something, or differs on purpose. They cannot run if they need a broker in their own JVM,
-for example to read its metrics or to load a plugin. [results.tsv](../crates/conformance/kafka-tests/results.tsv) has a
-line for each test.
+Tests fail because Milena lacks something, or differs on purpose. They cannot run if they need a broker in their own
+JVM, for example to read its metrics or to load a plugin. [results.tsv](../crates/conformance/kafka-tests/results.tsv)
+has a line for each test.
 
 To repeat this, run `cargo xtask kafka-tests`. It needs Java 17 with Maven.
 

@@ -128,7 +128,7 @@ pub enum CreatePartitionsError {
         /// How many were requested.
         count: i32,
     },
-    /// It has the remote log metadata. With more partitions, nobody would find them.
+    /// It has the remote log metadata. With more partitions, brokers would look in the wrong one.
     RemoteLogMetadata,
     /// The assignment is not valid.
     Assignment(AssignmentError),

@@ -49,7 +49,7 @@ impl World {
                 self.count("times that the store is full");
                 store.disk.set_capacity(total - free + left);
             }
-            // Before the first copy, nobody can know that the store should not be empty.
+            // Before the first copy, a node cannot know that the store should not be empty.
             3 if store.has_copies() => {
                 let from = self.faults.u64(..30);
                 let calls = from..pick(&mut self.faults, &[from + 1, from + 10, u64::MAX, u64::MAX]);

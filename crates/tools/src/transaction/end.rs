@@ -1,4 +1,4 @@
-//! Ends transactions that nobody else ends: through their coordinator, or in one partition if they hang.
+//! Ends transactions that would stay open: through their coordinator, or in one partition if they hang.
 
 use client::{
     Admin,

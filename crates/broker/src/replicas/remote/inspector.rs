@@ -148,7 +148,7 @@ impl RemoteLogManager {
             return Ok(());
         }
         if !self.progress.lock().is_up_to_date(now.mono) {
-            // Without the remote log metadata, nobody knows what the store should have.
+            // Only the remote log metadata say what the store should have.
             self.inspector.lock().is_all_well = false;
             return Ok(());
         }

@@ -160,7 +160,7 @@ impl RemoteLogManager {
             let parts = vec![Part::default(); count];
             *progress = Progress { topic_id, began_at: now.mono, parts, ..Progress::default() };
             self.activity.works(Cause::Metadata);
-            // Copies that only a deleted metadata topic names must not count: after a restart, nobody would know them.
+            // Copies that only a deleted metadata topic names must not count: a restart would forget them.
             let mut cache = self.metadata_cache.lock();
             (cache.copies, cache.loaded) = (SortedMap::new(), vec![false; count]);
         }

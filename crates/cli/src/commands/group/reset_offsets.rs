@@ -29,7 +29,8 @@ pub(crate) struct ResetOffsets {
     #[command(flatten)]
     scope: ScopeArgs,
     /// Move only this partition of the topics; may be repeated
-    #[arg(short, long = "partition", value_name = "N", value_delimiter = ',', requires = "topics", value_parser = clap::value_parser!(i32).range(0..))]
+    #[arg(short, long = "partition", value_name = "N", value_delimiter = ',', requires = "topics")]
+    #[arg(value_parser = clap::value_parser!(i32).range(0..))]
     partitions: Vec<i32>,
     #[command(flatten)]
     target: TargetArgs,
