@@ -22,5 +22,6 @@ pub mod small_file;
 pub mod tiered_storage;
 pub mod topic;
 pub mod transaction;
+pub mod units;
 
 pub use json::{List, ToJson};
