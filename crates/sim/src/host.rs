@@ -102,6 +102,8 @@ pub(crate) struct Host {
     pub(crate) dying: Option<(Death, u64)>,
     /// The worst death since its logs were last compared.
     pub(crate) worst: Death,
+    /// Whether its disk was replaced since its logs were last compared.
+    pub(crate) has_other_disk: bool,
     /// One of its log directories has failed since its node started, or will soon.
     pub(crate) a_disk_failed: bool,
     /// How many files its process may have open.
@@ -179,6 +181,7 @@ impl Host {
             life: 0,
             dying: None,
             worst: Death::Stop,
+            has_other_disk: false,
             a_disk_failed: false,
             open_files_max: Self::draw_open_files_max(options, settings),
             is_full: false,

@@ -56,6 +56,7 @@ impl World {
     fn compare_logs(&mut self, host: usize) -> Result<(), String> {
         let node = self.hosts[host].node.clone().ok_or("there is no node")?;
         let power = std::mem::replace(&mut self.hosts[host].worst, Death::Stop) == Death::PowerCut;
+        let has_other_disk = std::mem::take(&mut self.hosts[host].has_other_disk);
         let image = node.image();
         for i in 0..self.history.topics.len() {
             // Those with several replicas are looked at when somebody leads them.
@@ -82,6 +83,13 @@ impl World {
                 let newest = self.checks.quorum.newest().and_then(|image| image.topics.by_id(id));
                 let stays = newest.is_none_or(|topic| topic.partitions.get(&(p as i32)).is_some_and(has_all));
                 if !stays || !placed.is_some_and(has_all) {
+                    continue;
+                }
+                // Its disk was lost during a move, when the new replica had everything. It must not lead, and unless it
+                // does, its own log says nothing.
+                let is_spared = |one: &&PartitionImage| one.replicas.len() > 1 && one.leader != Some(node.broker_id);
+                if let Some(one) = placed.filter(is_spared).filter(|_| has_other_disk) {
+                    self.note(format_args!("{}-{p} is left to another replica: {one:?}", topic.name));
                     continue;
                 }
                 let Some(partition) = topic.partition(p as i32).filter(|partition| partition.open()) else {

@@ -122,6 +122,7 @@ impl World {
             }
         };
         self.hosts[host].disk.kill();
+        self.hosts[host].has_other_disk = true;
     }
 
     /// The disk of a node that is about to start may be gone.
