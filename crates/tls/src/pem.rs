@@ -25,6 +25,22 @@ pub(crate) struct Entry<'a> {
     pub(crate) der: Vec<u8>,
 }
 
+/// The text of a file. PEM has only ASCII, so in UTF-16, which Windows writes, every other byte is zero.
+pub(crate) fn text(file: &[u8]) -> String {
+    match file {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [b' '..=b'~', 0, ..] | [0, b' '..=b'~', ..] => {
+            file.iter().filter(|byte| (1..0x80).contains(*byte)).map(|byte| char::from(*byte)).collect()
+        }
+        _ => String::from_utf8_lossy(file).into_owned(),
+    }
+}
+
+/// Whether the value of a config is the name of a file instead of PEM.
+pub(crate) fn is_file_name(value: &str) -> bool {
+    let has_ending = [".pem", ".key", ".crt", ".cer"].iter().any(|ending| value.ends_with(ending));
+    !value.contains(BEGIN) && (value.starts_with('/') || has_ending)
+}
+
 /// The entries whose label contains `wanted`.
 pub(crate) fn entries<'a>(text: &'a str, wanted: &str) -> Result<Vec<Entry<'a>>, Problem> {
     let (mut found, mut rest) = (Vec::new(), text);

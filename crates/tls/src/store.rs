@@ -10,7 +10,12 @@ use security::{
     ssl::{KeyStore, TrustStore},
 };
 
-use crate::{TlsError, certificate::Certificate, encrypted, jks, key, pem, pkcs12};
+use crate::{
+    TlsError,
+    certificate::Certificate,
+    der::{Reader, tag},
+    encrypted, jks, key, pem, pkcs12,
+};
 
 /// No store of certificates is larger. The one of Java, with all public CAs, has 200 KiB.
 const STORE_BYTES_MAX: u64 = 4 << 20;
@@ -43,6 +48,14 @@ pub enum Problem {
     Format,
     /// It is PEM, but configured as another type.
     IsPem,
+    /// It is JKS or PKCS#12, but configured as PEM.
+    IsNotPem,
+    /// A single certificate in binary form.
+    IsDerCertificate,
+    /// A single key in binary form.
+    IsDerKey,
+    /// A config that takes PEM has the name of a file. This other config takes one.
+    IsFileName(&'static str),
     /// Java's format for other keys than those of TLS.
     IsJceks,
     /// The text is no PEM, or a part of it is missing.
@@ -88,6 +101,16 @@ impl fmt::Display for Problem {
             Self::TooLarge => "it is larger than 4 MiB, or has more than 1000 entries",
             Self::Format => "it is neither JKS nor PKCS#12, or damaged",
             Self::IsPem => "it is PEM; set the type of the store to PEM",
+            Self::IsNotPem => "it is JKS or PKCS#12, not PEM; set the type of the store to PKCS12, which reads both",
+            Self::IsDerCertificate => "it is a certificate in DER; convert it to PEM with: openssl x509 -inform DER",
+            Self::IsDerKey => "it is a private key in DER; convert it to PEM with: openssl pkey -inform DER",
+            Self::IsFileName(other) => {
+                return write!(
+                    f,
+                    "this takes the PEM itself, not the name of a file; put all of it into one file, and name that in \
+                     {other} instead"
+                );
+            }
             Self::IsJceks => "it is JCEKS; convert it with: keytool -importkeystore -srcstoretype JCEKS -deststoretype PKCS12",
             Self::Pem => "the PEM is damaged",
             Self::PemInOneWord => "put a blank or a line break after each -----BEGIN …-----",
@@ -156,11 +179,36 @@ pub(crate) fn entries(bytes: &[u8], password: Option<&str>) -> Result<Entries, P
         pkcs12::read(bytes, password)
     } else if bytes.starts_with(&[0xce; 4]) {
         Err(Problem::IsJceks)
-    } else if String::from_utf8_lossy(bytes).contains("-----BEGIN ") {
+    } else if pem::text(bytes).contains("-----BEGIN ") {
         Err(Problem::IsPem)
     } else {
-        Err(Problem::Format)
+        Err(of_der(bytes).unwrap_or(Problem::Format))
     }
+}
+
+/// What a file is that has a single certificate or key in binary form.
+fn of_der(bytes: &[u8]) -> Option<Problem> {
+    if Certificate::read(bytes).is_some() {
+        return Some(Problem::IsDerCertificate);
+    }
+    // PKCS#8, PKCS#1 and SEC 1 begin with their version.
+    let version = Reader::new(bytes).enter(tag::SEQUENCE)?.take(tag::INTEGER)?;
+    matches!(version, [0 | 1]).then_some(Problem::IsDerKey)
+}
+
+/// The text of a file that is configured as PEM.
+fn read_pem(path: &Path) -> Result<String, TlsError> {
+    let bytes = read(path)?;
+    let is_store = jks::is_jks(&bytes) || pkcs12::is_pkcs12(&bytes);
+    match is_store.then_some(Problem::IsNotPem).or_else(|| of_der(&bytes)) {
+        Some(other) => Err(problem(path.display())(other)),
+        None => Ok(pem::text(&bytes)),
+    }
+}
+
+/// Refuses the name of a file in `config`, which takes PEM. `other` takes such a name.
+fn check_is_pem(config: &str, value: &Secret, other: &'static str) -> Result<(), TlsError> {
+    if pem::is_file_name(value.reveal()) { Err(problem(config)(Problem::IsFileName(other))) } else { Ok(()) }
 }
 
 /// The certificate and the key of a key store.
@@ -179,11 +227,12 @@ pub(crate) fn certified_key(store: &KeyStore, provider: &dyn KeyProvider) -> Res
             entry.and_then(|entry| entry.certify(password, provider)).map_err(problem(path.display()))
         }
         KeyStore::PemFile { path, key_password } => {
-            let bytes = read(path)?;
-            let text = String::from_utf8_lossy(&bytes);
+            let text = read_pem(path)?;
             from_pem(&text, &text, key_password.as_ref(), provider).map_err(problem(path.display()))
         }
         KeyStore::Pem { key, certificates, key_password } => {
+            check_is_pem("ssl.keystore.key", key, "ssl.keystore.location")?;
+            check_is_pem("ssl.keystore.certificate.chain", certificates, "ssl.keystore.location")?;
             from_pem(key.reveal(), certificates.reveal(), key_password.as_ref(), provider)
                 .map_err(problem("ssl.keystore.key with ssl.keystore.certificate.chain"))
         }
@@ -271,10 +320,9 @@ pub(crate) fn trusted(store: Option<&TrustStore>) -> Result<Vec<CertificateDer<'
             });
             trusted.map_err(problem(path.display()))
         }
-        Some(TrustStore::PemFile { path }) => {
-            certificates_of_pem(&String::from_utf8_lossy(&read(path)?)).map_err(problem(path.display()))
-        }
+        Some(TrustStore::PemFile { path }) => certificates_of_pem(&read_pem(path)?).map_err(problem(path.display())),
         Some(TrustStore::Pem { certificates }) => {
+            check_is_pem("ssl.truststore.certificates", certificates, "ssl.truststore.location")?;
             certificates_of_pem(certificates.reveal()).map_err(problem("ssl.truststore.certificates"))
         }
     }
@@ -286,7 +334,7 @@ pub(crate) fn examine(
     password: Option<&str>,
     provider: &dyn KeyProvider,
 ) -> Result<Vec<CertificateDer<'static>>, Problem> {
-    let text = String::from_utf8_lossy(bytes);
+    let text = pem::text(bytes);
     if text.contains("-----BEGIN ") {
         return Ok(from_pem(&text, &text, password.map(Secret::from).as_ref(), provider)?.cert);
     }

@@ -210,7 +210,12 @@ fn what_people_get_wrong_is_named() {
         (store("@trust.jks", "store-secret").to_vec(), format!("{stores}/trust.jks: there is no private key in it")),
         (store("@one.pem", "x").to_vec(), format!("{stores}/one.pem: it is PEM; set the type of the store to PEM")),
         (store("@make.sh", "x").to_vec(), format!("{stores}/make.sh: it is neither JKS nor PKCS#12, or damaged")),
-        (pem("@one.jks").to_vec(), format!("{stores}/one.jks: there is no private key in it")),
+        (
+            pem("@one.jks").to_vec(),
+            format!(
+                "{stores}/one.jks: it is JKS or PKCS#12, not PEM; set the type of the store to PKCS12, which reads both"
+            ),
+        ),
         (pem("@trust.pem").to_vec(), format!("{stores}/trust.pem: there is no private key in it")),
         (
             pem("@one-encrypted-aes.pem").to_vec(),

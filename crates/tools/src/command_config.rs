@@ -1,10 +1,10 @@
-//! The file of `--command-config`: the same configs of a client that Kafka's tools read.
+//! The file of `--command-config`: the same configs of a client that Kafka's tools read, or those of librdkafka.
 
 use std::{fmt, path::Path, time::Duration};
 
 use client::ClusterOptions;
 use metadata::config::{
-    properties::{Properties, Property, has_name},
+    properties::{Properties, Property, blanks_after_backslashes, has_name},
     server::SecurityProtocol,
     table,
 };
@@ -21,9 +21,14 @@ use crate::{
     small_file,
 };
 
-/// What Milena reads from the file, beside the configs of TLS.
+mod librdkafka;
+
+/// What Milena reads from the file, beside the configs of TLS and the names of [`librdkafka`].
 const READ: [&str; 6] =
     ["bootstrap.servers", "client.id", "request.timeout.ms", "sasl.jaas.config", "sasl.mechanism", "security.protocol"];
+
+/// How many names or places the warnings about a file list. The wrong file may have thousands.
+const LISTED_MAX: usize = 10;
 
 /// The configs of clients whose names do not look like names, because they have no dot.
 const WORDS: [&str; 2] = ["acks", "retries"];
@@ -47,8 +52,15 @@ pub fn apply(
     let mut properties = Properties::read(&bytes).map_err(within(&format!("{file} cannot be read as properties")))?;
     let written = properties.clone();
     providers::resolve_for_client(&mut properties).map_err(within(&file))?;
-    for (place, what) in properties.nameless(is_nameless) {
+    for line in blanks_after_backslashes(&bytes).into_iter().take(LISTED_MAX) {
+        warn(format!("{file}: line {line}: {}", small_file::BLANK_AFTER_BACKSLASH));
+    }
+    let nameless = properties.nameless(is_nameless);
+    for (place, what) in nameless.iter().take(LISTED_MAX) {
         warn(format!("{file}: {place}: {what}"));
+    }
+    if nameless.len() > LISTED_MAX {
+        warn(format!("{file}: more lines have no known config; is this the right file?"));
     }
     let jvm = JvmOptions::of_tool();
     let unused = apply_to(&properties, &jvm, options, names_servers);
@@ -58,7 +70,9 @@ pub fn apply(
         jvm.not_followed(Uses { tls: true, crl: properties.get(CRL).is_some() }).into_iter().for_each(&mut *warn);
     }
     if !unused.is_empty() {
-        warn(format!("{file}: no effect here: {}", unused.join(", ")));
+        let (listed, others) = unused.split_at(unused.len().min(LISTED_MAX));
+        let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        warn(format!("{file}: no effect here: {}{more}", listed.join(", ")));
     }
     let lists = options.connect.tls.as_ref().and_then(tls::Connector::lists);
     lists.and_then(|lists| lists.outdated(client::instant::now().0)).into_iter().for_each(warn);
@@ -81,7 +95,7 @@ fn apply_to<'a>(
     for Property { key, value, .. } in properties.iter() {
         let is_misplaced = match table::find_broker(key) {
             Some(def) => def.is_misplaced_secret(value),
-            None => READ.contains(&key.as_str()) && secret::may_be_in(value),
+            None => (READ.contains(&key.as_str()) || librdkafka::is_shown(key)) && secret::may_be_in(value),
         };
         if is_misplaced {
             return Err(format!("{key}: {}", secret::IN_A_VALUE));
@@ -96,7 +110,8 @@ fn apply_to<'a>(
             "security.protocol: there is no {protocol}; use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"
         ));
     };
-    if let Some(servers) = text("bootstrap.servers").filter(|_| names_servers) {
+    let mut translated = librdkafka::Translated::of(properties);
+    if let Some(servers) = translated.servers().filter(|_| names_servers) {
         options.bootstrap = ClusterOptions::bootstrap(servers).map_err(within("bootstrap.servers"))?.bootstrap;
     }
     if let Some(id) = text("client.id") {
@@ -107,31 +122,52 @@ fn apply_to<'a>(
         options.connect.request_timeout = options.connect.request_timeout.min(Duration::from_millis(ms));
     }
     match protocol.has_logins() {
-        true => options.connect.login = Some(credentials(properties, jvm)?.into()),
+        true => options.connect.login = Some(credentials(properties, &mut translated, jvm)?.into()),
         false => unused.extend(["sasl.jaas.config", "sasl.mechanism"].iter().filter(|name| text(name).is_some())),
     }
     if protocol.has_tls() {
-        unused.retain(|name| !name.starts_with(SSL) && *name != CRL);
-        let mut config = SslConfig::read(|name| properties.get(name)).map_err(|error| error.to_string())?;
+        unused.retain(|name| (!name.starts_with(SSL) || librdkafka::TLS.contains(name)) && *name != CRL);
+        let of_java = translated.tls()?;
+        let get = |name: &str| of_java.get(name).map(String::as_str).or_else(|| properties.get(name));
+        let mut config = SslConfig::read(get).map_err(|error| error.to_string())?;
         config.trust_store = config.trust_store.or_else(|| jvm.trust_store());
         options.connect.tls = Some(tls::client(&config).map_err(|error| error.to_string())?);
     }
+    unused.retain(|name| !translated.has_used(name));
     Ok(unused)
 }
 
-fn credentials(properties: &Properties, jvm: &JvmOptions) -> Result<Credentials, String> {
-    let name = properties.get("sasl.mechanism").unwrap_or("GSSAPI").trim();
-    let mechanism = Mechanism::from_name(name).ok_or_else(|| {
-        format!("sasl.mechanism: Milena does not have {name}; use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
-    })?;
-    let (modules, place) = match properties.get("sasl.jaas.config") {
-        Some(text) => (vec![Module::parse(text).map_err(within("sasl.jaas.config"))?], "sasl.jaas.config"),
+fn credentials(
+    properties: &Properties,
+    translated: &mut librdkafka::Translated<'_>,
+    jvm: &JvmOptions,
+) -> Result<Credentials, String> {
+    const ALL: &str = "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512";
+    let Some(name) = translated.mechanism() else {
+        let jaas = properties.get("sasl.jaas.config").unwrap_or_default();
+        let line = match () {
+            () if jaas.contains(jaas::PLAIN) => "add sasl.mechanism=PLAIN".to_owned(),
+            () if jaas.contains(jaas::SCRAM) => "add sasl.mechanism=SCRAM-SHA-512, or SCRAM-SHA-256".to_owned(),
+            () => format!("set it to {ALL}"),
+        };
+        return Err(format!("sasl.mechanism is missing; {line}"));
+    };
+    let mechanism =
+        Mechanism::from_name(name).ok_or_else(|| format!("sasl.mechanism: Milena does not have {name}; use {ALL}"))?;
+    let (modules, place) = match properties.iter().filter(|entry| entry.key == "sasl.jaas.config").last() {
+        Some(Property { value, line, .. }) => {
+            let place = line.map(|line| format!("line {line}: ")).unwrap_or_default() + "sasl.jaas.config";
+            (vec![Module::parse(value).map_err(within(&place))?], place)
+        }
         None => {
+            if let Some((user, password)) = translated.login()? {
+                return Ok(Credentials::new(mechanism, user.to_owned(), password.into()));
+            }
             let modules = jvm.jaas_file()?.section("KafkaClient").unwrap_or_default().to_vec();
-            (modules, "section KafkaClient of the JAAS file")
+            (modules, "section KafkaClient of the JAAS file".to_owned())
         }
     };
-    modules.iter().try_for_each(Module::is_known).map_err(within(place))?;
+    modules.iter().try_for_each(Module::is_known).map_err(within(&place))?;
     jaas::credentials(&modules, mechanism).ok_or_else(|| {
         let class = mechanism.login_module();
         let line = format!("sasl.jaas.config={class} required username=\"NAME\" password=\"PASSWORD\";");

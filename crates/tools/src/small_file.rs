@@ -4,6 +4,11 @@ use std::{fs::File, io::Read as _, path::Path};
 
 const BYTES_MAX: u64 = 16 << 20;
 
+/// What to say about one of the [`blanks_after_backslashes`](metadata::config::properties::blanks_after_backslashes),
+/// after the number of its line.
+pub const BLANK_AFTER_BACKSLASH: &str =
+    "there is a blank behind the backslash at its end, so the next line does not continue it; remove the blank";
+
 /// The whole file, or why it cannot be read.
 pub fn read(path: &Path) -> Result<Vec<u8>, String> {
     let (file, mut bytes) = (path.display().to_string(), Vec::new());

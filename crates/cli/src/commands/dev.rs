@@ -49,7 +49,8 @@ pub(crate) struct Dev {
     /// Begin with the topics in the remote store of --remote, whose cluster must not run any more
     #[arg(long, requires = "remote")]
     restore: bool,
-    /// Use TLS, logins and ACLs, and write a file for each of two users into the data directory
+    /// Use TLS, logins and ACLs, and write a file for each of two users into the data directory; for one node only,
+    /// so not with --nodes 3
     #[arg(long)]
     secure: bool,
     /// How many nodes to run, each a process of its own; three survive the death of any one

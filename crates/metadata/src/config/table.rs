@@ -46,9 +46,11 @@ mod group;
 mod internal;
 mod milena;
 mod removed;
+mod spelling;
 mod topic;
 
 pub use removed::{OfAPlugin, Removed};
+use spelling::Spellings;
 
 /// The names that the rows of a table use.
 mod prelude {
@@ -63,14 +65,16 @@ mod prelude {
 struct Table {
     by_name: SortedMap<&'static str, &'static ConfigDef>,
     described: Vec<&'static ConfigDef>,
+    spellings: Spellings,
 }
 
 impl Table {
     fn of(parts: &[&'static [ConfigDef]]) -> Self {
         let by_name: SortedMap<_, _> = parts.iter().copied().flatten().map(|def| (def.name, def)).collect();
         let of_origin = |origin| by_name.values().copied().filter(move |def| def.origin == origin);
-        let described = of_origin(Origin::Kafka).chain(of_origin(Origin::Milena)).collect();
-        Self { by_name, described }
+        let described: Vec<_> = of_origin(Origin::Kafka).chain(of_origin(Origin::Milena)).collect();
+        let spellings = Spellings::of(described.iter().map(|def| def.name));
+        Self { by_name, described, spellings }
     }
 }
 
@@ -156,33 +160,12 @@ pub const LISTENER_PREFIX: &str = "listener.name.";
 
 /// The most similar known name, if it is close enough to be worth a hint.
 pub fn nearest(resource: ResourceType, name: &str) -> Option<&'static str> {
-    within(resource, name, (name.len() / 4).max(2))
+    table(resource).spellings.within(name, (name.len() / 4).max(2))
 }
 
 /// The known name that the operator probably meant: it differs by a typing error, or only in the separators of its
 /// words.
 pub fn misspelt(resource: ResourceType, name: &str) -> Option<&'static str> {
-    let letters = |name: &str| name.to_ascii_lowercase().replace(['.', '_', '-', ' '], "");
-    let same = described(resource).iter().find(|def| letters(def.name) == letters(name));
-    same.map(|def| def.name).or_else(|| within(resource, name, (name.len() / 10).max(2)))
-}
-
-fn within(resource: ResourceType, name: &str, tolerated: usize) -> Option<&'static str> {
-    let near = described(resource).iter().map(|def| (distance(name, def.name), def.name)).min()?;
-    (near.0 <= tolerated).then_some(near.1)
-}
-
-/// The edit distance: how many bytes must be inserted, removed or replaced to get from one to the other.
-fn distance(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.bytes().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.bytes().enumerate() {
-            let replaced = diagonal + usize::from(x != y);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
+    let spellings = &table(resource).spellings;
+    spellings.with_same_letters(name).or_else(|| spellings.within(name, (name.len() / 10).max(2)))
 }

@@ -16,6 +16,7 @@ use crate::context::Out;
 pub(super) fn run(command: &Server) -> Result<()> {
     let path = command.config.display();
     let Reading { config, notices, .. } = file::read(&command.config, &command.overrides)?.for_start();
+    let (notices, notes): (Vec<_>, Vec<_>) = notices.into_iter().partition(metadata::config::Notice::is_warning);
     let mut warnings: Vec<String> = notices.iter().map(ToString::to_string).collect();
     let mut errors: Vec<String> = Vec::new();
     let mut running = None;
@@ -40,6 +41,7 @@ pub(super) fn run(command: &Server) -> Result<()> {
     lines.extend(errors.iter().map(|error| format!("  error    {error}")));
     lines.extend(warnings.iter().map(|warning| format!("  warning  {warning}")));
     lines.extend(running.map(|running| format!("  note     {running}")));
+    lines.extend(notes.iter().map(|note| format!("  note     {note}")));
     let mut out = Out::new(false);
     // Even if the reader closes the output early, the exit code shows whether there are errors.
     match out.line_keeping(&lines.join("\n"), &['\n']).and_then(|()| out.flush()) {

@@ -5,11 +5,11 @@ use std::path::Path;
 use anyhow::{Context as _, Error, Result};
 use metadata::config::{
     BrokerLayers, Notice, ServerConfig,
-    properties::{Properties, Property},
+    properties::{Properties, Property, blanks_after_backslashes},
     server::{About, Listener, ServerConfigError},
     value::InvalidValue,
 };
-use protocol::sorted::SortedSet;
+use protocol::sorted::{SortedMap, SortedSet};
 use providers::Redaction;
 use security::{Mechanism, jaas::JaasFile};
 use tools::{
@@ -27,6 +27,8 @@ pub(super) struct Reading {
     /// Warnings.
     pub(super) notices: Vec<Notice>,
     redaction: Redaction,
+    /// The line of each config with a login module.
+    jaas_lines: SortedMap<String, usize>,
 }
 
 /// Reads the file at `path`. `overrides` replace its settings.
@@ -66,18 +68,28 @@ pub(super) fn read(path: &Path, overrides: &[(String, String)]) -> Result<Readin
     }
     notices.extend(doubts);
     notices.sort_by_key(|notice| notice.line.unwrap_or(usize::MAX));
-    Ok(Reading { config, notices, redaction: Redaction::of(&written) }.without_secrets())
+    // These come first, because they cause the others.
+    let slips = blanks_after_backslashes(&bytes).into_iter().map(|line| Notice {
+        line: None,
+        name: format!("line {line}"),
+        about: About::Other(small_file::BLANK_AFTER_BACKSLASH.to_owned()),
+    });
+    let notices = slips.chain(notices).collect();
+    let jaas = written.iter().filter(|entry| entry.key.ends_with("sasl.jaas.config"));
+    let jaas_lines = jaas.filter_map(|entry| Some((entry.key.clone(), entry.line?))).collect();
+    Ok(Reading { config, notices, redaction: Redaction::of(&written), jaas_lines }.without_secrets())
 }
 
 impl Reading {
     /// Adds what only a node that starts needs: logins, the options of the JVM, and a look at the files that it names.
     pub(super) fn for_start(self) -> Self {
-        let Self { config, mut notices, redaction } = self;
+        let Self { config, mut notices, redaction, jaas_lines } = self;
         let config = config.and_then(|config| with_options(config, &JvmOptions::of_node())).map(|(config, more)| {
             notices.extend(more.into_iter().chain(doubts::of(&config)));
             config
         });
-        Self { config, notices, redaction }.without_secrets()
+        let config = config.map_err(|errors| with_lines(errors, &jaas_lines));
+        Self { config, notices, redaction, jaas_lines }.without_secrets()
     }
 
     fn without_secrets(mut self) -> Self {
@@ -85,6 +97,20 @@ impl Reading {
         self.redaction.hide(errors, &mut self.notices);
         self
     }
+}
+
+/// Puts the line in front of each error about a login module. A module that serves several purposes is named once.
+fn with_lines(mut errors: Vec<ServerConfigError>, lines: &SortedMap<String, usize>) -> Vec<ServerConfigError> {
+    let mut said = SortedSet::new();
+    errors.retain(|error| said.insert(error.to_string()));
+    for error in &mut errors {
+        if let ServerConfigError::Rule(text) = error
+            && let Some(line) = text.split_once(": ").and_then(|(name, _)| lines.get(name))
+        {
+            *text = format!("line {line}: {text}");
+        }
+    }
+    errors
 }
 
 /// Follows the options of the JVM, or refuses them, and checks the logins.
@@ -139,13 +165,13 @@ pub(super) fn read_for_start(path: &Path, overrides: &[(String, String)]) -> Res
 fn settings(reading: Reading, path: &Path) -> Result<ServerConfig> {
     let Reading { config, notices, .. } = reading;
     // Print one line for all settings with the same warning.
-    let mut said = SortedSet::new();
-    for about in notices.iter().map(|notice| notice.about.to_string()) {
-        if said.insert(about.clone()) {
-            let alike = notices.iter().filter(|notice| notice.about.to_string() == about);
-            let mut names: Vec<&str> = alike.map(|notice| notice.name.as_str()).collect();
+    let mut alike = SortedMap::<String, Vec<&str>>::new();
+    notices.iter().for_each(|notice| alike.entry(notice.about.to_string()).or_default().push(&notice.name));
+    for notice in &notices {
+        let about = notice.about.to_string();
+        if let Some(mut names) = alike.remove(&about) {
             names.dedup();
-            note!("warning: {}: {about}", names.join(", "));
+            note!("{}: {}: {about}", if notice.is_warning() { "warning" } else { "note" }, names.join(", "));
         }
     }
     config.map_err(|errors| node::config_errors(&errors, Some(&path.display())))

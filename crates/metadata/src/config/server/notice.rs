@@ -38,6 +38,9 @@ pub enum About {
         /// As Apache Kafka reads it.
         in_java: String,
     },
+    /// It is a default for new topics in the file of a node that is only a broker. This is no mistake: all nodes
+    /// usually have the same lines.
+    ForControllersToo,
     /// Anything else, in words.
     Other(String),
 }
@@ -69,8 +72,20 @@ impl fmt::Display for About {
             }
             Self::Stray(what) => f.write_str(what),
             Self::Encoding { written, in_java } => write!(f, "read as {written}; Apache Kafka reads {in_java}"),
+            Self::ForControllersToo => f.write_str(
+                "on a broker, this counts only for topics that are created automatically; set it on the controllers \
+                 too",
+            ),
             Self::Other(text) => f.write_str(text),
         }
+    }
+}
+
+impl Notice {
+    /// Whether the file should be changed. Otherwise, this is only good to know.
+    #[must_use]
+    pub fn is_warning(&self) -> bool {
+        self.about != About::ForControllersToo
     }
 }
 

@@ -67,15 +67,13 @@ pub(super) fn check(layers: BrokerLayers<'_>, broken: &mut Broken, notices: &mut
                 !layers.boolean("controller.quorum.auto.join.enable"),
                 "controller.quorum.auto.join.enable is for controllers, and this node is only a broker",
             );
-            let mut notice = |name: &str, text: &str| {
-                notices.push(Notice { line: None, name: name.to_owned(), about: About::Other(text.to_owned()) });
-            };
+            let mut notice = |name: &str, about| notices.push(Notice { line: None, name: name.to_owned(), about });
             if layers.list("controller.listener.names").is_some_and(|names| names.len() > 1) {
-                notice("controller.listener.names", "a broker uses only the first of them");
+                notice("controller.listener.names", About::Other("a broker uses only the first of them".to_owned()));
             }
             for name in ["num.partitions", "default.replication.factor"] {
                 if layers.file.contains_key(name) {
-                    notice(name, "set it on the controllers too: Apache Kafka 5.0 will ignore it on brokers");
+                    notice(name, About::ForControllersToo);
                 }
             }
         }

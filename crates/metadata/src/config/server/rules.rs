@@ -414,8 +414,17 @@ fn check_controller_names(names: &[String], listeners: &[String], roles: Roles) 
         "controller.listener.names must say which listener of the controllers this broker uses; for example \
          controller.listener.names=CONTROLLER",
     )?;
+    let opened: Vec<&str> = names.iter().filter(|name| is_listener(name)).map(String::as_str).collect();
+    // This is the file of a node with both roles, unless no listener would be left.
+    if !opened.is_empty() && opened.len() < listeners.len() {
+        return Err(rule(format!(
+            "remove {} from listeners and advertised.listeners: this node is only a broker, and only controllers open \
+             the listeners in controller.listener.names",
+            opened.join(" and ")
+        )));
+    }
     require(
-        !names.iter().any(is_listener),
+        opened.is_empty(),
         "controller.listener.names must name none of the listeners: this node is only a broker, and the names are those \
          of the controllers' listeners",
     )

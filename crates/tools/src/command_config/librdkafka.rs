@@ -1,0 +1,112 @@
+//! The names that librdkafka has for the configs of a connection, so that the file of kcat works too.
+//!
+//! If a file has both names of a config, Java's counts, and a warning names the other one.
+//!
+//! Source: librdkafka `CONFIGURATION.md`.
+
+use std::path::Path;
+
+use metadata::config::properties::{self, Properties};
+use protocol::sorted::SortedMap;
+use security::ssl::CRL;
+
+use crate::small_file;
+
+/// Its configs of TLS that Java does not have.
+pub(super) const TLS: [&str; 7] = [
+    "ssl.ca.location",
+    "ssl.ca.pem",
+    "ssl.certificate.location",
+    "ssl.certificate.pem",
+    "ssl.crl.location",
+    "ssl.key.location",
+    "ssl.key.pem",
+];
+
+/// Whether a message may repeat the value of this config.
+pub(super) fn is_shown(name: &str) -> bool {
+    ["metadata.broker.list", "sasl.mechanisms", "sasl.username", "ssl.ca.location", "ssl.crl.location"].contains(&name)
+}
+
+/// Reads a file by the names of both clients, and remembers which of librdkafka's it has used.
+pub(super) struct Translated<'a> {
+    properties: &'a Properties,
+    used: Vec<&'static str>,
+}
+
+impl<'a> Translated<'a> {
+    pub(super) fn of(properties: &'a Properties) -> Self {
+        Self { properties, used: Vec::new() }
+    }
+
+    pub(super) fn has_used(&self, name: &str) -> bool {
+        self.used.contains(&name)
+    }
+
+    fn get(&self, name: &str) -> Option<&'a str> {
+        self.properties.get(name).map(str::trim).filter(|text| !text.is_empty())
+    }
+
+    fn take(&mut self, name: &'static str) -> Option<&'a str> {
+        self.get(name).inspect(|_| self.used.push(name))
+    }
+
+    pub(super) fn servers(&mut self) -> Option<&'a str> {
+        self.get("bootstrap.servers").or_else(|| self.take("metadata.broker.list"))
+    }
+
+    pub(super) fn mechanism(&mut self) -> Option<&'a str> {
+        self.get("sasl.mechanism").or_else(|| self.take("sasl.mechanisms"))
+    }
+
+    /// The name and the password of the user.
+    pub(super) fn login(&mut self) -> Result<Option<(&'a str, &'a str)>, String> {
+        match (self.take("sasl.username"), self.take("sasl.password")) {
+            (Some(_), None) => Err("sasl.username also needs sasl.password".to_owned()),
+            (None, Some(_)) => Err("sasl.password also needs sasl.username".to_owned()),
+            (user, password) => Ok(user.zip(password)),
+        }
+    }
+
+    /// Java's configs for what the file says about TLS in the words of librdkafka.
+    pub(super) fn tls(&mut self) -> Result<SortedMap<&'static str, String>, String> {
+        let mut configs = Vec::new();
+        if self.get("ssl.truststore.location").or(self.get("ssl.truststore.certificates")).is_none() {
+            // These two stand for the certificates of the system, which count anyway.
+            let is_file = self.get("ssl.ca.location").is_some_and(|ca| ca != "probe" && !Path::new(ca).is_dir());
+            let trusted = match is_file {
+                true => self.take("ssl.ca.location").map(|file| ("ssl.truststore.location", file.to_owned())),
+                false => self.take("ssl.ca.pem").map(|pem| ("ssl.truststore.certificates", pem.to_owned())),
+            };
+            configs.extend(trusted.into_iter().flat_map(|store| [store, ("ssl.truststore.type", "PEM".to_owned())]));
+        }
+        if self.get("ssl.keystore.location").or(self.get("ssl.keystore.key")).is_none() {
+            let key = self.pem("ssl.key.location", "ssl.key.pem")?;
+            match (key, self.pem("ssl.certificate.location", "ssl.certificate.pem")?) {
+                (Some(key), Some(chain)) => configs.extend([
+                    ("ssl.keystore.type", "PEM".to_owned()),
+                    ("ssl.keystore.key", key),
+                    ("ssl.keystore.certificate.chain", chain),
+                ]),
+                (Some(_), None) => return Err("a key also needs ssl.certificate.location".to_owned()),
+                (None, Some(_)) => return Err("a certificate also needs ssl.key.location".to_owned()),
+                (None, None) => {}
+            }
+        }
+        if self.get(CRL).is_none() {
+            configs.extend(self.take("ssl.crl.location").map(|file| (CRL, file.to_owned())));
+        }
+        let algorithm = "ssl.endpoint.identification.algorithm";
+        if self.get(algorithm) == Some("none") {
+            configs.push((algorithm, String::new()));
+        }
+        Ok(configs.into_iter().collect())
+    }
+
+    /// The PEM in the file that one config names, or in another config itself.
+    fn pem(&mut self, location: &'static str, text: &'static str) -> Result<Option<String>, String> {
+        let Some(file) = self.take(location) else { return Ok(self.take(text).map(str::to_owned)) };
+        let bytes = small_file::read(Path::new(file)).map_err(|error| format!("{location}: {error}"))?;
+        Ok(Some(properties::text(&bytes)))
+    }
+}
