@@ -94,17 +94,14 @@ impl fmt::Display for ClusterError {
             Self::Broker { id, error } => {
                 write!(f, "broker {id} advertises {}, but cannot be reached there: {error}", error.address())
             }
-            Self::UnknownBroker { id } => write!(f, "there is no broker {id}"),
+            Self::UnknownBroker { id } => write!(f, "broker {id} is down, or is not part of the cluster"),
             Self::Topic { topic, code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION } => {
                 write!(f, "there is no topic '{topic}'")
             }
             Self::Topic { topic, code } => write!(f, "topic '{topic}': {} ({code})", code.message()),
-            Self::UnknownPartition { partition, count } => {
-                write!(
-                    f,
-                    "topic '{}' has {count} partitions, but no partition {}",
-                    partition.topic, partition.partition
-                )
+            Self::UnknownPartition { partition: TopicPartition { topic, partition }, count } => {
+                let s = if *count == 1 { "" } else { "s" };
+                write!(f, "topic '{topic}' has {count} partition{s}, and no partition {partition}")
             }
             Self::NoLeader { partition, code } => write!(f, "partition {partition} has no leader ({code})"),
             Self::Coordinator { group, code: code @ ErrorCode::GROUP_AUTHORIZATION_FAILED } => {
@@ -115,6 +112,15 @@ impl fmt::Display for ClusterError {
                 code: code @ ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
             } => {
                 write!(f, "this user is not authorized for transactional id '{transactional_id}' ({code})")
+            }
+            Self::Coordinator { group, code: code @ ErrorCode::COORDINATOR_NOT_AVAILABLE } => {
+                write!(f, "the coordinator of group '{group}' is not available ({code})")
+            }
+            Self::TransactionCoordinator {
+                transactional_id: id,
+                code: code @ ErrorCode::COORDINATOR_NOT_AVAILABLE,
+            } => {
+                write!(f, "the coordinator of transactional id '{id}' is not available ({code})")
             }
             Self::Coordinator { group, code } => {
                 write!(f, "the coordinator of group '{group}' is not available: {} ({code})", code.message())

@@ -56,6 +56,7 @@ impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let list = |ids: &[BrokerId]| ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         match self {
+            Self::TooFewBrokers { left: 0, .. } => f.write_str("no broker would remain for the partitions"),
             Self::TooFewBrokers { topics, replicas, left } => {
                 let (topics_have, up_to) = match topics {
                     1 => ("1 topic has".to_owned(), ""),

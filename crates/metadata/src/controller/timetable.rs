@@ -32,7 +32,11 @@ impl fmt::Display for Due {
         match self {
             Self::Fence(broker) => write!(f, "broker {broker} has been silent for too long and is fenced"),
             Self::Recover(partitions) => {
-                write!(f, "the longest log leads {partitions} partitions whose in-sync replicas all stopped uncleanly")
+                let s = if *partitions == 1 { "" } else { "s" };
+                write!(
+                    f,
+                    "the longest log leads {partitions} partition{s} whose in-sync replicas all stopped uncleanly"
+                )
             }
             Self::Balance => f.write_str("partitions go back to their preferred leaders"),
             Self::Unclean => f.write_str("partitions without a leader get one that may lack records"),

@@ -231,6 +231,9 @@ impl fmt::Display for ValidateError {
             Self::Decompress(e) => e.fmt(f),
             Self::Record(e) => e.fmt(f),
             Self::Rejected(records) => {
+                if let [only] = &records[..] {
+                    return write!(f, "record {} is refused: {}", only.index, only.reason);
+                }
                 write!(f, "{} records are refused, among them", records.len())?;
                 for (i, record) in records.iter().take(3).enumerate() {
                     write!(f, "{} record {}: {}", if i == 0 { "" } else { ";" }, record.index, record.reason)?;
