@@ -4,12 +4,14 @@ use client::{
     Admin,
     admin::{AdminError, TransactionDescription, TransactionListing},
 };
+use metadata::topic_name::TRANSACTION_STATE;
 use protocol::{sorted::SortedSet, types::Timestamp};
 use serde_json::{Value, json};
 
 use crate::{
     List, ToJson,
     error::{OperationError, about},
+    topic,
 };
 
 mod decision;
@@ -18,7 +20,7 @@ mod open;
 
 pub use decision::Decision;
 pub use end::{EndPlan, Ended, TerminatePlan, Terminated};
-pub use open::{BlockingTransaction, find_hanging, open};
+pub use open::{BlockingTransaction, Doubt, OpenTransactions, find_hanging, open};
 
 /// The state of a transaction whose end is not decided.
 pub const ONGOING: &str = "Ongoing";
@@ -26,9 +28,24 @@ pub const ONGOING: &str = "Ongoing";
 /// The states of a transaction that has not ended.
 pub(crate) const OPEN_STATES: [&str; 3] = [ONGOING, "PrepareCommit", "PrepareAbort"];
 
+/// The transactional ids that have a coordinator.
+#[derive(Debug)]
+pub struct TransactionList {
+    pub items: Vec<TransactionListing>,
+    /// How many partitions of the topic of transactions have no leader. Their ids are missing.
+    pub leaderless: usize,
+}
+
 /// The transactional ids in these states, or all if there are no states.
-pub async fn list(admin: &Admin, states: &[&str]) -> Result<List<TransactionListing>, AdminError> {
-    Ok(List::new("transactions", admin.list_transactions(states, &SortedSet::new()).await?))
+pub async fn list(admin: &Admin, states: &[&str]) -> Result<TransactionList, AdminError> {
+    let items = admin.list_transactions(states, &SortedSet::new()).await?;
+    Ok(TransactionList { items, leaderless: topic::leaderless_partitions(admin, TRANSACTION_STATE).await? })
+}
+
+impl ToJson for TransactionList {
+    fn to_json(&self) -> Value {
+        json!({ "transactions": self.items.to_json(), "may_be_incomplete": self.leaderless > 0 })
+    }
 }
 
 pub async fn describe(admin: &Admin, ids: &[&str]) -> Result<List<TransactionDescription>, OperationError> {

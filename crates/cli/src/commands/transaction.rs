@@ -2,15 +2,11 @@
 
 use anyhow::Result;
 use clap::{Args, Subcommand, ValueEnum};
-use client::{
-    Admin,
-    admin::{TransactionDescription, TransactionListing},
-};
+use client::{Admin, admin::TransactionDescription};
 use metadata::topic_name::TRANSACTION_STATE;
 use protocol::types::{Offset, Timestamp, TopicPartition};
-use tools::{
-    List,
-    transaction::{self, BlockingTransaction, Decision, EndPlan, Ended, TerminatePlan, Terminated},
+use tools::transaction::{
+    self, BlockingTransaction, Decision, EndPlan, Ended, TerminatePlan, Terminated, TransactionList,
 };
 
 use super::{if_empty, strs, warn_of_offline};
@@ -126,10 +122,9 @@ pub(crate) async fn run(context: &mut Context, command: &Transaction) -> Result<
             let states = state.iter().filter_map(State::to_possible_value).collect::<Vec<_>>();
             let listed =
                 transaction::list(&admin, &states.iter().map(|one| one.get_name()).collect::<Vec<_>>()).await?;
-            let offline = tools::topic::leaderless_partitions(&admin, TRANSACTION_STATE).await?;
-            warn_of_offline(offline, &out.program, TRANSACTION_STATE, "transactional ids");
+            warn_of_offline(listed.leaderless, &out.program, TRANSACTION_STATE, "transactional ids");
             let none = ["There are no such transactions.", "There are no such transactions that this user may see."];
-            let none = match offline {
+            let none = match listed.leaderless {
                 0 => if_empty(&admin, &listed.items, none).await,
                 _ => "It is not known whether there are such transactions.",
             };
@@ -142,13 +137,21 @@ pub(crate) async fn run(context: &mut Context, command: &Transaction) -> Result<
         Action::Open { topics } => {
             let open = transaction::open(&admin, &strs(topics)).await?;
             let none = ["No transaction is open.", "No transaction is open in the topics that this user may see."];
-            let none = if_empty(&admin, &open.items, none).await;
+            open::warn_of_gaps(&open, &out.program);
+            let none = match open.may_be_incomplete() {
+                true => "It is not known whether a transaction is open.",
+                false => if_empty(&admin, &open.items, none).await,
+            };
             out.print(&open, |out, open| print_open(out, &open.items, none))
         }
         Action::FindHanging { topics } => {
             let hanging = transaction::find_hanging(&admin, &strs(topics)).await?;
             let none = ["No transaction hangs.", "No transaction hangs in the topics that this user may see."];
-            let none = if_empty(&admin, &hanging.items, none).await;
+            open::warn_of_gaps(&hanging, &out.program);
+            let none = match hanging.may_be_incomplete() {
+                true => "It is not known whether a transaction hangs.",
+                false => if_empty(&admin, &hanging.items, none).await,
+            };
             out.print(&hanging, |out, hanging| print_open(out, &hanging.items, none))
         }
         Action::Terminate { id } => {
@@ -162,7 +165,7 @@ pub(crate) async fn run(context: &mut Context, command: &Transaction) -> Result<
     }
 }
 
-fn print_list(out: &mut Out, listed: &List<TransactionListing>, if_none: &str) -> Result<()> {
+fn print_list(out: &mut Out, listed: &TransactionList, if_none: &str) -> Result<()> {
     if listed.items.is_empty() {
         return Ok(out.line(if_none)?);
     }

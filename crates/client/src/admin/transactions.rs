@@ -15,7 +15,7 @@ use protocol::{
 use super::{Admin, AdminError, Refusal, cluster::FAILOVER_TIMEOUT, topics::unmentioned};
 use crate::{
     Connection,
-    cluster::{ClusterError, Node, owned},
+    cluster::{ClusterError, Node, Topic, owned},
     producer::{self, ProduceError, ProducerOptions},
 };
 
@@ -197,15 +197,17 @@ impl Admin {
         Ok(known)
     }
 
-    /// The open transactions in these topics or in all topics, according to the leaders of their partitions. Sorted by
-    /// partition and start.
+    /// The open transactions in these topics, according to the leaders of their partitions. Sorted by partition and
+    /// start. Partitions without a leader are left out.
     ///
     /// # Errors
     /// There was no response, or a leader refused the request.
-    pub async fn open_transactions(&self, topics: Option<&[&str]>) -> Result<Vec<OpenTransaction>, AdminError> {
+    pub async fn open_transactions(&self, topics: &[Topic]) -> Result<Vec<OpenTransaction>, AdminError> {
         let mut by_leader = SortedMap::<BrokerId, Vec<TopicRequest<'static>>>::new();
-        for topic in self.topics(topics).await? {
-            Refusal::check(topic.error, None)?;
+        for topic in topics {
+            if topic.error.is_error() {
+                return Err(ClusterError::Topic { topic: topic.name.clone(), code: topic.error }.into());
+            }
             for partition in &topic.partitions {
                 let Some(leader) = partition.leader else { continue };
                 let asked = by_leader.entry(leader).or_default();

@@ -83,8 +83,13 @@ pub(super) async fn decisions(
         let read = consumer.positions().iter().filter(is_read).map(|(partition, _)| partition.clone());
         read.collect::<Vec<_>>().iter().for_each(|partition| consumer.unassign(partition));
         let left = deadline.saturating_duration_since(Instant::now());
-        if consumer.positions().is_empty() || left.is_zero() {
+        if consumer.positions().is_empty() {
             break;
+        }
+        if left.is_zero() {
+            let reason =
+                format!("reading how it was decided in {TRANSACTION_STATE} takes too long; --force skips that");
+            return Err(OperationError::Rejected(reason));
         }
         for record in consumer.poll(left.min(Duration::from_secs(1))).await? {
             let Some(value) = value_of(&record) else { continue };

@@ -3,8 +3,12 @@
 use client::{
     Admin,
     admin::{AdminError, OpenTransaction, TransactionDescription},
+    cluster::ClusterError,
 };
-use protocol::types::{Offset, TopicPartition};
+use protocol::{
+    ErrorCode,
+    types::{Offset, TopicPartition},
+};
 use serde_json::{Value, json};
 
 use super::{BlockingTransaction, Decision, ONGOING, decision::decisions, open::find_where};
@@ -67,7 +71,10 @@ impl EndPlan {
     ) -> Result<Self, OperationError> {
         let is_it = |open: &OpenTransaction| open.partition == partition && open.start == start;
         let found = find_where(admin, &[&partition.topic], is_it).await?;
-        let Some(BlockingTransaction { open, owner, .. }) = found.into_iter().next() else {
+        if found.leaderless.contains(&partition) {
+            return Err(ClusterError::NoLeader { partition, code: ErrorCode::LEADER_NOT_AVAILABLE }.into());
+        }
+        let Some(BlockingTransaction { open, owner, doubt, .. }) = found.items.into_iter().next() else {
             let reason = format!("no transaction is open in {partition} that begins at offset {start}");
             return Err(OperationError::Rejected(reason));
         };
@@ -75,6 +82,10 @@ impl EndPlan {
             let verb = wanted.verb();
             if let Some(TransactionDescription { id, state, .. }) = owner {
                 let reason = format!("it belongs to transactional id '{id}' ({state}), which will end it");
+                return Err(OperationError::Rejected(format!("{reason}; --force {verb}s it here all the same")));
+            }
+            if let Some(doubt) = doubt {
+                let reason = format!("its producer may still end it: {}", doubt.reason());
                 return Err(OperationError::Rejected(format!("{reason}; --force {verb}s it here all the same")));
             }
             if let Some(decided) = decisions(admin, &[&open]).await?.pop().flatten().filter(|one| *one != wanted) {

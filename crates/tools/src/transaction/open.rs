@@ -5,11 +5,15 @@ use client::{
     admin::{AdminError, OpenTransaction, TransactionDescription},
     instant,
 };
-use protocol::sorted::{SortedMap, SortedSet};
+use metadata::topic_name::TRANSACTION_STATE;
+use protocol::{
+    sorted::{SortedMap, SortedSet},
+    types::TopicPartition,
+};
 use serde_json::{Value, json};
 
 use super::decision::{Decision, decisions};
-use crate::{List, ToJson, error::OperationError};
+use crate::{ToJson, error::OperationError, failure::is_denied, topic::leaderless_partitions};
 
 /// A transaction that has been open for longer than this is worth a look.
 const LONG_MS: i64 = 5000;
@@ -18,13 +22,58 @@ const LONG_MS: i64 = 5000;
 #[derive(Debug)]
 pub struct BlockingTransaction {
     pub open: OpenTransaction,
-    /// Its transactional id. Without one, it hangs: it will never end by itself.
+    /// Its transactional id, if a coordinator has named one.
     pub owner: Option<TransactionDescription>,
+    /// Why it may have an owner although none was named.
+    pub doubt: Option<Doubt>,
     /// How it was supposed to end, if it hangs and this is still known.
     pub decision: Option<Decision>,
 }
 
+/// Why the coordinators may not have named all their transactions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Doubt {
+    /// A partition of the topic of transactions has no leader.
+    NoCoordinator,
+    /// The user may not see all transactional ids.
+    Hidden,
+}
+
+impl Doubt {
+    /// The reason, as a clause.
+    #[must_use]
+    pub fn reason(self) -> &'static str {
+        match self {
+            Self::NoCoordinator => "some transactional ids have no coordinator now",
+            Self::Hidden => "this user may not see all transactional ids",
+        }
+    }
+}
+
+/// The open transactions of some topics, and what could not be seen.
+#[derive(Debug)]
+pub struct OpenTransactions {
+    pub items: Vec<BlockingTransaction>,
+    /// The partitions without a leader. Only a leader knows which transactions are open.
+    pub leaderless: Vec<TopicPartition>,
+    /// How many open transactions [`find_hanging`] has left out, because their coordinator may be the one that is down.
+    pub undecided: usize,
+}
+
+impl OpenTransactions {
+    #[must_use]
+    pub fn may_be_incomplete(&self) -> bool {
+        !self.leaderless.is_empty() || self.undecided > 0
+    }
+}
+
 impl BlockingTransaction {
+    /// Whether it will never end by itself.
+    #[must_use]
+    pub fn hangs(&self) -> bool {
+        self.owner.is_none() && self.doubt.is_none()
+    }
+
     /// Whether it holds readers back for a long time, or forever.
     #[must_use]
     pub fn is_long(&self) -> bool {
@@ -34,25 +83,37 @@ impl BlockingTransaction {
 }
 
 /// The open transactions in these topics, or in all topics if there are none.
-pub async fn open(admin: &Admin, topics: &[&str]) -> Result<List<BlockingTransaction>, AdminError> {
+pub async fn open(admin: &Admin, topics: &[&str]) -> Result<OpenTransactions, AdminError> {
     let mut found = find_where(admin, topics, |_| true).await?;
-    let hanging = found.iter_mut().filter(|one| one.owner.is_none()).collect::<Vec<_>>();
+    let hanging = found.items.iter_mut().filter(|one| one.hangs()).collect::<Vec<_>>();
     if !hanging.is_empty() {
         let open = hanging.iter().map(|one| &one.open).collect::<Vec<_>>();
         // A user who may not read the log still gets the transactions.
         let decisions = decisions(admin, &open).await.unwrap_or_else(|_| vec![None; open.len()]);
         hanging.into_iter().zip(decisions).for_each(|(one, decision)| one.decision = decision);
     }
-    Ok(List::new("transactions", found))
+    Ok(found)
 }
 
 /// Those of them that no coordinator will ever end.
-pub async fn find_hanging(admin: &Admin, topics: &[&str]) -> Result<List<BlockingTransaction>, OperationError> {
+pub async fn find_hanging(admin: &Admin, topics: &[&str]) -> Result<OpenTransactions, OperationError> {
     const UNSEEN: &str = "a live transaction that you may not see would look as if it hung";
-    admin.check_sight_of_transactions().await.map_err(|error| OperationError::request(UNSEEN, error))?;
+    check_sight(admin).await.map_err(|error| match is_denied(&error) {
+        true => OperationError::request(UNSEEN, error),
+        false => error.into(),
+    })?;
     let mut found = open(admin, topics).await?;
-    found.items.retain(|one| one.owner.is_none());
+    found.undecided = found.items.iter().filter(|one| one.doubt.is_some()).count();
+    found.items.retain(BlockingTransaction::hangs);
     Ok(found)
+}
+
+/// Whether all transactional ids have a coordinator. If so, fails if the user may not see all of them.
+async fn check_sight(admin: &Admin) -> Result<bool, AdminError> {
+    if leaderless_partitions(admin, TRANSACTION_STATE).await? > 0 {
+        return Ok(false);
+    }
+    admin.check_sight_of_transactions().await.map(|()| true)
 }
 
 /// The matching open transactions in these topics, without decisions. The coordinators are asked after the leaders, and
@@ -61,12 +122,17 @@ pub(super) async fn find_where(
     admin: &Admin,
     topics: &[&str],
     matches: impl Fn(&OpenTransaction) -> bool,
-) -> Result<Vec<BlockingTransaction>, AdminError> {
-    let names = (!topics.is_empty()).then_some(topics);
-    let mut open = admin.open_transactions(names).await?;
+) -> Result<OpenTransactions, AdminError> {
+    let topics = admin.topics((!topics.is_empty()).then_some(topics)).await?;
+    let leaderless = topics.iter().flat_map(|topic| {
+        let offline = topic.partitions.iter().filter(|partition| partition.leader.is_none());
+        offline.map(|partition| TopicPartition::new(topic.name.clone(), partition.index))
+    });
+    let leaderless = leaderless.collect();
+    let mut open = admin.open_transactions(&topics).await?;
     open.retain(&matches);
     if open.is_empty() {
-        return Ok(Vec::new());
+        return Ok(OpenTransactions { items: Vec::new(), leaderless, undecided: 0 });
     }
     let producers = open.iter().map(|open| open.producer_id).collect::<SortedSet<_>>();
     let listed = admin.list_transactions(&[], &producers).await?;
@@ -78,18 +144,35 @@ pub(super) async fn find_where(
     };
     let mut found = open
         .into_iter()
-        .map(|open| BlockingTransaction { owner: owner(&open), open, decision: None })
+        .map(|open| BlockingTransaction { owner: owner(&open), open, doubt: None, decision: None })
         .collect::<Vec<_>>();
     if found.iter().any(|one| one.owner.is_none()) {
-        let still = admin.open_transactions(names).await?;
+        let doubt = match check_sight(admin).await {
+            Ok(true) => None,
+            Ok(false) => Some(Doubt::NoCoordinator),
+            Err(error) if is_denied(&error) => Some(Doubt::Hidden),
+            Err(error) => return Err(error),
+        };
+        let still = admin.open_transactions(&topics).await?;
         found.retain(|one| one.owner.is_some() || still.contains(&one.open));
+        found.iter_mut().filter(|one| one.owner.is_none()).for_each(|one| one.doubt = doubt);
     }
-    Ok(found)
+    Ok(OpenTransactions { items: found, leaderless, undecided: 0 })
+}
+
+impl ToJson for OpenTransactions {
+    fn to_json(&self) -> Value {
+        json!({
+            "transactions": self.items.to_json(),
+            "may_be_incomplete": self.may_be_incomplete(),
+            "leaderless_partitions": self.leaderless.to_json(),
+        })
+    }
 }
 
 impl ToJson for BlockingTransaction {
     fn to_json(&self) -> Value {
-        let Self { open, owner, decision } = self;
+        let Self { open, owner, doubt, decision } = self;
         json!({
             "topic": open.partition.topic,
             "partition": open.partition.partition,
@@ -100,6 +183,7 @@ impl ToJson for BlockingTransaction {
             "transactional_id": owner.as_ref().map(|one| &one.id),
             "state": owner.as_ref().map(|one| &one.state),
             "started_at_ms": owner.as_ref().and_then(|one| Some(one.started?.0)),
+            "hangs": doubt.is_none().then(|| self.hangs()),
             "decided": decision.map(Decision::done),
         })
     }

@@ -46,7 +46,13 @@ pub(super) async fn page(of: &Arc<State>) -> Result<Page, Failure> {
     let end = html!("{}{}", only_visible(of, &cached.report.snapshot).unwrap_or_default(), taken(&cached));
     let text = "Transactions may be missing here, because not all coordinators answer. The page Health says why.";
     let gaps = cached.report.snapshot.may_lack_transactions().then(|| unknown(text));
-    let none = || html!("<p>None has been open for more than 10 seconds.</p>");
+    let none = || {
+        html!(
+            "<p>None has been open for more than 10 seconds, as far as the coordinators know. \
+         <code>{} transaction open</code> also asks the partitions, and finds those that hang.</p>",
+            of.options.program
+        )
+    };
     let main = match open.is_empty() {
         true => html!("<h1>Transactions</h1>{}{}", gaps.unwrap_or_else(none), end),
         false => html!(

@@ -3,11 +3,12 @@
 use anyhow::Result;
 use client::{admin::OpenTransaction, escape::operands};
 use protocol::{sorted::SortedSet, types::TopicPartition};
-use tools::transaction::{BlockingTransaction, Decision, ONGOING};
+use tools::transaction::{BlockingTransaction, Decision, Doubt, ONGOING, OpenTransactions};
 
 use super::age;
 use crate::{
     context::Out,
+    terminal::note,
     text::{self, Table},
 };
 
@@ -15,6 +16,7 @@ use crate::{
 fn state(one: &BlockingTransaction) -> String {
     match (&one.owner, one.decision) {
         (Some(owner), _) => owner.state.clone(),
+        (None, _) if !one.hangs() => "unknown".to_owned(),
         (None, Some(decision)) => format!("hanging, {}", decision.done()),
         (None, None) => "hanging".to_owned(),
     }
@@ -45,7 +47,7 @@ pub(crate) fn advise(out: &mut Out, found: &[BlockingTransaction], indent: usize
     let terminate = owners.iter().map(|id| format!("transaction terminate {}", operands(&[id]))).collect::<Vec<_>>();
     say("To abort a transaction whose producer is gone, without waiting for its timeout:", &terminate)?;
     let hanging = |decision: Option<Decision>| {
-        found.iter().filter(move |one| one.owner.is_none() && one.decision == decision).collect::<Vec<_>>()
+        found.iter().filter(move |one| one.hangs() && one.decision == decision).collect::<Vec<_>>()
     };
     for decision in [Decision::Commit, Decision::Abort] {
         let commands = hanging(Some(decision)).iter().map(|one| command(one, decision)).collect::<Vec<_>>();
@@ -63,7 +65,28 @@ pub(crate) fn advise(out: &mut Out, found: &[BlockingTransaction], indent: usize
         let title = "Then let readers have the records, or drop them. For example:";
         say(title, &[command(first, Decision::Commit), command(first, Decision::Abort)])?;
     }
+    if let Some(doubt) = found.iter().find_map(|one| one.doubt) {
+        out.line("")?;
+        out.line(format!("{indent}A state is unknown because {}.", doubt.reason()))?;
+    }
     Ok(())
+}
+
+/// Warns about what a list of open transactions may lack.
+pub(super) fn warn_of_gaps(found: &OpenTransactions, program: &str) {
+    let see = format!("see `{program} cluster describe`");
+    match &found.leaderless[..] {
+        [] => {}
+        [one] => note!("warning: {one} has no leader, so its transactions are missing; {see}"),
+        [first, others @ ..] => {
+            let others = text::counted(others.len() as i64, "other partition");
+            note!("warning: {first} and {others} have no leader, so their transactions are missing; {see}");
+        }
+    }
+    if found.undecided > 0 {
+        let open = text::counted(found.undecided as i64, "open transaction");
+        note!("warning: {open} cannot be judged, because {}; {see}", Doubt::NoCoordinator.reason());
+    }
 }
 
 /// A table of what holds back readers of committed records, for people.
