@@ -128,8 +128,8 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
         Ok(runtime) => runtime.block_on(async {
             let result = command(&mut context).await;
             context.out.flush()?;
-            let clashes = context.connected.borrow().as_ref().map(Cluster::clashes).unwrap_or_default();
-            result.map_err(|error| failure::because_of(clashes, error))
+            let Err(error) = result else { return Ok(()) };
+            Err(failure::explain(error, &context.options, context.connected.take()).await)
         }),
     };
     failure::report_as(&context.out.program, result, json)

@@ -4,13 +4,10 @@ use std::{fmt, io, process::ExitCode};
 
 use anyhow::{Error, Result};
 use client::{
+    Cluster, ClusterOptions,
     cluster::{Clash, ClusterError},
-    consumer::ConsumeError,
     escape,
-    group::GroupError,
-    producer::ProduceError,
 };
-use metadata::balance::drain::Refusal;
 use protocol::ErrorCode;
 pub(crate) use tools::error::Usage;
 use tools::{
@@ -19,6 +16,13 @@ use tools::{
 };
 
 use crate::terminal;
+
+mod attempt;
+mod hint;
+mod rights;
+
+use attempt::Attempt;
+pub(crate) use attempt::remember;
 
 /// An error that names several things, each on a line of its own.
 #[derive(Debug)]
@@ -44,14 +48,14 @@ pub(crate) fn report(result: Result<()>, json: bool) -> ExitCode {
 /// The same for a command that talks to a cluster. The commands that it suggests begin with `program`.
 pub(crate) fn report_as(program: &str, result: Result<()>, json: bool) -> ExitCode {
     print(result, |error| match json {
-        true => escape::controls(&failure(error).to_json().to_string()).into_owned(),
-        false => escape::with_program(&in_words(error, &[]), program),
+        true => escape::controls(&failure(error, program).to_json().to_string()).into_owned(),
+        false => in_words(error, program, &[]),
     })
 }
 
 /// The same for an error about the user's own files and options, which may have several lines.
 pub(crate) fn report_lines(result: Result<()>) -> ExitCode {
-    print(result, |error| in_words(error, &['\n']))
+    print(result, |error| in_words(error, "milena", &['\n']))
 }
 
 fn print(result: Result<()>, show: impl FnOnce(&Error) -> String) -> ExitCode {
@@ -61,35 +65,70 @@ fn print(result: Result<()>, show: impl FnOnce(&Error) -> String) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     terminal::to_stderr(&(show(&error) + "\n"));
-    ExitCode::from(failure(&error).status as u8)
+    ExitCode::from(Failure::of(error.as_ref()).status as u8)
 }
 
 /// The error and its hint for people. Of the control characters in it, only those in `kept` are not escaped.
-fn in_words(error: &Error, kept: &[char]) -> String {
+fn in_words(error: &Error, program: &str, kept: &[char]) -> String {
     let cause = |cause: &(dyn std::error::Error + 'static)| match cause.is::<Listed>() {
         true => cause.to_string(),
         false => escape::controls_except(&cause.to_string(), kept).into_owned(),
     };
-    let hint = failure(error).hint.map(|hint| format!("\n  {hint}")).unwrap_or_default();
-    format!("error: {}{hint}", tools::error::causes(error.as_ref()).map(cause).collect::<Vec<_>>().join(": "))
+    let message = tools::error::causes(error.as_ref()).map(cause).collect::<Vec<_>>().join(": ");
+    let hint = failure(error, program).hint.unwrap_or_default();
+    let hint = hint.lines().map(|line| format!("\n  {}", escape::controls(line))).collect::<String>();
+    format!("error: {}{hint}", escape::with_program(&message, program))
 }
 
-fn failure(error: &Error) -> Failure {
+/// The error with the best hint that is known. The commands in the hint begin with `program`.
+fn failure(error: &Error, program: &str) -> Failure {
+    let unknown = Attempt::default();
+    let (error, attempt) = match error.downcast_ref::<During>() {
+        Some(During { error, attempt }) => (error, attempt),
+        None => (error, &unknown),
+    };
     let failure = Failure::of(error.as_ref());
-    Failure { hint: own_hint(error).or(failure.hint), ..failure }
+    // Another user has to grant rights, so that command begins differently.
+    let hint = rights::hint(error, attempt).or_else(|| {
+        let hint = hint::of(error, attempt).or(failure.hint)?;
+        Some(escape::with_program(&hint, program))
+    });
+    Failure { hint, ..failure }
+}
+
+/// An error, and what the user was trying to do. Its text is that of the error.
+#[derive(Debug)]
+struct During {
+    error: Error,
+    attempt: Attempt,
+}
+
+impl fmt::Display for During {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.error)
+    }
+}
+
+impl std::error::Error for During {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        Some(self.error.as_ref())
+    }
+}
+
+/// Adds to the error of a command what its hint depends on: the command line, the user, and the state of the cluster.
+pub(crate) async fn explain(error: Error, options: &ClusterOptions, cluster: Option<Cluster>) -> Error {
+    let error = because_of(cluster.as_ref().map(Cluster::clashes).unwrap_or_default(), error);
+    let mut attempt = Attempt::of(options);
+    if let Some(cluster) = &cluster {
+        attempt.look_at(cluster, tools::failure::first(error.as_ref())).await;
+    }
+    During { error, attempt }.into()
 }
 
 /// Adds the reason to an error that did not go away with retries: requests for several brokers all went to the same
 /// one.
-pub(crate) fn because_of(clashes: Vec<Clash>, error: Error) -> Error {
-    let may_pass = error.chain().any(|cause| {
-        if let Some(error) = cause.downcast_ref::<ConsumeError>() {
-            return error.is_retriable();
-        }
-        matches!(cause.downcast_ref(), Some(GroupError::Refused { code, .. }) if code.is_retriable())
-    });
-    let may_pass = may_pass
-        || cluster_error(error.as_ref()).is_some_and(ClusterError::is_retriable)
+fn because_of(clashes: Vec<Clash>, error: Error) -> Error {
+    let may_pass = cluster_error(error.as_ref()).is_some_and(ClusterError::is_retriable)
         || refused_with(error.as_ref()).is_some_and(ErrorCode::is_retriable);
     match clashes.into_iter().next() {
         Some(clash) if may_pass => error.context(clash),
@@ -97,52 +136,21 @@ pub(crate) fn because_of(clashes: Vec<Clash>, error: Error) -> Error {
     }
 }
 
-/// What to do next, if the error has a meaning that only the command line knows.
-fn own_hint(error: &Error) -> Option<String> {
-    if let Some(Clash { .. }) = error.downcast_ref() {
-        return Some(
-            "So requests for all of them go to the same one. Set advertised.listeners on each broker to an address at which \
-             clients and the other brokers can reach it."
-                .to_owned(),
-        );
-    }
-    if let Some(refusal) = error.downcast_ref::<Refusal>() {
-        return Some(match refusal {
-            Refusal::TooFewBrokers { .. } => "Start another broker first.".to_owned(),
-            Refusal::NoRoom { .. } => "Start another broker first, or delete what is not needed.".to_owned(),
-            Refusal::Offline { .. } => "Start that broker, or delete the topic.".to_owned(),
-            Refusal::AlsoCordoned { broker, .. } => {
-                format!("Drain both brokers with one command, or run `milena cluster drain {broker} --undo` first.")
-            }
-        });
-    }
-    if let Some(ConsumeError::OutOfRange { .. }) = error.downcast_ref() {
-        return Some("Use --from-beginning to start at the first record, or --offset for one in that range.".into());
-    }
-    if let Some(GroupError::Refused {
-        what: "join",
-        code: ErrorCode::INCONSISTENT_GROUP_PROTOCOL | ErrorCode::GROUP_ID_NOT_FOUND,
-        ..
-    }) = error.downcast_ref()
-    {
-        return Some("Its members may be of another type: see `milena group list`.".into());
-    }
-    if let Some(ProduceError::Refused { code: ErrorCode::INVALID_TOPIC_EXCEPTION, .. }) = error.downcast_ref() {
-        return Some("Only brokers write to internal topics.".into());
-    }
-    None
-}
-
 #[cfg(test)]
 mod tests {
     use client::{
         admin::{AdminError, Refusal},
         connection::ConnectError,
+        producer::ProduceError,
     };
     use protocol::types::{BrokerId, TopicPartition};
     use tools::failure::Status;
 
     use super::*;
+
+    fn failure(error: &Error) -> Failure {
+        super::failure(error, "milena")
+    }
 
     #[test]
     fn a_broker_that_is_not_there_is_told_apart_from_one_that_refuses() {

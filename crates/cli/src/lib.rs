@@ -110,6 +110,7 @@ fn command_first(mut words: Vec<OsString>) -> Vec<OsString> {
 pub fn main() -> ExitCode {
     let words = command_first(std::env::args_os().collect());
     let cli = Cli::try_parse_from(&words).unwrap_or_else(|error| usage::without_secrets(error, &words).exit());
+    failure::remember(&words);
     match cli.command {
         Command::Dev(command) => failure::report_lines(commands::dev::run(&command)),
         Command::Server(command) => failure::report_lines(commands::server::run(&command)),

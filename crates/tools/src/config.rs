@@ -3,8 +3,9 @@
 use client::{
     Admin,
     admin::{AdminError, ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource, Refusal, ResourceType},
+    cluster::ClusterError,
 };
-use metadata::config::{ConfigDef, table};
+use metadata::config::{ConfigDef, def::Mode, table};
 use protocol::ErrorCode;
 use security::secret;
 use serde_json::{Value, json};
@@ -71,12 +72,38 @@ pub async fn describe(
 ) -> Result<Configs, OperationError> {
     let Selection { names, defaults, documentation } = selection;
     let entries = admin.describe_configs(&resource, (!names.is_empty()).then_some(names), documentation).await;
-    let mut entries = entries.map_err(|error| OperationError::request(label(&resource), error))?;
+    let mut entries = match entries {
+        Ok(entries) => entries,
+        Err(error) => return Err(explained(admin, &resource, error).await),
+    };
     if let Some(name) = names.iter().find(|name| !entries.iter().any(|entry| entry.name == **name)) {
-        return Err(OperationError::Rejected(format!("{} has no config '{name}'", label(&resource))));
+        return Err(OperationError::Rejected(match is_of_all_brokers(&resource) {
+            true => format!("'{name}' is not set for all brokers; {OF_ONE_BROKER}"),
+            false => format!("{} has no config '{name}'", label(&resource)),
+        }));
     }
     entries.retain(|entry| defaults || !names.is_empty() || entry.source != ConfigSource::Default);
     Ok(Configs { resource, entries, has_documentation: documentation })
+}
+
+/// Whether this is the broker `default`. It has only the configs that were set at run time.
+#[must_use]
+pub fn is_of_all_brokers(resource: &ConfigResource) -> bool {
+    resource.kind == ResourceType::Broker && resource.name.is_empty()
+}
+
+/// Where the configs are that the broker `default` lacks.
+pub const OF_ONE_BROKER: &str = "`milena config describe broker ID --all` shows every value that counts on a broker";
+
+/// Tells a broker that is down from one that does not exist. The metadata of clients have neither.
+async fn explained(admin: &Admin, resource: &ConfigResource, error: AdminError) -> OperationError {
+    if let AdminError::Cluster(ClusterError::UnknownBroker { id }) = &error
+        && let Ok(cluster) = admin.describe_cluster().await
+        && cluster.nodes.iter().any(|node| node.id == *id)
+    {
+        return OperationError::Rejected(format!("broker {id} is down, and only it knows its configs; start it first"));
+    }
+    OperationError::request(label(resource), error)
 }
 
 impl ToJson for Configs {
@@ -112,7 +139,7 @@ pub struct Altered {
     pub changes: Vec<ConfigChange>,
     pub dry_run: bool,
     /// What the configs now mean that a user may not expect.
-    pub note: Option<&'static str>,
+    pub note: Option<String>,
 }
 
 impl AlterPlan {
@@ -145,8 +172,13 @@ impl AlterPlan {
     pub async fn apply(self, admin: &Admin, dry_run: bool) -> Result<Altered, OperationError> {
         let Self { resource, mut changes } = self;
         let altered = alter(admin, &resource, &changes, dry_run).await;
-        altered.map_err(|error| OperationError::request(label(&resource), error))?;
-        let note = tiered_storage::note_after(admin, &resource, &changes).await;
+        if let Err(error) = altered {
+            return Err(explained(admin, &resource, error).await);
+        }
+        let note = match tiered_storage::note_after(admin, &resource, &changes).await {
+            Some(note) => Some(note.to_owned()),
+            None => note_on_file(admin, &resource, &changes).await,
+        };
         for ConfigChange { name, value, .. } in &mut changes {
             if resource.kind == ResourceType::Broker && table::find_broker(name).is_none_or(ConfigDef::is_sensitive) {
                 *value = value.as_ref().map(|_| "(hidden)".to_owned());
@@ -154,6 +186,20 @@ impl AlterPlan {
         }
         Ok(Altered { resource, changes, dry_run, note })
     }
+}
+
+/// Says which of the configs that were unset do not go back to their defaults, because the broker's file has them.
+async fn note_on_file(admin: &Admin, resource: &ConfigResource, changes: &[ConfigChange]) -> Option<String> {
+    let unset = changes.iter().filter(|change| change.op == ConfigOp::Delete);
+    let unset = unset.map(|change| change.name.as_str()).collect::<Vec<_>>();
+    if resource.kind != ResourceType::Broker || is_of_all_brokers(resource) || unset.is_empty() {
+        return None;
+    }
+    // The change was successful, so the operation must not fail here.
+    let entries = admin.describe_configs(resource, Some(&unset), false).await.ok()?;
+    let in_file = entries.iter().filter(|entry| entry.source == ConfigSource::StaticBroker);
+    let names = in_file.map(|entry| entry.name.as_str()).collect::<Vec<_>>().join(", ");
+    (!names.is_empty()).then(|| format!("Note: the file of this broker still sets {names}."))
 }
 
 /// The config of brokers that was meant, if this name is none.
@@ -168,7 +214,7 @@ pub(crate) async fn alter(
     changes: &[ConfigChange],
     dry_run: bool,
 ) -> Result<(), AdminError> {
-    use metadata::config::ResourceType::{Group, Topic};
+    use metadata::config::ResourceType::{Broker, Group, Topic};
     for ConfigChange { name, .. } in changes.iter().filter(|change| change.op == ConfigOp::Delete) {
         let doubt = match resource.kind {
             // In the words of brokers, from which the hint follows.
@@ -185,11 +231,18 @@ pub(crate) async fn alter(
                     format!("'{name}' is not set; `milena config describe broker {id}` shows what is")
                 }
             }),
+            ResourceType::Broker if table::find(Broker, name).is_some_and(|def| def.mode == Mode::ReadOnly) => {
+                Some(format!("{name} cannot change while a broker runs; edit its server.properties, and restart it"))
+            }
             _ => None,
+        };
+        let is_set = |entry: &ConfigEntry| {
+            let is_dynamic = !matches!(entry.source, ConfigSource::StaticBroker | ConfigSource::Default);
+            entry.name == *name && (is_dynamic || !entry.read_only)
         };
         // Other brokers may know more configs than we do, and one that was set by mistake has to go away again.
         if let Some(message) = doubt
-            && !admin.describe_configs(resource, None, false).await?.iter().any(|entry| entry.name == *name)
+            && !admin.describe_configs(resource, None, false).await?.iter().any(is_set)
         {
             return Err(Refusal { code: ErrorCode::INVALID_CONFIG, message }.into());
         }

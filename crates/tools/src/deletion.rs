@@ -41,7 +41,10 @@ impl DeletePlan<'_> {
             Self::Topics { names, if_exists } => {
                 match admin.delete_topics(names).await {
                     Ok(all) => answers = all,
-                    Err(error) => interrupted = Some(error),
+                    Err(error) => {
+                        let s = if names.len() == 1 { "" } else { "s" };
+                        interrupted = Some((format!("topic{s} '{}'", names.join("', '")), error));
+                    }
                 }
                 ("topic", "topics", "name", if_exists)
             }
@@ -51,7 +54,7 @@ impl DeletePlan<'_> {
                         Ok(()) => answers.push(((*id).to_owned(), Ok(()))),
                         Err(AdminError::Refused(refusal)) => answers.push(((*id).to_owned(), Err(refusal))),
                         Err(error) => {
-                            interrupted = Some(error);
+                            interrupted = Some((format!("group '{id}'"), error));
                             break;
                         }
                     }
@@ -73,8 +76,10 @@ impl DeletePlan<'_> {
             };
             Deletion { key, name, outcome }
         });
-        let results = List::new(list, deletions.collect());
-        let interrupted = interrupted.map(|error| BatchError::Interrupted(error.into()));
+        let results: List<Deletion> = List::new(list, deletions.collect());
+        let done = results.items.iter().filter(|one| one.outcome == Outcome::Deleted);
+        let done = done.map(|one| one.name.as_str()).collect::<Vec<_>>();
+        let interrupted = interrupted.map(|(open, error)| BatchError::interrupted("deleted", &done, &open, error));
         Batch { results, error: interrupted.or(BatchError::refused(refused)) }
     }
 }

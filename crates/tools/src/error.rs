@@ -89,11 +89,23 @@ pub enum BatchError {
 }
 
 impl BatchError {
+    /// The error for a request without an answer. Its text says what was done before, because JSON has no list then.
+    ///
+    /// # Arguments
+    /// - `verb`: such as `deleted`.
+    /// - `open`: what the request was about, such as `topic 'orders'`.
+    pub(crate) fn interrupted(verb: &str, done: &[&str], open: &str, error: AdminError) -> Self {
+        let was_sent = matches!(&error, AdminError::Cluster(ClusterError::Call(call)) if call.is_retriable());
+        let open = if was_sent { format!("{open} may or may not have been {verb}") } else { open.to_owned() };
+        let subject = if done.is_empty() { open } else { format!("{verb} only {}; {open}", done.join(", ")) };
+        Self::Interrupted(OperationError::request(subject, error))
+    }
+
     pub(crate) fn refused(refused: Vec<OperationError>) -> Option<Self> {
         (!refused.is_empty()).then_some(Self::Refused(refused))
     }
 
-    fn all(&self) -> &[OperationError] {
+    pub(crate) fn all(&self) -> &[OperationError] {
         match self {
             Self::Refused(all) => all,
             Self::Interrupted(one) => std::slice::from_ref(one),

@@ -5,20 +5,20 @@ use std::error::Error;
 use client::{
     admin::{AdminError, Refusal},
     cluster::ClusterError,
-    connection::{CallError, ConnectError},
     consumer::ConsumeError,
-    escape,
     group::GroupError,
     producer::ProduceError,
 };
-use metadata::config::{ResourceType, table};
 use protocol::ErrorCode;
 use serde_json::{Value, json};
 
 use crate::{
     ToJson,
-    error::{Usage, chain, message},
+    error::{BatchError, Usage, chain, message},
 };
+
+mod connection;
+mod hint;
 
 /// The kind of a failure. Its number is the exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,13 +47,22 @@ impl Failure {
             _ if chain(error).any(|cause| cause.is::<Usage>()) => Status::Usage,
             _ => Status::Failed,
         };
-        Self { message: message(error), hint: hint(error), status }
+        Self { message: message(error), hint: hint::of(first(error)), status }
     }
 }
 
 impl ToJson for Failure {
     fn to_json(&self) -> Value {
         json!({ "error": self.message, "hint": self.hint, "exit_code": self.status as u8 })
+    }
+}
+
+/// The error that a hint is about. Of a batch with several refusals, this is the first.
+#[must_use]
+pub fn first<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
+    match chain(error).find_map(|cause| cause.downcast_ref::<BatchError>()?.all().first()) {
+        Some(first) => first,
+        None => error,
     }
 }
 
@@ -89,9 +98,24 @@ pub fn refused_with(error: &(dyn Error + 'static)) -> Option<ErrorCode> {
         return Some(*code);
     }
     refusal(error).map(|refusal| refusal.code).or_else(|| {
-        chain(error).find_map(|cause| match cause.downcast_ref() {
-            Some(ProduceError::Refused { code, .. }) => Some(*code),
-            _ => None,
+        chain(error).find_map(|cause| {
+            if let Some(
+                ProduceError::Refused { code, .. }
+                | ProduceError::NoProducerId { code }
+                | ProduceError::Transaction { code, .. },
+            ) = cause.downcast_ref()
+            {
+                return Some(*code);
+            }
+            let of_consumer = match cause.downcast_ref() {
+                Some(GroupError::Refused { code, .. }) => return Some(*code),
+                Some(GroupError::Consume(error)) => Some(error),
+                _ => cause.downcast_ref(),
+            };
+            match of_consumer {
+                Some(ConsumeError::Partition { code, .. } | ConsumeError::Fetch { code }) => Some(*code),
+                _ => cause.downcast_ref().copied(),
+            }
         })
     })
 }
@@ -128,125 +152,12 @@ fn refusal<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Refusal> {
     })
 }
 
-/// The most similar config, if a broker refused an unknown one.
-fn misspelt(error: &(dyn Error + 'static)) -> Option<&'static str> {
-    let (kind, name) = refusal(error)?.message.strip_prefix("Unknown ")?.split_once(" config name: ")?;
-    let kind = if kind == "topic" { ResourceType::Topic } else { ResourceType::Group };
-    table::nearest(kind, name.trim_end_matches('.'))
-}
-
-/// A right that a denied request needs, in the words of `acl check`. What the error does not name is a placeholder.
-fn right(error: &(dyn Error + 'static)) -> String {
-    // A name that begins with a dash would be taken for an option.
-    let word = |name: &str| if name.starts_with('-') { "NAME".to_owned() } else { escape::for_shell(name).to_string() };
-    if let Some(ProduceError::Refused { partition, code: ErrorCode::TOPIC_AUTHORIZATION_FAILED, .. }) =
-        chain(error).find_map(|cause| cause.downcast_ref())
-    {
-        return format!("produce {}", word(&partition.topic));
-    }
-    match (cluster_error(error), refused_with(error)) {
-        (Some(ClusterError::Topic { topic, .. }), _) => format!("describe topic {}", word(topic)),
-        (Some(ClusterError::Coordinator { group, .. }), _) => format!("describe group {}", word(group)),
-        (Some(ClusterError::TransactionCoordinator { transactional_id, .. }), _) => {
-            format!("describe transactional-id {}", word(transactional_id))
-        }
-        (_, Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED)) => "describe topic TOPIC".to_owned(),
-        (_, Some(ErrorCode::GROUP_AUTHORIZATION_FAILED)) => "describe group GROUP".to_owned(),
-        (_, Some(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)) => "describe transactional-id ID".to_owned(),
-        _ => "describe cluster".to_owned(),
-    }
-}
-
-fn hint(error: &(dyn Error + 'static)) -> Option<String> {
-    if is_denied(error) {
-        return Some(format!(
-            "`milena acl check User:NAME {}` checks one right of the user NAME; `acl add --help` lists the others, \
-             and how to grant them. That takes the --command-config of an administrator.",
-            right(error)
-        ));
-    }
-    match cluster_error(error) {
-        Some(ClusterError::Unreachable { tried }) => return Some(connect_hint(tried)),
-        Some(ClusterError::Broker { .. }) => {
-            return Some(
-                "The cluster answered, but this broker did not. It may be down (see `milena cluster describe`), or its \
-                 advertised.listeners may name an address that does not work from here."
-                    .to_owned(),
-            );
-        }
-        Some(ClusterError::Call(CallError::Unsupported { theirs: None, .. })) => {
-            return Some(
-                "This may be the port of a controller; brokers and controllers support different requests.".to_owned(),
-            );
-        }
-        Some(ClusterError::Coordinator { .. } | ClusterError::TransactionCoordinator { .. }) => {
-            return Some(
-                "If this does not pass, the cluster may have fewer brokers than offsets.topic.replication.factor or \
-                 transaction.state.log.replication.factor asks for: see the log of a broker."
-                    .to_owned(),
-            );
-        }
-        Some(ClusterError::Call(CallError::Closed { reason: None, .. })) => {
-            return Some(
-                "If the listener wants a login, --command-config has to say who you are. The log of the broker has \
-                 the reason."
-                    .to_owned(),
-            );
-        }
-        Some(ClusterError::Call(CallError::TimedOut { .. })) => {
-            return Some(
-                "Use --timeout to wait longer; `milena cluster describe` shows which nodes are down.".to_owned(),
-            );
-        }
-        _ => {}
-    }
-    if let Some(meant) = misspelt(error) {
-        return Some(format!("Did you mean {meant}?"));
-    }
-    let hint = match refused_with(error)? {
-        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
-            "`milena topic list` shows all topics; `milena topic create NAME` creates one."
-        }
-        ErrorCode::TOPIC_ALREADY_EXISTS => "`milena topic describe NAME` shows it. Use --if-not-exists to ignore this.",
-        ErrorCode::INVALID_REPLICATION_FACTOR => "`milena cluster describe` shows the brokers.",
-        ErrorCode::GROUP_ID_NOT_FOUND => "`milena group list` shows all groups.",
-        ErrorCode::NON_EMPTY_GROUP | ErrorCode::UNKNOWN_MEMBER_ID => {
-            "The group's members must leave first; `milena group describe GROUP` shows them."
-        }
-        ErrorCode::INVALID_TOPIC_EXCEPTION => {
-            "Use 1 to 249 of the characters a-z A-Z 0-9 . _ - and neither '.' nor '..' as the whole name."
-        }
-        ErrorCode::REQUEST_TIMED_OUT | ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND => {
-            "`milena cluster describe` shows which brokers are down, and which partitions suffer from it."
-        }
-        ErrorCode::MISMATCHED_ENDPOINT_TYPE => "This is the port of a controller; --bootstrap-server needs a broker's.",
-        ErrorCode::MESSAGE_TOO_LARGE => "The topic's max.message.bytes limits the size of a batch.",
-        ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC => "A member of the group reads the topic; it must leave first.",
-        _ => return None,
-    };
-    Some(hint.to_owned())
-}
-
-fn connect_hint(tried: &[ConnectError]) -> String {
-    let hint = match tried.first() {
-        Some(ConnectError::Address { .. }) => "Write --bootstrap-server as host:port, for example localhost:9092.",
-        Some(ConnectError::NotKafka { .. } | ConnectError::Refusal { .. }) => {
-            "Does the listener want TLS or a login? --command-config names the file that says how."
-        }
-        Some(ConnectError::Tls { .. }) => {
-            "The file of --command-config says whom to trust (ssl.truststore.location), and whether to use TLS at all."
-        }
-        Some(ConnectError::Login { .. }) => "--command-config names the file that says who you are.",
-        Some(ConnectError::TimedOut { .. }) => "Is there a firewall? Use --bootstrap-server for another address.",
-        _ => "Is the broker running? Use --bootstrap-server for another address.",
-    };
-    hint.to_owned()
-}
-
 #[cfg(test)]
 mod tests {
+    use client::connection::ConnectError;
+
     use super::*;
-    use crate::error::{BatchError, OperationError, about};
+    use crate::error::{OperationError, about};
 
     #[test]
     fn the_error_of_an_operation_keeps_the_hint_and_the_exit_code_of_its_cause() {

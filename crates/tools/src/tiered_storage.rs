@@ -49,7 +49,7 @@ pub fn replicas_hint(topics: &[Topic], brokers: usize) -> Option<String> {
     (fewest < possible).then(|| {
         format!(
             "{REMOTE_LOG_METADATA} has {replicas} and could have {possible}: nothing else says what is in the \
-             remote store, so add some with kafka-reassign-partitions"
+             remote store, so run `milena topic replicas {REMOTE_LOG_METADATA} --replication-factor {possible}`"
         )
     })
 }

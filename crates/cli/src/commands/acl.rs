@@ -5,6 +5,8 @@ use clap::{Args, Subcommand};
 use client::{
     Admin,
     admin::{AclEntry, AdminError, is_disabled},
+    cluster::ClusterError,
+    escape::operands,
 };
 use metadata::{
     Delta, Image,
@@ -15,6 +17,7 @@ use metadata::{
 };
 use protocol::types::Uuid;
 use serde_json::{Value, json};
+use tools::failure::is_denied;
 
 use crate::{
     context::{Context, Shared},
@@ -219,7 +222,7 @@ pub(crate) async fn run(context: &mut Context, command: &Acl) -> Result<()> {
     match &command.action {
         Action::Add { who, right, deny } => {
             let entries = entries(who, right, *deny)?;
-            with_hint(context.admin().await?.create_acls(&entries).await)?;
+            context.admin().await?.create_acls(&entries).await.map_err(|error| halfway(error, &entries, "added"))?;
             show(context, &entries)?;
             context.out.flush()?;
             if let Some((warnings, commands)) = advice::slips(who, right, *deny) {
@@ -235,11 +238,11 @@ pub(crate) async fn run(context: &mut Context, command: &Acl) -> Result<()> {
         Action::Remove { who, right, deny, all } => {
             let admin = context.admin().await?;
             let entries = match all {
-                true => with_hint(admin.acls(Some(&who.principal)).await)?,
+                true => admin.acls(Some(&who.principal)).await?,
                 false => entries(who, right, *deny)?,
             };
             // Read before the change: afterwards, the user may lack the right, or a broker may lag.
-            let mut left = with_hint(admin.acls(None).await)?;
+            let mut left = admin.acls(None).await?;
             left.retain(|acl| !entries.contains(acl));
             let mut warnings = advice::still_allowed(&entries, &left)?;
             if *all
@@ -248,7 +251,11 @@ pub(crate) async fn run(context: &mut Context, command: &Acl) -> Result<()> {
             {
                 warnings.push(format!("{} may still do what ACLs allow {EVERYONE}", who.principal));
             }
-            let removed = if entries.is_empty() { 0 } else { with_hint(admin.delete_acls(&entries).await)? };
+            let removed = if entries.is_empty() {
+                0
+            } else {
+                admin.delete_acls(&entries).await.map_err(|error| halfway(error, &entries, "removed"))?
+            };
             match context.out.is_json() {
                 true => context.out.json(&json!({ "removed": removed }))?,
                 false => context.out.line(format!("Removed {}", counted(removed as i64, "ACL")))?,
@@ -258,9 +265,15 @@ pub(crate) async fn run(context: &mut Context, command: &Acl) -> Result<()> {
             Ok(())
         }
         Action::List { principal } => {
-            let entries = with_hint(context.admin().await?.acls(principal.as_deref()).await)?;
+            let entries = context.admin().await?.acls(principal.as_deref()).await?;
             if entries.is_empty() && !context.out.is_json() {
-                context.out.line("There are no ACLs.")?;
+                context.out.line(match principal {
+                    Some(name) if name != EVERYONE => {
+                        format!("No ACL names {name}. Those of {EVERYONE} count for it too.")
+                    }
+                    Some(name) => format!("No ACL names {name}."),
+                    None => "There are no ACLs.".to_owned(),
+                })?;
             }
             show(context, &entries)
         }
@@ -271,10 +284,17 @@ pub(crate) async fn run(context: &mut Context, command: &Acl) -> Result<()> {
     }
 }
 
-fn with_hint<T>(result: Result<T, AdminError>) -> Result<T> {
-    let is_off = matches!(&result, Err(AdminError::Refused(refusal)) if is_disabled(refusal));
-    let hint = "the brokers have no authorizer: set authorizer.class.name, or everybody may do everything";
-    if is_off { result.context(hint) } else { Ok(result?) }
+/// Says that a change may be half done. Brokers decide on each ACL by itself, but refuse all for a lack of rights.
+fn halfway(error: AdminError, entries: &[AclEntry], done: &str) -> anyhow::Error {
+    let is_unchanged = match &error {
+        AdminError::Refused(refusal) => entries.len() == 1 || is_disabled(refusal) || is_denied(&error),
+        AdminError::Cluster(cause) => !matches!(cause, ClusterError::Call(_)) || !cause.is_retriable(),
+    };
+    match entries.first() {
+        Some(AclEntry { principal, .. }) if !is_unchanged => anyhow::Error::new(error)
+            .context(format!("some ACLs may have been {done} (see `milena acl list {}`)", operands(&[principal]))),
+        _ => error.into(),
+    }
 }
 
 /// The parts of an ACL in words.
@@ -360,7 +380,7 @@ impl<'a> Acls<'a> {
 
 /// Decides as the brokers do, from the same ACLs.
 async fn check(context: &mut Context, admin: &Admin, who: &Who, wanted: &[Wanted]) -> Result<()> {
-    let entries = with_hint(admin.acls(None).await)?;
+    let entries = admin.acls(None).await?;
     let acls = Acls::of(&entries)?;
     let from = who.from.map_or_else(|| "an address that no ACL names".to_owned(), host);
     let asker = Asker { principal: &who.principal, host: &from };
@@ -383,8 +403,16 @@ async fn check(context: &mut Context, admin: &Admin, who: &Who, wanted: &[Wanted
                 |acl| format!("no ACL allows it. The closest one: {}", sentence(acl)),
             ),
         };
+        let is_same = |rest: &str| rest.is_empty() || rest == place;
         let answer = if verdict.is_allowed { "yes" } else { "no" };
-        lines.push(format!("{answer}: {what}: {why}"));
+        lines.push(match &verdict.rule {
+            // The two sentences differ only in how they call the cluster, or in the address.
+            Rule::Acl(_) if what.replace(" the cluster", " cluster").strip_prefix(&why).is_some_and(is_same) => {
+                format!("{answer}: an ACL says that {why}")
+            }
+            Rule::Acl(_) => format!("{answer}: {what}, because an ACL says that {why}"),
+            _ => format!("{answer}: {what}: {why}"),
+        });
         results.push(json!({ "allowed": verdict.is_allowed, "operation": operation.word(), "on": on, "why": why }));
     }
     if context.out.is_json() {

@@ -76,10 +76,15 @@ enum Action {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Kind {
+    /// A topic
     Topic,
+    /// One broker, or all
     Broker,
+    /// The log levels of a broker of Apache Kafka; Milena's are set by `milena server --log`
     BrokerLogger,
+    /// A group
     Group,
+    /// A subscription to the metrics of clients
     ClientMetrics,
 }
 
@@ -152,13 +157,17 @@ pub(crate) async fn run(context: &mut Context, command: &Config) -> Result<()> {
             let plan = AlterPlan::new(config::resource((*kind).into(), name)?, changes)?;
             let altered = plan.apply(&context.admin().await?, *dry_run).await?;
             context.out.print(&altered, |out, Altered { resource, changes, dry_run, note }| {
-                print_changed(out, &config::label(resource), changes, None, *dry_run, *note)
+                print_changed(out, &config::label(resource), changes, None, *dry_run, note.as_deref())
             })
         }
     }
 }
 
 fn print_configs(out: &mut Out, Configs { resource, entries, has_documentation }: &Configs) -> Result<()> {
+    if entries.is_empty() && config::is_of_all_brokers(resource) {
+        out.line("Nothing was set for all brokers at run time.")?;
+        return Ok(out.advice(format!("{}.", config::OF_ONE_BROKER))?);
+    }
     if entries.is_empty() {
         out.line(format!("Nothing is set for {}: all configs have their defaults.", config::label(resource)))?;
         return Ok(out.line("--all shows them.")?);

@@ -63,7 +63,9 @@ impl AlterPlan {
             note = tiered_storage::note_after(admin, &resource, &changes).await;
         }
         if let Some(count) = partitions {
-            admin.create_partitions(&name, count, dry_run).await.map_err(about("topic", &name))?;
+            let added = admin.create_partitions(&name, count, dry_run).await;
+            let done = if dry_run || changes.is_empty() { "" } else { ": changed its configs, but not its partitions" };
+            added.map_err(|error| OperationError::request(format!("topic '{name}'{done}"), error))?;
         }
         Ok(Altered { name, partitions, changes, dry_run, note })
     }

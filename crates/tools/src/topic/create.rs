@@ -62,7 +62,16 @@ impl CreatePlan {
                     Outcome::Refused
                 }
                 Err(error) => {
-                    return Batch { results, error: Some(BatchError::Interrupted(about("topic", &new.name)(error))) };
+                    let is_created = |one: &&Creation| matches!(one.outcome, Outcome::Accepted { .. });
+                    let done = results.items.iter().filter(is_created).map(|one| one.name.as_str());
+                    let error = match dry_run {
+                        true => BatchError::Interrupted(about("topic", &new.name)(error)),
+                        false => {
+                            let open = format!("topic '{}'", new.name);
+                            BatchError::interrupted("created", &done.collect::<Vec<_>>(), &open, error)
+                        }
+                    };
+                    return Batch { results, error: Some(error) };
                 }
             };
             results.items.push(Creation { name: new.name, outcome });
