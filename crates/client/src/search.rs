@@ -1,7 +1,9 @@
 //! Selects records by their text.
 //!
 //! A record matches if its key, its value or a header has the text. JSON, Avro and Protobuf store text as UTF-8, so
-//! nothing has to be decoded.
+//! nothing has to be decoded, except for the escapes of JSON.
+
+use std::{ops::Range, sync::Arc};
 
 use memchr::memmem::Finder;
 use protocol::{
@@ -10,6 +12,11 @@ use protocol::{
 };
 
 use crate::consumer::ConsumedRecord;
+
+mod escapes;
+mod excerpt;
+
+pub use excerpt::{Excerpt, Piece};
 
 /// How many bytes of a key, a value or a header a page shows.
 const SHOWN_MAX: usize = 4096;
@@ -23,13 +30,28 @@ pub struct Wanted {
     text: Finder<'static>,
     /// Whether the text is the whole key.
     is_key: bool,
+    /// Whether the text has characters that some writers of JSON escape.
+    may_be_escaped: bool,
+}
+
+/// What a page shows of a record. A thousand of them fit into memory, however large the records are.
+#[derive(Clone, Debug)]
+pub struct FoundRecord {
+    pub topic: Arc<str>,
+    pub partition: i32,
+    pub offset: Offset,
+    pub timestamp: Timestamp,
+    pub key: Option<Excerpt>,
+    pub value: Option<Excerpt>,
+    pub headers: Vec<(Excerpt, Option<Excerpt>)>,
 }
 
 impl Wanted {
     /// The records with a text; all if it is empty.
     #[must_use]
     pub fn new(text: &str, is_key: bool) -> Self {
-        Self { text: Finder::new(text.as_bytes()).into_owned(), is_key }
+        let may_be_escaped = !text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b" -_.,:@".contains(&byte));
+        Self { text: Finder::new(text.as_bytes()).into_owned(), is_key, may_be_escaped }
     }
 
     /// Whether it wants a record.
@@ -38,11 +60,35 @@ impl Wanted {
         let text = self.text.needle();
         match self.is_key {
             true => record.key.as_deref() == Some(text),
-            false => text.is_empty() || parts(record).any(|part| self.text.find(part).is_some()),
+            false => text.is_empty() || parts(record).any(|part| self.find(part).is_some()),
         }
     }
 
-    /// Adds the wanted ones of `records` to `found`, with long texts cut short. Returns the bytes of all `records`.
+    /// The first bytes that stand for the text.
+    fn find(&self, part: &[u8]) -> Option<Range<usize>> {
+        match self.text.find(part) {
+            Some(at) => Some(at..at + self.text.needle().len()),
+            None if self.may_be_escaped => escapes::find(&self.text, part),
+            None => None,
+        }
+    }
+
+    /// What a page shows of a record: of a long key, value or header, the part around the text.
+    #[must_use]
+    pub fn excerpts(&self, record: ConsumedRecord) -> FoundRecord {
+        let ConsumedRecord { topic, partition, offset, timestamp, key, value, headers, .. } = record;
+        let max = if topic.starts_with("__") { DECODED_MAX } else { SHOWN_MAX };
+        let of = |part: Vec<u8>, is_searched: bool| {
+            let matched = is_searched.then(|| self.find(&part)).flatten().filter(|matched| !matched.is_empty());
+            Excerpt::of(part, matched, max)
+        };
+        let other = |part: Vec<u8>| of(part, !self.is_key);
+        let headers = headers.into_iter().map(|(name, value)| (other(name), value.map(other))).collect();
+        let (key, value) = (key.map(|key| of(key, true)), value.map(other));
+        FoundRecord { topic, partition, offset, timestamp, key, value, headers }
+    }
+
+    /// Adds the wanted ones of `records` to `found`. Returns the bytes of all `records`.
     ///
     /// # Arguments
     /// - `ranges`: the first offset of each partition, and the one behind its last. Later records are left out.
@@ -52,16 +98,15 @@ impl Wanted {
         records: Vec<ConsumedRecord>,
         ranges: &SortedMap<TopicPartition, (Offset, Offset)>,
         until: Option<Timestamp>,
-        found: &mut Vec<ConsumedRecord>,
+        found: &mut Vec<FoundRecord>,
     ) -> usize {
         let mut bytes = 0;
-        for mut record in records {
+        for record in records {
             bytes += size(&record);
             let place = TopicPartition::new(&*record.topic, record.partition);
             let is_in_range = ranges.get(&place).is_some_and(|(_, end)| record.offset < *end);
             if is_in_range && until.is_none_or(|until| record.timestamp <= until) && self.has(&record) {
-                shorten(&mut record);
-                found.push(record);
+                found.push(self.excerpts(record));
             }
         }
         bytes
@@ -69,11 +114,18 @@ impl Wanted {
 }
 
 /// Keeps the `count` newest records, the newest first.
-pub fn newest(records: &mut Vec<ConsumedRecord>, count: usize) {
+pub fn newest(records: &mut Vec<FoundRecord>, count: usize) {
     // The same order each time, or pages would repeat records and miss others.
-    let place = |record: &ConsumedRecord| (record.timestamp, record.offset, record.partition);
+    let place = |record: &FoundRecord| (record.timestamp, record.offset, record.partition);
     records.sort_by(|a, b| place(b).cmp(&place(a)).then_with(|| b.topic.cmp(&a.topic)));
     records.truncate(count);
+}
+
+/// Counts records by their partition.
+pub fn count(records: &[FoundRecord], counts: &mut SortedMap<TopicPartition, usize>) {
+    for run in records.chunk_by(|a, b| a.partition == b.partition && a.topic == b.topic) {
+        *counts.entry(TopicPartition::new(&*run[0].topic, run[0].partition)).or_insert(0) += run.len();
+    }
 }
 
 fn parts(record: &ConsumedRecord) -> impl Iterator<Item = &Vec<u8>> {
@@ -83,37 +135,4 @@ fn parts(record: &ConsumedRecord) -> impl Iterator<Item = &Vec<u8>> {
 
 fn size(record: &ConsumedRecord) -> usize {
     parts(record).map(Vec::len).sum()
-}
-
-/// Drops what a page would not show, so that a thousand large records fit into memory.
-fn shorten(record: &mut ConsumedRecord) {
-    let max = if record.topic.starts_with("__") { DECODED_MAX } else { SHOWN_MAX };
-    let headers = record.headers.iter_mut().flat_map(|(name, value)| std::iter::once(name).chain(value));
-    record.key.iter_mut().chain(&mut record.value).chain(headers).for_each(|part| shorten_to(max, part));
-}
-
-fn shorten_to(max: usize, part: &mut Vec<u8>) {
-    if part.len() > max {
-        // Not inside a character of UTF-8, or a text would no longer look like one.
-        let is_inside = |at: &usize| part[*at] & 0xc0 == 0x80;
-        let end = (max - 3..=max).rev().find(|at| !is_inside(at)).unwrap_or(max);
-        part.truncate(end);
-        part.extend_from_slice("…".as_bytes());
-        part.shrink_to_fit();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_long_text_stays_a_text() {
-        for begin in ["", "a", "ab"] {
-            let mut value = format!("{begin}{}", "日".repeat(10)).into_bytes();
-            shorten_to(16, &mut value);
-            let shown = String::from_utf8(value).unwrap();
-            assert!(shown.ends_with("日…") && shown.len() <= 16 + "…".len(), "{shown}");
-        }
-    }
 }

@@ -7,32 +7,30 @@ use std::{sync::Mutex, time::Duration};
 
 use client::{
     Cluster,
-    admin::{AdminError, OffsetSpec},
-    consumer::{ConsumeError, ConsumedRecord, Consumer, ConsumerOptions, Isolation},
+    admin::OffsetSpec,
+    consumer::Isolation,
     partitioner::partition_of,
-    search::{Wanted, newest},
+    search::{FoundRecord, Wanted, newest},
 };
 use protocol::{
     sorted::SortedMap,
-    types::{Offset, Timestamp, TopicPartition},
+    types::{BrokerId, Offset, Timestamp, TopicPartition},
 };
 use tokio::{
     sync::mpsc,
     time::{Instant, sleep_until},
 };
-use tools::offsets::{self, PartitionOffsets};
+use tools::offsets::PartitionOffsets;
+
+mod reader;
+
+use reader::Reader;
 
 /// The length of the first slice.
-const FIRST_MS: i64 = 60_000;
+pub(crate) const FIRST_MS: i64 = 60_000;
 
 /// A search ends after so many records.
 pub(crate) const FOUND_MAX: usize = 1000;
-
-/// How much a broker returns at a time. Over a slow link, more would take longer than [`STALL_TIMEOUT`].
-const ANSWER_MAX: i32 = 4 << 20;
-
-/// How long a partition may return nothing before it is left out.
-const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Limits what all searches read together, so that the cluster has time for others.
 #[derive(Debug)]
@@ -72,8 +70,9 @@ pub(crate) fn key_partitions(key: &[u8], partitions: i32) -> [i32; 3] {
 #[derive(Clone, Debug)]
 pub(crate) struct Query {
     pub(crate) wanted: Wanted,
-    pub(crate) partitions: Vec<TopicPartition>,
-    /// How far to go back.
+    /// Each with its leader.
+    pub(crate) partitions: SortedMap<TopicPartition, Option<BrokerId>>,
+    /// How far to go back. 0 includes the records without a time.
     pub(crate) since: Timestamp,
     /// Which records of transactions count.
     pub(crate) isolation: Isolation,
@@ -83,11 +82,43 @@ pub(crate) struct Query {
 #[derive(Debug)]
 pub(crate) enum Event {
     /// Records, the newest first.
-    Found(Vec<ConsumedRecord>),
+    Found(Vec<FoundRecord>),
     /// Everything since this time has been searched.
     Reached(Timestamp),
-    /// These partitions could not be read.
-    LeftOut(Vec<TopicPartition>),
+}
+
+/// What a search has not seen.
+#[derive(Debug, Default)]
+pub(crate) struct Gaps {
+    /// The partitions that could not be read, or only in part, each with the reason.
+    pub(crate) left_out: SortedMap<TopicPartition, String>,
+    /// Where an open transaction begins. A reader of committed records gets nothing from there on.
+    pub(crate) open_transactions: PartitionOffsets,
+}
+
+impl Gaps {
+    /// The partitions that no search can read.
+    pub(crate) fn of(query: &Query) -> Self {
+        let offline = query.partitions.iter().filter(|(_, leader)| leader.is_none());
+        let left_out = offline.map(|(partition, _)| (partition.clone(), "there is no leader".to_owned())).collect();
+        Self { left_out, ..Self::default() }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.left_out.is_empty() && self.open_transactions.is_empty()
+    }
+}
+
+/// How a search has ended.
+#[derive(Debug)]
+pub(crate) struct Outcome {
+    /// How many records match.
+    pub(crate) count: usize,
+    /// Where to go on, if there may be more.
+    pub(crate) next: Option<Cursor>,
+    /// Whether it has reached the time of the query, and there are older records.
+    pub(crate) has_older: bool,
+    pub(crate) gaps: Gaps,
 }
 
 /// Where a page of results ended, so that the next one goes on there.
@@ -97,165 +128,93 @@ pub(crate) struct Cursor {
     pub(crate) at: Timestamp,
     /// How many records with that time it had, and pages before it.
     pub(crate) shown: usize,
-    /// The end of the slice that was searched last. Records are not always in the order of their times, so all of the
-    /// slice has to be read again.
-    pub(crate) slice_end: Timestamp,
+    /// The start and the end of the slice that was searched last. Records are not always in the order of their times,
+    /// so the same slice has to be read again.
+    pub(crate) slice: (Timestamp, Timestamp),
 }
 
-/// Runs a query, from the newest records or from a cursor on. Stops when the page is closed. Returns how many
-/// records match, and a cursor if there may be more.
-///
-/// # Errors
-/// The cluster does not answer.
+/// Runs a query, from the newest records or from a cursor on. Stops when the page is closed.
 pub(crate) async fn search(
     cluster: &Cluster,
     pace: &Pace,
     query: &Query,
     mut cursor: Option<Cursor>,
     events: &mpsc::Sender<Event>,
-) -> Result<(usize, Option<Cursor>), AdminError> {
-    let mut ends = offsets(cluster, query, OffsetSpec::Latest).await?;
-    let unknown = without_end(query, &ends);
-    if !unknown.is_empty() {
-        // A closed channel is noticed below.
-        _ = events.send(Event::LeftOut(unknown)).await;
-    }
+) -> Outcome {
+    let mut reader = Reader::new(cluster, pace, query);
+    let mut ends = reader.ends().await;
     if let Some(cursor) = cursor {
-        ends.extend(offsets(cluster, query, OffsetSpec::Timestamp(cursor.slice_end)).await?);
+        let earlier = reader.offsets(&ends, OffsetSpec::Timestamp(cursor.slice.1)).await;
+        ends.extend(earlier);
+        ends.retain(|partition, _| !reader.has_failed(partition));
     }
-    let (mut to, mut length) =
-        (cursor.map_or_else(client::instant::now, |cursor| Timestamp(cursor.at.0 + 1)), FIRST_MS);
+    let before = |time: Timestamp, ms: i64| Timestamp(time.0.saturating_sub(ms).max(query.since.0));
     // No record is as late as that, but the clock of a producer can be ahead of ours.
-    let mut slice_end = cursor.map_or(Timestamp(i64::MAX), |cursor| cursor.slice_end);
-    let (mut found, mut next) = (0, None);
-    // A record at the cursor may be older than the query wants, for example if its producer has set the time.
-    while found < FOUND_MAX && (to > query.since || cursor.is_some()) && !events.is_closed() {
-        let from = Timestamp((to.0 - length).max(query.since.0.min(to.0)));
-        let mut starts = offsets(cluster, query, OffsetSpec::Timestamp(from)).await?;
+    let first = (before(client::instant::now(), FIRST_MS), Timestamp(i64::MAX));
+    let (mut slice, mut length) = (cursor.map_or(first, |cursor| cursor.slice), FIRST_MS);
+    let (mut count, mut next) = (0, None);
+    loop {
+        let from = slice.0;
+        // No time finds the records at the beginning of a log that have none.
+        let spec = if from.0 == 0 { OffsetSpec::Earliest } else { OffsetSpec::Timestamp(from) };
+        let mut starts = reader.offsets(&ends, spec).await;
         // Without later records, a partition has nothing in this slice.
-        ends.iter().for_each(|(partition, end)| _ = starts.entry(partition.clone()).or_insert(*end));
-        let slice = starts.iter().filter_map(|(partition, start)| {
-            let end = *ends.get(partition)?;
-            (*start < end).then(|| (partition.clone(), (*start, end)))
-        });
-        let (mut records, left_out) = read(cluster, pace, slice.collect(), query, cursor).await?;
+        for (partition, end) in ends.iter().filter(|(partition, _)| !reader.has_failed(partition)) {
+            let start = starts.entry(partition.clone()).or_insert(*end);
+            *start = (*start).min(*end);
+        }
+        let mut records = reader.read(&starts, &ends, cursor).await;
         if let Some(cursor) = cursor {
             let shown = records.iter().take_while(|record| record.timestamp == cursor.at).count().min(cursor.shown);
             records.drain(..shown);
         }
-        newest(&mut records, FOUND_MAX - found);
-        found += records.len();
-        if let Some(at) = records.last().map(|record| record.timestamp).filter(|_| found == FOUND_MAX) {
+        newest(&mut records, FOUND_MAX - count);
+        count += records.len();
+        if let Some(at) = records.last().map(|record| record.timestamp).filter(|_| count == FOUND_MAX) {
             let before = cursor.filter(|cursor| cursor.at == at).map_or(0, |cursor| cursor.shown);
             let shown = before + records.iter().rev().take_while(|record| record.timestamp == at).count();
-            next = Some(Cursor { at, shown, slice_end });
+            next = Some(Cursor { at, shown, slice });
         }
-        let mut news = vec![Event::Found(records), Event::Reached(from)];
-        if !left_out.is_empty() {
-            news.push(Event::LeftOut(left_out));
-        }
-        for event in news {
-            // A closed channel is noticed above.
+        for event in [Event::Found(records), Event::Reached(from)] {
+            // A closed channel is noticed below.
             _ = events.send(event).await;
         }
-        (ends, to, slice_end, length, cursor) = (starts, from, from, length * 2, None);
+        starts.retain(|partition, _| !reader.has_failed(partition));
+        length = length.saturating_mul(2);
+        (ends, slice, cursor) = (starts, (before(from, length), from), None);
+        if next.is_some() || from <= query.since || events.is_closed() {
+            break;
+        }
     }
-    Ok((found, next))
+    let mut has_older = false;
+    if next.is_none() && query.since.0 > 0 {
+        let firsts = reader.offsets(&ends, OffsetSpec::Earliest).await;
+        has_older = firsts.iter().any(|(partition, first)| *first < ends[partition]);
+    }
+    Outcome { count, next, has_older, gaps: reader.into_gaps() }
 }
 
 /// The newest records of some partitions.
-///
-/// # Errors
-/// The cluster does not answer.
-pub(crate) async fn last(
-    cluster: &Cluster,
-    pace: &Pace,
-    query: &Query,
-    count: usize,
-) -> Result<(Vec<ConsumedRecord>, Vec<TopicPartition>), AdminError> {
-    let ends = offsets(cluster, query, OffsetSpec::Latest).await?;
-    let starts = offsets(cluster, query, OffsetSpec::Earliest).await?;
-    let unknown = without_end(query, &ends);
-    let slice = ends.into_iter().filter_map(|(partition, end)| {
-        let start = (*starts.get(&partition)?).max(end.plus(-(count as i64)));
-        (start < end).then_some((partition, (start, end)))
-    });
-    let (mut records, left_out) = read(cluster, pace, slice.collect(), query, None).await?;
-    newest(&mut records, count);
-    Ok((records, [unknown, left_out].concat()))
-}
-
-/// The partitions whose leader has not said where they end, so that they cannot be read.
-fn without_end(query: &Query, ends: &PartitionOffsets) -> Vec<TopicPartition> {
-    query.partitions.iter().filter(|partition| !ends.contains_key(*partition)).cloned().collect()
-}
-
-/// The offsets at one place of each partition that has a record there.
-async fn offsets(cluster: &Cluster, query: &Query, spec: OffsetSpec) -> Result<PartitionOffsets, AdminError> {
-    offsets::at(cluster, &query.partitions, spec, query.isolation).await
-}
-
-/// Reads from the first to the second offset of each partition, and returns the records that match, the newest first.
-/// With a cursor, only those that are not newer. Also returns the partitions that could not be read.
-async fn read(
-    cluster: &Cluster,
-    pace: &Pace,
-    slice: SortedMap<TopicPartition, (Offset, Offset)>,
-    query: &Query,
-    cursor: Option<Cursor>,
-) -> Result<(Vec<ConsumedRecord>, Vec<TopicPartition>), AdminError> {
-    let isolation = query.isolation;
-    let options = ConsumerOptions {
-        max_wait: Duration::from_millis(100),
-        max_bytes: ANSWER_MAX,
-        isolation,
-        ..ConsumerOptions::default()
-    };
-    let mut consumer = Consumer::new(cluster.clone(), options);
-    consumer.assign(slice.iter().map(|(partition, (start, _))| (partition.clone(), *start)).collect());
-    // Those of the cursor's millisecond that were shown have to be counted once more.
-    let kept = FOUND_MAX + cursor.map_or(0, |cursor| cursor.shown);
-    let (mut found, mut left_out, mut moved) = (Vec::new(), Vec::new(), Instant::now());
+pub(crate) async fn last(cluster: &Cluster, pace: &Pace, query: &Query, count: usize) -> (Vec<FoundRecord>, Gaps) {
+    let mut reader = Reader::new(cluster, pace, query);
+    let mut ends = reader.ends().await;
+    let firsts = reader.offsets(&ends, OffsetSpec::Earliest).await;
+    let first = |partition: &TopicPartition| firsts.get(partition).copied().unwrap_or(Offset(i64::MAX));
+    let (mut records, mut length) = (Vec::new(), count as i64);
+    // Aborted transactions, markers and compaction leave offsets without records.
     loop {
-        let is_read = |(partition, at): &(&TopicPartition, &Offset)| **at >= slice[*partition].1;
-        let done = consumer.positions().iter().filter(is_read).map(|(partition, _)| partition.clone());
-        let done = done.collect::<Vec<_>>();
-        done.iter().for_each(|partition| consumer.unassign(partition));
-        if consumer.positions().is_empty() {
-            newest(&mut found, kept);
-            return Ok((found, left_out));
+        let is_short = |partition: &TopicPartition| !reader.has_failed(partition) && reader.found_in(partition) < count;
+        ends.retain(|partition, end| first(partition) < *end && is_short(partition));
+        if ends.is_empty() {
+            return (records, reader.into_gaps());
         }
-        let before = consumer.positions().clone();
-        let records = match consumer.poll(Duration::from_millis(500)).await {
-            Ok(records) => records,
-            Err(
-                ConsumeError::Partition { partition, .. }
-                | ConsumeError::OutOfRange { partition, .. }
-                | ConsumeError::Unreadable { partition, .. },
-            ) => {
-                consumer.unassign(&partition);
-                left_out.push(partition);
-                continue;
-            }
-            Err(_) => {
-                left_out.extend(consumer.positions().keys().cloned());
-                consumer.assign(SortedMap::new());
-                continue;
-            }
+        let start = |(partition, end): (&TopicPartition, &Offset)| {
+            (partition.clone(), first(partition).max(Offset(end.0.saturating_sub(length))))
         };
-        if !done.is_empty() || *consumer.positions() != before {
-            moved = Instant::now();
-        } else if moved.elapsed() > STALL_TIMEOUT {
-            left_out.extend(consumer.positions().keys().cloned());
-            consumer.assign(SortedMap::new());
-        }
-        let bytes = query.wanted.select(records, &slice, cursor.map(|cursor| cursor.at), &mut found);
-        if found.len() > 2 * kept {
-            newest(&mut found, kept);
-        }
-        let rested = Instant::now();
-        pace.count(bytes).await;
-        moved += rested.elapsed();
+        let starts: PartitionOffsets = ends.iter().map(start).collect();
+        records.extend(reader.read(&starts, &ends, None).await);
+        newest(&mut records, count);
+        (ends, length) = (starts, length.saturating_mul(4));
     }
 }
 

@@ -99,7 +99,7 @@ fn the_console_shows_a_cluster_and_finds_a_record_by_its_text() {
         assert!(page.contains(text), "{path}: {page}");
     }
     let found = console.page("/console/records?topics=or*&text=order-4711", "127.0.0.1");
-    assert!(found.contains("&lt;b&gt;order-4711&lt;/b&gt;") && !found.contains("4712"), "{found}");
+    assert!(found.contains("&lt;b&gt;<mark>order-4711</mark>&lt;/b&gt;") && !found.contains("4712"), "{found}");
     assert!(found.contains("That is all: 1 record."), "{found}");
     for (key, count) in [("a", "That is all: 1 record."), ("order-4711", "No record has this text.")] {
         let found = console.page(&format!("/console/records?topics=orders&key=1&text={key}"), "127.0.0.1");
@@ -118,7 +118,7 @@ fn a_long_search_goes_on_where_the_page_before_it_ended() {
     let (mut found, mut path) = (Vec::new(), "/console/records?topics=orders&text=order".to_owned());
     loop {
         let page = console.page(&path, "localhost");
-        let numbers = page.split("order ").filter_map(|text| text.split_once(';')?.0.parse::<u32>().ok());
+        let numbers = page.split("order</mark> ").filter_map(|text| text.split_once(';')?.0.parse::<u32>().ok());
         found.extend(numbers);
         assert!(found.len() <= 2500, "some are found again");
         let Some((before, _)) = page.split_once("\">Look further back") else { break };
@@ -237,7 +237,7 @@ fn what_a_user_may_not_see_is_not_said_to_be_absent() {
     for line in ["group describe g", "group delete g", "group reset-offsets g -t t --to-earliest"] {
         let (_, said) = node.fails(&as_app(line));
         assert!(!said.contains("not available"), "{line}: {said}");
-        let (_, suggested) = said.split_once(" acl check ").unwrap();
+        let (_, suggested) = said.split_once(" acl add ").unwrap();
         let words = suggested.split('`').next().unwrap().split(' ').collect::<Vec<_>>();
         node.ok(&[&["acl", "check", "--command-config", &admin], &words[..]].concat());
     }

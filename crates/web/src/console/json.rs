@@ -16,12 +16,16 @@ use crate::state::State;
 const JSON: &str = "application/json";
 
 pub(super) async fn answer(state: &State, request: &Request) -> Response {
+    if request.path.trim_end_matches('/') == "/console/records" {
+        let (status, content) = super::records::json::answer(state, request).await;
+        return Response::new(status, JSON, escape::controls_except(&format!("{content:#}\n"), &['\n']));
+    }
     match content(state, request).await {
         Ok(Some(content)) => {
             let text = format!("{:#}\n", content.to_json());
             Response::new(Status::Ok, JSON, escape::controls_except(&text, &['\n']))
         }
-        Ok(None) => Response::text(Status::NotAcceptable, "This page has no JSON. `milena consume` prints records.\n"),
+        Ok(None) => Response::text(Status::NotAcceptable, "This page has no JSON.\n"),
         Err(error) => {
             let failure = Failure::of(&*error);
             let status = match failure.status {

@@ -1,0 +1,120 @@
+//! The records of the page for programs, with all that the page says about what it has not seen.
+
+use std::time::Duration;
+
+use client::{
+    admin::AdminError,
+    search::{Excerpt, FoundRecord},
+};
+use http::{Request, Status};
+use serde_json::{Value, json};
+use tokio::{sync::mpsc, time::timeout};
+use tools::{ToJson as _, base64, failure::Failure};
+
+use super::{
+    BUSY, NEWEST, ONLY_HERE,
+    plan::{Plan, link_but},
+    record::decoded,
+};
+use crate::{
+    search::{self, Event, Gaps, Outcome},
+    state::State,
+};
+
+/// How long a search may take. Nothing is sent before its end, so it cannot notice that its client has left.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The status and the content of the answer.
+pub(in crate::console) async fn answer(state: &State, request: &Request) -> (Status, Value) {
+    let refused = |status, error: &str| (status, json!({ "error": error, "hint": null, "exit_code": 1 }));
+    if !state.options.shows_records {
+        return refused(Status::Forbidden, ONLY_HERE);
+    }
+    if request.get("topics").is_empty() || !request.get("follow").is_empty() {
+        return refused(Status::NotAcceptable, "JSON needs the parameter topics, and cannot follow new records.");
+    }
+    let Ok(_place) = state.searches.try_acquire() else { return refused(Status::ServiceUnavailable, BUSY) };
+    let Ok(found) = timeout(SEARCH_TIMEOUT, find(state, request)).await else {
+        return refused(Status::ServiceUnavailable, "The search takes too long. Choose fewer topics, or less time.");
+    };
+    match found {
+        Ok(Some(found)) => (Status::Ok, found),
+        Ok(None) => refused(Status::NotFound, "No topic that the console's user may see has this name."),
+        Err(error) => (Status::ServiceUnavailable, Failure::of(&error).to_json()),
+    }
+}
+
+/// `None` if there is no such topic.
+async fn find(state: &State, request: &Request) -> Result<Option<Value>, AdminError> {
+    let plan = Plan::new(state, request).await?;
+    let Plan { cluster, query, .. } = &plan;
+    if query.partitions.is_empty() {
+        return Ok(None);
+    }
+    let (records, outcome) = if plan.is_search {
+        let (events, mut received) = mpsc::channel(4);
+        let collecting = async {
+            let mut records = Vec::new();
+            while let Some(event) = received.recv().await {
+                if let Event::Found(found) = event {
+                    records.extend(found);
+                }
+            }
+            records
+        };
+        let searching = async {
+            let outcome = search::search(cluster, &state.pace, query, plan.cursor, &events).await;
+            drop(events);
+            outcome
+        };
+        tokio::join!(collecting, searching)
+    } else {
+        let (records, gaps) = search::last(cluster, &state.pace, query, NEWEST).await;
+        let outcome = Outcome { count: records.len(), next: None, has_older: false, gaps };
+        (records, outcome)
+    };
+    let Gaps { left_out, open_transactions } = &outcome.gaps;
+    let left_out =
+        left_out.iter().map(|(at, reason)| json!({ "topic": at.topic, "partition": at.partition, "reason": reason }));
+    let open = open_transactions
+        .iter()
+        .map(|(at, start)| json!({ "topic": at.topic, "partition": at.partition, "start_offset": start.0 }));
+    let next = plan.next_page(request, &outcome);
+    let is_cut = outcome.next.is_some() && next.is_none();
+    Ok(Some(json!({
+        "records": records.iter().map(record).collect::<Value>(),
+        "may_be_incomplete": plan.may_lack_topics || !outcome.gaps.is_empty() || is_cut,
+        "left_out": left_out.collect::<Value>(),
+        "open_transactions": open.collect::<Value>(),
+        "unmatched_topics": plan.unmatched,
+        "since_ms": (plan.is_search && query.since.0 > 0).then_some(query.since.0),
+        "older": outcome.has_older.then(|| link_but(request, &[("since", "0")])),
+        "next": next,
+    })))
+}
+
+fn record(record: &FoundRecord) -> Value {
+    let header =
+        |(name, value): &(Excerpt, Option<Excerpt>)| json!({ "key": part(name), "value": value.as_ref().map(part) });
+    json!({
+        "topic": &*record.topic,
+        "partition": record.partition,
+        "offset": record.offset.0,
+        "timestamp": record.timestamp.0,
+        "key": record.key.as_ref().map(part),
+        "value": record.value.as_ref().map(part),
+        "headers": record.headers.iter().map(header).collect::<Value>(),
+        "decoded": decoded(record),
+    })
+}
+
+fn part(excerpt: &Excerpt) -> Value {
+    let text = std::str::from_utf8(&excerpt.bytes).ok();
+    json!({
+        "text": text,
+        "base64": text.is_none().then(|| base64::encode(&excerpt.bytes)),
+        "start": excerpt.start,
+        "size": excerpt.size,
+        "match_at": excerpt.match_at(),
+    })
+}

@@ -1,0 +1,136 @@
+//! What the address of the page asks for: which partitions, which text, and how far back.
+
+use client::{Cluster, admin::AdminError, consumer::Isolation, search::Wanted};
+use http::Request;
+use protocol::{
+    sorted::SortedMap,
+    types::{Timestamp, TopicPartition},
+};
+
+use crate::{
+    html::link,
+    search::{self, Cursor, FIRST_MS, Outcome, Query},
+    state::State,
+};
+
+/// So many records with the same time can be paged through.
+pub(super) const SHOWN_MAX: usize = 100_000;
+
+pub(super) struct Plan {
+    /// Connections of its own.
+    pub(super) cluster: Cluster,
+    pub(super) query: Query,
+    /// Whether there is a text to look for. Otherwise, the newest records are wanted.
+    pub(super) is_search: bool,
+    /// How far back the form says to look; 0 for any time.
+    pub(super) minutes: i64,
+    pub(super) cursor: Option<Cursor>,
+    /// The names and patterns that no topic has.
+    pub(super) unmatched: Vec<String>,
+    /// Whether ACLs may hide topics that were asked for.
+    pub(super) may_lack_topics: bool,
+}
+
+impl Plan {
+    pub(super) async fn new(state: &State, request: &Request) -> Result<Self, AdminError> {
+        let (cluster, admin) = (state.connect().await?, state.admin().await?);
+        let patterns = || request.get("topics").split(',').map(str::trim).filter(|pattern| !pattern.is_empty());
+        let mut topics = cluster.metadata(None, false).await?.topics;
+        topics.retain(|topic| is_wanted(request.get("topics"), &topic.name, topic.internal));
+        let unmatched = patterns().filter(|pattern| !topics.iter().any(|topic| fits(pattern, &topic.name)));
+        let unmatched = unmatched.map(str::to_owned).collect();
+        // Brokers list only the topics that the user may see.
+        let are_found = patterns().all(|name| topics.iter().any(|topic| topic.name == name));
+        let may_lack_topics = !are_found && tools::cluster::may_hide(&admin).await;
+        let (text, is_key) = (request.get("text"), !request.get("key").is_empty());
+        let mut partitions = SortedMap::new();
+        for topic in &topics {
+            // Clients put a key into one partition, so there is no need to read the others.
+            let of_key = search::key_partitions(text.as_bytes(), topic.partitions.len() as i32);
+            let read = topic.partitions.iter().filter(|one| request.get("key") != "1" || of_key.contains(&one.index));
+            partitions.extend(read.map(|one| (TopicPartition::new(topic.name.clone(), one.index), one.leader)));
+        }
+        let number = |name| request.get(name).parse::<i64>().ok();
+        let minutes = number("since").filter(|minutes| *minutes >= 0).unwrap_or(60);
+        let since = if minutes == 0 { 0 } else { client::instant::now().0 - minutes.saturating_mul(60_000) };
+        // Later pages go back as far as the first one, however long it was read.
+        let since = number("from").unwrap_or(since).max(0);
+        let cursor = number("before").zip(number("shown")).zip(number("within")).map(|((at, shown), end)| {
+            let start = number("after").unwrap_or(at.saturating_sub(FIRST_MS).max(since.min(at)));
+            Cursor {
+                at: Timestamp(at),
+                shown: usize::try_from(shown).unwrap_or(0).min(SHOWN_MAX),
+                slice: (Timestamp(start.max(0)), Timestamp(end.max(0))),
+            }
+        });
+        let isolation =
+            if request.get("all").is_empty() { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
+        let query = Query { wanted: Wanted::new(text, is_key), partitions, since: Timestamp(since), isolation };
+        Ok(Self { cluster, query, is_search: is_key || !text.is_empty(), minutes, cursor, unmatched, may_lack_topics })
+    }
+
+    /// The address of the page that goes on where a search has ended.
+    pub(super) fn next_page(&self, request: &Request, outcome: &Outcome) -> Option<String> {
+        let Cursor { at, shown, slice } = outcome.next.filter(|next| next.shown < SHOWN_MAX)?;
+        let numbers = [at.0, shown as i64, slice.0.0, slice.1.0, self.query.since.0].map(|number| number.to_string());
+        let names = ["before", "shown", "after", "within", "from"].into_iter();
+        Some(link_but(request, &names.zip(numbers.iter().map(String::as_str)).collect::<Vec<_>>()))
+    }
+}
+
+/// The address of the same search, except for some parameters.
+pub(super) fn link_but(request: &Request, others: &[(&str, &str)]) -> String {
+    let asked = ["text", "topics", "since", "key", "all"].map(|name| (name, request.get(name)));
+    let is_kept = |(name, value): &(&str, &str)| !value.is_empty() && others.iter().all(|(other, _)| other != name);
+    link("/console/records", &asked.into_iter().filter(is_kept).chain(others.iter().copied()).collect::<Vec<_>>())
+}
+
+/// Whether a name fits a pattern, in which `*` stands for anything.
+fn fits(pattern: &str, name: &str) -> bool {
+    let Some((first, rest)) = pattern.split_once('*') else { return pattern == name };
+    let Some(mut name) = name.strip_prefix(first) else { return false };
+    let mut parts = rest.split('*').collect::<Vec<_>>();
+    let last = parts.pop().unwrap_or_default();
+    for part in parts {
+        match name.find(part) {
+            Some(at) => name = &name[at + part.len()..],
+            None => return false,
+        }
+    }
+    name.ends_with(last)
+}
+
+/// Whether a topic is in a list of names and patterns. Kafka's own topics have to be named.
+fn is_wanted(list: &str, name: &str, is_internal: bool) -> bool {
+    list.split(',').map(str::trim).any(|one| fits(one, name) && !(is_internal && one.contains('*')))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_star_stands_for_anything() {
+        for (pattern, name, does) in [
+            ("orders*", "orders-eu", true),
+            ("*", "x", true),
+            ("orders", "orders-eu", false),
+            ("*-eu", "orders-eu", true),
+            ("o*s-*u", "orders-eu", true),
+            ("a*a", "a", false),
+            ("a*b*a", "aba", true),
+            ("a*b*a", "ab", false),
+        ] {
+            assert_eq!(fits(pattern, name), does, "{pattern} {name}");
+        }
+    }
+
+    #[test]
+    fn names_and_patterns_can_be_listed() {
+        let list = "orders*, payments-eu,__consumer_offsets";
+        for name in ["orders-eu", "payments-eu", "__consumer_offsets"] {
+            assert!(is_wanted(list, name, name.starts_with("__")), "{name}");
+        }
+        assert!(!is_wanted(list, "payments", false) && !is_wanted("*", "__consumer_offsets", true));
+    }
+}
