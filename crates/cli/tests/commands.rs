@@ -23,6 +23,8 @@ mod console;
 mod groups;
 #[path = "commands/hanging.rs"]
 mod hanging;
+#[path = "commands/hints.rs"]
+mod hints;
 #[path = "commands/many.rs"]
 mod many;
 #[path = "commands/names.rs"]

@@ -43,7 +43,7 @@ where
     }
 }
 
-fn share_heartbeat(node: &Node, member_epoch: i32) {
+pub(super) fn share_heartbeat(node: &Node, member_epoch: i32) {
     let request = ShareGroupHeartbeatRequest {
         group_id: "billing".into(),
         member_id: "AAAAAAAAAAAAAAAAAAAAAQ".into(),
