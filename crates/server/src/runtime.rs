@@ -31,7 +31,6 @@ use rustix::time::{ClockId, clock_gettime};
 use storage::Disk;
 use tokio::{
     runtime::{Builder, Runtime},
-    signal::unix::{Signal, SignalKind, signal},
     sync::Notify,
 };
 
@@ -51,11 +50,13 @@ use crate::{
 mod open_files;
 mod preflight;
 mod reconfiguration;
+mod signals;
 mod stores;
 mod threads;
 
 pub use preflight::{Obstacle, obstacles};
 use reconfiguration::Reconfiguration;
+pub use signals::StopSignals;
 pub use stores::{Disks, StoreError, check_store};
 use threads::Threads;
 
@@ -289,8 +290,10 @@ pub struct Server {
     /// The listeners for clients. They accept no connections until the node is up.
     closed: Vec<Listener>,
     http: Option<std::net::SocketAddr>,
-    /// SIGTERM and SIGINT, registered by the first call that waits for them.
-    signals: Option<[Signal; 2]>,
+    /// Caught from the first call that waits for them on, or since [`catch_signals`](Self::catch_signals).
+    signals: Option<StopSignals>,
+    /// The name of the signal that has asked the server to stop.
+    signal: Option<&'static str>,
     /// Notified when the server should stop without a signal.
     asked: Arc<Notify>,
 }
@@ -298,7 +301,7 @@ pub struct Server {
 /// Why the server should stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
-    /// SIGTERM or SIGINT, or [`Server::stop_at_end_of`].
+    /// SIGTERM, SIGINT or SIGHUP, or [`Server::stop_at_end_of`].
     Asked,
     /// The node cannot continue. Contains the reason.
     Trouble(String),
@@ -417,6 +420,7 @@ impl Server {
             closed,
             http: http_address,
             signals: None,
+            signal: None,
             asked: Arc::default(),
         })
     }
@@ -514,6 +518,24 @@ impl Server {
         std::thread::Builder::new().name("input".to_owned()).spawn(body).map(drop)
     }
 
+    /// From now on, a signal does not kill the process: it ends the next wait of the server.
+    ///
+    /// # Errors
+    /// Signals cannot be registered.
+    pub fn catch_signals(&mut self) -> Result<(), io::Error> {
+        if self.signals.is_none() {
+            let _entered = self.runtimes.as_ref().expect("they are there until it is stopped").nodes.enter();
+            self.signals = Some(StopSignals::catch()?);
+        }
+        Ok(())
+    }
+
+    /// The name of the signal that has asked the server to stop, if one has.
+    #[must_use]
+    pub fn signal(&self) -> Option<&'static str> {
+        self.signal
+    }
+
     /// Waits until the server should stop, and returns the reason.
     ///
     /// # Errors
@@ -524,21 +546,20 @@ impl Server {
 
     /// Waits for `event`. Returns the reason if the server should stop before that.
     fn until(&mut self, event: impl Future<Output = ()>) -> Result<Option<End>, io::Error> {
+        self.catch_signals()?;
+        let signals = self.signals.as_mut().expect("they were just caught");
         let runtimes = self.runtimes.as_ref().expect("they are there until it is stopped");
         runtimes.nodes.block_on(async {
-            let signals = match self.signals.take() {
-                Some(signals) => signals,
-                None => [signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?],
-            };
-            let [terminate, interrupt] = self.signals.insert(signals);
             let mut check = tokio::time::interval(Duration::from_millis(500));
             let mut open_files = open_files::Watch::default();
             tokio::pin!(event);
             loop {
                 tokio::select! {
                     () = &mut event => return Ok(None),
-                    _ = terminate.recv() => return Ok(Some(End::Asked)),
-                    _ = interrupt.recv() => return Ok(Some(End::Asked)),
+                    signal = signals.next() => {
+                        self.signal = Some(signal);
+                        return Ok(Some(End::Asked));
+                    }
                     () = self.asked.notified() => return Ok(Some(End::Asked)),
                     _ = check.tick() => {
                         open_files.look(self.shared.clock.now().mono);

@@ -80,7 +80,9 @@ pub(crate) async fn answer(state: Arc<State>, request: Request) -> Response {
     if !is_local_name(&request.host) && !state.options.hosts.iter().any(|host| host.eq_ignore_ascii_case(&request.host))
     {
         // Another website may have given its own name our address, to read these pages through a visitor's browser.
-        let text = "Open the console by the address of this machine, or as localhost.\n".to_owned();
+        let text = "Open the console by the address of this machine, or as localhost.\n\
+                    To allow another name, use `milena console --allow-host NAME`, or milena.web.hosts on a node.\n"
+            .to_owned();
         return Response::text(Status::Forbidden, text);
     }
     if request.accept.contains("application/json") && !request.accept.contains("text/html") {

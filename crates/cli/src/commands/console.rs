@@ -14,7 +14,10 @@ use metadata::config::{
     value::{Address, parse_address},
 };
 use serde_json::json;
-use server::{net::listener::listening, runtime::Server};
+use server::{
+    net::listener::listening,
+    runtime::{Server, StopSignals},
+};
 
 use crate::context::{Context, Shared};
 
@@ -28,20 +31,33 @@ const PORT: u16 = 8081;
 #[command(after_help = "Examples:
   milena console
   milena console -b kafka:9092 --command-config admin.properties
-  milena console --listen 0.0.0.0:8081")]
+  milena console --listen 0.0.0.0:8081
+  milena console --listen 0.0.0.0:8081 --allow-host console.kafka.svc")]
 pub(crate) struct Console {
     #[command(flatten)]
     pub(crate) shared: Shared,
     /// The address to listen on
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8081")]
     listen: String,
+    /// More names under which browsers may open the console; separate several with commas. Addresses, localhost and the
+    /// name of this machine always work
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = host_name)]
+    allow_host: Vec<String>,
 }
 
-/// Serves the console until Ctrl-C.
+/// Parses a name as browsers send it. Any other text would never match.
+fn host_name(text: &str) -> Result<String, &'static str> {
+    let name = text.trim();
+    let is_name = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+    if is_name { Ok(name.to_owned()) } else { Err("write a whole host name, without http://, a port or *") }
+}
+
+/// Serves the console until Ctrl-C, SIGTERM or SIGHUP.
 pub(crate) async fn run(context: &mut Context, command: &Console) -> Result<()> {
     let Some(address) = parse_address(&command.listen) else {
         bail!(crate::failure::Usage(format!("--listen {}: write HOST:PORT", command.listen)));
     };
+    let mut signals = StopSignals::catch()?;
     let bound = listening(&address.host, address.port);
     let (socket, address) = bound.with_context(|| format!("cannot listen on {}", command.listen))?;
     if context.out.is_json() {
@@ -51,10 +67,11 @@ pub(crate) async fn run(context: &mut Context, command: &Console) -> Result<()> 
         context.out.line("Ctrl-C stops it.")?;
     }
     context.out.flush()?;
-    let options = web::Options { program: context.out.program.clone(), ..options(context.options(), address) };
+    let mut options = web::Options { program: context.out.program.clone(), ..options(context.options(), address) };
+    options.hosts.extend(command.allow_host.iter().cloned());
     tokio::select! {
         ended = web::serve(socket, options) => Ok(ended?),
-        asked = tokio::signal::ctrl_c() => Ok(asked?),
+        _ = signals.next() => Ok(()),
     }
 }
 

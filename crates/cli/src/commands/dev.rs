@@ -83,7 +83,7 @@ Examples:
   milena dev --host 0.0.0.0 --advertised mymachine:9092
 
 Exit codes:
-  0  stopped by Ctrl-C or SIGTERM
+  0  stopped by Ctrl-C, SIGTERM or SIGHUP
   1  the node could not start, or had to stop
   2  the command line is wrong";
 

@@ -5,7 +5,7 @@ use std::{fmt::Display, io::IsTerminal};
 use anyhow::{Error, Result, anyhow, bail};
 use clap::{Args, ValueEnum};
 use metadata::config::server::ServerConfigError;
-use server::runtime::{End, Server};
+use server::runtime::{End, Server, StartError};
 use tracing_subscriber::{
     filter::{LevelFilter, Targets},
     layer::SubscriberExt,
@@ -24,7 +24,7 @@ pub(crate) struct Log {
     /// The format of the log
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t = LogFormat::Text)]
     log_format: LogFormat,
-    /// The log level (error, warn, info, debug or trace), or a filter such as info,milena_server::net=debug
+    /// The log level (error, warn, info, debug or trace), or a filter such as warn,milena_broker::audit=info
     #[arg(long, value_name = "FILTER", env = "MILENA_LOG")]
     log: Option<String>,
 }
@@ -54,7 +54,8 @@ impl Log {
         let usual = || Targets::new().with_default(default).with_target("object_store", default.min(LevelFilter::WARN));
         let filter = self.log.as_deref().map_or_else(usual, filter);
         let registry = tracing_subscriber::registry().with(filter);
-        let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+        // A complaint about a line that cannot be written would panic, as after a terminal was closed.
+        let lines = tracing_subscriber::fmt::layer().log_internal_errors(false).with_writer(std::io::stderr);
         let lines = lines.with_ansi(std::io::stderr().is_terminal());
         match self.log_format {
             LogFormat::Text => registry.with(lines.with_target(false).fmt_fields(EscapedFields)).init(),
@@ -76,7 +77,7 @@ pub(crate) fn config_errors(errors: &[ServerConfigError], file: Option<&dyn Disp
 
 /// Serves until the node is stopped or fails. Calls `when_up` once clients can connect.
 pub(crate) fn run(mut server: Server, when_up: impl FnOnce(&Server)) -> Result<()> {
-    let end = match server.open() {
+    let end = match server.catch_signals().map_err(StartError::from).and_then(|()| server.open()) {
         Ok(Some(end)) => Ok(end),
         Ok(None) => {
             when_up(&server);
@@ -85,7 +86,7 @@ pub(crate) fn run(mut server: Server, when_up: impl FnOnce(&Server)) -> Result<(
         Err(error) => Err(error.into()),
     };
     match &end {
-        Ok(End::Asked) => tracing::info!("stopping"),
+        Ok(End::Asked) => tracing::info!(signal = server.signal(), "stopping"),
         Ok(End::Trouble(reason)) => note!("error: {reason}"),
         Err(_) => {}
     }
@@ -114,6 +115,8 @@ const MOVED: &[(&str, &str)] = &[
     ("milena_broker::replicas::remote::open_copies", "milena_broker::replicas::remote::index_cache"),
     ("milena_broker::replicas::remote::outlook", "milena_broker::replicas::remote::forecast"),
     ("milena_broker::request::rights", "milena_broker::request::authorizer"),
+    ("milena_broker::controller", "milena_broker::state"),
+    ("milena_broker::broker::new_topics", "milena_broker::audit"),
     ("milena_server::runtime::renewal", "milena_server::runtime::reconfiguration"),
 ];
 

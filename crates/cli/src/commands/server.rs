@@ -47,7 +47,7 @@ Examples:
   milena server --config server.properties --override log.dirs=/data/kafka
 
 Exit codes:
-  0  stopped by Ctrl-C or SIGTERM; with --check: no errors or warnings
+  0  stopped by Ctrl-C, SIGTERM or SIGHUP; with --check: no errors or warnings
   1  the node could not start, or had to stop; with --check: errors or warnings
   2  the command line is wrong";
 
@@ -90,6 +90,7 @@ pub(crate) fn run(command: &Server) -> Result<()> {
     }
     command.log.start(LevelFilter::INFO);
     let config = file::read_for_start(&command.config, &command.overrides)?;
+    tracing::info!(version = env!("CARGO_PKG_VERSION"), node = config.node_id, pid = std::process::id(), "starting");
     let dirs = config.log_dirs.join(", ");
     let hint = format_hint(&command.config, &config);
     let console = OfNode::bind(&config)?;

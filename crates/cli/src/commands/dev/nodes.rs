@@ -29,10 +29,9 @@ use metadata::config::{ServerConfig, server::DevNode, value::Address};
 use protocol::types::{BrokerId, Uuid};
 use server::{
     net::Listener,
-    runtime::{self, StartError},
+    runtime::{self, StartError, StopSignals},
 };
 use storage::{OsDisk, log_dir::read_meta_properties};
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::{Dev, Dir, Remote, for_shell, program, shown};
 use crate::{
@@ -103,17 +102,14 @@ pub(super) fn run(command: &Dev, count: u8, dir: &Dir, remote: Option<&Remote>, 
         return Err(Usage("--advertised is for a single node; each of several has its own address".to_owned()).into());
     }
     let (mut nodes, cluster_id) = prepare(command, count, &dir.path, remote)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let mut signals = runtime.block_on(async { StopSignals::catch() })?;
     for node in &mut nodes {
         node.process = Some(start(command, node)?);
     }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = runtime.block_on(async {
-        let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
-        let asked = async {
-            tokio::select! { _ = terminate.recv() => {}, _ = interrupt.recv() => {} }
-        };
         tokio::select! {
-            () = asked => {
+            _ = signals.next() => {
                 // This may take some seconds, because each node lets the others take over.
                 say("\nStopping all nodes\n");
                 Ok(())
