@@ -295,7 +295,7 @@ impl Authenticator {
 
     fn fail(&mut self, logins: &Logins, peer: &Peer, reason: &str, response: Option<Response>, now: Now) -> Answer {
         self.state = State::Over;
-        logins.failed(peer, reason, now);
+        logins.failed(peer, "failed login", reason, now);
         let failure = DelayedFailure { response, at: now.mono.plus_ms(logins.failure_delay_ms()) };
         Answer::Last(Box::new(failure), FAILED)
     }

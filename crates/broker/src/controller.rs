@@ -20,7 +20,8 @@ use metadata::{
     Controller, Delta, Image, MetadataRecord, Outcome,
     config::ServerConfig,
     controller::{
-        Circumstances, Decide, Refuse, Sessions, Timetable, bootstrap::ActivationError, unclean_recovery::UNWRITTEN_MS,
+        Circumstances, Decide, Due, Refuse, Sessions, Timetable, bootstrap::ActivationError,
+        unclean_recovery::UNWRITTEN_MS,
     },
     image::ControllerRegistration,
 };
@@ -30,8 +31,11 @@ use protocol::{
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset},
 };
 
+pub use self::lines::Reason;
+use self::lines::{Decided, Touched};
 use crate::{
     answer::{Reply, promise},
+    logging::{Asker, STATE},
     published::{Committed, Mark, Published},
     quorum::{AppendFailed, LoadError, Quorum, replay_batch},
     random::Random,
@@ -64,6 +68,9 @@ pub type Decision<R> = Result<R, NotController>;
 /// If a task is late by more than this, this process was paused, and the brokers were not silent.
 const PAUSE_MS: u64 = 1000;
 
+/// Why the replicas with the longest logs are elected.
+const ALL_DIED: &str = "all in-sync replicas have stopped uncleanly, so the longest log leads";
+
 /// The outcome of a decision that a client waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
@@ -72,7 +79,7 @@ enum Fate {
     Unknown,
 }
 
-/// A request that waits for a decision to be committed.
+/// A request that waits for a decision to be committed, or the lines about it for the log.
 type Waiting = Box<dyn FnOnce(Fate) + Send>;
 
 /// A request that waited, and can be answered now.
@@ -121,8 +128,23 @@ impl Active {
         }
     }
 
-    /// Appends a decision, in as many batches as it needs, and replays it. Returns the response.
-    fn append<R>(&mut self, quorum: &Quorum, outcome: Outcome<R>, now: Now) -> Result<R, AppendFailed> {
+    /// Appends a decision, and logs it once it is committed. Returns the response.
+    fn append<R>(&mut self, quorum: &Quorum, outcome: Outcome<R>, reason: Reason, now: Now) -> Result<R, AppendFailed> {
+        if outcome.records.is_empty() {
+            return self.write(quorum, outcome, now);
+        }
+        let (touched, before, start) = (Touched::by(&outcome.records), self.controller.image().clone(), self.appended);
+        let written = self.write(quorum, outcome, now);
+        // Also after an error: the first batches may be in the log.
+        if self.appended > start {
+            let decided = Decided { reason, touched, before, after: self.controller.image().clone() };
+            self.waiting.push_back((self.appended, Box::new(move |fate| decided.log(fate))));
+        }
+        written
+    }
+
+    /// Appends a decision, in as many batches as it needs, and replays it.
+    fn write<R>(&mut self, quorum: &Quorum, outcome: Outcome<R>, now: Now) -> Result<R, AppendFailed> {
         let Outcome { records, atomic, response } = outcome;
         let level = level_of(&self.controller, &records);
         let values = records.iter().map(|record| record.encode(level)).collect::<Result<Vec<_>, _>>();
@@ -143,17 +165,19 @@ impl Active {
         Ok(response)
     }
 
-    /// Appends the changes for a broker that is doubted from now on, or no longer. Returns the number of records.
-    fn doubt_changed(&mut self, quorum: &Quorum, id: BrokerId, now: Now) -> Result<usize, AppendFailed> {
+    /// Appends the changes for a broker that is doubted from now on, or no longer. `doubt` says why, for the log.
+    /// Returns the number of records.
+    fn doubt_changed(&mut self, quorum: &Quorum, id: BrokerId, doubt: &str, now: Now) -> Result<usize, AppendFailed> {
         let outcome = self.controller.doubt_changed(id);
         let changes = outcome.records.len();
-        self.append(quorum, outcome, now).map(|()| changes)
+        let state = if self.controller.is_doubted(id) { doubt } else { "works again" };
+        self.append(quorum, outcome, Reason::Other(format!("broker {id} {state}").into()), now).map(|()| changes)
     }
 
     /// Moves leadership away from brokers that receive no metadata changes, and lets them lead again once they do.
     fn look_who_follows(&mut self, quorum: &Quorum, now: Now) -> Result<(), AppendFailed> {
         for id in self.controller.look_who_follows(&self.sessions) {
-            let changes = self.doubt_changed(quorum, id, now)?;
+            let changes = self.doubt_changed(quorum, id, "hears of no metadata changes", now)?;
             match self.controller.is_doubted(id) {
                 true => tracing::warn!(
                     broker = %id,
@@ -291,13 +315,15 @@ impl QuorumController {
     }
 
     fn wake(&self, mut active: Active, now: Now) -> Result<(), BeginError> {
+        const BEGINS: &str = "this controller has become active";
         // The replayed records may have registered brokers.
         active.sessions = Sessions::begin(self.session_timeout_ms, active.controller.image(), now.mono);
         let outcome =
             active.controller.activate(&self.bootstrap, self.unstable_features).map_err(BeginError::Activation)?;
-        active.append(&self.quorum, outcome, now).map_err(BeginError::Append)?;
+        active.append(&self.quorum, outcome, BEGINS.into(), now).map_err(BeginError::Append)?;
         let outcome = active.controller.register_controller(&self.registration);
-        active.append(&self.quorum, outcome, now).map_err(BeginError::Append)?;
+        active.append(&self.quorum, outcome, BEGINS.into(), now).map_err(BeginError::Append)?;
+        tracing::info!(target: STATE, epoch = active.epoch.0, "this node is the active controller");
         *self.active.lock() = Some(active);
         self.quorum.wake();
         Ok(())
@@ -306,7 +332,7 @@ impl QuorumController {
     /// Becomes inactive, because this node no longer leads. Clients that wait have to ask the next controller.
     pub(crate) fn resign(&self, epoch: LeaderEpoch) {
         let Some(active) = self.active.lock().take_if(|active| active.epoch <= epoch) else { return };
-        tracing::info!(%epoch, "this node is no longer the active controller");
+        tracing::info!(target: STATE, %epoch, "this node is no longer the active controller");
         active.waiting.into_iter().for_each(|(_, waiting)| waiting(Fate::Unknown));
     }
 
@@ -316,12 +342,28 @@ impl QuorumController {
     where
         Q::Response: Send + 'static,
     {
-        let refusal = NotController::refuse(request);
-        self.decide(request, now).map(|decision| decision.unwrap_or(refusal))
+        self.answer_for(request, "a node has asked for it".into(), now)
     }
 
-    /// Decides on a request, and answers once the decision is committed, with everything that it is based on.
-    pub fn decide<Q: Decide>(&self, request: &Q, now: Now) -> Reply<Decision<Q::Response>>
+    /// The same, with the reason that the log gives for what changes.
+    pub fn answer_for<Q: Decide>(&self, request: &Q, reason: Reason, now: Now) -> Reply<Q::Response>
+    where
+        Q::Response: Send + 'static,
+    {
+        let refusal = NotController::refuse(request);
+        self.decide_for(request, reason, now).map(|decision| decision.unwrap_or(refusal))
+    }
+
+    /// Decides on the request of a client, and answers once the decision is committed, with everything that it is based
+    /// on. Then the log says what `asker` has changed.
+    pub fn decide<Q: Decide>(&self, request: &Q, asker: Asker, now: Now) -> Reply<Decision<Q::Response>>
+    where
+        Q::Response: Send + 'static,
+    {
+        self.decide_for(request, Reason::Asked(asker), now)
+    }
+
+    fn decide_for<Q: Decide>(&self, request: &Q, reason: Reason, now: Now) -> Reply<Decision<Q::Response>>
     where
         Q::Response: Send + 'static,
     {
@@ -336,7 +378,7 @@ impl QuorumController {
             sessions: &active.sessions,
         };
         let outcome = request.decide(&active.controller, around);
-        let response = match active.append(&self.quorum, outcome, now) {
+        let response = match active.append(&self.quorum, outcome, reason, now) {
             Ok(response) => response,
             Err(AppendFailed::TooLarge) => return refuse(TOO_LARGE),
             Err(AppendFailed::NotLeader) => return Reply::Now(Err(NotController)),
@@ -380,7 +422,14 @@ impl QuorumController {
         while done.is_ok()
             && let Some(outcome) = active.controller.due(&active.sessions, &mut active.timetable, now.mono)
         {
-            done = active.append(&self.quorum, outcome, now).map(|due| tracing::info!("{due}"));
+            let reason = match outcome.response {
+                Due::Fence(_) => "it has sent no heartbeat within broker.session.timeout.ms",
+                Due::Recover(_) => ALL_DIED,
+                Due::Balance => "auto.leader.rebalance.enable is true",
+                Due::Unclean => "unclean.leader.election.enable is true",
+                Due::Time => "time has passed",
+            };
+            done = active.append(&self.quorum, outcome, reason.into(), now).map(|due| tracing::debug!("{due}"));
         }
         match done {
             // If this node no longer leads, the next leader will decide.
@@ -409,7 +458,7 @@ impl QuorumController {
         let mut locked = self.active.lock();
         let Some(active) = &mut *locked else { return };
         active.controller.note_refusing(id, refuses);
-        match active.doubt_changed(&self.quorum, id, now) {
+        match active.doubt_changed(&self.quorum, id, "refuses connections", now) {
             Ok(changes) if refuses => {
                 tracing::warn!(broker = %id, changes, "the process of a broker is dead: others lead its partitions");
             }
@@ -474,5 +523,6 @@ impl QuorumController {
 
 mod failure_detector;
 pub mod joining;
+mod lines;
 pub mod registrar;
 mod unclean_recovery;

@@ -21,6 +21,7 @@ pub mod groups;
 pub mod hanging;
 pub mod host;
 mod hosted;
+mod lines;
 mod loading;
 pub mod markers;
 mod metadata;

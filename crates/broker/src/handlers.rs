@@ -13,6 +13,7 @@ use replication::fetch_session::TopicKey;
 
 use crate::{
     coordinators::groups::Client,
+    logging::{Asker, cut},
     node::Node,
     replicas::{Replicas, partition::Partition},
     request::{Context, Rights},
@@ -28,6 +29,16 @@ impl Context<'_> {
             host: self.peer.host(),
             room: &self.room,
             rights: self.rights.as_ref(),
+        }
+    }
+
+    /// The sender, as the log names it beside a change.
+    pub(crate) fn asker(&self) -> Asker {
+        Asker {
+            principal: (!self.is_own).then(|| Arc::clone(&self.peer.principal)),
+            address: self.peer.address,
+            client_id: self.client_id.as_ref().map(|id| cut(&id.to_text())),
+            api: self.to.api.key,
         }
     }
 

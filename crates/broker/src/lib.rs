@@ -19,6 +19,7 @@ pub mod coordinators;
 pub mod dispatch;
 pub mod format;
 pub mod handlers;
+pub mod logging;
 pub mod metrics;
 pub mod node;
 pub mod notify;

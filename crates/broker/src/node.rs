@@ -57,6 +57,7 @@ use crate::{
 };
 
 mod calls;
+mod last_stop;
 mod progress;
 mod waiting;
 
@@ -202,6 +203,7 @@ impl Node {
         let loaded = quorum::load(&dirs.metadata().log_dir, &config, Arc::clone(&outbox), now)?;
         let incarnation = random.uuid();
         let runs_after_crash = dirs.all().any(|dir| dir.log_dir.clean_shutdown().is_none());
+        last_stop::log(&dirs, loaded.has_run);
 
         let cluster_id = dirs.metadata().log_dir.meta().cluster_id.clone();
         let quorum = Arc::new(loaded.quorum);

@@ -25,6 +25,8 @@ mod groups;
 mod hanging;
 #[path = "commands/hints.rs"]
 mod hints;
+#[path = "commands/logs.rs"]
+mod logs;
 #[path = "commands/many.rs"]
 mod many;
 #[path = "commands/names.rs"]

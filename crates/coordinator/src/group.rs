@@ -39,7 +39,10 @@ use self::{
     history::Histories,
     state::{LaterGroup, StoredGroup},
 };
-use crate::runtime::{self, Completion, Coordinator, Marker, Position, Token};
+use crate::{
+    event::Event,
+    runtime::{self, Completion, Coordinator, Marker, Position, Token},
+};
 
 mod admin;
 mod alarms;
@@ -202,6 +205,8 @@ pub enum Change {
     Streams(Arc<str>, Box<Aside>),
     /// Whether heartbeats change nothing in a share group while the metadata have this version.
     ShareSettled(Arc<str>, Option<u64>),
+    /// Something has happened that the log of the node should say.
+    Event(Event),
 }
 
 /// Something to do elsewhere once a decision is committed.
@@ -230,6 +235,7 @@ pub struct GroupCoordinator {
     state: State,
     soft: Soft,
     rebalances: Arc<RebalanceCounts>,
+    events: Vec<Event>,
 }
 
 /// The current state of a group.
@@ -258,7 +264,14 @@ impl GroupCoordinator {
     /// A coordinator without groups, which has yet to replay its log.
     #[must_use]
     pub fn new(config: GroupConfig, metadata: Arc<dyn MetadataSource>) -> Self {
-        Self { config, metadata, state: State::default(), soft: Soft::default(), rebalances: Arc::default() }
+        Self {
+            config,
+            metadata,
+            state: State::default(),
+            soft: Soft::default(),
+            rebalances: Arc::default(),
+            events: Vec::new(),
+        }
     }
 
     /// Lets the coordinator count its rebalances in `rebalances`, which it may share with others.
@@ -483,6 +496,7 @@ impl Coordinator for GroupCoordinator {
             Change::Rebalance(id, epoch, cause, now) => {
                 let later = self.state.group(&id).and_then(|(_, group)| group.later());
                 self.rebalances.count(later.map_or("classic", LaterGroup::name), &cause);
+                self.events.push(Event::RebalanceBegan { group: Arc::clone(&id), epoch, cause: cause.clone() });
                 self.soft.histories.begin(id, epoch, cause, now);
             }
             Change::Reconciled(id, now) => {
@@ -492,15 +506,20 @@ impl Coordinator for GroupCoordinator {
                     self.rebalances.count_completed_classic();
                 }
                 let is_done = is_open && later.is_none_or(|group| ["Stable", "Empty"].contains(&group.state()));
-                if is_done {
-                    self.soft.histories.end(&id, now);
+                if is_done && let Some((epoch, took_ms)) = self.soft.histories.end(&id, now) {
+                    self.events.push(Event::RebalanceEnded { group: id, epoch, took_ms });
                 }
             }
             Change::Checked(id, checked) => drop(self.soft.checked.insert(id, checked)),
             Change::Streams(id, aside) => drop(self.soft.streams.insert(id, *aside)),
             Change::ShareSettled(id, Some(version)) => _ = self.soft.shares_settled.insert(id, version),
             Change::ShareSettled(id, None) => _ = self.soft.shares_settled.remove(&id),
+            Change::Event(event) => self.events.push(event),
         }
+    }
+
+    fn take_events(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.events)
     }
 
     fn unload(self, error: ErrorCode) -> Vec<Completion<Response>> {

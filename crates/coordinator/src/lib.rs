@@ -7,6 +7,7 @@
 //! - [`metadata_hash`]: whether the topics of a group have changed.
 //! - [`transaction`]: which transactions are open, and how they end, for one partition of `__transaction_state`.
 //! - [`pattern`]: regular expressions in subscriptions.
+//! - [`event`]: what has happened, for the log of the node.
 //!
 //! The state of a coordinator is the result of replaying its log. So a leader, a follower, a restarted node and the
 //! simulator get the same state from the same records. Anything else, such as parked joins, is lost when the
@@ -14,6 +15,7 @@
 //!
 //! Pure: no IO, no clock, no randomness. Time and random numbers are arguments.
 
+pub mod event;
 pub mod group;
 #[cfg(test)]
 mod kept;

@@ -45,6 +45,7 @@ mod past;
 
 use self::past::Past;
 pub(crate) use self::past::exchange;
+use crate::event::Event;
 
 /// How long a timer's decision waits if its records could not be appended.
 ///
@@ -244,6 +245,11 @@ pub trait Coordinator {
     /// Applies a soft change, after the records that belong to it were replayed.
     fn apply(&mut self, change: Self::Change);
 
+    /// Takes what has happened since the last call. The log of the node needs it, and nothing else.
+    fn take_events(&mut self) -> Vec<Event> {
+        Vec::new()
+    }
+
     /// Ends the coordinator, and returns a response with `error` for each parked request.
     fn unload(self, error: ErrorCode) -> Vec<Completion<Self::Response>>;
 
@@ -342,6 +348,17 @@ impl<C: Coordinator> Shard<C> {
     #[must_use]
     pub const fn appended_to(&self) -> Offset {
         self.appended
+    }
+
+    /// The highest high watermark so far.
+    #[must_use]
+    pub const fn committed_to(&self) -> Offset {
+        self.committed
+    }
+
+    /// Takes what has happened since the last call. It counts once everything that is appended now is committed.
+    pub fn take_events(&mut self) -> Vec<Event> {
+        self.core.take_events()
     }
 
     /// Starts the coordinator. Call this once, before anything else.

@@ -43,7 +43,10 @@ use protocol::{
     types::{Monotonic, Now, ProducerEpoch, Timestamp},
 };
 
-use crate::runtime::{self, Completion, Coordinator, Position, Record, Token};
+use crate::{
+    event::Event,
+    runtime::{self, Completion, Coordinator, Position, Record, Token},
+};
 
 mod add;
 mod end;
@@ -163,6 +166,8 @@ pub enum Change {
     Held(Token, held::Waiting),
     /// A request that waited is answered.
     Answered(Token),
+    /// Something has happened that the log of the node should say.
+    Event(Event),
 }
 
 /// What the coordinator has to know about the cluster.
@@ -179,13 +184,14 @@ pub struct TransactionCoordinator {
     features: Arc<dyn Features>,
     state: State,
     soft: Soft,
+    events: Vec<Event>,
 }
 
 impl TransactionCoordinator {
     /// A coordinator without transactions, which has yet to replay its log.
     #[must_use]
     pub fn new(config: TransactionConfig, features: Arc<dyn Features>) -> Self {
-        Self { config, features, state: State::default(), soft: Soft::default() }
+        Self { config, features, state: State::default(), soft: Soft::default(), events: Vec::new() }
     }
 
     /// The state from the log.
@@ -365,7 +371,12 @@ impl Coordinator for TransactionCoordinator {
                 self.soft.held.add(token, waiting, is_complete);
             }
             Change::Answered(token) => self.soft.held.remove(token),
+            Change::Event(event) => self.events.push(event),
         }
+    }
+
+    fn take_events(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.events)
     }
 
     fn unload(self, error: ErrorCode) -> Vec<Completion<Response>> {

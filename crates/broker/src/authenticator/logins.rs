@@ -25,13 +25,11 @@ use security::{
 
 use super::SecurityConfigs;
 use crate::{
+    logging::cut,
     outbox::Destination,
     published::Published,
     request::{LogLimit, Peer},
 };
-
-/// How much of a reason or a subject is logged.
-const LOGGED_CHARS_MAX: usize = 300;
 
 /// How many logins a listener has seen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -168,7 +166,7 @@ impl Logins {
         if let Some(subject) = subject {
             let rules = self.config.ssl_principals.get(&*peer.listener);
             let Some(name) = rules.and_then(|rules| rules.apply(subject)) else {
-                if self.may_log(peer.address.ip(), now) {
+                if self.may_log(peer.address.ip(), "no mapping rule", now) {
                     let (address, subject) = (peer.address, cut(subject));
                     tracing::info!(%address, subject, "no rule of ssl.principal.mapping.rules fits a client");
                 }
@@ -185,10 +183,11 @@ impl Logins {
     }
 
     /// Whether there may be another log line about a connection from `address`. Every line that a client can cause
-    /// without a login has to ask.
+    /// without a login has to ask. Each `kind` of reason has its own limit, so that a client that fails all the time
+    /// does not hide what happens to another one on the same machine.
     #[must_use]
-    pub fn may_log(&self, address: IpAddr, now: Now) -> bool {
-        self.log_limit.allows(&address.to_string(), now.mono)
+    pub fn may_log(&self, address: IpAddr, kind: &'static str, now: Now) -> bool {
+        self.log_limit.allows(&format!("{address} ({kind})"), now.mono)
     }
 
     /// Logs how many lines of the last second were left out.
@@ -197,10 +196,10 @@ impl Logins {
     }
 
     /// Counts a login or a TLS handshake that has failed, and logs it, but not too often.
-    pub fn failed(&self, peer: &Peer, reason: &str, now: Now) {
+    pub fn failed(&self, peer: &Peer, kind: &'static str, reason: &str, now: Now) {
         self.count(peer, |counts| counts.failed += 1);
         let (address, listener) = (peer.address, &peer.listener);
-        if self.may_log(address.ip(), now) {
+        if self.may_log(address.ip(), kind, now) {
             tracing::info!(%address, %listener, reason = cut(reason), "a login has failed");
         }
     }
@@ -209,7 +208,7 @@ impl Logins {
     pub(super) fn note_unauthenticated(&self, peer: &Peer, api: ApiKey, now: Now) {
         self.count(peer, |counts| counts.failed += 1);
         let (address, listener, protocol) = (peer.address, &peer.listener, self.config.protocol_of(&peer.listener));
-        if self.may_log(address.ip(), now) {
+        if self.may_log(address.ip(), "no login", now) {
             tracing::warn!(
                 %address,
                 %listener,
@@ -218,14 +217,6 @@ impl Logins {
                 protocol.name()
             );
         }
-    }
-}
-
-/// The start of a text that a client may have chosen, for the log.
-fn cut(text: &str) -> String {
-    match text.char_indices().nth(LOGGED_CHARS_MAX) {
-        Some((end, _)) => format!("{}… ({} bytes)", &text[..end], text.len()),
-        None => text.to_owned(),
     }
 }
 

@@ -27,8 +27,9 @@ use self::failures::Failures;
 use super::{ControllerChannel, forwarding::enclose};
 use crate::{
     answer::{Promise, Ticket, promise},
+    logging::{Asker, Change},
     outbox::{NoResponse, PendingResponse, RawResponse},
-    request::{Peer, Principal},
+    request::{LogLimit, Principal},
 };
 
 pub mod failures;
@@ -75,6 +76,9 @@ struct State {
     /// For internal topics of Kafka Streams: how long to wait before retrying after a failure.
     rests_ms: SortedMap<String, u64>,
     failures: Failures,
+    /// The clients that have first mentioned topics of `known`. A request has topics of several client ids, so the
+    /// controller cannot name them.
+    askers: SortedMap<String, Asker>,
 }
 
 impl State {
@@ -92,6 +96,7 @@ impl State {
         for name in self.names.drain(..) {
             self.known.remove(&name);
             self.rests_ms.remove(&name);
+            self.askers.remove(&name);
         }
     }
 }
@@ -101,6 +106,8 @@ pub struct NewTopics {
     state: Mutex<State>,
     /// Wakes the worker that talks to the controller.
     waker: Waker,
+    /// Clients ask for a topic again and again while it cannot be created.
+    log_limit: LogLimit,
 }
 
 impl fmt::Debug for NewTopics {
@@ -111,12 +118,15 @@ impl fmt::Debug for NewTopics {
 
 impl NewTopics {
     pub(super) fn new(waker: Waker) -> Self {
-        Self { state: Mutex::default(), waker }
+        let log_limit = LogLimit::per_minute(|topic, count| {
+            tracing::info!(topic, count, "too many lines in a minute: some were left out");
+        });
+        Self { state: Mutex::default(), waker, log_limit }
     }
 
-    /// Notes that somebody wants a topic that does not exist: a client, or without a `peer` this broker itself. Returns
+    /// Notes that somebody wants a topic that does not exist: a client, or without `asker` this broker itself. Returns
     /// whether the controller will be asked to create it.
-    pub fn mention(&self, layers: BrokerLayers<'_>, name: &str, peer: Option<&Peer>) -> bool {
+    pub fn mention(&self, layers: BrokerLayers<'_>, name: &str, asker: Option<Asker>) -> bool {
         let mut state = self.state.lock();
         if state.known.contains(name) {
             return true;
@@ -126,9 +136,11 @@ impl NewTopics {
             let topic = mentioned_topic(layers, name);
             let count = if topic.num_partitions < 0 { layers.int("num.partitions") } else { topic.num_partitions };
             state.known.insert(name.to_owned());
-            let client = |peer: &Peer| Client { principal: Arc::clone(&peer.principal), address: peer.address.ip() };
+            let client =
+                |asker: &Asker| Some(Client { principal: asker.principal.clone()?, address: asker.address.ip() });
             let partitions = usize::try_from(count).unwrap_or(0);
-            state.wanted.push_back(Wanted { topic, partitions, client: peer.map(client) });
+            state.wanted.push_back(Wanted { topic, partitions, client: asker.as_ref().and_then(client) });
+            state.askers.extend(asker.map(|asker| (name.to_owned(), asker)));
             self.waker.wake_by_ref();
         }
         has_room
@@ -187,15 +199,19 @@ impl NewTopics {
 
     pub(super) fn step(&self, speaker: ControllerChannel<'_>, image: &Image) -> bool {
         let state = &mut *self.state.lock();
+        self.log_limit.tick(speaker.now());
         let is_enclosed = state.is_enclosed;
         let answer = speaker.answer(&mut state.asked);
         let answer = answer.map(|answer| if is_enclosed { answer.and_then(|answer| unwrap(&answer)) } else { answer });
         let has_answer = answer.is_some();
         let mut refused = SortedSet::new();
         if let Some(answer) = answer {
-            for result in tell_failures(&answer) {
+            for result in tell_failures(&answer, &self.log_limit, speaker.now()) {
                 if let Some(rest_ms) = state.rests_ms.get(&*result.name.to_text()) {
                     state.failures.note(&result, *rest_ms, speaker.now());
+                }
+                if let Some(asker) = state.askers.get(&*result.name.to_text()).filter(|_| result.error_code.is_none()) {
+                    asker.did(&Change::of("created a topic by using it", "topic", &result.name));
                 }
                 if !is_there(&result) {
                     refused.insert(result.name.to_string());
@@ -216,7 +232,7 @@ impl NewTopics {
             topics.push(next.topic);
         }
         state.names = topics.iter().map(|topic| topic.name.to_string()).collect();
-        tracing::info!(topics = state.names.join(", "), "creating topics that clients asked about");
+        tracing::debug!(topics = state.names.join(", "), "creating topics that clients asked about");
         let request = CreateTopicsRequest { topics, timeout_ms: 30_000, validate_only: false };
         state.is_enclosed = client.is_some();
         state.asked = match client {
@@ -257,7 +273,11 @@ fn is_there(result: &CreatableTopicResult<'_>) -> bool {
 }
 
 /// Logs why topics could not be created. Returns the result for each topic.
-fn tell_failures(answer: &Result<RawResponse, NoResponse>) -> Vec<CreatableTopicResult<'_>> {
+fn tell_failures<'a>(
+    answer: &'a Result<RawResponse, NoResponse>,
+    limit: &LogLimit,
+    now: Monotonic,
+) -> Vec<CreatableTopicResult<'a>> {
     let response = answer.as_ref().map_err(|error| *error).and_then(|answer| answer.read::<CreateTopicsRequest<'_>>());
     let topics = match response {
         Ok(response) => response.topics,
@@ -266,7 +286,7 @@ fn tell_failures(answer: &Result<RawResponse, NoResponse>) -> Vec<CreatableTopic
             return Vec::new();
         }
     };
-    for failed in topics.iter().filter(|topic| !is_there(topic)) {
+    for failed in topics.iter().filter(|topic| !is_there(topic) && limit.allows(&topic.name.to_text(), now)) {
         let reason = failed.error_message.as_ref().map(ToString::to_string).unwrap_or_default();
         tracing::warn!(topic = %failed.name, reason, "cannot create a topic");
     }
@@ -295,11 +315,12 @@ mod tests {
         let (new_topics, outbox, file) = (NewTopics::new(Waker::noop().clone()), Outbox::default(), Overrides::new());
         let client = |name: &str, last: u8| {
             let principal = Principal { kind: "User".into(), name: name.into(), by_token: false };
-            Peer::new(SocketAddr::from(([10, 0, 0, last], 1)), "PLAINTEXT".into(), false).with(principal)
+            let address = SocketAddr::from(([10, 0, 0, last], 1));
+            Asker { principal: Some(Arc::new(principal)), address, client_id: None, api: api::ApiKey::METADATA }
         };
         let (ann, bob) = (client("ann", 1), client("bob", 2));
         for (topic, peer) in [("a", Some(&ann)), ("b", Some(&ann)), ("c", Some(&bob)), ("d", None)] {
-            assert!(new_topics.mention(BrokerLayers::of_file(&file), topic, peer));
+            assert!(new_topics.mention(BrokerLayers::of_file(&file), topic, peer.cloned()));
         }
         let (now, waker, epoch, applied) = (Monotonic::default(), Waker::noop(), 1, Offset(0));
         let (id, controller) = (BrokerId(1), Some(BrokerId(2)));

@@ -184,11 +184,8 @@ impl QuorumController {
             if outcome.records.is_empty() {
                 continue;
             }
-            match active.append(&self.quorum, outcome, now) {
-                Ok(partitions) => tracing::warn!(
-                    partitions,
-                    "all in-sync replicas of partitions have stopped uncleanly: those with the longest logs lead"
-                ),
+            match active.append(&self.quorum, outcome, super::ALL_DIED.into(), now) {
+                Ok(_) => {}
                 Err(super::AppendFailed::NotLeader) => return None,
                 Err(error) => {
                     drop(locked);

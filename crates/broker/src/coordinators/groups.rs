@@ -23,6 +23,7 @@ use super::{
 };
 use crate::{
     answer::{Reply, Room, Ticket},
+    logging::Asker,
     published::Published,
     random::Random,
     replicas::Replicas,
@@ -114,6 +115,20 @@ impl Groups {
         waits::mapped(self.ticket(client, group, body, now), answer)
     }
 
+    /// The same for a request whose changes the log names with their `asker`.
+    pub fn ask_as<R: Send + 'static>(
+        &self,
+        asker: &Asker,
+        client: Client<'_>,
+        group: &Str<'_>,
+        body: Body<'_>,
+        now: Now,
+        answer: impl FnOnce(Response) -> R + Send + 'static,
+    ) -> Reply<R> {
+        let ticket = self.with_caller(client, |caller| self.host.ask_as(asker, group, Request { caller, body }, now));
+        waits::mapped(ticket, answer)
+    }
+
     /// Asks the coordinator of `group`. The ticket may be answered already.
     pub fn ticket(&self, client: Client<'_>, group: &Str<'_>, body: Body<'_>, now: Now) -> Ticket<Response> {
         self.ask_in(self.host.partition_of(group).unwrap_or(-1), client, body, now)
@@ -124,17 +139,22 @@ impl Groups {
         self.host.partitions().into_iter().map(|index| self.ask_in(index, client, body.clone(), now)).collect()
     }
 
-    /// Asks the coordinator of `group` on behalf of this broker, not of a client.
-    pub fn ask_plain(&self, group: &Str<'_>, body: Body<'_>, now: Now) -> Reply<Response> {
+    /// Asks the coordinator of `group` on behalf of this broker, not of a client. The log names its changes with
+    /// `asker`.
+    pub fn ask_plain(&self, asker: Option<&Asker>, group: &Str<'_>, body: Body<'_>, now: Now) -> Reply<Response> {
         let topics = self.metadata.snapshot(None);
         let caller =
             Caller { version: 0, client_id: "", client_host: "", random: [0; 16], topics: &topics, room: &|_| true };
-        waits::mapped(self.host.ask(group, Request { caller, body }, now), |response| response)
+        let ticket = match asker {
+            Some(asker) => self.host.ask_as(asker, group, Request { caller, body }, now),
+            None => self.host.ask(group, Request { caller, body }, now),
+        };
+        waits::mapped(ticket, |response| response)
     }
 
     /// Asks the group coordinator about what a share group has read, or reports it.
     pub fn ask_share(&self, group: &Str<'_>, body: ShareBody<'_>, now: Now) -> Reply<ShareResponse> {
-        self.ask_plain(group, Body::Share(group.borrowed(), body), now).map(|response| match response {
+        self.ask_plain(None, group, Body::Share(group.borrowed(), body), now).map(|response| match response {
             Response::Share(response) => response,
             other => unreachable!("a question about a share group was answered with {other:?}"),
         })
@@ -154,6 +174,10 @@ impl Groups {
         guard: Option<&VerificationGuard>,
         now: Now,
     ) -> Ticket<Response> {
+        self.with_caller(client, |caller| self.host.ask_in_transaction(partition, Request { caller, body }, guard, now))
+    }
+
+    fn with_caller<T>(&self, client: Client<'_>, ask: impl FnOnce(Caller<'_>) -> T) -> T {
         let topics = self.metadata.snapshot(client.rights);
         let client_id = client.id.map(Str::to_text).unwrap_or_default();
         let room = |bytes| client.room.take(bytes);
@@ -165,7 +189,7 @@ impl Groups {
             topics: &topics,
             room: &room,
         };
-        self.host.ask_in_transaction(partition, Request { caller, body }, guard, now)
+        ask(caller)
     }
 
     /// Deletes the committed offsets of deleted topics.

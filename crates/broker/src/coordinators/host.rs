@@ -44,6 +44,7 @@ use super::{
 };
 use crate::{
     answer::{Ticket, promise},
+    logging::{Asker, STATE, ids},
     notify::Notify,
     published::Published,
     replicas::{
@@ -133,6 +134,8 @@ pub struct Host<C: Kind> {
     effects: Mutex<Vec<CoordinatorEffect<C::Effect>>>,
     /// The shards for which something may wait, also those that the table no longer has.
     behind: Mutex<Vec<Shared<C>>>,
+    /// The partitions that are loaded, and that the log has not named yet. One line names all that load in a row.
+    loaded: Mutex<Vec<i32>>,
 }
 
 type Act<C> = Box<dyn FnOnce(&mut Hosted<C>, &Replicas) + Send>;
@@ -186,6 +189,7 @@ impl<C: Kind> Host<C> {
             table,
             effects,
             behind: Mutex::default(),
+            loaded: Mutex::default(),
         }
     }
 
@@ -253,6 +257,10 @@ impl<C: Kind> Host<C> {
         for (shard, epoch) in continued {
             self.now_or_later(&shard, move |hosted, _| hosted.begin_epoch(epoch));
         }
+        if !given_up.is_empty() {
+            let partitions = ids(given_up.iter().map(|entry| entry.partition.index()));
+            tracing::info!(target: STATE, topic = C::TOPIC, partitions, "this node has unloaded coordinators");
+        }
         // The table does not list them any more, so no new request can reach them.
         given_up.iter().for_each(|entry| self.now_or_later(&entry.shard, |hosted, _| hosted.give_up()));
         self.notifies.loading.notify_one();
@@ -289,6 +297,11 @@ impl<C: Kind> Host<C> {
         self.ask_in(self.partition_of(id).unwrap_or(-1), request, now)
     }
 
+    /// The same for a request whose changes the log names with their `asker`.
+    pub fn ask_as(&self, asker: &Asker, id: &Str<'_>, request: C::Request<'_>, now: Now) -> Ticket<C::Response> {
+        self.ask_with(self.partition_of(id).unwrap_or(-1), request, None, Haste::AtOnce, Some(asker), now)
+    }
+
     /// Asks the coordinator of a partition.
     pub fn ask_in(&self, partition: i32, request: C::Request<'_>, now: Now) -> Ticket<C::Response> {
         self.ask_in_transaction(partition, request, None, now)
@@ -303,13 +316,13 @@ impl<C: Kind> Host<C> {
         guard: Option<&VerificationGuard>,
         now: Now,
     ) -> Ticket<C::Response> {
-        self.ask_with(partition, request, guard, Haste::AtOnce, now)
+        self.ask_with(partition, request, guard, Haste::AtOnce, None, now)
     }
 
     /// For facts that a coordinator can rediscover after a crash. Their records are synced with the next request, or
     /// within a second. Only a refusal is answered at once. Timers that the request makes due run at once, too.
     pub fn note_in(&self, partition: i32, request: C::Request<'_>, now: Now) -> Ticket<C::Response> {
-        self.ask_with(partition, request, None, Haste::WithTheNext, now)
+        self.ask_with(partition, request, None, Haste::WithTheNext, None, now)
     }
 
     fn ask_with(
@@ -318,6 +331,7 @@ impl<C: Kind> Host<C> {
         request: C::Request<'_>,
         guard: Option<&VerificationGuard>,
         haste: Haste,
+        asker: Option<&Asker>,
         now: Now,
     ) -> Ticket<C::Response> {
         let (kept, ticket) = promise();
@@ -327,6 +341,7 @@ impl<C: Kind> Host<C> {
             Some((_, None)) => kept.keep(C::refuse(&request, ErrorCode::COORDINATOR_NOT_AVAILABLE)),
             Some((shard, Some(hosted))) => self.with(shard, hosted, |hosted| {
                 hosted.ask(&self.replicas, request, Some(kept), guard, haste, now);
+                hosted.log_events(asker, now);
                 if haste == Haste::WithTheNext {
                     hosted.tick(&self.replicas, now);
                 }
@@ -345,6 +360,7 @@ impl<C: Kind> Host<C> {
             self.now_or_later(&shard, move |hosted, replicas| {
                 if hosted.is_loaded() {
                     make(&mut |request| hosted.ask(replicas, request, None, None, Haste::AtOnce, now));
+                    hosted.log_events(None, now);
                 }
             });
         }
@@ -468,11 +484,21 @@ impl<C: Kind> Host<C> {
         // Only one that is loaded can be stalled.
         let begins =
             |shard: &Shared<C>| shard.hosted.try_lock(LockTimeout::Long).is_some_and(|mut one| one.begin_loading());
-        let Some(shard) = self.all().into_iter().find(begins) else { return false };
+        let Some(shard) = self.all().into_iter().find(begins) else {
+            let loaded = std::mem::take(&mut *self.loaded.lock());
+            if !loaded.is_empty() {
+                let partitions = ids(loaded);
+                tracing::info!(target: STATE, topic = C::TOPIC, partitions, "this node has loaded coordinators");
+            }
+            return false;
+        };
         let partition = Arc::clone(&shard.hosted.lock().partition);
         let loaded = partition.open().then(|| loading::load(C::new(&self.settings), &partition));
         if let Some(Err(error)) = &loaded {
             tracing::error!(?partition, %error, "cannot load a partition of {}", C::TOPIC);
+        }
+        if let Some(Ok(_)) = &loaded {
+            self.loaded.lock().push(partition.index());
         }
         self.with(&shard, shard.hosted.lock(), |hosted| hosted.loaded(loaded.and_then(Result::ok), now));
         true

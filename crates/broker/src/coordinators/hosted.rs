@@ -14,9 +14,10 @@ use protocol::{
 };
 use storage::VerificationGuard;
 
-use super::host::Kind;
+use super::{host::Kind, lines::Lines};
 use crate::{
     answer::Promise,
+    logging::Asker,
     replicas::{
         Replicas,
         partition::{Marked, Partition, TransactionEnd},
@@ -32,6 +33,7 @@ pub(super) struct Hosted<C: Kind> {
     stage: Stage<C>,
     promises: SortedMap<Token, Promise<C::Response>>,
     effects: Vec<C::Effect>,
+    lines: Lines,
     next_token: u64,
     /// Whether the last records were appended without a request to sync them.
     owes_sync: bool,
@@ -65,7 +67,17 @@ impl<C: Kind> std::fmt::Debug for Hosted<C> {
 impl<C: Kind> Hosted<C> {
     pub(super) fn new(partition: Arc<Partition>, epoch: LeaderEpoch, compression: Compression) -> Self {
         let (stage, promises, effects) = (Stage::Waiting, SortedMap::new(), Vec::new());
-        Self { partition, epoch, compression, stage, promises, effects, next_token: 0, owes_sync: false }
+        Self {
+            partition,
+            epoch,
+            compression,
+            stage,
+            promises,
+            effects,
+            lines: Lines::default(),
+            next_token: 0,
+            owes_sync: false,
+        }
     }
 
     /// This node remains the leader in a later epoch. A loaded coordinator continues; a failed one is loaded again.
@@ -101,6 +113,17 @@ impl<C: Kind> Hosted<C> {
             }
         };
         self.look_at_commits();
+        self.log_events(None, now);
+    }
+
+    /// Logs what has happened in the coordinator since the last call, once it is committed. `asker` has sent the
+    /// request that it has just decided on.
+    pub(super) fn log_events(&mut self, asker: Option<&Asker>, now: Now) {
+        let Stage::Loaded(shard) = &mut self.stage else { return };
+        for event in shard.take_events() {
+            self.lines.add(event, asker, shard.appended_to(), now.mono);
+        }
+        self.lines.committed(shard.committed_to());
     }
 
     pub(super) fn is_loaded(&self) -> bool {
@@ -173,6 +196,7 @@ impl<C: Kind> Hosted<C> {
     pub(super) fn committed(&mut self, high_watermark: Offset) {
         if let Stage::Loaded(shard) = &mut self.stage {
             let released = shard.committed(high_watermark);
+            self.lines.committed(high_watermark);
             self.release(released);
         }
     }
@@ -191,7 +215,9 @@ impl<C: Kind> Hosted<C> {
         {
             let step = shard.tick(now);
             self.take(replicas, step, None, Haste::AtOnce, now);
+            self.log_events(None, now);
         }
+        self.lines.tick(now.mono);
     }
 
     /// When to call [`tick`](Self::tick).
@@ -211,6 +237,7 @@ impl<C: Kind> Hosted<C> {
             self.keep(completions);
         }
         self.effects.clear();
+        self.lines.give_up();
     }
 
     fn release(&mut self, released: Released<C>) {

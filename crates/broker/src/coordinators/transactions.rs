@@ -15,7 +15,7 @@ use super::{
     host::{Host, Kind, Notifies},
     markers::MarkerSender,
 };
-use crate::{answer::Ticket, outbox::Outbox, published::Published, replicas::Replicas};
+use crate::{answer::Ticket, logging::Asker, outbox::Outbox, published::Published, replicas::Replicas};
 
 impl Features for Published {
     fn transaction_version(&self) -> i16 {
@@ -85,6 +85,12 @@ impl Transactions {
     pub fn ask(&self, request: Request<'_>, now: Now) -> Ticket<Response> {
         let id = request.transactional_id().unwrap_or_default().to_owned();
         self.host.ask(&Str::from(id), request, now)
+    }
+
+    /// The same for a request whose changes the log names with their `asker`.
+    pub fn ask_as(&self, asker: &Asker, request: Request<'_>, now: Now) -> Ticket<Response> {
+        let id = request.transactional_id().unwrap_or_default().to_owned();
+        self.host.ask_as(asker, &Str::from(id), request, now)
     }
 
     /// Sends markers, and handles the responses.

@@ -69,25 +69,25 @@ pub fn describe(
 /// Answers CreateAcls.
 pub fn create(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: CreateAclsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<CreateAclsResponse<'static>>> {
     match &node.authorizer {
         None => Ok(request.refuse(ErrorCode::SECURITY_DISABLED, DISABLED)).into(),
-        Some(_) => node.controller.decide(&request, now),
+        Some(_) => node.controller.decide(&request, cx.asker(), now),
     }
 }
 
 /// Answers DeleteAcls.
 pub fn delete(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: DeleteAclsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<DeleteAclsResponse<'static>>> {
     match &node.authorizer {
         None => Ok(request.refuse(ErrorCode::SECURITY_DISABLED, DISABLED)).into(),
-        Some(_) => node.controller.decide(&request, now),
+        Some(_) => node.controller.decide(&request, cx.asker(), now),
     }
 }

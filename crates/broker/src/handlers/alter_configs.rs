@@ -13,9 +13,9 @@ use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
 /// Answers AlterConfigs.
 pub fn handle(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: AlterConfigsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<AlterConfigsResponse<'static>>> {
-    node.controller.decide(&request, now)
+    node.controller.decide(&request, cx.asker(), now)
 }

@@ -16,9 +16,9 @@ use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
 /// Answers AlterPartitionReassignments.
 pub fn handle(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: AlterPartitionReassignmentsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<AlterPartitionReassignmentsResponse<'static>>> {
-    node.controller.decide(&request, now)
+    node.controller.decide(&request, cx.asker(), now)
 }

@@ -29,12 +29,18 @@ use protocol::{
 use replication::fetch_session::TopicKey;
 use storage::LogDir;
 
-use crate::{answer::Reply, node::Node, replicas::log_dirs::DataDir, request::Context};
+use crate::{
+    answer::Reply,
+    logging::{Change, listed},
+    node::Node,
+    replicas::log_dirs::DataDir,
+    request::Context,
+};
 
 /// Answers AlterReplicaLogDirs.
 pub fn handle(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: AlterReplicaLogDirsRequest<'_>,
     _: Now,
 ) -> Reply<AlterReplicaLogDirsResponse<'static>> {
@@ -45,23 +51,37 @@ pub fn handle(
             partitions.extend(topic.partitions.iter().map(|partition| (*partition, &dir.path)));
         }
     }
+    let moves = node.replicas.mover.moves().into_iter();
+    let targets = moves.map(|(moved, to, _)| (TopicPartition::new(moved.topic(), moved.index()), to));
+    let targets = targets.collect::<SortedMap<_, _>>();
     let results = wanted.into_iter().filter(|(_, partitions)| !partitions.is_empty()).map(|(name, partitions)| {
         let known = name.as_str().filter(|name| name.len() <= LENGTH_MAX);
+        let mut changed = Vec::new();
         let partitions = partitions.into_iter().map(|(partition_index, path)| {
             let moved = match (known, path.as_str()) {
                 (None, _) => Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
                 (_, None) => Err(ErrorCode::LOG_DIR_NOT_FOUND),
-                (Some(name), Some(path)) => send(node, name, partition_index, path),
+                (Some(name), Some(path)) => send(node, name, partition_index, path).map(|from| {
+                    // If a move was under way, the request has replaced its target.
+                    let old = targets.get(&TopicPartition::new(name, partition_index)).unwrap_or(&from);
+                    changed.extend((old.name != path).then(|| (partition_index, old.name.clone(), path)));
+                }),
             };
             AlterReplicaLogDirPartitionResult { partition_index, error_code: moved.err().unwrap_or(ErrorCode::NONE) }
         });
         let partitions = partitions.collect();
+        if !changed.is_empty() {
+            let old = listed(changed.iter().map(|(index, old, _)| format!("{index}: {old}")));
+            let new = listed(changed.iter().map(|(index, _, new)| format!("{index}: {new}")));
+            cx.asker().did(&Change::of("sent replicas to other log directories", "topic", name).was(old).is(new));
+        }
         AlterReplicaLogDirTopicResult { topic_name: name.clone().into_owned(), partitions }
     });
     AlterReplicaLogDirsResponse { results: results.collect(), ..AlterReplicaLogDirsResponse::default() }.into()
 }
 
-fn send(node: &Node, topic: &str, index: i32, path: &str) -> Result<(), ErrorCode> {
+/// Returns the directory that has the partition now.
+fn send(node: &Node, topic: &str, index: i32, path: &str) -> Result<Arc<DataDir>, ErrorCode> {
     let id = TopicPartition::new(topic, index);
     if !LogDir::can_be_moved(&id) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
@@ -95,5 +115,5 @@ fn send(node: &Node, topic: &str, index: i32, path: &str) -> Result<(), ErrorCod
         })?;
     }
     node.replicas.mover.send(&partition, to);
-    Ok(())
+    Ok(from)
 }

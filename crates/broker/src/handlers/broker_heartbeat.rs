@@ -20,5 +20,6 @@ pub fn handle(
     if node.controller.heard(request.broker_id, request.broker_epoch, cx.peer.address, now) {
         node.metrics.false_deaths.add(1);
     }
-    node.controller.answer(&request, now)
+    let reason = if request.want_shut_down { "it has shut down" } else { "the broker has asked for it" };
+    node.controller.answer_for(&request, reason.into(), now)
 }

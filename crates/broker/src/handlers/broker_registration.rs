@@ -8,7 +8,7 @@ use protocol::{
     types::Now,
 };
 
-use crate::{answer::Reply, node::Node, request::Context};
+use crate::{answer::Reply, controller::Reason, node::Node, request::Context};
 
 /// Answers BrokerRegistration.
 pub fn handle(
@@ -22,5 +22,5 @@ pub fn handle(
         return BrokerRegistrationResponse { error_code, ..BrokerRegistrationResponse::default() }.into();
     }
     node.controller.notice_claim(&request, &node.image(), now.mono);
-    node.controller.answer(&request, now)
+    node.controller.answer_for(&request, Reason::Registers { previous_epoch: request.previous_broker_epoch }, now)
 }

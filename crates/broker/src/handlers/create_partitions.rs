@@ -13,9 +13,9 @@ use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
 /// Answers CreatePartitions.
 pub fn handle(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: CreatePartitionsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<CreatePartitionsResponse<'static>>> {
-    node.controller.decide(&request, now)
+    node.controller.decide(&request, cx.asker(), now)
 }

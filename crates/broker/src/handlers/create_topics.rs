@@ -15,9 +15,9 @@ use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
 /// Answers CreateTopics.
 pub fn handle(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: CreateTopicsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<CreateTopicsResponse<'static>>> {
-    node.controller.decide(&request, now)
+    node.controller.decide(&request, cx.asker(), now)
 }

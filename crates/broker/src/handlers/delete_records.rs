@@ -29,6 +29,7 @@ use replication::fetch_session::TopicKey;
 use crate::{
     answer::{Broken, Reply, Ticket, Wait},
     coordinators::waits::Gather,
+    logging::{Change, listed},
     node::Node,
     replicas::{
         log_dirs::DataDir,
@@ -51,6 +52,7 @@ pub fn handle(
         let name = topic.name.to_text();
         let key = TopicKey::Name(name.as_ref().into());
         let mut partitions = Vec::with_capacity(topic.partitions.len());
+        let mut moved = Vec::new();
         for asked in &topic.partitions {
             let deleted = if is_internal(&name) {
                 Err(ErrorCode::INVALID_TOPIC_EXCEPTION)
@@ -63,7 +65,8 @@ pub fn handle(
                 DeleteRecordsPartitionResult { partition_index: asked.partition_index, ..Default::default() };
             let place = (topics.len(), partitions.len());
             (result.low_watermark, result.error_code) = match deleted {
-                Ok(Deleted { start, dir, by_followers }) => {
+                Ok((old, Deleted { start, dir, by_followers })) => {
+                    moved.extend((start > old).then_some((asked.partition_index, old, start)));
                     if let Committed::Later(ticket) = by_followers {
                         waits.push((place, ticket));
                     }
@@ -78,6 +81,12 @@ pub fn handle(
                 Err(code) => (Offset::NONE.0, code),
             };
             partitions.push(result);
+        }
+        // The records are gone for readers now, whatever becomes of the wait for the disk and the followers.
+        if !moved.is_empty() {
+            let old = listed(moved.iter().map(|(index, old, _)| format!("{index}: {old}")));
+            let new = listed(moved.iter().map(|(index, _, new)| format!("{index}: {new}")));
+            cx.asker().did(&Change::of("deleted records", "topic", &name).was(old).is(new));
         }
         topics.push(DeleteRecordsTopicResult { name: topic.name.clone().into_owned(), partitions });
     }
@@ -135,18 +144,20 @@ impl Wait for Waiting {
     }
 }
 
+/// Returns where the log began before, too.
 fn delete(
     node: &Node,
     cx: &Context<'_>,
     topic: &TopicKey,
     partition: i32,
     before: Offset,
-) -> Result<Deleted, ErrorCode> {
+) -> Result<(Offset, Deleted), ErrorCode> {
     let partition = super::find(&node.replicas, cx.rights.as_ref(), topic, partition)?;
     let config = partition.config();
     if config.topic.cleanup_compact && !config.topic.cleanup_delete {
         return Err(ErrorCode::POLICY_VIOLATION);
     }
     node.follow(&partition, partition.brokers_changed(&node.image()));
-    partition.delete_records(before).map_err(|error| error.code())
+    let old = partition.log_start();
+    partition.delete_records(before).map(|deleted| (old, deleted)).map_err(|error| error.code())
 }

@@ -26,7 +26,7 @@ pub fn handle(
     now: Now,
 ) -> Reply<Decision<DeleteTopicsResponse<'static>>> {
     let version = cx.version();
-    node.controller.decide(&request, now).map(move |decision| {
+    node.controller.decide(&request, cx.asker(), now).map(move |decision| {
         let mut response = decision?;
         let disabled = |result: &&mut DeletableTopicResult<'_>| {
             version < DISABLED_SINCE && result.error_code == ErrorCode::TOPIC_DELETION_DISABLED

@@ -19,7 +19,7 @@ pub fn handle(
     now: Now,
 ) -> Reply<Decision<ElectLeadersResponse<'static>>> {
     let version = cx.version();
-    node.controller.decide(&request, now).map(move |decision| {
+    node.controller.decide(&request, cx.asker(), now).map(move |decision| {
         let mut response = decision?;
         // Version 0 has no error for the whole response.
         if version == 0 {

@@ -20,13 +20,13 @@ const BROKER_LOGGER: i8 = 8;
 /// Answers IncrementalAlterConfigs.
 pub fn handle(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     mut request: IncrementalAlterConfigsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<IncrementalAlterConfigsResponse<'static>>> {
     let loggers = request.resources.extract_if(.., |resource| resource.resource_type == BROKER_LOGGER);
     let refused = loggers.map(refuse_logger).collect::<Vec<_>>();
-    node.controller.decide(&request, now).map(|decision| {
+    node.controller.decide(&request, cx.asker(), now).map(|decision| {
         let mut response = decision?;
         response.responses.extend(refused);
         Ok(response)

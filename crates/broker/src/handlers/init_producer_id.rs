@@ -57,12 +57,12 @@ pub fn handle(
     }
     let two_phase_commit = request.enable2_pc;
     let (transactional_id, timeout_ms) = (transactional_id.to_text().into_owned(), request.transaction_timeout_ms);
-    let (transactions, version) = (Arc::clone(&node.transactions), cx.version());
+    let (transactions, version, asker) = (Arc::clone(&node.transactions), cx.version(), cx.asker());
     // The coordinator does not always need a new id, but only it knows when. Ids never run out, so some may be wasted.
     let asked = node.broker.producer_ids.next().then(now, move |fresh, now| match fresh {
         Ok(fresh) => {
             let init = Init { transactional_id, timeout_ms, two_phase_commit, expected, fresh };
-            Reply::later(transactions.ask(Request::Init(init), now))
+            Reply::later(transactions.ask_as(&asker, Request::Init(init), now))
         }
         Err(code) => Reply::Now(Response::Producer(Err(code))),
     });

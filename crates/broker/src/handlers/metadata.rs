@@ -106,7 +106,7 @@ pub fn handle(
                 if may_create
                     && text != topic_name::REMOTE_LOG_METADATA
                     && image.topics.colliding_with(&text).is_none()
-                    && node.broker.new_topics.mention(node.published.layers(&image), &text, Some(cx.peer))
+                    && node.broker.new_topics.mention(node.published.layers(&image), &text, Some(cx.asker()))
                 {
                     new.insert(text.into_owned());
                 }

@@ -18,8 +18,13 @@ pub fn handle(
     now: Now,
 ) -> Reply<OffsetCommitResponse<'static>> {
     let group = request.group_id.clone();
-    node.groups.ask(cx.client(), &group, Body::OffsetCommit(request), now, |response| match response {
+    let answer = |response| match response {
         Response::OffsetCommit(response) => response,
         other => unreachable!("a OffsetCommit was answered with {other:?}"),
-    })
+    };
+    // The log never names the commits of members.
+    if request.generation_id_or_member_epoch >= 0 {
+        return node.groups.ask(cx.client(), &group, Body::OffsetCommit(request), now, answer);
+    }
+    node.groups.ask_as(&cx.asker(), cx.client(), &group, Body::OffsetCommit(request), now, answer)
 }

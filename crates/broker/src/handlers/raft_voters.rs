@@ -23,7 +23,15 @@ use raft::{Endpoint, KRAFT_VERSIONS, ReplicaKey, Voter, VoterChange, VoterChange
 
 use security::Mechanism;
 
-use crate::{answer::Reply, controller::Decision, node::Node, outbox::Destination, quorum::Quorum, request::Context};
+use crate::{
+    answer::Reply,
+    controller::Decision,
+    logging::{Asker, Change, ids},
+    node::Node,
+    outbox::Destination,
+    quorum::Quorum,
+    request::Context,
+};
 
 type Refusal = (ErrorCode, String);
 
@@ -40,12 +48,25 @@ fn check_cluster(node: &Node, cluster_id: Option<&Str<'_>>) -> Result<(), Refusa
 }
 
 /// Changes the voters. If `waits`, the reply comes once the change is committed.
-fn change(quorum: &Quorum, change: VoterChange, waits: bool, now: Now) -> Reply<Result<(), Refusal>> {
-    match quorum.change_voters(change, now) {
-        Ok(ticket) if waits => Reply::later(ticket).map(|done| done.map_err(|error| refusal(&error))),
-        Ok(_) => Ok(()).into(),
-        Err(error) => Err(refusal(&error)).into(),
+fn change(quorum: &Quorum, change: VoterChange, waits: bool, asker: Asker, now: Now) -> Reply<Result<(), Refusal>> {
+    let line = match &change {
+        VoterChange::Add(voter) if waits => Change::of("added a voter", "controller", voter.key.id),
+        VoterChange::Add(voter) => Change::of("began to add a voter", "controller", voter.key.id),
+        VoterChange::Remove(key) => Change::of("removed a voter", "controller", key.id),
+        VoterChange::Update(_) | VoterChange::Upgrade => unreachable!("these requests add or remove a voter"),
+    };
+    let voters = || ids(quorum.voters().into_iter().map(|(id, _)| id));
+    let old = voters();
+    let ticket = match quorum.change_voters(change, now) {
+        Ok(ticket) => ticket,
+        Err(error) => return Err(refusal(&error)).into(),
+    };
+    let under_way = asker.began(vec![line.was(old).is(voters())]);
+    if !waits {
+        under_way.done();
+        return Ok(()).into();
     }
+    Reply::later(ticket).map(|done| done.map(|()| under_way.done()).map_err(|error| refusal(&error)))
 }
 
 /// The voter that a request describes, with the levels that its controller has registered, and its address for other
@@ -86,7 +107,7 @@ fn voter(node: &Node, request: &AddRaftVoterRequest<'_>) -> Result<(Voter, Endpo
 /// Answers AddRaftVoter.
 pub fn add(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: AddRaftVoterRequest<'_>,
     now: Now,
 ) -> Reply<Decision<AddRaftVoterResponse<'static>>> {
@@ -98,9 +119,9 @@ pub fn add(
         Ok(greeting) => Reply::later(greeting).map(|answer| answer.map_err(|error| (error.code(), error.to_string()))),
         Err(refusal) => Err(refusal).into(),
     };
-    let (quorum, waits) = (Arc::clone(&node.quorum), request.ack_when_committed);
+    let (quorum, waits, asker) = (Arc::clone(&node.quorum), request.ack_when_committed, cx.asker());
     let done = greeted.then(now, move |greeted, now| match greeted {
-        Ok(voter) => change(&quorum, VoterChange::Add(voter), waits, now),
+        Ok(voter) => change(&quorum, VoterChange::Add(voter), waits, asker, now),
         Err(refusal) => Err(refusal).into(),
     });
     done.map(|done| {
@@ -116,16 +137,16 @@ pub fn add(
 /// Answers RemoveRaftVoter.
 pub fn remove(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: RemoveRaftVoterRequest<'_>,
     now: Now,
 ) -> Reply<Decision<RemoveRaftVoterResponse<'static>>> {
     let key = ReplicaKey::new(BrokerId(request.voter_id), request.voter_directory_id);
     let done = match check_cluster(node, request.cluster_id.as_ref()) {
         Ok(()) => {
-            let quorum = Arc::clone(&node.quorum);
+            let (quorum, asker) = (Arc::clone(&node.quorum), cx.asker());
             Reply::later(node.quorum.call_roll(key, now)).then(now, move |checked, now| match checked {
-                Ok(()) => change(&quorum, VoterChange::Remove(key), true, now),
+                Ok(()) => change(&quorum, VoterChange::Remove(key), true, asker, now),
                 Err(error) => Err(refusal(&error)).into(),
             })
         }

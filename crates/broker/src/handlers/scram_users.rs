@@ -73,9 +73,9 @@ pub fn describe(
 /// Answers AlterUserScramCredentials.
 pub fn alter(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: AlterUserScramCredentialsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<AlterUserScramCredentialsResponse<'static>>> {
-    node.controller.decide(&request, now)
+    node.controller.decide(&request, cx.asker(), now)
 }

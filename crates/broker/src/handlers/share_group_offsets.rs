@@ -41,6 +41,7 @@ use replication::{fetch_session::TopicKey, share_session::Key};
 use crate::{
     answer::{Broken, Reply, Wait},
     coordinators::waits::{Gather, all},
+    logging::{Change, listed},
     node::Node,
     outbox::{Destination, PendingResponse, Purpose},
     replicas::partition::Isolation,
@@ -246,7 +247,7 @@ fn check_group(node: &Node, id: &Str<'_>) -> Result<(), ErrorCode> {
 /// Answers AlterShareGroupOffsets.
 pub fn alter(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: AlterShareGroupOffsetsRequest<'_>,
     now: Now,
 ) -> Reply<AlterShareGroupOffsetsResponse<'static>> {
@@ -259,7 +260,7 @@ pub fn alter(
         return failed(error, error.message()).into();
     }
     let (shares, groups) = (Arc::clone(&node.shares), Arc::clone(&node.groups));
-    let group_id = request.group_id.clone().into_owned();
+    let (group_id, asker) = (request.group_id.clone().into_owned(), cx.asker());
     let begun = node.groups.ask_share(&request.group_id, ShareBody::Alter(&request.topics), now);
     begun.then(now, move |response, now| {
         let (state_epoch, starts, mut responses) = match response {
@@ -268,11 +269,16 @@ pub fn alter(
             other => unreachable!("a change of offsets was answered with {other:?}"),
         };
         let group = Arc::<str>::from(&*group_id.to_text());
+        let names = responses.iter().map(|topic| (topic.topic_id, topic.topic_name.to_string()));
+        let names = names.collect::<SortedMap<_, _>>();
+        let under_way = asker.began(offsets_set(&group_id, &names, starts.iter().collect()));
         let tickets = starts.iter().map(|(topic, partition, start)| {
             let key = SharePartitionKey { group: Arc::clone(&group), topic: *topic, partition: *partition };
             shares.ask(key, Body::Initialize { state_epoch, start: *start }, now)
         });
         Gather::reply(tickets, |results| results).then(now, move |results, now| {
+            let set = starts.iter().zip(&results).filter(|(_, result)| result.error.is_none());
+            under_way.ended_with(&offsets_set(&group_id, &names, set.map(|(start, _)| start).collect()));
             let (mut done, mut undone) = (Topics::new(), Topics::new());
             for ((id, index, _), result) in starts.iter().zip(results) {
                 let Some(topic) = responses.iter_mut().find(|topic| topic.topic_id == *id) else { continue };
@@ -296,10 +302,24 @@ pub fn alter(
     })
 }
 
+/// The change for the log. It has no old offsets: only the share coordinators know them.
+fn offsets_set(group: &Str<'_>, names: &SortedMap<Uuid, String>, starts: Vec<&(Uuid, i32, Offset)>) -> Vec<Change> {
+    let name = |id| names.get(id).map_or("", String::as_str);
+    let new = listed(starts.iter().map(|(id, index, start)| format!("{}-{index}: {start}", name(id))));
+    let change = Change::of("set offsets of a share group", "group", group).is(new);
+    if starts.is_empty() { Vec::new() } else { vec![change] }
+}
+
+/// The changes for the log: one for each topic.
+fn offsets_deleted<'a>(group: &Str<'_>, topics: impl Iterator<Item = &'a (Arc<str>, SortedSet<i32>)>) -> Vec<Change> {
+    let change = || Change::of("deleted offsets of a share group", "group", group);
+    topics.map(|(name, _)| change().was(format!("offsets in {name}"))).collect()
+}
+
 /// Answers DeleteShareGroupOffsets.
 pub fn delete(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: DeleteShareGroupOffsetsRequest<'_>,
     now: Now,
 ) -> Reply<DeleteShareGroupOffsetsResponse<'static>> {
@@ -312,7 +332,7 @@ pub fn delete(
         return failed(error, error.message()).into();
     }
     let (shares, groups) = (Arc::clone(&node.shares), Arc::clone(&node.groups));
-    let group_id = request.group_id.clone().into_owned();
+    let (group_id, asker) = (request.group_id.clone().into_owned(), cx.asker());
     let names = request.topics.iter().map(|topic| topic.topic_name.clone()).collect::<Vec<_>>();
     node.groups.ask_share(&request.group_id, ShareBody::Delete(&names), now).then(now, move |response, now| {
         let (topics, mut responses) = match response {
@@ -321,6 +341,7 @@ pub fn delete(
             other => unreachable!("the end of offsets was answered with {other:?}"),
         };
         let group = Arc::<str>::from(&*group_id.to_text());
+        let under_way = asker.began(offsets_deleted(&group_id, topics.values()));
         let tickets = shares.ask_about(&group, &topics, &Body::Delete, now);
         Gather::reply(tickets, |results| results).then(now, move |results, now| {
             let mut results = results.into_iter();
@@ -338,6 +359,7 @@ pub fn delete(
                     error_message: wrong.map(|error| error.message().into()),
                 });
             }
+            under_way.ended_with(&offsets_deleted(&group_id, deleted.iter().filter_map(|id| topics.get(id))));
             let noted = groups.ask_share(&group_id, ShareBody::Deleted(&deleted), now);
             noted.map(move |_| DeleteShareGroupOffsetsResponse {
                 responses,

@@ -12,9 +12,9 @@ use crate::{answer::Reply, controller::Decision, node::Node, request::Context};
 /// Answers UnregisterBroker.
 pub fn handle(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: UnregisterBrokerRequest,
     now: Now,
 ) -> Reply<Decision<UnregisterBrokerResponse<'static>>> {
-    node.controller.decide(&request, now)
+    node.controller.decide(&request, cx.asker(), now)
 }

@@ -22,6 +22,7 @@ use raft::{KRAFT_VERSIONS, VoterChange, VoterChangeError};
 use crate::{
     answer::{Broken, Reply, Ticket, Wait},
     controller::{Decision, NotController},
+    logging::{Asker, Change, UnderWay},
     node::Node,
     quorum::Quorum,
     request::Context,
@@ -33,10 +34,10 @@ type Response = Decision<UpdateFeaturesResponse<'static>>;
 const UPGRADE: i8 = 1;
 
 /// Answers UpdateFeatures.
-pub fn handle(node: &Node, _: &Context<'_>, mut request: UpdateFeaturesRequest<'_>, now: Now) -> Reply<Response> {
+pub fn handle(node: &Node, cx: &Context<'_>, mut request: UpdateFeaturesRequest<'_>, now: Now) -> Reply<Response> {
     let of_quorum = request.feature_updates.extract_if(.., |update| update.feature == KRAFT_VERSION).last();
     let Some(asked) = of_quorum.filter(|_| node.quorum.status().is_active) else {
-        return node.controller.decide(&request, now);
+        return node.controller.decide(&request, cx.asker(), now);
     };
     let (level, wanted) = (node.quorum.kraft_version(), asked.max_version_level);
     let is_upgrade = asked.upgrade_type == UPGRADE;
@@ -54,7 +55,7 @@ pub fn handle(node: &Node, _: &Context<'_>, mut request: UpdateFeaturesRequest<'
     if let Err(refusal) = checked {
         return refusal.into();
     }
-    let decided = node.controller.decide(&request, now).map(|decision| {
+    let decided = node.controller.decide(&request, cx.asker(), now).map(|decision| {
         let mut response = decision?;
         if response.error_code == ErrorCode::NONE {
             let feature = KRAFT_VERSION.into();
@@ -65,10 +66,12 @@ pub fn handle(node: &Node, _: &Context<'_>, mut request: UpdateFeaturesRequest<'
     if wanted == level || request.validate_only {
         return decided;
     }
-    let quorum = Arc::clone(&node.quorum);
+    let (quorum, asker) = (Arc::clone(&node.quorum), cx.asker());
     match decided {
-        Reply::Now(response) if is_done(&response) => Reply::later(Upgrade { quorum, stage: Stage::Decided(response) }),
-        Reply::Later(wait) => Reply::later(Upgrade { quorum, stage: Stage::Deciding(wait) }),
+        Reply::Now(response) if is_done(&response) => {
+            Reply::later(Upgrade { quorum, asker, stage: Stage::Decided(response) })
+        }
+        Reply::Later(wait) => Reply::later(Upgrade { quorum, asker, stage: Stage::Deciding(wait) }),
         other => other,
     }
 }
@@ -95,13 +98,14 @@ enum Stage {
     /// The other levels are set.
     Decided(Response),
     /// The log is being given the voters, which raises `kraft.version`.
-    Upgrading(Response, Ticket<Result<(), VoterChangeError>>),
+    Upgrading(Response, Ticket<Result<(), VoterChangeError>>, UnderWay),
     Over,
 }
 
 /// Raises `kraft.version` once the other levels are set.
 struct Upgrade {
     quorum: Arc<Quorum>,
+    asker: Asker,
     stage: Stage,
 }
 
@@ -120,17 +124,24 @@ impl Wait for Upgrade {
                     }
                 },
                 Stage::Decided(response) => match self.quorum.change_voters(VoterChange::Upgrade, now) {
-                    Ok(ticket) => self.stage = Stage::Upgrading(response, ticket),
+                    Ok(ticket) => {
+                        let change = Change::of("changed a feature", "feature", KRAFT_VERSION);
+                        let change = change.was("0".to_owned()).is("1".to_owned());
+                        self.stage = Stage::Upgrading(response, ticket, self.asker.clone().began(vec![change]));
+                    }
                     Err(error) => return Poll::Ready(Ok(refuse(&error))),
                 },
-                Stage::Upgrading(response, mut ticket) => {
+                Stage::Upgrading(response, mut ticket, under_way) => {
                     return match ticket.poll(waker) {
                         Poll::Ready(done) => Poll::Ready(done.map(|done| match done {
-                            Ok(()) => response,
+                            Ok(()) => {
+                                under_way.done();
+                                response
+                            }
                             Err(error) => refuse(&error),
                         })),
                         Poll::Pending => {
-                            self.stage = Stage::Upgrading(response, ticket);
+                            self.stage = Stage::Upgrading(response, ticket, under_way);
                             Poll::Pending
                         }
                     };

@@ -19,15 +19,16 @@ use protocol::{
         WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
         WriteTxnMarkersRequest, WriteTxnMarkersResponse,
     },
-    types::{LeaderEpoch, Monotonic, Now, ProducerId},
+    types::{LeaderEpoch, Monotonic, Now, ProducerId, Str},
 };
 use replication::fetch_session::TopicKey;
 
 use crate::{
     answer::{Broken, Reply, Wait},
+    logging::{Change, UnderWay, ids},
     node::Node,
     replicas::partition::{Marked, TransactionEnd},
-    request::Context,
+    request::{Context, Rights},
     stall::LockTimeout,
 };
 
@@ -37,7 +38,7 @@ const TIMEOUT_MS: u64 = 30_000;
 /// Answers WriteTxnMarkers.
 pub fn handle(
     node: &Node,
-    _: &Context<'_>,
+    cx: &Context<'_>,
     request: WriteTxnMarkersRequest<'_>,
     now: Now,
 ) -> Reply<WriteTxnMarkersResponse<'static>> {
@@ -45,6 +46,7 @@ pub fn handle(
     let mut producers = IndexMap::<ProducerId, usize>::new();
     let mut response = WriteTxnMarkersResponse { markers: Vec::new() };
     let mut waits = Vec::new();
+    let (is_operator, mut changes) = (!is_coordinator(cx), Vec::new());
     for marker in &request.markers {
         let at = *producers.entry(marker.producer_id).or_insert_with(|| {
             let result = WritableTxnMarkerResult { producer_id: marker.producer_id, ..Default::default() };
@@ -65,14 +67,44 @@ pub fn handle(
                 };
                 WritableTxnMarkerPartitionResult { partition_index, error_code }
             });
-            let partitions = partitions.collect();
+            let partitions = partitions.collect::<Vec<_>>();
+            if is_operator {
+                changes.extend(change(marker, &topic.name, &partitions));
+            }
             topics.push(WritableTxnMarkerTopicResult { name: topic.name.clone().into_owned(), partitions });
         }
     }
     if waits.is_empty() {
         return response.into();
     }
-    Reply::later(Waiting { response, waits, deadline: now.mono.plus_ms(TIMEOUT_MS) })
+    let under_way = is_operator.then(|| cx.asker().began(changes));
+    Reply::later(Waiting { response, waits, under_way, deadline: now.mono.plus_ms(TIMEOUT_MS) })
+}
+
+/// Whether a transaction coordinator sends the markers, as it does for every transaction. Milena's have no client id,
+/// and Apache Kafka's always the same one.
+fn is_coordinator(cx: &Context<'_>) -> bool {
+    let has_its_id = cx.client_id.as_ref().is_none_or(|id| id.as_bytes().ends_with(b"-txn-marker-sender"));
+    cx.is_own || has_its_id && cx.rights.as_ref().is_none_or(Rights::is_node)
+}
+
+/// What an operator's marker has changed in a topic; `None` if all partitions have refused it.
+fn change(
+    marker: &WritableTxnMarker<'_>,
+    topic: &Str<'_>,
+    results: &[WritableTxnMarkerPartitionResult],
+) -> Option<Change> {
+    let written = results.iter().filter(|result| result.error_code.is_none()).map(|result| result.partition_index);
+    let written = written.collect::<Vec<_>>();
+    let what = if marker.transaction_result { "committed a transaction" } else { "aborted a transaction" };
+    let plural = if written.len() == 1 { "" } else { "s" };
+    let open = format!(
+        "producer {}, epoch {}, partition{plural} {}",
+        marker.producer_id,
+        marker.producer_epoch,
+        ids(&written)
+    );
+    (!written.is_empty()).then(|| Change::of(what, "topic", topic).was(open))
 }
 
 fn end_of(marker: &WritableTxnMarker<'_>) -> TransactionEnd {
@@ -110,6 +142,8 @@ struct Waiting {
     response: WriteTxnMarkersResponse<'static>,
     /// The partitions that wait, by their place in the answer: the indexes of producer, topic and partition.
     waits: Vec<((usize, usize, usize), Marked)>,
+    /// For the log, if an operator has asked for the markers.
+    under_way: Option<UnderWay>,
     deadline: Monotonic,
 }
 
@@ -117,7 +151,7 @@ impl Wait for Waiting {
     type Answer = WriteTxnMarkersResponse<'static>;
 
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Self::Answer, Broken>> {
-        let Self { response, waits, deadline } = self;
+        let Self { response, waits, under_way, deadline } = self;
         waits.retain_mut(|((producer, topic, partition), ticket)| {
             let error = match ticket.poll(waker) {
                 Poll::Pending if now.mono >= *deadline => ErrorCode::REQUEST_TIMED_OUT,
@@ -127,9 +161,17 @@ impl Wait for Waiting {
                 Poll::Ready(Err(Broken)) => ErrorCode::KAFKA_STORAGE_ERROR,
             };
             response.markers[*producer].topics[*topic].partitions[*partition].error_code = error;
+            // The marker is in the log, and may be committed later.
+            *under_way = None;
             false
         });
-        if waits.is_empty() { Poll::Ready(Ok(std::mem::take(response))) } else { Poll::Pending }
+        if !waits.is_empty() {
+            return Poll::Pending;
+        }
+        if let Some(under_way) = under_way.take() {
+            under_way.done();
+        }
+        Poll::Ready(Ok(std::mem::take(response)))
     }
 
     fn deadline(&self) -> Option<Monotonic> {

@@ -120,6 +120,8 @@ pub struct Loaded {
     pub snapshot: (Mark, Image),
     /// The records that the formatter left for the first controller of the cluster.
     pub bootstrap: Vec<MetadataRecord>,
+    /// Whether a node has run on this directory before.
+    pub has_run: bool,
 }
 
 /// Opens the metadata log of `dir`, and lets this node take part in the quorum. A sole voter is elected at once.
@@ -174,6 +176,7 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
         is_recovering: false,
     };
     let election = load_election(&*disk, &path)?;
+    let has_run = election.is_some() || log.end() > snapshot_end;
     let (local, was_recovering) = (raft_config.local, marks::was_recovering(&*disk, &path, &mut control)?);
     if control.voters().is_empty() && config.quorum_bootstrap_servers.is_empty() {
         return Err(LoadError::NoVoters { dir: dir.path().to_owned() });
@@ -255,7 +258,7 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
         let durable = quorum.replica.lock().log.durable();
         quorum.step(&mut exchange, Input::Synced { next: durable }, now);
     }
-    Ok(Loaded { quorum, snapshot, bootstrap })
+    Ok(Loaded { has_run, quorum, snapshot, bootstrap })
 }
 
 fn static_voters(config: &ServerConfig) -> VoterSet {

@@ -187,7 +187,6 @@ impl Quorum {
             VoterChange::Update(voter) => format!("update node {}", voter.key.id),
             VoterChange::Upgrade => "keep them in the metadata log from now on".to_owned(),
         };
-        tracing::info!(what, "asked to change the voters of the metadata quorum");
         let mut exchange = self.exchange.lock();
         let (promise, ticket) = promise();
         let mut effects = Vec::new();
@@ -199,6 +198,7 @@ impl Quorum {
             let end = replica.raft.change_voters(now, change, &mut effects)?;
             replica.changing = Some(Changing { end, promise });
         }
+        tracing::info!(what, "changing the voters of the metadata quorum");
         self.follow_effects(&mut exchange, effects, now);
         Ok(ticket)
     }

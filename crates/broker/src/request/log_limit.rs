@@ -9,6 +9,8 @@ const LINES_MAX: (u32, u32) = (10, 100);
 /// The most clients in a second whose lines are counted apart. Each can cause one more line, with its count.
 const CLIENTS_MAX: usize = 200;
 
+const SECOND_NS: u64 = 1_000_000_000;
+
 /// The lines about one client in a second.
 #[derive(Clone, Copy, Debug, Default)]
 struct Lines {
@@ -34,6 +36,10 @@ type Report = fn(Option<&str>, u64);
 pub struct LogLimit {
     second: Mutex<Second>,
     report: Report,
+    /// For how long lines are counted together: a second, unless the limit is [per minute](Self::per_minute).
+    window_ns: u64,
+    /// The most lines in that time for all clients.
+    total_max: u32,
 }
 
 impl Default for LogLimit {
@@ -44,7 +50,12 @@ impl Default for LogLimit {
 
 impl LogLimit {
     pub(super) fn new(report: Report) -> Self {
-        Self { second: Mutex::default(), report }
+        Self { second: Mutex::default(), report, window_ns: SECOND_NS, total_max: LINES_MAX.1 }
+    }
+
+    /// A limit for things that repeat slowly, but for hours, such as the rebalances of a group. It counts by minutes.
+    pub(crate) fn per_minute(report: Report) -> Self {
+        Self { window_ns: 60 * SECOND_NS, total_max: 1000, ..Self::new(report) }
     }
 
     /// Whether there may be another line about `client`. If not, it is counted.
@@ -56,7 +67,7 @@ impl LogLimit {
             return false;
         }
         let lines = second.of.entry(client.to_owned()).or_default();
-        let is_full = second.written >= LINES_MAX.1 || lines.written >= LINES_MAX.0;
+        let is_full = second.written >= self.total_max || lines.written >= LINES_MAX.0;
         if is_full {
             lines.left_out += 1;
         } else {
@@ -67,7 +78,7 @@ impl LogLimit {
 
     /// Once a second is over, logs how many of its lines were left out.
     pub fn tick(&self, now: Monotonic) {
-        let (at, mut second) = (now.0 / 1_000_000_000, self.second.lock());
+        let (at, mut second) = (now.0 / self.window_ns, self.second.lock());
         // A request that has waited brings an earlier time.
         if at <= second.at {
             return;

@@ -80,7 +80,13 @@ fn a_client_without_a_login_cannot_fill_the_log() {
     let lines = || BufReader::new(std::fs::File::open(&log).unwrap()).lines().map(Result::unwrap).collect::<Vec<_>>();
     let written =
         || lines().iter().filter(|line| line.contains("address=127.0.0.1:") && line.contains("reason=")).count();
-    assert!(written() as u64 <= 10 * (began.elapsed().as_secs() + 2), "{} lines", written());
+    // Each of the three reasons has its own limit.
+    let reason = |line: &String| Some(line.split_once("address=127.0.0.1:")?.1.split_once("reason=")?.1.to_owned());
+    let mut reasons = lines().iter().filter_map(reason).collect::<Vec<_>>();
+    reasons.sort();
+    let counts = reasons.chunk_by(|a, b| a == b).map(<[_]>::len).collect::<Vec<_>>();
+    let most = 10 * (began.elapsed().as_secs() + 2);
+    assert!(counts.len() <= 3 && counts.iter().all(|count| *count as u64 <= most), "{counts:?} lines");
     let count =
         |line: &String| line.split_once("left out")?.1.split_once("count=")?.1.split(' ').next()?.parse::<usize>().ok();
     // Each try is either in the log, or counted there.

@@ -28,7 +28,10 @@ use super::{
     sent,
     state::LaterGroup,
 };
-use crate::runtime::{Record, Token};
+use crate::{
+    event::Event,
+    runtime::{Record, Token},
+};
 
 /// From this version on, a missing group is an error.
 const NOT_FOUND_SINCE: i16 = 6;
@@ -125,7 +128,12 @@ impl GroupCoordinator {
             let error_code = match self.delete(id) {
                 Ok(records) => {
                     outcome.records.extend(records);
-                    outcome.changes.push(Change::Gone(Arc::from(&**id)));
+                    let (group, known) = (Arc::<str>::from(&**id), &self.state.offsets);
+                    let partitions: SortedSet<_> = known.partitions(id).collect();
+                    let offsets =
+                        partitions.into_iter().filter_map(|(name, index)| known.change(id, name, index, None));
+                    outcome.changes.push(Change::Gone(Arc::clone(&group)));
+                    outcome.changes.push(Change::Event(Event::GroupDeleted { group, offsets: offsets.collect() }));
                     ErrorCode::NONE
                 }
                 Err(error) => error.code(),

@@ -32,10 +32,10 @@ use protocol::{
 };
 
 use super::{
-    Caller, Found, GroupCoordinator, Outcome, classic::Phase, error::GroupError, heartbeat::heard,
+    Caller, Change, Found, GroupCoordinator, Outcome, classic::Phase, error::GroupError, heartbeat::heard,
     offsets::CommittedOffset, records, request::Response, state::LaterGroup,
 };
-use crate::runtime::Token;
+use crate::{event::Event, runtime::Token};
 
 /// From this version on, an unknown group is GROUP_ID_NOT_FOUND.
 const NOT_FOUND_SINCE: i16 = 9;
@@ -75,6 +75,7 @@ impl GroupCoordinator {
             outcome.changes.push(heard(group, &request.member_id.to_text(), now));
         }
         let mut topics = Vec::with_capacity(request.topics.len());
+        let mut offsets = Vec::new();
         for topic in &request.topics {
             let resolved = resolve(caller, topic);
             let partitions = topic.partitions.iter().map(|partition| {
@@ -85,6 +86,10 @@ impl GroupCoordinator {
                     allowed?;
                     let offset = self.committed(now, request, partition, *topic_id).map_err(|error| error.code())?;
                     outcome.records.push(records::offset_commit(&group_id, name, partition.partition_index, &offset));
+                    if request.generation_id_or_member_epoch < 0 {
+                        let index = partition.partition_index;
+                        offsets.extend(self.state.offsets.change(&group_id, name, index, Some(offset.offset)));
+                    }
                     Ok(())
                 });
                 OffsetCommitResponsePartition {
@@ -97,6 +102,9 @@ impl GroupCoordinator {
                 name: topic.name.clone().into_owned(),
                 topic_id: topic.topic_id,
             });
+        }
+        if !offsets.is_empty() {
+            outcome.changes.push(Change::Event(Event::OffsetsSet { group: (*group_id).into(), offsets }));
         }
         outcome.answer_also(token, Response::OffsetCommit(OffsetCommitResponse { throttle_time_ms: 0, topics }));
         outcome
@@ -141,6 +149,7 @@ impl GroupCoordinator {
     ) -> Outcome {
         let mut outcome = Outcome::nothing();
         let group_id = request.group_id.to_text();
+        let mut deleted = Vec::new();
         let response = self.check_delete(&group_id).map(|group| {
             let mut topics = Vec::with_capacity(request.topics.len());
             for topic in &request.topics {
@@ -158,6 +167,7 @@ impl GroupCoordinator {
                             || offsets.is_pending(&group_id, &name, partition_index)
                         {
                             outcome.records.push(records::offset_tombstone(&group_id, &name, partition_index));
+                            deleted.extend(offsets.change(&group_id, &name, partition_index, None));
                         }
                         ErrorCode::NONE
                     };
@@ -172,6 +182,9 @@ impl GroupCoordinator {
             error_code: error.code(),
             ..OffsetDeleteResponse::default()
         });
+        if !deleted.is_empty() {
+            outcome.changes.push(Change::Event(Event::OffsetsDeleted { group: (*group_id).into(), offsets: deleted }));
+        }
         outcome.answer_also(token, Response::OffsetDelete(response));
         outcome
     }

@@ -27,7 +27,10 @@ use super::{
     request::Response,
     state::{LaterGroup, StoredGroup},
 };
-use crate::runtime::{Record, Token};
+use crate::{
+    event::Event,
+    runtime::{Record, Token},
+};
 
 /// The most tombstones in one step. The rest waits for the next one, so that a batch stays much smaller than a segment,
 /// and other requests are not delayed.
@@ -110,6 +113,7 @@ impl GroupCoordinator {
     ) -> bool {
         let offsets = &self.state.offsets;
         let mut is_left = offsets.has_pending(id) && !bugs::on("pending-offsets-do-not-count");
+        let mut expired = Vec::new();
         for (topic, partitions) in offsets.of_group(id).into_iter().flatten() {
             for (partition, offset) in partitions {
                 if !is_read(topic)
@@ -117,10 +121,14 @@ impl GroupCoordinator {
                     && !offsets.is_pending(id, topic, *partition)
                 {
                     outcome.records.push(records::offset_tombstone(id, topic, *partition));
+                    expired.extend(offsets.change(id, topic, *partition, None));
                 } else {
                     is_left = true;
                 }
             }
+        }
+        if !expired.is_empty() {
+            outcome.changes.push(Change::Event(Event::OffsetsExpired { group: id.into(), offsets: expired }));
         }
         is_left
     }

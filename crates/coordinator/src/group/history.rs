@@ -181,13 +181,17 @@ impl Histories {
         history.push_back(Rebalance { epoch, cause, began: now.wall, since: now.mono, took_ms: None });
     }
 
-    /// Ends the rebalances of a group: all members have their assignments.
-    pub(super) fn end(&mut self, group: &str, now: Now) {
+    /// Ends the rebalances of a group: all members have their assignments. Returns the last epoch, and how many
+    /// milliseconds they have taken together.
+    pub(super) fn end(&mut self, group: &str, now: Now) -> Option<(i32, u64)> {
+        let mut ended = None;
         let history = self.0.get_mut(group).into_iter().flat_map(|history| &mut history.0);
         for rebalance in history.filter(|rebalance| rebalance.took_ms.is_none()) {
-            let took = now.mono.since(rebalance.since).as_millis();
-            rebalance.took_ms = Some(u64::try_from(took).unwrap_or(u64::MAX));
+            let took_ms = u64::try_from(now.mono.since(rebalance.since).as_millis()).unwrap_or(u64::MAX);
+            rebalance.took_ms = Some(took_ms);
+            ended = Some((rebalance.epoch, ended.map_or(took_ms, |(_, longest)| longest)));
         }
+        ended
     }
 
     /// Whether a rebalance of the group is in progress.

@@ -10,14 +10,14 @@ use std::{borrow::Cow, sync::Arc};
 use protocol::{
     ErrorCode,
     messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity, MemberResponse},
-    types::{Now, Str},
+    types::{Now, Str, Uuid},
 };
 
 use super::{
-    Caller, Found, GroupCoordinator, Outcome, error::GroupError, history::Cause, rebalance::Decision,
+    Caller, Change, Found, GroupCoordinator, Outcome, error::GroupError, history::Cause, rebalance::Decision,
     request::Response, state::LaterGroup, text,
 };
-use crate::runtime::Token;
+use crate::{event::Event, runtime::Token};
 
 /// From this version on, a request can remove several members.
 const BATCH_SINCE: i16 = 3;
@@ -48,6 +48,7 @@ impl GroupCoordinator {
             let draft = self.draft(&text(&request.group_id), Cow::Borrowed(group), caller.topics, now);
             let (mut outcome, errors) = self.leave_as_classic(draft, members);
             outcome.answer_also(token, response(caller.version, members, &errors));
+            outcome.changes.extend(removal(&id, caller, members, &errors));
             return outcome;
         }
         let Found::Classic(group) = found else {
@@ -63,8 +64,30 @@ impl GroupCoordinator {
             decision.after_departure();
         }
         decision.answer(token, response(caller.version, members, &errors));
-        decision.done()
+        let mut outcome = decision.done();
+        outcome.changes.extend(removal(&id, caller, members, &errors));
+        outcome
     }
+}
+
+/// The event for members that an administrator has removed. The request does not say who sends it. But a member that
+/// leaves names only itself, by an id that begins with its client id or instance id, or is a bare UUID.
+fn removal(group: &str, caller: &Caller<'_>, members: &[MemberIdentity<'_>], errors: &[ErrorCode]) -> Option<Change> {
+    let is_itself = |member: &MemberIdentity<'_>| {
+        let id = member.member_id.to_text();
+        // This is the reason that Kafka's Admin gives.
+        let is_by_admin = member.reason.as_ref().is_some_and(|reason| reason.to_text().contains("by an admin"));
+        let is_own_id =
+            id.starts_with(caller.client_id) || member.group_instance_id.is_some() || id.parse::<Uuid>().is_ok();
+        !id.is_empty() && is_own_id && !is_by_admin
+    };
+    if matches!(members, [member] if is_itself(member)) {
+        return None;
+    }
+    let removed = members.iter().zip(errors).filter(|(_, error)| error.is_none());
+    let names = removed.map(|(member, _)| member.group_instance_id.as_ref().unwrap_or(&member.member_id).to_string());
+    let members = names.collect::<Vec<_>>();
+    (!members.is_empty()).then(|| Change::Event(Event::MembersRemoved { group: group.into(), members }))
 }
 
 impl Decision<'_> {

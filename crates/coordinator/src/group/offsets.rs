@@ -14,7 +14,7 @@ use protocol::{
     types::{LeaderEpoch, Offset, ProducerId, Timestamp, Uuid},
 };
 
-use crate::runtime::Marker;
+use crate::{event::OffsetChange, runtime::Marker};
 
 /// A committed offset of a group for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,6 +118,14 @@ impl Offsets {
             Some((topic, partitions)) => (Arc::clone(topic), partitions.get(&partition).cloned()),
             None => (topic.into(), None),
         }
+    }
+
+    /// What becomes of the committed offset of a partition if it is replaced by `new`; `None` if it stays the same.
+    pub(super) fn change(&self, group: &str, topic: &str, partition: i32, new: Option<Offset>) -> Option<OffsetChange> {
+        let known = self.committed.get(group).and_then(|topics| topics.get_key_value(topic));
+        let old = known.and_then(|(_, partitions)| partitions.get(&partition)).map(|old| old.offset);
+        let name = || known.map_or_else(|| topic.into(), |(name, _)| Arc::clone(name));
+        (old != new).then(|| OffsetChange { topic: name(), partition, old, new })
     }
 
     /// Swaps the committed offset of a partition with `offset`. Either may be `None`.

@@ -11,6 +11,7 @@ use super::{
     Change, Outcome, TransactionCoordinator, records,
     state::{Status, Transaction},
 };
+use crate::event::Event;
 
 /// The most records in one step. The rest waits for the next one, so that other requests are not delayed.
 const RECORDS_MAX: usize = 1_000;
@@ -35,6 +36,8 @@ impl TransactionCoordinator {
             outcome.records.extend(aborted.records);
             outcome.changes.extend(aborted.changes);
             outcome.effects.extend(aborted.effects);
+            let (id, producer, timeout_ms) = (Arc::clone(id), known.producer(), known.timeout_ms);
+            outcome.changes.push(Change::Event(Event::TransactionTimedOut { id, producer, timeout_ms }));
         }
         outcome
     }

@@ -15,7 +15,7 @@ use super::{
     request::{Init, Producer, Response, TransactionError},
     state::{Partitions, Status, Transaction},
 };
-use crate::runtime::Token;
+use crate::{event::Event, runtime::Token};
 
 impl TransactionCoordinator {
     pub(super) fn init(&self, now: Now, token: Token, request: &Init) -> Outcome {
@@ -62,6 +62,11 @@ impl TransactionCoordinator {
                 return Err(TransactionError::Fenced);
             }
             let mut outcome = self.abort(now, id, known);
+            // A producer that continues after an error aborts its own transaction.
+            if request.expected.is_none() {
+                let event = Event::TransactionTakenOver { id: Arc::clone(id), producer: current };
+                outcome.changes.push(Change::Event(event));
+            }
             outcome.answer_also(token, Response::Producer(Err(TransactionError::Concurrent.code())));
             return Ok(outcome);
         }

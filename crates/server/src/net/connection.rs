@@ -151,7 +151,7 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
     let tls = match shared.certificates.of(&peer.listener).map(Tls::new).transpose() {
         Ok(tls) => tls.map(Box::new),
         Err(error) => {
-            if shared.node.logins.may_log(peer.address.ip(), shared.clock.now()) {
+            if shared.node.logins.may_log(peer.address.ip(), "TLS does not start", shared.clock.now()) {
                 tracing::error!(listener = %peer.listener, %error, "TLS does not start");
             }
             return;
@@ -192,12 +192,13 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
         // The log has a line about these already.
         End::Closed(reason @ (OUTDATED | FAILED | NO_LOGIN)) => tracing::debug!(%address, reason, "connection closed"),
         End::Closed(reason) => {
-            if shared.node.logins.may_log(address.ip(), shared.clock.now()) {
+            if shared.node.logins.may_log(address.ip(), reason, shared.clock.now()) {
                 tracing::info!(%address, reason, "connection closed");
             }
         }
         End::Tls(failure) => {
-            shared.node.logins.failed(&connection.peer, &failure.to_string(), shared.clock.now());
+            let kind = if matches!(failure, Failure::NotTls) { "no TLS" } else { "failed TLS handshake" };
+            shared.node.logins.failed(&connection.peer, kind, &failure.to_string(), shared.clock.now());
         }
         End::Io(error) => tracing::debug!(%address, %error, "connection lost"),
     }
@@ -301,7 +302,7 @@ impl Connection {
         }
         let (now, address) = (self.shared.clock.now(), self.peer.address);
         let closed = self.admitted.memory.note(&self.admitted.handle, bytes, now.mono);
-        if closed > 0 && self.shared.node.logins.may_log(address.ip(), now) {
+        if closed > 0 && self.shared.node.logins.may_log(address.ip(), "memory of logins", now) {
             tracing::info!(%address, closed, "unfinished logins take all their memory: a new one replaces older ones");
         }
     }

@@ -172,7 +172,7 @@ impl Accepting {
                 (Handle::new(address.ip(), now.mono), shared.node.published.connections_max(&self.name));
             let needs_login = shared.node.logins.are_needed(&self.name) || shared.certificates.of(&self.name).is_some();
             let Some(permit) = shared.quotas.take(&self.name, is_for_nodes, max, &handle, needs_login) else {
-                if shared.node.logins.may_log(address.ip(), now) {
+                if shared.node.logins.may_log(address.ip(), "too many connections", now) {
                     tracing::info!(%address, listener = %self.name, "connection refused: there are too many");
                 }
                 continue;

@@ -228,7 +228,10 @@ impl Link {
             let noted = Noted::new(&self.node, stream.local_addr()?);
             let stream = Transport::new(stream, self.pool.as_ref())?;
             let mut stream = Stream::begin(stream, connector.as_ref(), &host).await.map_err(|error| {
-                tracing::warn!(to = %self.destination, %host, "this node cannot use TLS with another one: {error}");
+                if !(is_closed(&error) && self.has_left()) {
+                    let error = in_words(&error);
+                    tracing::warn!(to = %self.destination, %host, "this node cannot use TLS with another one: {error}");
+                }
                 Unconnected(NoResponse::NotLoggedIn, error)
             })?;
             let versions = ask_versions(&mut stream).await?;
@@ -270,14 +273,15 @@ impl Link {
     async fn serve(&self, connected: Connected, first: OutgoingRequest, quiet_until: &mut Monotonic) {
         let mut under_way = VecDeque::new();
         let end = self.exchange(connected, first, &mut under_way).await;
+        let is_expected = matches!(&end, Err(End::Broken(error)) if is_closed(error)) && self.has_left();
         let (reason, unanswered) = match end {
             Err(End::TimedOut) => ("there is no answer in time".to_owned(), NoResponse::TimedOut),
-            Err(End::Broken(error)) => (error.to_string(), NoResponse::Disconnected),
+            Err(End::Broken(error)) => (in_words(&error), NoResponse::Disconnected),
             Err(End::Used) => return,
             Ok(never) => match never {},
         };
         let now = self.clock.now().mono;
-        if now >= *quiet_until {
+        if now >= *quiet_until && !is_expected {
             *quiet_until = now.plus_ms(TOLD_EVERY_MS);
             tracing::info!(to = %self.destination, reason, "a connection to another node has ended");
         } else {
@@ -286,6 +290,18 @@ impl Link {
         for (correlation_id, ..) in under_way {
             self.node.outbox.answered(correlation_id, Err(unanswered));
         }
+    }
+
+    /// Whether the metadata say that the other node stops or is down. Then the controller has logged that already.
+    fn has_left(&self) -> bool {
+        let (Destination::Quorum(id)
+        | Destination::Controller(id)
+        | Destination::Voters(id)
+        | Destination::Broker { id, .. }) = self.destination
+        else {
+            return false;
+        };
+        self.node.image().cluster.broker(id).is_some_and(|broker| !broker.is_active())
     }
 
     /// Sends requests and reads the responses, which arrive in the same order.
@@ -391,6 +407,16 @@ impl Link {
         };
         pool.spawn(write).detach();
     }
+}
+
+/// Whether the other end has closed the connection.
+fn is_closed(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe)
+}
+
+/// For a connection that just ends, the library for TLS gives advice to programmers.
+fn in_words(error: &io::Error) -> String {
+    if is_closed(error) { "the other node has closed the connection".to_owned() } else { error.to_string() }
 }
 
 async fn ask_versions(stream: &mut Stream) -> io::Result<Versions> {

@@ -1,0 +1,129 @@
+//! What a client has changed in the metadata.
+
+use metadata::{
+    Image,
+    authorizer::{Acl, Operation, PatternType, Permission, ResourceKind},
+    config::{Kind, ResourceType, def::Status, table},
+    image::{ConfigResource, PartitionImage},
+};
+use protocol::{api::ApiKey, types::Uuid};
+use security::{sasl::scram::Hash, secret};
+
+use super::{Changed, Decided, target};
+use crate::logging::{Change, cut, ids, listed};
+
+impl Decided {
+    pub(super) fn changes(&self, api: ApiKey, partitions: &[Changed<'_>]) -> Vec<Change> {
+        let touched = &self.touched;
+        let mut changes = touched.topics.iter().filter_map(|id| self.topic(*id)).collect::<Vec<_>>();
+        changes.extend(touched.configs.iter().filter_map(|(resource, name)| self.config(resource, name)));
+        changes.extend(touched.acls_added.iter().map(|acl| of_acl("added an ACL", acl).is(rule(acl))));
+        if !touched.acls_removed.is_empty() {
+            let removed = self.before.acls.iter().filter(|acl| touched.acls_removed.contains(&acl.id));
+            changes.extend(removed.map(|acl| of_acl("removed an ACL", acl).was(rule(acl))));
+        }
+        changes.extend(touched.users.iter().filter_map(|(name, mechanism)| self.user(name, *mechanism)));
+        changes.extend(touched.features.iter().filter_map(|name| self.feature(name)));
+        let unregistered = touched.brokers.iter().filter(|id| self.after.cluster.broker(**id).is_none());
+        changes.extend(unregistered.map(|id| Change::of("unregistered a broker", "broker", id)));
+        // Other requests change partitions only as a consequence.
+        match api {
+            ApiKey::ALTER_PARTITION_REASSIGNMENTS => {
+                changes.extend(by_topic("reassigned partitions", partitions, |partition| ids(target(partition))));
+            }
+            ApiKey::ELECT_LEADERS => {
+                changes.extend(by_topic("elected leaders", partitions, |partition| ids(partition.leader)));
+            }
+            _ => {}
+        }
+        changes
+    }
+
+    fn topic(&self, id: Uuid) -> Option<Change> {
+        let (old, new) = (self.before.topics.by_id(id), self.after.topics.by_id(id));
+        let topic = new.or(old)?;
+        let change = |what| Change::of(what, "topic", &topic.name);
+        let count = topic.partitions.len();
+        let whole = || {
+            let factor = topic.partitions.values().next().map_or(0, |first| target(first).len());
+            let plural = if count == 1 { "" } else { "s" };
+            format!("{count} partition{plural}, replication factor {factor}, id {id}")
+        };
+        Some(match (old, new) {
+            (None, _) => change("created a topic").is(whole()),
+            (_, None) => change("deleted a topic").was(whole()),
+            (Some(old), _) => change("added partitions").was(old.partitions.len().to_string()).is(count.to_string()),
+        })
+    }
+
+    fn config(&self, resource: &ConfigResource, name: &str) -> Option<Change> {
+        let (old, new) = (self.before.configs.value(resource, name), self.after.configs.value(resource, name));
+        if old == new {
+            return None;
+        }
+        let def = match resource.kind {
+            ResourceType::Broker => table::find_broker(name),
+            kind => table::find(kind, name),
+        };
+        // An unknown config may be the password of a plugin, and a text that Milena never reads a URL with a token.
+        let is_secret = def.is_none_or(|def| {
+            let is_unread = def.status == Status::NoEffectYet && matches!(def.kind, Kind::String | Kind::List);
+            def.is_sensitive() || is_unread && resource.kind == ResourceType::Broker
+        });
+        let shown = |value: Option<&str>| match value {
+            None => "(not set)".to_owned(),
+            Some(value) if is_secret || secret::may_be_in(value) => "(hidden)".to_owned(),
+            Some(value) => cut(value),
+        };
+        let name = if def.is_some() || secret::is_like_a_name(name) { name } else { "(hidden)" };
+        let is_default = resource.kind == ResourceType::Broker && resource.name.is_empty();
+        let of = if is_default { "default" } else { &resource.name };
+        Some(Change::of("changed a config", resource.kind.word(), of).config(name).was(shown(old)).is(shown(new)))
+    }
+
+    fn user(&self, name: &str, mechanism: i8) -> Option<Change> {
+        let hash = Hash::from_code(mechanism)?;
+        let described = |image: &Image| {
+            image.kept.scram_keys(hash, name).map(|keys| format!("{}, {} iterations", hash.mechanism(), keys.rounds))
+        };
+        let (old, new) = (described(&self.before), described(&self.after));
+        let what = match (&old, &new) {
+            (None, _) => "added a SCRAM password",
+            (_, None) => "removed a SCRAM password",
+            _ => "changed a SCRAM password",
+        };
+        Some(Change::of(what, "user", name).was(old).is(new))
+    }
+
+    fn feature(&self, name: &str) -> Option<Change> {
+        let (old, new) = (self.before.features.level(name), self.after.features.level(name));
+        (old != new).then(|| Change::of("changed a feature", "feature", name).was(old.to_string()).is(new.to_string()))
+    }
+}
+
+fn of_acl(what: &'static str, acl: &Acl) -> Change {
+    let kind = match ResourceKind::from_code(acl.resource_type) {
+        Some(ResourceKind::TransactionalId) => "transactional id".to_owned(),
+        kind => kind.map_or("unknown", ResourceKind::name).to_lowercase().replace('_', " "),
+    };
+    let is_prefix = PatternType::from_code(acl.pattern_type) == Some(PatternType::Prefixed);
+    Change::of(what, &if is_prefix { format!("prefixed {kind}") } else { kind }, &acl.resource_name)
+}
+
+/// Such as `allow User:app write from *`.
+fn rule(acl: &Acl) -> String {
+    let permission = Permission::from_code(acl.permission_type).map_or("unknown", Permission::word);
+    let operation = Operation::from_code(acl.operation).map_or("unknown", Operation::word);
+    format!("{permission} {} {operation} from {}", cut(&acl.principal.to_text()), cut(&acl.host.to_text()))
+}
+
+/// One change for each topic, which lists the partitions whose `value` is another now.
+fn by_topic(what: &'static str, partitions: &[Changed<'_>], value: fn(&PartitionImage) -> String) -> Vec<Change> {
+    let changed = partitions.iter().filter(|one| value(one.old) != value(one.new)).collect::<Vec<_>>();
+    let of_topic = |all: &[&Changed<'_>]| {
+        let old = listed(all.iter().map(|one| format!("{}: {}", one.index, value(one.old))));
+        let new = listed(all.iter().map(|one| format!("{}: {}", one.index, value(one.new))));
+        Change::of(what, "topic", all[0].topic).was(old).is(new)
+    };
+    changed.chunk_by(|a, b| a.topic == b.topic).map(of_topic).collect()
+}

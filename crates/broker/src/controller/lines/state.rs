@@ -1,0 +1,140 @@
+//! How the states of brokers and partitions have changed. One decision may change 100,000 partitions, so a line counts
+//! all that have changed in the same way, and names the first.
+
+use metadata::image::BrokerRegistration;
+use protocol::{
+    api::{Api, ApiKey},
+    types::BrokerId,
+};
+
+use super::{Changed, Decided, Reason, target};
+use crate::logging::{ENTRIES_MAX, STATE, cut, ids, listed, some};
+
+/// How many partitions a line about an ordinary change names.
+const EXAMPLES: usize = 10;
+
+/// The most lines of a decision that name partitions without a leader, or with one that may lack records.
+const WARNINGS_MAX: usize = 20;
+
+impl Decided {
+    pub(super) fn log_states(&self, partitions: &[Changed<'_>]) {
+        let reason = match &self.reason {
+            Reason::Asked(asker) => format!("a client sent {}", Api::of(asker.api).map_or("a request", |api| api.name)),
+            Reason::Registers { .. } => "a broker has registered".to_owned(),
+            Reason::Other(text) => text.to_string(),
+        };
+        let of_brokers = self.touched.brokers.iter().filter_map(|id| self.log_broker(*id, &reason)).collect::<Vec<_>>();
+        let reason = of_brokers.into_iter().next().unwrap_or(reason);
+        self.log_leaders(partitions, &reason);
+        log_replicas(partitions, &reason);
+    }
+
+    /// Returns what has happened to the broker, as the reason why partitions have changed.
+    fn log_broker(&self, id: BrokerId, reason: &str) -> Option<String> {
+        let (old, broker) = (self.before.cluster.broker(id), id.0);
+        let Some(new) = self.after.cluster.broker(id) else { return Some(format!("broker {id} is unregistered")) };
+        let Some(old) = old.filter(|old| old.incarnation_id == new.incarnation_id) else {
+            self.log_registration(old.map(|old| old.epoch), new);
+            return Some(format!("broker {id} has registered"));
+        };
+        let failed = old.log_dirs.iter().filter(|dir| !new.log_dirs.contains(dir)).collect::<Vec<_>>();
+        if !failed.is_empty() {
+            tracing::warn!(target: STATE, broker, directories = ids(&failed), "a broker has lost log directories");
+        }
+        let state = if new.fenced && !old.fenced {
+            tracing::info!(target: STATE, broker, reason, "a broker is fenced");
+            "is fenced"
+        } else if old.fenced && !new.fenced {
+            tracing::info!(target: STATE, broker, "a broker is unfenced");
+            "is unfenced"
+        } else if new.in_controlled_shutdown && !old.in_controlled_shutdown {
+            tracing::info!(target: STATE, broker, "a broker is shutting down");
+            "is shutting down"
+        } else if !failed.is_empty() {
+            "has lost log directories"
+        } else {
+            return None;
+        };
+        Some(format!("broker {id} {state}"))
+    }
+
+    fn log_registration(&self, old_epoch: Option<i64>, new: &BrokerRegistration) {
+        let last_stop = match (old_epoch, &self.reason) {
+            (Some(old), Reason::Registers { previous_epoch }) if old == *previous_epoch => Some("clean"),
+            (Some(_), Reason::Registers { .. }) => Some("unclean"),
+            _ => None,
+        };
+        let listeners = listed(new.listeners.iter().map(|at| cut(&format!("{}://{}:{}", at.name, at.host, at.port))));
+        let (broker, epoch) = (new.id.0, new.epoch);
+        tracing::info!(target: STATE, broker, epoch, last_stop, listeners, "a broker has registered");
+    }
+
+    fn log_leaders(&self, partitions: &[Changed<'_>], reason: &str) {
+        let changed = partitions.iter().copied().filter(|one| one.old.leader != one.new.leader);
+        let (lost, led): (Vec<_>, Vec<_>) = changed.partition(|one| one.new.leader.is_none());
+        let (unclean, clean): (Vec<_>, Vec<_>) = led.into_iter().partition(is_unclean);
+        let entry = |one: &Changed<'_>| entry(one, ids(one.old.leader), ids(one.new.leader));
+        // Each stop of the only broker does this, and needs no warning.
+        if self.before.cluster.brokers.len() == 1 {
+            summarize("partitions have no leader", &lost, entry, reason);
+        } else {
+            warn("partitions have no leader", &lost, entry, reason);
+        }
+        warn("partitions have a leader that may lack records, after an unclean election", &unclean, entry, reason);
+        // The line about the request has said the same.
+        if !matches!(&self.reason, Reason::Asked(asker) if asker.api == ApiKey::ELECT_LEADERS) {
+            summarize("partitions have a new leader", &clean, entry, reason);
+        }
+    }
+}
+
+/// Whether the new leader was neither in sync nor eligible. The only replica has all records that are left.
+fn is_unclean(one: &Changed<'_>) -> bool {
+    let is_complete = |id| one.old.isr.contains(&id) || one.old.eligible_leader_replicas.contains(&id);
+    one.old.replicas.len() > 1 && !one.new.leader.is_some_and(is_complete)
+}
+
+fn log_replicas(partitions: &[Changed<'_>], reason: &str) {
+    let has_moved = |one: &Changed<'_>| {
+        // A reassignment that is cancelled or replaced has another target.
+        one.old.is_reassigning() && !one.new.is_reassigning() && target(one.old) == one.new.replicas
+    };
+    let (moved, others): (Vec<_>, Vec<_>) = partitions.iter().copied().partition(has_moved);
+    let of_move = |one: &Changed<'_>| {
+        let before = one.old.replicas.iter().filter(|id| !one.old.adding_replicas.contains(id));
+        entry(one, ids(before), ids(&one.new.replicas))
+    };
+    summarize("partitions have finished moving", &moved, of_move, reason);
+    let lacks = |a: &[BrokerId], of: &[BrokerId]| of.iter().any(|id| !a.contains(id));
+    // The ISR of a partition without a leader is empty, and another line has named that partition.
+    let others = others.into_iter().filter(|one| one.new.leader.is_some() && one.old.leader.is_some());
+    let (shrunk, mut grown): (Vec<_>, Vec<_>) = others.partition(|one| lacks(&one.new.isr, &one.old.isr));
+    grown.retain(|one| lacks(&one.old.isr, &one.new.isr));
+    let of_isr = |one: &Changed<'_>| entry(one, ids(&one.old.isr), ids(&one.new.isr));
+    summarize("partitions have lost in-sync replicas", &shrunk, of_isr, reason);
+    summarize("partitions have more in-sync replicas", &grown, of_isr, reason);
+}
+
+fn entry(one: &Changed<'_>, old: String, new: String) -> String {
+    format!("{}-{}: {old} -> {new}", one.topic, one.index)
+}
+
+fn summarize(what: &str, all: &[Changed<'_>], entry: impl Fn(&Changed<'_>) -> String, reason: &str) {
+    if !all.is_empty() {
+        let partitions = some(all.iter().map(entry), EXAMPLES);
+        tracing::info!(target: STATE, count = all.len(), reason, partitions, "{what}");
+    }
+}
+
+/// Names many more partitions than [`summarize`], in several lines. The last line counts the rest.
+fn warn(what: &str, mut all: &[Changed<'_>], entry: impl Fn(&Changed<'_>) -> String, reason: &str) {
+    for line in 1..=WARNINGS_MAX {
+        if all.is_empty() {
+            return;
+        }
+        let count = if line == WARNINGS_MAX { all.len() } else { all.len().min(ENTRIES_MAX) };
+        let partitions = listed(all[..count].iter().map(&entry));
+        tracing::warn!(target: STATE, count, reason, partitions, "{what}");
+        all = &all[count..];
+    }
+}

@@ -1,0 +1,19 @@
+//! Says in the log how the last run of this node has ended.
+
+use crate::{logging::STATE, replicas::log_dirs::LogDirs};
+
+/// `has_run` tells a crash from the first start: neither leaves the mark of a clean shutdown.
+pub(super) fn log(dirs: &LogDirs, has_run: bool) {
+    let unclean = dirs.all().filter(|dir| dir.log_dir.clean_shutdown().is_none());
+    let unclean = unclean.map(|dir| dir.name.as_str()).collect::<Vec<_>>();
+    if unclean.is_empty() {
+        tracing::info!(target: STATE, "the last stop was clean");
+    } else if unclean.len() < dirs.all().count() {
+        let dirs = unclean.join(", ");
+        tracing::warn!(target: STATE, dirs, "some log directories are new, or were not closed at the last stop");
+    } else if has_run {
+        tracing::warn!(target: STATE, "the last stop was not clean: the node checks the ends of its logs");
+    } else {
+        tracing::info!(target: STATE, "this is the first start on these log directories");
+    }
+}

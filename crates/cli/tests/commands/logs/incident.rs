@@ -1,0 +1,186 @@
+//! Four nodes with TLS and logins go through an incident, and their logs tell it.
+
+use std::{
+    fs,
+    io::{Read as _, Write as _},
+    net::{TcpListener, TcpStream},
+    path::Path,
+    process::Command,
+};
+
+use client::cluster::Node as At;
+use protocol::{
+    messages::{elect_leaders::ElectLeadersRequest, remove_raft_voter::RemoveRaftVoterRequest},
+    sorted::SortedMap,
+    types::{BrokerId, TopicPartition},
+};
+use serde_json::{Value, json};
+
+use super::{AUTHORIZER, Client, Logs, Running, STATE, apis, format, signal, start};
+use crate::{MILENA, Node};
+
+const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+
+/// The first of 12 free ports, below those that the system hands out.
+fn free_ports() -> u16 {
+    let is_free = |first: &u16| (*first..first + 12).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
+    (10_000 + (std::process::id() % 1500) as u16 * 12..32_000).step_by(12).find(is_free).unwrap()
+}
+
+/// Nodes 1 to 3 are controllers too. Each has a listener with logins, one for controllers, and an open one.
+fn properties(id: u16, first: u16, home: &Path, certificates: &Path) -> String {
+    let at = |id: u16, listener: u16| format!("127.0.0.1:{}", first + (id - 1) * 3 + listener);
+    let (roles, of_controller) = match id {
+        4 => ("broker", String::new()),
+        _ => ("broker,controller", format!(",CONTROLLER://{}\ncontroller.quorum.auto.join.enable=true", at(id, 1))),
+    };
+    let jaas = format!(r#"{PLAIN} username="node" password="hunter1" user_node="hunter1" user_ann="hunter2";"#);
+    let (home, certificates) = (home.display(), certificates.display());
+    format!(
+        "process.roles={roles}\nnode.id={id}\nlog.dirs={home}/data\n\
+         listeners=SECURE://{},OPEN://{}{of_controller}\n\
+         controller.quorum.bootstrap.servers={},{},{}\ncontroller.listener.names=CONTROLLER\n\
+         listener.security.protocol.map=SECURE:SASL_SSL,CONTROLLER:SASL_SSL,OPEN:PLAINTEXT\n\
+         inter.broker.listener.name=SECURE\nsasl.enabled.mechanisms=PLAIN\n\
+         sasl.mechanism.inter.broker.protocol=PLAIN\nsasl.mechanism.controller.protocol=PLAIN\n\
+         listener.name.secure.plain.sasl.jaas.config={jaas}\nlistener.name.controller.plain.sasl.jaas.config={jaas}\n\
+         ssl.keystore.type=PEM\nssl.keystore.location={certificates}/node.pem\n\
+         ssl.truststore.type=PEM\nssl.truststore.location={certificates}/ca.pem\n\
+         {AUTHORIZER}\nsuper.users=User:node;User:ann;User:ANONYMOUS\n",
+        at(id, 0),
+        at(id, 2),
+        at(1, 1),
+        at(2, 1),
+        at(3, 1),
+    )
+}
+
+/// The partitions that the lines name.
+fn named(lines: &[Value]) -> String {
+    lines.iter().map(|line| format!("{}; ", line["partitions"].as_str().unwrap())).collect()
+}
+
+#[test]
+fn the_logs_tell_the_story_of_an_incident() {
+    let mut secure = Node::start_with(tempfile::tempdir().unwrap(), &["--secure".as_ref()]);
+    secure.process.kill().unwrap();
+    let (folder, first) = (secure.data.path(), free_ports());
+    let homes = [1, 2, 3, 4].map(|id| folder.join(format!("node-{id}")));
+    let (logs, of) = (Logs(homes.to_vec()), |id: usize| Logs(vec![homes[id - 1].clone()]));
+    let mut nodes = Vec::new();
+    for (id, home) in (1..).zip(&homes) {
+        let voters = [&["--standalone"][..], &["--no-initial-controllers"], &["--no-initial-controllers"], &[]];
+        format(home, &properties(id, first, home, folder), voters[usize::from(id) - 1]);
+        nodes.push(Running(start(home)));
+    }
+    logs.wait_for(4, &json!({ "message": "started" }));
+    logs.wait_for(4, &json!({ "message": "starting", "version": env!("CARGO_PKG_VERSION") }));
+    logs.wait_for(4, &json!({ "message": "this is the first start on these log directories" }));
+    of(1).any(json!({ "message": "this node is the active controller", "target": STATE }));
+    logs.any(json!({ "message": "added a voter", "new": "1,2,3", "principal": "User:node" }));
+    logs.one(json!({ "message": "a broker has registered", "broker": 4 }));
+
+    // Broker 2 forwards Ann's requests to the controller.
+    let at = format!("127.0.0.1:{}", first + 3);
+    let as_ann = |password: &str, command: &str| {
+        let file = folder.join("ann.properties");
+        let text = format!(
+            "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nssl.truststore.type=PEM\n\
+             ssl.truststore.location={}/ca.pem\nsasl.jaas.config={PLAIN} username=\"ann\" password=\"{password}\";\n",
+            folder.display()
+        );
+        fs::write(&file, text).unwrap();
+        Command::new(MILENA).args(command.split(' ')).args(["-b", &at, "--command-config"]).arg(file).output().unwrap()
+    };
+    let ann = |command: &str| {
+        let output = as_ann("hunter2", command);
+        assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+    };
+    ann("topic create pair --replica-assignment 4:3");
+    ann("topic create orders --replica-assignment 3:1");
+    ann(&format!("topic create wide --replica-assignment {}", ["4"; 1100].join(",")));
+    logs.one(json!({
+        "message": "created a topic", "resource": "topic pair",
+        "principal": "User:ann", "address": "127.0.0.1", "client_id": "milena-cli",
+    }));
+
+    // A client without TLS does not hide a wrong password from the same machine.
+    for _ in 0..40 {
+        let mut stream = TcpStream::connect(&at).unwrap();
+        stream.write_all(b"\0\0\0\x0a\0\x12\0\0\0\0\0\x01\xff\xff").unwrap();
+        _ = stream.read_to_end(&mut Vec::new());
+    }
+    assert!(!as_ann("hunter3", "topic list").status.success());
+    let failed = logs.all(&json!({ "message": "a login has failed" }));
+    assert!(failed.iter().any(|line| !line["reason"].as_str().unwrap().contains("TLS")), "{failed:?}");
+
+    // Broker 3 stops cleanly.
+    signal(&nodes[2].0, "-TERM");
+    assert!(nodes[2].0.wait().unwrap().success());
+    of(3).one(json!({ "message": "stopping", "signal": "SIGTERM" }));
+    logs.one(json!({ "message": "a broker is shutting down", "broker": 3 }));
+    logs.one(json!({ "message": "a broker is fenced", "broker": 3, "reason": "it has shut down" }));
+    let reason = "broker 3 is shutting down";
+    logs.one(json!({ "message": "partitions have a new leader", "reason": reason, "partitions": "orders-0: 3 -> 1" }));
+    let shrunk = logs.one(json!({ "message": "partitions have lost in-sync replicas", "reason": reason }));
+    assert!(named(&[shrunk]).contains("pair-0: 4,3 -> 4; "), "{}", logs.text());
+
+    // Broker 4 dies.
+    signal(&nodes[3].0, "-KILL");
+    let reason = "it has sent no heartbeat within broker.session.timeout.ms";
+    logs.any(json!({ "message": "a broker is fenced", "broker": 4, "reason": reason }));
+    let offline = logs.wait_for(20, &json!({ "message": "partitions have no leader", "level": "WARN" }));
+    assert_eq!(offline.iter().map(|line| line["count"].as_u64().unwrap()).sum::<u64>(), 1101);
+    assert!(offline.len() == 20 && named(&offline).starts_with("pair-0: 4 -> none; wide-0: 4 -> none; "));
+    assert!(named(&offline).ends_with("; and 101 more; "), "{}", named(&offline));
+
+    // Broker 3 returns, and an operator lets it lead although it may lack records.
+    nodes[2] = Running(start(&homes[2]));
+    of(3).one(json!({ "message": "the last stop was clean" }));
+    logs.one(json!({ "message": "a broker has registered", "broker": 3, "last_stop": "clean" }));
+    logs.wait_for(2, &json!({ "message": "a broker is unfenced", "broker": 3 }));
+    logs.any(json!({ "message": "partitions have more in-sync replicas", "partitions": "orders-0: 1 -> 1,3" }));
+    let client = Client::of(&format!("127.0.0.1:{}", first + 5));
+    let unclean = ElectLeadersRequest { election_type: 1, topic_partitions: None, ..Default::default() };
+    client.send(At::Controller, &unclean);
+    logs.one(json!({ "message": "elected leaders", "resource": "topic pair", "old": "0: none", "new": "0: 3" }));
+    let message = "partitions have a leader that may lack records, after an unclean election";
+    logs.one(json!({ "message": message, "partitions": "pair-0: none -> 3", "level": "WARN" }));
+
+    // The operator moves everything off broker 4, and removes it.
+    let target = SortedMap::from([(TopicPartition::new("pair", 0), Some(vec![BrokerId(3), BrokerId(2)]))]);
+    assert!(client.run(client.admin.reassign(&target)).unwrap().is_empty());
+    logs.one(json!({ "message": "reassigned partitions", "old": "0: 4,3", "new": "0: 3,2", "client_id": "tool" }));
+    let moved = logs.one(json!({ "message": "partitions have finished moving" }));
+    assert!(named(&[moved]).ends_with(" -> 3,2; "), "{}", logs.text());
+    ann("topic delete wide");
+    nodes[3] = Running(start(&homes[3]));
+    of(4).one(json!({ "message": "the last stop was not clean: the node checks the ends of its logs" }));
+    logs.one(json!({ "message": "a broker has registered", "broker": 4, "last_stop": "unclean" }));
+    of(4).wait_for(2, &json!({ "message": "started" }));
+    signal(&nodes[3].0, "-TERM");
+    nodes[3].0.wait().unwrap();
+    client.run(client.admin.unregister_broker(BrokerId(4))).unwrap();
+    logs.one(json!({ "message": "unregistered a broker", "resource": "broker 4" }));
+
+    // Node 1 stops, and leaves the voters.
+    signal(&nodes[0].0, "-TERM");
+    assert!(nodes[0].0.wait().unwrap().success());
+    of(1).any(json!({ "message": "this node is no longer the active controller" }));
+    Logs(homes[1..3].to_vec()).any(json!({ "message": "this node is the active controller" }));
+    let meta = fs::read_to_string(homes[0].join("data/meta.properties")).unwrap();
+    let voter_directory_id = meta.lines().find_map(|line| line.strip_prefix("directory.id=")).unwrap().parse().unwrap();
+    let remove = RemoveRaftVoterRequest { cluster_id: None, voter_id: 1, voter_directory_id };
+    let removed = json!({ "message": "removed a voter", "resource": "controller 1", "old": "1,2,3", "new": "2,3" });
+    crate::console::eventually(|| {
+        client.send(At::Broker(BrokerId(2)), &remove);
+        logs.all(&removed).pop()
+    });
+
+    apis::assert_all_are_in(&logs, true);
+    let text = logs.text();
+    for noise in ["close_notify", "rustls", "hunter"] {
+        assert!(!text.contains(noise), "{noise}:\n{text}");
+    }
+    assert!(text.lines().all(|line| line.len() < 4000), "{text}");
+}
