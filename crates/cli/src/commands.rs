@@ -21,6 +21,7 @@ pub(crate) mod group;
 pub(crate) mod help_files;
 pub(crate) mod node;
 pub(crate) mod produce;
+pub(crate) mod profile;
 pub(crate) mod random_uuid;
 mod restore;
 pub(crate) mod server;

@@ -2,6 +2,7 @@
 
 use std::{
     cell::RefCell,
+    fmt,
     io::{self, BufWriter, IsTerminal, StdoutLock, Write},
     path::PathBuf,
     process::ExitCode,
@@ -11,30 +12,35 @@ use std::{
 use anyhow::{Context as _, Result};
 use clap::{Args, ValueEnum};
 use client::{Admin, Cluster, ClusterOptions, escape};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tools::{
-    List, ToJson, command_config,
+    List, ToJson,
     error::{Batch, BatchError},
+    profile::Profiles,
+    target::{Naming, Target},
 };
 
-use crate::{failure, terminal, text::Table};
+use crate::{failure, terminal, text::Table, units};
 
 /// The options of every command that talks to a cluster.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Shared {
     /// The address of a broker; separate several with commas, and the first that answers is used [default: the
-    /// bootstrap.servers of --command-config, or localhost:9092]
+    /// bootstrap.servers of --command-config, MILENA_BOOTSTRAP_SERVER, the current profile, or localhost:9092]
     #[arg(short, long, value_name = "HOST:PORT,…", value_parser = ClusterOptions::bootstrap, global = true)]
     bootstrap_server: Option<ClusterOptions>,
-    /// A properties file that says how to connect and log in, as for Kafka's tools
+    /// A properties file that says how to connect and log in, as for Kafka's tools [default: MILENA_COMMAND_CONFIG]
     #[arg(long, value_name = "FILE", global = true)]
     command_config: Option<PathBuf>,
+    /// The cluster and the login of this profile, or 'none' [default: MILENA_PROFILE, or the current profile]
+    #[arg(long, value_name = "NAME", global = true)]
+    profile: Option<String>,
     #[command(flatten)]
     output: OutputKind,
-    /// How long to keep trying, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..=3600), global = true)]
-    timeout: u64,
+    /// How long to keep trying, such as 500ms or 2m; a number alone means seconds
+    #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = units::timeout, global = true)]
+    timeout: Duration,
 }
 
 /// The option of every command that prints something.
@@ -66,7 +72,24 @@ pub(crate) struct Context {
     /// The cluster that the command has connected to.
     connected: RefCell<Option<Cluster>>,
     pub(crate) out: Out,
+    /// What the command has done before it failed, and how to go on. These lines follow the error, unless it is JSON.
+    pub(crate) epilogue: Vec<String>,
 }
+
+/// The end of a command that has not finished although nothing has failed. It has an exit code of its own.
+#[derive(Debug)]
+pub(crate) struct Cut {
+    pub(crate) reason: String,
+    pub(crate) exit_code: u8,
+}
+
+impl fmt::Display for Cut {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.reason)
+    }
+}
+
+impl std::error::Error for Cut {}
 
 impl Context {
     /// How to connect to the cluster.
@@ -104,35 +127,57 @@ impl Context {
 
 /// Runs a command, reports an error if it fails, and returns the exit code.
 pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Result<()>) -> ExitCode {
-    let timeout = Duration::from_secs(shared.timeout);
-    let here = || ClusterOptions::bootstrap("localhost:9092").expect("it is an address");
-    let mut options = shared.bootstrap_server.clone().unwrap_or_else(here);
-    options.retry_for = timeout;
-    options.connect.connect_timeout = options.connect.connect_timeout.min(timeout);
-    options.connect.request_timeout = timeout;
-    options.connect.client_id = "milena-cli".to_owned();
     let json = shared.output.is_json();
-    let warn = &mut |warning| terminal::note!("warning: {warning}");
-    if let Some(file) = &shared.command_config
-        && let Err(error) = command_config::apply(file, &mut options, shared.bootstrap_server.is_none(), warn)
-    {
-        let failed = Err(anyhow::Error::msg(error));
-        return if json { failure::report(failed, json) } else { failure::report_lines(failed) };
-    }
-    let servers = shared.bootstrap_server.as_ref().map(|options| &options.bootstrap[..]);
-    let file = shared.command_config.as_ref().map(|file| file.to_string_lossy());
-    let out = Out { program: terminal::program(servers, file.as_deref()), ..Out::new(json) };
-    let mut context = Context { options, connected: RefCell::default(), out };
+    let target = match target(shared) {
+        Ok(target) => target,
+        Err(error) => return if json { failure::report(Err(error), json) } else { failure::report_lines(Err(error)) },
+    };
+    terminal::before_a_question(format!("Cluster: {target}"));
+    let out = Out { program: target.program(), ..Out::new(json) };
+    let mut context = Context { options: target.options.clone(), connected: RefCell::default(), out, epilogue: vec![] };
+    let mut cut = None;
     let result = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Err(error) => Err(error).context("cannot start"),
         Ok(runtime) => runtime.block_on(async {
             let result = command(&mut context).await;
-            context.out.flush()?;
-            let Err(error) = result else { return Ok(()) };
+            // A closed pipe must not hide that the command has failed.
+            let flushed = context.out.flush();
+            let Err(error) = result else { return Ok(flushed?) };
+            cut = error.downcast_ref::<Cut>().map(|cut| cut.exit_code);
+            let error = if target.is_implied() { error.context(target.to_string()) } else { error };
             Err(failure::explain(error, &context.options, context.connected.take()).await)
         }),
     };
-    failure::report_as(&context.out.program, result, json)
+    let exit_code = match (cut, result) {
+        (Some(exit_code), Err(error)) => report_cut(&error, exit_code, json),
+        (_, result) => failure::report_as(&context.out.program, result, json),
+    };
+    context.epilogue.iter().filter(|_| !json).for_each(|line| terminal::note!("{line}"));
+    exit_code
+}
+
+fn target(shared: &Shared) -> Result<Target> {
+    let mut options = ClusterOptions::bootstrap("localhost").expect("it is an address");
+    options.retry_for = shared.timeout;
+    options.connect.connect_timeout = options.connect.connect_timeout.min(shared.timeout);
+    options.connect.request_timeout = shared.timeout;
+    options.connect.client_id = "milena-cli".to_owned();
+    let flags = Naming {
+        servers: shared.bootstrap_server.as_ref().map(|options| options.bootstrap.join(",")),
+        file: shared.command_config.clone(),
+        profile: shared.profile.clone(),
+    };
+    let warn = &mut |warning| terminal::note!("warning: {warning}");
+    Ok(Target::find(&flags, &Naming::of_environment(), &Profiles::of_user(), options, warn)?)
+}
+
+fn report_cut(error: &anyhow::Error, exit_code: u8, json: bool) -> ExitCode {
+    let message = tools::error::message(error.as_ref());
+    match json {
+        true => terminal::note!("{}", json!({ "error": message, "hint": null, "exit_code": exit_code })),
+        false => terminal::note!("error: {message}"),
+    }
+    ExitCode::from(exit_code)
 }
 
 /// Waits for Ctrl-C or SIGTERM.
@@ -144,7 +189,7 @@ pub(crate) async fn stopped() -> io::Result<()> {
     }
 }
 
-/// The output of a command. Only [`bytes`](Self::bytes) prints control characters as they are.
+/// The output of a command. Only [`raw`](Self::raw) prints control characters as they are.
 pub(crate) struct Out {
     json: bool,
     bold: bool,
@@ -229,9 +274,9 @@ impl Out {
         self.line_keeping(&format!("{value:#}"), &['\n'])
     }
 
-    /// Prints bytes as they are.
-    pub(crate) fn bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.stdout.write_all(bytes)
+    /// Standard output itself, for bytes as they are.
+    pub(crate) fn raw(&mut self) -> &mut dyn Write {
+        &mut self.stdout
     }
 
     /// Writes everything that was printed so far.

@@ -9,11 +9,25 @@ use std::{
     io::{self, BufRead, BufReader, Cursor, Read},
 };
 
+mod doubts;
+
+pub(crate) use doubts::RECORDS_AS_JSON;
+
 /// How many bytes to read at once.
 const BUFFER_SIZE: usize = 64 * 1024;
 
 /// The longest line, in MiB. No record can be larger.
 const LINE_MIB_MAX: u64 = 256;
+
+/// Up to this length, a line is kept without asking whether it can be of any use.
+const SHORT_LINE_MAX: u64 = 1 << 20;
+
+/// A line, unless it is too long to keep.
+pub(crate) enum Line {
+    Whole(Vec<u8>),
+    /// Its length in bytes.
+    TooLong(u64),
+}
 
 /// The source: standard input or a file.
 type Source = Box<dyn Read + Send>;
@@ -36,26 +50,52 @@ impl Lines {
         Self { as_is: true, ..Self::of_text(source) }
     }
 
-    /// The next line without its line end; `None` at the end.
-    pub(crate) fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
-        if !self.is_begun {
-            self.is_begun = true;
-            if !self.as_is {
-                self.heed_mark()?;
-            }
-        }
-        let mut line = Vec::new();
-        if self.input.by_ref().take(LINE_MIB_MAX << 20).read_until(b'\n', &mut line)? == 0 {
+    /// Waits for the start of the input. Returns `None` if it is empty, and else why it does not look like lines of
+    /// text, if it does not.
+    pub(crate) fn look(&mut self) -> io::Result<Option<Option<&'static str>>> {
+        if self.input.fill_buf()?.is_empty() {
             return Ok(None);
         }
-        if line.len() as u64 == LINE_MIB_MAX << 20 {
-            let problem = format!("a line is longer than {LINE_MIB_MAX} MiB");
-            return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
+        self.begin()?;
+        Ok(Some(if self.as_is { None } else { doubts::about(self.input.fill_buf()?) }))
+    }
+
+    fn begin(&mut self) -> io::Result<()> {
+        if std::mem::replace(&mut self.is_begun, true) || self.as_is { Ok(()) } else { self.heed_mark() }
+    }
+
+    /// The next line without its line end; `None` at the end.
+    pub(crate) fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
+        match self.next_within(&|| u64::MAX)? {
+            Some(Line::Whole(line)) => Ok(Some(line)),
+            Some(Line::TooLong(_)) => Err(too_long()),
+            None => Ok(None),
+        }
+    }
+
+    /// The same, but for a long line it asks `longest` how many bytes are worth keeping.
+    pub(crate) fn next_within(&mut self, longest: &dyn Fn() -> u64) -> io::Result<Option<Line>> {
+        if !self.is_begun {
+            self.begin()?;
+        }
+        let mut line = Vec::new();
+        let len = self.input.by_ref().take(SHORT_LINE_MAX).read_until(b'\n', &mut line)? as u64;
+        if len == 0 {
+            return Ok(None);
+        }
+        if len == SHORT_LINE_MAX && !line.ends_with(b"\n") {
+            let longest = longest().clamp(SHORT_LINE_MAX, LINE_MIB_MAX << 20);
+            self.input.by_ref().take(longest - len).read_until(b'\n', &mut line)?;
+            if line.len() as u64 == longest && !line.ends_with(b"\n") {
+                drop(line);
+                let len = longest + self.input.by_ref().take((LINE_MIB_MAX << 20) - longest).skip_until(b'\n')? as u64;
+                return if len == LINE_MIB_MAX << 20 { Err(too_long()) } else { Ok(Some(Line::TooLong(len))) };
+            }
         }
         if line.pop_if(|last| *last == b'\n').is_some() && !self.as_is {
             line.pop_if(|last| *last == b'\r');
         }
-        Ok(Some(line))
+        Ok(Some(Line::Whole(line)))
     }
 
     /// Whether the next line is available without waiting.
@@ -82,6 +122,10 @@ impl Lines {
         self.input = BufReader::with_capacity(BUFFER_SIZE, source);
         Ok(())
     }
+}
+
+fn too_long() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("a line is longer than {LINE_MIB_MAX} MiB"))
 }
 
 /// Converts UTF-16 to UTF-8.

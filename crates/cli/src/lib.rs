@@ -14,10 +14,11 @@ mod ask;
 mod commands;
 mod context;
 mod failure;
-mod format;
+mod habits;
 mod input;
 mod terminal;
 mod text;
+mod units;
 mod usage;
 
 use std::{ffi::OsString, process::ExitCode};
@@ -49,8 +50,9 @@ Examples:
   milena consume orders
   milena group list
 
-Commands that connect to a cluster use localhost:9092, unless you set --bootstrap-server (-b). With --output json they \
-print JSON. Both options may stand before or after the command.
+Commands that connect to a cluster use localhost:9092, unless --bootstrap-server (-b), MILENA_BOOTSTRAP_SERVER or a \
+profile names another: see `milena help profile`. With --output json they print JSON. These options may stand before \
+or after the command.
 
 Exit codes:
   0  success
@@ -73,6 +75,7 @@ enum Command {
     User(commands::user::User),
     Cluster(commands::cluster::Cluster),
     Console(commands::console::Console),
+    Profile(commands::profile::Profile),
     Storage(commands::storage::Storage),
     DumpLog(commands::dump_log::DumpLog),
     Wire(commands::wire::Wire),
@@ -84,7 +87,8 @@ enum Command {
 /// Puts the command in front of the options of [`context::Shared`], so that `milena -b HOST topic list` works too. Clap
 /// alone would have to accept these options for every command, also for those that do not connect to a cluster.
 fn command_first(mut words: Vec<OsString>) -> Vec<OsString> {
-    const OPTIONS: [&str; 6] = ["-b", "--bootstrap-server", "--command-config", "-o", "--output", "--timeout"];
+    const OPTIONS: [&str; 7] =
+        ["-b", "--bootstrap-server", "--command-config", "--profile", "-o", "--output", "--timeout"];
     let mut at = 1;
     while let Some(word) = words.get(at).and_then(|word| word.to_str()) {
         let has_value = |option: &&str| {
@@ -105,11 +109,26 @@ fn command_first(mut words: Vec<OsString>) -> Vec<OsString> {
     words
 }
 
+/// Reads a command line, also in the spelling of other tools. Returns it in Milena's spelling, too.
+fn parse(typed: Vec<OsString>) -> Result<(Cli, Vec<OsString>), clap::Error> {
+    let words = habits::unmistakable(command_first(typed));
+    match Cli::try_parse_from(&words) {
+        Ok(cli) => return Ok((cli, words)),
+        Err(help) if !help.use_stderr() => return Err(help),
+        Err(_) => {}
+    }
+    // The first round may only uncover the command, if such an option stands before it.
+    let words = habits::respelled(&command_first(habits::respelled(&words)));
+    match Cli::try_parse_from(&words) {
+        Ok(cli) => Ok((cli, words)),
+        Err(error) => Err(usage::without_secrets(habits::answered(error, &words), &words)),
+    }
+}
+
 /// Runs the command that this process was started with, and returns its exit code.
 #[must_use]
 pub fn main() -> ExitCode {
-    let words = command_first(std::env::args_os().collect());
-    let cli = Cli::try_parse_from(&words).unwrap_or_else(|error| usage::without_secrets(error, &words).exit());
+    let (cli, words) = parse(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
     failure::remember(&words);
     match cli.command {
         Command::Dev(command) => failure::report_lines(commands::dev::run(&command)),
@@ -128,6 +147,7 @@ pub fn main() -> ExitCode {
         Command::Console(command) => context::run(&command.shared, async |c| commands::console::run(c, &command).await),
         Command::Cluster(command) => context::run(&command.shared, async |c| commands::cluster::run(c, &command).await),
         Command::Storage(command) => context::run(&command.shared, async |c| commands::storage::run(c, &command).await),
+        Command::Profile(command) => failure::report(commands::profile::run(&command), command.output.is_json()),
         Command::DumpLog(command) => failure::report(commands::dump_log::run(&command), command.output.is_json()),
         Command::Wire(command) => failure::report(commands::wire::run(&command), commands::wire::is_json(&command)),
         Command::RandomUuid(command) => failure::report(commands::random_uuid::run(&command), false),

@@ -19,8 +19,12 @@ mod balance;
 mod build;
 #[path = "commands/console.rs"]
 mod console;
+#[path = "commands/consume.rs"]
+mod consume;
 #[path = "commands/groups.rs"]
 mod groups;
+#[path = "commands/habits.rs"]
+mod habits;
 #[path = "commands/hanging.rs"]
 mod hanging;
 #[path = "commands/hints.rs"]
@@ -33,6 +37,10 @@ mod many;
 mod names;
 #[path = "commands/nodes.rs"]
 mod nodes;
+#[path = "commands/produce.rs"]
+mod produce;
+#[path = "commands/profiles.rs"]
+mod profiles;
 #[path = "commands/restarts.rs"]
 mod restarts;
 #[path = "commands/secure.rs"]

@@ -339,6 +339,20 @@ impl Cluster {
         })
     }
 
+    /// The leader of a partition, without waiting until it has one. The topic stays in the cache, so that other calls
+    /// do not wait for its partitions either.
+    pub(crate) async fn leader_at_once(&self, of: &TopicPartition) -> Result<BrokerId, ClusterError> {
+        if let Some(found) = self.state().topics.get(&of.topic).map(|topic| leader_in(topic, of)) {
+            return found;
+        }
+        let refused = |code| ClusterError::Topic { topic: of.topic.clone(), code };
+        match self.metadata(Some(&[&of.topic]), false).await?.topics.first() {
+            Some(topic) if topic.error.is_none() => leader_in(topic, of),
+            Some(topic) => Err(refused(topic.error)),
+            None => Err(refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)),
+        }
+    }
+
     /// The id of a topic; zero if the cluster gives topics none.
     ///
     /// # Errors

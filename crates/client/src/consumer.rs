@@ -6,7 +6,7 @@
 //!
 //! It does not use fetch sessions, because for a handful of partitions they would save nothing.
 
-use std::{sync::Arc, time::Duration};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use protocol::{
     ErrorCode,
@@ -23,14 +23,18 @@ use tokio::{
 use crate::{
     admin::{OffsetSpec, list_offsets},
     cluster::{Cluster, ClusterError, Node, Retry},
-    connection::{Answer, CallError},
+    connection::{Answer, CallError, Submitted},
 };
 
+mod aside;
 mod error;
+mod filter;
 mod isolation;
 mod turns;
 
+use aside::Aside;
 pub use error::ConsumeError;
+pub use filter::Filter;
 use isolation::Aborted;
 pub use isolation::Isolation;
 use turns::Turns;
@@ -57,6 +61,9 @@ pub struct ConsumerOptions {
     pub reset: Option<OffsetSpec>,
     /// How long to retry while a partition has no leader, or its leader cannot be reached.
     pub retry_for: Duration,
+    /// Whether to read all that can be read. A partition that is unavailable is then set aside, and is no error: see
+    /// [`Consumer::unavailable`]. With `reset`, a position that was deleted continues at the first record.
+    pub reads_what_it_can: bool,
 }
 
 impl Default for ConsumerOptions {
@@ -69,6 +76,7 @@ impl Default for ConsumerOptions {
             isolation: Isolation::default(),
             reset: None,
             retry_for: Duration::from_secs(60),
+            reads_what_it_can: false,
         }
     }
 }
@@ -109,6 +117,9 @@ pub struct Consumer {
     /// Leaders with a Fetch in progress.
     busy: SortedSet<BrokerId>,
     retry: Retry,
+    aside: Aside,
+    /// Offsets that were deleted before it read them.
+    missed: Vec<(TopicPartition, Range<Offset>)>,
 }
 
 /// The result of a Fetch.
@@ -132,12 +143,15 @@ impl Consumer {
             fetches: JoinSet::new(),
             busy: SortedSet::new(),
             retry,
+            aside: Aside::default(),
+            missed: Vec::new(),
         }
     }
 
     /// From now on, reads only these partitions.
     pub fn assign(&mut self, positions: SortedMap<TopicPartition, Offset>) {
         self.turns.retain(|partition| positions.contains_key(partition));
+        self.aside.retain(|partition| positions.get(partition) == self.positions.get(partition));
         self.positions = positions;
     }
 
@@ -147,19 +161,51 @@ impl Consumer {
     /// # Errors
     /// An offset cannot be found.
     pub async fn assign_at(&mut self, starts: &SortedMap<TopicPartition, OffsetSpec>) -> Result<(), ConsumeError> {
-        let mut positions = resolve(&self.cluster, starts, self.options.isolation).await?;
+        if self.options.reads_what_it_can {
+            return self.assign_aside(starts).await;
+        }
+        let positions = self.locate(starts).await?;
+        self.assign(positions);
+        Ok(())
+    }
+
+    /// The current offsets for these places. A time after the last record means the end.
+    ///
+    /// # Errors
+    /// An offset cannot be found.
+    pub async fn locate(
+        &self,
+        places: &SortedMap<TopicPartition, OffsetSpec>,
+    ) -> Result<SortedMap<TopicPartition, Offset>, ConsumeError> {
+        if self.options.reads_what_it_can {
+            for partition in places.keys() {
+                // This only fills the cache. If it fails, the next step says so.
+                _ = self.cluster.leader_at_once(partition).await;
+            }
+        }
+        let mut positions = resolve(&self.cluster, places, self.options.isolation).await?;
         let late: SortedMap<_, _> =
-            starts.keys().filter(|p| !positions.contains_key(p)).map(|p| (p.clone(), OffsetSpec::Latest)).collect();
+            places.keys().filter(|p| !positions.contains_key(p)).map(|p| (p.clone(), OffsetSpec::Latest)).collect();
         if !late.is_empty() {
             positions.extend(resolve(&self.cluster, &late, self.options.isolation).await?);
         }
-        self.assign(positions);
-        Ok(())
+        Ok(positions)
+    }
+
+    /// Reads a partition from this offset on.
+    pub fn seek(&mut self, partition: TopicPartition, offset: Offset) {
+        self.positions.insert(partition, offset);
+    }
+
+    /// The offsets that were deleted before it read them, since the last call.
+    pub fn take_missed(&mut self) -> Vec<(TopicPartition, Range<Offset>)> {
+        std::mem::take(&mut self.missed)
     }
 
     /// Stops reading a partition.
     pub fn unassign(&mut self, partition: &TopicPartition) {
         self.positions.remove(partition);
+        self.aside.forget(partition);
     }
 
     /// The partitions, with the offset of the next record for each.
@@ -176,14 +222,19 @@ impl Consumer {
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<ConsumedRecord>, ConsumeError> {
         let deadline = Instant::now() + wait;
         loop {
+            // The caller may want to choose the position of a partition that is back.
+            if self.take_up().await? {
+                return Ok(Vec::new());
+            }
             if let Err(error) = self.submit_fetches().await {
                 self.again(error).await?;
                 continue;
             }
+            let deadline = self.aside.next_try().map_or(deadline, |next| next.min(deadline));
             let fetched = match timeout_at(deadline, self.fetches.join_next()).await {
                 Err(_) => return Ok(Vec::new()),
                 Ok(None) => {
-                    // There are no partitions, so no records can arrive.
+                    // It reads no partition, so no records can arrive.
                     tokio::time::sleep_until(deadline).await;
                     return Ok(Vec::new());
                 }
@@ -207,7 +258,17 @@ impl Consumer {
     async fn submit_fetches(&mut self) -> Result<(), ConsumeError> {
         let mut by_leader: SortedMap<BrokerId, Vec<(TopicPartition, Uuid, Offset)>> = SortedMap::new();
         for (partition, &offset) in &self.positions {
-            let leader = self.cluster.leader(partition).await?;
+            let leader = match self.options.reads_what_it_can {
+                false => self.cluster.leader(partition).await?,
+                true if self.aside.has(partition) => continue,
+                true => match self.cluster.leader_at_once(partition).await {
+                    Ok(leader) => leader,
+                    Err(error) => {
+                        self.aside.put(partition, error.into(), &self.options)?;
+                        continue;
+                    }
+                },
+            };
             if !self.busy.contains(&leader) {
                 let id = self.cluster.topic_id(&partition.topic).await?;
                 by_leader.entry(leader).or_default().push((partition.clone(), id, offset));
@@ -215,15 +276,28 @@ impl Consumer {
         }
         for (leader, mut asked) in by_leader {
             self.turns.sort(&mut asked, |(partition, ..)| partition);
-            let request = self.request(&asked);
-            let connection = self.cluster.connection(Node::Broker(leader)).await?;
-            let version = connection.version::<FetchRequest<'_>>().map_err(ClusterError::from)?;
-            let submitted = connection.submit(&request, version).await.map_err(ClusterError::from)?;
+            let submitted = match self.submit(leader, &asked).await {
+                Ok(submitted) => submitted,
+                Err(error) => {
+                    self.set_aside(&asked, &error.into())?;
+                    continue;
+                }
+            };
             let within = self.options.max_wait + self.cluster.options().connect.request_timeout;
             self.busy.insert(leader);
             self.fetches.spawn(async move { Fetched { leader, asked, answer: submitted.answer(within).await } });
         }
         Ok(())
+    }
+
+    async fn submit(
+        &self,
+        leader: BrokerId,
+        asked: &[(TopicPartition, Uuid, Offset)],
+    ) -> Result<Submitted, ClusterError> {
+        let connection = self.cluster.connection(Node::Broker(leader)).await?;
+        let version = connection.version::<FetchRequest<'_>>()?;
+        Ok(connection.submit(&self.request(asked), version).await?)
     }
 
     fn request<'a>(&self, asked: &'a [(TopicPartition, Uuid, Offset)]) -> FetchRequest<'a> {
@@ -263,7 +337,7 @@ impl Consumer {
                 for (partition, ..) in &fetched.asked {
                     self.cluster.forget_topic(&partition.topic);
                 }
-                return Err(ClusterError::from(error).into());
+                return self.set_aside(&fetched.asked, &ClusterError::from(error).into()).map(|()| Vec::new());
             }
         };
         let response = answer.read::<FetchRequest<'_>>().map_err(ClusterError::from)?;
@@ -289,6 +363,7 @@ impl Consumer {
             }
             match data.error_code {
                 ErrorCode::NONE => {
+                    self.aside.forget(partition);
                     let before = records.len();
                     match read_records(partition, *offset, data, &mut records) {
                         Ok(next) if next != *offset => {
@@ -304,15 +379,13 @@ impl Consumer {
                     }
                 }
                 ErrorCode::OFFSET_OUT_OF_RANGE => match self.options.reset {
-                    Some(reset) => {
-                        let starts = SortedMap::from([(partition.clone(), reset)]);
-                        self.positions.extend(resolve(&self.cluster, &starts, self.options.isolation).await?);
-                    }
+                    Some(reset) => self.reset(partition, *offset, reset).await?,
                     None => trouble = Some(self.out_of_range(partition, *offset).await?),
                 },
                 code => {
                     self.cluster.forget_topic(&partition.topic);
-                    trouble = Some(ConsumeError::Partition { partition: partition.clone(), code });
+                    let error = ConsumeError::Partition { partition: partition.clone(), code };
+                    trouble = self.aside.put(partition, error, &self.options).err().or(trouble);
                 }
             }
         }
@@ -325,6 +398,21 @@ impl Consumer {
                 Ok(records)
             }
         }
+    }
+
+    /// Continues a partition whose position is not in the log.
+    async fn reset(&mut self, partition: &TopicPartition, offset: Offset, to: OffsetSpec) -> Result<(), ConsumeError> {
+        let at = |spec| SortedMap::from([(partition.clone(), spec)]);
+        if self.options.reads_what_it_can
+            && let Some(&first) = self.locate(&at(OffsetSpec::Earliest)).await?.get(partition)
+            && offset < first
+        {
+            self.missed.push((partition.clone(), offset..first));
+            self.positions.insert(partition.clone(), first);
+            return Ok(());
+        }
+        self.positions.extend(resolve(&self.cluster, &at(to), self.options.isolation).await?);
+        Ok(())
     }
 
     async fn out_of_range(&self, partition: &TopicPartition, offset: Offset) -> Result<ConsumeError, ConsumeError> {

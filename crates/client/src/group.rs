@@ -15,7 +15,7 @@
 //!
 //! Source: Kafka `AbstractCoordinator`, `ConsumerCoordinator`; KIP-394 (member ids before joining).
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 use protocol::{
     ErrorCode,
@@ -152,6 +152,17 @@ impl GroupConsumer {
     #[must_use]
     pub fn positions(&self) -> &SortedMap<TopicPartition, Offset> {
         self.consumer.positions()
+    }
+
+    /// What reads its partitions.
+    #[must_use]
+    pub fn consumer(&self) -> &Consumer {
+        &self.consumer
+    }
+
+    /// See [`Consumer::take_missed`].
+    pub fn take_missed(&mut self) -> Vec<(TopicPartition, Range<Offset>)> {
+        self.consumer.take_missed()
     }
 
     /// Its member id; empty before it has joined.
@@ -342,7 +353,9 @@ impl GroupConsumer {
     }
 
     async fn topic_id(&self, topic: &str) -> Result<Uuid, GroupError> {
-        Ok(self.cluster.topic(topic, false).await?.id)
+        // `Cluster::topic` would wait until all partitions have a leader.
+        _ = self.cluster.leader_at_once(&TopicPartition::new(topic, 0)).await;
+        Ok(self.cluster.topic_id(topic).await?)
     }
 
     /// Sends a heartbeat. Returns whether this is still a member of the current generation.

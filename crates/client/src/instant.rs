@@ -1,4 +1,4 @@
-//! Times as people write them: RFC 3339, in UTC or with an offset, or a number as programs print it.
+//! Times as people write them: RFC 3339, in UTC or with an offset, a time ago, or a number as programs print it.
 //!
 //! A number can be in seconds (`date +%s`) or milliseconds (Kafka's timestamps). We accept only times between 1973 and
 //! 2286, so a number is never ambiguous. Any other number, such as 20261125, would silently mean a time in 1970.
@@ -6,9 +6,11 @@
 //! The conversion uses the algorithms of Howard Hinnant's "chrono-compatible low-level date algorithms". Their year
 //! begins in March, so that the leap day comes last.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use protocol::types::Timestamp;
+
+use crate::units;
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -31,17 +33,28 @@ pub fn show(time: Timestamp) -> String {
 }
 
 /// Explains how to write a time.
-pub const HOW: &str =
-    "write a time as 2026-11-25T08:00:00Z, or in seconds or milliseconds since 1970, for which it must be after 1973";
+pub const HOW: &str = "write a time as 2026-11-25T08:00:00Z, as -1h for an hour ago, or in seconds or milliseconds \
+                       since 1970, for which it must be after 1973";
 
-/// Parses a date with an optional time and an optional offset (UTC by default), or seconds or milliseconds since 1970.
+/// Parses a date with an optional time and an optional offset (UTC by default), `now`, a time ago such as `-1h`, or
+/// seconds or milliseconds since 1970. An `@` may stand in front, so that `@-1h` does not look like an option.
 pub fn parse(text: &str) -> Result<Timestamp, &'static str> {
     let text = text.trim();
-    match text.parse::<i64>() {
-        Ok(number) => of_number(number),
-        Err(_) => of_date(text),
+    let text = text.strip_prefix('@').unwrap_or(text);
+    match (text.parse::<i64>(), text.strip_prefix('-')) {
+        (Ok(number), _) => of_number(number),
+        (Err(_), Some(ago)) => span(ago).map(|ms| Timestamp(now().0.saturating_sub(ms).max(0))),
+        (Err(_), None) if text == "now" => Some(now()),
+        (Err(_), None) => of_date(text),
     }
     .ok_or(HOW)
+}
+
+/// The milliseconds of a duration that has a unit, such as `1h30m`.
+#[must_use]
+pub fn span(text: &str) -> Option<i64> {
+    let duration = units::duration(text, Duration::ZERO).ok().filter(|_| text.ends_with(char::is_alphabetic))?;
+    i64::try_from(duration.as_millis()).ok()
 }
 
 fn of_number(number: i64) -> Option<Timestamp> {
@@ -172,6 +185,14 @@ mod tests {
         ] {
             assert_eq!(parse(text), Err(HOW), "{text}");
         }
+    }
+
+    #[test]
+    fn a_time_ago_needs_a_unit() {
+        let (before, ago, after) = (now().0, parse("@-1h30m").unwrap().0, now().0);
+        assert!((before..=after).contains(&(ago + 5_400_000)));
+        assert_eq!(parse("-9999w"), Ok(Timestamp(0)), "negative times mean something else to a broker");
+        assert_eq!(["-1.5", "-h", "1h", "--1h"].map(parse), [Err(HOW); 4]);
     }
 
     proptest! {

@@ -23,6 +23,7 @@ pub mod instant;
 pub mod partitioner;
 pub mod producer;
 pub mod search;
+pub mod units;
 
 pub use admin::Admin;
 pub use cluster::{Cluster, ClusterOptions};

@@ -30,9 +30,11 @@ use crate::{
 };
 
 mod error;
+mod fate;
 pub(crate) mod transaction;
 
 pub use error::ProduceError;
+pub use fate::Unwritten;
 use transaction::{PRODUCE_MAX, Transaction, is_fenced};
 
 /// The replicas that must have a record before it counts as written.
@@ -104,7 +106,7 @@ pub struct NewRecord {
     /// The value; `None` deletes the key from a compacted topic.
     pub value: Option<Vec<u8>>,
     /// Headers, in order.
-    pub headers: Vec<(String, Option<Vec<u8>>)>,
+    pub headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
     /// The timestamp; `None` for the current time.
     pub timestamp: Option<Timestamp>,
 }
@@ -116,6 +118,23 @@ impl NewRecord {
         let bytes = |b: &Option<Vec<u8>>| b.as_ref().map_or(0, Vec::len);
         let headers: usize = self.headers.iter().map(|(key, value)| key.len() + bytes(value) + 10).sum();
         OVERHEAD + bytes(&self.key) + bytes(&self.value) + headers
+    }
+
+    fn append_to(&self, builder: &mut BatchBuilder) {
+        let headers: Vec<Header<'_>> =
+            self.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
+        builder.append(self.timestamp.unwrap_or_else(now), self.key.as_deref(), self.value.as_deref(), &headers);
+    }
+
+    /// The size of a batch that has only this record, if that is more than `max` bytes.
+    #[must_use]
+    pub fn size_above(&self, max: usize, compression: Compression) -> Option<usize> {
+        if BATCH_HEADER + self.size() <= max {
+            return None;
+        }
+        let mut builder = BatchBuilder::new(compression);
+        self.append_to(&mut builder);
+        Some(builder.build().len()).filter(|size| *size > max)
     }
 }
 
@@ -132,6 +151,9 @@ pub struct Delivery {
     pub log_append_time: Option<Timestamp>,
 }
 
+/// The size of a batch without its records, in bytes.
+const BATCH_HEADER: usize = 61;
+
 /// Batches that are not full yet are sent once they have so many times [`ProducerOptions::buffer_size`].
 const FILLING_MAX: usize = 8;
 
@@ -139,9 +161,13 @@ const FILLING_MAX: usize = 8;
 struct Batch {
     bytes: Vec<u8>,
     count: i32,
+    /// The numbers that the caller gave its records.
+    numbers: Vec<Range<u64>>,
+    /// How often it was sent without an answer that it is not written.
+    open_attempts: u32,
 }
 
-/// Sends records. After an error it cannot be used any more; create a new one.
+/// Sends records. After an error, [`Producer::unwritten`] says what is left; create a new one to go on.
 #[derive(Debug)]
 pub struct Producer {
     cluster: Cluster,
@@ -150,7 +176,7 @@ pub struct Producer {
     transaction: Option<Transaction>,
     /// The sequence number of the next record in each partition.
     sequences: SortedMap<TopicPartition, i32>,
-    filling: SortedMap<TopicPartition, BatchBuilder>,
+    filling: SortedMap<TopicPartition, (BatchBuilder, Vec<Range<u64>>)>,
     filling_bytes: usize,
     full: SortedMap<TopicPartition, VecDeque<Batch>>,
     full_bytes: usize,
@@ -205,19 +231,27 @@ impl Producer {
     /// The topic or partition does not exist, or a batch that was sent failed.
     pub async fn send(&mut self, topic: &str, partition: Option<i32>, record: &NewRecord) -> Result<(), ProduceError> {
         let count = self.partition_count(topic).await?;
-        if self.collect(topic, count, partition, record)? { self.send_full().await } else { Ok(()) }
+        if self.collect(topic, count, partition, record, 0)? { self.send_full().await } else { Ok(()) }
     }
 
     /// Adds a record to the batch of its partition. Returns whether there are enough full batches to send them.
     ///
     /// This is not part of [`Self::send`], because the crate that calls an async function compiles its body, and the
     /// command line is not optimised.
-    fn collect(
+    ///
+    /// # Arguments
+    /// - `count`: from [`Self::partition_count`].
+    /// - `number`: what [`Self::unwritten`] calls the record.
+    ///
+    /// # Errors
+    /// The partition does not exist.
+    pub fn collect(
         &mut self,
         topic: &str,
         count: i32,
         partition: Option<i32>,
         record: &NewRecord,
+        number: u64,
     ) -> Result<bool, ProduceError> {
         let index = match (partition, &record.key) {
             (Some(index), _) => index,
@@ -229,20 +263,21 @@ impl Producer {
             return Err(ClusterError::UnknownPartition { partition, count: count as usize }.into());
         }
         let size = record.size();
-        if self.filling.get(&partition).is_some_and(|b| b.uncompressed_size() + size > self.options.batch_size) {
+        if self.filling.get(&partition).is_some_and(|(b, _)| b.uncompressed_size() + size > self.options.batch_size) {
             self.close_batch(&partition);
         }
         if !self.filling.contains_key(&partition) {
             let builder = self.new_batch(&partition);
             self.filling_bytes += builder.uncompressed_size();
-            self.filling.insert(partition.clone(), builder);
+            self.filling.insert(partition.clone(), (builder, Vec::new()));
         }
-        let builder = self.filling.get_mut(&partition).expect("put there above");
-        let headers: Vec<Header<'_>> =
-            record.headers.iter().map(|(key, value)| Header { key: key.as_bytes(), value: value.as_deref() }).collect();
-        let timestamp = record.timestamp.unwrap_or_else(now);
+        let (builder, numbers) = self.filling.get_mut(&partition).expect("put there above");
+        match numbers.last_mut() {
+            Some(last) if last.contains(&number) || last.end == number => last.end = number + 1,
+            _ => numbers.push(number..number + 1),
+        }
         let before = builder.uncompressed_size();
-        builder.append(timestamp, record.key.as_deref(), record.value.as_deref(), &headers);
+        record.append_to(builder);
         self.filling_bytes += builder.uncompressed_size() - before;
         if builder.uncompressed_size() >= self.options.batch_size {
             self.close_batch(&partition);
@@ -267,10 +302,26 @@ impl Producer {
     pub async fn flush(&mut self) -> Result<Vec<Delivery>, ProduceError> {
         self.close_batches();
         self.send_full().await?;
-        Ok(std::mem::take(&mut self.delivered))
+        Ok(self.take_delivered())
     }
 
-    async fn partition_count(&mut self, topic: &str) -> Result<i32, ProduceError> {
+    /// The batches that were written since the last call or flush.
+    pub fn take_delivered(&mut self) -> Vec<Delivery> {
+        std::mem::take(&mut self.delivered)
+    }
+
+    /// Keeps batches of several records within `max` bytes, the topic's `max.message.bytes`.
+    pub fn limit_batches(&mut self, max: usize) {
+        // Compression makes some data a little larger.
+        let size = (max - max / 16).saturating_sub(2 * BATCH_HEADER);
+        self.options.batch_size = self.options.batch_size.min(size);
+    }
+
+    /// How many partitions a topic has. A missing topic is created if the settings and the cluster allow it.
+    ///
+    /// # Errors
+    /// The topic does not exist.
+    pub async fn partition_count(&mut self, topic: &str) -> Result<i32, ProduceError> {
         if let Some(&count) = self.partition_counts.get(topic) {
             return Ok(count);
         }
@@ -296,14 +347,14 @@ impl Producer {
     }
 
     fn close_batch(&mut self, partition: &TopicPartition) {
-        let Some(builder) = self.filling.remove(partition) else { return };
+        let Some((builder, numbers)) = self.filling.remove(partition) else { return };
         self.filling_bytes -= builder.uncompressed_size();
         let count = builder.record_count();
         let sequence = self.sequences.entry(partition.clone()).or_insert(0);
         *sequence = increment_sequence(*sequence, count);
         let bytes = builder.build();
         self.full_bytes += bytes.len();
-        self.full.entry(partition.clone()).or_default().push_back(Batch { bytes, count });
+        self.full.entry(partition.clone()).or_default().push_back(Batch { bytes, count, numbers, open_attempts: 0 });
         // Records without a key now go to the next partition.
         if let (Some(sticky), Some(count)) =
             (self.sticky.get_mut(&partition.topic), self.partition_counts.get(&partition.topic))
@@ -314,12 +365,16 @@ impl Producer {
     }
 
     /// Sends all full batches, one at a time per partition.
-    async fn send_full(&mut self) -> Result<(), ProduceError> {
+    ///
+    /// # Errors
+    /// A batch could not be written.
+    pub async fn send_full(&mut self) -> Result<(), ProduceError> {
         self.join_transaction().await?;
         let mut retry = Retry::within(self.options.delivery_timeout);
         while !self.full.is_empty() {
             let mut troubled = None;
-            for (partitions, submitted) in self.submit_round(&mut troubled).await? {
+            // All answers are read, also after an error: they say what is written.
+            for (partitions, submitted) in self.submit_round(&mut troubled).await {
                 let outcome = match submitted {
                     None => partitions.iter().map(|p| (p.clone(), Ok(None))).collect(),
                     Some(submitted) => self.answers(&partitions, submitted).await,
@@ -327,17 +382,17 @@ impl Producer {
                 for (partition, result) in outcome {
                     match result {
                         Ok(written) => self.delivered(&partition, written),
-                        Err(error) if error.is_retriable() => {
+                        Err(error) => {
+                            self.note_failure(&partition, &error);
                             self.cluster.forget_topic(&partition.topic);
-                            troubled = Some(error);
+                            keep_worse(&mut troubled, error);
                         }
-                        Err(error) => return Err(error),
                     }
                 }
             }
             match troubled {
                 None => retry = Retry::within(self.options.delivery_timeout),
-                Some(error) if !retry.again().await => return Err(error),
+                Some(error) if !error.is_retriable() || !retry.again().await => return Err(error),
                 Some(_) => {}
             }
         }
@@ -349,7 +404,7 @@ impl Producer {
     async fn submit_round(
         &mut self,
         troubled: &mut Option<ProduceError>,
-    ) -> Result<Vec<(Vec<TopicPartition>, Option<Submitted>)>, ProduceError> {
+    ) -> Vec<(Vec<TopicPartition>, Option<Submitted>)> {
         let mut by_leader: SortedMap<BrokerId, (usize, Vec<TopicPartition>)> = SortedMap::new();
         let partitions: Vec<TopicPartition> = self.full.keys().cloned().collect();
         for partition in partitions {
@@ -362,18 +417,23 @@ impl Producer {
                     }
                 }
                 Err(error) if error.is_retriable() => *troubled = Some(error.into()),
-                Err(error) => return Err(error.into()),
+                Err(error) => {
+                    *troubled = Some(error.into());
+                    return Vec::new();
+                }
             }
         }
         let mut round = Vec::new();
         for (leader, (_, partitions)) in by_leader {
             match self.submit(leader, &partitions).await {
-                Ok(submitted) => round.push((partitions, submitted)),
-                Err(error) if error.is_retriable() => *troubled = Some(error),
-                Err(error) => return Err(error),
+                Ok(submitted) => {
+                    partitions.iter().for_each(|partition| self.note_attempt(partition));
+                    round.push((partitions, submitted));
+                }
+                Err(error) => keep_worse(troubled, error),
             }
         }
-        Ok(round)
+        round
     }
 
     async fn submit(&self, leader: BrokerId, partitions: &[TopicPartition]) -> Result<Option<Submitted>, ProduceError> {
@@ -479,6 +539,13 @@ impl Producer {
             offsets: written.as_ref().map(|w| w.base_offset..w.base_offset.plus(i64::from(batch.count))),
             log_append_time: written.and_then(|w| w.log_append_time),
         });
+    }
+}
+
+/// Keeps an error that no retry solves, or else the newer one.
+fn keep_worse(kept: &mut Option<ProduceError>, error: ProduceError) {
+    if kept.as_ref().is_none_or(ProduceError::is_retriable) {
+        *kept = Some(error);
     }
 }
 

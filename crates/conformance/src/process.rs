@@ -55,7 +55,9 @@ impl Output {
 /// Fails if the program cannot start. After `limit`, kills the program and fails.
 pub fn run(command: &mut Command, input: &str, limit: Duration) -> Result<Output> {
     let name = command.get_program().to_string_lossy().into_owned();
+    // `milena` would take this login to the servers that a test names.
     let mut child = command
+        .env_remove("MILENA_COMMAND_CONFIG")
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

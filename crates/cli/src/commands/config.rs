@@ -48,7 +48,7 @@ enum Action {
     },
     /// Change configs; all others stay as they are
     #[command(after_help = "Examples:
-  milena config alter topic orders --set retention.ms=86400000
+  milena config alter topic orders --set retention.ms=1d
   milena config alter topic orders --unset retention.ms --dry-run
   milena config alter broker default --set log.retention.ms=86400000")]
     Alter {
@@ -119,9 +119,10 @@ impl FromStr for Assignment {
 }
 
 impl Assignment {
-    /// The name and value of a config, without the spaces around them, as in a properties file.
+    /// The name and value of a config, without the spaces around them, as in a properties file. A value with a unit,
+    /// such as `7d`, becomes a number.
     pub(crate) fn config(&self) -> (String, String) {
-        (self.name.trim().to_owned(), self.value.trim().to_owned())
+        (self.name.trim().to_owned(), tools::config_units::converted(self.name.trim(), self.value.trim()))
     }
 }
 

@@ -5,33 +5,36 @@
 
 use std::{
     io::{self, IsTerminal},
-    str::FromStr,
+    pin::{Pin, pin},
     time::{Duration, Instant},
 };
 
-use anyhow::Result;
+use anyhow::{Error, Result};
 use clap::{Args, ValueEnum};
 use client::{
-    Cluster, Consumer, GroupConsumer,
-    admin::{OffsetSpec, list_offsets},
-    consumer::{ConsumedRecord, ConsumerOptions, Isolation},
+    Cluster, GroupConsumer,
+    admin::OffsetSpec,
+    consumer::{ConsumerOptions, Filter, Isolation},
     group::{GroupOptions, GroupProtocol},
 };
-use protocol::{
-    sorted::{SortedMap, SortedSet},
-    types::{Offset, TopicPartition},
+use protocol::sorted::SortedSet;
+use tools::{
+    consume::{
+        End, Format, POLL, Printer, ReadError, Reader, Selection, Span, Start, Topics, by_partition, has_reached,
+    },
+    offsets::PartitionOffsets,
 };
 
 use crate::{
-    context::{Context, Shared, stopped},
+    context::{Context, Cut, Out, Shared, stopped},
     failure::Usage,
-    format::{self, Format},
-    instant,
+    habits, instant,
     terminal::note,
+    text, units,
 };
 
-/// How long one poll may take. This also limits how soon a rebalance is noticed.
-const POLL: Duration = Duration::from_millis(500);
+/// The exit code if `--max-time` ends it early.
+const TIME_IS_UP: u8 = 4;
 /// How often a member commits what it has printed.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -41,6 +44,9 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
   milena consume orders
   milena consume orders --follow
   milena consume orders --partition 0 --offset -10
+  milena consume orders --offset 10:20
+  milena consume orders --offset @-1h --value-contains order-4711
+  milena consume --regex 'orders.*' --follow -n 1 --max-time 30s
   milena consume orders --offset @2026-11-25T08:00:00Z --format '%D %k=%v\\n'
   milena consume orders --group billing --follow --output json
   milena consume orders --isolation read_committed
@@ -54,19 +60,24 @@ Formats:
 A length of -1 means null. %s and %S are the same as %v and %V, as in kcat.
 
 With --output json, each line is an object with the keys topic, partition, offset, timestamp, timestamp_type, key, \
-value and headers. Bytes that are not UTF-8 are null and follow in base64, for example in value_base64.
+value and headers. Bytes that are not UTF-8 are null and follow in base64, for example in value_base64. \
+`milena produce --input json` reads such lines.
 
 Exit codes:
   0  success, or interrupted
   1  the command failed
   2  the command line is wrong
-  3  no broker could be reached")]
+  3  no broker could be reached
+  4  --max-time has passed before the end, or before -n records")]
 pub(crate) struct Consume {
     #[command(flatten)]
     pub(crate) shared: Shared,
-    /// The topics to read
-    #[arg(required = true, value_name = "TOPIC", value_delimiter = ',')]
+    /// The topics to read; commas separate them, too
+    #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
+    /// Take each TOPIC as a regular expression that matches whole names, such as 'orders.*'
+    #[arg(short, long)]
+    regex: bool,
     /// Keep printing new records until interrupted; starts at the end unless you say otherwise
     #[arg(short, long)]
     follow: bool,
@@ -74,9 +85,21 @@ pub(crate) struct Consume {
     #[arg(long, conflicts_with = "offset")]
     from_beginning: bool,
     /// Where to start: an offset, -N for the last N records of each partition, 'beginning', 'end', or a time such as
-    /// @2026-11-25T08:00:00Z or @1700000000000
+    /// @-1h, @2026-11-25T08:00:00Z or @1700000000000. FROM:TO is the same as --offset FROM --until TO
     #[arg(long, value_name = "WHERE", allow_hyphen_values = true)]
-    offset: Option<Start>,
+    offset: Option<Span>,
+    /// Stop before this offset of each partition, or before its first record at or after a time such as @-10m
+    #[arg(long, value_name = "WHERE", conflicts_with_all = ["follow", "group"])]
+    until: Option<End>,
+    /// Print only the records that have this key
+    #[arg(long, value_name = "KEY")]
+    key: Option<String>,
+    /// Print only the records that have this text in their key
+    #[arg(long, value_name = "TEXT")]
+    key_contains: Option<String>,
+    /// Print only the records that have this text in their value
+    #[arg(long, value_name = "TEXT")]
+    value_contains: Option<String>,
     /// Read only this partition; may be repeated
     #[arg(short, long = "partition", value_name = "N", value_delimiter = ',', conflicts_with = "group", value_parser = clap::value_parser!(i32).range(0..))]
     partitions: Vec<i32>,
@@ -93,7 +116,10 @@ pub(crate) struct Consume {
     /// Stop after this many records
     #[arg(short = 'n', long, value_name = "N")]
     max_records: Option<u64>,
-    /// How to print a record; see below
+    /// Stop after this time, such as 30s; a number alone means seconds
+    #[arg(long, value_name = "DURATION", value_parser = units::limit)]
+    max_time: Option<Duration>,
+    /// How to print a record: see below, or 'json'
     #[arg(long, value_name = "FORMAT", default_value = r"%v\n")]
     format: Format,
 }
@@ -126,264 +152,223 @@ impl IsolationArg {
     }
 }
 
-/// Where to start.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Start {
-    At(OffsetSpec),
-    /// This many records before the end.
-    Last(i64),
-}
+impl Consume {
+    fn span(&self) -> Result<Span, Usage> {
+        let usual = if self.follow && !self.from_beginning { OffsetSpec::Latest } else { OffsetSpec::Earliest };
+        let Span { start, end } = self.offset.unwrap_or(Span { start: Start::At(usual), end: None });
+        let span = match end {
+            Some(_) if self.until.is_some() => Err("the range of --offset has an end already; leave out --until"),
+            Some(_) if self.follow => Err("the range of --offset has an end; leave out --follow"),
+            _ => Span::new(start, end.or(self.until)),
+        };
+        span.map_err(|problem| Usage(problem.to_owned()))
+    }
 
-impl FromStr for Start {
-    type Err = String;
+    fn filter(&self) -> Filter {
+        Filter::new(self.key.as_deref(), self.key_contains.as_deref(), self.value_contains.as_deref())
+    }
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "beginning" | "earliest" => return Ok(Self::At(OffsetSpec::Earliest)),
-            "end" | "latest" => return Ok(Self::At(OffsetSpec::Latest)),
-            _ => {}
+    /// Warns of options that mean something else in other tools.
+    fn warn(&self, is_json: bool) {
+        if is_json && !self.format.is_constant() && habits::is_typed("--format") {
+            note!("warning: --format has no effect with --output json");
+        } else if self.format.is_constant() && !is_json {
+            note!(r"warning: --format has no part of the record in it; '%k %v\n' prints key and value");
+        } else if self.format.has_modifier() {
+            note!("warning: --format has no modifiers such as {{hex}}, and prints them as they are; see --output json");
         }
-        if let Some(time) = text.strip_prefix('@') {
-            return Ok(Self::At(OffsetSpec::Timestamp(instant::parse(time)?)));
+        if self.follow && self.topics.len() > 1 && self.topics.iter().any(|topic| topic == "json") {
+            note!("warning: -f means --follow, so json is a topic; for JSON, write --output json");
         }
-        match text.parse::<i64>() {
-            Ok(last) if last < 0 => Ok(Self::Last(-last)),
-            Ok(offset) if !text.starts_with('-') => Ok(Self::At(OffsetSpec::Offset(Offset(offset)))),
-            _ => Err("write an offset, -N, 'beginning', 'end' or @TIME".to_owned()),
+        if !self.regex && self.topics.iter().any(|topic| topic.contains(['*', '^'])) {
+            note!("warning: a pattern of topics needs --regex, as in --regex 'orders.*'");
+        }
+        if self.follow && self.max_records.is_some() && self.max_time.is_none() && habits::is_typed("--timeout") {
+            note!("warning: --timeout limits only retries; --max-time limits the wait for records");
+        }
+    }
+
+    fn consumer_options(&self, cluster: &Cluster) -> ConsumerOptions {
+        ConsumerOptions {
+            max_wait: POLL,
+            isolation: self.isolation.level(),
+            retry_for: cluster.options().retry_for,
+            reads_what_it_can: true,
+            ..ConsumerOptions::default()
         }
     }
 }
 
-/// Prints records until the end, the limit or Ctrl-C.
+/// What has ended the reading.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Ending {
+    /// The last record that is wanted, or a signal.
+    Asked,
+    TimeIsUp,
+}
+
+/// Waits for a signal or the time limit. One serves the whole run, as it only notices the signals that come after it.
+type Stop<'a> = Pin<&'a mut dyn Future<Output = io::Result<Ending>>>;
+
+/// A run of the command.
+struct Run<'a> {
+    command: &'a Consume,
+    cluster: Cluster,
+    topics: Topics,
+    out: &'a mut Out,
+    printer: Printer,
+    /// Whether it reads all its partitions, so that a time without records means that there were none.
+    is_reading: bool,
+}
+
+/// Prints records until the end, a limit or Ctrl-C.
 pub(crate) async fn run(context: &mut Context, command: &Consume) -> Result<()> {
-    if let Some(Start::At(OffsetSpec::Timestamp(time))) = command.offset
+    let span = command.span()?;
+    let topics = if command.regex { Topics::matching(&command.topics)? } else { Topics::named(&command.topics) };
+    let is_json = context.out.is_json() || "json".parse().as_ref() == Ok(&command.format);
+    command.warn(is_json);
+    if let Start::At(OffsetSpec::Timestamp(time)) = span.start
         && io::stderr().is_terminal()
     {
         note!("From {} on:", instant::show(time));
     }
-    let cluster = context.cluster_for_records().await?;
-    let mut printer = Printer { left: command.max_records, format: &command.format };
-    tokio::select! {
-        result = async {
-            match &command.group {
-                None => alone(context, &cluster, command, &mut printer).await,
-                Some(group) => as_member(context, &cluster, command, group, &mut printer).await,
-            }
-        } => result,
-        result = stopped(), if command.group.is_none() => Ok(result?),
-    }
-}
-
-fn consumer_options(cluster: &Cluster, command: &Consume) -> ConsumerOptions {
-    ConsumerOptions {
-        max_wait: POLL,
-        isolation: command.isolation.level(),
-        retry_for: cluster.options().retry_for,
-        ..ConsumerOptions::default()
-    }
-}
-
-async fn alone(context: &mut Context, cluster: &Cluster, command: &Consume, printer: &mut Printer<'_>) -> Result<()> {
-    let partitions = partitions(cluster, command).await?;
-    let ends = offsets(cluster, &partitions, OffsetSpec::Latest, command.isolation.level()).await?;
-    let start = match (command.offset, command.from_beginning) {
-        (Some(start), _) => start,
-        (None, true) => Start::At(OffsetSpec::Earliest),
-        (None, false) if command.follow => Start::At(OffsetSpec::Latest),
-        (None, false) => Start::At(OffsetSpec::Earliest),
+    let limit = tokio::time::sleep(command.max_time.unwrap_or(Duration::MAX));
+    let mut stop = pin!(async {
+        tokio::select! {
+            result = stopped() => result.map(|()| Ending::Asked),
+            () = limit => Ok(Ending::TimeIsUp),
+        }
+    });
+    let time_is_up = |what: &str| {
+        let limit = text::duration(command.max_time.unwrap_or_default().as_millis() as u64);
+        Err(Cut { reason: format!("the time limit of {limit} has passed {what}"), exit_code: TIME_IS_UP }.into())
     };
-    let starts = match start {
-        Start::At(spec) => partitions.iter().map(|partition| (partition.clone(), spec)).collect(),
-        Start::Last(count) => {
-            let beginnings = offsets(cluster, &partitions, OffsetSpec::Earliest, command.isolation.level()).await?;
-            let start = |partition: &TopicPartition| {
-                let offset = beginnings[partition].max(ends[partition].plus(-count));
-                (partition.clone(), OffsetSpec::Offset(offset))
-            };
-            partitions.iter().map(start).collect()
-        }
+    let cluster = tokio::select! {
+        cluster = context.cluster_for_records() => cluster?,
+        ending = &mut stop => return match ending? {
+            Ending::Asked => Ok(()),
+            Ending::TimeIsUp => time_is_up("before a broker answered"),
+        },
     };
-    let mut consumer = Consumer::new(cluster.clone(), consumer_options(cluster, command));
-    consumer.assign_at(&starts).await?;
-    loop {
-        if !command.follow {
-            let done: Vec<TopicPartition> =
-                consumer.positions().iter().filter(|(p, at)| **at == ends[p]).map(|(p, _)| p.clone()).collect();
-            done.iter().for_each(|partition| consumer.unassign(partition));
-            if consumer.positions().is_empty() {
-                return Ok(());
-            }
+    let printer = Printer::new((!is_json).then(|| command.format.clone()), command.filter(), command.max_records);
+    let mut run = Run { command, cluster, topics, out: &mut context.out, printer, is_reading: false };
+    let ending = match &command.group {
+        Some(group) => run.in_group(group, stop).await?,
+        None => tokio::select! {
+            result = run.alone(span) => result.map(|()| Ending::Asked)?,
+            ending = stop => ending?,
+        },
+    };
+    let printed = run.printer.printed() as i64;
+    match (ending, command.max_records) {
+        (Ending::Asked, _) => Ok(()),
+        (_, Some(max)) => {
+            time_is_up(&format!("after {} of {}", text::count(printed), text::counted(max as i64, "record")))
         }
-        let records = consumer.poll(POLL).await?;
-        let wanted = |record: &&ConsumedRecord| command.follow || record.offset < ends[&place(record)];
-        if !printer.print(context, records.iter().filter(wanted))? {
-            return Ok(());
-        }
-        if !command.follow {
-            let passed: Vec<TopicPartition> =
-                consumer.positions().iter().filter(|(p, at)| **at > ends[p]).map(|(p, _)| p.clone()).collect();
-            passed.iter().for_each(|partition| consumer.unassign(partition));
-        }
+        _ if !run.is_reading => time_is_up("while it waited for partitions"),
+        _ if !command.follow => time_is_up(&format!("before the end, after {}", text::counted(printed, "record"))),
+        _ => Ok(()),
     }
 }
 
-async fn as_member(
-    context: &mut Context,
-    cluster: &Cluster,
-    command: &Consume,
-    group: &str,
-    printer: &mut Printer<'_>,
-) -> Result<()> {
-    for topic in &command.topics {
-        cluster.topic(topic, false).await?;
+/// Hints follow from the client's own error.
+fn plain(error: ReadError) -> Error {
+    match error {
+        ReadError::Consume(error) => error.into(),
+        error => error.into(),
     }
-    let mut options = GroupOptions::new(group, command.topics.clone());
-    options.protocol = match command.group_protocol {
-        ProtocolArg::Classic => GroupProtocol::Classic,
-        ProtocolArg::Consumer => GroupProtocol::Consumer,
-    };
-    options.consumer = consumer_options(cluster, command);
-    options.start = if command.follow && !command.from_beginning { OffsetSpec::Latest } else { OffsetSpec::Earliest };
-    // The committed records may be gone.
-    options.consumer.reset = Some(options.start);
-    let mut member = GroupConsumer::new(cluster.clone(), options);
-    let read = read_as_member(context, cluster, command, &mut member, printer).await;
-    // Whatever has ended it: otherwise, the group would keep the partitions for this member until its session ends.
-    let closed = member.close().await;
-    read?;
-    Ok(closed?)
 }
 
-async fn read_as_member(
-    context: &mut Context,
-    cluster: &Cluster,
-    command: &Consume,
-    member: &mut GroupConsumer,
-    printer: &mut Printer<'_>,
-) -> Result<()> {
-    // One future for the whole run: each one only notices the signals that come after it.
-    let mut stopped = std::pin::pin!(stopped());
-    let mut ends: SortedMap<TopicPartition, Offset> = SortedMap::new();
-    let mut committed = Instant::now();
-    let mut printed: SortedSet<TopicPartition> = SortedSet::new();
-    loop {
-        let records = tokio::select! {
-            records = member.poll(POLL) => records?,
-            result = &mut stopped => return Ok(result?),
+impl Run<'_> {
+    async fn alone(&mut self, span: Span) -> Result<()> {
+        let command = self.command;
+        let (topics, partitions) = (self.topics.clone(), command.partitions.clone());
+        let selection = Selection { topics, partitions, span, filter: command.filter(), follows: command.follow };
+        let options = command.consumer_options(&self.cluster);
+        let mut reader = Reader::new(self.cluster.clone(), options, selection).await.map_err(plain)?;
+        while !self.printer.is_done() {
+            self.is_reading = reader.is_reading();
+            let Some(records) = reader.next().await.map_err(plain)? else { break };
+            self.printer.print(&records, self.out.raw())?;
+        }
+        Ok(())
+    }
+
+    async fn in_group(&mut self, group: &str, mut stop: Stop<'_>) -> Result<Ending> {
+        let command = self.command;
+        let topics = tokio::select! {
+            topics = self.topics.find(&self.cluster) => topics.map_err(plain)?,
+            ending = &mut stop => return Ok(ending?),
         };
-        let mut last: SortedMap<TopicPartition, Offset> = SortedMap::new();
-        let room = usize::try_from(printer.left.unwrap_or(u64::MAX)).unwrap_or(usize::MAX);
-        for record in records.iter().take(room) {
-            last.insert(place(record), record.offset.plus(1));
-        }
-        printed.extend(last.keys().cloned());
-        if records.len() <= room {
-            // A transaction ends with a marker, which is not a record. Without this, the group would seem to lag behind
-            // it forever.
-            let passed = member.positions().iter().filter(|(partition, _)| printed.contains(*partition));
-            last.extend(passed.map(|(partition, next)| (partition.clone(), *next)));
-        }
-        let go_on = printer.print(context, records.iter())?;
-        last.into_iter().for_each(|(partition, next)| member.processed(partition, next));
-        if !go_on {
-            return Ok(());
-        }
-        if committed.elapsed() >= COMMIT_INTERVAL {
-            member.commit().await?;
-            committed = Instant::now();
-        }
-        if !command.follow && member.is_reading() {
-            // The group may have assigned other partitions in the meantime.
-            let new: Vec<TopicPartition> =
-                member.positions().keys().filter(|p| !ends.contains_key(p)).cloned().collect();
-            ends.extend(offsets(cluster, &new, OffsetSpec::Latest, command.isolation.level()).await?);
-            if member.positions().iter().all(|(partition, at)| *at >= ends[partition]) {
+        let mut options = GroupOptions::new(group, topics.into_iter().map(|topic| topic.name).collect());
+        options.protocol = match command.group_protocol {
+            ProtocolArg::Classic => GroupProtocol::Classic,
+            ProtocolArg::Consumer => GroupProtocol::Consumer,
+        };
+        options.consumer = command.consumer_options(&self.cluster);
+        options.start =
+            if command.follow && !command.from_beginning { OffsetSpec::Latest } else { OffsetSpec::Earliest };
+        // The committed records may be gone.
+        options.consumer.reset = Some(options.start);
+        let mut member = GroupConsumer::new(self.cluster.clone(), options);
+        let read = tokio::select! {
+            read = self.read_in_group(group, &mut member) => read.map(|()| Ending::Asked),
+            ending = stop => ending.map_err(Error::from),
+        };
+        // Whatever has ended it: otherwise, the group would keep the partitions for this member until its session ends.
+        let closed = member.close().await;
+        let ending = read?;
+        closed?;
+        Ok(ending)
+    }
+
+    async fn read_in_group(&mut self, group: &str, member: &mut GroupConsumer) -> Result<()> {
+        let (mut ends, mut committed) = (PartitionOffsets::new(), Instant::now());
+        // The partitions in which the group has got further.
+        let mut moved = SortedSet::new();
+        loop {
+            let records = member.poll(POLL).await?;
+            for (partition, missed) in member.take_missed() {
+                let offsets = match (missed.start.0, missed.end.0 - 1) {
+                    (first, last) if first == last => format!("offset {first} of {partition} was"),
+                    (first, last) => format!("offsets {first}-{last} of {partition} were"),
+                };
+                note!("warning: {offsets} deleted before group '{group}' got there; it goes on at {}", missed.end);
+                member.processed(partition.clone(), missed.end);
+                moved.insert(partition);
+            }
+            let handled = self.printer.print(&records, self.out.raw())?;
+            for (partition, run) in by_partition(handled) {
+                member.processed(partition.clone(), run[run.len() - 1].offset.plus(1));
+                moved.insert(partition);
+            }
+            if handled.len() == records.len() {
+                // A transaction ends with a marker, which is not a record. Without this, the group would seem to lag
+                // behind it forever.
+                let mut passed = member.positions().clone();
+                passed.retain(|partition, next| moved.contains(partition) && next.0 >= 0);
+                passed.into_iter().for_each(|(partition, next)| member.processed(partition, next));
+            }
+            if self.printer.is_done() {
                 return Ok(());
             }
-        }
-    }
-}
-
-fn place(record: &ConsumedRecord) -> TopicPartition {
-    TopicPartition::new(&*record.topic, record.partition)
-}
-
-/// The partitions to read.
-async fn partitions(cluster: &Cluster, command: &Consume) -> Result<Vec<TopicPartition>> {
-    let mut partitions = Vec::new();
-    for name in &command.topics {
-        let topic = cluster.topic(name, false).await?;
-        let count = topic.partitions.len();
-        if let Some(absent) = command.partitions.iter().find(|&&p| p as usize >= count) {
-            return Err(Usage(format!("topic '{name}' has no partition {absent}, only 0 to {}", count - 1)).into());
-        }
-        let wanted = |index: &i32| command.partitions.is_empty() || command.partitions.contains(index);
-        let indexes = topic.partitions.iter().map(|partition| partition.index).filter(wanted);
-        partitions.extend(indexes.map(|index| TopicPartition::new(name.clone(), index)));
-    }
-    Ok(partitions)
-}
-
-async fn offsets(
-    cluster: &Cluster,
-    partitions: &[TopicPartition],
-    spec: OffsetSpec,
-    isolation: Isolation,
-) -> Result<SortedMap<TopicPartition, Offset>> {
-    let places = partitions.iter().map(|partition| (partition.clone(), spec)).collect();
-    let mut offsets = SortedMap::new();
-    for (partition, listed) in list_offsets(cluster, &places, isolation).await? {
-        let listed =
-            listed.map_err(|code| client::consumer::ConsumeError::Partition { partition: partition.clone(), code })?;
-        offsets.insert(partition, listed.offset);
-    }
-    Ok(offsets)
-}
-
-/// Prints records, and counts them.
-struct Printer<'a> {
-    /// How many more to print.
-    left: Option<u64>,
-    format: &'a Format,
-}
-
-impl Printer<'_> {
-    /// Prints records and flushes. Returns whether to continue.
-    fn print<'r>(&mut self, context: &mut Context, records: impl Iterator<Item = &'r ConsumedRecord>) -> Result<bool> {
-        for record in records {
-            match &mut self.left {
-                Some(0) => break,
-                Some(left) => *left -= 1,
-                None => {}
+            if committed.elapsed() >= COMMIT_INTERVAL {
+                member.commit().await?;
+                committed = Instant::now();
             }
-            if context.out.is_json() {
-                context.out.line(format::json(record).to_string())?;
-            } else {
-                context.out.bytes(&self.format.record(record))?;
+            let consumer = member.consumer();
+            self.is_reading =
+                member.is_reading() && !consumer.positions().keys().any(|one| consumer.has_set_aside(one));
+            if member.is_reading() {
+                // The group may have assigned other partitions in the meantime.
+                let new =
+                    consumer.positions().keys().filter(|one| !ends.contains_key(*one) && !consumer.has_set_aside(one));
+                let new = new.map(|partition| (partition.clone(), OffsetSpec::Latest)).collect();
+                ends.extend(consumer.locate(&new).await?);
+                if has_reached(consumer, &ends, self.command.follow)? && !self.command.follow {
+                    return Ok(());
+                }
             }
-        }
-        context.out.flush()?;
-        Ok(self.left != Some(0))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use protocol::types::Timestamp;
-
-    use super::*;
-
-    #[test]
-    fn a_start_is_an_offset_a_word_or_a_time() {
-        let at = |spec| Ok(Start::At(spec));
-        assert_eq!("beginning".parse(), at(OffsetSpec::Earliest));
-        assert_eq!("end".parse(), at(OffsetSpec::Latest));
-        assert_eq!("42".parse(), at(OffsetSpec::Offset(Offset(42))));
-        assert_eq!("-10".parse(), Ok(Start::Last(10)));
-        assert_eq!("@1604188800".parse(), at(OffsetSpec::Timestamp(Timestamp(1_604_188_800_000))));
-        assert_eq!("@1970-01-01".parse(), at(OffsetSpec::Timestamp(Timestamp(0))));
-        for text in ["", "-", "-0", "@", "@soon", "@5", "1x", "9223372036854775808"] {
-            assert!(text.parse::<Start>().is_err(), "{text}");
         }
     }
 }

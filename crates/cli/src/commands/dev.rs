@@ -21,7 +21,10 @@ use storage::{OsDisk, log_dir::read_meta_properties};
 use tracing_subscriber::filter::LevelFilter;
 
 use super::{console, node, restore};
-use crate::{failure::Usage, terminal::note};
+use crate::{
+    failure::Usage,
+    terminal::{note, to_stdout},
+};
 use remote::Remote;
 use secure::Secure;
 
@@ -154,12 +157,12 @@ pub(crate) fn run(command: &Dev) -> Result<()> {
         let found = restore::find(&config, None)?;
         let brokers = [BrokerId(config.node_id)];
         restore::format(&config, &found, &brokers, Voters::Standalone, format::default_records())?;
-        print!("{}", restore::report(&found));
+        to_stdout(&restore::report(&found));
     } else {
         format_if_new(&config)?;
     }
     let server = Server::start(config)?;
-    node::run(server, |server| print!("{}", banner(command, server, &dir, remote.as_ref(), secure.as_ref(), began)))
+    node::run(server, |server| to_stdout(&banner(command, server, &dir, remote.as_ref(), secure.as_ref(), began)))
 }
 
 /// Formats a new directory, and leaves a formatted one as it is.
@@ -239,12 +242,8 @@ fn banner(
         text.push_str("\n  Warning: anyone on the network can use this node; it has no authentication.\n");
     }
     let program = program();
-    let at = if broker.address.port() == 9092 && is_local(broker.address.ip()) {
-        String::new()
-    } else {
-        let host = if broker.address.ip().is_unspecified() { "127.0.0.1".to_owned() } else { command.host.clone() };
-        format!(" --bootstrap-server {host}:{}", broker.address.port())
-    };
+    let host = if broker.address.ip().is_unspecified() { "127.0.0.1" } else { &command.host };
+    let at = options_for(host, broker.address.port());
     // Then the first files are in the remote store after some seconds.
     let tiered = if remote.is_some() { " --set remote.storage.enable=true --set local.retention.ms=10000" } else { "" };
     if let Some(secure) = secure {
@@ -261,13 +260,16 @@ fn banner(
     text
 }
 
+/// The options that lead to a node, whichever cluster a profile or the environment names.
+fn options_for(host: &str, port: u16) -> String {
+    // A file that names no servers of its own counts beside this option.
+    let has_login = tools::target::Naming::of_environment().file.is_some();
+    format!("{} --bootstrap-server {host}:{port}", if has_login { " --profile none" } else { "" })
+}
+
 /// How to call this program again from a shell.
 fn program() -> String {
     for_shell(&std::env::args().next().unwrap_or_else(|| "milena".to_owned()))
-}
-
-fn is_local(address: IpAddr) -> bool {
-    address.is_loopback() || address.is_unspecified()
 }
 
 /// A path as a person would write it.

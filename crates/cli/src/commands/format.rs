@@ -94,17 +94,17 @@ pub(crate) fn run(command: &Format) -> Result<()> {
         let brokers = restored_on(command, &config)?;
         let found = restore::find(&config, Some(&command.cluster_id))?;
         restore::format(&config, &found, &brokers, voters, records)?;
-        print!("{}", restore::report(&found));
+        crate::terminal::to_stdout(&restore::report(&found));
         return Ok(());
     }
     let wanted = Wanted { cluster_id: &command.cluster_id, voters, records };
     let now = runtime::Clock::start().now().wall;
     let done = format::format(&OsDisk, &config, &wanted, command.ignore_formatted, &mut runtime::new_uuid, now)?;
     for (dir, formatted) in done {
-        match formatted {
-            Formatted::Now => println!("Formatted {dir} for cluster {}", command.cluster_id),
-            Formatted::Before => println!("{dir} is already formatted and was not changed"),
-        }
+        crate::terminal::to_stdout(&match formatted {
+            Formatted::Now => format!("Formatted {dir} for cluster {}\n", command.cluster_id),
+            Formatted::Before => format!("{dir} is already formatted and was not changed\n"),
+        });
     }
     Ok(())
 }

@@ -8,32 +8,33 @@
 
 use std::{
     fs::File,
-    io::{self, IsTerminal},
-    ops::Range,
+    io::{self, IsTerminal, Read},
     path::PathBuf,
-    str::FromStr,
     time::Duration,
 };
 
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::{Context as _, Error, Result, anyhow, bail};
 use clap::{Args, ValueEnum};
-use client::producer::{Acks, Delivery, NewRecord, ProduceError, Producer, ProducerOptions};
-use protocol::{
-    records::{Compression, CompressionType},
-    sorted::SortedMap,
-    types::{Offset, TopicPartition},
+use client::producer::{Acks, ProduceError, Producer, ProducerOptions};
+use protocol::records::{Compression, CompressionType};
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    sync::{mpsc, oneshot},
+    time::timeout,
 };
-use serde_json::json;
-use tokio::{sync::mpsc, time::timeout};
+use tools::produce::{Import, ImportError, Input, Key, Layout, LineSet, Separator};
 
 use super::config::Assignment;
 use crate::{
-    context::{Context, Shared, stopped},
+    context::{Context, Cut, Shared, stopped},
     failure::Usage,
-    input::Lines,
+    habits,
+    input::{Line, Lines},
     terminal::note,
-    text,
+    units,
 };
+
+mod report;
 
 /// How long to wait for another line before sending.
 const LINGER: Duration = Duration::from_millis(5);
@@ -41,11 +42,16 @@ const LINGER: Duration = Duration::from_millis(5);
 const CHUNKS: usize = 16;
 /// The most lines in a chunk.
 const CHUNK_LINES: usize = 1000;
+/// How long to wait for brokers after a signal, so that it is known which lines are written.
+const LAST_FLUSH: Duration = Duration::from_secs(2);
 
 /// Write each line of the input to a topic as a record
 #[derive(Debug, Args)]
 #[command(after_help = concat!("Examples:
   echo 'hello' | milena produce orders
+  echo 'paid' | milena produce orders --key order-1
+  milena produce orders --key order-1 --tombstone
+  milena consume orders -o json | milena produce copy --input json
   milena produce orders --key-separator '\\t' < orders.tsv
   milena produce orders lines.txt --compression zstd --header source=import
   milena produce orders lines.txt --transactional-id import
@@ -55,8 +61,7 @@ UTF-8. With --as-is, only \\n has a meaning.
 
 ", "Exit codes:
   0  all records are written
-  1  the command failed; records before the failure may have been written,
-     unless there is a transaction
+  1  the command failed; it says which lines are written, and what to --skip
   2  the command line is wrong
   3  no broker could be reached"))]
 pub(crate) struct Produce {
@@ -64,12 +69,27 @@ pub(crate) struct Produce {
     pub(crate) shared: Shared,
     /// The topic; created if it does not exist and the cluster allows it
     topic: String,
-    /// The file to read instead of standard input
+    /// The file to read instead of standard input; - is standard input
     file: Option<PathBuf>,
-    /// The text between key and value in each line, \t for a tab; without this option, records have no key, and empty
-    /// lines are records too
-    #[arg(short, long, value_name = "TEXT")]
+    /// The key of every record
+    #[arg(long, value_name = "KEY", conflicts_with = "key_separator")]
+    key: Option<String>,
+    /// The text between key and value in each line, \t for a tab; without this option, empty lines are records too
+    #[arg(short, short_alias = 'K', long, value_name = "TEXT")]
     key_separator: Option<Separator>,
+    /// Write an empty value as null, which deletes its key from a compacted topic; with --key and without input, write
+    /// one such record
+    #[arg(short = 'Z', long)]
+    tombstone: bool,
+    /// What a line is
+    #[arg(long, value_name = "KIND", default_value = "text")]
+    input: InputArg,
+    /// With --input json, write each record to the partition that its line names
+    #[arg(long, conflicts_with = "partition")]
+    keep_partitions: bool,
+    /// Leave out the first N lines, or lines such as 1-100,105; @FILE reads that from a file
+    #[arg(long, value_name = "N", value_parser = report::lines_to_skip)]
+    skip: Option<LineSet>,
     /// Do not interpret the input: a record is exactly the bytes between two \n
     #[arg(long)]
     as_is: bool,
@@ -93,9 +113,10 @@ pub(crate) struct Produce {
     /// committed at the end of the input, and aborted on an error or Ctrl-C
     #[arg(long, value_name = "ID", conflicts_with = "no_idempotence", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     transactional_id: Option<String>,
-    /// After how many seconds the cluster aborts a transaction that has not ended
-    #[arg(long, value_name = "SECONDS", default_value_t = 60, requires = "transactional_id", value_parser = clap::value_parser!(u64).range(1..=2_147_483))]
-    transaction_timeout: u64,
+    /// After how long the cluster aborts a transaction that has not ended, such as 5m; a number alone means seconds
+    #[arg(long, value_name = "DURATION", default_value = "60s", requires = "transactional_id")]
+    #[arg(value_parser = units::transaction_timeout)]
+    transaction_timeout: Duration,
     /// Print nothing on success
     #[arg(short, long)]
     quiet: bool,
@@ -114,37 +135,12 @@ enum AcksArg {
     None,
 }
 
-/// The text between key and value.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Separator {
-    /// The text as typed.
-    typed: String,
-    bytes: Vec<u8>,
-}
-
-impl FromStr for Separator {
-    type Err = &'static str;
-
-    /// Parses `\t`, `\r`, `\0` and `\\` like `consume --format`. Any other backslash stands for itself.
-    fn from_str(typed: &str) -> Result<Self, Self::Err> {
-        if typed.is_empty() {
-            return Err("it is empty; without --key-separator lines have no key");
-        }
-        let mut bytes = Vec::new();
-        let mut rest = typed.as_bytes();
-        while let [first, behind @ ..] = rest {
-            let (byte, behind) = match (first, behind) {
-                (b'\\', [b't', behind @ ..]) => (b'\t', behind),
-                (b'\\', [b'r', behind @ ..]) => (b'\r', behind),
-                (b'\\', [b'0', behind @ ..]) => (0, behind),
-                (b'\\', [b'\\', behind @ ..]) => (b'\\', behind),
-                _ => (*first, behind),
-            };
-            bytes.push(byte);
-            rest = behind;
-        }
-        Ok(Self { typed: typed.to_owned(), bytes })
-    }
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum InputArg {
+    /// A value, or a key and a value
+    Text,
+    /// A record as `consume --output json` prints it, with its key, value, headers and timestamp
+    Json,
 }
 
 fn codec(name: &str) -> Result<CompressionType, String> {
@@ -156,6 +152,7 @@ fn codec(name: &str) -> Result<CompressionType, String> {
 
 /// Reads and sends the lines, and reports what was written.
 pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> {
+    let layout = layout(command)?;
     let input = open(command)?;
     let acks = match command.acks {
         AcksArg::All => Acks::All,
@@ -171,14 +168,18 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
         compression: Compression::of(command.compression),
         idempotent: acks == Acks::All && !command.no_idempotence,
         transactional_id: command.transactional_id.clone(),
-        transaction_timeout: Duration::from_secs(command.transaction_timeout),
+        transaction_timeout: command.transaction_timeout,
         delivery_timeout: cluster.options().retry_for,
         ..ProducerOptions::default()
     };
-    let mut producer = Producer::new(cluster, options).await?;
-    let mut written = Written::default();
-    if command.transactional_id.is_none() {
-        write(command, input, &mut producer, &mut written).await?;
+    let (is_idempotent, skip) = (options.idempotent, command.skip.clone().unwrap_or_default());
+    let mut import = Import::new(cluster, options, command.topic.clone(), layout, skip).await?;
+    let written = if command.transactional_id.is_none() {
+        if let Err(error) = write_until_signal(command, input, &mut import, is_idempotent).await {
+            report::failed(context, command, &import, &error);
+            return Err(error);
+        }
+        import.finish().1
     } else {
         let mut interrupted = std::pin::pin!(async {
             let result = stopped().await;
@@ -187,7 +188,7 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
         let mut result = tokio::select! {
             biased;
             result = &mut interrupted => result,
-            result = write(command, input, &mut producer, &mut written) => result,
+            result = write(command, input, &mut import) => result,
         };
         if result.is_ok() {
             result = tokio::select! {
@@ -196,12 +197,54 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
                 () = tokio::time::sleep(SIGNAL_AFTER_END) => Ok(()),
             };
         }
+        let (producer, written) = import.finish();
         match result {
             Ok(()) => commit(producer).await?,
             Err(error) => return Err(abort(producer, error).await),
         }
+        written
+    };
+    if command.quiet { Ok(()) } else { report::written(&mut context.out, command, &written) }
+}
+
+fn layout(command: &Produce) -> Result<Layout, Usage> {
+    let key = match (&command.key, &command.key_separator) {
+        (Some(key), _) => Key::Given(key.clone().into_bytes()),
+        (None, Some(separator)) => Key::Before(separator.clone()),
+        (None, None) => Key::None,
+    };
+    if command.key_separator.as_ref().is_some_and(Separator::is_like_a_key) && !habits::is_typed("--key-separator") {
+        note!("warning: -k is the text between key and value, and cuts each line there; for a key, write --key");
     }
-    if command.quiet { Ok(()) } else { written.show(context, command) }
+    let input = match (command.input, key) {
+        (InputArg::Text, _) if command.keep_partitions => {
+            return Err(Usage("--keep-partitions needs --input json".to_owned()));
+        }
+        (InputArg::Text, key) => Input::Lines { key, tombstones: command.tombstone },
+        (InputArg::Json, Key::None) if !command.tombstone => Input::Json { keeps_partitions: command.keep_partitions },
+        (InputArg::Json, _) => {
+            let problem = "with --input json, lines have their keys and values: leave out --key, -k and --tombstone";
+            return Err(Usage(problem.to_owned()));
+        }
+    };
+    let headers = command.headers.iter().map(|one| (one.name.clone().into(), Some(one.value.clone().into()))).collect();
+    Ok(Layout { input, headers, partition: command.partition, as_is: command.as_is })
+}
+
+/// Writes without a transaction. After a signal, it has the exit code of a process that this signal has ended.
+async fn write_until_signal(command: &Produce, input: Lines, import: &mut Import, is_idempotent: bool) -> Result<()> {
+    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let exit_code = tokio::select! {
+        biased;
+        _ = interrupt.recv() => 130,
+        _ = terminate.recv() => 143,
+        result = write(command, input, import) => return result,
+    };
+    // This repeats the batches that were under way, which only their numbers make safe.
+    if is_idempotent {
+        _ = timeout(LAST_FLUSH, import.flush()).await;
+    }
+    Err(Cut { reason: "interrupted".to_owned(), exit_code }.into())
 }
 
 /// How long to wait for a signal after the end of the input. Ctrl-C also ends the program that the input comes from, so
@@ -230,189 +273,112 @@ async fn abort(producer: Producer, error: anyhow::Error) -> anyhow::Error {
     }
 }
 
+/// What the thread that reads the input sends.
+enum Chunk {
+    Lines(Vec<Vec<u8>>),
+    /// It asks how long a line may be.
+    Asks(oneshot::Sender<u64>),
+    /// The length of a line that is longer.
+    TooLong(u64),
+    Failed(io::Error),
+}
+
 /// Sends the lines until the input ends.
-async fn write(command: &Produce, input: Lines, producer: &mut Producer, written: &mut Written) -> Result<()> {
+async fn write(command: &Produce, input: Lines, import: &mut Import) -> Result<()> {
     let (sender, mut chunks) = mpsc::channel(CHUNKS);
-    std::thread::spawn(move || read_lines(input, &sender));
-    let mut line_number = 0u64;
-    loop {
+    let (is_one_tombstone, is_text) = (command.is_one_tombstone(), command.input == InputArg::Text);
+    std::thread::spawn(move || {
+        if let Err(error) = read_lines(input, &sender, is_one_tombstone, is_text) {
+            _ = sender.blocking_send(Chunk::Failed(error));
+        }
+    });
+    let error = loop {
         let chunk = match timeout(LINGER, chunks.recv()).await {
             Ok(chunk) => chunk,
             Err(_) => {
-                written.add(producer.flush().await?);
+                import.flush().await?;
                 chunks.recv().await
             }
         };
-        let Some(chunk) = chunk else { break };
-        for line in chunk.context("cannot read the records")? {
-            line_number += 1;
-            // Files often end with an empty line, which has no key.
-            if line.is_empty() && command.key_separator.is_some() && !command.as_is {
-                continue;
-            }
-            let record = record(command, line).map_err(|problem| anyhow!("line {line_number}: {problem}"));
-            let record = match record {
-                Ok(record) => record,
-                Err(error) => {
-                    // The lines before the error are still written, unless they are aborted anyway.
-                    if command.transactional_id.is_none() {
-                        producer.flush().await?;
-                    }
-                    return Err(error);
-                }
-            };
-            producer.send(&command.topic, command.partition, &record).await?;
+        let taken = match chunk {
+            None => return Ok(import.flush().await?),
+            Some(Chunk::Lines(lines)) => import.add(lines).await,
+            Some(Chunk::Asks(answer)) => import.longest_line().await.map(|longest| _ = answer.send(longest)),
+            Some(Chunk::TooLong(len)) => import.add_too_long(len),
+            Some(Chunk::Failed(error)) => break Error::from(error).context("cannot read the records"),
+        };
+        match taken {
+            Ok(()) => {}
+            Err(ImportError::Produce(error)) => return Err(error.into()),
+            Err(error) => break error.into(),
         }
+    };
+    // The lines before the error are still written, unless they are aborted anyway.
+    if command.transactional_id.is_none() {
+        import.flush().await?;
     }
-    written.add(producer.flush().await?);
-    Ok(())
+    Err(error)
+}
+
+impl Produce {
+    /// Whether it writes a tombstone if there is no input.
+    fn is_one_tombstone(&self) -> bool {
+        self.tombstone && self.key.is_some()
+    }
 }
 
 fn open(command: &Produce) -> Result<Lines> {
-    match &command.file {
+    let source: Box<dyn Read + Send> = match command.file.as_ref().filter(|path| path.as_os_str() != "-") {
         Some(path) => {
             let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
             if file.metadata()?.is_dir() {
                 bail!("{} is a directory", path.display());
             }
-            Ok(if command.as_is { Lines::as_they_are(file) } else { Lines::of_text(file) })
+            Box::new(file)
         }
+        None if command.is_one_tombstone() && io::stdin().is_terminal() => Box::new(io::empty()),
         None => {
-            let stdin = io::stdin();
-            if stdin.is_terminal() && !command.quiet {
+            if io::stdin().is_terminal() && !command.quiet {
                 note!("Each line becomes a record. Press Ctrl-D to end.");
             }
-            Ok(if command.as_is { Lines::as_they_are(stdin) } else { Lines::of_text(stdin) })
+            Box::new(io::stdin())
         }
-    }
+    };
+    Ok(if command.as_is { Lines::as_they_are(source) } else { Lines::of_text(source) })
 }
 
 /// Sends lines. Lines that are available at once are sent together.
-fn read_lines(mut input: Lines, chunks: &mpsc::Sender<io::Result<Vec<Vec<u8>>>>) {
-    let mut lines = Vec::new();
-    loop {
-        match input.next() {
-            Ok(None) => break,
-            Ok(Some(line)) => lines.push(line),
-            Err(error) => {
-                let _ = chunks.blocking_send(Ok(lines));
-                let _ = chunks.blocking_send(Err(error));
-                return;
-            }
-        }
-        let more = lines.len() < CHUNK_LINES && input.has_next();
-        if !more && chunks.blocking_send(Ok(std::mem::take(&mut lines))).is_err() {
-            return;
+fn read_lines(mut input: Lines, chunks: &mpsc::Sender<Chunk>, is_one_tombstone: bool, is_text: bool) -> io::Result<()> {
+    let send = |chunk| chunks.blocking_send(chunk).is_ok();
+    match input.look()? {
+        Some(Some(doubt)) if is_text || doubt != crate::input::RECORDS_AS_JSON => note!("warning: {doubt}"),
+        Some(_) => {}
+        None => {
+            send(Chunk::Lines(if is_one_tombstone { vec![Vec::new()] } else { Vec::new() }));
+            return Ok(());
         }
     }
-    let _ = chunks.blocking_send(Ok(lines));
-}
-
-/// Turns a line into a record.
-fn record(command: &Produce, line: Vec<u8>) -> Result<NewRecord, String> {
-    let headers = command.headers.iter().map(|h| (h.name.clone(), Some(h.value.clone().into_bytes()))).collect();
-    let (key, value) = match &command.key_separator {
-        None => (None, line),
-        Some(separator) => {
-            let at = find(&line, &separator.bytes)
-                .ok_or_else(|| format!("it does not contain the key separator '{}'", separator.typed))?;
-            (Some(line[..at].to_vec()), line[at + separator.bytes.len()..].to_vec())
-        }
+    let longest = || {
+        let (answer, answered) = oneshot::channel();
+        send(Chunk::Asks(answer));
+        answered.blocking_recv().unwrap_or(0)
     };
-    Ok(NewRecord { key, value: Some(value), headers, timestamp: None })
-}
-
-fn find(text: &[u8], pattern: &[u8]) -> Option<usize> {
-    text.windows(pattern.len()).position(|window| window == pattern)
-}
-
-/// The records that were written, and their partitions.
-#[derive(Default)]
-struct Written {
-    count: i64,
-    partitions: SortedMap<TopicPartition, (i64, Option<Range<Offset>>)>,
-}
-
-impl Written {
-    fn add(&mut self, deliveries: Vec<Delivery>) {
-        for delivery in deliveries {
-            let (count, offsets) = self.partitions.entry(delivery.partition).or_default();
-            *count += i64::from(delivery.count);
-            self.count += i64::from(delivery.count);
-            *offsets = match (offsets.take(), delivery.offsets) {
-                (Some(before), Some(now)) => Some(before.start..now.end),
-                (before, now) => before.or(now),
-            };
-        }
-    }
-
-    fn show(&self, context: &mut Context, command: &Produce) -> Result<()> {
-        let topic = &command.topic;
-        if context.out.is_json() {
-            let partitions: Vec<_> = self
-                .partitions
-                .iter()
-                .map(|(partition, (count, offsets))| {
-                    json!({
-                        "partition": partition.partition,
-                        "records": count,
-                        "first_offset": offsets.as_ref().map(|o| o.start.0),
-                        "last_offset": offsets.as_ref().map(|o| o.end.0 - 1),
-                    })
-                })
-                .collect();
-            let mut value = json!({ "topic": topic, "records": self.count, "partitions": partitions });
-            if let Some(id) = &command.transactional_id {
-                value["transaction"] = json!({ "transactional_id": id, "state": "committed" });
+    // Lines wait here only while the next one is in the buffer, so never before a long line, an error or the end.
+    let mut lines = Vec::new();
+    while let Some(line) = input.next_within(&longest)? {
+        let chunk = match line {
+            Line::TooLong(len) => Chunk::TooLong(len),
+            Line::Whole(line) => {
+                lines.push(line);
+                if lines.len() < CHUNK_LINES && input.has_next() {
+                    continue;
+                }
+                Chunk::Lines(std::mem::take(&mut lines))
             }
-            return Ok(context.out.json(&value)?);
-        }
-        let records = text::counted(self.count, "record");
-        let mut places: Vec<String> = Vec::new();
-        for (partition, (_, offsets)) in &self.partitions {
-            places.push(match offsets {
-                None => format!("partition {}", partition.partition),
-                Some(o) if o.end.0 - o.start.0 == 1 => format!("partition {} offset {}", partition.partition, o.start),
-                Some(o) => format!("partition {} offsets {}-{}", partition.partition, o.start, o.end.0 - 1),
-            });
-        }
-        const PLACES_MAX: usize = 4;
-        let places = match places.len() {
-            0 => String::new(),
-            1..=PLACES_MAX => format!(": {}", places.join(", ")),
-            more => format!(" ({more} partitions)"),
         };
-        let how = if command.transactional_id.is_some() { " in a committed transaction" } else { "" };
-        Ok(context.out.line(format!("Wrote {records} to {topic}{how}{places}"))?)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_key_ends_at_the_first_separator() {
-        assert_eq!(find(b"a::b::c", b"::"), Some(1));
-        assert_eq!(find(b"abc", b":"), None);
-        assert_eq!(find(b"", b":"), None);
-    }
-
-    #[test]
-    fn a_tab_can_be_typed_and_a_backslash_too() {
-        let bytes = |typed: &str| typed.parse::<Separator>().map(|separator| separator.bytes);
-        for (typed, meant) in [
-            (r"\t", &b"\t"[..]),
-            ("\t", b"\t"),
-            ("::", b"::"),
-            (r"\", b"\\"),
-            (r"\\", b"\\"),
-            (r"\|", br"\|"),
-            (r"\\t", br"\t"),
-            ("→", "→".as_bytes()),
-        ] {
-            assert_eq!(bytes(typed).as_deref(), Ok(meant), "{typed}");
+        if !send(chunk) {
+            break;
         }
-        assert!(bytes("").is_err());
     }
+    Ok(())
 }

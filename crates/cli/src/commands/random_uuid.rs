@@ -1,5 +1,7 @@
 //! `milena random-uuid`: an id for a cluster or a directory.
 
+use std::io::{self, Write as _};
+
 use anyhow::{Result, anyhow};
 use clap::Args;
 use protocol::types::Uuid;
@@ -15,8 +17,7 @@ pub(crate) fn run(_: &RandomUuid) -> Result<()> {
         let mut bytes = [0; 16];
         getrandom::fill(&mut bytes).map_err(|error| anyhow!("cannot get random bytes from the system: {error}"))?;
         if let Some(id) = Uuid::random_from(bytes) {
-            println!("{id}");
-            return Ok(());
+            return Ok(writeln!(io::stdout(), "{id}")?);
         }
     }
 }

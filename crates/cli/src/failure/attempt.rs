@@ -80,7 +80,9 @@ impl Attempt {
     /// The topics that the command names.
     pub(super) fn topics(&self) -> Vec<&str> {
         let is_of_topics = self.command.starts_with("topic ") || self.value("kind") == Some("topic");
-        self.values(if is_of_topics { &["topic", "topics", "name", "names"] } else { &["topic", "topics"] })
+        let words =
+            self.values(if is_of_topics { &["topic", "topics", "name", "names"] } else { &["topic", "topics"] });
+        words.into_iter().flat_map(|word| word.split(',')).collect()
     }
 
     /// The groups that the command names.

@@ -379,10 +379,7 @@ fn lesson(nodes: &[Node]) -> Option<String> {
     let replicas = [third, first, second].map(|node| node.id().to_string()).join(":");
     let milena = program();
     let Address { host, port } = &first.settings.broker;
-    let at = match (own_host(host), port) {
-        ("127.0.0.1", 9092) => String::new(),
-        (host, port) => format!(" --bootstrap-server {host}:{port}"),
-    };
+    let at = super::options_for(own_host(host), *port);
     Some(format!(
         "\nTry, in another terminal. Node {leader} leads this topic; kill it, and the others go on:\n  \
          {milena} topic create orders --replica-assignment {replicas}{at}\n  \

@@ -62,8 +62,8 @@ struct TargetArgs {
     /// Move to this offset
     #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
     to_offset: Option<i64>,
-    /// Move to the first record at or after this time
-    #[arg(long, value_name = "TIME", value_parser = instant::parse)]
+    /// Move to the first record at or after this time, such as 2026-11-25T08:00:00Z, or -1h for an hour ago
+    #[arg(long, value_name = "TIME", value_parser = instant::parse, allow_hyphen_values = true)]
     to_datetime: Option<Timestamp>,
     /// Move forward by this many records, or back if it is negative
     #[arg(long, value_name = "N", allow_hyphen_values = true)]

@@ -1,14 +1,12 @@
 //! How `consume` prints a record: with a format string like kcat's, or as a line of JSON.
 
-use client::consumer::ConsumedRecord;
+use client::{consumer::ConsumedRecord, instant};
 use protocol::records::TimestampType;
 use serde_json::{Map, Value, json};
 
-use crate::instant;
-
 /// A parsed format string.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Format(Vec<Piece>);
+pub struct Format(Vec<Piece>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Piece {
@@ -80,8 +78,21 @@ impl std::str::FromStr for Format {
 }
 
 impl Format {
+    /// Whether it prints the same for every record.
+    #[must_use]
+    pub fn is_constant(&self) -> bool {
+        self.0.iter().all(|piece| matches!(piece, Piece::Text(_)))
+    }
+
+    /// Whether a part of the record has one of rpk's modifiers after it, as in `%v{hex}`.
+    #[must_use]
+    pub fn has_modifier(&self) -> bool {
+        let is_modifier = |text: &[u8]| text.starts_with(b"{") && text.get(1).is_some_and(u8::is_ascii_lowercase);
+        self.0.iter().skip(1).any(|piece| matches!(piece, Piece::Text(text) if is_modifier(text)))
+    }
+
     /// Formats a record; keys and values stay as they are.
-    pub(crate) fn record(&self, record: &ConsumedRecord) -> Vec<u8> {
+    pub(super) fn record(&self, record: &ConsumedRecord) -> Vec<u8> {
         let mut out = Vec::new();
         let length = |bytes: &Option<Vec<u8>>| bytes.as_ref().map_or(-1, |b| b.len() as i64).to_string();
         for piece in &self.0 {
@@ -113,7 +124,7 @@ impl Format {
 }
 
 /// A record as JSON. Bytes that are not UTF-8 are null, and follow in base64 in a separate field.
-pub(crate) fn json(record: &ConsumedRecord) -> Value {
+pub(super) fn json(record: &ConsumedRecord) -> Value {
     let mut object = Map::new();
     object.insert("topic".to_owned(), json!(&*record.topic));
     object.insert("partition".to_owned(), json!(record.partition));
@@ -129,6 +140,9 @@ pub(crate) fn json(record: &ConsumedRecord) -> Value {
     let header = |(key, value): &(Vec<u8>, Option<Vec<u8>>)| {
         let mut header = Map::new();
         header.insert("key".to_owned(), json!(String::from_utf8_lossy(key)));
+        if std::str::from_utf8(key).is_err() {
+            header.insert("key_base64".to_owned(), json!(crate::base64::encode(key)));
+        }
         insert_bytes(&mut header, "value", value.as_deref());
         Value::Object(header)
     };
@@ -140,7 +154,7 @@ fn insert_bytes(object: &mut Map<String, Value>, name: &str, bytes: Option<&[u8]
     let text = bytes.and_then(|bytes| std::str::from_utf8(bytes).ok());
     object.insert(name.to_owned(), json!(text));
     if let (Some(bytes), None) = (bytes, text) {
-        object.insert(format!("{name}_base64"), json!(tools::base64::encode(bytes)));
+        object.insert(format!("{name}_base64"), json!(crate::base64::encode(bytes)));
     }
 }
 

@@ -1,0 +1,157 @@
+//! What `milena produce` says about its records, and how it goes on after a failure.
+
+use std::{
+    fs::OpenOptions,
+    io::{self, IsTerminal as _, Write as _},
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Error, Result};
+use client::escape::{for_shell, operands};
+use serde_json::json;
+use tools::{
+    ToJson as _,
+    produce::{Import, ImportError, LineSet, Progress, Written},
+};
+
+use super::Produce;
+use crate::{
+    context::{Context, Out},
+    instant, text,
+};
+
+/// How many partitions, or ranges of lines, a sentence names.
+const NAMED_MAX: usize = 4;
+/// The longest value of `--skip` that is printed. A longer one goes into a file.
+const ARGUMENT_MAX: usize = 200;
+
+/// Reads the value of `--skip`.
+pub(super) fn lines_to_skip(text: &str) -> Result<LineSet, String> {
+    match text.strip_prefix('@') {
+        None => Ok(text.parse()?),
+        Some(path) => {
+            let bytes = tools::small_file::read(Path::new(path))?;
+            Ok(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').parse()?)
+        }
+    }
+}
+
+pub(super) fn written(out: &mut Out, command: &Produce, written: &Written) -> Result<()> {
+    let (topic, count) = (&command.topic, written.values().map(|(count, _)| count).sum::<i64>());
+    if out.is_json() {
+        let partitions: Vec<_> = written
+            .iter()
+            .map(|(partition, (count, offsets))| {
+                json!({
+                    "partition": partition,
+                    "records": count,
+                    "first_offset": offsets.as_ref().map(|o| o.start.0),
+                    "last_offset": offsets.as_ref().map(|o| o.end.0 - 1),
+                })
+            })
+            .collect();
+        let mut value = json!({ "topic": topic, "records": count, "partitions": partitions });
+        if let Some(id) = &command.transactional_id {
+            value["transaction"] = json!({ "transactional_id": id, "state": "committed" });
+        }
+        return Ok(out.json(&value)?);
+    }
+    let mut places: Vec<String> = Vec::new();
+    for (partition, (_, offsets)) in written {
+        places.push(match offsets {
+            None => format!("partition {partition}"),
+            Some(o) if o.end.0 - o.start.0 == 1 => format!("partition {partition} offset {}", o.start),
+            Some(o) => format!("partition {partition} offsets {}-{}", o.start, o.end.0 - 1),
+        });
+    }
+    let places = match places.len() {
+        0 => String::new(),
+        1..=NAMED_MAX => format!(": {}", places.join(", ")),
+        more => format!(" ({more} partitions)"),
+    };
+    let how = if command.transactional_id.is_some() { " in a committed transaction" } else { "" };
+    Ok(out.line(format!("Wrote {} to {topic}{how}{places}", text::counted(count, "record")))?)
+}
+
+/// Says which lines are written, and how to go on.
+pub(super) fn failed(context: &mut Context, command: &Produce, import: &Import, error: &Error) {
+    let Progress { written, unknown, skip } = import.progress();
+    let bad_line = match error.downcast_ref() {
+        Some(ImportError::Line { number, .. } | ImportError::TooLarge { number, .. }) => Some(*number),
+        _ => None,
+    };
+    if import.lines() == 0 && bad_line.is_none() {
+        return;
+    }
+    if context.out.is_json() {
+        let (written, unknown, skip) = (written.to_json(), unknown.to_json(), skip.argument());
+        let progress =
+            json!({ "topic": command.topic, "written_lines": written, "unknown_lines": unknown, "skip": skip });
+        // The error matters more than a closed pipe.
+        _ = context.out.json(&progress);
+        return;
+    }
+    let lines = &mut context.epilogue;
+    // Above this, the limit of requests is in the way, too.
+    if let Some(ImportError::TooLarge { size: size @ ..100_000_000, limit: Some(_), .. }) = error.downcast_ref() {
+        let (limit, topic) = ((*size + 1024).next_multiple_of(1 << 20), operands(&[command.topic.as_str()]));
+        let program = &context.out.program;
+        lines.push(format!("  `{program} topic alter --set max.message.bytes={limit} {topic}` allows this size."));
+    }
+    if written.is_empty() && unknown.is_empty() {
+        lines.push("This run has written nothing.".to_owned());
+    } else {
+        lines.push(String::new());
+        lines.push(format!("  written      {}", named(&written)));
+        if !unknown.is_empty() {
+            lines.push(format!("  unknown      {}: sent, but not confirmed", named(&unknown)));
+        }
+        lines.push("  not written  all other lines".to_owned());
+        lines.push(String::new());
+    }
+    // Lines that were typed do not come again.
+    if command.file.is_none() && io::stdin().is_terminal() {
+        return;
+    }
+    let again = "run the command again with the same input and --skip";
+    match (unknown.is_empty(), written.is_empty()) {
+        (true, true) => {}
+        (true, false) => lines.push(format!("To go on without duplicates, {again} {}", argument(&skip))),
+        (false, _) => {
+            lines.push(format!("To go on, {again} {}", argument(&skip)));
+            let all = argument(&skip.with(&unknown));
+            lines.push(format!("That may write the unknown lines twice. If the topic has them, use --skip {all}"));
+        }
+    }
+    if let Some(number) = bad_line.filter(|_| unknown.is_empty()) {
+        let skip = argument(&skip.with(&LineSet::first(number)));
+        lines.push(format!("To leave out line {number}, use --skip {skip}"));
+    }
+}
+
+fn named(lines: &LineSet) -> String {
+    match lines.ranges() {
+        [] => "no line".to_owned(),
+        _ if lines.count() == 1 => format!("line {lines}"),
+        [first, .., last] if lines.ranges().len() > NAMED_MAX => {
+            format!("{} of the lines {}-{}", text::count(lines.count() as i64), first.start, last.end - 1)
+        }
+        _ => format!("lines {lines}"),
+    }
+}
+
+/// The value of `--skip` for these lines, for a shell.
+fn argument(lines: &LineSet) -> String {
+    let text = lines.argument();
+    match (text.len() > ARGUMENT_MAX).then(|| saved(&text, lines.count())).flatten() {
+        Some(file) => for_shell(&format!("@{}", file.display())),
+        None => text,
+    }
+}
+
+fn saved(text: &str, count: u64) -> Option<PathBuf> {
+    let name = format!("milena-skip-{count}-{}-{}.txt", std::process::id(), instant::now().0);
+    let path = std::env::temp_dir().join(name);
+    let mut file = OpenOptions::new().write(true).create_new(true).open(&path).ok()?;
+    file.write_all(format!("{text}\n").as_bytes()).ok().map(|()| path)
+}

@@ -1,0 +1,149 @@
+//! `milena consume`: ranges, the last records, patterns, filters, time limits, and records that it cannot get.
+
+use std::{
+    io::{BufRead as _, BufReader},
+    process::{Command, Stdio},
+};
+
+use serde_json::json;
+
+use super::{
+    MILENA, Node,
+    console::eventually,
+    habits::{outcome, words},
+    nodes::Dev,
+};
+
+#[test]
+fn a_range_of_offsets_or_times_and_a_filter_select_records() {
+    let node = Node::start();
+    let ago = |minutes: i64| client::instant::now().0 - minutes * 60_000;
+    let records = [("k1", "tea", 300), ("k2", "milk", 180), ("k1", "rice", 90), ("k10", "steak", 0)];
+    let line = |(key, value, age)| format!("{}\n", json!({ "key": key, "value": value, "timestamp": ago(age) }));
+    node.ok_with(&words("produce orders --input json"), &records.map(line).concat());
+    for (options, printed) in [
+        ("--offset 1:3", "milk rice"),
+        ("--offset :1", "tea"),
+        ("--offset 2:99", "rice steak"),
+        ("--offset @-1h", "steak"),
+        ("--offset @-4h:@-1h", "milk rice"),
+        ("--offset @-4h:2h", "milk"),
+        ("--offset 3 --until @-2h", ""),
+        ("--offset -1 --until 2", "milk"),
+        ("--key k1", "tea rice"),
+        ("--key k1 --offset -1", "rice"),
+        ("--key-contains k1 --value-contains tea", "tea steak"),
+        ("--value-contains i -n 1 --group billing", "milk"),
+        ("--group billing", "rice steak"),
+    ] {
+        let read = node.ok(&words(&format!("consume orders {options}")));
+        assert_eq!(read.lines().collect::<Vec<_>>().join(" "), printed, "{options}");
+    }
+    for (options, code) in [("--offset 3:1", 2), ("--offset 1:3 --follow", 2), ("--offset 99", 1)] {
+        assert_eq!(node.fails(&words(&format!("consume orders {options}"))).0, code, "{options}");
+    }
+}
+
+#[test]
+fn the_last_records_are_counted_as_records() {
+    let node = Node::start();
+    let produce = "produce orders -k : --transactional-id import";
+    for value in ["a", "b", "c"] {
+        node.ok_with(&words(produce), &format!("k:{value}\n"));
+    }
+    let mut aborted = super::transactions::begin(&node, "import", "aborted");
+    node.ok(&words("transaction terminate import"));
+    aborted.kill().unwrap();
+    aborted.wait().unwrap();
+    let last = |options: &str| node.ok(&words(&format!("consume orders --offset {options}")));
+    assert_eq!([last("-1"), last("-3"), last("-5")], ["aborted\n", "b\nc\naborted\n", "a\nb\nc\naborted\n"]);
+    assert_eq!(last("-2 --isolation read_committed"), "b\nc\n");
+}
+
+#[test]
+fn a_pattern_finds_topics_also_new_ones() {
+    let node = Node::start();
+    for topic in ["orders-1", "old-orders-1"] {
+        node.ok_with(&["produce", topic], "a\n");
+    }
+    assert_eq!(node.ok(&words(r"consume -r orders-\d{1,2} --format %t;")), "orders-1;");
+    assert_eq!(node.ok(&words("consume -r old.* --format %t; --group billing")), "old-orders-1;");
+    assert!(node.fails(&words("consume -r orders*")).1.contains("no topic matches"));
+    assert_eq!(node.fails(&words("consume -r *")).0, 2);
+
+    let mut command = Command::new(MILENA);
+    command.args(words(r"consume -r orders.* -f --from-beginning -n 2 --max-time 2m --format %t\n -b"));
+    let mut consumer = command.arg(&node.address).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(consumer.stdout.take().unwrap()).lines();
+    assert_eq!(lines.next().unwrap().unwrap(), "orders-1");
+    node.ok_with(&["produce", "orders-2"], "b\n");
+    assert_eq!(lines.next().unwrap().unwrap(), "orders-2");
+    assert!(consumer.wait().unwrap().success());
+}
+
+#[test]
+fn a_time_limit_fails_only_if_records_are_missing() {
+    let node = Node::start();
+    node.ok_with(&["produce", "orders"], "a\n");
+    // On a slow machine, the limit may pass before it has begun to read.
+    let until = |options: &str, code: i32, said: &str| {
+        let line = format!("consume orders --follow --from-beginning --max-time 500ms{options}");
+        eventually(|| {
+            let (found, printed, error) = outcome(&node, &line, "");
+            assert!([0, 4].contains(&found), "{error}");
+            (found == code && printed == "a\n" && error.contains(said)).then_some(())
+        });
+    };
+    until("", 0, "");
+    until(" -n 1", 0, "");
+    until(" -n 2", 4, "after 1 of 2 records");
+}
+
+#[test]
+fn a_group_learns_that_records_were_deleted_before_it_read_them() {
+    let node = Node::start();
+    node.ok_with(&["produce", "orders"], "a\nb\nc\nd\n");
+    node.ok(&words("consume orders --group billing -n 1"));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async {
+        use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+        let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: protocol::types::Offset(3) }];
+        let topics = vec![DeleteRecordsTopic { name: "orders".into(), partitions }];
+        let cluster =
+            client::Cluster::connect(client::ClusterOptions::bootstrap(&node.address).unwrap()).await.unwrap();
+        cluster.call(client::cluster::Node::Any, &DeleteRecordsRequest { topics, timeout_ms: 60_000 }).await.unwrap();
+    });
+    let (code, printed, said) = outcome(&node, "consume orders --group billing --follow -n 1 --max-time 2m", "");
+    assert!(code == 0 && printed == "d\n" && said.contains("offsets 1-2 of orders-0 were deleted"), "{said}");
+    assert_eq!(outcome(&node, "consume orders --group billing", ""), (0, String::new(), String::new()));
+}
+
+#[test]
+fn a_partition_without_a_leader_does_not_hide_the_others() {
+    let data = tempfile::tempdir().unwrap();
+    let (dev, lesson) = Dev::start(data.path());
+    let at = lesson.split_whitespace().last().unwrap();
+    let run = |line: &str| {
+        let output = Command::new("sh").args(["-c", &format!("echo a | {MILENA} {line} -b {at}")]).output().unwrap();
+        let [printed, said] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        (output.status.success(), printed, said)
+    };
+    for line in [
+        "topic create __consumer_offsets --replica-assignment 1",
+        "topic create orders --replica-assignment 1,3,2",
+        "produce orders -p 0",
+        "produce orders -p 1",
+        "produce orders -p 2",
+    ] {
+        assert!(run(line).0, "{line}");
+    }
+    dev.stop(3);
+    for options in ["", "--offset -1", "--group NEW"] {
+        eventually(|| {
+            let options = options.replace("NEW", &client::instant::now().0.to_string());
+            let (is_success, printed, said) = run(&format!("consume orders --format %p --timeout 1 {options}"));
+            assert!(!is_success, "{options}");
+            (["02", "20"].contains(&&*printed) && said.contains("lacks records of orders-1:")).then_some(())
+        });
+    }
+}

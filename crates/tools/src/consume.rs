@@ -1,0 +1,117 @@
+//! What `milena consume` does: which topics it reads, from where to where, and how it prints their records.
+
+use std::{error::Error, fmt, time::Duration};
+
+use client::{
+    Consumer,
+    cluster::ClusterError,
+    consumer::{ConsumeError, ConsumedRecord},
+};
+use protocol::types::TopicPartition;
+
+use crate::{error::Usage, human, offsets::PartitionOffsets};
+
+mod format;
+mod last;
+mod printer;
+mod reader;
+mod span;
+mod topics;
+
+pub use format::Format;
+pub use printer::Printer;
+pub use reader::{Reader, Selection};
+pub use span::{End, Span, Start};
+pub use topics::Topics;
+
+/// How long one poll may take. This also limits how soon a rebalance is noticed.
+pub const POLL: Duration = Duration::from_millis(500);
+
+/// How many partitions an error names.
+const NAMED_MAX: usize = 10;
+
+/// Why not all records were read.
+#[derive(Debug)]
+pub enum ReadError {
+    Usage(Usage),
+    /// No topic matches these patterns.
+    NoMatch(Vec<String>),
+    Consume(ConsumeError),
+    /// These partitions cannot be read. All others were.
+    Unavailable {
+        partitions: Vec<TopicPartition>,
+        /// The error of the first.
+        cause: Box<ConsumeError>,
+    },
+}
+
+impl fmt::Display for ReadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Usage(error) => error.fmt(f),
+            Self::NoMatch(patterns) => write!(
+                f,
+                "no topic matches '{}': a regular expression must match the whole name, as orders.* does",
+                patterns.join("' or '")
+            ),
+            Self::Consume(error) => error.fmt(f),
+            Self::Unavailable { partitions, .. } => {
+                let named: Vec<String> = partitions.iter().take(NAMED_MAX).map(ToString::to_string).collect();
+                write!(f, "the output lacks records of {}", named.join(", "))?;
+                match partitions.len() - named.len() {
+                    0 => Ok(()),
+                    more => write!(f, " and {}", human::counted(more as i64, "other partition")),
+                }
+            }
+        }
+    }
+}
+
+impl Error for ReadError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        match self {
+            Self::Usage(error) => Some(error),
+            Self::NoMatch(_) => None,
+            Self::Consume(error) => Some(error),
+            Self::Unavailable { cause, .. } => Some(&**cause),
+        }
+    }
+}
+
+impl From<ConsumeError> for ReadError {
+    fn from(error: ConsumeError) -> Self {
+        Self::Consume(error)
+    }
+}
+
+impl From<ClusterError> for ReadError {
+    fn from(error: ClusterError) -> Self {
+        Self::Consume(error.into())
+    }
+}
+
+/// Whether a consumer has reached `ends` in all its partitions. If it `follows` them, it needs them beyond their ends.
+///
+/// # Errors
+/// Only partitions are left that have been unavailable for too long.
+pub fn has_reached(consumer: &Consumer, ends: &PartitionOffsets, follows: bool) -> Result<bool, ReadError> {
+    let (mut partitions, mut cause) = (Vec::new(), None);
+    for (partition, at) in consumer.positions() {
+        let is_at_end = ends.get(partition).is_some_and(|end| at >= end);
+        match consumer.unavailable(partition) {
+            Some(error) if follows || !is_at_end => {
+                partitions.push(partition.clone());
+                cause = cause.or(Some(error));
+            }
+            _ if is_at_end => {}
+            _ => return Ok(false),
+        }
+    }
+    cause.map_or(Ok(true), |cause| Err(ReadError::Unavailable { partitions, cause: cause.clone().into() }))
+}
+
+/// The records of each partition, as a poll returns them.
+pub fn by_partition(records: &[ConsumedRecord]) -> Vec<(TopicPartition, &[ConsumedRecord])> {
+    let runs = records.chunk_by(|a, b| a.partition == b.partition && a.topic == b.topic);
+    runs.map(|run| (TopicPartition::new(&*run[0].topic, run[0].partition), run)).collect()
+}

@@ -1,0 +1,186 @@
+//! Reads a span of the partitions of some topics, without a group.
+//!
+//! The start and the end of a partition are looked up once its leader answers, so one without a leader does not hold up
+//! the others.
+
+use std::time::{Duration, Instant};
+
+use client::{
+    Cluster, Consumer,
+    admin::OffsetSpec,
+    cluster::Topic,
+    consumer::{ConsumeError, ConsumedRecord, ConsumerOptions, Filter},
+};
+use protocol::{
+    sorted::{SortedMap, SortedSet},
+    types::{Offset, TopicPartition},
+};
+
+use super::{End, POLL, ReadError, Span, Start, Topics, by_partition, has_reached, last};
+use crate::{error::Usage, offsets::PartitionOffsets};
+
+/// How often a reader that follows a pattern looks for new topics.
+const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// What to read.
+#[derive(Debug)]
+pub struct Selection {
+    pub topics: Topics,
+    /// All partitions if this is empty.
+    pub partitions: Vec<i32>,
+    pub span: Span,
+    /// The records that count for [`Start::Last`].
+    pub filter: Filter,
+    /// Whether to go on after the end.
+    pub follows: bool,
+}
+
+#[derive(Debug)]
+pub struct Reader {
+    cluster: Cluster,
+    options: ConsumerOptions,
+    consumer: Consumer,
+    selection: Selection,
+    /// The partitions whose start and end are not known yet.
+    unplanned: SortedSet<TopicPartition>,
+    ends: PartitionOffsets,
+    looked: Instant,
+}
+
+impl Reader {
+    /// Finds the partitions, and where to start in those that have a leader.
+    ///
+    /// # Errors
+    /// A topic, a partition or the start does not exist.
+    pub async fn new(cluster: Cluster, options: ConsumerOptions, selection: Selection) -> Result<Self, ReadError> {
+        let topics = selection.topics.find(&cluster).await?;
+        for Topic { name, partitions, .. } in &topics {
+            if let Some(absent) = selection.partitions.iter().find(|&&index| index as usize >= partitions.len()) {
+                let last = partitions.len().saturating_sub(1);
+                let problem = format!("topic '{name}' has no partition {absent}, only 0 to {last}");
+                return Err(ReadError::Usage(Usage(problem)));
+            }
+        }
+        let unplanned = selection.partitions_of(&topics);
+        let mut consumer = Consumer::new(cluster.clone(), options.clone());
+        // `plan` replaces these positions before the first fetch.
+        consumer.assign_at(&all_at(&unplanned, OffsetSpec::Offset(Offset(0)))).await?;
+        let (ends, looked) = (SortedMap::new(), Instant::now());
+        let mut reader = Self { cluster, options, consumer, selection, unplanned, ends, looked };
+        reader.plan().await?;
+        Ok(reader)
+    }
+
+    /// Whether it reads all its partitions.
+    #[must_use]
+    pub fn is_reading(&self) -> bool {
+        !self.consumer.positions().keys().any(|partition| self.consumer.has_set_aside(partition))
+    }
+
+    /// The next records, perhaps none yet; `None` at the end.
+    ///
+    /// # Errors
+    /// Records cannot be read. A partition that is unavailable is an error only after the others are read.
+    pub async fn next(&mut self) -> Result<Option<Vec<ConsumedRecord>>, ReadError> {
+        let follows = self.selection.follows;
+        if follows && self.selection.topics.is_pattern() && self.looked.elapsed() >= LOOK_INTERVAL {
+            self.look_for_topics().await?;
+        }
+        self.plan().await?;
+        if has_reached(&self.consumer, &self.ends, follows)? && !follows {
+            return Ok(None);
+        }
+        if follows {
+            return Ok(Some(self.consumer.poll(POLL).await?));
+        }
+        self.drop_finished();
+        let records = self.consumer.poll(POLL).await?;
+        Ok(Some(self.before_the_ends(records)))
+    }
+
+    fn drop_finished(&mut self) {
+        for (partition, end) in &self.ends {
+            if self.consumer.positions().get(partition).is_some_and(|at| at >= end) {
+                self.consumer.unassign(partition);
+            }
+        }
+    }
+
+    fn before_the_ends(&self, mut records: Vec<ConsumedRecord>) -> Vec<ConsumedRecord> {
+        let mut first = records.len();
+        let mut beyond = Vec::new();
+        for (partition, run) in by_partition(&records).into_iter().rev() {
+            first -= run.len();
+            beyond.push(first + run.partition_point(|record| record.offset < self.ends[&partition])..first + run.len());
+        }
+        beyond.into_iter().for_each(|range| drop(records.drain(range)));
+        records
+    }
+
+    /// Finds the start and the end of the partitions that have a leader by now.
+    async fn plan(&mut self) -> Result<(), ReadError> {
+        let ready: SortedSet<_> =
+            self.unplanned.iter().filter(|one| !self.consumer.has_set_aside(one)).cloned().collect();
+        if ready.is_empty() {
+            return Ok(());
+        }
+        let at = async |spec| self.consumer.locate(&all_at(&ready, spec)).await;
+        let latest = at(OffsetSpec::Latest).await?;
+        let mut ends = latest.clone();
+        if let Some(End(spec)) = self.selection.span.end {
+            ends.extend(at(spec).await?.into_iter().filter(|(partition, end)| *end < latest[partition]));
+        }
+        let starts = match self.selection.span.start {
+            Start::At(spec) => at(spec).await?,
+            Start::Last(count) => {
+                let firsts = at(OffsetSpec::Earliest).await?;
+                last::starts(&self.cluster, &self.options, &self.selection.filter, count, [&firsts, &ends]).await?
+            }
+        };
+        // A short partition beside longer ones has no such records. An offset that none has is a mistake.
+        if let (Start::At(OffsetSpec::Offset(offset)), Some(partition)) = (self.selection.span.start, ready.first())
+            && self.ends.is_empty()
+            && ready.len() == self.unplanned.len()
+            && latest.values().all(|end| *end < offset)
+        {
+            let holds = at(OffsetSpec::Earliest).await?[partition]..latest[partition];
+            return Err(ConsumeError::OutOfRange { partition: partition.clone(), offset, holds }.into());
+        }
+        starts.into_iter().for_each(|(partition, start)| self.consumer.seek(partition, start));
+        self.ends.extend(ends);
+        self.unplanned.retain(|partition| !ready.contains(partition));
+        Ok(())
+    }
+
+    /// Reads new topics and partitions from their first record on, and forgets those that were deleted.
+    async fn look_for_topics(&mut self) -> Result<(), ReadError> {
+        self.looked = Instant::now();
+        let topics = match self.selection.topics.matches(&self.cluster).await {
+            Err(ReadError::Consume(error)) if error.is_retriable() => return Ok(()),
+            topics => topics?,
+        };
+        let (wanted, positions) = (self.selection.partitions_of(&topics), self.consumer.positions());
+        if wanted.iter().eq(positions.keys()) {
+            return Ok(());
+        }
+        let start = |partition: &TopicPartition| {
+            (partition.clone(), positions.get(partition).map_or(OffsetSpec::Earliest, |at| OffsetSpec::Offset(*at)))
+        };
+        let starts = wanted.iter().map(start).collect();
+        self.ends.extend(wanted.iter().filter(|one| !positions.contains_key(*one)).map(|one| (one.clone(), Offset(0))));
+        self.unplanned.retain(|partition| wanted.contains(partition));
+        Ok(self.consumer.assign_at(&starts).await?)
+    }
+}
+
+impl Selection {
+    fn partitions_of(&self, topics: &[Topic]) -> SortedSet<TopicPartition> {
+        let all = topics.iter().flat_map(|topic| topic.partitions.iter().map(|one| (&topic.name, one.index)));
+        let wanted = all.filter(|(_, index)| self.partitions.is_empty() || self.partitions.contains(index));
+        wanted.map(|(name, index)| TopicPartition::new(name.clone(), index)).collect()
+    }
+}
+
+fn all_at(partitions: &SortedSet<TopicPartition>, spec: OffsetSpec) -> SortedMap<TopicPartition, OffsetSpec> {
+    partitions.iter().map(|partition| (partition.clone(), spec)).collect()
+}

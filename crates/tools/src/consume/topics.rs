@@ -1,0 +1,75 @@
+//! The topics to read: by name, or by regular expression.
+
+use client::{Cluster, cluster::Topic};
+use regex_automata::{nfa::thompson::pikevm::PikeVM, util::syntax};
+
+use super::ReadError;
+use crate::error::Usage;
+
+/// Names of topics, or patterns.
+#[derive(Clone, Debug)]
+pub struct Topics {
+    words: Vec<String>,
+    /// One for each word; none if the words are names.
+    patterns: Vec<PikeVM>,
+}
+
+impl Topics {
+    /// The topics with these names. Commas separate names, too.
+    #[must_use]
+    pub fn named(words: &[String]) -> Self {
+        Self { words: words.iter().flat_map(|word| word.split(',')).map(str::to_owned).collect(), patterns: Vec::new() }
+    }
+
+    /// The topics whose whole name matches one of these regular expressions, as in Kafka's clients. Internal topics
+    /// never match.
+    ///
+    /// # Errors
+    /// One of them is malformed.
+    pub fn matching(words: &[String]) -> Result<Self, Usage> {
+        let patterns = words.iter().map(|word| {
+            // Names are ASCII, so `\d` and `\w` need no tables of Unicode.
+            let ascii = syntax::Config::new().unicode(false).utf8(false);
+            let whole = || PikeVM::builder().syntax(ascii).build(&format!("^(?:{word})$")).ok();
+            // By itself first: `a)|(b` would get out of the brackets.
+            let built = syntax::parse_with(word, &ascii).ok().and_then(|_| whole());
+            built.ok_or_else(|| Usage(format!("'{word}' is no regular expression, such as orders.* or .*-events")))
+        });
+        Ok(Self { words: words.to_vec(), patterns: patterns.collect::<Result<_, _>>()? })
+    }
+
+    pub(super) fn is_pattern(&self) -> bool {
+        !self.patterns.is_empty()
+    }
+
+    /// Finds the topics. It does not wait for leaders.
+    ///
+    /// # Errors
+    /// A name does not exist, or nothing matches.
+    pub async fn find(&self, cluster: &Cluster) -> Result<Vec<Topic>, ReadError> {
+        if self.is_pattern() {
+            let topics = self.matches(cluster).await?;
+            return if topics.is_empty() { Err(ReadError::NoMatch(self.words.clone())) } else { Ok(topics) };
+        }
+        let mut topics = Vec::new();
+        for name in &self.words {
+            // This fills the cache, so that the next call does not wait. If it fails, that one tries again.
+            _ = cluster.metadata(Some(&[name]), false).await;
+            topics.push(cluster.topic(name, false).await?);
+        }
+        Ok(topics)
+    }
+
+    pub(super) async fn matches(&self, cluster: &Cluster) -> Result<Vec<Topic>, ReadError> {
+        let mut topics = cluster.metadata(None, false).await?.topics;
+        self.retain_matches(&mut topics);
+        Ok(topics)
+    }
+
+    fn retain_matches(&self, topics: &mut Vec<Topic>) {
+        let mut patterns: Vec<_> = self.patterns.iter().map(|pattern| (pattern, pattern.create_cache())).collect();
+        topics.retain(|topic| {
+            !topic.internal && patterns.iter_mut().any(|(pattern, cache)| pattern.is_match(cache, topic.name.as_str()))
+        });
+    }
+}

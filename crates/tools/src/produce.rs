@@ -1,0 +1,264 @@
+//! What `milena produce` does: it turns lines into records, sends them, and knows which lines are written.
+
+use std::{error::Error, fmt, ops::Range, vec};
+
+use client::{
+    Admin, Cluster, Producer,
+    admin::{ConfigResource, ResourceType},
+    producer::{Acks, Delivery, ProduceError, ProducerOptions},
+};
+use protocol::{
+    records::{Compression, CompressionType},
+    sorted::SortedMap,
+    types::Offset,
+};
+
+use crate::human;
+
+mod json;
+mod layout;
+mod line_set;
+
+pub use layout::{Input, Key, Layout, Separator};
+pub use line_set::LineSet;
+
+/// After how many bytes of input it asks for the topic's limit. A few short lines need no request.
+const ASKS_AFTER: usize = 1024;
+/// The limit if the cluster does not tell it: the default of `socket.request.max.bytes`.
+const REQUEST_MAX: usize = 100 << 20;
+/// JSON writes a control character as six bytes.
+const JSON_GROWTH: usize = 6;
+
+/// Why an import has ended early.
+#[derive(Debug)]
+pub enum ImportError {
+    /// A line is no record.
+    Line {
+        number: u64,
+        problem: String,
+    },
+    /// A line is too large. `limit` is the topic's `max.message.bytes`, if that is known.
+    TooLarge {
+        number: u64,
+        size: u64,
+        limit: Option<usize>,
+    },
+    Produce(ProduceError),
+}
+
+impl fmt::Display for ImportError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Line { number, problem } => write!(f, "line {number}: {problem}"),
+            Self::TooLarge { number, size, limit } => {
+                let mut sizes =
+                    [*size as i64, limit.unwrap_or(REQUEST_MAX) as i64].map(|bytes| (human::size(bytes), bytes));
+                if sizes[0].0 == sizes[1].0 {
+                    sizes.iter_mut().for_each(|(shown, bytes)| *shown = human::counted(*bytes, "byte"));
+                }
+                let [(size, _), (max, _)] = sizes;
+                match limit {
+                    Some(_) => write!(f, "line {number} takes {size}, and the topic's max.message.bytes allows {max}"),
+                    None => write!(f, "line {number} takes {size}, and brokers take {max} at most by default"),
+                }
+            }
+            Self::Produce(error) => error.fmt(f),
+        }
+    }
+}
+
+impl Error for ImportError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        if let Self::Produce(error) = self { Some(error) } else { None }
+    }
+}
+
+impl From<ProduceError> for ImportError {
+    fn from(error: ProduceError) -> Self {
+        Self::Produce(error)
+    }
+}
+
+/// The records that were written: for each partition their number, and their offsets if the broker has told them.
+pub type Written = SortedMap<i32, (i64, Option<Range<Offset>>)>;
+
+/// What has become of the lines of an import that has ended early. All other lines are not written.
+#[derive(Debug)]
+pub struct Progress {
+    pub written: LineSet,
+    /// These were sent, but not confirmed.
+    pub unknown: LineSet,
+    /// What the next run has to skip: the lines that are written, and those that this run was to skip.
+    pub skip: LineSet,
+}
+
+/// Writes lines to a topic.
+#[derive(Debug)]
+pub struct Import {
+    admin: Admin,
+    producer: Producer,
+    acks: Acks,
+    compression: Compression,
+    topic: String,
+    layout: Layout,
+    skip: LineSet,
+    /// How many lines it has skipped, or passed to the producer.
+    taken: u64,
+    /// The bytes of all lines so far.
+    bytes: usize,
+    /// The topic's `max.message.bytes`, once it has asked for that.
+    limit: Option<Option<usize>>,
+    written: Written,
+}
+
+impl Import {
+    /// # Errors
+    /// There is no producer.
+    pub async fn new(
+        cluster: Cluster,
+        options: ProducerOptions,
+        topic: String,
+        layout: Layout,
+        skip: LineSet,
+    ) -> Result<Self, ProduceError> {
+        let (acks, compression, admin) = (options.acks, options.compression, Admin::new(cluster.clone()));
+        let (producer, written) = (Producer::new(cluster, options).await?, Written::new());
+        Ok(Self { admin, producer, acks, compression, topic, layout, skip, taken: 0, bytes: 0, limit: None, written })
+    }
+
+    /// Takes the next lines, and sends the batches that are full.
+    ///
+    /// # Errors
+    /// A line is no record or too large, or a batch has failed. The lines before it may still wait for a flush.
+    pub async fn add(&mut self, lines: Vec<Vec<u8>>) -> Result<(), ImportError> {
+        if lines.is_empty() {
+            return Ok(());
+        }
+        let count = self.producer.partition_count(&self.topic).await?;
+        if self.needs_limit(&lines) {
+            self.ask_for_limit().await;
+        }
+        let mut lines = lines.into_iter();
+        while self.collect(&mut lines, count)? {
+            self.producer.send_full().await?;
+        }
+        Ok(())
+    }
+
+    /// A limit that is in the way may have been raised since.
+    fn needs_limit(&mut self, lines: &[Vec<u8>]) -> bool {
+        self.bytes = self.bytes.saturating_add(lines.iter().map(Vec::len).sum());
+        match self.limit {
+            None => self.bytes > ASKS_AFTER,
+            Some(limit) => limit.is_some_and(|limit| lines.iter().any(|line| line.len() > limit)),
+        }
+    }
+
+    /// A user who may write need not have the right to see configs. The broker then checks the limit alone.
+    async fn ask_for_limit(&mut self) {
+        let topic = ConfigResource { kind: ResourceType::Topic, name: self.topic.clone() };
+        let entries = self.admin.describe_configs(&topic, Some(&["max.message.bytes"]), false).await;
+        let limit = entries.ok().and_then(|entries| entries.first()?.value.as_ref()?.parse().ok());
+        if let Some(limit) = limit {
+            self.producer.limit_batches(limit);
+        }
+        self.limit = Some(limit);
+    }
+
+    /// Passes lines to the producer. Returns whether it wants to send before it takes the rest.
+    fn collect(&mut self, lines: &mut vec::IntoIter<Vec<u8>>, count: i32) -> Result<bool, ImportError> {
+        let limit = self.limit.flatten();
+        for line in lines {
+            let number = self.taken + 1;
+            if self.skip.contains(number) || self.layout.ignores(&line) {
+                self.taken = number;
+                continue;
+            }
+            let (partition, record) =
+                self.layout.record(line, count).map_err(|problem| ImportError::Line { number, problem })?;
+            if let Some(size) = record.size_above(limit.unwrap_or(REQUEST_MAX), self.compression) {
+                return Err(ImportError::TooLarge { number, size: size as u64, limit });
+            }
+            let is_full = self.producer.collect(&self.topic, count, partition, &record, number)?;
+            self.taken = number;
+            if is_full {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// The length above which a line cannot fit into the topic, so that it need not be kept in memory.
+    ///
+    /// # Errors
+    /// The topic does not exist.
+    pub async fn longest_line(&mut self) -> Result<u64, ImportError> {
+        self.producer.partition_count(&self.topic).await?;
+        self.ask_for_limit().await;
+        let limit = self.limit.flatten().unwrap_or(REQUEST_MAX);
+        Ok(match self.layout.input {
+            // Only compressing it shows whether it fits.
+            _ if self.compression != Compression::of(CompressionType::None) => u64::MAX,
+            Input::Json { .. } => (limit * JSON_GROWTH + ASKS_AFTER) as u64,
+            Input::Lines { .. } => (limit + ASKS_AFTER) as u64,
+        })
+    }
+
+    /// Takes the next line, which is longer than [`Self::longest_line`].
+    ///
+    /// # Errors
+    /// It is not to be skipped.
+    pub fn add_too_long(&mut self, size: u64) -> Result<(), ImportError> {
+        let number = self.taken + 1;
+        if !self.skip.contains(number) {
+            return Err(ImportError::TooLarge { number, size, limit: self.limit.flatten() });
+        }
+        self.taken = number;
+        Ok(())
+    }
+
+    /// Sends all lines so far, and waits until they are written.
+    ///
+    /// # Errors
+    /// A batch has failed.
+    pub async fn flush(&mut self) -> Result<(), ProduceError> {
+        let deliveries = self.producer.flush().await?;
+        self.count(deliveries);
+        Ok(())
+    }
+
+    fn count(&mut self, deliveries: Vec<Delivery>) {
+        for delivery in deliveries {
+            let (count, offsets) = self.written.entry(delivery.partition.partition).or_default();
+            *count += i64::from(delivery.count);
+            *offsets = match (offsets.take(), delivery.offsets) {
+                (Some(before), Some(now)) => Some(before.start..now.end),
+                (before, now) => before.or(now),
+            };
+        }
+    }
+
+    /// How many lines it has taken.
+    #[must_use]
+    pub fn lines(&self) -> u64 {
+        self.taken
+    }
+
+    #[must_use]
+    pub fn progress(&self) -> Progress {
+        let unwritten = self.producer.unwritten();
+        let sent = LineSet::first(self.taken).without(&self.skip).without(&LineSet::of(unwritten.certainly));
+        // Without acks, no broker confirms anything.
+        let unknown = if self.acks == Acks::None { sent.clone() } else { LineSet::of(unwritten.perhaps) };
+        let written = sent.without(&unknown);
+        Progress { skip: written.with(&self.skip), written, unknown }
+    }
+
+    /// The producer, to end its transaction, and what it has written.
+    #[must_use]
+    pub fn finish(mut self) -> (Producer, Written) {
+        let deliveries = self.producer.take_delivered();
+        self.count(deliveries);
+        (self.producer, self.written)
+    }
+}

@@ -1,0 +1,73 @@
+//! Reads a record as `consume --output json` prints it.
+//!
+//! It is strict: if it took any object for a record, a file of other JSON would become a row of tombstones.
+
+use client::producer::NewRecord;
+use protocol::types::Timestamp;
+use serde_json::{Map, Value};
+
+use crate::base64;
+
+/// What says where a record was. The broker decides that anew.
+const IGNORED: [&str; 3] = ["topic", "offset", "timestamp_type"];
+
+/// The record of a line, and the partition that it names.
+pub(super) fn record(line: &[u8]) -> Result<(Option<i32>, NewRecord), String> {
+    let Ok(Value::Object(mut object)) = serde_json::from_slice(line) else {
+        return Err("it is no JSON object; each record takes one line, as `jq -c` writes it".to_owned());
+    };
+    if !object.contains_key("value") && !object.contains_key("value_base64") {
+        return Err(r#"it has no "value"; without --input json, the whole line is the value"#.to_owned());
+    }
+    let (key, value) = (bytes(&mut object, "key", "key_base64")?, bytes(&mut object, "value", "value_base64")?);
+    let headers = match take(&mut object, "headers") {
+        None => Vec::new(),
+        Some(Value::Array(headers)) => headers.into_iter().map(header).collect::<Result<_, _>>()?,
+        Some(_) => return Err(HEADERS.to_owned()),
+    };
+    let mut number = |name: &str, min: i64, max: i64| match take(&mut object, name) {
+        None => Ok(None),
+        Some(value) => match value.as_i64().filter(|number| (min..=max).contains(number)) {
+            None => Err(format!(r#"its "{name}" must be a whole number from {min} on"#)),
+            number => Ok(number),
+        },
+    };
+    let timestamp = number("timestamp", -1, i64::MAX)?.map(Timestamp);
+    let partition = number("partition", 0, i32::MAX.into())?.map(|index| index as i32);
+    if let Some(name) = object.keys().find(|name| !IGNORED.contains(&name.as_str())) {
+        let name: String = name.chars().take(40).collect();
+        return Err(format!(r#"a record has no "{name}", only key, value, headers, timestamp and partition"#));
+    }
+    Ok((partition, NewRecord { key, value, headers, timestamp }))
+}
+
+const HEADERS: &str = r#"its "headers" must look like [{"key": "a", "value": "1"}]"#;
+
+fn header(header: Value) -> Result<(Vec<u8>, Option<Vec<u8>>), String> {
+    let Value::Object(mut object) = header else { return Err(HEADERS.to_owned()) };
+    // The key of a header is never null, so it stands beside its base64, with replaced characters.
+    if object.contains_key("key_base64") {
+        object.remove("key");
+    }
+    match (bytes(&mut object, "key", "key_base64")?, bytes(&mut object, "value", "value_base64")?) {
+        (Some(key), value) if object.is_empty() => Ok((key, value)),
+        _ => Err(HEADERS.to_owned()),
+    }
+}
+
+fn take(object: &mut Map<String, Value>, name: &str) -> Option<Value> {
+    object.remove(name).filter(|value| !value.is_null())
+}
+
+/// The bytes that stand as text under `name`, or in base64 under `encoded`.
+fn bytes(object: &mut Map<String, Value>, name: &str, encoded: &str) -> Result<Option<Vec<u8>>, String> {
+    match (take(object, name), take(object, encoded)) {
+        (None, None) => Ok(None),
+        (Some(Value::String(text)), None) => Ok(Some(text.into_bytes())),
+        (Some(_), None) => Err(format!(r#""{name}" must be a string or null"#)),
+        (None, Some(text)) => {
+            text.as_str().and_then(base64::decode).map(Some).ok_or_else(|| format!(r#""{encoded}" is no base64"#))
+        }
+        (Some(_), Some(_)) => Err(format!(r#"it has both "{name}" and "{encoded}""#)),
+    }
+}

@@ -1,0 +1,150 @@
+//! How a line becomes a record.
+
+use std::str::FromStr;
+
+use client::producer::NewRecord;
+
+use super::json;
+
+/// What the lines of an input mean.
+#[derive(Clone, Debug)]
+pub struct Layout {
+    pub input: Input,
+    /// Headers that every record gets.
+    pub headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    /// The partition of every record.
+    pub partition: Option<i32>,
+    /// Whether an empty line is always a record.
+    pub as_is: bool,
+}
+
+#[derive(Clone, Debug)]
+pub enum Input {
+    /// A line is a value, or a key and a value. With `tombstones`, an empty value is null.
+    Lines { key: Key, tombstones: bool },
+    /// A line is what `consume --output json` prints.
+    Json { keeps_partitions: bool },
+}
+
+/// Where the key comes from.
+#[derive(Clone, Debug)]
+pub enum Key {
+    None,
+    Given(Vec<u8>),
+    Before(Separator),
+}
+
+/// The text between key and value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Separator {
+    /// The text as typed.
+    typed: String,
+    bytes: Vec<u8>,
+}
+
+impl Separator {
+    /// Whether it has letters or digits, as a key does.
+    #[must_use]
+    pub fn is_like_a_key(&self) -> bool {
+        String::from_utf8_lossy(&self.bytes).contains(char::is_alphanumeric)
+    }
+}
+
+impl FromStr for Separator {
+    type Err = &'static str;
+
+    /// Parses `\t`, `\r`, `\0` and `\\` like `consume --format`. Any other backslash stands for itself.
+    fn from_str(typed: &str) -> Result<Self, Self::Err> {
+        if typed.is_empty() {
+            return Err("it is empty; without --key-separator lines have no key");
+        }
+        let mut bytes = Vec::new();
+        let mut rest = typed.as_bytes();
+        while let [first, behind @ ..] = rest {
+            let (byte, behind) = match (first, behind) {
+                (b'\\', [b't', behind @ ..]) => (b'\t', behind),
+                (b'\\', [b'r', behind @ ..]) => (b'\r', behind),
+                (b'\\', [b'0', behind @ ..]) => (0, behind),
+                (b'\\', [b'\\', behind @ ..]) => (b'\\', behind),
+                _ => (*first, behind),
+            };
+            bytes.push(byte);
+            rest = behind;
+        }
+        Ok(Self { typed: typed.to_owned(), bytes })
+    }
+}
+
+impl Layout {
+    /// Files often end with an empty line, which has no key and is no JSON.
+    pub(super) fn ignores(&self, line: &[u8]) -> bool {
+        match self.input {
+            Input::Lines { key: Key::Before(_), .. } => line.is_empty() && !self.as_is,
+            Input::Lines { .. } => false,
+            Input::Json { .. } => line.trim_ascii().is_empty(),
+        }
+    }
+
+    /// The record of a line and its partition, for a topic with `count` partitions.
+    pub(super) fn record(&self, line: Vec<u8>, count: i32) -> Result<(Option<i32>, NewRecord), String> {
+        let (partition, mut record) = match &self.input {
+            Input::Lines { key, tombstones } => {
+                let (key, value) = match key {
+                    Key::None => (None, line),
+                    Key::Given(key) => (Some(key.clone()), line),
+                    Key::Before(Separator { typed, bytes }) => {
+                        let at = find(&line, bytes)
+                            .ok_or_else(|| format!("it does not contain the key separator '{typed}'"))?;
+                        (Some(line[..at].to_vec()), line[at + bytes.len()..].to_vec())
+                    }
+                };
+                let value = Some(value).filter(|value| !(*tombstones && value.is_empty()));
+                (self.partition, NewRecord { key, value, ..NewRecord::default() })
+            }
+            Input::Json { keeps_partitions } => match (json::record(&line)?, keeps_partitions) {
+                ((_, record), false) => (self.partition, record),
+                ((None, _), true) => return Err("it names no partition to keep".to_owned()),
+                ((Some(index), _), true) if index >= count => {
+                    return Err(format!("the topic has no partition {index}, only 0 to {}", count - 1));
+                }
+                (placed, true) => placed,
+            },
+        };
+        record.headers.extend_from_slice(&self.headers);
+        Ok((partition, record))
+    }
+}
+
+fn find(text: &[u8], pattern: &[u8]) -> Option<usize> {
+    text.windows(pattern.len()).position(|window| window == pattern)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_ends_at_the_first_separator() {
+        assert_eq!(find(b"a::b::c", b"::"), Some(1));
+        assert_eq!(find(b"abc", b":"), None);
+        assert_eq!(find(b"", b":"), None);
+    }
+
+    #[test]
+    fn a_tab_can_be_typed_and_a_backslash_too() {
+        let bytes = |typed: &str| typed.parse::<Separator>().map(|separator| separator.bytes);
+        for (typed, meant) in [
+            (r"\t", &b"\t"[..]),
+            ("\t", b"\t"),
+            ("::", b"::"),
+            (r"\", b"\\"),
+            (r"\\", b"\\"),
+            (r"\|", br"\|"),
+            (r"\\t", br"\t"),
+            ("→", "→".as_bytes()),
+        ] {
+            assert_eq!(bytes(typed).as_deref(), Ok(meant), "{typed}");
+        }
+        assert!(bytes("").is_err());
+    }
+}
