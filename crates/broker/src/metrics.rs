@@ -10,8 +10,10 @@ use std::sync::{
 
 use protocol::api::{APIS, ApiKey};
 
+mod connections;
 mod software;
 
+pub use connections::{Client, Connected, Connections};
 pub use software::{Named, Software};
 
 /// A number that only grows.
@@ -108,6 +110,8 @@ pub struct Metrics {
     pub to_controllers: Channel,
     /// Which programs are connected.
     pub software: Arc<Software>,
+    /// Who is connected.
+    pub connections: Arc<Connections>,
     /// How often the controller took a live broker for dead.
     pub false_deaths: Counter,
 }

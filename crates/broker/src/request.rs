@@ -18,7 +18,7 @@ use protocol::{
 
 use crate::{
     answer::{Addressed, Room},
-    metrics::Named,
+    metrics::{Connected, Named},
 };
 
 mod authorizer;
@@ -44,6 +44,8 @@ pub struct Peer {
     names: OnceLock<Arc<authorizer::Names>>,
     /// The program at the other end, once it has said its name.
     pub software: OnceLock<Arc<Named>>,
+    /// Its place in the list of connections.
+    pub(crate) connected: OnceLock<Arc<Connected>>,
 }
 
 impl Peer {
@@ -58,6 +60,7 @@ impl Peer {
             host: OnceLock::new(),
             names: OnceLock::new(),
             software: OnceLock::new(),
+            connected: OnceLock::new(),
         }
     }
 
@@ -71,6 +74,9 @@ impl Peer {
     /// Notes who the client is.
     pub(crate) fn log_in(&mut self, principal: Principal) {
         (self.principal, self.names) = (Arc::new(principal), OnceLock::new());
+        if let Some(connected) = self.connected.get() {
+            connected.log_in(&self.principal);
+        }
     }
 
     fn names(&self) -> Arc<authorizer::Names> {

@@ -208,7 +208,8 @@ impl Cluster {
     }
 
     /// How many bytes each open broker has room for, besides the copies that it is getting now.
-    fn room(&self) -> SortedMap<BrokerId, u64> {
+    #[must_use]
+    pub fn room(&self) -> SortedMap<BrokerId, u64> {
         let open = self.brokers.iter().filter(|(_, broker)| broker.role == Role::Open);
         let room = |broker: &Broker| broker.disk.map_or(u64::MAX, Disk::room);
         let mut all = open.map(|(id, broker)| (*id, room(broker))).collect::<SortedMap<_, _>>();

@@ -51,7 +51,8 @@ impl MetadataVersion {
     }
 
     /// Whether a cluster at the level `current` may have metadata that this one cannot keep.
-    pub(crate) fn loses_metadata_of(self, current: Self) -> bool {
+    #[must_use]
+    pub fn loses_metadata_of(self, current: Self) -> bool {
         WITH_NEW_METADATA.iter().any(|&level| self.0 < level && level <= current.0)
     }
 

@@ -42,6 +42,16 @@ pub fn handle(
         let [name, version] = [&request.client_software_name, &request.client_software_version].map(Str::to_text);
         cx.peer.software.get_or_init(|| node.metrics.software.count(&name, &version));
     }
+    cx.peer.connected.get_or_init(|| {
+        let client_id = cx.client_id.as_ref().map(Str::to_text).unwrap_or_default();
+        let names = [client_id, request.client_software_name.to_text(), request.client_software_version.to_text()];
+        node.metrics.connections.add(crate::metrics::Client {
+            principal: cx.peer.principal.clone(),
+            host: cx.peer.address.ip(),
+            listener: cx.peer.listener.clone(),
+            names: names.map(|name| crate::metrics::Client::shortened(&name)),
+        })
+    });
     // As in Apache Kafka, controllers go by `unstable.api.versions.enable`, and brokers by
     // `unstable.feature.versions.enable`.
     let with_unstable =

@@ -32,12 +32,15 @@ use crate::{
     request::Context,
 };
 
+mod listings;
+
 /// The reason, how long it has lasted, and how long the disks will last.
 const STORE_FAILURE: [&str; 3] =
     ["milena.remote.storage.failure", "milena.remote.storage.failure.ms", "milena.remote.storage.disks.last.ms"];
 
 /// Answers DescribeConfigs.
 pub fn handle(node: &Node, cx: &Context<'_>, request: DescribeConfigsRequest<'_>, now: Now) -> Reply<Listed> {
+    let listings = listings::Listings::default();
     let result = |resource: &DescribeConfigsResource<'_>, has_room| {
         let mut result = DescribeConfigsResult {
             resource_type: resource.resource_type,
@@ -56,6 +59,8 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: DescribeConfigsRequest<'_>
                 let more = if is_own && names.is_some() { store_failure(node, now) } else { Vec::new() };
                 let wanted = entries.into_iter().chain(more).filter(|entry| is_wanted(&entry.name));
                 result.configs = wanted.map(|entry| told(&request, entry)).collect();
+                let listed = listings.entries(node, |name| is_own && names.is_some() && is_wanted(name));
+                result.configs.extend(listed.into_iter().map(|entry| told(&request, entry)));
             }
             Err((code, message)) => (result.error_code, result.error_message) = (code, Some(message.into())),
         }

@@ -4,6 +4,9 @@
 //! order of the replicas. Then [`drain`] plans the moves. A partition leaves all drained brokers at once, because Kafka
 //! refuses a list that names a cordoned broker.
 //!
+//! In the end, the new replicas [take over](Cluster::with_successors) these leaderships. Otherwise the brokers that
+//! stood in would keep them all.
+//!
 //! Other replicas stay where they are, even if the brokers are not balanced.
 
 use std::fmt;
@@ -66,10 +69,13 @@ impl fmt::Display for Refusal {
                 write!(f, "{topics_have} {up_to}{replicas} replicas, and only {left} {brokers} would remain")
             }
             Self::NoRoom { brokers, bytes, without_room } => {
-                let gib = |bytes: u64| bytes as f64 / f64::from(1 << 30);
-                let (fits, all) = (gib(bytes - without_room), gib(*bytes));
+                let units = [("TiB", 1_u64 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20)];
+                let (unit, each) = units.into_iter().find(|(_, each)| bytes >= each).unwrap_or(("KiB", 1 << 10));
+                // What fits is rounded down and the whole up, so that the two never look the same.
+                let tenths = |bytes: u64| bytes as f64 * 10.0 / each as f64;
+                let (fits, all) = (tenths(bytes - without_room).floor() / 10.0, tenths(*bytes).ceil() / 10.0);
                 let (s, have) = if brokers.len() == 1 { ("", "has") } else { ("s", "have") };
-                write!(f, "broker{s} {} {have} room for {fits:.1} of {all:.1} GiB", list(brokers))
+                write!(f, "broker{s} {} {have} room for {fits:.1} of {all:.1} {unit}", list(brokers))
             }
             Self::Offline { partition, only_on } => {
                 write!(
@@ -114,6 +120,36 @@ impl Cluster {
             changes.insert(name.clone(), Change { from: from.clone(), to, bytes: partition.bytes });
         }
         Plan { changes }
+    }
+
+    /// Gives partitions that have left drained brokers another preferred leader, where one of their replicas leads
+    /// fewer partitions. Their replicas stay the same.
+    #[must_use]
+    pub fn with_successors(&self, moved: &SortedSet<TopicPartition>) -> Plan {
+        let is_open = |id: &BrokerId| self.role(*id) == Some(Role::Open);
+        let may_change = |partition: &&Partition| !partition.stays && partition.replicas.iter().all(is_open);
+        let lists = moved.iter().filter_map(|name| {
+            let partition = self.partitions.get(name).filter(may_change)?;
+            Some((name, partition.replicas.clone()))
+        });
+        let (mut lists, mut leads) = (lists.collect::<Vec<_>>(), self.loads());
+        // Each change makes the brokers more even, so this ends.
+        let mut has_changed = true;
+        while std::mem::take(&mut has_changed) {
+            for (name, replicas) in &mut lists {
+                let in_sync = &self.partitions[*name].in_sync;
+                let able = (1..replicas.len()).filter(|place| in_sync.contains(&replicas[*place]));
+                let Some(place) = able.min_by_key(|place| leads[&replicas[*place]].leaders) else { continue };
+                let (from, to) = (replicas[0], replicas[place]);
+                if leads[&to].leaders + 1 < leads[&from].leaders {
+                    replicas.swap(0, place);
+                    leads.entry(from).or_default().leaders -= 1;
+                    leads.entry(to).or_default().leaders += 1;
+                    has_changed = true;
+                }
+            }
+        }
+        Plan::of(self, lists)
     }
 }
 

@@ -315,6 +315,8 @@ fn what_cannot_be_emptied_is_refused_with_the_reason() {
     full.brokers.get_mut(&BrokerId(2)).unwrap().disk = disk(2 * GIB);
     full.brokers.get_mut(&BrokerId(3)).unwrap().disk = disk(GIB);
     assert_eq!(refused(&full), "brokers 2, 3 have room for 1.0 of 5.0 GiB");
+    let small = Refusal::NoRoom { brokers: vec![BrokerId(2)], bytes: 40 * MIB, without_room: 1 };
+    assert_eq!(small.to_string(), "broker 2 has room for 39.9 of 40.0 MiB");
 
     let mut offline = drained(3, vec![1, 2], 1);
     let partition = offline.partitions.values_mut().next().unwrap();
