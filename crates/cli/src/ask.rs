@@ -2,6 +2,73 @@
 
 use std::io::{self, BufRead as _, IsTerminal as _};
 
+use anyhow::{Result, bail};
+use clap::Args;
+use tools::ToJson;
+
+use crate::{context::Out, failure::Usage};
+
+/// The options of a command that shows its plan, and asks before it does something dangerous.
+#[derive(Debug, Args)]
+pub(crate) struct Consent {
+    /// Go on where the command would ask; without a terminal, it needs this
+    #[arg(short, long)]
+    yes: bool,
+    /// Only show the plan
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+}
+
+impl Consent {
+    /// With `--dry-run`, prints a plan and returns `true`.
+    pub(crate) fn only_shows<T: ToJson>(
+        &self,
+        out: &mut Out,
+        plan: &T,
+        show: impl FnOnce(&mut Out, &T) -> Result<()>,
+    ) -> Result<bool> {
+        if self.dry_run {
+            out.print(plan, |out, plan| {
+                show(out, plan)?;
+                Ok(out.line("Nothing has changed.")?)
+            })?;
+        }
+        Ok(self.dry_run)
+    }
+
+    /// Shows a plan, and returns whether to carry it out. A no is a failure, or a shell would go on with the next
+    /// command. JSON is printed only once, so without `--dry-run` the caller prints it in the end.
+    pub(crate) fn is_given<T: ToJson>(
+        &self,
+        out: &mut Out,
+        plan: &T,
+        show: impl FnOnce(&mut Out, &T) -> Result<()>,
+        question: &str,
+    ) -> Result<bool> {
+        if self.dry_run {
+            return Ok(!self.only_shows(out, plan, show)?);
+        }
+        if !out.is_json() {
+            // A closed pipe must not pass for success here, because nothing has been done yet.
+            let shown = show(out, plan).and_then(|()| Ok(out.flush()?));
+            shown.map_err(|error| anyhow::anyhow!("nothing has changed, because the plan cannot be shown: {error}"))?;
+        }
+        if self.yes {
+            return Ok(true);
+        }
+        if out.is_json() {
+            bail!(Usage("nothing has changed: --output json needs --dry-run for the plan, or --yes".to_owned()));
+        }
+        if !is_anyone_there() {
+            bail!(Usage("nothing has changed: without a terminal, this needs --yes".to_owned()));
+        }
+        if !agrees(question)? {
+            bail!("nothing has changed");
+        }
+        Ok(true)
+    }
+}
+
 /// Whether someone can answer.
 pub(crate) fn is_anyone_there() -> bool {
     io::stdin().is_terminal()

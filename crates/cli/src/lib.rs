@@ -74,6 +74,8 @@ enum Command {
     Acl(commands::acl::Acl),
     User(commands::user::User),
     Cluster(commands::cluster::Cluster),
+    Controller(commands::controller::Controller),
+    Feature(commands::feature::Feature),
     Console(commands::console::Console),
     Profile(commands::profile::Profile),
     Storage(commands::storage::Storage),
@@ -146,6 +148,10 @@ pub fn main() -> ExitCode {
         Command::User(command) => context::run(&command.shared, async |c| commands::user::run(c, &command).await),
         Command::Console(command) => context::run(&command.shared, async |c| commands::console::run(c, &command).await),
         Command::Cluster(command) => context::run(&command.shared, async |c| commands::cluster::run(c, &command).await),
+        Command::Controller(command) => {
+            context::run(&command.shared, async |c| commands::controller::run(c, &command).await)
+        }
+        Command::Feature(command) => context::run(&command.shared, async |c| commands::feature::run(c, &command).await),
         Command::Storage(command) => context::run(&command.shared, async |c| commands::storage::run(c, &command).await),
         Command::Profile(command) => failure::report(commands::profile::run(&command), command.output.is_json()),
         Command::DumpLog(command) => failure::report(commands::dump_log::run(&command), command.output.is_json()),

@@ -73,20 +73,6 @@ pub(crate) fn shortened(text: &str, len: usize) -> String {
     text.chars().take(start).chain(['…']).chain(text.chars().skip(end)).collect()
 }
 
-/// Reads a size such as `64MiB`.
-pub(crate) fn parse_size(text: &str) -> Result<u64, &'static str> {
-    let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit());
-    let unit = match text[digits.len()..].trim() {
-        "" | "B" => 0,
-        "KiB" => 10,
-        "MiB" => 20,
-        "GiB" => 30,
-        _ => return Err("write a number and KiB, MiB or GiB, for example 64MiB"),
-    };
-    let size = digits.parse::<u64>().ok().and_then(|number| number.checked_mul(1 << unit));
-    size.filter(|size| (1..=i64::MAX.unsigned_abs()).contains(size)).ok_or("write a positive number, for example 64MiB")
-}
-
 /// A list such as `1,2,3`; a dash if it is empty.
 pub(crate) fn list(things: impl IntoIterator<Item = impl ToString>) -> String {
     let all: Vec<String> = things.into_iter().map(|thing| thing.to_string()).collect();
@@ -145,14 +131,6 @@ mod tests {
     fn a_list_without_anything_is_a_dash() {
         assert_eq!(list([1, 2]), "1,2");
         assert_eq!(list([0; 0]), "-");
-    }
-
-    #[test]
-    fn a_size_has_a_unit() {
-        assert_eq!(["1", "16 KiB", "64MiB", "2GiB"].map(parse_size), [Ok(1), Ok(16 << 10), Ok(64 << 20), Ok(2 << 30)]);
-        for wrong in ["", "MiB", "0", "-1", "1.5MiB", "64MB", "64mib", "99999999999GiB", "9999999999999999999"] {
-            assert!(parse_size(wrong).is_err(), "{wrong}");
-        }
     }
 
     #[test]

@@ -37,6 +37,8 @@ mod many;
 mod names;
 #[path = "commands/nodes.rs"]
 mod nodes;
+#[path = "commands/operating.rs"]
+mod operating;
 #[path = "commands/produce.rs"]
 mod produce;
 #[path = "commands/profiles.rs"]

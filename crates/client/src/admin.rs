@@ -9,9 +9,13 @@ use protocol::{ErrorCode, types::Str};
 
 use crate::cluster::{Cluster, ClusterError, owned};
 
+mod again;
 mod cluster;
 mod configs;
+mod delete_offsets;
 mod describe_group;
+mod elections;
+mod features;
 mod groups;
 mod offsets;
 mod reassignments;
@@ -19,10 +23,12 @@ mod security;
 mod share_groups;
 mod topics;
 mod transactions;
+mod voters;
 
 pub use cluster::{ClusterDescription, ClusterNode, LogDir, Quorum, QuorumReplica, ReplicaSize};
 pub use configs::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource, ResourceType};
 pub use describe_group::{GroupDescription, GroupMember, Rebalance, assigned, describe_groups};
+pub use elections::ElectionType;
 pub use groups::{CommittedOffset, GroupListing, NAMES_MAX};
 pub(crate) use groups::{Stability, committed_offsets, offsets_to_commit};
 pub use offsets::{ListedOffset, OffsetSpec, list_offsets};
@@ -31,6 +37,7 @@ pub use security::{AclEntry, ScramChange, ScramUser, is_disabled};
 pub use share_groups::ShareProgress;
 pub use topics::{CreatedTopic, NewTopic};
 pub use transactions::{OpenTransaction, TransactionDescription, TransactionListing};
+pub use voters::Endpoint;
 
 /// How long the controller may take for a change, in milliseconds.
 const CHANGE_TIMEOUT_MS: i32 = 30_000;

@@ -14,7 +14,9 @@ use serde_json::{Value, json};
 
 use crate::{ToJson, topic};
 
+pub mod delete_offsets;
 mod describe;
+pub mod offsets_file;
 pub mod reset_offsets;
 
 pub use describe::{GroupReport, Progress, describe, describe_briefly};

@@ -13,6 +13,11 @@ use crate::{List, ToJson, cluster::Brokers};
 mod alter;
 mod create;
 mod describe;
+pub mod elect;
+mod readers;
+pub mod replicas;
+mod select;
+pub mod trim;
 
 pub use alter::{AlterPlan, Altered};
 pub use create::{CreatePlan, Creation, Outcome};

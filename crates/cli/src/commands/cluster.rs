@@ -19,13 +19,17 @@ use crate::{
 
 mod balance;
 mod can_stop;
+mod connections;
 mod cordon;
+mod dir_names;
 mod dirs;
 mod drain;
 mod limit;
+mod lists;
 mod moves;
 mod progress;
 mod remove;
+pub(super) mod replicas;
 mod survey;
 mod written;
 
@@ -47,7 +51,8 @@ enum Action {
     /// Spread replicas and leaders evenly over the brokers
     ///
     /// Brokers get data and replicas in proportion to the size of their disks, and the same number of partitions to
-    /// lead. Racks keep their replicas. As long as no broker is more than 10 % off, nothing moves.
+    /// lead. Racks keep their replicas. The log directories of each broker are balanced in the same way. As long as
+    /// none is more than 10 % off, nothing moves.
     ///
     /// The command shows its plan and asks. It moves a few replicas at a time, while clients use them. You can
     /// interrupt it at any time: what is being copied goes on, and the next run does the rest.
@@ -66,6 +71,7 @@ enum Action {
   milena cluster drain 4 --dir /data/2
   milena cluster drain 4 --undo")]
     Drain(drain::Drain),
+    Connections(connections::ConnectionsArgs),
     /// Remove a broker from the cluster that has been drained and stopped
     #[command(after_help = "Example:\n  milena cluster remove 4")]
     Remove {
@@ -105,6 +111,7 @@ pub(crate) async fn run(context: &mut Context, command: &Cluster) -> Result<()> 
         Action::Describe => context.out.print(&tools::cluster::describe(&admin).await?, print_report),
         Action::Balance(options) => balance::run(context, &admin, options).await,
         Action::Drain(options) => drain::run(context, &admin, options).await,
+        Action::Connections(options) => connections::run(&mut context.out, &admin, options).await,
         Action::Remove { broker } => remove::run(context, &admin, BrokerId(*broker)).await,
         Action::CanStop { id, wait } => can_stop::run(context, &admin, BrokerId(*id), *wait).await,
     }
@@ -199,7 +206,7 @@ fn print_report(out: &mut Out, ClusterReport { snapshot, problems }: &ClusterRep
     }
     out.table(&table, 2)?;
     if let Some(hint) = tiered_storage::replicas_hint(topics, cluster.nodes.len()) {
-        out.line(format!("  {hint}"))?;
+        out.advice(format!("  {hint}"))?;
     }
 
     if !unhealthy.is_empty() {

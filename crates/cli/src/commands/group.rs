@@ -13,6 +13,7 @@ use tools::{
     group::{self, GroupList, GroupReport, Progress},
 };
 
+mod delete_offsets;
 mod reset_offsets;
 
 use super::{if_empty, print_deletions, strs, transaction, warn_of_offline};
@@ -52,6 +53,7 @@ enum Action {
         groups: Vec<String>,
     },
     ResetOffsets(reset_offsets::ResetOffsets),
+    DeleteOffsets(delete_offsets::DeleteOffsets),
 }
 
 /// Runs the command.
@@ -67,6 +69,7 @@ pub(crate) async fn run(context: &mut Context, command: &Group) -> Result<()> {
             out.print_batch(DeletePlan::Groups(&strs(groups)).apply(&admin).await, print_deletions)
         }
         Action::ResetOffsets(command) => reset_offsets::run(out, &admin, command).await,
+        Action::DeleteOffsets(command) => delete_offsets::run(out, &admin, command).await,
     }
 }
 

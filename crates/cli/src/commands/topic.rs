@@ -15,7 +15,12 @@ use tools::{
     },
 };
 
+mod elect;
+mod internal;
+mod trim;
+
 use super::{
+    cluster::replicas,
     config::{self, Assignment},
     if_empty, print_deletions, strs,
 };
@@ -25,7 +30,7 @@ use crate::{
     text::{self, Table},
 };
 
-/// Create, list, describe, change and delete topics
+/// Create, list, describe, change, trim and delete topics
 #[derive(Debug, Args)]
 #[command(arg_required_else_help = true, after_help = crate::EXIT_CODES)]
 pub(crate) struct Topic {
@@ -92,7 +97,7 @@ enum Action {
         #[arg(short, long, value_name = "N")]
         partitions: Option<i32>,
         /// Set a config to a value; may be repeated
-        #[arg(long, value_name = "NAME=VALUE")]
+        #[arg(short = 'c', long, visible_alias = "config", value_name = "NAME=VALUE")]
         set: Vec<Assignment>,
         /// Reset a config to the broker's value; may be repeated
         #[arg(long, value_name = "NAME")]
@@ -110,7 +115,13 @@ enum Action {
         /// Do not fail if a topic does not exist
         #[arg(long)]
         if_exists: bool,
+        /// Do not ask before an internal topic is deleted
+        #[arg(short, long)]
+        yes: bool,
     },
+    Trim(trim::Trim),
+    Elect(elect::Elect),
+    Replicas(replicas::ChangeReplicas),
 }
 
 /// The brokers of one partition.
@@ -174,7 +185,11 @@ pub(crate) async fn run(context: &mut Context, command: &Topic) -> Result<()> {
             let plan = AlterPlan::new(&admin, name, *partitions, changes).await?;
             out.print(&plan.apply(&admin, *dry_run).await?, print_altered)
         }
-        Action::Delete { names, if_exists } => {
+        Action::Trim(command) => trim::run(out, &admin, command).await,
+        Action::Elect(command) => elect::run(out, &admin, command).await,
+        Action::Replicas(command) => replicas::run(out, &admin, command).await,
+        Action::Delete { names, if_exists, yes } => {
+            internal::confirm_deletion(names, *yes)?;
             let plan = DeletePlan::Topics { names: &strs(names), if_exists: *if_exists };
             out.print_batch(plan.apply(&admin).await, print_deletions)
         }

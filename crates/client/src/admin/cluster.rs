@@ -249,13 +249,7 @@ impl Admin {
     /// # Errors
     /// There was no response, or the request was refused. Without a controller, [`CallError::TimedOut`].
     pub async fn describe_quorum(&self) -> Result<Option<Quorum>, AdminError> {
-        let request = DescribeQuorumRequest {
-            topics: vec![RequestTopicData {
-                topic_name: METADATA_TOPIC.into(),
-                partitions: vec![RequestPartitionData { partition_index: 0 }],
-            }],
-        };
-        let answer = match self.ask_controller(&request).await {
+        let answer = match self.ask_controller(&quorum_request()).await {
             Err(ClusterError::Call(CallError::Unsupported { .. })) => return Ok(None),
             answer => answer?,
         };
@@ -361,6 +355,11 @@ impl Admin {
         }
         Ok(refused)
     }
+}
+
+pub(super) fn quorum_request() -> DescribeQuorumRequest<'static> {
+    let partitions = vec![RequestPartitionData { partition_index: 0 }];
+    DescribeQuorumRequest { topics: vec![RequestTopicData { topic_name: METADATA_TOPIC.into(), partitions }] }
 }
 
 fn replica(state: &ReplicaState) -> QuorumReplica {

@@ -1,11 +1,10 @@
-//! Reassignments: partitions on their way to other brokers; and the choice of leaders.
+//! Reassignments: partitions on their way to other brokers.
 
 use protocol::{
     messages::{
         alter_partition_reassignments::{
             AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignablePartitionResponse, ReassignableTopic,
         },
-        elect_leaders::{ElectLeadersRequest, TopicPartitions},
         list_partition_reassignments::{ListPartitionReassignmentsRequest, OngoingPartitionReassignment},
     },
     sorted::SortedMap,
@@ -14,9 +13,6 @@ use protocol::{
 
 use super::{Admin, AdminError, CHANGE_TIMEOUT_MS, Refusal};
 use crate::cluster::{Attempt, ClusterError, Node};
-
-/// The election that makes the first replica the leader.
-const PREFERRED: i8 = 0;
 
 /// A partition that is being moved to other brokers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,14 +45,15 @@ impl Admin {
         Ok(ongoing.collect())
     }
 
-    /// Moves partitions to other brokers, or stops moving those whose new replicas are `None`. The number of replicas
-    /// stays the same. Returns what was refused.
+    /// Moves partitions to other brokers, or stops moving those whose new replicas are `None`. Unless `may_resize`, the
+    /// number of replicas has to stay the same. Returns what was refused.
     ///
     /// # Errors
     /// There was no response, or the whole request was refused.
     pub async fn reassign(
         &self,
         partitions: &SortedMap<TopicPartition, Option<Vec<BrokerId>>>,
+        may_resize: bool,
     ) -> Result<Vec<(TopicPartition, Refusal)>, AdminError> {
         let mut topics = Vec::<ReassignableTopic<'_>>::new();
         for (partition, replicas) in partitions {
@@ -77,7 +74,7 @@ impl Admin {
                 let version = connection.version::<AlterPartitionReassignmentsRequest<'_>>()?;
                 // Version 0 has no such field.
                 let request = AlterPartitionReassignmentsRequest {
-                    allow_replication_factor_change: version == 0,
+                    allow_replication_factor_change: may_resize || version == 0,
                     ..request.clone()
                 };
                 let answer = connection.call(&request).await?;
@@ -98,29 +95,5 @@ impl Admin {
             })
             .await?;
         Ok(refused?)
-    }
-
-    /// Makes the first replica of each partition its leader, where it is in sync.
-    ///
-    /// # Errors
-    /// There was no response, or the whole request was refused.
-    pub async fn elect_preferred_leaders(
-        &self,
-        partitions: impl IntoIterator<Item = &TopicPartition>,
-    ) -> Result<(), AdminError> {
-        let mut by_topic = SortedMap::<&str, Vec<i32>>::new();
-        for partition in partitions {
-            by_topic.entry(&*partition.topic).or_default().push(partition.partition);
-        }
-        let topics =
-            by_topic.into_iter().map(|(topic, partitions)| TopicPartitions { topic: topic.into(), partitions });
-        let request = ElectLeadersRequest {
-            election_type: PREFERRED,
-            topic_partitions: Some(topics.collect()),
-            timeout_ms: CHANGE_TIMEOUT_MS,
-        };
-        let answer = self.cluster.call(Node::Controller, &request).await?;
-        let response = answer.read::<ElectLeadersRequest<'_>>().map_err(ClusterError::from)?;
-        Ok(Refusal::check(response.error_code, None)?)
     }
 }

@@ -17,7 +17,7 @@ use crate::{
 /// The partitions whose offsets move.
 #[derive(Clone, Copy, Debug)]
 pub enum Scope<'a> {
-    /// All that the group has an offset for.
+    /// All that the group has an offset for, or all that offsets are copied for.
     AllTopics,
     /// These partitions of each topic; all of them if the list is empty.
     Topics { names: &'a [&'a str], partitions: &'a [i32] },
@@ -33,6 +33,8 @@ pub enum Target {
     Datetime(Timestamp),
     /// Forward by so many records, or back.
     ShiftBy(i64),
+    /// To those of another group or of a file: see [`ResetPlan::copy`].
+    Copied,
 }
 
 /// The old and the new offset of a group in a partition.
@@ -60,12 +62,33 @@ pub struct ResetPlan {
 impl ResetPlan {
     /// Finds the new offsets.
     pub async fn new(admin: &Admin, group: &str, scope: Scope<'_>, target: Target) -> Result<Self, OperationError> {
+        Self::with(admin, group, scope, target, &PartitionOffsets::new()).await
+    }
+
+    /// Takes the new offsets from a list. Partitions that it lacks stay as they are.
+    pub async fn copy(
+        admin: &Admin,
+        group: &str,
+        scope: Scope<'_>,
+        offsets: &PartitionOffsets,
+    ) -> Result<Self, OperationError> {
+        Self::with(admin, group, scope, Target::Copied, offsets).await
+    }
+
+    async fn with(
+        admin: &Admin,
+        group: &str,
+        scope: Scope<'_>,
+        target: Target,
+        copied: &PartitionOffsets,
+    ) -> Result<Self, OperationError> {
         // A group that does not exist yet becomes a consumer group.
         let described = admin.describe_group(group).await;
         let is_share = described.as_ref().is_ok_and(is_share);
         let has_members = described.is_ok_and(|group| !group.members.is_empty());
         let positions = positions(admin, group, is_share).await.map_err(about("group", group))?;
         let partitions = match scope {
+            _ if matches!(target, Target::Copied) => select_copied(admin, scope, copied).await?,
             Scope::AllTopics if positions.is_empty() => {
                 let reason = format!("group '{group}' has no committed offsets; name the topics with --topic");
                 return Err(OperationError::Rejected(reason));
@@ -86,6 +109,7 @@ impl ResetPlan {
             let to = match (target, from) {
                 (Target::Earliest, _) => start,
                 (Target::Latest, _) => end,
+                (Target::Copied, _) => copied[partition],
                 (Target::Offset(offset), _) => offset,
                 // After the last record there is only the end.
                 (Target::Datetime(_), _) => {
@@ -112,6 +136,34 @@ impl ResetPlan {
         };
         set.map_err(about("group", &self.group))?;
         Ok(Self { is_applied: true, ..self })
+    }
+}
+
+/// The offsets of a group, for [`ResetPlan::copy`].
+pub async fn offsets_of(admin: &Admin, group: &str) -> Result<PartitionOffsets, OperationError> {
+    let is_share = admin.describe_group(group).await.is_ok_and(|group| is_share(&group));
+    let positions = positions(admin, group, is_share).await.map_err(about("group", group))?;
+    if positions.is_empty() {
+        return Err(OperationError::Rejected(format!("group '{group}' has no committed offsets to copy")));
+    }
+    Ok(positions.into_iter().map(|(partition, position)| (partition, position.offset)).collect())
+}
+
+async fn select_copied(
+    admin: &Admin,
+    scope: Scope<'_>,
+    copied: &PartitionOffsets,
+) -> Result<SortedSet<TopicPartition>, OperationError> {
+    let Scope::Topics { names, partitions } = scope else { return Ok(copied.keys().cloned().collect()) };
+    let mut selected = select(admin, names, partitions).await?;
+    let lacks = |what: String| Err(OperationError::Rejected(format!("there is no offset to copy for {what}")));
+    if let Some(name) = selected.iter().find(|name| !partitions.is_empty() && !copied.contains_key(*name)) {
+        return lacks(name.to_string());
+    }
+    selected.retain(|name| copied.contains_key(name));
+    match names.iter().find(|topic| !selected.iter().any(|name| name.topic == **topic)) {
+        Some(topic) => lacks(format!("topic '{topic}'")),
+        None => Ok(selected),
     }
 }
 

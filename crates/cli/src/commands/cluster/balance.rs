@@ -1,14 +1,17 @@
 //! `milena cluster balance`: spreads replicas and leaders evenly over the brokers.
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use clap::Args;
 use client::Admin;
 use metadata::balance::{self, Broker, Disk, Load, Plan, Role};
+use protocol::sorted::SortedSet;
 use serde_json::{Value, json};
 
 use super::{
+    dirs::{self, DirsPlan},
     limit::{self, Limit},
-    moves::{self, End, Moves},
+    lists::Lists,
+    moves::{self, Done, Goal, Moves},
     survey::Survey,
     written::{Written, warn_of_busy},
 };
@@ -24,9 +27,9 @@ pub(super) struct Balance {
     /// Carry out the plan without asking
     #[arg(short, long)]
     yes: bool,
-    /// How many bytes per second each broker may send and receive for this, such as 64MiB; it stays in force, also for
+    /// How many bytes per second each broker may send and receive for this, such as 100MB; it stays in force, also for
     /// runs in other terminals
-    #[arg(long, value_name = "RATE", value_parser = text::parse_size)]
+    #[arg(long, value_name = "RATE", value_parser = limit::parse_rate)]
     max: Option<u64>,
     /// Cancel all moves in the cluster, also those that other tools have begun
     #[arg(long, conflicts_with_all = ["yes", "max"])]
@@ -43,23 +46,30 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Balance)
         return Err(Usage(message.to_owned()).into());
     }
     let mut survey = Survey::take(admin, &[]).await?;
-    let written = Written::take(admin, &survey.cluster).await?;
+    let written = Written::take(admin, &survey).await?;
     written.add_to(&mut survey.cluster);
     let plan = balance::plan(&survey.cluster);
+    let dirs_plans = dirs::plans(&survey);
     if context.out.is_json() {
-        return Ok(context.out.json(&plan_json(&plan))?);
+        survey.warn_of_down(&SortedSet::new());
+        return Ok(context.out.json(&plan_json(&plan, &dirs_plans))?);
     }
-    let limit = match options.max {
-        Some(max) => max,
-        None => Limit::of_brokers().current(admin).await?,
-    };
-    show(context, &survey, &plan, limit)?;
-    if plan.changes.is_empty() && survey.moving.is_empty() {
+    let limit = Limit::of_brokers(admin, options.max).await?;
+    show(context, &survey, &plan, limit.rate, written.is_known(), dirs_plans.is_empty())?;
+    let mut dirs_limits = Vec::new();
+    for DirsPlan { broker, cluster, plan, .. } in &dirs_plans {
+        let limit = Limit::of_dirs(admin, *broker, options.max).await?;
+        let cost = moves::cost_in_turns(plan, cluster, limit.rate, 1);
+        context.out.line(format!("Between the log directories of broker {broker}, the plan {cost}."))?;
+        dirs_limits.push((*broker, limit));
+    }
+    let is_empty = plan.changes.is_empty() && dirs_plans.is_empty();
+    if is_empty && survey.moving.is_empty() {
         return Ok(());
     }
     context.out.flush()?;
-    warn_of_busy(&plan, &survey.cluster, limit);
-    let (question, hint) = match plan.changes.is_empty() {
+    warn_of_busy(&plan, &survey.cluster, limit.rate);
+    let (question, hint) = match is_empty {
         true => ("Wait until they are in place?", "With --yes, this command waits until they are in place."),
         false => ("Carry it out?", "With --yes, this command carries it out."),
     };
@@ -69,32 +79,30 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Balance)
     if !options.yes && !ask::agrees(question)? {
         return Ok(());
     }
-    Limit::of_brokers().set(admin, limit).await?;
-    limit::clear_own(admin, &survey.up).await?;
-    let needs_lists = limit::needs_lists(admin, &survey.up).await?;
-    match Moves::new(admin, &[], needs_lists, written, limit).finish().await? {
-        End::Interrupted { moving } => Err(interrupted(moving)),
-        End::Done { replicas, bytes, took } => {
-            let (replicas, bytes) = (text::counted(replicas as i64, "replica"), text::size(bytes as i64));
-            let took = text::duration(took.as_millis() as u64);
-            Ok(context.out.line(format!("Done: {replicas} with {bytes} moved in {took}."))?)
-        }
+    let began = tokio::time::Instant::now();
+    let mut moved = (0, 0);
+    if !(plan.changes.is_empty() && survey.moving.is_empty()) {
+        let moves = Moves::begin(admin, &survey, written, &limit, Goal::Balanced, &context.out.program).await?;
+        let Done { replicas, bytes, .. } = moves.finish().await?;
+        moved = (replicas, bytes);
     }
-}
-
-/// The end by Ctrl-C. It is a failure, or a shell would go on with the next command.
-pub(super) fn interrupted(moving: usize) -> anyhow::Error {
-    let goes_on = match moving {
-        0 => "",
-        _ => "what is being copied goes on, until `milena cluster balance --stop` cancels it; ",
-    };
-    anyhow!("interrupted; {goes_on}run the command again to do the rest")
+    // Replicas that have come and gone change what is left to do within a broker, so that comes last.
+    for (broker, limit) in dirs_limits {
+        moved = dirs::balance(admin, broker, &limit, moved).await?;
+    }
+    let (replicas, bytes) = (text::counted(moved.0 as i64, "replica"), text::size(moved.1 as i64));
+    let took = text::duration(began.elapsed().as_millis() as u64);
+    Ok(context.out.line(format!("Done: {replicas} with {bytes} moved in {took}."))?)
 }
 
 async fn stop(context: &mut Context, admin: &Admin) -> Result<()> {
     let moving = admin.reassignments().await?;
+    let up = admin.describe_cluster().await?.nodes.iter().filter(|node| !node.fenced).map(|node| node.id).collect();
+    // Only where the lists are needed can a run of this command have made them.
+    let needs_lists = !moving.is_empty() && limit::needs_lists(admin, &up).await?;
+    let lists = if needs_lists { Lists::of_moves(admin).await? } else { Lists::default() };
     let cancelled = moves::cancel(admin, moving.keys()).await?;
-    limit::clear_lists(admin).await?;
+    lists.clear(admin).await?;
     if context.out.is_json() {
         return Ok(context.out.json(&json!({ "cancelled_partitions": cancelled }))?);
     }
@@ -105,8 +113,8 @@ async fn stop(context: &mut Context, admin: &Admin) -> Result<()> {
     })?)
 }
 
-/// The file for `kafka-reassign-partitions`.
-fn plan_json(plan: &Plan) -> Value {
+/// The plan in the format of Kafka's reassignment files. Their readers ignore the moves between log directories.
+fn plan_json(plan: &Plan, dirs_plans: &[DirsPlan]) -> Value {
     let partitions = plan.changes.iter().map(|(partition, change)| {
         json!({
             "topic": partition.topic,
@@ -114,7 +122,13 @@ fn plan_json(plan: &Plan) -> Value {
             "replicas": change.to.iter().map(|id| id.0).collect::<Vec<_>>(),
         })
     });
-    json!({ "version": 1, "partitions": partitions.collect::<Vec<_>>() })
+    let dirs = dirs_plans.iter().flat_map(|one| {
+        one.plan.changes.iter().map(|(name, change)| {
+            let path = &one.paths[change.to[0].0 as usize];
+            json!({ "broker": one.broker.0, "topic": name.topic, "partition": name.partition, "log_dir": path })
+        })
+    });
+    json!({ "version": 1, "partitions": partitions.collect::<Value>(), "log_dir_moves": dirs.collect::<Value>() })
 }
 
 /// A figure now and after the plan.
@@ -125,7 +139,14 @@ fn change(before: &Load, after: &Load, figure: impl Fn(&Load) -> String) -> Stri
     }
 }
 
-fn show(context: &mut Context, survey: &Survey, plan: &Plan, limit: u64) -> Result<()> {
+fn show(
+    context: &mut Context,
+    survey: &Survey,
+    plan: &Plan,
+    limit: u64,
+    are_writes_known: bool,
+    are_dirs_even: bool,
+) -> Result<()> {
     let out = &mut context.out;
     let (before, after) = (survey.cluster.loads(), survey.cluster.after(plan).loads());
     let mut table = Table::new(&[">BROKER", "RACK", ">DATA", ">WRITES", ">REPLICAS", ">LEADERS"]);
@@ -135,7 +156,10 @@ fn show(context: &mut Context, survey: &Survey, plan: &Plan, limit: u64) -> Resu
             id.to_string(),
             text::or_dash(broker.rack.as_ref()),
             change(before, after, |load| text::size(load.bytes as i64)),
-            change(before, after, |load| format!("{}/s", text::size(load.written as i64))),
+            change(before, after, |load| match are_writes_known {
+                true => format!("{}/s", text::size(load.written as i64)),
+                false => "unknown".to_owned(),
+            }),
             change(before, after, |load| text::count(load.replicas as i64)),
             change(before, after, |load| text::count(load.leaders as i64)),
         ]);
@@ -159,6 +183,7 @@ fn show(context: &mut Context, survey: &Survey, plan: &Plan, limit: u64) -> Resu
     let led = || format!("changes the preferred leader of {}", text::counted(only_led as i64, "partition"));
     let costs = moves::cost(plan, &survey.cluster, limit);
     let line = match (plan.copies(), only_led) {
+        (0, 0) if !are_dirs_even => "There is nothing to move between brokers.".to_owned(),
         (0, 0) => "There is nothing to move: the brokers are balanced, or no move would help.".to_owned(),
         (0, _) => format!("The plan only {}.", led()),
         (_, 0) => format!("The plan {costs}."),

@@ -1,4 +1,5 @@
-//! `milena cluster drain BROKER --dir DIR`: empties a log directory of a broker onto its others.
+//! `milena cluster drain BROKER --dir DIR`: empties a log directory of a broker onto its others. This also balances
+//! the log directories of a broker, for `milena cluster balance`.
 //!
 //! The planner takes each log directory for a broker, whose id is its place in the list. So it checks, chooses and
 //! batches as it does when all replicas leave a broker.
@@ -11,7 +12,7 @@ use client::{
     admin::{AdminError, LogDir},
 };
 use metadata::{
-    balance::{Broker, Cluster, Partition, Plan, Role, batch, drain},
+    balance::{self, Broker, Cluster, Partition, Plan, Role, batch, drain},
     topic_name::is_internal,
 };
 use protocol::{
@@ -23,12 +24,12 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{
-    cordon,
+    cordon, dir_names,
     drain::Drain,
     limit::Limit,
-    moves::{cost_in_turns, name_unmoved, until_done},
+    moves::{after_moving, cost_in_turns, name_unmoved, until_done},
     progress::{Progress, STANDS_STILL},
-    survey::disk,
+    survey::{Survey, disk},
 };
 use crate::{context::Context, terminal::note, text};
 
@@ -43,12 +44,23 @@ pub(super) async fn run(
     path: &str,
     options: &Drain,
 ) -> Result<()> {
-    let dirs = Dirs::take(admin, broker, path).await?;
+    let found = admin.describe_log_dirs(broker).await?;
+    let paths = || found.iter().map(|dir| &*dir.path);
+    // From here on, the directory has the name that the broker gives it.
+    let Some(path) = dir_names::find(path, paths()) else {
+        bail!("broker {broker} has no log directory {path}; it has {}", paths().collect::<Vec<_>>().join(", "));
+    };
+    let dirs = Dirs::of(found.clone(), Some(path));
     let cordoned = dirs.found.iter().filter(|dir| dir.is_cordoned && dir.path != path);
     let mut cordoned = cordoned.map(|dir| &*dir.path).collect::<Vec<_>>();
     if options.undo {
         match &cordoned[..] {
-            [] => cordon::lift(admin, broker).await?,
+            [] => {
+                cordon::lift(admin, broker).await?;
+                if let Some(line) = cordon::Line::of(admin, broker).await?.filter(|line| line.closes(path)) {
+                    bail!("{path} of broker {broker} still gets no new partitions: {}", line.remedy());
+                }
+            }
             others => cordon::close_dirs(admin, broker, others).await?,
         }
         if context.out.is_json() {
@@ -64,16 +76,12 @@ pub(super) async fn run(
     if dirs.cluster.brokers.values().all(|dir| dir.role != Role::Open) {
         bail!("broker {broker} has no other log directory that gets partitions");
     }
-    let (plan, limit) = (dirs.plan(broker)?, Limit::of_dirs(broker));
-    let rate = match options.max {
-        Some(max) => max,
-        None => limit.current(admin).await?,
-    };
+    let (plan, limit) = (dirs.plan(broker)?, Limit::of_dirs(admin, broker, options.max).await?);
     if !context.out.is_json() && plan.copies() > 0 {
-        context.out.line(format!("This {}.", cost_in_turns(&plan, &dirs.cluster, rate, 1)))?;
+        context.out.line(format!("This {}.", cost_in_turns(&plan, &dirs.cluster, limit.rate, 1)))?;
         context.out.flush()?;
     }
-    limit.set(admin, rate).await?;
+    limit.set(admin).await?;
     cordoned.push(path);
     match cordon::close_dirs(admin, broker, &cordoned).await {
         Err(AdminError::Refused(refusal)) => {
@@ -82,15 +90,7 @@ pub(super) async fn run(
         result => result?,
     }
 
-    let names = (0..).map(BrokerId).zip(&dirs.found).map(|(id, dir)| (id, dir.path.clone()));
-    let progress = Progress::start(names.collect());
-    let mut moves = Moves { admin, broker, path, progress, started: SortedMap::new(), moved: (0, 0) };
-    let left = until_done(async || moves.look().await).await;
-    moves.progress.clear();
-    if left?.is_some() {
-        bail!("interrupted; what is being copied goes on, and the next run does the rest");
-    }
-    let (replicas, bytes) = moves.moved;
+    let (replicas, bytes) = Moves::new(admin, broker, &dirs.found, Some(path), (0, 0)).finish().await?;
     if context.out.is_json() {
         return Ok(context.out.json(&json!({
             "broker": broker.0,
@@ -105,7 +105,39 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// The log directories of a broker, of which one is to be emptied.
+/// How to balance the log directories of a broker.
+pub(super) struct DirsPlan {
+    pub(super) broker: BrokerId,
+    /// The directories, by the ids that the plan has for them.
+    pub(super) paths: Vec<String>,
+    pub(super) cluster: Cluster,
+    pub(super) plan: Plan,
+}
+
+/// The plans for the brokers whose log directories are uneven. One with a failed directory moves nothing.
+pub(super) fn plans(survey: &Survey) -> Vec<DirsPlan> {
+    let working = survey.dirs.iter().filter(|(_, found)| found.iter().all(|dir| dir.error.is_none()));
+    let plans = working.map(|(broker, found)| {
+        let (paths, cluster) = (found.iter().map(|dir| dir.path.clone()).collect(), planned(found, None));
+        DirsPlan { broker: *broker, paths, plan: balance::plan(&cluster), cluster }
+    });
+    plans.filter(|one| !one.plan.changes.is_empty()).collect()
+}
+
+/// Balances the log directories of a broker. Adds the replicas that have moved, and their bytes, to `moved`.
+pub(super) async fn balance(admin: &Admin, broker: BrokerId, limit: &Limit, moved: (u64, u64)) -> Result<(u64, u64)> {
+    let found = match admin.describe_log_dirs(broker).await {
+        Err(error) if error.is_of_lost_broker() => {
+            note!("Warning: broker {broker} cannot be reached, so its log directories stay as they are.");
+            return Ok(moved);
+        }
+        found => after_moving(moved, found.map_err(Into::into))?,
+    };
+    after_moving(moved, limit.set(admin).await)?;
+    Moves::new(admin, broker, &found, None, moved).finish().await
+}
+
+/// The log directories of a broker, of which one may have to be emptied.
 struct Dirs {
     found: Vec<LogDir>,
     /// The same as the planner sees it.
@@ -115,15 +147,10 @@ struct Dirs {
 }
 
 impl Dirs {
-    async fn take(admin: &Admin, broker: BrokerId, path: &str) -> Result<Self> {
-        let found = admin.describe_log_dirs(broker).await?;
-        let Some(drained) = found.iter().find(|dir| dir.path == path) else {
-            let all = found.iter().map(|dir| &*dir.path).collect::<Vec<_>>().join(", ");
-            bail!("broker {broker} has no log directory {path}; it has {all}");
-        };
-        let left = drained.replicas.iter().map(|replica| replica.partition.clone()).collect();
-        let cluster = planned(&found, path);
-        Ok(Self { found, cluster, left })
+    fn of(found: Vec<LogDir>, drained: Option<&str>) -> Self {
+        let left = found.iter().filter(|dir| Some(&*dir.path) == drained).flat_map(|dir| &dir.replicas);
+        let left = left.map(|replica| replica.partition.clone()).collect();
+        Self { cluster: planned(&found, drained), found, left }
     }
 
     fn plan(&self, broker: BrokerId) -> Result<Plan> {
@@ -137,11 +164,11 @@ impl Dirs {
     }
 }
 
-fn planned(found: &[LogDir], drained: &str) -> Cluster {
+fn planned(found: &[LogDir], drained: Option<&str>) -> Cluster {
     let (mut brokers, mut partitions) = (SortedMap::new(), SortedMap::<_, Partition>::new());
     for (id, dir) in (0..).map(BrokerId).zip(found) {
         let role = match () {
-            () if dir.path == drained => Role::Drained,
+            () if Some(&*dir.path) == drained => Role::Drained,
             () if dir.error.is_some() => Role::Down,
             () if dir.is_cordoned => Role::Cordoned,
             () => Role::Open,
@@ -168,25 +195,52 @@ fn planned(found: &[LogDir], drained: &str) -> Cluster {
 struct Moves<'a> {
     admin: &'a Admin,
     broker: BrokerId,
-    path: &'a str,
+    /// The directory to empty. Without one, all are to be balanced.
+    drained: Option<&'a str>,
     progress: Progress,
-    /// The partitions that have to move. For those that are neither being copied nor gone: since when.
-    started: SortedMap<TopicPartition, Option<Instant>>,
+    started: SortedMap<TopicPartition, Started>,
+    moves: batch::Moved,
     /// How many replicas have moved, and their bytes.
     moved: (u64, u64),
 }
 
-impl Moves<'_> {
+/// A partition that was told to move.
+struct Started {
+    to: Vec<BrokerId>,
+    /// Since when it is neither being copied nor where it should be.
+    astray: Option<Instant>,
+}
+
+impl<'a> Moves<'a> {
+    fn new(admin: &'a Admin, broker: BrokerId, found: &[LogDir], drained: Option<&'a str>, moved: (u64, u64)) -> Self {
+        let progress =
+            Progress::start((0..).map(BrokerId).zip(found).map(|(id, dir)| (id, dir.path.clone())).collect());
+        Self { admin, broker, drained, progress, started: SortedMap::new(), moves: batch::Moved::default(), moved }
+    }
+
+    async fn finish(mut self) -> Result<(u64, u64)> {
+        let left = until_done(async || self.look().await).await;
+        self.progress.clear();
+        let ended = left.and_then(|left| match left {
+            Some(_) => bail!("interrupted; what is being copied goes on, and the next run does the rest"),
+            None => Ok(self.moved),
+        });
+        after_moving(self.moved, ended)
+    }
+
     /// Starts what should move now. Returns how many partitions are left.
     async fn look(&mut self) -> Result<usize> {
-        let mut dirs = Dirs::take(self.admin, self.broker, self.path).await?;
-        let mut unmoved = SortedMap::new();
-        self.started.retain(|name, astray| {
-            let Some(partition) = dirs.cluster.partitions.get_mut(name).filter(|_| dirs.left.contains(name)) else {
+        let mut dirs = Dirs::of(self.admin.describe_log_dirs(self.broker).await?, self.drained);
+        let (mut unmoved, moved) = (SortedMap::new(), &mut self.moved);
+        self.started.retain(|name, Started { to, astray }| {
+            let Some(partition) = dirs.cluster.partitions.get_mut(name) else { return false };
+            if partition.replicas == *to && partition.arriving.is_empty() && !dirs.left.contains(name) {
+                *moved = (moved.0 + 1, moved.1 + partition.bytes);
                 return false;
-            };
+            }
             if partition.arriving.is_empty() {
                 partition.stays = true;
+                partition.replicas.clone_from(to);
                 if astray.get_or_insert_with(Instant::now).elapsed() > LISTED_FOR {
                     unmoved.insert(name.clone(), "the broker has given up the copy, and its log says why".to_owned());
                 }
@@ -200,15 +254,22 @@ impl Moves<'_> {
             unmoved.insert(name, format!("the copy has come no closer for {}", text::duration(STANDS_STILL)));
         }
         name_unmoved(&unmoved)?;
-        let plan = dirs.plan(self.broker)?;
+        let plan = match self.drained {
+            Some(_) => dirs.plan(self.broker)?,
+            None => {
+                self.moves.settle(&mut dirs.cluster);
+                balance::rest(&dirs.cluster)
+            }
+        };
         self.progress.show(&dirs.cluster, &plan);
         let mut started = batch::next(&dirs.cluster, &plan, u64::MAX);
         if plan.changes.keys().all(|name| is_internal(&name.topic)) {
             // Coordinators keep their state, so they need not move one by one.
             started = plan.changes.iter().map(|(name, change)| (name.clone(), change.to.clone())).collect();
         }
+        self.moves.add(started.keys());
         self.start(&dirs, started).await?;
-        Ok(dirs.left.len())
+        Ok(dirs.left.len().max(self.started.len()).max(plan.changes.len()).max(copies))
     }
 
     async fn start(&mut self, dirs: &Dirs, lists: SortedMap<TopicPartition, Vec<BrokerId>>) -> Result<()> {
@@ -221,10 +282,7 @@ impl Moves<'_> {
         let is_gone = |code| matches!(code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::REPLICA_NOT_AVAILABLE);
         let refused = refused.into_iter().filter(|(_, refusal)| !is_gone(refusal.code));
         name_unmoved(&refused.map(|(name, refusal)| (name, refusal.to_string())).collect())?;
-        for name in lists.into_keys() {
-            self.moved = (self.moved.0 + 1, self.moved.1 + dirs.cluster.partitions[&name].bytes);
-            self.started.insert(name, None);
-        }
+        self.started.extend(lists.into_iter().map(|(name, to)| (name, Started { to, astray: None })));
         Ok(())
     }
 }

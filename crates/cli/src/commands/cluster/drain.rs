@@ -6,14 +6,16 @@ use anyhow::{Context as _, Result, bail};
 use clap::Args;
 use client::{Admin, admin::AdminError};
 use metadata::balance::{Plan, batch::LEADERS_MAX, drain::drain};
-use protocol::types::BrokerId;
+use protocol::{
+    sorted::SortedSet,
+    types::{BrokerId, TopicPartition},
+};
 use serde_json::json;
 
 use super::{
-    balance::interrupted,
     cordon, dirs,
     limit::{self, Limit},
-    moves::{self, End, Moves},
+    moves::{self, Done, Goal, Moves},
     survey::Survey,
     written::{Written, warn_of_busy},
 };
@@ -33,9 +35,9 @@ pub(super) struct Drain {
     /// Let the brokers get partitions again
     #[arg(long)]
     pub(super) undo: bool,
-    /// How many bytes per second each broker may send and receive for this, such as 64MiB; it stays in force, also for
+    /// How many bytes per second each broker may send and receive for this, such as 100MB; it stays in force, also for
     /// runs in other terminals
-    #[arg(long, value_name = "RATE", value_parser = text::parse_size, conflicts_with = "undo")]
+    #[arg(long, value_name = "RATE", value_parser = limit::parse_rate, conflicts_with = "undo")]
     pub(super) max: Option<u64>,
     /// Go on without asking if partitions lose a rack
     #[arg(short, long, conflicts_with_all = ["undo", "dir"])]
@@ -59,6 +61,9 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Drain) -
         for id in &ids {
             cordon::lift(admin, *id).await.with_context(|| format!("broker {id}"))?;
         }
+        for id in &ids {
+            check_file(admin, *id).await?;
+        }
         if context.out.is_json() {
             return Ok(context.out.json(&json!({ "returned_brokers": numbers(&ids) }))?);
         }
@@ -70,7 +75,8 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Drain) -
     if let Some(unknown) = ids.iter().find(|id| !survey.cluster.brokers.contains_key(*id)) {
         bail!("there is no broker {unknown}; `milena cluster describe` shows all");
     }
-    let written = Written::take(admin, &survey.cluster).await?;
+    survey.warn_of_down(&SortedSet::new());
+    let written = Written::take(admin, &survey).await?;
     written.add_to(&mut survey.cluster);
     let plan = drain(&survey.cluster)?;
     let crowded = plan.with_fewer_racks(&survey.cluster);
@@ -84,20 +90,21 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Drain) -
             bail!("nothing was moved");
         }
     }
-    let limit = match options.max {
-        Some(max) => max,
-        None => Limit::of_brokers().current(admin).await?,
-    };
+    let limit = Limit::of_brokers(admin, options.max).await?;
     if !context.out.is_json() && plan.copies() > 0 {
-        context.out.line(format!("This {}.", moves::cost(&plan, &survey.cluster, limit)))?;
+        context.out.line(format!("This {}.", moves::cost(&plan, &survey.cluster, limit.rate)))?;
         context.out.flush()?;
     }
-    warn_of_busy(&plan, &survey.cluster, limit);
-    Limit::of_brokers().set(admin, limit).await?;
-    limit::clear_own(admin, &survey.up).await?;
+    warn_of_busy(&plan, &survey.cluster, limit.rate);
 
-    let needs_lists = limit::needs_lists(admin, &survey.up).await?;
-    let mut moves = Moves::new(admin, &ids, needs_lists, written, limit);
+    let mut moves = Moves::begin(admin, &survey, written, &limit, Goal::Drained(&ids), &context.out.program).await?;
+    // An earlier run has left no trace of which partitions the brokers led, except that it has cordoned them.
+    let has_led = |replicas: &[BrokerId]| {
+        let is_resumed = |id: &BrokerId| ids.contains(id) && survey.cordoned.contains(id);
+        replicas.first().is_some_and(|id| ids.contains(id)) || replicas.iter().any(is_resumed)
+    };
+    let orphans = survey.cluster.partitions.iter().filter(|(_, partition)| has_led(&partition.replicas));
+    let orphans = orphans.map(|(name, _)| name.clone()).collect::<SortedSet<_>>();
     // Leaders go before the cordon, because Kafka refuses lists that name a cordoned broker.
     let Plan { changes: led } = survey.cluster.without_drained_leaders();
     let may_change = |of: &[BrokerId]| !of.iter().any(|id| survey.cordoned.contains(id));
@@ -115,10 +122,12 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Drain) -
             result => result?,
         }
     }
-    let (replicas, bytes) = match moves.finish().await? {
-        End::Interrupted { moving } => return Err(interrupted(moving)),
-        End::Done { replicas, bytes, .. } => (replicas, bytes),
-    };
+    let Done { replicas, bytes, .. } = moves.finish().await?;
+    // The brokers are empty, so this is no reason to fail.
+    if let Err(error) = hand_over(admin, &orphans).await {
+        let program = &context.out.program;
+        note!("Warning: the leaders may be uneven, until you run `{program} cluster balance`: {error:#}");
+    }
     if context.out.is_json() {
         let drained = json!({ "drained_brokers": numbers(&ids), "moved_replicas": replicas, "moved_bytes": bytes });
         return Ok(context.out.json(&drained)?);
@@ -130,6 +139,33 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Drain) -
     Ok(context
         .out
         .advice(format!("To use {it} again, run `milena cluster drain {} --undo`.", list.replace(',', " ")))?)
+}
+
+/// Lets the new replicas lead partitions that other brokers have only stood in for.
+async fn hand_over(admin: &Admin, partitions: &SortedSet<TopicPartition>) -> Result<()> {
+    let survey = Survey::take(admin, &[]).await?;
+    let plan = survey.cluster.with_successors(partitions);
+    if !plan.changes.is_empty() {
+        Moves::without_copies(admin, &survey, Goal::Planned(&plan)).finish().await?;
+    }
+    Ok(())
+}
+
+/// Fails if the file of a broker keeps all new partitions away, which no command can change.
+async fn check_file(admin: &Admin, id: BrokerId) -> Result<()> {
+    let line = match cordon::Line::of(admin, id).await {
+        Ok(Some(line)) => line,
+        Ok(None) => return Ok(()),
+        Err(error) => {
+            note!("Warning: it is not known whether the file of broker {id} has cordoned.log.dirs: {error}");
+            return Ok(());
+        }
+    };
+    if admin.describe_log_dirs(id).await?.iter().all(|dir| line.closes(&dir.path)) {
+        bail!("broker {id} still gets no new partitions: {}", line.remedy());
+    }
+    note!("Warning: some log directories of broker {id} still get no new partitions: {}.", line.remedy());
+    Ok(())
 }
 
 fn numbers(ids: &[BrokerId]) -> Vec<i32> {

@@ -6,11 +6,14 @@
 
 use std::{pin::pin, time::Duration};
 
-use anyhow::{Result, bail};
-use client::{Admin, admin::AdminError};
+use anyhow::{Result, anyhow, bail};
+use client::{
+    Admin,
+    admin::{AdminError, ElectionType},
+};
 use metadata::{
     balance::{
-        self, Change, Cluster, Plan, batch,
+        self, Change, Cluster, Plan, Role, batch,
         drain::{Refusal, drain},
     },
     topic_name::is_internal,
@@ -23,7 +26,8 @@ use protocol::{
 use tokio::time::{Instant, sleep};
 
 use super::{
-    limit,
+    limit::{self, Limit},
+    lists::Lists,
     progress::{Progress, STANDS_STILL},
     survey::Survey,
     written::Written,
@@ -53,13 +57,28 @@ struct Started {
     astray: Option<Instant>,
 }
 
+/// Where replicas should be in the end.
+#[derive(Clone, Copy)]
+pub(super) enum Goal<'a> {
+    Balanced,
+    /// Away from these brokers.
+    Drained(&'a [BrokerId]),
+    /// Where a plan says. No other partition is touched or waited for.
+    Planned(&'a Plan),
+}
+
 /// Replicas that move to other brokers.
 pub(super) struct Moves<'a> {
     admin: &'a Admin,
-    /// The brokers to empty. If there are none, all are to be balanced.
+    goal: Goal<'a>,
+    /// The brokers to empty.
     drained: &'a [BrokerId],
-    /// Whether topics have to list the replicas that are limited.
-    needs_lists: bool,
+    /// The brokers that the command has named as down.
+    down: SortedSet<BrokerId>,
+    /// `None` if topics need not list the replicas that are limited.
+    lists: Option<Lists>,
+    /// The last replicas that each partition was given. They may be a step towards those of a plan.
+    given: SortedMap<TopicPartition, Vec<BrokerId>>,
     /// How much producers wrote when this began.
     written: Written,
     /// How many bytes per second each broker may send and receive.
@@ -77,28 +96,44 @@ pub(super) struct Moves<'a> {
     moved: (u64, u64),
 }
 
-/// How it ended.
-pub(super) enum End {
-    /// Everything is where it should be.
-    Done { replicas: u64, bytes: u64, took: Duration },
-    /// Ctrl-C; this many partitions are still being moved.
-    Interrupted { moving: usize },
+/// What has moved, once everything is where it should be.
+pub(super) struct Done {
+    pub(super) replicas: u64,
+    pub(super) bytes: u64,
+    pub(super) took: Duration,
 }
 
 impl<'a> Moves<'a> {
-    pub(super) fn new(
+    /// Puts the limit in force. The commands that warnings suggest begin with `program`.
+    pub(super) async fn begin(
         admin: &'a Admin,
-        drained: &'a [BrokerId],
-        needs_lists: bool,
+        survey: &Survey,
         written: Written,
-        limit: u64,
-    ) -> Self {
+        limit: &Limit,
+        goal: Goal<'a>,
+        program: &str,
+    ) -> Result<Self> {
+        limit.set(admin).await?;
+        limit::warn_of_own(admin, &survey.up, limit.rate, program).await?;
+        let lists = match (limit::needs_lists(admin, &survey.up).await?, goal) {
+            (false, _) => None,
+            (true, Goal::Planned(_)) => Some(Lists::default()),
+            (true, _) => Some(Lists::of_moves(admin).await?),
+        };
+        Ok(Self { lists, written, limit: limit.rate, ..Self::without_copies(admin, survey, goal) })
+    }
+
+    /// For a goal that only changes leaders, and so needs no limit.
+    pub(super) fn without_copies(admin: &'a Admin, survey: &Survey, goal: Goal<'a>) -> Self {
         Self {
             admin,
-            drained,
-            needs_lists,
-            written,
-            limit,
+            goal,
+            drained: if let Goal::Drained(ids) = goal { ids } else { &[] },
+            down: survey.down(),
+            lists: None,
+            given: SortedMap::new(),
+            written: Written::default(),
+            limit: u64::MAX,
             started: SortedMap::new(),
             moves: batch::Moved::default(),
             asked: SortedSet::new(),
@@ -109,24 +144,50 @@ impl<'a> Moves<'a> {
         }
     }
 
-    /// Moves replicas until all are where they should be, or until Ctrl-C.
-    pub(super) async fn finish(mut self) -> Result<End> {
+    /// Moves replicas until all are where they should be. Ctrl-C is a failure, or a shell would go on with the next
+    /// command.
+    pub(super) async fn finish(mut self) -> Result<Done> {
         let ended = until_done(async || self.look().await).await;
         self.progress.clear();
-        if let Some(moving) = ended? {
-            return Ok(End::Interrupted { moving });
-        }
-        if self.needs_lists {
-            limit::clear_lists(self.admin).await?;
-        }
-        name_unmoved(&self.given_up)?;
+        let ended = ended.and_then(|moving| match moving {
+            None => name_unmoved(&self.given_up),
+            Some(0) => Err(anyhow!("interrupted; run the command again to do the rest")),
+            Some(_) => Err(anyhow!(
+                "interrupted; what is being copied goes on, until `milena cluster balance --stop` cancels it; run the \
+                 command again to do the rest"
+            )),
+        });
+        let cleared = match self.lists.take() {
+            Some(lists) => lists.clear(self.admin).await,
+            None => Ok(()),
+        };
         let (replicas, bytes) = self.moved;
-        Ok(End::Done { replicas, bytes, took: self.progress.took() })
+        after_moving(self.moved, ended.and(cleared))?;
+        Ok(Done { replicas, bytes, took: self.progress.took() })
+    }
+
+    /// Whether a partition is any business of this command.
+    fn is_concerned(&self, name: &TopicPartition) -> bool {
+        match self.goal {
+            Goal::Planned(plan) => plan.changes.contains_key(name) && !self.given_up.contains_key(name),
+            _ => true,
+        }
     }
 
     /// Looks at the cluster, and starts what should move now. Returns how many partitions are not in place yet.
     async fn look(&mut self) -> Result<usize> {
         let mut survey = Survey::take(self.admin, self.drained).await?;
+        if !survey.down().is_subset(&self.down) {
+            self.progress.clear();
+            survey.warn_of_down(&self.down);
+            self.down.append(&mut survey.down());
+        }
+        if let Goal::Planned(_) = self.goal {
+            survey.let_unhealthy_ones_move();
+            // No step on the way may name a cordoned broker, so their replicas leave together.
+            let cordoned = survey.cluster.brokers.values_mut().filter(|broker| broker.role == Role::Cordoned);
+            cordoned.for_each(|broker| broker.role = Role::Drained);
+        }
         self.written.add_to(&mut survey.cluster);
         let is_doubtful = self.settle(&mut survey)?;
         let unled = self.elect_leaders(&survey.cluster).await?;
@@ -137,23 +198,51 @@ impl<'a> Moves<'a> {
                 partition.stays = true;
             }
         }
-        let plan = match self.drained {
-            [] => {
+        let plan = match self.goal {
+            Goal::Balanced => {
                 self.moves.settle(&mut survey.cluster);
                 balance::rest(&survey.cluster)
             }
-            _ => drain(&survey.cluster)?,
+            Goal::Drained(_) => drain(&survey.cluster)?,
+            Goal::Planned(plan) => self.rest_of(plan, &survey.cluster),
         };
         self.progress.show(&survey.cluster, &plan);
-        let started = if is_doubtful { SortedMap::new() } else { batch::next(&survey.cluster, &plan, self.limit) };
+        let started = match self.goal {
+            _ if is_doubtful => SortedMap::new(),
+            Goal::Planned(_) if keeps_coordinators(&plan, &survey.cluster) => {
+                plan.changes.iter().map(|(name, change)| (name.clone(), change.to.clone())).collect()
+            }
+            _ => batch::next(&survey.cluster, &plan, self.limit),
+        };
         self.moves.add(started.keys());
-        if self.needs_lists {
-            limit::add_to_lists(self.admin, &survey.cluster, &started).await?;
+        if let Some(lists) = &mut self.lists {
+            lists.add(self.admin, &survey.cluster, &started).await?;
         }
         self.start(&survey.cluster, started).await?;
         let waiting = plan.changes.keys().filter(|name| !self.started.contains_key(*name));
-        let elsewhere = survey.moving.iter().filter(|name| !self.started.contains_key(*name));
+        let elsewhere =
+            survey.moving.iter().filter(|name| self.is_concerned(name) && !self.started.contains_key(*name));
         Ok(self.started.len() + waiting.count() + elsewhere.count() + self.offline.len() + unled)
+    }
+
+    /// The changes of a plan that have yet to start. It gives up those whose partition is not as the plan has found it.
+    fn rest_of(&mut self, plan: &Plan, cluster: &Cluster) -> Plan {
+        let mut changes = SortedMap::new();
+        for (name, change) in &plan.changes {
+            if self.started.contains_key(name) || self.given_up.contains_key(name) {
+                continue;
+            }
+            let from = self.given.get(name).unwrap_or(&change.from);
+            match cluster.partitions.get(name) {
+                Some(partition) if partition.replicas == change.to => {}
+                Some(partition) if partition.replicas == *from && !partition.stays => {
+                    changes.insert(name.clone(), Change { from: from.clone(), ..change.clone() });
+                }
+                Some(_) => _ = self.given_up.insert(name.clone(), "another command has changed it".to_owned()),
+                None => _ = self.given_up.insert(name.clone(), "its topic has been deleted".to_owned()),
+            }
+        }
+        Plan { changes }
     }
 
     /// Partitions on drained brokers may be without a leader while another one is elected. Until then they stay.
@@ -184,8 +273,10 @@ impl<'a> Moves<'a> {
             return Ok(());
         }
         let request = lists.iter().map(|(name, to)| (name.clone(), Some(to.clone()))).collect();
-        let refused = self.admin.reassign(&request).await?;
+        let (admin, may_resize) = (self.admin, matches!(self.goal, Goal::Planned(_)));
+        let refused = admin.repeating(async || admin.reassign(&request, may_resize).await).await?;
         for (name, to) in lists {
+            self.given.insert(name.clone(), to.clone());
             let partition = &cluster.partitions[&name];
             let (from, bytes) = (partition.replicas.clone(), partition.bytes);
             self.started.insert(name, Started { from, to, bytes, astray: None });
@@ -230,10 +321,17 @@ impl<'a> Moves<'a> {
     }
 
     /// Lets the first replicas lead where others do, in a few partitions at a time. Of brokers to empty, only their own
-    /// partitions are concerned. Returns how many are left.
+    /// partitions are concerned, and of a plan, those that it gives another first replica. Returns how many are left.
     async fn elect_leaders(&mut self, cluster: &Cluster) -> Result<usize> {
-        let is_concerned = |leader| self.drained.is_empty() || self.drained.contains(&leader);
-        let others = cluster.partitions.iter().filter(|(_, partition)| {
+        let goal = self.goal;
+        let others = cluster.partitions.iter().filter(|(name, partition)| {
+            let is_concerned = |leader| match goal {
+                Goal::Balanced => true,
+                Goal::Drained(ids) => ids.contains(&leader),
+                Goal::Planned(plan) => {
+                    plan.changes.get(*name).is_some_and(|one| one.to == partition.replicas && one.to[0] != one.from[0])
+                }
+            };
             let (first, leader) = (partition.replicas.first(), partition.leader);
             first != leader.as_ref()
                 && leader.is_some_and(is_concerned)
@@ -244,7 +342,7 @@ impl<'a> Moves<'a> {
         let waiting = others.into_iter().filter(|name| !self.asked.contains(*name)).collect::<Vec<_>>();
         let (now, later) = waiting.split_at(waiting.len().min(batch::LEADERS_MAX));
         if !now.is_empty() {
-            self.admin.elect_preferred_leaders(now.to_vec()).await?;
+            self.admin.elect_leaders(ElectionType::Preferred, now).await?;
             self.asked.extend(now.iter().map(|name| (*name).clone()));
         }
         Ok(later.len())
@@ -258,6 +356,7 @@ impl<'a> Moves<'a> {
             let why = format!("the copy on broker {id} has come no closer for {}", text::duration(STANDS_STILL));
             hopeless.insert(name, format!("{why}. A higher --max helps if producers are faster"));
         }
+        hopeless.retain(|name, _| self.is_concerned(name));
         cancel(self.admin, hopeless.keys()).await?;
         for (name, why) in hopeless {
             self.started.remove(&name);
@@ -304,6 +403,14 @@ pub(super) async fn until_done(mut look: impl AsyncFnMut() -> Result<usize>) -> 
     }
 }
 
+/// Lets an error say how many replicas have moved before it, and their bytes.
+pub(super) fn after_moving<T>((replicas, bytes): (u64, u64), result: Result<T>) -> Result<T> {
+    let (count, bytes) = (text::counted(replicas as i64, "replica"), text::size(bytes as i64));
+    result.map_err(
+        |error| if replicas == 0 { error } else { error.context(format!("after moving {count} with {bytes}")) },
+    )
+}
+
 /// Fails if partitions could not be moved, and says why.
 pub(super) fn name_unmoved(unmoved: &SortedMap<TopicPartition, String>) -> Result<()> {
     if unmoved.is_empty() {
@@ -320,7 +427,7 @@ pub(super) async fn cancel(admin: &Admin, names: impl Iterator<Item = &TopicPart
     if request.is_empty() {
         return Ok(0);
     }
-    let refused = admin.reassign(&request).await?;
+    let refused = admin.reassign(&request, false).await?;
     let has_ended =
         |code| matches!(code, ErrorCode::NO_REASSIGNMENT_IN_PROGRESS | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     if let Some((name, refusal)) = refused.iter().find(|(_, refusal)| !has_ended(refusal.code)) {
@@ -334,6 +441,20 @@ fn coordinators(plan: &Plan) -> usize {
     let copied =
         |(name, change): &(&TopicPartition, &Change)| is_internal(&name.topic) && change.copies().next().is_some();
     plan.changes.iter().filter(copied).count()
+}
+
+/// Whether a plan is only about the partitions of coordinators, and leaves their leaders as they are. Then none has to
+/// load its state again, so they need not move one by one.
+fn keeps_coordinators(plan: &Plan, cluster: &Cluster) -> bool {
+    plan.changes.iter().all(|(name, Change { from, to, .. })| {
+        let leader_stays = cluster.partitions[name].leader.is_some_and(|leader| to.contains(&leader));
+        is_internal(&name.topic) && leader_stays && from[0] == to[0]
+    })
+}
+
+/// What it costs to reach [`Goal::Planned`].
+pub(super) fn cost_of_planned(plan: &Plan, cluster: &Cluster, limit: u64) -> String {
+    if keeps_coordinators(plan, cluster) { cost_in_turns(plan, cluster, limit, 1) } else { cost(plan, cluster, limit) }
 }
 
 /// What it costs to carry out a plan.

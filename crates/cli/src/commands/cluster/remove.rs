@@ -39,11 +39,11 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, id: BrokerId) -> R
     if quorum.is_some_and(|quorum| quorum.voters.iter().any(|voter| voter.id == id)) {
         let features = admin.describe_cluster().await?.features;
         if features.iter().any(|feature| feature.name == "kraft.version" && feature.level > 0) {
-            bail!("node {id} votes in the metadata quorum; first use `kafka-metadata-quorum remove-controller`");
+            bail!("node {id} votes in the metadata quorum; first run `milena controller remove {id}`");
         }
         bail!(
-            "node {id} votes in the metadata quorum, and has to stay in it, because controller.quorum.voters names \
-             the voters; start a new node with the id {id} instead"
+            "node {id} votes in the metadata quorum, and controller.quorum.voters names the voters; start a new node \
+             with the id {id} instead, or let the voters change with `milena feature upgrade kraft.version=1`"
         );
     }
     wait_for_session(admin, id).await?;

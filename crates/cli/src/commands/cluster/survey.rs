@@ -13,7 +13,8 @@ use protocol::{
     types::{BrokerId, TopicPartition},
 };
 
-use crate::text;
+use super::limit;
+use crate::{terminal::note, text};
 
 /// A cluster as the planner wants it, and what else has to be known to carry out a plan.
 pub(super) struct Survey {
@@ -28,22 +29,40 @@ pub(super) struct Survey {
     pub(super) held: SortedMap<BrokerId, usize>,
     /// The partitions that are being moved.
     pub(super) moving: SortedSet<TopicPartition>,
+    /// The log directories of the brokers that have several.
+    pub(super) dirs: SortedMap<BrokerId, Vec<LogDir>>,
 }
 
 /// The size of a partition's replica on each broker.
 type Sizes = SortedMap<TopicPartition, Vec<(BrokerId, u64)>>;
 
 impl Survey {
-    /// Asks for everything that the planner needs.
+    /// Asks for everything that the planner needs. A broker that does not answer counts as down: people move replicas
+    /// when machines fail.
     pub(super) async fn take(admin: &Admin, drained: &[BrokerId]) -> Result<Self> {
         let (mut brokers, mut closed, mut sizes) = (SortedMap::new(), SortedMap::new(), Sizes::new());
         let (mut up, mut cordoned) = (SortedSet::new(), SortedSet::new());
-        for node in admin.describe_cluster().await?.nodes {
-            let (is_fenced, is_drained) = (node.fenced, drained.contains(&node.id));
-            let (id, broker, why) = look_at(admin, node, is_drained, &mut sizes).await?;
-            if !(is_fenced || is_drained && broker.role == Role::Down) {
-                up.insert(id);
-            }
+        let (mut dirs, mut lost) = (SortedMap::new(), None);
+        for node in admin.repeating(async || admin.describe_cluster().await).await?.nodes {
+            let (id, is_drained) = (node.id, drained.contains(&node.id));
+            let closed_as = |why| (Broker { role: Role::Down, rack: node.rack.clone(), disk: None }, Some(why));
+            let answer = if node.fenced { None } else { Some(ask(admin, id).await) };
+            let (broker, why) = match answer {
+                None => closed_as("is down"),
+                Some(Err(error)) if error.is_of_lost_broker() || is_drained && is_unreachable(&error) => {
+                    lost = lost.or(Some(error).filter(|_| !is_drained));
+                    closed_as("cannot be reached")
+                }
+                Some(answer) => {
+                    let (found, chooses_by_room) = answer?;
+                    up.insert(id);
+                    let looked = look_at(&node, &found, chooses_by_room, &mut sizes);
+                    if found.len() > 1 {
+                        dirs.insert(id, found);
+                    }
+                    looked
+                }
+            };
             if broker.role == Role::Cordoned {
                 cordoned.insert(id);
             }
@@ -56,9 +75,13 @@ impl Survey {
             }
             brokers.insert(id, broker);
         }
+        // If none answers, the fault is more likely on this side.
+        if let Some(error) = lost.filter(|_| up.is_empty()) {
+            return Err(error.into());
+        }
         // Topics come after the sizes. Otherwise a topic that was created in between would look like a hidden one.
-        let moves = admin.reassignments().await?;
-        let topics = admin.topics(None).await?;
+        let moves = admin.repeating(async || admin.reassignments().await).await?;
+        let topics = admin.repeating(async || admin.topics(None).await).await?;
         check_nothing_is_hidden(admin, &topics, sizes.keys()).await?;
         let (mut partitions, mut held) = (SortedMap::new(), SortedMap::new());
         for topic in &topics {
@@ -86,41 +109,72 @@ impl Survey {
             }
         }
         let moving = moves.into_keys().collect();
-        Ok(Self { cluster: balance::Cluster { brokers, partitions }, closed, up, cordoned, held, moving })
+        Ok(Self { cluster: balance::Cluster { brokers, partitions }, closed, up, cordoned, held, moving, dirs })
+    }
+
+    /// Lets partitions move that lack replicas in sync, for a user who has named them.
+    pub(super) fn let_unhealthy_ones_move(&mut self) {
+        for (name, partition) in &mut self.cluster.partitions {
+            partition.stays = self.moving.contains(name);
+        }
+    }
+
+    /// The brokers that a command has to do without.
+    pub(super) fn down(&self) -> SortedSet<BrokerId> {
+        self.cluster.brokers.iter().filter(|(_, broker)| broker.role == Role::Down).map(|(id, _)| *id).collect()
+    }
+
+    /// Names them, except those that have been named before.
+    pub(super) fn warn_of_down(&self, named: &SortedSet<BrokerId>) {
+        for id in self.down().difference(named) {
+            note!("Warning: broker {id} {}, so this goes on without it.", self.closed.get(id).unwrap_or(&"is down"));
+        }
     }
 }
 
+fn is_unreachable(error: &AdminError) -> bool {
+    matches!(error, AdminError::Cluster(ClusterError::Broker { .. }))
+}
+
+/// The log directories of a broker, and whether it keeps new replicas away from the full ones among them.
+async fn ask(admin: &Admin, id: BrokerId) -> Result<(Vec<LogDir>, bool), AdminError> {
+    let dirs = admin.describe_log_dirs(id).await?;
+    // A plan can be shown without the right to see configs.
+    let chooses_by_room = dirs.len() > 1 && limit::is_ours(admin, id).await.unwrap_or(false);
+    Ok((dirs, chooses_by_room))
+}
+
 /// A broker, and why its partitions have to stay, if so.
-async fn look_at(
-    admin: &Admin,
-    node: ClusterNode,
-    is_drained: bool,
+fn look_at(
+    node: &ClusterNode,
+    dirs: &[LogDir],
+    chooses_by_room: bool,
     sizes: &mut Sizes,
-) -> Result<(BrokerId, Broker, Option<&'static str>)> {
-    let closed = |role, why| (node.id, Broker { role, rack: node.rack.clone(), disk: None }, Some(why));
-    if node.fenced {
-        return Ok(closed(Role::Down, "is down"));
-    }
-    let dirs = match admin.describe_log_dirs(node.id).await {
-        // It may have died just now, which is a reason to empty it.
-        Err(AdminError::Cluster(ClusterError::Broker { .. })) if is_drained => {
-            return Ok(closed(Role::Down, "cannot be reached"));
-        }
-        dirs => dirs?,
-    };
+) -> (Broker, Option<&'static str>) {
     for replica in dirs.iter().flat_map(|dir| &dir.replicas).filter(|replica| !replica.is_future) {
         let size = u64::try_from(replica.size).unwrap_or(0);
         sizes.entry(replica.partition.clone()).or_default().push((node.id, size));
     }
     let open = dirs.iter().filter(|dir| dir.error.is_none() && !dir.is_cordoned).collect::<Vec<_>>();
-    Ok(match () {
-        () if dirs.iter().all(|dir| dir.error.is_some()) => closed(Role::Down, "has no disk that works"),
-        () if open.is_empty() => closed(Role::Cordoned, "is cordoned"),
-        () => (node.id, Broker { role: Role::Open, rack: node.rack.clone(), disk: disk(&open) }, None),
-    })
+    let (role, disk, why) = match () {
+        () if dirs.iter().all(|dir| dir.error.is_some()) => (Role::Down, None, Some("has no disk that works")),
+        () if open.is_empty() => (Role::Cordoned, None, Some("is cordoned")),
+        () if chooses_by_room => (Role::Open, disks_together(&open), None),
+        () => (Role::Open, disk(&open), None),
+    };
+    (Broker { role, rack: node.rack.clone(), disk }, why)
 }
 
-/// The disks of a broker as one. The broker chooses the log directory of a new replica, so the fullest one limits all.
+/// The disks of a broker as one that has the room of all. A full one takes nothing away from the others.
+fn disks_together(dirs: &[&LogDir]) -> Option<Disk> {
+    let disks = dirs.iter().map(|dir| disk(&[dir])).collect::<Option<Vec<_>>>()?;
+    let has_room = disks.iter().any(|disk| !disk.is_full());
+    // The planner keeps a tenth of the whole free, and a full disk is short of its own part of that.
+    let free = disks.iter().map(|disk| if has_room { disk.free.max(disk.total / 10) } else { disk.free });
+    Some(Disk { total: disks.iter().map(|disk| disk.total).sum(), free: free.sum() })
+}
+
+/// The disks of a broker as one. Apache Kafka puts new replicas on each, so the fullest one limits all.
 pub(super) fn disk(dirs: &[&LogDir]) -> Option<Disk> {
     let bytes = |part: fn(&LogDir) -> Option<i64>| {
         dirs.iter().map(|dir| part(dir).and_then(|bytes| u64::try_from(bytes).ok())).collect::<Option<Vec<_>>>()
@@ -149,4 +203,24 @@ async fn check_nothing_is_hidden(
         bail!("{topics} {are} hidden from you, so the plan would be wrong: you need the right to DESCRIBE all topics");
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_broker_with_a_full_and_an_empty_disk_has_the_room_of_the_empty_one() {
+        let dir = |total, free| LogDir {
+            path: String::new(),
+            error: None,
+            total_bytes: Some(total),
+            usable_bytes: Some(free),
+            is_cordoned: false,
+            replicas: Vec::new(),
+        };
+        let disk = disks_together(&[&dir(100_000, 10), &dir(2000, 2000)]);
+        let brokers = [(BrokerId(1), Broker { disk, ..Broker::default() })].into();
+        assert_eq!(balance::Cluster { brokers, ..Default::default() }.room()[&BrokerId(1)], 1800);
+    }
 }

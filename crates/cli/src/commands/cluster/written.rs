@@ -16,6 +16,7 @@ use protocol::{
     types::{Offset, Timestamp, TopicPartition},
 };
 
+use super::survey::Survey;
 use crate::{instant, terminal::note, text};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -26,14 +27,33 @@ const LEAST_MS: i64 = 60_000;
 const FEW: usize = 100;
 const REQUESTS: usize = 50;
 
-/// Bytes per second, by partition.
-pub(super) struct Written(SortedMap<TopicPartition, u64>);
+/// Bytes per second, by partition; `None` if a leader has died while it was asked.
+#[derive(Default)]
+pub(super) struct Written(Option<SortedMap<TopicPartition, u64>>);
 
 impl Written {
     /// Asks the leaders.
-    pub(super) async fn take(admin: &Admin, cluster: &Cluster) -> Result<Self> {
+    pub(super) async fn take(admin: &Admin, survey: &Survey) -> Result<Self> {
+        match Self::ask(admin, survey).await {
+            Err(AdminError::Cluster(error)) if error.is_retriable() => {
+                note!("Warning: it is not known how much producers write, so the plan goes by sizes alone: {error}");
+                Ok(Self(None))
+            }
+            rates => Ok(Self(Some(rates?))),
+        }
+    }
+
+    pub(super) fn is_known(&self) -> bool {
+        self.0.is_some()
+    }
+
+    async fn ask(
+        admin: &Admin,
+        Survey { cluster, up, .. }: &Survey,
+    ) -> Result<SortedMap<TopicPartition, u64>, AdminError> {
         let now = instant::now();
-        let led = cluster.partitions.iter().filter(|(_, partition)| partition.leader.is_some() && partition.bytes > 0);
+        let led =
+            cluster.partitions.iter().filter(|(_, one)| one.leader.is_some_and(|id| up.contains(&id)) && one.bytes > 0);
         let led = led.map(|(name, _)| name).collect::<Vec<_>>();
         let since = OffsetSpec::Timestamp(Timestamp(now.0 - HOUR_MS));
         let mut recent = SortedMap::new();
@@ -59,12 +79,12 @@ impl Written {
             let bytes = cluster.partitions[name].bytes as f64 * new as f64 / all.max(1) as f64;
             Some((name.clone(), (bytes * 1000.0 / ms as f64) as u64))
         });
-        Ok(Self(written.collect()))
+        Ok(written.collect())
     }
 
     /// Adds these rates to a cluster, for the planner.
     pub(super) fn add_to(&self, cluster: &mut Cluster) {
-        for (name, written) in &self.0 {
+        for (name, written) in self.0.iter().flatten() {
             if let Some(partition) = cluster.partitions.get_mut(name) {
                 partition.written = *written;
             }

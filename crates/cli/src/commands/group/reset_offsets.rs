@@ -2,11 +2,16 @@
 //!
 //! It changes nothing without `--execute`, and only shows the new offsets.
 
+use std::path::PathBuf;
+
 use anyhow::Result;
 use clap::Args;
 use client::Admin;
 use protocol::types::{Offset, Timestamp};
-use tools::group::reset_offsets::{Move, ResetPlan, Scope, Target};
+use tools::group::{
+    offsets_file,
+    reset_offsets::{Move, ResetPlan, Scope, Target, offsets_of},
+};
 
 use crate::{
     commands::strs,
@@ -22,7 +27,10 @@ use crate::{
   milena group reset-offsets billing --topic orders -p 3 --to-offset 9 --execute
   milena group reset-offsets billing --all-topics --execute \\
     --to-datetime 2026-11-25T08:00:00Z
-  milena group reset-offsets billing --all-topics --shift-by -100 --execute")]
+  milena group reset-offsets billing --all-topics --shift-by -100 --execute
+  milena group reset-offsets billing-2 --all-topics --to-group billing --execute
+  milena group describe billing --output json > offsets.json
+  milena group reset-offsets billing --all-topics --from-file offsets.json")]
 pub(crate) struct ResetOffsets {
     /// The group; created if it does not exist
     group: String,
@@ -45,7 +53,7 @@ struct ScopeArgs {
     /// A topic to move the offsets of; may be repeated
     #[arg(short, long = "topic", value_name = "TOPIC", value_delimiter = ',')]
     topics: Vec<String>,
-    /// All topics that the group has committed offsets for
+    /// All topics that the group has committed offsets for, or all that --to-group or --from-file has
     #[arg(long)]
     all_topics: bool,
 }
@@ -68,6 +76,12 @@ struct TargetArgs {
     /// Move forward by this many records, or back if it is negative
     #[arg(long, value_name = "N", allow_hyphen_values = true)]
     shift_by: Option<i64>,
+    /// Move to the offsets of this other group
+    #[arg(long, value_name = "GROUP")]
+    to_group: Option<String>,
+    /// Move to the offsets in this file: lines of TOPIC,PARTITION,OFFSET, or the JSON of `group describe`
+    #[arg(long, alias = "to-file", value_name = "FILE")]
+    from_file: Option<PathBuf>,
 }
 
 /// Shows the new offsets, and sets them with `--execute`.
@@ -81,7 +95,11 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &ResetOffsets) ->
         TargetArgs { to_earliest: true, .. } => Target::Earliest,
         _ => Target::Latest,
     };
-    let plan = ResetPlan::new(admin, &command.group, scope, target).await?;
+    let plan = match (&command.target.to_group, &command.target.from_file) {
+        (Some(other), _) => ResetPlan::copy(admin, &command.group, scope, &offsets_of(admin, other).await?).await?,
+        (_, Some(file)) => ResetPlan::copy(admin, &command.group, scope, &offsets_file::read(file)?).await?,
+        _ => ResetPlan::new(admin, &command.group, scope, target).await?,
+    };
     out.print(&if command.execute { plan.apply(admin).await? } else { plan }, print_plan)
 }
 

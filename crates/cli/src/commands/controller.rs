@@ -1,0 +1,165 @@
+//! `milena controller`: lists, adds and removes the voters of the metadata quorum.
+
+use anyhow::Result;
+use clap::{Args, Subcommand};
+use client::{Admin, admin::Endpoint};
+use protocol::types::BrokerId;
+use tools::controller::{self, Controllers, Step, VoterPlan};
+
+use crate::{
+    ask::Consent,
+    context::{Context, Out, Shared},
+    text::{self, Table},
+};
+
+/// List, add and remove the controllers that vote in the metadata quorum
+#[derive(Debug, Args)]
+#[command(arg_required_else_help = true, after_help = crate::EXIT_CODES)]
+pub(crate) struct Controller {
+    #[command(flatten)]
+    pub(crate) shared: Shared,
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// List the voters, and the controllers that only follow them
+    #[command(after_help = "Examples:\n  milena controller list\n  milena controller list --output json")]
+    List,
+    /// Make a running controller a voter
+    ///
+    /// First format the node with --no-initial-controllers, and start it. The command finds its directory id and its
+    /// listeners. If the node is a voter whose disk was replaced, the new disk takes the place of the old one. Only
+    /// then does the command ask.
+    #[command(after_help = "Examples:\n  milena controller add 2")]
+    Add {
+        /// The node.id of the controller
+        #[arg(value_parser = clap::value_parser!(i32).range(0..))]
+        id: i32,
+        /// Where the other voters reach it, if the cluster does not say that; may be repeated
+        #[arg(long = "listener", value_name = "NAME://HOST:PORT", value_delimiter = ',')]
+        listeners: Vec<Endpoint>,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// Remove a voter, which may be down
+    ///
+    /// A majority of the other voters has to run. The command shows who votes afterwards, and asks.
+    #[command(after_help = "Examples:\n  milena controller remove 3\n  milena controller remove 3 --yes")]
+    Remove {
+        /// The node.id of the controller
+        #[arg(value_parser = clap::value_parser!(i32).range(0..))]
+        id: i32,
+        #[command(flatten)]
+        consent: Consent,
+    },
+}
+
+/// Runs the command.
+pub(crate) async fn run(context: &mut Context, command: &Controller) -> Result<()> {
+    let (admin, out) = (context.admin().await?, &mut context.out);
+    match &command.action {
+        Action::List => out.print(&controller::list(&admin).await?, print_list),
+        Action::Add { id, listeners, consent } => {
+            change(out, &admin, VoterPlan::add(&admin, BrokerId(*id), listeners).await?, consent).await
+        }
+        Action::Remove { id, consent } => {
+            change(out, &admin, VoterPlan::remove(&admin, BrokerId(*id)).await?, consent).await
+        }
+    }
+}
+
+async fn change(out: &mut Out, admin: &Admin, mut plan: VoterPlan, consent: &Consent) -> Result<()> {
+    let goes_on = match (&plan.removal, &plan.addition) {
+        (None, None) => {
+            return out.print(&plan, |out, plan| Ok(out.line(format!("Node {} is a voter already.", plan.id))?));
+        }
+        (None, Some(_)) => !consent.only_shows(out, &plan, print_plan)?,
+        (Some(_), _) => consent.is_given(out, &plan, print_plan, "Go on?")?,
+    };
+    if !goes_on {
+        return Ok(());
+    }
+    let result = plan.apply(admin).await;
+    out.print(&plan, print_steps)?;
+    result?;
+    // A plan that was shown has said this already.
+    if plan.removal.is_none() && !out.is_json() {
+        out.line(format!("The voters are {}. {}", text::list(&plan.voters), tolerance(&plan)))?;
+    }
+    Ok(())
+}
+
+fn listed(endpoints: &[Endpoint]) -> String {
+    if endpoints.is_empty() { "unknown".to_owned() } else { text::list(endpoints) }
+}
+
+fn print_list(out: &mut Out, Controllers { items, is_dynamic, may_have_brokers }: &Controllers) -> Result<()> {
+    let mut table = Table::new(&[">NODE", "ROLE", "LISTENERS", "DIRECTORY ID", ">LAG", ">LAST FETCH"]);
+    for one in items {
+        table.row([
+            one.id.to_string(),
+            one.role.to_owned(),
+            listed(&one.endpoints),
+            text::or_dash(one.directory_id),
+            one.lag.map_or_else(|| "unknown".to_owned(), text::count),
+            match one.last_fetch_ms_ago {
+                None => "unknown".to_owned(),
+                Some(..2000) => "now".to_owned(),
+                Some(ms) => format!("{} ago", text::duration(ms.unsigned_abs())),
+            },
+        ]);
+    }
+    out.table(&table, 0)?;
+    let has_observers = items.iter().any(|one| one.role == "observer");
+    if !is_dynamic {
+        out.line("")?;
+        out.line("controller.quorum.voters names the voters, so they cannot change.")?;
+        out.advice("`milena feature upgrade kraft.version=1` moves the list into the metadata log.")?;
+    } else if has_observers {
+        out.line("")?;
+        let which = if *may_have_brokers { ", if it is a controller and not only a broker" } else { "" };
+        out.advice(format!("`milena controller add ID` makes an observer a voter{which}."))?;
+    }
+    Ok(())
+}
+
+/// How many voters may fail.
+fn tolerance(plan: &VoterPlan) -> String {
+    match (plan.voters.len(), plan.voters.len().saturating_sub(1) / 2) {
+        (1, _) => "The quorum stops whenever that node is down.".to_owned(),
+        (_, 0) => "The quorum stops whenever one of them is down.".to_owned(),
+        (_, spare) => format!("The quorum can do without {spare} of them."),
+    }
+}
+
+fn print_plan(out: &mut Out, plan: &VoterPlan) -> Result<()> {
+    let id = plan.id;
+    if let Some(Step { directory_id, .. }) = &plan.removal {
+        out.line(format!("This removes voter {id} with the directory {directory_id}."))?;
+    }
+    if let Some(Step { directory_id, .. }) = &plan.addition {
+        out.line(format!("This adds voter {id} with the directory {directory_id}, at {}.", listed(&plan.endpoints)))?;
+    }
+    let voters = if plan.voters.len() == 1 { "only voter is" } else { "voters are" };
+    out.line(format!("Then the {voters} {}. {}", text::list(&plan.voters), tolerance(plan)))?;
+    if plan.addition.is_none() && plan.is_running {
+        out.line(format!("If node {id} runs with controller.quorum.auto.join.enable=true, it joins again."))?;
+    }
+    Ok(())
+}
+
+fn print_steps(out: &mut Out, VoterPlan { id, removal, addition, endpoints, .. }: &VoterPlan) -> Result<()> {
+    match removal.as_ref().map(|step| step.is_done) {
+        Some(Some(true)) => out.line(format!("Removed voter {id}."))?,
+        Some(None) => out.line(format!("It is not known whether voter {id} was removed."))?,
+        _ => {}
+    }
+    match addition.as_ref().map(|step| step.is_done) {
+        Some(Some(true)) => out.line(format!("Added voter {id} at {}.", listed(endpoints)))?,
+        Some(None) => out.line(format!("It is not known whether voter {id} was added."))?,
+        _ => {}
+    }
+    Ok(())
+}

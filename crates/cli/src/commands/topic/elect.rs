@@ -1,0 +1,154 @@
+//! `milena topic elect`: elects the leaders of partitions.
+
+use anyhow::{Result, bail};
+use clap::Args;
+use client::{Admin, admin::ElectionType};
+use tools::topic::elect::{ElectPlan, Election, Loss, Outcome};
+
+use crate::{
+    ask::Consent,
+    commands::strs,
+    context::Out,
+    failure::Listed,
+    text::{self, Table},
+};
+
+/// How many partitions to name that got no new leader. JSON has all of them.
+const NAMED_MAX: usize = 10;
+
+/// Elect the leaders of partitions
+///
+/// Without --unclean, the preferred leaders take over: the first replica of each partition, if it is in sync. That
+/// loses nothing, so the command does not ask.
+///
+/// With --unclean, partitions without a leader get one that may lack records. The command first shows what is lost, and
+/// asks. Use it only if the brokers that have these records cannot return.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  milena topic elect
+  milena topic elect orders --partition 3
+  milena topic elect orders --unclean --dry-run")]
+pub(super) struct Elect {
+    /// The topics; all topics, also the internal ones, if none is given
+    #[arg(value_name = "TOPIC", value_delimiter = ',')]
+    topics: Vec<String>,
+    /// Elect only the leader of this partition; may be repeated
+    #[arg(short, long = "partition", value_name = "N", value_delimiter = ',', requires = "topics")]
+    #[arg(value_parser = clap::value_parser!(i32).range(0..))]
+    partitions: Vec<i32>,
+    /// Give partitions without a leader one that may lack records
+    #[arg(long)]
+    unclean: bool,
+    #[command(flatten)]
+    consent: Consent,
+}
+
+/// Runs the command.
+pub(super) async fn run(out: &mut Out, admin: &Admin, command: &Elect) -> Result<()> {
+    let kind = if command.unclean { ElectionType::Unclean } else { ElectionType::Preferred };
+    let mut plan = ElectPlan::new(admin, kind, &strs(&command.topics), &command.partitions).await?;
+    if plan.planned().next().is_none() {
+        let none = if command.unclean { "a leader" } else { "its preferred leader" };
+        out.print(&plan, |out, plan| match plan.elections.is_empty() {
+            true => Ok(out.line(format!("No election is needed: each partition has {none}."))?),
+            false => Ok(()),
+        })?;
+        return name_impossible(&plan);
+    }
+    let goes_on = match kind {
+        ElectionType::Unclean => command.consent.is_given(out, &plan, print_losses, "Give up these records?")?,
+        ElectionType::Preferred => !command.consent.only_shows(out, &plan, print_preferred)?,
+    };
+    if goes_on {
+        let result = plan.apply(admin).await;
+        out.print(&plan, print_result)?;
+        result?;
+    }
+    name_impossible(&plan)
+}
+
+fn name_impossible(plan: &ElectPlan) -> Result<()> {
+    let impossible = plan.elections.iter().filter_map(|election| match &election.outcome {
+        Outcome::Impossible(why) => Some(format!("{}: {why}", election.partition)),
+        _ => None,
+    });
+    let mut items = impossible.collect::<Vec<_>>();
+    if items.is_empty() {
+        return Ok(());
+    }
+    let title = format!("{} cannot get a new leader:", text::counted(items.len() as i64, "partition"));
+    if items.len() > NAMED_MAX {
+        let more = items.drain(NAMED_MAX..).count();
+        items.push(format!("and {} more; --output json shows all", text::count(more as i64)));
+    }
+    bail!(Listed { title, items })
+}
+
+fn row(election: &Election, new_leader: String) -> [String; 4] {
+    let old_leader = election.old_leader.map_or_else(|| "none".to_owned(), |id| id.to_string());
+    [election.partition.topic.clone(), election.partition.partition.to_string(), old_leader, new_leader]
+}
+
+fn print_preferred(out: &mut Out, plan: &ElectPlan) -> Result<()> {
+    let mut table = Table::new(&["TOPIC", ">PARTITION", ">LEADER", ">NEW LEADER"]);
+    plan.planned().for_each(|election| table.row(row(election, text::list(&election.candidates))));
+    out.table(&table, 0)?;
+    Ok(out.line("")?)
+}
+
+fn print_losses(out: &mut Out, plan: &ElectPlan) -> Result<()> {
+    let losses = || plan.planned().filter_map(|election| Some((election, election.loss.as_ref()?)));
+    let unknown = || "unknown".to_owned();
+    let mut table =
+        Table::new(&["TOPIC", ">PARTITION", "CAN LEAD", "WAITS FOR", ">LOSES FROM OFFSET", ">RECORDS LOST"]);
+    for (Election { partition, candidates, .. }, loss) in losses() {
+        table.row([
+            partition.topic.clone(),
+            partition.partition.to_string(),
+            text::list(candidates),
+            loss.awaited.as_ref().map_or_else(unknown, text::list),
+            match loss.end() {
+                Some((least, most)) if least == most => least.to_string(),
+                Some((least, most)) => format!("{least} to {most}"),
+                None => unknown(),
+            },
+            loss.at_least().map_or_else(unknown, |least| format!("at least {}", text::count(least))),
+        ]);
+    }
+    out.table(&table, 0)?;
+    out.line("")?;
+    out.line("All records from these offsets on are lost, also acknowledged ones. Only the")?;
+    out.line("brokers that are down know how many there are, and they delete them if they return.")?;
+    for (Election { partition, .. }, Loss { groups, .. }) in losses() {
+        for (group, offset) in groups {
+            out.line(format!("Group {group} has read {partition} up to offset {offset}, and may skip new records."))?;
+        }
+    }
+    Ok(())
+}
+
+fn print_result(out: &mut Out, plan: &ElectPlan) -> Result<()> {
+    let (mut table, mut elected) = (Table::new(&["TOPIC", ">PARTITION", ">OLD LEADER", ">NEW LEADER"]), 0);
+    for election in &plan.elections {
+        if let Outcome::Elected(leader) = election.outcome {
+            table.row(row(election, leader.map_or_else(|| "unknown".to_owned(), |id| id.to_string())));
+            elected += 1;
+        }
+    }
+    out.table(&table, 0)?;
+    if elected > 0 {
+        out.line("")?;
+    }
+    out.line(format!("Elected {}.", text::counted(elected, "leader")))?;
+    for (outcome, what) in [
+        (Outcome::NotNeeded, "No election was needed any more in"),
+        (Outcome::Unknown, "It is not known whether there was an election in"),
+        (Outcome::Planned, "There was no election in"),
+    ] {
+        let count = plan.elections.iter().filter(|election| election.outcome == outcome).count();
+        if count > 0 {
+            out.line(format!("{what} {}.", text::counted(count as i64, "partition")))?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,116 @@
+//! `milena topic trim`: deletes the first records of partitions.
+
+use anyhow::Result;
+use clap::Args;
+use client::Admin;
+use protocol::types::{Offset, Timestamp};
+use tools::topic::trim::{Before, Cut, TrimPlan};
+
+use crate::{
+    ask::Consent,
+    context::Out,
+    instant,
+    text::{self, Table},
+};
+
+/// Delete the first records of a topic; this cannot be undone
+///
+/// The command shows how many records go and which groups have not read them, and then asks. Records that arrive
+/// meanwhile stay. The count includes the markers of transactions, and the gaps that compaction has left.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  milena topic trim orders --before 2026-11-25T08:00:00Z
+  milena topic trim orders --partition 3 --before-offset 1200
+  milena topic trim orders --all --yes")]
+pub(super) struct Trim {
+    /// The name of the topic
+    topic: String,
+    #[command(flatten)]
+    which: Which,
+    /// Trim only this partition; may be repeated
+    #[arg(short, long = "partition", value_name = "N", value_delimiter = ',')]
+    #[arg(value_parser = clap::value_parser!(i32).range(0..))]
+    partitions: Vec<i32>,
+    #[command(flatten)]
+    consent: Consent,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+struct Which {
+    /// Delete the records before this offset
+    #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
+    before_offset: Option<i64>,
+    /// Delete the records before the first one that has this time or a later one
+    #[arg(long, value_name = "TIME", value_parser = instant::parse, allow_hyphen_values = true)]
+    before: Option<Timestamp>,
+    /// Delete all records
+    #[arg(long)]
+    all: bool,
+}
+
+/// Runs the command.
+pub(super) async fn run(out: &mut Out, admin: &Admin, command: &Trim) -> Result<()> {
+    let before = match command.which {
+        Which { before_offset: Some(offset), .. } => Before::Offset(Offset(offset)),
+        Which { before: Some(time), .. } => Before::Time(time),
+        _ => Before::End,
+    };
+    let mut plan = TrimPlan::new(admin, &command.topic, &command.partitions, before).await?;
+    if plan.records() == 0 {
+        return out.print(&plan, |out, plan| Ok(out.line(format!("{} has no such records to delete.", plan.topic))?));
+    }
+    if !command.consent.is_given(out, &plan, |out, plan| print_plan(out, plan, before), "Delete them?")? {
+        return Ok(());
+    }
+    let result = plan.apply(admin).await;
+    out.print(&plan, print_result)?;
+    Ok(result?)
+}
+
+fn print_plan(out: &mut Out, plan: &TrimPlan, before: Before) -> Result<()> {
+    let mut table = Table::new(&[">PARTITION", ">START", ">NEW START", ">END", ">DELETES"]);
+    for cut @ Cut { partition, start, new_start, end, .. } in plan.cuts.iter().filter(|cut| cut.records() > 0) {
+        let index = partition.partition.to_string();
+        table.row([index, start.to_string(), new_start.to_string(), end.to_string(), text::count(cut.records())]);
+    }
+    out.table(&table, 0)?;
+    out.line("")?;
+    let from =
+        if let Before::Time(time) = before { format!(" from before {}", instant::show(time)) } else { String::new() };
+    out.line(format!(
+        "This deletes up to {} of {}{from} for good.",
+        text::counted(plan.records(), "record"),
+        plan.topic
+    ))?;
+    for (group, records) in &plan.unread {
+        out.line(format!("Group {group} has not read {} of them.", text::count(*records)))?;
+    }
+    for why in &plan.unknown {
+        out.line(format!("It is not known whether all other groups have read them: {why}."))?;
+    }
+    if plan.unread.is_empty() && plan.unknown.is_empty() {
+        out.line("No group still has to read them.")?;
+    }
+    Ok(())
+}
+
+fn print_result(out: &mut Out, plan: &TrimPlan) -> Result<()> {
+    let cuts = |is_deleted| plan.cuts.iter().filter(move |cut| cut.records() > 0 && cut.is_deleted == is_deleted);
+    let partitions = |is_deleted| {
+        let indexes = cuts(is_deleted).map(|cut| cut.partition.partition).collect::<Vec<_>>();
+        let s = if indexes.len() == 1 { "" } else { "s" };
+        (!indexes.is_empty()).then(|| format!("partition{s} {}", text::ranges(&indexes)))
+    };
+    if let Some(partitions) = partitions(Some(true)) {
+        let records = text::counted(cuts(Some(true)).map(Cut::records).sum(), "record");
+        out.line(format!("Deleted up to {records} in {partitions} of {}.", plan.topic))?;
+    }
+    if let Some(partitions) = partitions(None) {
+        out.line(format!("It is not known whether the records in {partitions} were deleted."))?;
+    }
+    if let Some(partitions) = partitions(Some(false)) {
+        out.line(format!("Nothing was deleted in {partitions}."))?;
+    }
+    Ok(())
+}

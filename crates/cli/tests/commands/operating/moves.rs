@@ -1,0 +1,107 @@
+//! Leaders and replicas that change their brokers and directories.
+
+use serde_json::{Value, json};
+
+use super::{Cluster, eventually};
+
+#[test]
+fn an_unclean_election_first_says_what_it_loses() {
+    let mut cluster = Cluster::start("");
+    // The groups stay on node 1.
+    cluster.produce("first", "a");
+    cluster.consume("first --group billing");
+    [2, 3].into_iter().for_each(|id| cluster.add_broker(id, ""));
+    cluster.ok("topic create orders --replica-assignment 2:3");
+    cluster.ok("topic create alone --replica-assignment 2");
+    cluster.produce("orders", "ab");
+    cluster.end(3, "-TERM");
+    cluster.wait_for_partitions("orders", "isr", &json!([[2]]));
+    cluster.produce("orders", "cde");
+    assert_eq!(cluster.consume("orders --group billing -n 4"), "abcd");
+    cluster.end(2, "-TERM");
+    cluster.start_node(3);
+    cluster.wait_for_broker(3, "up");
+
+    cluster.says(1, "topic elect orders", &["orders-0: its preferred leader, broker 2, is down"]);
+    cluster.says(1, "topic elect alone --unclean --yes", &["none of its replicas is online; start broker 2"]);
+    let plan = cluster.json("topic elect orders --unclean --dry-run");
+    let loss = json!({
+        "log_end_offsets": [2], "awaited_brokers": [2], "offsets_at_least": 2,
+        "groups_ahead": [{ "group": "billing", "offset": 4 }],
+    });
+    assert_eq!(plan["partitions"][0]["loss"], loss, "{plan}");
+    cluster.ok("group delete billing");
+    cluster.says(2, "topic elect orders --unclean", &["unknown", "are lost", "needs --yes"]);
+    assert_eq!(cluster.partitions("orders", "leader"), json!([null]));
+    assert_eq!(cluster.json("topic elect orders --unclean --yes")["partitions"][0]["new_leader"], 3);
+    assert_eq!(cluster.consume("orders"), "ab");
+
+    cluster.start_node(2);
+    eventually(|| (cluster.partitions("orders", "isr")[0].as_array()?.len() == 2).then_some(()));
+    cluster.says(0, "topic elect", &["Elected 1 leader"]);
+    assert_eq!(cluster.partitions("orders", "leader"), json!([2]));
+    cluster.says(0, "topic elect", &["No election is needed"]);
+}
+
+#[test]
+fn replicas_follow_racks_and_a_drained_broker_hands_its_leaders_to_its_successor() {
+    let mut cluster = Cluster::start("broker.rack=a\n");
+    cluster.add_broker(2, "broker.rack=b\n");
+    cluster.add_broker(3, "broker.rack=b\n");
+    cluster.add_broker(4, "broker.rack=a\nbroker.session.timeout.ms=600000\n");
+    cluster.ok("topic create orders --replica-assignment 1,2,1,2");
+    cluster.produce("orders -p 1", "abc");
+    cluster.ok("cluster drain 3");
+
+    cluster.says(1, "topic replicas orders -r 4 --yes", &["only 3 brokers can get new ones"]);
+    cluster.says(1, "topic replicas orders -p 0 --brokers 1,3 --yes", &["broker 3 is drained"]);
+    cluster.says(1, "topic replicas orders -p 0 --brokers 1,9 --yes", &["there is no broker 9"]);
+    cluster.says(2, "topic replicas orders -r 2", &["moves 4 replicas", "needs --yes"]);
+    cluster.says(0, "topic replicas orders -r 2 --max 100MB --yes", &["95.4 MiB/s", "4 partitions of orders"]);
+    cluster.wait_for_partitions("orders", "replicas", &json!([[1, 2], [2, 4], [1, 2], [2, 4]]));
+    cluster.ok("topic alter orders -c min.insync.replicas=2");
+    cluster.says(1, "topic replicas orders -r 1 --yes", &["fewer than its min.insync.replicas=2"]);
+    cluster.ok("topic replicas orders -p 1 --brokers 2,1 --yes");
+    cluster.ok("topic replicas orders -p 3 --brokers 1,2 --yes");
+    cluster.ok("topic replicas orders -p 3 --brokers 2,1 --yes");
+    cluster.wait_for_partitions("orders", "leader", &json!([1, 2, 1, 2]));
+
+    // What an operator has set stays.
+    cluster.ok("topic alter orders --set leader.replication.throttled.replicas=*");
+    cluster.ok("config alter broker 1 --set leader.replication.throttled.rate=1048576");
+    cluster.ok("cluster balance --stop");
+    cluster.ok("cluster drain 3 --undo");
+    // Broker 4 stops answering, and the controller has not noticed yet.
+    cluster.signal(4, "-STOP");
+    let said = ["broker 4 ", "goes on without it", "broker 1 has its own limit of 1.0 MiB/s", "has no partitions now"];
+    cluster.says(0, "cluster drain 2 --timeout 5", &said);
+    cluster.end(4, "-KILL");
+    let leaders = || cluster.partitions("orders", "leader");
+    eventually(|| (leaders().as_array()?.iter().filter(|id| **id == 3).count() == 2).then_some(()));
+    cluster.says(0, "topic describe orders", &["leader.replication.throttled.replicas = *"]);
+    cluster.says(0, "config describe broker 1", &["1048576"]);
+    assert_eq!(cluster.consume("orders"), "abc");
+}
+
+#[test]
+fn the_directories_of_a_broker_are_balanced_whatever_their_spelling() {
+    let mut cluster = Cluster::start("log.dirs=one/,./two\n");
+    cluster.add_broker(2, "cordoned.log.dirs=*\n");
+    cluster.says(1, "cluster drain 2 --undo", &["still gets no new partitions", "the line cordoned.log.dirs=*"]);
+
+    let two = cluster.folder(1).canonicalize().unwrap().join("two");
+    let said = cluster.ok(&format!("cluster drain 1 --dir {}//", two.display()));
+    assert!(!said.contains("Warning"), "{said}");
+    let is_refused = || cluster.run("cluster drain 1 --dir one", "").status.code() == Some(1);
+    eventually(|| cluster.ok("cluster balance").contains("nothing to move").then_some(()));
+    assert!(is_refused(), "the other directory is cordoned");
+    cluster.ok("topic create orders -p 12");
+    cluster.produce("orders", "abcdef");
+    cluster.ok("cluster drain 1 --dir two --undo");
+
+    let moves = |plan: Value| plan["log_dir_moves"].as_array().unwrap().len();
+    eventually(|| (moves(cluster.json("cluster balance")) > 0).then_some(()));
+    cluster.says(0, "cluster balance --yes", &["Between the log directories of broker 1", "Done: 6 replicas"]);
+    assert_eq!(moves(cluster.json("cluster balance")), 0);
+    assert_eq!(cluster.consume("orders").len(), 6);
+}

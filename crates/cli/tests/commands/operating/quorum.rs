@@ -1,0 +1,93 @@
+//! Follows "From one node to three" and "Lost disks" of `docs/clusters.md`.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use super::{CLUSTER, Cluster, eventually, free_address};
+
+/// The directory id of each voter.
+fn voters(cluster: &Cluster) -> Vec<(i64, String)> {
+    let listed = cluster.json("controller list");
+    let voters = listed["controllers"].as_array().unwrap().iter().filter(|one| one["role"] != "observer");
+    voters.map(|one| (one["id"].as_i64().unwrap(), one["directory_id"].as_str().unwrap().to_owned())).collect()
+}
+
+fn ids(cluster: &Cluster) -> Vec<i64> {
+    voters(cluster).into_iter().map(|(id, _)| id).collect()
+}
+
+#[test]
+fn one_node_becomes_three_and_these_outlive_a_disk_and_a_machine() {
+    let mut cluster = Cluster::start("");
+    cluster.ok("topic create orders -p 2");
+    cluster.produce("orders -p 0", "abc");
+    assert_eq!(cluster.consume("orders --group billing -n 2"), "ab");
+    cluster.says(1, "controller remove 1 --yes", &["the only voter"]);
+    cluster.says(1, "controller add 2 --timeout 1", &["node 2 does not fetch the metadata log"]);
+
+    for id in [2, 3] {
+        let listeners = format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://{}", free_address());
+        cluster.add(id, &format!("process.roles=broker,controller\nlisteners={listeners}\n"));
+    }
+    cluster.says(0, "controller add 2 --timeout 60", &["Added voter 2 at CONTROLLER://127.0.0.1:"]);
+    cluster.says(0, "controller add 3 --timeout 60", &["The voters are 1,2,3"]);
+    cluster.says(0, "controller add 3 --timeout 60", &["is a voter already"]);
+    [2, 3].into_iter().for_each(|id| cluster.wait_for_broker(id, "up"));
+    for topic in ["orders", "__consumer_offsets"] {
+        cluster.ok(&format!("topic replicas {topic} --replication-factor 3 --yes"));
+        let is_on_all = |isr: &Value| isr.as_array().unwrap().len() == 3;
+        eventually(|| cluster.partitions(topic, "isr").as_array().unwrap().iter().all(is_on_all).then_some(()));
+    }
+    cluster.ok("config alter broker default --set min.insync.replicas=2");
+    cluster.ok("cluster balance --yes");
+
+    // Node 3 gets a new disk.
+    let before = voters(&cluster);
+    cluster.end(3, "-KILL");
+    fs::remove_dir_all(cluster.folder(3).join("data")).unwrap();
+    cluster.format(3, "--no-initial-controllers");
+    cluster.start_node(3);
+    cluster.says(2, "controller add 3 --timeout 60", &[&format!("removes voter 3 with the directory {}", before[2].1)]);
+    cluster.says(0, "controller add 3 --timeout 60 --yes", &["Removed voter 3", "Added voter 3"]);
+    let meta = fs::read_to_string(cluster.folder(3).join("data/meta.properties")).unwrap();
+    assert!(meta.contains(&format!("directory.id={}", voters(&cluster)[2].1)), "{meta}");
+    eventually(|| cluster.run("cluster can-stop 2", "").status.success().then_some(()));
+
+    // The machine of node 2 is gone for good.
+    cluster.end(2, "-KILL");
+    cluster.says(1, "controller remove 3 --yes", &["no majority, because node 2 is down"]);
+    cluster.says(2, "controller remove 2", &["Then the voters are 1,3", "needs --yes"]);
+    assert_eq!(ids(&cluster), [1, 2, 3]);
+    cluster.says(0, "controller remove 2 --yes", &["Removed voter 2"]);
+    assert_eq!(ids(&cluster), [1, 3]);
+    cluster.produce("orders -p 0", "d");
+    assert_eq!(cluster.consume("orders --group billing -n 2"), "cd");
+}
+
+#[test]
+fn a_fixed_list_of_voters_moves_into_the_log_and_a_node_that_is_only_a_controller_joins() {
+    let mut cluster = Cluster::start("");
+    cluster.end(1, "-KILL");
+    fs::remove_dir_all(cluster.folder(1).join("data")).unwrap();
+    let file = cluster.folder(1).join("server.properties");
+    let text = fs::read_to_string(&file).unwrap().replace("quorum.bootstrap.servers=", "quorum.voters=1@");
+    fs::write(&file, text).unwrap();
+    let mut format = std::process::Command::new(super::MILENA);
+    format.args(["format", "--config", "server.properties", "--cluster-id", CLUSTER]).current_dir(cluster.folder(1));
+    assert!(format.output().unwrap().status.success());
+    cluster.start_node(1);
+    cluster.wait_for_broker(1, "up");
+
+    cluster.says(1, "controller add 2", &["feature upgrade kraft.version=1`"]);
+    cluster.says(0, "feature upgrade --yes", &["kraft.version stays as it is"]);
+    cluster.says(0, "feature upgrade kraft.version=1 --yes", &["cannot be lowered again"]);
+    let listener = format!("CONTROLLER://{}", free_address());
+    cluster.add(2, &format!("process.roles=controller\nlisteners={listener}\n"));
+    assert_eq!(cluster.json("controller add 2 --timeout 60")["endpoints"], json!([listener]));
+    assert_eq!(ids(&cluster), [1, 2]);
+
+    // The active controller can leave, too.
+    cluster.ok("controller remove 1 --yes --timeout 60");
+    assert_eq!(ids(&cluster), [2]);
+}

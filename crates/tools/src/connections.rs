@@ -1,0 +1,92 @@
+//! Who is connected to the brokers. Only Milena's brokers can say that.
+
+use client::{Admin, admin::AdminError};
+use protocol::types::BrokerId;
+use serde_json::{Value, json};
+
+use crate::{ToJson, error::OperationError, human, listing};
+
+/// The connections of one client to one broker.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Client {
+    pub broker: BrokerId,
+    pub listener: String,
+    pub principal: String,
+    pub host: String,
+    /// This and the next two are `None` if the client has not said them.
+    pub client_id: Option<String>,
+    pub software_name: Option<String>,
+    pub software_version: Option<String>,
+    pub connections: i64,
+}
+
+/// The clients of all brokers that have answered.
+#[derive(Debug)]
+pub struct Connections {
+    pub clients: Vec<Client>,
+    /// The brokers whose clients are missing, and why.
+    pub unanswered: Vec<(BrokerId, String)>,
+}
+
+/// Asks these brokers, or all if the list is empty.
+pub async fn list(admin: &Admin, brokers: &[BrokerId]) -> Result<Connections, OperationError> {
+    let mut nodes = admin.repeating(async || admin.describe_cluster().await).await?.nodes;
+    if let Some(id) = brokers.iter().find(|id| !nodes.iter().any(|node| node.id == **id)) {
+        return Err(OperationError::Rejected(format!("there is no broker {id}; `milena cluster describe` shows all")));
+    }
+    nodes.retain(|node| brokers.is_empty() || brokers.contains(&node.id));
+    let (mut clients, mut unanswered, mut has_answer) = (Vec::new(), Vec::new(), false);
+    for node in nodes {
+        if node.fenced {
+            unanswered.push((node.id, "it is down".to_owned()));
+            continue;
+        }
+        match listing::of(admin, node.id, "milena.connections").await {
+            Ok(Some(listing)) => {
+                has_answer = true;
+                clients.extend(listing.rows.into_iter().filter_map(|row| client(node.id, row)));
+                if listing.left_out > 0 {
+                    let more = human::counted(listing.left_out as i64, "more client");
+                    unanswered.push((node.id, format!("it has {more} than it lists")));
+                }
+            }
+            Ok(None) => unanswered.push((node.id, "it runs Apache Kafka or an earlier Milena".to_owned())),
+            Err(error @ AdminError::Refused(_)) => return Err(error.into()),
+            Err(error) => unanswered.push((node.id, error.to_string())),
+        }
+    }
+    if !has_answer {
+        let reasons = unanswered.iter().map(|(id, why)| format!("broker {id}: {why}")).collect::<Vec<_>>();
+        return Err(OperationError::Rejected(format!("no broker lists its connections: {}", reasons.join("; "))));
+    }
+    clients.sort();
+    Ok(Connections { clients, unanswered })
+}
+
+fn client(broker: BrokerId, row: Vec<String>) -> Option<Client> {
+    let mut fields = row.into_iter();
+    let connections = fields.next()?.parse().ok()?;
+    let (principal, host, listener) = (fields.next()?, fields.next()?, fields.next()?);
+    let mut said = || fields.next().filter(|name| !name.is_empty());
+    let (client_id, software_name, software_version) = (said(), said(), said());
+    Some(Client { broker, listener, principal, host, client_id, software_name, software_version, connections })
+}
+
+impl ToJson for Connections {
+    fn to_json(&self) -> Value {
+        let clients = self.clients.iter().map(|client| {
+            json!({
+                "broker": client.broker.0,
+                "listener": client.listener,
+                "principal": client.principal,
+                "host": client.host,
+                "client_id": client.client_id,
+                "software_name": client.software_name,
+                "software_version": client.software_version,
+                "connections": client.connections,
+            })
+        });
+        let unanswered = self.unanswered.iter().map(|(id, why)| json!({ "broker": id.0, "error": why }));
+        json!({ "clients": clients.collect::<Value>(), "unanswered": unanswered.collect::<Value>() })
+    }
+}

@@ -1,0 +1,112 @@
+//! Lists, adds and removes the voters of the metadata quorum, as Kafka's `MetadataQuorumCommand` does.
+//!
+//! That tool reads the files of a new controller. This asks the cluster instead: the leader knows the directory id of
+//! every node that fetches from it, and [`endpoints`] finds the listeners.
+
+use client::{
+    Admin,
+    admin::{Endpoint, Quorum, QuorumReplica},
+};
+use protocol::types::{BrokerId, Timestamp, Uuid};
+use serde_json::{Value, json};
+
+use crate::{ToJson, error::OperationError};
+
+mod change;
+mod endpoints;
+
+pub use change::{Step, VoterPlan};
+
+/// A node that follows the metadata log.
+#[derive(Debug)]
+pub struct Controller {
+    pub id: BrokerId,
+    /// `leader`, `voter` or `observer`.
+    pub role: &'static str,
+    pub directory_id: Option<Uuid>,
+    /// Empty if unknown.
+    pub endpoints: Vec<Endpoint>,
+    /// How many records it lacks. This and the next one are unknown until it has fetched from this leader.
+    pub lag: Option<i64>,
+    pub last_fetch_ms_ago: Option<i64>,
+}
+
+/// The voters, and the controllers that could become voters.
+#[derive(Debug)]
+pub struct Controllers {
+    pub items: Vec<Controller>,
+    /// Whether voters can be added and removed. Otherwise `controller.quorum.voters` names them.
+    pub is_dynamic: bool,
+    /// Whether the observers include brokers, because the cluster does not say which nodes are controllers.
+    pub may_have_brokers: bool,
+}
+
+/// Asks the active controller.
+pub async fn list(admin: &Admin) -> Result<Controllers, OperationError> {
+    let quorum = quorum(admin).await?;
+    let of_voters = admin.repeating(async || admin.voter_endpoints().await).await?;
+    let registered = endpoints::registered(admin).await;
+    let end = quorum.voters.iter().map(|voter| voter.log_end_offset.0).max().unwrap_or(0);
+    let now = time_of(&quorum);
+    let controller = |replica: &QuorumReplica, role, endpoints: Option<&Vec<Endpoint>>| Controller {
+        id: replica.id,
+        role,
+        directory_id: Some(replica.directory_id).filter(|id| !id.is_zero()),
+        endpoints: endpoints.cloned().unwrap_or_default(),
+        lag: (replica.log_end_offset.0 >= 0).then(|| (end - replica.log_end_offset.0).max(0)),
+        last_fetch_ms_ago: (replica.last_fetch.0 >= 0).then(|| (now.0 - replica.last_fetch.0).max(0)),
+    };
+    let mut items = Vec::new();
+    for voter in &quorum.voters {
+        let role = if quorum.leader == Some(voter.id) { "leader" } else { "voter" };
+        items.push(controller(voter, role, of_voters.get(&voter.id)));
+    }
+    for observer in &quorum.observers {
+        // The leader remembers the earlier disk of a node for some minutes.
+        let mut all = quorum.voters.iter().chain(&quorum.observers);
+        let is_replaced = all.any(|other| other.id == observer.id && other.last_fetch.0 > observer.last_fetch.0);
+        let endpoints = registered.as_ref().map(|registered| registered.get(&observer.id));
+        if !is_replaced && endpoints != Some(None) {
+            items.push(controller(observer, "observer", endpoints.flatten()));
+        }
+    }
+    items.sort_by_key(|controller| controller.id);
+    let may_have_brokers = registered.is_none() && !quorum.observers.is_empty();
+    Ok(Controllers { items, is_dynamic: is_dynamic(admin).await?, may_have_brokers })
+}
+
+async fn quorum(admin: &Admin) -> Result<Quorum, OperationError> {
+    let quorum = admin.repeating(async || admin.describe_quorum().await).await;
+    let quorum = quorum.map_err(|error| OperationError::request("cannot ask the active controller", error))?;
+    quorum.ok_or_else(|| OperationError::Rejected("this cluster has no metadata quorum".to_owned()))
+}
+
+/// The time on the clock of the leader, which counts as having just fetched.
+fn time_of(quorum: &Quorum) -> Timestamp {
+    Timestamp(quorum.voters.iter().map(|voter| voter.last_fetch.0).max().unwrap_or(0))
+}
+
+async fn is_dynamic(admin: &Admin) -> Result<bool, OperationError> {
+    let features = admin.features().await?;
+    Ok(features.iter().any(|feature| feature.name == crate::feature::KRAFT_VERSION && feature.level > 0))
+}
+
+impl ToJson for Controllers {
+    fn to_json(&self) -> Value {
+        let controllers = self.items.iter().map(|one| {
+            json!({
+                "id": one.id.0,
+                "role": one.role,
+                "directory_id": one.directory_id.map(|id| id.to_string()),
+                "endpoints": one.endpoints.iter().map(ToString::to_string).collect::<Value>(),
+                "lag": one.lag,
+                "last_fetch_ms_ago": one.last_fetch_ms_ago,
+            })
+        });
+        json!({
+            "controllers": controllers.collect::<Value>(),
+            "voters_can_change": self.is_dynamic,
+            "observers_may_be_brokers": self.may_have_brokers,
+        })
+    }
+}

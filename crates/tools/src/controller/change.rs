@@ -1,0 +1,192 @@
+//! Adds or removes a voter. A voter is a node together with its directory id, so one with a new disk is first removed
+//! and then added.
+//!
+//! The leader remembers nodes for minutes after their last fetch. So a node counts as running only once it has fetched
+//! again since the operation began.
+
+use std::time::Duration;
+
+use client::{
+    Admin,
+    admin::{Endpoint, Quorum, QuorumReplica},
+    cluster::Retry,
+};
+use protocol::types::{BrokerId, Uuid};
+use serde_json::{Value, json};
+
+use super::{endpoints, is_dynamic, quorum, time_of};
+use crate::{ToJson, error::OperationError};
+
+/// A node that runs fetches twice a second. After this time without a fetch, it counts as down.
+const SILENT_FOR: Duration = Duration::from_secs(3);
+
+/// One change of the voters.
+#[derive(Debug)]
+pub struct Step {
+    pub directory_id: Uuid,
+    /// `None` if a request has got no clear answer.
+    pub is_done: Option<bool>,
+}
+
+/// What changes for one node. Without a step, it is a voter already.
+#[derive(Debug)]
+pub struct VoterPlan {
+    pub id: BrokerId,
+    pub removal: Option<Step>,
+    pub addition: Option<Step>,
+    /// The listeners of the voter that is added.
+    pub endpoints: Vec<Endpoint>,
+    /// The voters in the end.
+    pub voters: Vec<BrokerId>,
+    /// Whether the node runs.
+    pub is_running: bool,
+}
+
+impl VoterPlan {
+    /// Plans to make a running controller a voter. If `listeners` is empty, they are looked up.
+    pub async fn add(admin: &Admin, id: BrokerId, listeners: &[Endpoint]) -> Result<Self, OperationError> {
+        check_is_dynamic(admin).await?;
+        let (mut now, mut retry) = (quorum(admin).await?, admin.cluster().retry());
+        let began = time_of(&now).0;
+        let (old, new) = loop {
+            let is_running = |replica: &&QuorumReplica| replica.id == id && replica.last_fetch.0 >= began;
+            let voter = now.voters.iter().find(|voter| voter.id == id);
+            if voter.filter(is_running).is_some() {
+                break (None, None);
+            }
+            let has_gone = |voter: &QuorumReplica| {
+                time_of(&now).0.saturating_sub(voter.last_fetch.0) >= SILENT_FOR.as_millis() as i64
+            };
+            if let Some(observer) = now.observers.iter().find(is_running).filter(|_| voter.is_none_or(has_gone)) {
+                break (voter.map(|voter| voter.directory_id), Some(observer.directory_id));
+            }
+            if !retry.again().await {
+                return Err(OperationError::Rejected(match voter {
+                    Some(_) => format!("node {id} is a voter already, but does not fetch the metadata log; start it"),
+                    None => format!(
+                        "node {id} does not fetch the metadata log; format it with --no-initial-controllers, and start \
+                         it with the address of a voter in controller.quorum.bootstrap.servers"
+                    ),
+                }));
+            }
+            now = quorum(admin).await?;
+        };
+        if listeners.iter().any(|listener| listener.host.is_empty()) {
+            return Err(OperationError::Rejected("the other voters need a host in each --listener".to_owned()));
+        }
+        let endpoints = match new {
+            Some(_) if listeners.is_empty() => endpoints::find(admin, id).await?,
+            Some(_) => listeners.to_vec(),
+            None => Vec::new(),
+        };
+        if old.is_some() {
+            check_majority(admin, id).await?;
+        }
+        let mut voters = others(&now, id).map(|voter| voter.id).chain([id]).collect::<Vec<_>>();
+        voters.sort_unstable();
+        Ok(Self { id, removal: old.map(step), addition: new.map(step), endpoints, voters, is_running: true })
+    }
+
+    /// Plans to remove a voter, which may be down.
+    pub async fn remove(admin: &Admin, id: BrokerId) -> Result<Self, OperationError> {
+        let now = quorum(admin).await?;
+        let Some(voter) = now.voters.iter().find(|voter| voter.id == id) else {
+            return Err(OperationError::Rejected(format!("node {id} is no voter; `milena controller list` shows all")));
+        };
+        check_is_dynamic(admin).await?;
+        check_majority(admin, id).await?;
+        let mut voters = others(&now, id).map(|voter| voter.id).collect::<Vec<_>>();
+        voters.sort_unstable();
+        let is_running = time_of(&now).0.saturating_sub(voter.last_fetch.0) < SILENT_FOR.as_millis() as i64;
+        let removal = Some(step(voter.directory_id));
+        Ok(Self { id, removal, addition: None, endpoints: Vec::new(), voters, is_running })
+    }
+
+    /// Changes the voters. The steps say what was done, also after an error.
+    pub async fn apply(&mut self, admin: &Admin) -> Result<(), OperationError> {
+        let (id, endpoints) = (self.id, &self.endpoints);
+        if let Some(step) = &mut self.removal {
+            check_majority(admin, id).await?;
+            let directory_id = step.directory_id;
+            let result = admin.repeating(async || admin.remove_voter(id, directory_id).await).await;
+            step.is_done = if result.is_ok() { Some(true) } else { votes(admin, id, directory_id).await.map(|is| !is) };
+            if let (Err(error), None | Some(false)) = (result, step.is_done) {
+                return Err(OperationError::request(format!("cannot remove voter {id}"), error));
+            }
+        }
+        if let Some(step) = &mut self.addition {
+            let directory_id = step.directory_id;
+            let result = admin.repeating(async || admin.add_voter(id, directory_id, endpoints).await).await;
+            step.is_done = if result.is_ok() { Some(true) } else { votes(admin, id, directory_id).await };
+            if let (Err(error), None | Some(false)) = (result, step.is_done) {
+                return Err(OperationError::request(format!("cannot add voter {id}"), error));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn step(directory_id: Uuid) -> Step {
+    Step { directory_id, is_done: Some(false) }
+}
+
+fn others(quorum: &Quorum, id: BrokerId) -> impl Iterator<Item = &QuorumReplica> {
+    quorum.voters.iter().filter(move |voter| voter.id != id)
+}
+
+/// Whether a node is a voter; `None` if unknown. A request that has failed may have been carried out before, for
+/// example by a leader that has removed itself.
+async fn votes(admin: &Admin, id: BrokerId, directory_id: Uuid) -> Option<bool> {
+    let voters = quorum(admin).await.ok()?.voters;
+    Some(voters.iter().any(|voter| voter.id == id && voter.directory_id == directory_id))
+}
+
+async fn check_is_dynamic(admin: &Admin) -> Result<(), OperationError> {
+    if is_dynamic(admin).await? {
+        return Ok(());
+    }
+    let why = "controller.quorum.voters names the voters, so they cannot change; \
+               `milena feature upgrade kraft.version=1` moves the list into the metadata log";
+    Err(OperationError::Rejected(why.to_owned()))
+}
+
+/// Checks that a majority of the other voters runs. A leader of Apache Kafka would remove the voter anyway, and then
+/// the quorum could commit nothing any more.
+async fn check_majority(admin: &Admin, id: BrokerId) -> Result<(), OperationError> {
+    let (mut now, mut retry) = (quorum(admin).await?, Retry::within(SILENT_FOR * 2));
+    let began = time_of(&now).0;
+    loop {
+        let count = others(&now, id).count();
+        if count == 0 {
+            return Err(OperationError::Rejected(format!("node {id} is the only voter; add another one first")));
+        }
+        let silent = others(&now, id).filter(|voter| voter.last_fetch.0 < began);
+        let silent = silent.map(|voter| voter.id).collect::<Vec<_>>();
+        if count - silent.len() > count / 2 {
+            return Ok(());
+        }
+        if !retry.again().await {
+            let ids = silent.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+            let (nodes, are, them) = if silent.len() == 1 { ("node", "is", "it") } else { ("nodes", "are", "them") };
+            return Err(OperationError::Rejected(format!(
+                "without node {id}, the voters would have no majority, because {nodes} {ids} {are} down; start or \
+                 remove {them} first"
+            )));
+        }
+        now = quorum(admin).await?;
+    }
+}
+
+impl ToJson for VoterPlan {
+    fn to_json(&self) -> Value {
+        let step = |step: &Step| json!({ "directory_id": step.directory_id.to_string(), "done": step.is_done });
+        json!({
+            "controller": self.id.0,
+            "executed": self.removal.iter().chain(&self.addition).any(|step| step.is_done != Some(false)),
+            "remove": self.removal.as_ref().map(step),
+            "add": self.addition.as_ref().map(step),
+            "endpoints": self.endpoints.iter().map(ToString::to_string).collect::<Value>(),
+            "new_voters": self.voters.to_json(),
+        })
+    }
+}

@@ -1,0 +1,174 @@
+//! Shows and changes the levels of features, as Kafka's `FeatureCommand` does.
+
+use std::str::FromStr;
+
+use client::{Admin, admin::AdminError, connection::Feature};
+use metadata::MetadataVersion;
+pub use metadata::controller::update_features::KRAFT_VERSION;
+use serde_json::{Value, json};
+
+use crate::{List, ToJson, error::OperationError};
+
+const ELR_VERSION: &str = "eligible.leader.replicas.version";
+
+/// The features that a broker supports, with the levels of the cluster.
+pub async fn list(admin: &Admin) -> Result<List<Feature>, AdminError> {
+    Ok(List::new("features", admin.features().await?))
+}
+
+/// A level for people. Those of `metadata.version` also have the name of their release.
+#[must_use]
+pub fn show_level(feature: &str, level: i16) -> String {
+    if feature == MetadataVersion::FEATURE { MetadataVersion(level).to_string() } else { level.to_string() }
+}
+
+/// A feature that a user has named, as `NAME=LEVEL` or `NAME`.
+#[derive(Clone, Debug)]
+pub struct Wanted {
+    pub name: String,
+    pub level: Option<i16>,
+}
+
+impl FromStr for Wanted {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let Some((name, level)) = text.split_once('=') else {
+            return Ok(Self { name: text.trim().to_owned(), level: None });
+        };
+        let (name, level) = (name.trim(), level.trim());
+        let of_release = || MetadataVersion::of_release(level).filter(|_| name == MetadataVersion::FEATURE);
+        let level = level.parse().ok().filter(|level| *level >= 0).or_else(|| Some(of_release()?.0));
+        let level = level.ok_or("write a level, as in share.version=1, or a release, as in metadata.version=4.3")?;
+        Ok(Self { name: name.to_owned(), level: Some(level) })
+    }
+}
+
+/// The new level of a feature.
+#[derive(Debug)]
+pub struct Update {
+    pub name: String,
+    pub from: i16,
+    pub to: i16,
+}
+
+impl Update {
+    /// What a user has to know before.
+    #[must_use]
+    pub fn consequence(&self) -> Option<&'static str> {
+        let is_upgrade = self.to > self.from;
+        match &*self.name {
+            KRAFT_VERSION if is_upgrade => Some(
+                "kraft.version cannot be lowered again. Afterwards, replace controller.quorum.voters with \
+                 controller.quorum.bootstrap.servers on all nodes.",
+            ),
+            MetadataVersion::FEATURE if MetadataVersion(self.from).loses_metadata_of(MetadataVersion(self.to)) => {
+                Some("metadata.version cannot return to its old level, and nodes that lack the new one cannot join.")
+            }
+            ELR_VERSION if is_upgrade => {
+                Some("min.insync.replicas becomes a config of the whole cluster: the values of single brokers end.")
+            }
+            "group.version" if self.to == 0 => Some("Consumers with group.protocol=consumer can no longer join."),
+            "share.version" if self.to == 0 => Some("Share groups stop working."),
+            "streams.version" if self.to == 0 => Some("Applications with group.protocol=streams can no longer join."),
+            _ => None,
+        }
+    }
+}
+
+/// New levels that the controller would accept.
+#[derive(Debug)]
+pub struct FeaturePlan {
+    pub updates: Vec<Update>,
+    pub is_downgrade: bool,
+    /// Whether the plan is for all features, and leaves out `kraft.version`, which needs changes of the nodes' files.
+    pub leaves_kraft_version: bool,
+    pub is_applied: bool,
+}
+
+impl FeaturePlan {
+    /// A feature without a level gets the highest one, or 0 in a downgrade. An upgrade that names none is for all.
+    pub async fn new(admin: &Admin, wanted: &[Wanted], is_downgrade: bool) -> Result<Self, OperationError> {
+        let features = admin.features().await?;
+        let (mut updates, mut leaves_kraft_version) = (Vec::new(), false);
+        for (place, Wanted { name, level }) in wanted.iter().enumerate() {
+            let rejected = |why: String| Err(OperationError::Rejected(why));
+            let Some(feature) = features.iter().find(|feature| feature.name == *name) else {
+                return rejected(format!("there is no feature '{name}'; `milena feature list` shows all"));
+            };
+            let (from, to) = (feature.level, level.unwrap_or(if is_downgrade { 0 } else { feature.supported_max }));
+            if wanted[..place].iter().any(|other| other.name == *name) {
+                return rejected(format!("{name} is named twice"));
+            }
+            if to != from && (to < from) != is_downgrade {
+                let (at, command) = (show_level(name, from), if is_downgrade { "upgrade" } else { "downgrade" });
+                return rejected(format!("{name} is at level {at}; use `milena feature {command} {name}={to}`"));
+            }
+            updates.push(Update { name: name.clone(), from, to });
+        }
+        if wanted.is_empty() && !is_downgrade {
+            for Feature { name, level, supported_max, .. } in features.into_iter().filter(|f| f.level < f.supported_max)
+            {
+                if name == KRAFT_VERSION {
+                    leaves_kraft_version = true;
+                } else {
+                    updates.push(Update { name, from: level, to: supported_max });
+                }
+            }
+        }
+        updates.retain(|update| update.from != update.to);
+        let plan = Self { updates, is_downgrade, leaves_kraft_version, is_applied: false };
+        plan.ask(admin, true).await?;
+        Ok(plan)
+    }
+
+    async fn ask(&self, admin: &Admin, validate_only: bool) -> Result<(), AdminError> {
+        let levels = self.updates.iter().map(|update| (&*update.name, update.to)).collect::<Vec<_>>();
+        if levels.is_empty() {
+            return Ok(());
+        }
+        admin.repeating(async || admin.update_features(&levels, self.is_downgrade, validate_only).await).await
+    }
+
+    /// Sets the levels, and waits until the broker shows them, so that the next command sees them too.
+    pub async fn apply(&mut self, admin: &Admin) -> Result<(), OperationError> {
+        let result = self.ask(admin, false).await;
+        let subject = "not all levels may have been set, and `milena feature list` shows which";
+        result.map_err(|error| OperationError::request(subject, error))?;
+        self.is_applied = true;
+        let mut retry = admin.cluster().retry();
+        while let Ok(features) = admin.features().await {
+            let is_shown =
+                |update: &Update| features.iter().any(|one| one.name == update.name && one.level == update.to);
+            if self.updates.iter().all(is_shown) || !retry.again().await {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl ToJson for Feature {
+    fn to_json(&self) -> Value {
+        json!({
+            "name": self.name,
+            "level": self.level,
+            "supported_min": self.supported_min,
+            "supported_max": self.supported_max,
+        })
+    }
+}
+
+impl ToJson for FeaturePlan {
+    fn to_json(&self) -> Value {
+        let updates = self.updates.iter().map(|update| {
+            json!({
+                "name": update.name,
+                "old_level": update.from,
+                "new_level": update.to,
+                "consequence": update.consequence(),
+            })
+        });
+        json!({ "executed": self.is_applied, "features": updates.collect::<Value>() })
+    }
+}

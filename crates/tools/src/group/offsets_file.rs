@@ -1,0 +1,81 @@
+//! Reads a file with offsets for a group.
+//!
+//! It has a line `TOPIC,PARTITION,OFFSET` for each partition, as Kafka's `ConsumerGroupCommand` exports it. Spaces,
+//! tabs or semicolons may separate the fields, too. Or it is the JSON of `group describe` or `group reset-offsets`.
+
+use std::path::Path;
+
+use protocol::types::{Offset, TopicPartition};
+use serde_json::Value;
+
+use crate::{error::Usage, offsets::PartitionOffsets, small_file};
+
+/// The offsets in a file. An error does not repeat its text, because it may be the wrong file, with a secret.
+pub fn read(path: &Path) -> Result<PartitionOffsets, Usage> {
+    let text = decoded(&small_file::read(path).map_err(Usage)?);
+    let text = text.trim_start_matches('\u{feff}');
+    let offsets = if text.trim_start().starts_with('{') { of_json(text) } else { of_lines(text) };
+    let offsets = offsets.and_then(|all| if all.is_empty() { Err("it has no offsets".to_owned()) } else { Ok(all) });
+    offsets.map_err(|why| Usage(format!("{}: {why}", path.display())))
+}
+
+fn decoded(bytes: &[u8]) -> String {
+    let wide = |unit: fn([u8; 2]) -> u16| {
+        String::from_utf16_lossy(&bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect::<Vec<_>>())
+    };
+    match bytes {
+        [0xff, 0xfe, ..] | [_, 0, ..] => wide(u16::from_le_bytes),
+        [0xfe, 0xff, ..] | [0, _, ..] => wide(u16::from_be_bytes),
+        _ => String::from_utf8_lossy(bytes).into_owned(),
+    }
+}
+
+fn insert(offsets: &mut PartitionOffsets, topic: &str, partition: i32, offset: i64) -> Result<(), String> {
+    if metadata::topic_name::check(topic).is_err() || partition < 0 || offset < 0 {
+        return Err("expected the name of a topic, and a partition and an offset that are not negative".to_owned());
+    }
+    match offsets.insert(TopicPartition::new(topic, partition), Offset(offset)) {
+        Some(_) => Err(format!("{topic}-{partition} is there twice")),
+        None => Ok(()),
+    }
+}
+
+fn of_lines(text: &str) -> Result<PartitionOffsets, String> {
+    let mut offsets = PartitionOffsets::new();
+    for (number, line) in (1..).zip(text.lines()) {
+        let fields = line.split(|c: char| matches!(c, ',' | ';' | '"') || c.is_whitespace());
+        let fields = fields.filter(|field| !field.is_empty()).take(4).collect::<Vec<_>>();
+        let wrong = || Err("expected TOPIC,PARTITION,OFFSET".to_owned());
+        let added = match fields[..] {
+            [] => Ok(()),
+            [first, ..] if first.starts_with('#') => Ok(()),
+            [_, header, _] if offsets.is_empty() && header.eq_ignore_ascii_case("partition") => Ok(()),
+            [topic, partition, offset] => match (partition.parse(), offset.parse()) {
+                (Ok(partition), Ok(offset)) => insert(&mut offsets, topic, partition, offset),
+                _ => wrong(),
+            },
+            _ => wrong(),
+        };
+        added.map_err(|why| format!("line {number}: {why}"))?;
+    }
+    Ok(offsets)
+}
+
+fn of_json(text: &str) -> Result<PartitionOffsets, String> {
+    const EXPECTED: &str = "expected the JSON of `milena group describe GROUP` for one group";
+    let all = serde_json::from_str::<Value>(text).map_err(|error| format!("it is no JSON: {error}"))?;
+    let (group, key) = match all["groups"].as_array().map(Vec::as_slice) {
+        Some([group]) => (group, "committed_offset"),
+        Some(_) => return Err(EXPECTED.to_owned()),
+        None => (&all, "new_offset"),
+    };
+    let mut offsets = PartitionOffsets::new();
+    // A partition that members read may have no offset yet.
+    for one in group["offsets"].as_array().ok_or(EXPECTED)?.iter().filter(|one| one.get(key) != Some(&Value::Null)) {
+        let partition = one["partition"].as_i64().and_then(|index| i32::try_from(index).ok());
+        let ((topic, partition), offset) =
+            one["topic"].as_str().zip(partition).zip(one[key].as_i64()).ok_or(EXPECTED)?;
+        insert(&mut offsets, topic, partition, offset)?;
+    }
+    Ok(offsets)
+}

@@ -1,0 +1,293 @@
+//! Elects the leaders of partitions, as Kafka's `LeaderElectionCommand` does.
+//!
+//! An unclean election loses the records that only the brokers have that are down. These cannot be asked, so the number
+//! is unknown. But a group that has read beyond the logs that are left shows how many offsets are lost at least.
+
+use client::{
+    Admin,
+    admin::{AdminError, ElectionType},
+    cluster::{Partition, Topic},
+};
+use protocol::{
+    ErrorCode,
+    sorted::{SortedMap, SortedSet},
+    types::{BrokerId, Offset, TopicPartition},
+};
+use serde_json::{Value, json};
+
+use super::{readers::Readers, select::select};
+use crate::{ToJson, error::OperationError};
+
+/// One request elects so many leaders. Their producers have to find the new ones, and wait meanwhile.
+const ELECTIONS_MAX: usize = metadata::balance::batch::LEADERS_MAX;
+
+/// The election in one partition.
+#[derive(Debug)]
+pub struct Election {
+    pub partition: TopicPartition,
+    pub old_leader: Option<BrokerId>,
+    /// The replicas that can become the leader. In an unclean election, the controller chooses one of them.
+    pub candidates: Vec<BrokerId>,
+    /// What an unclean election loses.
+    pub loss: Option<Loss>,
+    pub outcome: Outcome,
+}
+
+/// What is known of the records that an unclean election gives up.
+#[derive(Debug, Default)]
+pub struct Loss {
+    /// Where the log of each candidate ends; `None` if unknown. All later records are lost.
+    pub ends: Vec<Option<Offset>>,
+    /// The brokers that are down and may have later records; `None` if unknown.
+    pub awaited: Option<Vec<BrokerId>>,
+    /// The groups that have read beyond all these ends, and their offsets.
+    pub groups: Vec<(String, Offset)>,
+}
+
+impl Loss {
+    /// The earliest and the latest end of a candidate's log, if all are known.
+    #[must_use]
+    pub fn end(&self) -> Option<(Offset, Offset)> {
+        let ends = self.ends.iter().copied().collect::<Option<Vec<_>>>()?;
+        ends.iter().copied().min().zip(ends.iter().copied().max())
+    }
+
+    /// How many offsets are lost at least, if a group shows that any are.
+    #[must_use]
+    pub fn at_least(&self) -> Option<i64> {
+        let read = self.groups.iter().map(|(_, offset)| offset.0).max()?;
+        Some(read - self.end()?.1.0)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// The election has not been asked for.
+    Planned,
+    /// With the new leader, if the brokers name it already.
+    Elected(Option<BrokerId>),
+    /// The partition got its leader by itself, after the plan was made.
+    NotNeeded,
+    /// No replica can lead, or the controller has refused, for this reason.
+    Impossible(String),
+    /// The request got no answer.
+    Unknown,
+}
+
+/// The partitions that need an election.
+#[derive(Debug)]
+pub struct ElectPlan {
+    pub kind: ElectionType,
+    pub elections: Vec<Election>,
+    is_applied: bool,
+}
+
+impl ElectPlan {
+    /// Looks at these partitions of these topics. An empty list stands for all.
+    pub async fn new(
+        admin: &Admin,
+        kind: ElectionType,
+        names: &[&str],
+        partitions: &[i32],
+    ) -> Result<Self, OperationError> {
+        let topics = select(admin, names, partitions).await?;
+        let up = brokers_up(admin).await?;
+        let elections = all(&topics).filter_map(|(name, partition)| election(kind, name, partition, &up));
+        let mut plan = Self { kind, elections: elections.collect(), is_applied: false };
+        if kind == ElectionType::Unclean && plan.planned().next().is_some() {
+            plan.find_losses(admin, &up).await;
+        }
+        Ok(plan)
+    }
+
+    /// The elections that are possible, and have not been asked for.
+    pub fn planned(&self) -> impl Iterator<Item = &Election> {
+        self.elections.iter().filter(|election| election.outcome == Outcome::Planned)
+    }
+
+    fn topics(&self) -> Vec<String> {
+        let mut names = self.planned().map(|election| election.partition.topic.clone()).collect::<Vec<_>>();
+        names.dedup();
+        names
+    }
+
+    async fn find_losses(&mut self, admin: &Admin, up: &SortedSet<BrokerId>) {
+        let topics = self.topics();
+        let topics = topics.iter().map(String::as_str).collect::<Vec<_>>();
+        let awaited = admin.awaited(&topics, |id| up.contains(&id)).await.unwrap_or_default();
+        let mut ends = SortedMap::new();
+        for id in up.iter() {
+            let held = self.planned().filter(|election| election.candidates.contains(id));
+            let held = held.map(|election| election.partition.clone()).collect::<SortedSet<_>>();
+            if !held.is_empty() {
+                ends.insert(*id, admin.log_ends(*id, &held).await.unwrap_or_default());
+            }
+        }
+        let readers = Readers::of(admin, &topics).await;
+        for election in self.elections.iter_mut().filter(|election| election.outcome == Outcome::Planned) {
+            let name = &election.partition;
+            let ends = election.candidates.iter().map(|id| ends.get(id)?.get(name).copied()).collect();
+            let mut loss = Loss { ends, awaited: awaited.get(name).cloned(), groups: Vec::new() };
+            if let Some((_, end)) = loss.end() {
+                let read = readers.groups.iter().filter_map(|(id, offsets)| Some((id.clone(), *offsets.get(name)?)));
+                loss.groups = read.filter(|(_, offset)| *offset > end).collect();
+            }
+            election.loss = Some(loss);
+        }
+    }
+
+    /// Elects the leaders, and waits until the brokers name them. Each election has its own outcome, also after an
+    /// error.
+    pub async fn apply(&mut self, admin: &Admin) -> Result<(), OperationError> {
+        let topics = self.topics();
+        let topics = topics.iter().map(String::as_str).collect::<Vec<_>>();
+        if topics.is_empty() {
+            return Ok(());
+        }
+        if self.kind == ElectionType::Unclean {
+            self.check_candidates(admin, &topics).await?;
+        }
+        self.is_applied = true;
+        let kind = self.kind;
+        let planned = self.elections.iter_mut().filter(|election| election.outcome == Outcome::Planned);
+        for some in planned.collect::<Vec<_>>().chunks_mut(ELECTIONS_MAX) {
+            some.iter_mut().for_each(|election| election.outcome = Outcome::Unknown);
+            let names = some.iter().map(|election| &election.partition).collect::<Vec<_>>();
+            // A second attempt would not show whether the first one has lost records.
+            let results = match kind {
+                ElectionType::Unclean => admin.elect_leaders(kind, &names).await,
+                ElectionType::Preferred => admin.repeating(async || admin.elect_leaders(kind, &names).await).await,
+            };
+            if let Err(AdminError::Refused(refusal)) = &results
+                && !refusal.code.is_retriable()
+            {
+                some.iter_mut().for_each(|election| election.outcome = Outcome::Planned);
+            }
+            let results = results?;
+            for election in some {
+                election.outcome = match &results[&election.partition] {
+                    Ok(()) => Outcome::Elected(None),
+                    Err(refusal) if refusal.code == ErrorCode::ELECTION_NOT_NEEDED => Outcome::NotNeeded,
+                    Err(refusal) => Outcome::Impossible(refusal.to_string()),
+                };
+            }
+        }
+        self.find_leaders(admin, &topics).await;
+        Ok(())
+    }
+
+    /// With other candidates, an election would lose other records than the plan says.
+    async fn check_candidates(&self, admin: &Admin, topics: &[&str]) -> Result<(), OperationError> {
+        let (topics, up) = (select(admin, topics, &[]).await?, brokers_up(admin).await?);
+        let now = all(&topics).filter_map(|(name, partition)| election(self.kind, name, partition, &up));
+        let now = now.map(|election| (election.partition, election.candidates)).collect::<SortedMap<_, _>>();
+        match self.planned().find(|old| now.get(&old.partition).is_some_and(|now| *now != old.candidates)) {
+            Some(Election { partition, .. }) => Err(OperationError::Rejected(format!(
+                "a broker of {partition} has started or stopped since the plan was made; run the command again"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Brokers hear of an election a little later than the controller.
+    async fn find_leaders(&mut self, admin: &Admin, topics: &[&str]) {
+        let mut retry = admin.cluster().retry();
+        loop {
+            let topics = admin.topics(Some(topics)).await.unwrap_or_default();
+            let leaders = all(&topics).map(|(name, partition)| (name, partition.leader)).collect::<SortedMap<_, _>>();
+            let mut is_any_unknown = false;
+            for election in self.elections.iter_mut().filter(|one| one.outcome == Outcome::Elected(None)) {
+                let leader = leaders.get(&election.partition).copied().flatten();
+                let leader = leader.filter(|id| Some(*id) != election.old_leader);
+                election.outcome = Outcome::Elected(leader);
+                is_any_unknown |= leader.is_none();
+            }
+            if !is_any_unknown || !retry.again().await {
+                return;
+            }
+        }
+    }
+}
+
+async fn brokers_up(admin: &Admin) -> Result<SortedSet<BrokerId>, OperationError> {
+    let nodes = admin.repeating(async || admin.describe_cluster().await).await?.nodes;
+    Ok(nodes.iter().filter(|node| !node.fenced).map(|node| node.id).collect())
+}
+
+fn all(topics: &[Topic]) -> impl Iterator<Item = (TopicPartition, &Partition)> {
+    topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|partition| (TopicPartition::new(&*topic.name, partition.index), partition))
+    })
+}
+
+/// `None` if the partition needs no election.
+fn election(
+    kind: ElectionType,
+    name: TopicPartition,
+    partition: &Partition,
+    up: &SortedSet<BrokerId>,
+) -> Option<Election> {
+    let (first, old_leader) = (*partition.replicas.first()?, partition.leader);
+    let runs = |id: &BrokerId| up.contains(id) && !partition.offline.contains(id);
+    let candidates = match kind {
+        ElectionType::Preferred if old_leader == Some(first) => return None,
+        ElectionType::Preferred if !up.contains(&first) => {
+            Err(format!("its preferred leader, broker {first}, is down"))
+        }
+        ElectionType::Preferred if !partition.isr.contains(&first) => {
+            Err(format!("its preferred leader, broker {first}, is not in sync"))
+        }
+        ElectionType::Preferred => Ok(vec![first]),
+        ElectionType::Unclean if old_leader.is_some() => return None,
+        ElectionType::Unclean if partition.replicas.iter().any(runs) => {
+            Ok(partition.replicas.iter().copied().filter(runs).collect())
+        }
+        ElectionType::Unclean => {
+            let ids = partition.replicas.iter().map(ToString::to_string).collect::<Vec<_>>();
+            Err(format!("none of its replicas is online; start broker {}", ids.join(" or ")))
+        }
+    };
+    let (candidates, outcome) = match candidates {
+        Ok(candidates) => (candidates, Outcome::Planned),
+        Err(why) => (Vec::new(), Outcome::Impossible(why)),
+    };
+    Some(Election { partition: name, old_leader, candidates, loss: None, outcome })
+}
+
+impl ToJson for ElectPlan {
+    fn to_json(&self) -> Value {
+        let kind = if self.kind == ElectionType::Unclean { "unclean" } else { "preferred" };
+        json!({ "election_type": kind, "executed": self.is_applied, "partitions": self.elections.to_json() })
+    }
+}
+
+impl ToJson for Election {
+    fn to_json(&self) -> Value {
+        let (outcome, leader, error) = match &self.outcome {
+            Outcome::Planned => ("planned", None, None),
+            Outcome::Elected(leader) => ("elected", *leader, None),
+            Outcome::NotNeeded => ("not_needed", None, None),
+            Outcome::Impossible(why) => ("impossible", None, Some(why)),
+            Outcome::Unknown => ("unknown", None, None),
+        };
+        let loss = self.loss.as_ref().map(|loss| {
+            let groups = loss.groups.iter().map(|(group, offset)| json!({ "group": group, "offset": offset.0 }));
+            json!({
+                "log_end_offsets": loss.ends.iter().map(|end| end.map(|end| end.0)).collect::<Vec<_>>(),
+                "awaited_brokers": loss.awaited.as_ref().map(|ids| ids.to_json()),
+                "offsets_at_least": loss.at_least(),
+                "groups_ahead": groups.collect::<Value>(),
+            })
+        });
+        json!({
+            "topic": self.partition.topic,
+            "partition": self.partition.partition,
+            "old_leader": self.old_leader.map(|id| id.0),
+            "candidates": self.candidates.to_json(),
+            "loss": loss,
+            "outcome": outcome,
+            "new_leader": leader.map(|id| id.0),
+            "error": error,
+        })
+    }
+}

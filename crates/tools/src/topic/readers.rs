@@ -1,0 +1,74 @@
+//! Which groups read some topics, and how far they are. A plan that gives up records shows what that means for them.
+
+use client::{
+    Admin,
+    admin::{AdminError, GroupListing},
+};
+use protocol::{
+    sorted::SortedMap,
+    types::{Offset, TopicPartition},
+};
+
+use crate::{cluster::may_hide, group, human};
+
+/// The groups that read some topics.
+#[derive(Debug, Default)]
+pub(super) struct Readers {
+    /// The offsets of each group in these topics. A group whose members have committed nothing yet has none.
+    pub(super) groups: SortedMap<String, SortedMap<TopicPartition, Offset>>,
+    /// Why there may be more.
+    pub(super) unknown: Vec<String>,
+}
+
+impl Readers {
+    pub(super) async fn of(admin: &Admin, topics: &[&str]) -> Self {
+        let mut readers = Self::default();
+        let all = match group::list(admin).await {
+            Ok(all) => all,
+            Err(error) => return Self { unknown: vec![format!("the groups cannot be listed: {error}")], ..readers },
+        };
+        if all.leaderless > 0 {
+            let partitions = human::counted(all.leaderless as i64, "partition");
+            readers.unknown.push(format!("there is no leader for {partitions} of __consumer_offsets"));
+        }
+        if may_hide(admin).await {
+            readers.unknown.push("ACLs may hide groups from this user".to_owned());
+        }
+        for (done, listed) in all.items.iter().enumerate() {
+            match offsets(admin, listed, topics).await {
+                Ok(Some(offsets)) => _ = readers.groups.insert(listed.id.clone(), offsets),
+                Ok(None) => {}
+                Err(AdminError::Refused(refusal)) => readers.unknown.push(format!("group '{}': {refusal}", listed.id)),
+                // Each of the others could take as long to fail.
+                Err(error) => {
+                    let left = human::counted((all.items.len() - done) as i64, "group");
+                    readers.unknown.push(format!("there is no answer about {left}: {error}"));
+                    break;
+                }
+            }
+        }
+        readers
+    }
+}
+
+/// `None` if the group does not read these topics.
+async fn offsets(
+    admin: &Admin,
+    group: &GroupListing,
+    topics: &[&str],
+) -> Result<Option<SortedMap<TopicPartition, Offset>>, AdminError> {
+    let mut offsets: SortedMap<TopicPartition, Offset> = match &*group.protocol_type {
+        "share" => admin.share_progress(&group.id).await?.into_iter().map(|(name, at)| (name, at.start)).collect(),
+        _ => admin.committed_offsets(&group.id, None).await?.into_iter().map(|(name, at)| (name, at.offset)).collect(),
+    };
+    offsets.retain(|name, _| topics.contains(&&*name.topic));
+    if !offsets.is_empty() {
+        return Ok(Some(offsets));
+    }
+    if group.state == "Empty" {
+        return Ok(None);
+    }
+    let members = admin.describe_group(&group.id).await?.members;
+    let reads = members.iter().flat_map(|member| member.assignment.iter()).any(|name| topics.contains(&&*name.topic));
+    Ok(reads.then_some(offsets))
+}

@@ -1,0 +1,278 @@
+//! Plans new replicas for the partitions of a topic. With Kafka's `ReassignPartitionsCommand`, users write this plan by
+//! hand.
+//!
+//! A new replica goes to the rack that has the fewest of its partition, and there to the broker with the fewest
+//! replicas of the topic. Replicas that cannot work go first, then those that share a rack. The leader stays if it can.
+
+use std::cmp::Reverse;
+
+use client::Admin;
+use metadata::{
+    balance::{Change, Cluster, Partition, Plan, Role},
+    topic_name::has_state_of_brokers,
+};
+use protocol::{
+    sorted::SortedMap,
+    types::{BrokerId, TopicPartition},
+};
+use serde_json::{Value, json};
+
+use super::select::select_one;
+use crate::{
+    ToJson,
+    error::{OperationError, about},
+    human,
+};
+
+/// The replicas that a topic should have.
+#[derive(Clone, Copy, Debug)]
+pub enum Wanted<'a> {
+    /// So many of each partition.
+    Factor(usize),
+    /// These brokers for one partition, the preferred leader first.
+    Brokers { partition: i32, brokers: &'a [BrokerId] },
+}
+
+/// New replicas for partitions of a topic.
+#[derive(Debug)]
+pub struct ReplicasPlan {
+    pub topic: String,
+    pub plan: Plan,
+    /// What gets less safe.
+    pub warnings: Vec<String>,
+    pub is_applied: bool,
+}
+
+impl ReplicasPlan {
+    /// Chooses and checks the replicas. In `cluster`, only partitions that are being moved have to stay.
+    pub async fn new(admin: &Admin, cluster: &Cluster, name: &str, wanted: Wanted<'_>) -> Result<Self, OperationError> {
+        let only = if let Wanted::Brokers { partition, .. } = wanted { Some(partition) } else { None };
+        let topic = select_one(admin, name, only.as_slice()).await?;
+        let configs = admin.repeating(async || admin.describe_topic_configs(&[name], ["min.insync.replicas"]).await);
+        let configs = configs.await.map_err(about("topic", name))?;
+        let min_isr = configs.get(name).and_then(|[value]| value.trim().parse().ok()).unwrap_or(1);
+        let names = topic.partitions.iter().map(|one| TopicPartition::new(name, one.index)).collect::<Vec<_>>();
+        let plan = plan(cluster, &names, wanted, min_isr);
+        let plan = plan.map_err(|why| OperationError::Rejected(format!("topic '{name}': {why}")))?;
+        let warnings = warnings(cluster, name, &plan, min_isr);
+        Ok(Self { topic: name.to_owned(), plan, warnings, is_applied: false })
+    }
+}
+
+/// What the brokers have while a plan grows.
+struct Placer<'a> {
+    cluster: &'a Cluster,
+    /// How many bytes each open broker still has room for.
+    room: SortedMap<BrokerId, u64>,
+    /// How many replicas each broker has: of the topic, and of all topics.
+    held: SortedMap<BrokerId, (i64, i64)>,
+}
+
+fn plan(cluster: &Cluster, names: &[TopicPartition], wanted: Wanted<'_>, min_isr: usize) -> Result<Plan, String> {
+    let mut partitions = Vec::new();
+    for name in names {
+        let partition = cluster.partitions.get(name).ok_or("it has just been changed; run the command again")?;
+        partitions.push((name, partition));
+    }
+    let held = cluster.loads().into_iter().map(|(id, load)| (id, (0, load.replicas as i64))).collect();
+    let mut placer = Placer { cluster, room: cluster.room(), held };
+    for id in partitions.iter().flat_map(|(_, partition)| &partition.replicas) {
+        placer.held.entry(*id).or_default().0 += 1;
+    }
+    // Small ones still find room when the large ones are placed.
+    partitions.sort_by_key(|(_, partition)| Reverse(partition.bytes));
+    let mut changes = SortedMap::new();
+    for (name, partition) in partitions {
+        let (index, from) = (name.partition, &partition.replicas);
+        let to = match wanted {
+            Wanted::Factor(factor) if factor == from.len() => from.clone(),
+            Wanted::Factor(factor) => placer.choose(index, partition, factor)?,
+            Wanted::Brokers { brokers, .. } => brokers.to_vec(),
+        };
+        if partition.stays {
+            return Err(format!(
+                "partition {index} is being moved; `milena cluster balance` waits for that, and --stop cancels it"
+            ));
+        }
+        if to == *from {
+            continue;
+        }
+        if partition.leader.is_none() {
+            return Err(format!("partition {index} has no leader; `milena cluster describe` says what helps"));
+        }
+        if to.len() < from.len() && to.len() < min_isr {
+            let replicas = human::counted(to.len() as i64, "replica");
+            return Err(format!("{replicas} would be fewer than its min.insync.replicas={min_isr}; lower that first"));
+        }
+        let change = Change { from: from.clone(), to, bytes: partition.bytes };
+        placer.take(index, &change)?;
+        changes.insert(name.clone(), change);
+    }
+    Ok(Plan { changes })
+}
+
+impl Placer<'_> {
+    fn role(&self, id: BrokerId) -> Option<Role> {
+        self.cluster.brokers.get(&id).map(|broker| broker.role)
+    }
+
+    /// How many of these replicas are in the rack of a broker.
+    fn in_rack_of(&self, id: BrokerId, replicas: &[BrokerId]) -> usize {
+        let rack = |id: &BrokerId| self.cluster.brokers.get(id).and_then(|broker| broker.rack.as_ref());
+        replicas.iter().filter(|other| rack(other) == rack(&id)).count()
+    }
+
+    fn choose(&self, index: i32, partition: &Partition, factor: usize) -> Result<Vec<BrokerId>, String> {
+        let mut to = partition.replicas.clone();
+        // The controller refuses a list that names a cordoned broker, even one that has the replica already.
+        to.retain(|id| self.role(*id) != Some(Role::Cordoned));
+        while to.len() > factor {
+            let spare = |id: &BrokerId| {
+                let is_working = self.role(*id) == Some(Role::Open) && partition.in_sync.contains(id);
+                let leads = partition.leader == Some(*id) || partition.replicas[0] == *id;
+                (!is_working, self.in_rack_of(*id, &to), !leads, self.held.get(id).copied())
+            };
+            let spare = to.iter().copied().max_by_key(spare);
+            to.retain(|id| Some(*id) != spare);
+        }
+        while to.len() < factor {
+            let free = || self.room.iter().filter(|(id, _)| !to.contains(id));
+            if free().count() < factor - to.len() {
+                let brokers = human::counted(self.room.len() as i64, "broker");
+                return Err(format!("it cannot have {factor} replicas, because only {brokers} can get new ones"));
+            }
+            let fitting = free().filter(|(_, room)| **room >= partition.bytes).map(|(id, _)| *id);
+            let Some(best) = fitting.min_by_key(|id| (self.in_rack_of(*id, &to), self.held.get(id).copied())) else {
+                let size = human::size(partition.bytes as i64);
+                return Err(format!("no other broker has room for partition {index}, which has {size}"));
+            };
+            to.push(best);
+        }
+        Ok(to)
+    }
+
+    /// Checks that the brokers can carry out a change, and counts it.
+    fn take(&mut self, index: i32, Change { from, to, bytes }: &Change) -> Result<(), String> {
+        for (place, &id) in to.iter().enumerate() {
+            let is_new = !from.contains(&id);
+            match self.role(id) {
+                _ if to[..place].contains(&id) => return Err(format!("broker {id} is named twice")),
+                None => return Err(format!("there is no broker {id}; `milena cluster describe` shows all")),
+                Some(Role::Cordoned | Role::Drained) => {
+                    return Err(format!("broker {id} is drained; `milena cluster drain {id} --undo` changes that"));
+                }
+                // With fewer replicas, the controller waits until all that stay are in sync.
+                Some(Role::Down) if is_new || to.len() < from.len() => {
+                    return Err(format!("broker {id} is down, so the change of partition {index} could not end"));
+                }
+                Some(Role::Down | Role::Open) => {}
+            }
+            if is_new {
+                let room = self.room.entry(id).or_default();
+                let Some(left) = room.checked_sub(*bytes) else {
+                    let (room, size) = (human::size(*room as i64), human::size(*bytes as i64));
+                    return Err(format!("partition {index} has {size}, and broker {id} has room for {room}"));
+                };
+                *room = left;
+            }
+        }
+        for (ids, by) in [(from, -1), (to, 1)] {
+            for id in ids {
+                let held = self.held.entry(*id).or_default();
+                *held = (held.0 + by, held.1 + by);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn warnings(cluster: &Cluster, name: &str, plan: &Plan, min_isr: usize) -> Vec<String> {
+    let racks = |ids: &mut dyn Iterator<Item = &BrokerId>| {
+        let mut racks = ids.filter_map(|id| Some(&cluster.brokers.get(id)?.rack)).collect::<Vec<_>>();
+        racks.sort_unstable();
+        racks.dedup();
+        racks.len()
+    };
+    let open = cluster.brokers.iter().filter(|(_, broker)| broker.role == Role::Open);
+    let possible = racks(&mut open.map(|(id, _)| id));
+    let mut warnings = Vec::new();
+    let crowded = plan.changes.values().filter(|change| racks(&mut change.to.iter()) < possible.min(change.to.len()));
+    let crowded = crowded.count();
+    if crowded > 0 {
+        let partitions = human::counted(crowded as i64, "partition");
+        warnings.push(format!("{partitions} will have replicas that share a rack, while another rack has none"));
+    }
+    let reduced = plan.changes.values().filter(|change| change.to.len() < change.from.len());
+    match reduced.map(|change| change.to.len()).min() {
+        Some(1) if has_state_of_brokers(name) => {
+            warnings.push("with one replica, one lost disk loses what the brokers keep in this topic".to_owned());
+        }
+        Some(1) => warnings.push("with one replica, one lost disk loses records".to_owned()),
+        _ => {}
+    }
+    // Brokers ask for no more replicas in sync than a partition has, so more replicas can need more brokers.
+    let resized = plan.changes.values().filter(|change| change.to.len() != change.from.len());
+    if resized.map(|change| change.to.len()).any(|count| (2..=min_isr).contains(&count)) {
+        warnings.push(format!("with min.insync.replicas={min_isr}, producers with acks=all need every replica"));
+    }
+    warnings
+}
+
+impl ToJson for ReplicasPlan {
+    fn to_json(&self) -> Value {
+        let partitions = self.plan.changes.iter().map(|(name, Change { from, to, bytes })| {
+            json!({
+                "partition": name.partition,
+                "old_replicas": from.to_json(),
+                "new_replicas": to.to_json(),
+                "size_bytes": bytes,
+            })
+        });
+        json!({
+            "topic": self.topic,
+            "executed": self.is_applied,
+            "partitions": partitions.collect::<Value>(),
+            "copied_replicas": self.plan.copies(),
+            "copied_bytes": self.plan.bytes(),
+            "warnings": self.warnings,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata::balance::{Broker, Disk};
+
+    use super::*;
+
+    /// One partition of 100 bytes on brokers 1 and 2. Brokers 1 to 3 are in one rack, and 4 is in another one.
+    fn cluster() -> (Cluster, [TopicPartition; 1]) {
+        let broker = |id: i32| Broker { rack: Some((id / 4).to_string()), ..Broker::default() };
+        let (name, replicas) = (TopicPartition::new("t", 0), vec![BrokerId(1), BrokerId(2)]);
+        let (in_sync, leader) = (replicas.clone(), Some(BrokerId(1)));
+        let partition = Partition { replicas, in_sync, leader, bytes: 100, ..Partition::default() };
+        let brokers = (1..=4).map(|id| (BrokerId(id), broker(id))).collect();
+        (Cluster { brokers, partitions: [(name.clone(), partition)].into() }, [name])
+    }
+
+    #[test]
+    fn a_new_replica_goes_to_another_rack_if_that_has_room() {
+        let (mut cluster, names) = cluster();
+        let third = |cluster: &Cluster| Ok(plan(cluster, &names, Wanted::Factor(3), 1)?.changes[&names[0]].to[2].0);
+        assert_eq!(third(&cluster), Ok(4));
+        let full = Some(Disk { total: 1000, free: 150 });
+        cluster.brokers.get_mut(&BrokerId(4)).unwrap().disk = full;
+        assert_eq!(third(&cluster), Ok(3));
+        cluster.brokers.get_mut(&BrokerId(3)).unwrap().disk = full;
+        assert_eq!(third(&cluster), Err("no other broker has room for partition 0, which has 100 B".to_owned()));
+    }
+
+    #[test]
+    fn the_replica_on_a_broker_that_is_down_goes_first() {
+        let (mut cluster, names) = cluster();
+        let kept = |cluster: &Cluster| plan(cluster, &names, Wanted::Factor(1), 1).unwrap().changes[&names[0]].to[0].0;
+        assert_eq!(kept(&cluster), 1);
+        cluster.brokers.get_mut(&BrokerId(1)).unwrap().role = Role::Down;
+        assert_eq!(kept(&cluster), 2);
+    }
+}

@@ -1,0 +1,31 @@
+//! Finds the topics and partitions that a user has named.
+
+use client::{
+    Admin,
+    cluster::{ClusterError, Topic},
+};
+
+use crate::error::OperationError;
+
+/// These topics, or all if there is no name, each with only these partitions, or all. It does not wait for leaders.
+pub(super) async fn select(admin: &Admin, names: &[&str], partitions: &[i32]) -> Result<Vec<Topic>, OperationError> {
+    let asked = Some(names).filter(|names| !names.is_empty());
+    let mut topics = admin.repeating(async || admin.topics(asked).await).await?;
+    topics.dedup_by(|a, b| a.name == b.name);
+    for topic in &mut topics {
+        if topic.error.is_error() {
+            return Err(ClusterError::Topic { topic: topic.name.clone(), code: topic.error }.into());
+        }
+        if let Some(absent) = partitions.iter().find(|index| !topic.partitions.iter().any(|one| one.index == **index)) {
+            return Err(OperationError::Rejected(format!("topic '{}' has no partition {absent}", topic.name)));
+        }
+        topic.partitions.retain(|one| partitions.is_empty() || partitions.contains(&one.index));
+    }
+    Ok(topics)
+}
+
+/// The same for one topic.
+pub(super) async fn select_one(admin: &Admin, name: &str, partitions: &[i32]) -> Result<Topic, OperationError> {
+    let found = select(admin, &[name], partitions).await?.pop();
+    found.ok_or_else(|| OperationError::Rejected(format!("there is no topic '{name}'")))
+}

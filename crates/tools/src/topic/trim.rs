@@ -1,0 +1,183 @@
+//! Deletes the first records of partitions, as Kafka's `DeleteRecordsCommand` does.
+//!
+//! A plan has an offset for each partition, so records that arrive after it was made stay. It counts offsets, and some
+//! of them may be the markers of transactions, or gaps that compaction has left. So its numbers are upper bounds.
+
+use client::{
+    Admin,
+    admin::{AdminError, OffsetSpec},
+};
+use metadata::topic_name::has_state_of_brokers;
+use protocol::{
+    ErrorCode,
+    sorted::SortedMap,
+    types::{Offset, Timestamp, TopicPartition, Uuid},
+};
+use serde_json::{Value, json};
+
+use super::{readers::Readers, select::select_one};
+use crate::{
+    ToJson,
+    error::{OperationError, about},
+    human,
+};
+
+/// Which records go.
+#[derive(Clone, Copy, Debug)]
+pub enum Before {
+    Offset(Offset),
+    /// Those before the first record with this time or a later one.
+    Time(Timestamp),
+    End,
+}
+
+/// The records that go in one partition.
+#[derive(Debug)]
+pub struct Cut {
+    pub partition: TopicPartition,
+    pub start: Offset,
+    pub new_start: Offset,
+    pub end: Offset,
+    /// `None` if a request has got no clear answer.
+    pub is_deleted: Option<bool>,
+}
+
+impl Cut {
+    /// How many records go, at most.
+    #[must_use]
+    pub fn records(&self) -> i64 {
+        self.new_start.0 - self.start.0
+    }
+}
+
+/// The records to delete in a topic.
+#[derive(Debug)]
+pub struct TrimPlan {
+    pub topic: String,
+    id: Uuid,
+    /// Also has the partitions that lose nothing.
+    pub cuts: Vec<Cut>,
+    /// The groups that have not read all of these records, and how many each would miss.
+    pub unread: Vec<(String, i64)>,
+    /// Why there may be more such groups.
+    pub unknown: Vec<String>,
+    is_applied: bool,
+}
+
+impl TrimPlan {
+    /// Finds the offsets in these partitions, or in all.
+    pub async fn new(admin: &Admin, name: &str, partitions: &[i32], before: Before) -> Result<Self, OperationError> {
+        let rejected = |why: &str| Err(OperationError::Rejected(format!("topic '{name}': {why}")));
+        if has_state_of_brokers(name) {
+            return rejected("the brokers keep their own state in it, so its records cannot be deleted");
+        }
+        let topic = select_one(admin, name, partitions).await?;
+        // Without the right to see the config, the brokers still have the same guard.
+        let policy = admin.describe_topic_configs(&[name], ["cleanup.policy"]).await.unwrap_or_default();
+        if policy.get(name).is_some_and(|[policy]| policy.contains("compact") && !policy.contains("delete")) {
+            return rejected("it is only compacted; records can be deleted with cleanup.policy=compact,delete");
+        }
+        let leaderless = topic.partitions.iter().filter(|one| one.leader.is_none()).map(|one| one.index);
+        let leaderless = leaderless.collect::<Vec<_>>();
+        if !leaderless.is_empty() {
+            let list = human::ranges(&leaderless);
+            return rejected(&format!("there is no leader for partition {list}; name the others with --partition"));
+        }
+        let names = topic.partitions.iter().map(|one| TopicPartition::new(name, one.index)).collect::<Vec<_>>();
+        let starts = offsets(admin, &names, OffsetSpec::Earliest).await?;
+        // The ends come before the times: if no record is late enough, all before this end are older.
+        let ends = offsets(admin, &names, OffsetSpec::Latest).await?;
+        let wanted = match before {
+            Before::Offset(offset) => vec![offset; names.len()],
+            Before::Time(time) => offsets(admin, &names, OffsetSpec::Timestamp(time)).await?,
+            Before::End => ends.clone(),
+        };
+        let mut cuts = Vec::new();
+        for (i, partition) in names.into_iter().enumerate() {
+            let (start, end, index) = (starts[i], ends[i], partition.partition);
+            if matches!(before, Before::Offset(offset) if offset > end) {
+                return rejected(&format!("partition {index} ends at offset {end}; --all deletes all records"));
+            }
+            let new_start = if wanted[i] == Offset::NONE { end } else { wanted[i].min(end) }.max(start);
+            cuts.push(Cut { partition, start, new_start, end, is_deleted: Some(false) });
+        }
+        let is_any = cuts.iter().any(|cut| cut.records() > 0);
+        let Readers { groups, unknown } = if is_any { Readers::of(admin, &[name]).await } else { Readers::default() };
+        let unread = groups.into_iter().map(|(group, offsets)| (group, unread(&cuts, &offsets)));
+        let unread = unread.filter(|(_, records)| *records > 0).collect();
+        Ok(Self { topic: name.to_owned(), id: topic.id, cuts, unread, unknown, is_applied: false })
+    }
+
+    /// How many records go, at most.
+    #[must_use]
+    pub fn records(&self) -> i64 {
+        self.cuts.iter().map(Cut::records).sum()
+    }
+
+    /// Deletes the records, and ends at the first partition that fails. The cuts say what was done.
+    pub async fn apply(&mut self, admin: &Admin) -> Result<(), OperationError> {
+        if select_one(admin, &self.topic, &[]).await?.id != self.id {
+            let why = format!("topic '{}' was deleted and created again since the plan was made", self.topic);
+            return Err(OperationError::Rejected(why));
+        }
+        self.is_applied = true;
+        for cut in self.cuts.iter_mut().filter(|cut| cut.records() > 0) {
+            let delete = async || {
+                let deleted = admin.delete_records(&cut.partition, cut.new_start).await;
+                deleted.inspect_err(|_| admin.cluster().forget_topic(&cut.partition.topic))
+            };
+            let deleted = admin.repeating(delete).await;
+            cut.is_deleted = match &deleted {
+                Ok(_) => Some(true),
+                Err(AdminError::Refused(refusal)) if !refusal.code.is_retriable() => Some(false),
+                Err(_) => None,
+            };
+            deleted.map_err(about("partition", &cut.partition.to_string()))?;
+        }
+        Ok(())
+    }
+}
+
+/// How many of the records that go a group has not read. Without an offset, it has read none.
+fn unread(cuts: &[Cut], offsets: &SortedMap<TopicPartition, Offset>) -> i64 {
+    let missed = |cut: &Cut| {
+        let next = offsets.get(&cut.partition).map_or(cut.start, |offset| cut.start.max(*offset));
+        (cut.new_start.0 - next.0).max(0)
+    };
+    cuts.iter().map(missed).sum()
+}
+
+/// The offset of each partition at a position, in the same order.
+async fn offsets(admin: &Admin, names: &[TopicPartition], spec: OffsetSpec) -> Result<Vec<Offset>, OperationError> {
+    let listed = admin.list_offsets(&names.iter().map(|name| (name.clone(), spec)).collect()).await?;
+    let offset = |name: &TopicPartition| match listed.get(name).copied().unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR))
+    {
+        Ok(found) => Ok(found.offset),
+        Err(code) => Err(OperationError::request(format!("cannot get the offsets of {name}"), code)),
+    };
+    names.iter().map(offset).collect()
+}
+
+impl ToJson for TrimPlan {
+    fn to_json(&self) -> Value {
+        let partitions = self.cuts.iter().map(|cut| {
+            json!({
+                "partition": cut.partition.partition,
+                "old_start_offset": cut.start.0,
+                "new_start_offset": cut.new_start.0,
+                "end_offset": cut.end.0,
+                "records": cut.records(),
+                "deleted": cut.is_deleted,
+            })
+        });
+        let groups = self.unread.iter().map(|(group, records)| json!({ "group": group, "unread_records": records }));
+        json!({
+            "topic": self.topic,
+            "executed": self.is_applied,
+            "records": self.records(),
+            "partitions": partitions.collect::<Value>(),
+            "groups": groups.collect::<Value>(),
+            "groups_may_be_incomplete": !self.unknown.is_empty(),
+        })
+    }
+}
