@@ -89,9 +89,16 @@ fn plan(cluster: &Cluster, names: &[TopicPartition], wanted: Wanted<'_>, min_isr
             Wanted::Factor(factor) => placer.choose(index, partition, factor)?,
             Wanted::Brokers { brokers, .. } => brokers.to_vec(),
         };
+        // An interrupted run may have begun this move. Then the plan waits for it.
+        if let (true, Some(leader)) = (partition.stays && to == *from, partition.leader) {
+            let others = partition.in_sync.iter().copied().filter(|id| *id != leader);
+            let from = std::iter::once(leader).chain(others).collect();
+            changes.insert(name.clone(), Change { from, to, bytes: partition.bytes });
+            continue;
+        }
         if partition.stays {
             return Err(format!(
-                "partition {index} is being moved; `milena cluster balance` waits for that, and --stop cancels it"
+                "partition {index} is being moved elsewhere; wait for that, or run `milena cluster balance --stop`"
             ));
         }
         if to == *from {

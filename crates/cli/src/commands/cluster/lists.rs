@@ -8,7 +8,7 @@ use client::{
     Admin,
     admin::{ConfigChange, ConfigOp, ConfigResource, ResourceType},
 };
-use metadata::balance::Cluster;
+use metadata::balance::{Cluster, Plan};
 use protocol::{
     sorted::SortedMap,
     types::{BrokerId, TopicPartition},
@@ -40,6 +40,12 @@ impl Lists {
             }
         }
         Ok(Self(own))
+    }
+
+    /// Forgets the partitions that a plan does not change.
+    pub(super) fn only_of(mut self, plan: &Plan) -> Self {
+        self.0.retain(|name, _| plan.changes.contains_key(name));
+        self
     }
 
     /// Lists the old and the new replicas of partitions that get a copy.

@@ -79,6 +79,8 @@ pub(super) struct Moves<'a> {
     lists: Option<Lists>,
     /// The last replicas that each partition was given. They may be a step towards those of a plan.
     given: SortedMap<TopicPartition, Vec<BrokerId>>,
+    /// How many partitions of a plan have their new replicas.
+    in_place: usize,
     /// How much producers wrote when this began.
     written: Written,
     /// How many bytes per second each broker may send and receive.
@@ -117,7 +119,7 @@ impl<'a> Moves<'a> {
         limit::warn_of_own(admin, &survey.up, limit.rate, program).await?;
         let lists = match (limit::needs_lists(admin, &survey.up).await?, goal) {
             (false, _) => None,
-            (true, Goal::Planned(_)) => Some(Lists::default()),
+            (true, Goal::Planned(plan)) => Some(Lists::of_moves(admin).await?.only_of(plan)),
             (true, _) => Some(Lists::of_moves(admin).await?),
         };
         Ok(Self { lists, written, limit: limit.rate, ..Self::without_copies(admin, survey, goal) })
@@ -125,6 +127,12 @@ impl<'a> Moves<'a> {
 
     /// For a goal that only changes leaders, and so needs no limit.
     pub(super) fn without_copies(admin: &'a Admin, survey: &Survey, goal: Goal<'a>) -> Self {
+        // A plan may include moves that an earlier run has begun.
+        let begun = survey.moving.iter().filter_map(|name| {
+            let Goal::Planned(plan) = goal else { return None };
+            let Change { from, to, bytes } = plan.changes.get(name)?.clone();
+            Some((name.clone(), Started { from, to, bytes, astray: None }))
+        });
         Self {
             admin,
             goal,
@@ -132,9 +140,10 @@ impl<'a> Moves<'a> {
             down: survey.down(),
             lists: None,
             given: SortedMap::new(),
+            in_place: 0,
             written: Written::default(),
             limit: u64::MAX,
-            started: SortedMap::new(),
+            started: begun.collect(),
             moves: batch::Moved::default(),
             asked: SortedSet::new(),
             offline: SortedMap::new(),
@@ -162,7 +171,13 @@ impl<'a> Moves<'a> {
             None => Ok(()),
         };
         let (replicas, bytes) = self.moved;
-        after_moving(self.moved, ended.and(cleared))?;
+        match (self.goal, ended.and(cleared)) {
+            (Goal::Planned(plan), Err(error)) if self.in_place > 0 => {
+                let all = text::counted(plan.changes.len() as i64, "partition");
+                return Err(error.context(format!("after changing {} of {all}", self.in_place)));
+            }
+            (_, ended) => after_moving(self.moved, ended)?,
+        }
         Ok(Done { replicas, bytes, took: self.progress.took() })
     }
 
@@ -228,13 +243,14 @@ impl<'a> Moves<'a> {
     /// The changes of a plan that have yet to start. It gives up those whose partition is not as the plan has found it.
     fn rest_of(&mut self, plan: &Plan, cluster: &Cluster) -> Plan {
         let mut changes = SortedMap::new();
+        self.in_place = 0;
         for (name, change) in &plan.changes {
             if self.started.contains_key(name) || self.given_up.contains_key(name) {
                 continue;
             }
             let from = self.given.get(name).unwrap_or(&change.from);
             match cluster.partitions.get(name) {
-                Some(partition) if partition.replicas == change.to => {}
+                Some(partition) if partition.replicas == change.to => self.in_place += usize::from(!partition.stays),
                 Some(partition) if partition.replicas == *from && !partition.stays => {
                     changes.insert(name.clone(), Change { from: from.clone(), ..change.clone() });
                 }

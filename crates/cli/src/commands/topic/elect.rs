@@ -118,13 +118,13 @@ fn print_losses(out: &mut Out, plan: &ElectPlan) -> Result<()> {
     out.table(&table, 0)?;
     out.line("")?;
     out.line("All records from these offsets on are lost, also acknowledged ones. Only the")?;
-    out.line("brokers that are down know how many there are, and they delete them if they return.")?;
+    out.line("brokers that are down know how many there are. If they return, they delete them.")?;
     for (Election { partition, .. }, Loss { groups, .. }) in losses() {
         for (group, offset) in groups {
             out.line(format!("Group {group} has read {partition} up to offset {offset}, and may skip new records."))?;
         }
     }
-    Ok(())
+    Ok(out.line("")?)
 }
 
 fn print_result(out: &mut Out, plan: &ElectPlan) -> Result<()> {

@@ -1,8 +1,10 @@
 //! Leaders and replicas that change their brokers and directories.
 
+use std::process::{Command, Stdio};
+
 use serde_json::{Value, json};
 
-use super::{Cluster, eventually};
+use super::{Cluster, MILENA, eventually};
 
 #[test]
 fn an_unclean_election_first_says_what_it_loses() {
@@ -104,4 +106,23 @@ fn the_directories_of_a_broker_are_balanced_whatever_their_spelling() {
     cluster.says(0, "cluster balance --yes", &["Between the log directories of broker 1", "Done: 6 replicas"]);
     assert_eq!(moves(cluster.json("cluster balance")), 0);
     assert_eq!(cluster.consume("orders").len(), 6);
+}
+
+#[test]
+fn a_change_of_replicas_that_was_interrupted_is_finished_by_the_next_run() {
+    let mut cluster = Cluster::start("");
+    cluster.add_broker(2, "");
+    cluster.ok("topic create orders --replica-assignment 1");
+    let records = format!("{}\n", "x".repeat(100_000)).repeat(80);
+    assert!(cluster.run("produce orders --compression none", &records).status.success());
+
+    let mut first = Command::new(MILENA);
+    first.args(["topic", "replicas", "orders", "-r", "2", "--max", "1kB", "--yes", "-b", &cluster.address]);
+    let mut first = first.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    cluster.wait_for_partitions("orders", "replicas", &json!([[1, 2]]));
+    first.kill().unwrap();
+    first.wait().unwrap();
+    cluster.says(1, "topic replicas orders -r 1 --yes", &["is being moved elsewhere"]);
+    cluster.says(0, "topic replicas orders -r 2 --max 1GB --yes", &["Changed the replicas of 1 partition"]);
+    cluster.wait_for_partitions("orders", "isr", &json!([[1, 2]]));
 }
