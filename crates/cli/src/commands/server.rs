@@ -20,7 +20,7 @@ pub(crate) use file::read_config;
 ///
 /// The file is the same as for Apache Kafka. A misspelt name is an error, an unknown one a warning. A config that
 /// has no effect in Milena yet causes a warning, or an error if ignoring it would be unsafe. The data directories must
-/// be formatted first, with `milena format` or Apache Kafka's kafka-storage.
+/// be formatted first, with `milena format`, unless Apache Kafka has used them.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Server {

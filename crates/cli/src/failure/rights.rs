@@ -76,7 +76,7 @@ fn needed<'a>(error: &Error, attempt: &'a Attempt) -> Vec<Right<'a>> {
             .filter(|(fields, _)| !attempt.values(fields).is_empty())
             .map(|(_, operation)| on(operation, "topic", &topics))
             .collect(),
-        "topic elect" | "topic replicas" => vec![cluster("alter"), on("describe", "topic", &topics)],
+        "topic elect" => vec![cluster("alter"), on("describe", "topic", &topics)],
         "config describe" => vec![on_configs("describe-configs")],
         "config alter" => vec![on_configs("alter-configs")],
         "transaction describe" => vec![on("describe", "transactional-id", &ids)],
@@ -86,8 +86,9 @@ fn needed<'a>(error: &Error, attempt: &'a Attempt) -> Vec<Right<'a>> {
             sight().into_iter().chain([on("read", "topic", &[TRANSACTION_STATE]), cluster("alter")]).collect()
         }
         "acl add" | "acl remove" | "user add" | "user remove" | "cluster remove" | "controller add"
-        | "controller remove" | "feature upgrade" => vec![cluster("alter")],
-        "cluster balance" | "cluster drain" => vec![
+        | "controller remove" | "feature upgrade" | "feature downgrade" | "feature disable" => vec![cluster("alter")],
+        "cluster connections" => vec![cluster("describe-configs")],
+        "cluster balance" | "cluster drain" | "topic replicas" => vec![
             cluster("alter"),
             cluster("alter-configs"),
             on("describe", "topic", &[]),

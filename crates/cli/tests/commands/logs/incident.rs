@@ -149,7 +149,7 @@ fn the_logs_tell_the_story_of_an_incident() {
 
     // The operator moves everything off broker 4, and removes it.
     let target = SortedMap::from([(TopicPartition::new("pair", 0), Some(vec![BrokerId(3), BrokerId(2)]))]);
-    assert!(client.run(client.admin.reassign(&target)).unwrap().is_empty());
+    assert!(client.run(client.admin.reassign(&target, false)).unwrap().is_empty());
     logs.one(json!({ "message": "reassigned partitions", "old": "0: 4,3", "new": "0: 3,2", "client_id": "tool" }));
     let moved = logs.one(json!({ "message": "partitions have finished moving" }));
     assert!(named(&[moved]).ends_with(" -> 3,2; "), "{}", logs.text());
