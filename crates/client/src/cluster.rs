@@ -237,7 +237,11 @@ impl Cluster {
         if !self.state().brokers.contains_key(&id) {
             self.metadata(Some(&[]), false).await?;
         }
-        let address = self.state().brokers.get(&id).map(Broker::address).ok_or(ClusterError::UnknownBroker { id })?;
+        let address = self.state().brokers.get(&id).map(Broker::address);
+        let Some(address) = address else {
+            self.forget_broker(id);
+            return Err(ClusterError::UnknownBroker { id });
+        };
         // If this is the address of the bootstrap server, use that connection.
         let entry = self.state().entry.clone().filter(|c| c.is_open() && c.address() == address);
         let connection = match entry {

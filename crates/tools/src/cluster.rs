@@ -14,6 +14,7 @@ use client::{
 
 mod brokers;
 mod groups;
+mod groups_behind;
 pub mod health;
 pub(crate) mod json;
 mod problems;
@@ -21,17 +22,28 @@ mod record_ages;
 mod remote_storage;
 mod replica_lag;
 mod sentence;
+mod settings;
+mod sight;
 mod snapshot;
+mod total;
+mod verdict;
 
 pub use brokers::Brokers;
-pub use groups::{Group, Groups, Offsets, Place, SlowGroup};
+pub use groups::{Group, Offsets, Place};
+pub use groups_behind::{Groups, MissedRecords, SlowGroup, Uncommitted};
 pub use problems::{Kind, Problem, Severity};
 pub(crate) use record_ages::ages_ms;
 pub use remote_storage::StoreFailure;
 pub use replica_lag::{Lag, Limits};
 pub(crate) use replica_lag::{LagQuery, explain};
 pub use sentence::{Part, Sentence};
+pub(crate) use settings::TopicSettings;
 pub use snapshot::{BrokerLoad, ClusterSnapshot, Missing};
+pub use total::Total;
+pub use verdict::Verdict;
+
+/// How far behind a group has to be, and how long a transaction has to be open, to count as a problem.
+pub const OVERDUE: Duration = Duration::from_secs(10 * 60);
 
 /// A cluster at one moment, and what is wrong with it.
 #[derive(Debug)]
@@ -46,7 +58,15 @@ pub struct ClusterReport {
 /// # Errors
 /// No broker described the cluster and its topics.
 pub async fn describe(admin: &Admin) -> Result<ClusterReport, AdminError> {
-    let snapshot = ClusterSnapshot::take(admin).await?;
+    describe_with(admin, OVERDUE).await
+}
+
+/// The same with another limit than [`OVERDUE`].
+///
+/// # Errors
+/// No broker described the cluster and its topics.
+pub async fn describe_with(admin: &Admin, overdue: Duration) -> Result<ClusterReport, AdminError> {
+    let snapshot = ClusterSnapshot::take(admin, i64::try_from(overdue.as_millis()).unwrap_or(i64::MAX)).await?;
     Ok(ClusterReport { problems: problems::problems(&snapshot), snapshot })
 }
 

@@ -8,7 +8,13 @@ use client::{
 };
 use serde_json::{Value, json};
 
-use crate::{List, ToJson, cluster::Brokers};
+use crate::{
+    List, ToJson,
+    cluster::{
+        Brokers, TopicSettings,
+        health::{Health, State},
+    },
+};
 
 mod alter;
 mod create;
@@ -30,6 +36,8 @@ pub struct TopicListing {
     /// Those without a leader who answers.
     pub leaderless: usize,
     pub under_replicated: usize,
+    /// Those with a leader that refuses producers with acks=all; `None` if `min.insync.replicas` is not known.
+    pub under_min_isr: Option<usize>,
     /// Those with a replica that counts as in sync, although its broker does not answer.
     pub with_silent_replicas: usize,
 }
@@ -45,11 +53,24 @@ pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, A
     brokers.probe(admin, named).await;
     let is_offline = |partition: &&Partition| partition.leader.is_none_or(|id| !brokers.is_reachable(id));
     let offline = topics.iter().map(|topic| topic.partitions.iter().filter(is_offline).count()).collect::<Vec<_>>();
-    if topics.iter().any(|topic| under_replicated(topic, &brokers) > 0) {
+    let lacking = topics.iter().filter(|topic| under_replicated(topic, &brokers) > 0);
+    let lacking = lacking.map(|topic| topic.name.as_str()).collect::<Vec<_>>();
+    // Without the right to read configs, the rest of the list is still correct.
+    let settings = TopicSettings::of(admin, &lacking).await.unwrap_or_default();
+    if !lacking.is_empty() {
         brokers.look_for_moves(admin).await;
     }
+    let under_min_isr = |topic: &Topic| {
+        if under_replicated(topic, &brokers) == 0 {
+            return Some(0);
+        }
+        let min_isr = settings.get(&topic.name)?.min_isr;
+        let state = |partition: &Partition| Health::of(&topic.name, partition, min_isr, &brokers).state;
+        Some(topic.partitions.iter().filter(|partition| state(partition) == State::UnderMinIsr).count())
+    };
     let listing = |(topic, leaderless): (Topic, usize)| TopicListing {
         leaderless,
+        under_min_isr: under_min_isr(&topic),
         with_silent_replicas: topic.partitions.iter().filter(|one| brokers.has_silent_replicas(one)).count(),
         under_replicated: under_replicated(&topic, &brokers),
         topic,
@@ -79,7 +100,7 @@ fn under_replicated(topic: &Topic, brokers: &Brokers) -> usize {
 
 impl ToJson for TopicListing {
     fn to_json(&self) -> Value {
-        let Self { topic, leaderless, under_replicated, with_silent_replicas } = self;
+        let Self { topic, leaderless, under_replicated, under_min_isr, with_silent_replicas } = self;
         json!({
             "name": topic.name,
             "id": topic.id.to_string(),
@@ -88,6 +109,7 @@ impl ToJson for TopicListing {
             "replication_factor": replication_factor(topic),
             "leaderless": leaderless,
             "under_replicated": under_replicated,
+            "under_min_isr": under_min_isr,
             "with_silent_replicas": with_silent_replicas,
         })
     }

@@ -5,7 +5,7 @@ use std::{error::Error, sync::Arc};
 use http::{Request, Response, Status};
 use protocol::types::Timestamp;
 use tools::{
-    cluster::{ClusterSnapshot, Part, Sentence},
+    cluster::{ClusterSnapshot, Part, Sentence, Total},
     failure::{is_absent, is_denied},
     human,
 };
@@ -264,6 +264,11 @@ fn sentence(sentence: &Sentence, program: &str) -> Html {
 /// A number that may be unknown.
 fn count(number: Option<i64>) -> Html {
     html!("{}", number.map_or_else(|| "?".to_owned(), human::count))
+}
+
+/// A sum of which parts may be unknown.
+fn total(sum: Option<Total>, show: fn(i64) -> String) -> Html {
+    html!("{}", sum.and_then(|sum| sum.show(show)).unwrap_or_else(|| "?".to_owned()))
 }
 
 /// How long ago something was.

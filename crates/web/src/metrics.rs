@@ -11,7 +11,7 @@ use http::{
     metrics::{Format, Writer},
 };
 use protocol::{sorted::SortedMap, types::Offset};
-use tools::cluster::{ClusterSnapshot, Offsets, Place};
+use tools::cluster::{ClusterSnapshot, Group, Offsets, Place};
 
 use crate::state::State;
 
@@ -53,26 +53,30 @@ fn partitions(snapshot: &ClusterSnapshot, starts: &Offsets, out: &mut Writer) {
         }
     };
     let known = |offset: Option<Offset>| offset.filter(|offset| offset.0 >= 0).map(|offset| offset.0);
+    // Without a controller, the metadata go on naming dead brokers as leaders and as in sync.
+    let leader = |partition: &Partition| partition.leader.filter(|id| snapshot.brokers.is_reachable(*id));
+    let in_sync = |partition: &Partition| snapshot.brokers.in_sync(partition);
     of_each("current_offset", "Next offset to write", &|place, _| known(snapshot.ends.get(place)));
     of_each("oldest_offset", "First offset that can be read", &|place, _| known(starts.get(place)));
-    of_each("leader", "Broker that leads it", &|_, partition| partition.leader.map(|id| id.0.into()));
+    of_each("leader", "Broker that leads it", &|_, partition| leader(partition).map(|id| id.0.into()));
     of_each("replicas", "Its replicas", &|_, partition| Some(partition.replicas.len() as i64));
-    of_each("in_sync_replica", "Its replicas in sync", &|_, partition| Some(partition.isr.len() as i64));
+    of_each("in_sync_replica", "Its replicas in sync", &|_, partition| Some(in_sync(partition) as i64));
     of_each("leader_is_preferred", "1 if its first replica leads", &|_, partition| {
-        Some(i64::from(partition.leader.is_some() && partition.leader.as_ref() == partition.replicas.first()))
+        Some(i64::from(leader(partition).is_some_and(|id| Some(&id) == partition.replicas.first())))
     });
     of_each("under_replicated_partition", "1 if a replica is not in sync", &|_, partition| {
-        Some(i64::from(partition.isr.len() < partition.replicas.len()))
+        Some(i64::from(in_sync(partition) < partition.replicas.len()))
     });
 }
+
+/// A number for each of some partitions, as far as it is known.
+type Counts = Vec<(Place, Option<i64>)>;
 
 fn groups(snapshot: &ClusterSnapshot, out: &mut Writer) {
     // Members of a share group do not read in order, so it has no current offset.
     let groups = || snapshot.groups.all.iter().filter(|group| !group.is_share());
-    let lag = |(place, next): (Place, Offset)| Some((snapshot.ends.get(place)?.0 - next.0).max(0));
     let mut of_each = |name: &str, help: &str, value: &dyn Fn((Place, Offset)) -> Option<i64>| {
-        let name = format!("kafka_consumergroup_{name}");
-        let (mut family, mut sums) = (out.gauges(&name, help), SortedMap::<(&str, &str), Option<i64>>::new());
+        let (mut family, mut sums) = (out.gauges(name, help), SortedMap::<(&str, &str), Option<i64>>::new());
         for group in groups() {
             for ((place, at), value) in group.committed().map(|one| (one.0, value(one))) {
                 let topic = &snapshot.topics[place];
@@ -82,7 +86,7 @@ fn groups(snapshot: &ClusterSnapshot, out: &mut Writer) {
                         .series(&[("consumergroup", &group.id), ("topic", &topic.name), ("partition", &index)], value);
                 }
                 // The sum of only some partitions would clear an alert in the middle of an outage.
-                let sum = sums.entry((&group.id, &topic.name)).or_insert(Some(0));
+                let sum = sums.entry((&group.id, &topic.name)).or_insert(group.is_known().then_some(0));
                 *sum = sum.zip(value).map(|(sum, value)| sum + value);
             }
         }
@@ -91,6 +95,28 @@ fn groups(snapshot: &ClusterSnapshot, out: &mut Writer) {
             family.series(&[("consumergroup", &group), ("topic", &topic)], sum);
         }
     };
-    of_each("current_offset", "Next offset that a group reads", &|(_, next)| Some(next.0));
-    of_each("lag", "Records that a group has not read", &lag);
+    of_each("kafka_consumergroup_current_offset", "Next offset that a group reads", &|(_, next)| Some(next.0));
+    of_each("kafka_consumergroup_lag", "Records that a group has yet to read", &|(at, next)| snapshot.unread(at, next));
+    // These have a series only for each topic, because they are nearly always 0.
+    let mut of_topics = |name: &str, help: &str, values: &dyn Fn(&Group) -> Counts| {
+        let mut family = out.gauges(name, help);
+        for group in groups().filter(|group| group.is_known()) {
+            let mut sums = SortedMap::<usize, Option<i64>>::new();
+            for ((topic, _), value) in values(group) {
+                let sum = sums.entry(topic).or_insert(Some(0));
+                *sum = sum.zip(value).map(|(sum, value)| sum + value);
+            }
+            for (topic, sum) in sums.into_iter().filter_map(|(topic, sum)| Some((topic, sum?))) {
+                family.series(&[("consumergroup", &group.id), ("topic", &snapshot.topics[topic].name)], sum);
+            }
+        }
+    };
+    of_topics("milena_consumergroup_missed_records", "Records that were deleted before a group read them", &|group| {
+        group.committed().map(|(place, next)| (place, snapshot.deleted(place, next))).collect()
+    });
+    let help = "Records in the partitions that a group reads, and in which it has committed nothing";
+    of_topics("milena_consumergroup_uncommitted_records", help, &|group| {
+        let uncommitted = group.uncommitted().map(|place| (place, snapshot.unread(place, Offset(0))));
+        uncommitted.chain(group.committed().map(|(place, _)| (place, Some(0)))).collect()
+    });
 }

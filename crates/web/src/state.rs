@@ -6,13 +6,14 @@ use std::{
 };
 
 use client::{
-    Admin, Cluster,
+    Admin, Cluster, ClusterOptions,
     admin::{AdminError, ClusterNode},
 };
 use protocol::sorted::SortedMap;
 use tokio::{
-    sync::{Mutex, OnceCell, Semaphore},
+    sync::{Mutex, Semaphore},
     task::spawn_local,
+    time::timeout,
 };
 use tools::cluster::{self, ClusterReport};
 
@@ -34,6 +35,9 @@ const SEARCHES_MAX: usize = 4;
 /// How long a page waits for a cluster or a broker that does not answer.
 const CLUSTER_TIMEOUT: Duration = Duration::from_secs(4);
 
+/// How long to wait for the answer to whether a snapshot still holds. Without one, the console takes another.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// A snapshot of the cluster, and what is wrong in it.
 #[derive(Debug)]
 pub(crate) struct CachedSnapshot {
@@ -49,7 +53,8 @@ pub(crate) struct State {
     pub(crate) options: Options,
     pub(crate) searches: Arc<Semaphore>,
     pub(crate) pace: Pace,
-    cluster: OnceCell<Cluster>,
+    /// The connections of the last snapshot.
+    cluster: std::sync::Mutex<Option<Cluster>>,
     last: std::sync::Mutex<Option<Arc<CachedSnapshot>>>,
     /// Held while a snapshot is taken. Has the last failure, and when it came.
     taking: Mutex<Option<(Instant, AdminError)>>,
@@ -65,23 +70,54 @@ impl State {
             pace: Pace::new(options.read_rate),
             options,
             searches: Arc::new(Semaphore::new(SEARCHES_MAX)),
-            cluster: OnceCell::new(),
+            cluster: std::sync::Mutex::default(),
             last: std::sync::Mutex::default(),
             taking: Mutex::default(),
         }
     }
 
-    /// What snapshots are taken with, once the cluster has answered.
+    /// The connections that pages share, once the cluster has answered.
     pub(crate) async fn admin(&self) -> Result<Admin, AdminError> {
-        let mut options = self.options.cluster.clone();
+        let known = self.cluster.lock().expect("nothing panics while it holds this lock").clone();
+        match known {
+            Some(cluster) => Ok(Admin::new(cluster)),
+            None => self.reconnect().await,
+        }
+    }
+
+    /// Replaces the shared connections. Old ones go on working after a certificate has expired or a password has
+    /// changed, and would hide that no client can connect any more.
+    async fn reconnect(&self) -> Result<Admin, AdminError> {
+        let mut options = self.cluster_options();
         options.connect.request_timeout = options.connect.request_timeout.min(CLUSTER_TIMEOUT);
-        Ok(Admin::new(self.cluster.get_or_try_init(|| Cluster::connect(options)).await?.clone()))
+        let cluster = Cluster::connect(options).await;
+        *self.cluster.lock().expect("nothing panics while it holds this lock") = cluster.as_ref().ok().cloned();
+        Ok(Admin::new(cluster?))
+    }
+
+    /// How to connect. Any broker of the last snapshot can stand in for the bootstrap servers, and those that did not
+    /// answer then come last.
+    fn cluster_options(&self) -> ClusterOptions {
+        let mut options = self.options.cluster.clone();
+        let Some(last) = self.last() else { return options };
+        let (snapshot, mut silent) = (&last.report.snapshot, Vec::new());
+        for node in &snapshot.cluster.nodes {
+            let host = if node.host.contains(':') { format!("[{}]", node.host) } else { node.host.clone() };
+            let address = format!("{host}:{}", node.port);
+            if snapshot.brokers.state(node.id) != "up" {
+                silent.push(address);
+            } else if !options.bootstrap.contains(&address) {
+                options.bootstrap.push(address);
+            }
+        }
+        options.bootstrap.sort_by_key(|address| silent.contains(address));
+        options
     }
 
     /// New connections, for work that can take long. A broker answers the requests of a connection one after the other,
     /// so a snapshot would have to wait for it.
     pub(crate) async fn connect(&self) -> Result<Cluster, AdminError> {
-        Ok(Cluster::connect(self.options.cluster.clone()).await?)
+        Ok(Cluster::connect(self.cluster_options()).await?)
     }
 
     fn last(&self) -> Option<Arc<CachedSnapshot>> {
@@ -109,8 +145,8 @@ impl State {
     async fn has_same_brokers(&self, before: &[ClusterNode]) -> bool {
         let up =
             |nodes: &[ClusterNode]| nodes.iter().filter(|node| !node.fenced).map(|node| node.id).collect::<Vec<_>>();
-        let Ok(admin) = self.admin().await else { return false };
-        admin.describe_cluster().await.is_ok_and(|now| up(&now.nodes) == up(before))
+        let now = timeout(CHECK_TIMEOUT, async { self.admin().await?.describe_cluster().await }).await;
+        matches!(now, Ok(Ok(now)) if up(&now.nodes) == up(before))
     }
 
     /// Takes a snapshot, unless there is a fresh one by now.
@@ -125,7 +161,7 @@ impl State {
             return Err(error.clone());
         }
         let began = Instant::now();
-        let taken = async { cluster::describe(&self.admin().await?).await };
+        let taken = async { cluster::describe(&self.reconnect().await?).await };
         let report = taken.await.inspect_err(|error| *failed = Some((Instant::now(), error.clone())))?;
         let rates = self.last().map(|last| report.snapshot.rates(&last.report.snapshot)).unwrap_or_default();
         let cached = Arc::new(CachedSnapshot { report, rates, ended: Instant::now(), took: began.elapsed() });

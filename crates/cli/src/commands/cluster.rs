@@ -1,5 +1,7 @@
 //! `milena cluster`: an overview of the cluster, and what moves replicas between its brokers.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use client::{admin::Quorum, escape};
@@ -10,6 +12,7 @@ use tools::{
         health::{alike, summary},
     },
     tiered_storage,
+    units::{self, UnitError},
 };
 
 use crate::{
@@ -31,6 +34,7 @@ mod progress;
 mod remove;
 pub(super) mod replicas;
 mod survey;
+mod wait;
 mod written;
 
 /// Show the state of the cluster, balance it, and empty or remove brokers
@@ -45,9 +49,18 @@ pub(crate) struct Cluster {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Show the brokers, the quorum, the disks and the features
+    /// Show what is wrong, and the brokers, the quorum, the disks and the features
     #[command(after_help = "Examples:\n  milena cluster describe\n  milena cluster describe --output json")]
-    Describe,
+    Describe(Overdue),
+    /// Wait until the cluster is healthy
+    ///
+    /// It is healthy if `describe` finds nothing that has stopped or is at risk, and gets all its answers. Notes do not
+    /// count. The command also waits for a cluster that does not answer yet. After --timeout, it shows the problems
+    /// that remain, and fails.
+    #[command(after_help = "Examples:
+  milena cluster wait
+  milena cluster wait --timeout 2m --ignore groups_behind")]
+    Wait(wait::Wait),
     /// Spread replicas and leaders evenly over the brokers
     ///
     /// Brokers get data and replicas in proportion to the size of their disks, and the same number of partitions to
@@ -95,6 +108,18 @@ enum Action {
     },
 }
 
+/// The option of the commands that look for problems.
+#[derive(Debug, Args)]
+struct Overdue {
+    /// Report groups that are further behind than this, and transactions that have been open for longer
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = parse_duration)]
+    overdue: Duration,
+}
+
+fn parse_duration(text: &str) -> Result<Duration, UnitError> {
+    units::duration(text, Duration::from_secs(1))
+}
+
 /// How many lines to show about partitions with problems. JSON has all of them.
 const UNHEALTHY_SHOWN: usize = 20;
 
@@ -106,9 +131,15 @@ const WIDTH: usize = 80;
 
 /// Runs the command.
 pub(crate) async fn run(context: &mut Context, command: &Cluster) -> Result<()> {
+    if let Action::Wait(options) = &command.action {
+        return wait::run(context, options).await;
+    }
     let admin = context.admin().await?;
     match &command.action {
-        Action::Describe => context.out.print(&tools::cluster::describe(&admin).await?, print_report),
+        Action::Describe(Overdue { overdue }) => {
+            context.out.print(&tools::cluster::describe_with(&admin, *overdue).await?, print_report)
+        }
+        Action::Wait(_) => unreachable!("it connects by itself"),
         Action::Balance(options) => balance::run(context, &admin, options).await,
         Action::Drain(options) => drain::run(context, &admin, options).await,
         Action::Connections(options) => connections::run(&mut context.out, &admin, options).await,
@@ -152,7 +183,7 @@ fn print_problems(out: &mut Out, problems: &[Problem], missing: &[Missing]) -> R
 }
 
 fn print_report(out: &mut Out, ClusterReport { snapshot, problems }: &ClusterReport) -> Result<()> {
-    let ClusterSnapshot { cluster, topics, brokers, unhealthy, .. } = snapshot;
+    let ClusterSnapshot { cluster, topics, unhealthy, .. } = snapshot;
     let quorum = snapshot.quorum.as_ref();
     out.title(&format!("Cluster {}", cluster.id))?;
     out.line("")?;
@@ -173,12 +204,16 @@ fn print_report(out: &mut Out, ClusterReport { snapshot, problems }: &ClusterRep
     let partitions = snapshot.partitions().count();
     let counts =
         format!("{}, {}", text::counted(topics.len() as i64, "topic"), text::counted(partitions as i64, "partition"));
-    let health = match &unhealthy[..] {
-        [] if partitions == 0 => "no partitions".to_owned(),
-        [] => "all led, all in sync".to_owned(),
-        unhealthy => summary(unhealthy),
-    };
-    out.line(format!("  topics      {counts}: {health}"))?;
+    let silent = Some(snapshot.with_silent_replicas()).filter(|count| *count > 0);
+    let silent = silent.map(|count| format!("{} with replicas that do not answer", text::count(count as i64)));
+    let troubles = Some(summary(unhealthy)).filter(|all| !all.is_empty()).into_iter().chain(silent).collect::<Vec<_>>();
+    let health = if troubles.is_empty() { "all led, all in sync".to_owned() } else { troubles.join(", ") };
+    out.line(match (partitions, snapshot.may_lack_topics()) {
+        (0, false) => "  topics      none".to_owned(),
+        (0, true) => "  topics      none that this user may see".to_owned(),
+        (_, false) => format!("  topics      {counts}: {health}"),
+        (_, true) => format!("  topics      {counts} that this user may see: {health}"),
+    })?;
     let on = cluster.features.iter().filter(|feature| feature.level > 0);
     // A name and its level stay on the same line.
     let on: Vec<String> = on.map(|feature| format!("{}={}", feature.name, feature.level)).collect();
@@ -194,12 +229,9 @@ fn print_report(out: &mut Out, ClusterReport { snapshot, problems }: &ClusterRep
             node.id.to_string(),
             format!("{}:{}", node.host, node.port),
             text::or_dash(node.rack.as_ref()),
-            match brokers.down_ms(node.id).and_then(|ms| u64::try_from(ms).ok()) {
-                Some(ms) => format!("down for {}", text::duration(ms)),
-                None => brokers.state(node.id).to_owned(),
-            },
-            load.leaders.to_string(),
-            load.replicas.to_string(),
+            snapshot.state_of(node.id),
+            text::or_dash(Some(load.leaders).filter(|_| !snapshot.may_lack_topics())),
+            text::or_dash(Some(load.replicas).filter(|_| !snapshot.may_lack_topics())),
             text::or_dash(load.used_bytes.map(text::size)),
             text::or_dash(load.usable_bytes.map(text::size)),
         ]);

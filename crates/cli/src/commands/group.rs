@@ -159,14 +159,17 @@ fn print_report(out: &mut Out, report: &GroupReport, may_hide: bool) -> Result<(
     out.line(format!("  state    {}{protocol}", group.state))?;
     out.line(format!("  members  {}", group.members.len()))?;
     // Without an offset, the members decide where they begin. Only in an empty partition does that not matter.
-    let lags = progress.iter().filter(|p| p.position.is_some() || p.end.is_none_or(|end| end.0 > 0)).map(Progress::lag);
+    let lags = progress.iter().filter(|p| p.position.is_some() || p.held() != Some(0)).map(Progress::lag);
     let lag = match progress.iter().any(|p| p.position.is_some()) {
         true => text::total(lags, |sum| text::counted(sum, "record"), "unknown"),
         false => "unknown, without committed offsets".to_owned(),
     };
     let age = progress.iter().filter_map(|p| p.age_ms).max().and_then(|ms| u64::try_from(ms).ok());
-    let age = age.map_or_else(String::new, |ms| format!(", the oldest written {} ago", text::duration(ms)));
+    let is_oldest = progress.iter().all(|p| p.age_ms.is_some() || p.lag().or(p.held()) == Some(0));
+    let which = if is_oldest { "the oldest" } else { "one of them" };
+    let age = age.map_or_else(String::new, |ms| format!(", {which} written {} ago", text::duration(ms)));
     out.line(format!("  lag      {lag}{age}"))?;
+    report.remarks().iter().try_for_each(|remark| out.line(format!("           {remark}")))?;
     if may_hide {
         out.line("           This covers only the topics that this user may see.")?;
     }

@@ -4,11 +4,14 @@ use std::str::FromStr;
 
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
-use client::admin::{ConfigOp, NewTopic};
+use client::{
+    admin::{ConfigOp, NewTopic},
+    escape,
+};
 use protocol::types::BrokerId;
 use tools::{
     List,
-    cluster::health::State,
+    cluster::{Total, health::State},
     deletion::DeletePlan,
     topic::{
         self, AlterPlan, Altered, CreatePlan, Creation, Outcome, PartitionDescription, TopicDescription, TopicListing,
@@ -226,18 +229,29 @@ fn print_list(out: &mut Out, topics: &List<TopicListing>, if_none: &str) -> Resu
         return Ok(out.advice(if_none)?);
     }
     let mut table = Table::new(&["TOPIC", ">PARTITIONS", ">REPLICAS", "HEALTH"]);
-    for TopicListing { topic, leaderless, under_replicated, with_silent_replicas: silent } in &topics.items {
-        let health = match (leaderless, under_replicated) {
-            _ if topic.error.is_error() => topic.error.message().to_owned(),
-            (0, 0) if *silent > 0 => format!("{silent} with replicas that do not answer"),
-            (0, 0) => "good".to_owned(),
-            (0, behind) => format!("{behind} under-replicated"),
-            (dead, _) => format!("{dead} without a leader"),
-        };
+    for listing @ TopicListing { topic, .. } in &topics.items {
         let (partitions, replicas) = (topic.partitions.len(), topic::replication_factor(topic));
-        table.row([topic.name.clone(), partitions.to_string(), replicas.to_string(), health]);
+        table.row([topic.name.clone(), partitions.to_string(), replicas.to_string(), health(listing)]);
     }
     Ok(out.table(&table, 0)?)
+}
+
+/// What is wrong with the partitions of a topic, the worst first.
+fn health(listing: &TopicListing) -> String {
+    let TopicListing { topic, leaderless, under_replicated, under_min_isr, with_silent_replicas: silent } = listing;
+    let refusing = under_min_isr
+        .filter(|count| *count > 0)
+        .map(|count| format!("{count} {} producers with acks=all", if count == 1 { "refuses" } else { "refuse" }));
+    match (*leaderless, refusing) {
+        _ if topic.error.is_error() => topic.error.message().to_owned(),
+        (1.., Some(refusing)) => format!("{leaderless} without a leader, {refusing}"),
+        (1.., None) => format!("{leaderless} without a leader"),
+        (0, Some(refusing)) => refusing,
+        _ if *silent > 0 => format!("{silent} with replicas that do not answer"),
+        _ if under_min_isr.is_none() => format!("{under_replicated} under-replicated, may refuse producers"),
+        _ if *under_replicated > 0 => format!("{under_replicated} under-replicated"),
+        _ => "good".to_owned(),
+    }
 }
 
 fn print_descriptions(out: &mut Out, topics: &List<TopicDescription>, if_none: &str) -> Result<()> {
@@ -251,7 +265,8 @@ fn print_descriptions(out: &mut Out, topics: &List<TopicDescription>, if_none: &
 const TIERS_AT: usize = 5;
 
 fn print_description(out: &mut Out, described: &TopicDescription) -> Result<()> {
-    let (TopicDescription { topic, configs, partitions }, is_tiered) = (described, described.is_tiered());
+    let (TopicDescription { topic, configs, partitions, may_have_gaps, .. }, is_tiered) =
+        (described, described.is_tiered());
     out.title(&topic.name)?;
     if !topic.id.is_zero() {
         out.line(format!("  id          {}", topic.id))?;
@@ -262,7 +277,13 @@ fn print_description(out: &mut Out, described: &TopicDescription) -> Result<()> 
     let count = text::counted(partitions.len() as i64, "partition");
     out.line(format!("  partitions  {count}, replication factor {factor}"))?;
     let records = partitions.iter().map(PartitionDescription::records);
-    let records = text::total(records, |sum| text::counted(sum, "record"), "an unknown number of records");
+    let records = match Total::of(records.clone()).filter(|total| *may_have_gaps && total.known > 0) {
+        Some(Total { known, is_whole }) => {
+            let part = if is_whole { "" } else { " in the partitions that answer" };
+            format!("at most {}{part}", text::counted(known, "record"))
+        }
+        None => text::total(records, |sum| text::counted(sum, "record"), "an unknown number of records"),
+    };
     let size = text::total(partitions.iter().map(|one| one.size), text::size, "of unknown size");
     let on_the_disk = if is_tiered { " on the disk" } else { "" };
     out.line(format!("  holds       {records}, {size}{on_the_disk}"))?;
@@ -271,7 +292,8 @@ fn print_description(out: &mut Out, described: &TopicDescription) -> Result<()> 
         out.line(format!("  {label:<10}  {} = {}", config.name, config.value.as_deref().unwrap_or("(hidden)")))?;
     }
     out.line("")?;
-    let mut columns = vec![">PARTITION", ">LEADER", "REPLICAS", "IN SYNC", ">START", ">END", ">RECORDS", ">SIZE"];
+    let counted = if *may_have_gaps { ">OFFSETS" } else { ">RECORDS" };
+    let mut columns = vec![">PARTITION", ">LEADER", "REPLICAS", "IN SYNC", ">START", ">END", counted, ">SIZE"];
     if is_tiered {
         columns.splice(TIERS_AT..TIERS_AT, [">DISK START", ">NEXT COPY"]);
     }
@@ -304,9 +326,13 @@ fn print_description(out: &mut Out, described: &TopicDescription) -> Result<()> 
         out.line("")?;
     }
     problems.into_iter().try_for_each(|line| out.line(line))?;
-    if topic.partitions.iter().any(|partition| partition.leader.is_none()) {
-        out.line("  Start the brokers again that are down. If they are lost for good, this lets another replica lead, without")?;
-        out.line("  their last records: kafka-leader-election --election-type unclean")?;
+    let is_electable =
+        described.iter().any(|(partition, one)| partition.leader.is_none() && one.health.has_unclean_candidate());
+    if !described.has_controller {
+        out.advice("  No controller answers, so leaders cannot change: see `milena cluster describe`.")?;
+    } else if is_electable {
+        out.line("  If the missing replicas are lost for good, another one can lead without their last records:")?;
+        out.advice(format!("  `milena topic elect --unclean {}`", escape::operands(&[&topic.name])))?;
     }
     Ok(())
 }

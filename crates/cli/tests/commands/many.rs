@@ -271,8 +271,9 @@ fn problems_of_many_partitions_and_groups_are_found_with_few_requests_beside_a_s
     println!("{partitions} partitions, {groups} groups: {requests} requests, {bytes} bytes, {took:?}");
     seen.iter().for_each(|(name, (requests, bytes))| println!("{name:<28} {requests:>4} {bytes:>12}"));
     let calls = requests - seen["ApiVersions"].0;
+    // For each thousand groups, one request asks for their offsets, and one for their members.
     let per_thousand = 2 * (groups as usize).div_ceil(2).div_ceil(1000);
-    assert!(calls <= 6 + 2 * 7 + per_thousand, "{calls} requests");
+    assert!(calls <= 6 + 2 * 7 + 2 * per_thousand, "{calls} requests");
 
     let problems = described["problems"].as_array().unwrap();
     let found = |kind: &str| problems.iter().find(|problem| problem["kind"] == kind).expect(kind);

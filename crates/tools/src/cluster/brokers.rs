@@ -4,6 +4,7 @@ use client::{
     Admin,
     admin::{AdminError, ClusterNode, LogDir},
     cluster::{ClusterError, Node, Partition, Topic},
+    connection::CallError,
 };
 use protocol::{
     sorted::{SortedMap, SortedSet},
@@ -11,7 +12,8 @@ use protocol::{
 };
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{ANSWER_TIMEOUT, join_all, replica_lag::holder};
+use super::{ANSWER_TIMEOUT, join_all, replica_lag::holder, snapshot::late};
+use crate::human;
 
 /// From this part of a disk on, it is about to be full.
 pub(super) const CROWDED_PERCENT: i64 = 85;
@@ -28,6 +30,11 @@ pub struct Brokers {
     pub(super) up: SortedSet<BrokerId>,
     /// How long brokers have been down in milliseconds, if known.
     pub(super) down_ms: SortedMap<BrokerId, i64>,
+    /// The brokers that are down, and whose last request is known. The others may have died long before the cluster
+    /// noticed it.
+    pub(super) last_heard: SortedSet<BrokerId>,
+    /// The brokers that are down according to the cluster, but fetch its metadata.
+    pub(super) stirring: SortedSet<BrokerId>,
     pub(super) unreachable: SortedSet<BrokerId>,
     /// The log directories of the brokers that have answered.
     pub(super) dirs: SortedMap<BrokerId, Vec<LogDir>>,
@@ -46,8 +53,12 @@ impl Brokers {
     }
 
     /// Asks which partitions are being moved. Without an answer, their new replicas are reported as lagging.
-    pub(crate) async fn look_for_moves(&mut self, admin: &Admin) {
-        self.moves = admin.moves().await.unwrap_or_default();
+    /// Returns `false` if no controller answers.
+    pub(crate) async fn look_for_moves(&mut self, admin: &Admin) -> bool {
+        let moves = admin.moves().await;
+        let is_silent = matches!(moves, Err(AdminError::Cluster(ClusterError::Call(CallError::TimedOut { .. }))));
+        self.moves = moves.unwrap_or_default();
+        !is_silent
     }
 
     /// The brokers that a partition is being moved to.
@@ -89,12 +100,28 @@ impl Brokers {
 
     /// Whether the metadata call a replica in sync whose broker does not answer. Without a quorum, they stay that way.
     pub fn has_silent_replicas(&self, partition: &Partition) -> bool {
-        partition.isr.iter().any(|id| !self.is_up(*id) || !self.is_reachable(*id))
+        self.in_sync(partition) < partition.isr.len()
+    }
+
+    /// How many replicas of a partition are in sync, and on a broker that answers.
+    pub fn in_sync(&self, partition: &Partition) -> usize {
+        partition.isr.iter().filter(|id| self.is_up(**id) && self.is_reachable(**id)).count()
+    }
+
+    /// Notes that a broker does not answer.
+    pub(crate) fn note_silence(&mut self, id: BrokerId) {
+        self.unreachable.insert(id);
     }
 
     /// Finds the replicas whose log is offline. The metadata do not show them, but they are missing in the log
     /// directories of their broker. So is a replica that is being created, which is why the broker has to confirm it.
-    pub(crate) async fn look_for_offline_logs(&mut self, admin: &Admin, topics: &[Topic], by: Instant) {
+    /// Returns the brokers that did not answer.
+    pub(crate) async fn look_for_offline_logs(
+        &mut self,
+        admin: &Admin,
+        topics: &[Topic],
+        by: Instant,
+    ) -> Vec<(BrokerId, AdminError)> {
         let asked = self.dirs.iter().map(async |(id, dirs)| {
             let replicas = dirs.iter().flat_map(|dir| &dir.replicas).map(|replica| &replica.partition);
             let listed = replicas.map(|one| (one.topic.as_str(), one.partition)).collect::<SortedSet<_>>();
@@ -107,12 +134,16 @@ impl Brokers {
             if unlisted.is_empty() {
                 return None;
             }
-            Some((*id, timeout_at(by, admin.offline_logs(*id, &unlisted)).await.ok()?.ok()?))
+            Some((*id, timeout_at(by, admin.offline_logs(*id, &unlisted)).await.unwrap_or_else(|_| Err(late()))))
         });
-        let found = join_all(asked).await;
-        for (id, partitions) in found.into_iter().flatten() {
-            partitions.into_iter().for_each(|partition| self.offline_logs.entry(partition).or_default().push(id));
+        let (found, mut failures) = (join_all(asked).await, Vec::new());
+        for (id, answer) in found.into_iter().flatten() {
+            match answer {
+                Ok(offline) => offline.into_iter().for_each(|one| self.offline_logs.entry(one).or_default().push(id)),
+                Err(error) => failures.push((id, error)),
+            }
         }
+        failures
     }
 
     /// The brokers whose log of a partition is offline.
@@ -146,6 +177,18 @@ impl Brokers {
     /// How long a broker has been down in milliseconds, if it is down and this is known.
     pub fn down_ms(&self, id: BrokerId) -> Option<i64> {
         self.down_ms.get(&id).copied()
+    }
+
+    /// The same for people, such as `at least 12.3 s`.
+    pub fn down_for(&self, id: BrokerId) -> Option<String> {
+        let at_least = if self.last_heard.contains(&id) { "" } else { "at least " };
+        Some(format!("{at_least}{}", human::duration(self.down_ms(id)?.unsigned_abs())))
+    }
+
+    /// Whether a broker has answered that none of its log directories takes new partitions.
+    pub fn is_cordoned(&self, id: BrokerId) -> bool {
+        let mut working = self.dirs(id).iter().filter(|dir| dir.error.is_none()).peekable();
+        working.peek().is_some() && working.all(|dir| dir.is_cordoned)
     }
 
     /// The state of a broker in a word.

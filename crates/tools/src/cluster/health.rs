@@ -11,7 +11,7 @@ use protocol::{
     types::{BrokerId, TopicPartition},
 };
 
-use super::{Brokers, Sentence, brokers::is_crowded, replica_lag::Lag, sentence::say};
+use super::{Brokers, Sentence, TopicSettings, brokers::is_crowded, replica_lag::Lag, sentence::say};
 use crate::human;
 
 /// The state of a partition, from good to bad.
@@ -63,10 +63,12 @@ pub enum Why {
     Down,
     Unreachable,
     DiskFailed,
+    /// Its disk is full or has failed, and the broker has not told us which.
+    DiskUnusable,
     /// The broker cannot open its log.
     LogOffline,
     DiskFull,
-    /// `kafka-reassign-partitions --throttle` limits its replication.
+    /// The configs of its topic name it as throttled, and a broker has a limit.
     Throttled,
     Behind,
     /// It is not in sync, and has no leader to copy from.
@@ -76,10 +78,11 @@ pub enum Why {
 }
 
 /// All reasons, the worst first.
-const WHY: [Why; 9] = [
+const WHY: [Why; 10] = [
     Why::Down,
     Why::Unreachable,
     Why::DiskFailed,
+    Why::DiskUnusable,
     Why::LogOffline,
     Why::DiskFull,
     Why::Throttled,
@@ -92,10 +95,11 @@ impl Why {
     /// Why the metadata call a replica offline, by the log directories of its broker. Milena also reports a replica as
     /// lost while its disk is full, and for a moment after that.
     fn of_offline(dirs: Option<&Vec<LogDir>>) -> Self {
-        match dirs.filter(|dirs| !dirs.is_empty() && dirs.iter().all(|dir| dir.error.is_none())) {
+        match dirs.filter(|dirs| !dirs.is_empty()) {
+            None => Self::DiskUnusable,
+            Some(dirs) if dirs.iter().any(|dir| dir.error.is_some()) => Self::DiskFailed,
             Some(dirs) if dirs.iter().any(is_crowded) => Self::DiskFull,
             Some(_) => Self::Behind,
-            None => Self::DiskFailed,
         }
     }
 
@@ -105,6 +109,7 @@ impl Why {
             Self::Down => "down",
             Self::Unreachable => "unreachable",
             Self::DiskFailed => "disk_failed",
+            Self::DiskUnusable => "disk_unusable",
             Self::LogOffline => "log_offline",
             Self::DiskFull => "disk_full",
             Self::Throttled => "throttled",
@@ -139,6 +144,7 @@ impl Health {
         let leader = partition.leader.filter(|id| !brokers.unreachable.contains(id) && !offline.contains(id));
         let why = |id: &BrokerId| match () {
             () if !brokers.up.contains(id) => Some(Why::Down),
+            () if partition.offline.contains(id) && brokers.unreachable.contains(id) => Some(Why::Unreachable),
             () if partition.offline.contains(id) => Some(Why::of_offline(brokers.dirs.get(id))),
             () if offline.contains(id) => Some(Why::LogOffline),
             () if partition.isr.contains(id) && partition.leader != Some(*id) => None,
@@ -151,7 +157,7 @@ impl Health {
         let (in_sync, all) =
             (partition.isr.iter().filter(|id| !offline.contains(id)).count(), partition.replicas.len());
         // A move to a replica that is offline never ends.
-        let is_stuck = missing.values().any(|why| matches!(why, Why::DiskFailed | Why::LogOffline));
+        let is_stuck = missing.values().any(|why| matches!(why, Why::DiskFailed | Why::DiskUnusable | Why::LogOffline));
         let replicas = partition.replicas.iter().filter(|id| !new.contains(id)).count();
         let least = min_isr.min(replicas);
         let state = match () {
@@ -166,11 +172,22 @@ impl Health {
         Self { state, replicas, missing, slow: SortedMap::new(), lags: SortedMap::new(), awaited: Vec::new() }
     }
 
+    /// Whether all missing replicas will be in sync in a moment.
+    pub(super) fn has_caught_up(&self) -> bool {
+        self.missing.values().all(|why| *why == Why::CaughtUp)
+    }
+
+    /// Whether a replica that works could lead after an unclean election.
+    pub fn has_unclean_candidate(&self) -> bool {
+        self.missing.values().any(|why| *why == Why::Stuck)
+    }
+
     /// Why replicas are missing, for people.
     pub fn reasons(&self) -> String {
         let reasons = self.explain(&self.missing);
         match &self.awaited[..] {
             [] => reasons,
+            [one] if self.replicas == 1 => format!("{reasons}; start broker {one}, which has the only replica"),
             [one] => format!("{reasons}; start broker {one}, which may have records that the others lack"),
             all => {
                 let all = all.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
@@ -205,14 +222,15 @@ impl Health {
 pub(super) fn reason(why: Why, ids: &[BrokerId], lag: Option<&Lag>) -> Sentence {
     let one = ids.len() == 1;
     let (is, lags) = if one { (" is", " lags") } else { (" are", " lag") };
-    let brokers = ids.to_vec();
+    let (brokers, disks) = (ids.to_vec(), if one { "a disk of " } else { "disks of " });
     let by = lag.map_or_else(String::new, |lag| format!(" by {lag}"));
     match why {
         Why::Down => say![brokers, is, " down"],
         Why::Unreachable => say![brokers, " cannot be reached"],
-        Why::DiskFailed => say!["a disk of ", brokers, " failed"],
+        Why::DiskFailed => say![disks, brokers, " failed"],
+        Why::DiskUnusable => say![disks, brokers, is, " full or", if one { " has" } else { " have" }, " failed"],
         Why::LogOffline => say![brokers, " cannot open the log"],
-        Why::DiskFull if by.is_empty() => say!["a disk of ", brokers, " is full"],
+        Why::DiskFull if by.is_empty() => say![disks, brokers, is, " full"],
         Why::DiskFull => say!["a disk of ", brokers, " is full, and it lags behind", by],
         Why::Throttled => say![brokers, is, " throttled and", lags, " behind", by],
         Why::Behind => say![brokers, lags, " behind", by],
@@ -230,15 +248,15 @@ pub struct UnhealthyPartition {
     pub health: Health,
 }
 
-/// The partitions with a problem, the worst first. `min_isr` has the `min.insync.replicas` of topics.
+/// The partitions with a problem, the worst first. `settings` has those of the topics that lack replicas.
 pub(super) fn unhealthy(
     topics: &[Topic],
-    min_isr: &SortedMap<String, usize>,
+    settings: &SortedMap<String, TopicSettings>,
     brokers: &Brokers,
 ) -> Vec<UnhealthyPartition> {
     let mut all = Vec::new();
     for topic in topics {
-        let min_isr = min_isr.get(&topic.name).copied().unwrap_or(1);
+        let min_isr = settings.get(&topic.name).map_or(1, |settings| settings.min_isr);
         for partition in &topic.partitions {
             let health = Health::of(&topic.name, partition, min_isr, brokers);
             if health.state != State::Good {
@@ -317,7 +335,7 @@ mod tests {
     fn a_partition_is_as_bad_as_its_replicas_and_says_why() {
         assert_eq!(health(Some(1), &[1, 2, 3], &[], &[], &[2]), (State::Good, String::new()));
         assert_eq!(health(Some(1), &[1, 2], &[3], &[3], &[]), (State::AtMinIsr, "broker 3 is down".to_owned()));
-        let reasons = "a disk of broker 2 failed, broker 3 lags behind".to_owned();
+        let reasons = "a disk of broker 2 is full or has failed, broker 3 lags behind".to_owned();
         assert_eq!(health(Some(1), &[1], &[2], &[], &[]), (State::UnderMinIsr, reasons));
         assert_eq!(health(Some(1), &[1], &[], &[], &[2, 3]).1, "brokers 2 and 3 cannot be reached");
         let reasons = "broker 3 is down, brokers 1 and 2 may lack its last records".to_owned();
@@ -370,7 +388,7 @@ mod tests {
 
     #[test]
     fn partitions_with_the_same_trouble_are_told_together_with_all_that_their_replicas_lack() {
-        let lag = |records| Lag { records, bytes: 1024 * records, age_ms: Some(1000 * records) };
+        let lag = |records| Lag { records, bytes: Some(1024 * records), age_ms: Some(1000 * records) };
         let unhealthy = |partition, why, records| {
             let (missing, lags) = ([(BrokerId(3), why)], [(BrokerId(3), lag(records))]);
             let (missing, lags) = (missing.into_iter().collect(), lags.into_iter().collect());

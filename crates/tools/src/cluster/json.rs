@@ -5,7 +5,7 @@ use protocol::{sorted::SortedMap, types::BrokerId};
 use serde_json::{Value, json};
 
 use super::{
-    ClusterReport, ClusterSnapshot, Missing, Part, Problem, Sentence,
+    ClusterReport, ClusterSnapshot, Missing, Part, Problem, Sentence, Verdict,
     health::{Health, State, Why},
 };
 use crate::ToJson;
@@ -20,11 +20,12 @@ impl ToJson for ClusterReport {
                 json!({
                     "path": dir.path,
                     "error": dir.error.as_ref().map(ToString::to_string),
-                    "used_bytes": dir.used_bytes(),
+                    "used_bytes": dir.error.is_none().then(|| dir.used_bytes()),
                     "total_bytes": dir.total_bytes,
                     "usable_bytes": dir.usable_bytes,
                 })
             });
+            let has_dirs = !brokers.dirs(node.id).is_empty();
             json!({
                 "id": node.id.0,
                 "host": node.host,
@@ -32,6 +33,8 @@ impl ToJson for ClusterReport {
                 "rack": node.rack,
                 "fenced": node.fenced,
                 "state": brokers.state(node.id),
+                "cordoned": has_dirs.then(|| brokers.is_cordoned(node.id)),
+                "drained": has_dirs.then(|| snapshot.is_drained(node.id)),
                 "down_since_ms": node.fenced_at.map(|at| at.0),
                 "log_dirs": dirs.collect::<Vec<_>>(),
             })
@@ -81,12 +84,15 @@ impl ToJson for ClusterReport {
             })
         });
         json!({
+            "healthy": Verdict::of(self, &[]).is_healthy(),
             "problems": problems.iter().map(problem).collect::<Vec<_>>(),
             "unanswered": snapshot.missing.iter().map(missing).collect::<Vec<_>>(),
             "cluster_id": cluster.id,
             "controller": controller.map(|id| id.0),
             "topics": topics.len(),
             "partitions": snapshot.partitions().count(),
+            "topics_may_be_hidden": snapshot.may_lack_topics(),
+            "partitions_with_silent_replicas": snapshot.with_silent_replicas(),
             "leaderless_partitions": count(State::Offline),
             "moving_partitions": count(State::Moving),
             "under_replicated_partitions": lack_replicas - count(State::Moving),
@@ -101,6 +107,17 @@ impl ToJson for ClusterReport {
     }
 }
 
+impl ToJson for Verdict {
+    fn to_json(&self) -> Value {
+        json!({
+            "healthy": self.is_healthy(),
+            "problems": self.problems.iter().map(problem).collect::<Vec<_>>(),
+            "unanswered": self.missing.iter().map(missing).collect::<Vec<_>>(),
+            "catching_up_partitions": self.catching_up,
+        })
+    }
+}
+
 /// Replicas that are missing or slow, and the reasons.
 pub(crate) fn replicas(health: &Health, replicas: &SortedMap<BrokerId, Why>) -> Value {
     let replicas = replicas.iter().map(|(id, why)| {
@@ -109,7 +126,7 @@ pub(crate) fn replicas(health: &Health, replicas: &SortedMap<BrokerId, Why>) -> 
             "broker": id.0,
             "reason": why.key(),
             "lag_records": lag.map(|lag| lag.records),
-            "lag_bytes": lag.map(|lag| lag.bytes),
+            "lag_bytes": lag.and_then(|lag| lag.bytes),
             "lag_ms": lag.and_then(|lag| lag.age_ms),
         })
     });
@@ -131,6 +148,8 @@ fn problem(problem: &Problem) -> Value {
     }
     topics.sort();
     topics.dedup();
+    groups.sort();
+    groups.dedup();
     brokers.sort_unstable();
     brokers.dedup();
     json!({

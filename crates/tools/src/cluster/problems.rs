@@ -2,21 +2,25 @@
 
 use std::fmt;
 
-use client::{admin::LogDir, escape::operands};
+use client::escape::operands;
 use protocol::{
     sorted::{SortedMap, SortedSet},
-    types::{BrokerId, Timestamp, TopicPartition},
+    types::{BrokerId, Timestamp},
 };
 
 use super::{
-    ClusterSnapshot, Part, Sentence, SlowGroup,
-    brokers::{CROWDED_PERCENT, is_crowded},
+    ClusterSnapshot, Part, Sentence,
     health::{State, UnhealthyPartition, Why, reason},
     remote_storage,
     replica_lag::Lag,
     sentence::say,
 };
 use crate::human;
+
+mod clients;
+mod disks;
+mod layout;
+mod quorum;
 
 /// How bad a problem is, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,44 +55,48 @@ impl fmt::Display for Severity {
     }
 }
 
-/// What kind of problem it is, for programs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    NoController,
-    ControllerDown,
-    SharedAddress,
-    PartitionsOffline,
-    ProducersRefused,
-    BrokerDown,
-    ReplicasMissing,
-    DiskFailed,
-    DiskFull,
-    RemoteStorageFails,
-    GroupsBehind,
-    TransactionOpen,
-    GroupsAbandoned,
+/// Defines [`Kind`] by a list of its names and keys, so that `ALL` cannot lack one.
+macro_rules! kinds {
+    ($($kind:ident => $key:literal,)+) => {
+        /// What kind of problem it is, for programs.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Kind {
+            $($kind,)+
+        }
+
+        impl Kind {
+            pub const ALL: &[Self] = &[$(Self::$kind,)+];
+
+            /// The kind in JSON.
+            #[must_use]
+            pub fn key(self) -> &'static str {
+                match self {
+                    $(Self::$kind => $key,)+
+                }
+            }
+        }
+    };
 }
 
-impl Kind {
-    /// The kind in JSON.
-    #[must_use]
-    pub fn key(self) -> &'static str {
-        match self {
-            Self::NoController => "no_controller",
-            Self::ControllerDown => "controller_down",
-            Self::SharedAddress => "shared_address",
-            Self::PartitionsOffline => "partitions_offline",
-            Self::ProducersRefused => "producers_refused",
-            Self::BrokerDown => "broker_down",
-            Self::ReplicasMissing => "replicas_missing",
-            Self::DiskFailed => "disk_failed",
-            Self::DiskFull => "disk_full",
-            Self::RemoteStorageFails => "remote_storage_fails",
-            Self::GroupsBehind => "groups_behind",
-            Self::TransactionOpen => "transaction_open",
-            Self::GroupsAbandoned => "groups_abandoned",
-        }
-    }
+kinds! {
+    NoController => "no_controller",
+    ControllerDown => "controller_down",
+    SharedAddress => "shared_address",
+    PartitionsOffline => "partitions_offline",
+    ProducersRefused => "producers_refused",
+    BrokerDown => "broker_down",
+    ReplicasMissing => "replicas_missing",
+    DiskFailed => "disk_failed",
+    DiskFull => "disk_full",
+    RemoteStorageFails => "remote_storage_fails",
+    GroupsBehind => "groups_behind",
+    TransactionOpen => "transaction_open",
+    GroupsAbandoned => "groups_abandoned",
+    GroupsWithoutCommits => "groups_without_commits",
+    RecordsMissed => "records_missed",
+    BrokerMissing => "broker_missing",
+    BrokerUnused => "broker_unused",
+    ReplicasInOneRack => "replicas_in_one_rack",
 }
 
 /// A problem, for people and programs.
@@ -105,49 +113,26 @@ pub struct Problem {
     pub since: Option<Timestamp>,
 }
 
-/// A voter that has not fetched for so long is down. Voters fetch twice a second.
-const VOTER_SILENT_MS: i64 = 10_000;
-
 /// The problems of a cluster, the worst first.
 pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     let mut all = Vec::new();
-    all.extend(no_controller(snapshot));
+    all.extend(quorum::no_controller(snapshot));
     all.extend(shared_addresses(snapshot));
     let mut reported = SortedSet::new();
-    for cause in causes(&snapshot.unhealthy) {
+    let (full, others) = causes(&snapshot.unhealthy).into_iter().partition::<Vec<_>, _>(|one| one.why == Why::DiskFull);
+    for cause in others {
         reported.extend(cause.brokers.iter().copied());
         all.push(suffering(snapshot, &cause));
     }
     all.extend(silent_brokers(snapshot, &reported));
-    all.extend(silent_voters(snapshot));
-    all.extend(disks(snapshot, &reported));
+    all.extend(quorum::silent_voters(snapshot));
+    all.extend(quorum::missing_brokers(snapshot));
+    all.extend(disks::problems(snapshot, &reported, &full));
     all.extend(remote_storage::problems(snapshot));
-    all.extend(transactions(snapshot));
-    all.extend(slow_groups(snapshot));
-    all.extend(abandoned_groups(snapshot));
+    all.extend(clients::problems(snapshot));
+    all.extend(layout::problems(snapshot));
     all.sort_by_key(|problem| problem.severity);
     all
-}
-
-fn no_controller(snapshot: &ClusterSnapshot) -> Option<Problem> {
-    if snapshot.cluster.controller.is_some() || snapshot.quorum.is_some() {
-        return None;
-    }
-    let silent = snapshot.brokers.unreachable.iter().copied().collect::<Vec<_>>();
-    let why = match &silent[..] {
-        [] => say!["no controller answers"],
-        _ => say![silent.clone(), verb(&silent, " does not answer", " do not answer")],
-    };
-    Some(Problem {
-        severity: Severity::Stopped,
-        kind: Kind::NoController,
-        what: say!["topics, configs and leaders cannot change, because the cluster has no controller"],
-        why,
-        helps: say![
-            "start the controllers: more than half of them have to run, and all if one has a new disk. What has a leader still works"
-        ],
-        since: None,
-    })
 }
 
 fn shared_addresses(snapshot: &ClusterSnapshot) -> impl Iterator<Item = Problem> {
@@ -156,7 +141,7 @@ fn shared_addresses(snapshot: &ClusterSnapshot) -> impl Iterator<Item = Problem>
         kind: Kind::SharedAddress,
         what: say!["clients reach only one of ", clash.brokers.clone()],
         why: say![format!("they all advertise {}", clash.address)],
-        helps: say!["set advertised.listeners to an address of its own on each of them"],
+        helps: say!["give each of them an address of its own in advertised.listeners, and restart those that change"],
         since: None,
     })
 }
@@ -176,7 +161,10 @@ fn causes(unhealthy: &[UnhealthyPartition]) -> Vec<Cause<'_>> {
     for one in unhealthy.iter().filter(|one| one.health.state != State::Moving) {
         let Some(&worst) = one.health.missing.values().min().filter(|why| **why != Why::CaughtUp) else { continue };
         let brokers = one.health.missing.iter().filter(|(_, why)| **why == worst).map(|(id, _)| *id);
-        roots.entry((worst, brokers.collect())).or_default().push(one);
+        // If the leader is missing, the replicas that have left before it cannot help.
+        let leader = one.leader.filter(|_| one.health.state == State::Offline);
+        let leader = leader.and_then(|id| Some((*one.health.missing.get(&id)?, [id].into_iter().collect())));
+        roots.entry(leader.unwrap_or_else(|| (worst, brokers.collect()))).or_default().push(one);
     }
     let mut causes = Vec::<Cause<'_>>::new();
     for ((why, brokers), unhealthy) in roots {
@@ -195,14 +183,13 @@ fn causes(unhealthy: &[UnhealthyPartition]) -> Vec<Cause<'_>> {
     causes
 }
 
-/// What suffers from a cause.
-fn suffering(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Problem {
+/// What these partitions cannot do any more.
+fn effects(snapshot: &ClusterSnapshot, unhealthy: &[&UnhealthyPartition]) -> (Severity, Sentence) {
     let in_state = |states: &[State]| {
-        cause.unhealthy.iter().copied().filter(|one| states.contains(&one.health.state)).collect::<Vec<_>>()
+        unhealthy.iter().copied().filter(|one| states.contains(&one.health.state)).collect::<Vec<_>>()
     };
     let (offline, refused) = (in_state(&[State::Offline]), in_state(&[State::UnderMinIsr]));
     let at_limit = in_state(&[State::AtMinIsr]).len();
-    let brokers = cause.brokers.iter().copied().collect::<Vec<_>>();
     let mut what = Sentence::default();
     if !offline.is_empty() {
         what.add(say![partitions(offline.len()), " of ", topics(&offline), " can be neither read nor written"]);
@@ -224,25 +211,28 @@ fn suffering(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Problem {
         let count = partitions(refused.len());
         what.add(say!["producers with acks=all are refused in ", count, " of ", topics(&refused)]);
     }
-    let (severity, kind) = match (offline.len(), refused.len(), cause.why) {
-        (1.., _, _) => (Severity::Stopped, Kind::PartitionsOffline),
-        (0, 1.., _) => (Severity::Stopped, Kind::ProducersRefused),
-        (0, 0, Why::Down | Why::Unreachable) => (Severity::AtRisk, Kind::BrokerDown),
-        (0, 0, _) => (Severity::AtRisk, Kind::ReplicasMissing),
-    };
-    if severity == Severity::AtRisk {
-        let all = partitions(cause.unhealthy.len());
-        what.add(say![
-            all,
-            " of ",
-            topics(&cause.unhealthy),
-            verb(&cause.unhealthy, " has", " have"),
-            " fewer replicas than planned"
-        ]);
-        if at_limit > 0 {
-            what.add(say![format!("if another broker fails, {} may refuse producers", partitions(at_limit))]);
-        }
+    if !offline.is_empty() || !refused.is_empty() {
+        return (Severity::Stopped, what);
     }
+    if !unhealthy.is_empty() {
+        let have = verb(unhealthy, " has", " have");
+        what.add(say![partitions(unhealthy.len()), " of ", topics(unhealthy), have, " fewer replicas than planned"]);
+    }
+    if at_limit > 0 {
+        what.add(say![format!("if another broker fails, {} may refuse producers", partitions(at_limit))]);
+    }
+    (Severity::AtRisk, what)
+}
+
+/// What suffers from a cause.
+fn suffering(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Problem {
+    let (severity, what) = effects(snapshot, &cause.unhealthy);
+    let kind = match (cause.unhealthy.iter().map(|one| one.health.state).max(), cause.why) {
+        (Some(State::Offline), _) => Kind::PartitionsOffline,
+        (Some(State::UnderMinIsr), _) => Kind::ProducersRefused,
+        (_, Why::Down | Why::Unreachable) => Kind::BrokerDown,
+        _ => Kind::ReplicasMissing,
+    };
     let (mut why, mut since) = (Sentence::default(), None);
     let mut lags = SortedMap::<(Why, BrokerId), Lag>::new();
     for health in cause.unhealthy.iter().map(|one| &one.health) {
@@ -254,9 +244,10 @@ fn suffering(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Problem {
     let mut plain = SortedMap::<Why, Vec<BrokerId>>::new();
     for ((reason_of, id), lag) in &lags {
         let down_ms = snapshot.brokers.down_ms(*id).filter(|_| *reason_of == Why::Down);
-        if let Some(ms) = down_ms.and_then(|ms| u64::try_from(ms).ok()) {
-            since = since.into_iter().chain([Timestamp(snapshot.taken_at.0 - ms as i64)]).min();
-            why.add(say![*id, format!(" has been down for {}", human::duration(ms))]);
+        if let Some((ms, time)) = down_ms.zip(snapshot.brokers.down_for(*id)) {
+            since = since.into_iter().chain([Timestamp(snapshot.taken_at.0 - ms)]).min();
+            why.add(say![*id, format!(" has been down for {time}")]);
+            why.add(stirring(snapshot, *id));
         } else if lag.records > 0 {
             why.add(reason(*reason_of, &[*id], Some(lag)));
         } else {
@@ -264,44 +255,83 @@ fn suffering(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Problem {
         }
     }
     plain.iter().for_each(|(reason_of, ids)| why.add(reason(*reason_of, ids, None)));
-    let failed = brokers.iter().flat_map(|id| snapshot.brokers.dirs(*id)).filter_map(dir_failure);
-    failed.for_each(|failure| why.add(say![failure]));
-    Problem { severity, kind, what, why, helps: remedy(cause, &brokers, &offline), since }
+    let failed = cause.brokers.iter().flat_map(|id| snapshot.brokers.dirs(*id)).filter_map(disks::failure);
+    failed.for_each(|failure| why.add(failure));
+    Problem { severity, kind, what, why, helps: remedy(snapshot, cause), since }
+}
+
+/// Says that a broker is perhaps starting, if it is down and fetches metadata.
+fn stirring(snapshot: &ClusterSnapshot, id: BrokerId) -> Sentence {
+    match snapshot.brokers.stirring.contains(&id) {
+        true => say!["it fetches metadata, so it may be starting; its log says what it waits for"],
+        false => Sentence::default(),
+    }
 }
 
 /// What helps against a cause.
-fn remedy(cause: &Cause<'_>, brokers: &[BrokerId], offline: &[&UnhealthyPartition]) -> Sentence {
-    let awaited = offline.iter().flat_map(|one| &one.health.awaited).copied().collect::<SortedSet<_>>();
+fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
+    let offline = || cause.unhealthy.iter().filter(|one| one.health.state == State::Offline);
+    let awaited = offline().flat_map(|one| &one.health.awaited).copied().collect::<SortedSet<_>>();
     let awaited = awaited.iter().copied().collect::<Vec<_>>();
-    if !awaited.is_empty() {
-        let have = verb(&awaited, "it may have", "they may have");
-        return say![
-            "start ",
-            awaited,
-            format!(
-                ": {have} records that the others lack. If that is impossible, `kafka-leader-election --election-type \
-                 unclean` gives up these records"
-            )
-        ];
-    }
-    let brokers = brokers.to_vec();
-    match cause.why {
+    let brokers = cause.brokers.iter().copied().collect::<Vec<_>>();
+    let in_log = |what: &str, brokers: Vec<BrokerId>| {
+        let then = verb(&brokers, ", remove the cause, and restart it", ", remove the cause, and restart them");
+        say![format!("look for {what} in the server log of "), brokers, then]
+    };
+    let mut helps = match cause.why {
+        _ if !awaited.is_empty() => {
+            let because = match offline().all(|one| one.health.replicas == 1) {
+                true => verb(&awaited, ": it has the only replica", ": they have the only replicas").to_owned(),
+                false => format!(": {} may have records that the others lack", verb(&awaited, "it", "they")),
+            };
+            say!["start ", awaited, because]
+        }
         Why::Down => say!["start ", brokers],
         Why::Unreachable => reconnect(brokers),
-        Why::DiskFailed => say!["replace the disk, and restart ", brokers],
-        Why::LogOffline => say!["look for \"open a log\" in the server log of ", brokers, ", which has the reason"],
-        Why::DiskFull => say!["free space on ", brokers, ", for example with a shorter retention.ms"],
-        Why::Throttled => say!["raise the limit with kafka-reassign-partitions --throttle, or remove it with --verify"],
-        Why::Behind | Why::Stuck | Why::CaughtUp => {
-            say!["wait until ", brokers, " has copied the rest. If the lag does not shrink, look at its log"]
+        Why::DiskFailed if offline().next().is_some() => {
+            say!["repair the disk, and restart ", brokers, ": a new disk would lack records that no other broker has"]
         }
+        Why::DiskFailed => disks::replace(brokers),
+        Why::DiskFull | Why::DiskUnusable => in_log("errors and warnings", brokers),
+        Why::LogOffline => in_log("\"open a log\"", brokers),
+        Why::Throttled => unthrottle(cause),
+        Why::Behind | Why::Stuck | Why::CaughtUp => {
+            let (have, its) = if brokers.len() == 1 { ("has", "its log") } else { ("have", "their logs") };
+            let rest =
+                format!(" {have} copied the rest: `milena cluster wait`. If the lag does not shrink, read {its}");
+            say!["wait until ", brokers, rest]
+        }
+    };
+    // An election needs a controller, and a replica that works.
+    let electable = offline().filter(|one| one.leader.is_none() && one.health.has_unclean_candidate());
+    let electable = electable.map(|one| one.partition.topic.as_str()).collect::<SortedSet<_>>();
+    if snapshot.has_controller() && !electable.is_empty() && cause.why < Why::Throttled {
+        let topics = electable.iter().copied().collect::<Vec<_>>();
+        // Without a name, the command is about all topics.
+        let named = if topics.len() <= NAMED_MAX { format!(" {}", operands(&topics)) } else { String::new() };
+        helps.add(say![format!("if that is impossible, `milena topic elect --unclean{named}` gives up these records")]);
     }
+    helps
+}
+
+/// How many topics a suggested command names.
+const NAMED_MAX: usize = 5;
+
+/// Takes the replicas of a topic off the lists of those that are limited. That works wherever the limit is set.
+fn unthrottle(cause: &Cause<'_>) -> Sentence {
+    const UNSET: &str = "--unset leader.replication.throttled.replicas --unset follower.replication.throttled.replicas";
+    let first = &cause.unhealthy[0].partition.topic;
+    let each = if cause.unhealthy.iter().all(|one| one.partition.topic == *first) { "" } else { " of each topic" };
+    say![format!("wait, or lift the limit{each}: `milena topic alter {UNSET} {}`", operands(&[first]))]
 }
 
 /// What helps against brokers that are up, as far as the cluster knows, and do not answer.
 fn reconnect(brokers: Vec<BrokerId>) -> Sentence {
     let (they_are, them) = if brokers.len() == 1 { ("it is", "it") } else { ("they are", "them") };
-    let otherwise = format!(" if {they_are} down. Otherwise, find out why this machine cannot connect to {them}");
+    let otherwise = format!(
+        " if {they_are} down. Otherwise, find out why this machine cannot connect to {them}; begin with \
+         advertised.listeners"
+    );
     say!["start ", brokers, otherwise]
 }
 
@@ -310,198 +340,29 @@ fn silent_brokers(snapshot: &ClusterSnapshot, reported: &SortedSet<BrokerId>) ->
     let ids = snapshot.cluster.nodes.iter().map(|node| node.id);
     let silent = ids.filter(|id| !reported.contains(id) && snapshot.brokers.state(*id) != "up");
     silent.map(|id| {
-        let down_ms = snapshot.brokers.down_ms(id).and_then(|ms| u64::try_from(ms).ok());
-        let holds = snapshot.partitions().any(|p| p.replicas.contains(&id));
         let (what, helps) = match snapshot.brokers.state(id) {
+            "down" if snapshot.holds_nothing(id) && quorum::is_no_voter(snapshot, id) => (
+                say![id, " is down"],
+                say![format!("if it is gone for good, run `milena cluster remove {id}`. Otherwise, start it")],
+            ),
             "down" => (say![id, " is down"], say!["start ", id]),
             _ => (say![id, " does not answer"], reconnect(vec![id])),
         };
         let mut why = Sentence::default();
-        if let Some(ms) = down_ms {
-            why.add(say![format!("it has been down for {}", human::duration(ms))]);
+        if let Some(time) = snapshot.brokers.down_for(id) {
+            why.add(say![format!("it has been down for {time}")]);
+            why.add(stirring(snapshot, id));
         }
         if let Some(missing) = snapshot.missing.iter().find(|missing| missing.broker == Some(id)) {
             why.add(say![missing.error.as_str()]);
         }
-        why.add(say![if holds { "its partitions still work" } else { "it has no partitions" }]);
-        let since = down_ms.map(|ms| Timestamp(snapshot.taken_at.0 - ms as i64));
+        why.add(say![match snapshot.partitions().filter(|partition| partition.isr.contains(&id)).count() {
+            _ if snapshot.holds_nothing(id) => "it has no partitions".to_owned(),
+            0 => "it leads no partition that this user can see".to_owned(),
+            count => format!("it still counts as in sync in {}", partitions(count)),
+        }]);
+        let since = snapshot.brokers.down_ms(id).map(|ms| Timestamp(snapshot.taken_at.0 - ms));
         Problem { severity: Severity::AtRisk, kind: Kind::BrokerDown, what, why, helps, since }
-    })
-}
-
-/// Voters of the quorum that do not fetch, unless they are brokers that are down, which have a problem of their own.
-fn silent_voters(snapshot: &ClusterSnapshot) -> impl Iterator<Item = Problem> {
-    let quorum = snapshot.quorum.iter();
-    let now = quorum.clone().flat_map(|quorum| &quorum.voters).map(|voter| voter.last_fetch.0).max().unwrap_or(0);
-    let is_broker = |id: BrokerId| snapshot.cluster.nodes.iter().any(|node| node.id == id);
-    let voters = quorum.flat_map(move |quorum| quorum.voters.iter().map(move |voter| (quorum, voter)));
-    let silent = voters.filter(move |(quorum, voter)| {
-        let is_late = now - voter.last_fetch.0 > VOTER_SILENT_MS;
-        is_late && quorum.leader != Some(voter.id) && (!is_broker(voter.id) || snapshot.brokers.state(voter.id) == "up")
-    });
-    silent.map(move |(quorum, voter)| {
-        let id = voter.id;
-        let since = Some(voter.last_fetch).filter(|at| at.0 >= 0);
-        let why = match since {
-            _ if is_broker(id) => "the active controller does not see it fetch as a voter".to_owned(),
-            Some(at) => format!("its last fetch was {} ago", human::duration((now - at.0).unsigned_abs())),
-            None => "it has not fetched since the active controller was elected".to_owned(),
-        };
-        let most = quorum.voters.len() / 2 + 1;
-        let all = quorum.voters.len();
-        let empty = "With a new disk, it counts once all other controllers run, or once it is added as a voter again";
-        let (what, helps) = match is_broker(id) {
-            true => (format!("controller {id} does not count in the quorum"), format!("read its log. {empty}")),
-            false => (
-                format!("controller {id} is down"),
-                format!("start it: {most} of {all} controllers have to run. {empty}"),
-            ),
-        };
-        let (what, why, helps) = (say![what], say![why], say![helps]);
-        Problem { severity: Severity::AtRisk, kind: Kind::ControllerDown, what, why, helps, since }
-    })
-}
-
-fn dir_failure(dir: &LogDir) -> Option<String> {
-    Some(format!("{} is offline: {}", dir.path, dir.error.as_ref()?))
-}
-
-/// Log directories that failed or are full. `reported` are brokers that have a problem already.
-fn disks(snapshot: &ClusterSnapshot, reported: &SortedSet<BrokerId>) -> Vec<Problem> {
-    let all = || snapshot.brokers.dirs.iter().flat_map(|(id, dirs)| dirs.iter().map(move |dir| (*id, dir)));
-    let failed = all().filter(|(id, _)| !reported.contains(id)).filter_map(|(id, dir)| {
-        Some(Problem {
-            severity: Severity::Stopped,
-            kind: Kind::DiskFailed,
-            what: say![id, " has lost a log directory"],
-            why: say![dir_failure(dir)?],
-            helps: say!["replace the disk, and restart ", id],
-            since: None,
-        })
-    });
-    let mut problems = failed.collect::<Vec<_>>();
-    let is_full = |id: BrokerId, dir: &LogDir| {
-        dir.usable_bytes == Some(0) || snapshot.limits.get(&id).is_some_and(|limits| limits.is_full(dir))
-    };
-    let (full, crowded) =
-        all().filter(|(_, dir)| is_crowded(dir)).partition::<Vec<_>, _>(|(id, dir)| is_full(*id, dir));
-    for (severity, mut dirs) in [(Severity::Stopped, full), (Severity::AtRisk, crowded)] {
-        dirs.sort_by_key(|(_, dir)| dir.usable_bytes);
-        let Some((id, fullest)) = dirs.first() else { continue };
-        let brokers = dirs.iter().map(|(id, _)| *id).collect::<SortedSet<_>>().iter().copied().collect::<Vec<_>>();
-        let is = match severity {
-            Severity::Stopped => " full: producers are refused there".to_owned(),
-            _ => format!(" more than {CROWDED_PERCENT} % full"),
-        };
-        let disks = verb(&brokers, "a disk of ", "disks of ");
-        let are = verb(&brokers, " is", " are");
-        let free = human::size(fullest.usable_bytes.unwrap_or(0));
-        let mut why = say![format!("{} on ", fullest.path), *id, format!(" has {free} left")];
-        let largest = largest_topics(fullest);
-        if !largest.is_empty() {
-            why.add(say!["its largest topics are ", Part::Topics(largest)]);
-        }
-        problems.push(Problem {
-            severity,
-            kind: Kind::DiskFull,
-            what: say![disks, brokers, are, is],
-            why,
-            helps: say!["delete records, for example with a shorter retention.ms, or add space"],
-            since: None,
-        });
-    }
-    problems
-}
-
-/// The topics that take most of a log directory.
-fn largest_topics(dir: &LogDir) -> Vec<String> {
-    const SHOWN: usize = 3;
-    let mut sizes = SortedMap::<&str, i64>::new();
-    for replica in &dir.replicas {
-        *sizes.entry(&replica.partition.topic).or_default() += replica.size;
-    }
-    let mut sizes = sizes.into_iter().filter(|(_, size)| *size > 0).collect::<Vec<_>>();
-    sizes.sort_by_key(|(_, size)| std::cmp::Reverse(*size));
-    sizes.into_iter().take(SHOWN).map(|(topic, _)| topic.to_owned()).collect()
-}
-
-/// The groups that wait for a transaction: they are behind in its partitions.
-fn waiting<'a>(snapshot: &'a ClusterSnapshot, partitions: &'a [TopicPartition]) -> impl Iterator<Item = &'a SlowGroup> {
-    snapshot.groups.slow.iter().filter(|group| group.partitions.iter().any(|partition| partitions.contains(partition)))
-}
-
-fn transactions(snapshot: &ClusterSnapshot) -> impl Iterator<Item = Problem> {
-    snapshot.transactions.iter().map(|transaction| {
-        let age = transaction.started.map(|began| (snapshot.taken_at.0 - began.0).unsigned_abs());
-        let groups = waiting(snapshot, &transaction.partitions).map(|group| group.id.clone()).collect::<Vec<_>>();
-        let mut what = say![
-            "transaction ",
-            Part::Name(transaction.id.clone()),
-            " has been open for ",
-            human::duration(age.unwrap_or(0))
-        ];
-        what.add(match groups.is_empty() {
-            true => say!["consumers with read_committed get no further"],
-            false => say!["groups that wait for it: ", Part::Groups(groups)],
-        });
-        Problem {
-            severity: Severity::AtRisk,
-            kind: Kind::TransactionOpen,
-            what,
-            why: say![format!("its producer {} has not ended it", transaction.producer_id)],
-            helps: say![format!(
-                "if the producer is gone: `milena transaction terminate {}`",
-                operands(&[&transaction.id])
-            )],
-            since: transaction.started,
-        }
-    })
-}
-
-/// Groups that are behind for no reason that is a problem by itself.
-fn slow_groups(snapshot: &ClusterSnapshot) -> Vec<Problem> {
-    let offline = snapshot.offline();
-    let has_other_cause = |group: &SlowGroup| {
-        let is_open = |partition| snapshot.transactions.iter().any(|one| one.partitions.contains(partition));
-        group.partitions.iter().any(|partition| offline.contains(partition) || is_open(partition))
-    };
-    let slow = snapshot.groups.slow.iter().filter(|group| !has_other_cause(group));
-    let (stable, rebalancing) = slow.partition::<Vec<_>, _>(|group| group.state == "Stable");
-    let reasons = [
-        (rebalancing, "the members are not done with a rebalance, and read nothing meanwhile"),
-        (stable, "the members read too slowly, or one of them has stopped reading"),
-    ];
-    let some = reasons.into_iter().filter(|(groups, _)| !groups.is_empty());
-    let problem = |(groups, why): (Vec<&SlowGroup>, &str)| {
-        let first = operands(&[&groups[0].id]);
-        let ids = groups.iter().map(|group| group.id.clone()).collect::<Vec<_>>();
-        let (group, are) = if ids.len() == 1 { ("group ", " is") } else { ("groups ", " are") };
-        Problem {
-            severity: Severity::AtRisk,
-            kind: Kind::GroupsBehind,
-            what: say![group, Part::Groups(ids), are, " more than 10 minutes behind"],
-            why: say![why],
-            helps: say![format!("`milena group describe {first}` shows what each member reads")],
-            since: None,
-        }
-    };
-    some.map(problem).collect()
-}
-
-fn abandoned_groups(snapshot: &ClusterSnapshot) -> Option<Problem> {
-    let ids = snapshot.groups.abandoned.clone();
-    let counted = match ids.len() {
-        0 => return None,
-        1 => "1 group has unread records, but no members".to_owned(),
-        count => format!("{} groups have unread records, but no members", human::count(count as i64)),
-    };
-    Some(Problem {
-        severity: Severity::Note,
-        kind: Kind::GroupsAbandoned,
-        what: say![counted],
-        why: say!["their consumers are stopped, or gone for good: ", Part::Groups(ids)],
-        helps: say!["start the consumers, or delete what nobody needs with `milena group delete`"],
-        since: None,
     })
 }
 
@@ -510,8 +371,12 @@ fn partitions(count: usize) -> String {
 }
 
 fn topics(unhealthy: &[&UnhealthyPartition]) -> Part {
-    let names = unhealthy.iter().map(|one| one.partition.topic.as_str()).collect::<SortedSet<_>>();
-    Part::Topics(names.iter().map(|name| (*name).to_owned()).collect())
+    topics_of(unhealthy.iter().map(|one| one.partition.topic.as_str()))
+}
+
+/// These topics, each once.
+fn topics_of<'a>(names: impl IntoIterator<Item = &'a str>) -> Part {
+    Part::Topics(names.into_iter().collect::<SortedSet<_>>().iter().map(|name| (*name).to_owned()).collect())
 }
 
 /// The form for one thing, or for several.

@@ -30,26 +30,26 @@ const SLOW_MS: i64 = 1000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lag {
     pub records: i64,
-    pub bytes: i64,
+    /// `None` if the size of a replica is not known.
+    pub bytes: Option<i64>,
     /// How long ago the first of these records was written.
     pub age_ms: Option<i64>,
 }
 
 impl Lag {
     pub fn add(&mut self, other: &Self) {
+        self.bytes = if self.records == 0 { other.bytes } else { self.bytes.zip(other.bytes).map(|(a, b)| a + b) };
         self.records += other.records;
-        self.bytes += other.bytes;
         self.age_ms = self.age_ms.max(other.age_ms);
     }
 }
 
 impl fmt::Display for Lag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({}", human::counted(self.records, "record"), human::size(self.bytes))?;
-        if let Some(age) = self.age_ms.and_then(|ms| u64::try_from(ms).ok()) {
-            write!(f, ", {}", human::duration(age))?;
-        }
-        f.write_str(")")
+        f.write_str(&human::counted(self.records, "record"))?;
+        let age = self.age_ms.map(|ms| human::duration(ms.unsigned_abs()));
+        let details = self.bytes.map(human::size).into_iter().chain(age).collect::<Vec<_>>();
+        if details.is_empty() { Ok(()) } else { write!(f, " ({})", details.join(", ")) }
     }
 }
 
@@ -116,8 +116,8 @@ pub(crate) async fn explain(admin: &Admin, brokers: &mut Brokers, mut queries: V
             }
             let why = slowness.why(&query.partition, leader, (id, brokers.dirs(id)));
             if is_missing { &mut health.missing } else { &mut health.slow }.insert(id, why);
-            let size = |id| brokers.replica_size(id, &query.partition).unwrap_or(0);
-            let bytes = (size(leader) - size(id)).max(0);
+            let size = |id| brokers.replica_size(id, &query.partition);
+            let bytes = size(leader).zip(size(id)).map(|(all, copied)| (all - copied).max(0));
             health.lags.insert(id, Lag { records, bytes, age_ms: None });
             let next = next.entry(id).or_default();
             if next.len() < AGES_MAX {
@@ -251,9 +251,13 @@ impl Limits {
     /// Whether replicas in a directory have no room to grow. On a small disk, the broker keeps only a fraction of it
     /// free. It accepts records again only when there is somewhat more free space than that.
     pub(super) fn is_full(&self, dir: &LogDir) -> bool {
-        let (Some(free), Some(total)) = (dir.usable_bytes, dir.total_bytes) else { return false };
-        let reserve = self.reserve.min(total / 32);
-        free < reserve + reserve / 4
+        let reserve = self.reserve_in(dir);
+        dir.usable_bytes.zip(reserve).is_some_and(|(free, reserve)| free < reserve + reserve / 4)
+    }
+
+    /// How many bytes the broker keeps free in a directory.
+    pub(super) fn reserve_in(&self, dir: &LogDir) -> Option<i64> {
+        Some(self.reserve.min(dir.total_bytes? / 32))
     }
 }
 

@@ -11,28 +11,32 @@ use client::{
 };
 use metadata::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use protocol::{
+    ErrorCode,
     messages::list_transactions::ListTransactionsRequest,
     sorted::{SortedMap, SortedSet},
-    types::{BrokerId, Timestamp, TopicPartition},
+    types::{BrokerId, Offset, Timestamp, TopicPartition},
 };
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    ANSWER_TIMEOUT, Brokers, Groups, LagQuery, StoreFailure,
+    ANSWER_TIMEOUT, Brokers, Groups, LagQuery, Place, StoreFailure, TopicSettings, Total,
     brokers::is_crowded,
     explain,
     groups::{self, Offsets},
+    groups_behind,
     health::{UnhealthyPartition, unhealthy},
     join_all,
     replica_lag::Limits,
+    settings::Settings,
+    sight,
 };
-use crate::{failure::is_denied, transaction::OPEN_STATES};
+use crate::{failure::is_denied, human, transaction::OPEN_STATES};
 
 /// How long all requests may take after the metadata has arrived.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_millis(2900);
 
 /// All nodes fetch metadata about twice a second.
-const SILENT_MS: i64 = 2000;
+pub(super) const SILENT_MS: i64 = 2000;
 
 /// The first version in which ListTransactions can look for old transactions.
 const DURATION_MIN: i16 = 1;
@@ -41,6 +45,11 @@ const DURATION_MIN: i16 = 1;
 const ALL_ANSWERS: &str = "all answers";
 const GROUPS: &str = "groups";
 const TRANSACTIONS: &str = "transactions";
+/// What is missing if a coordinator lists a group, and does not say what it reads.
+const GROUP_OFFSETS: &str = "offsets of groups";
+/// What is missing if ACLs hide topics, or if we cannot tell.
+const TOPICS: &str = "topics";
+const LOG_DIRS: &str = "log directories";
 
 /// A cluster at one moment.
 #[derive(Debug)]
@@ -67,7 +76,12 @@ pub struct ClusterSnapshot {
     pub ends: Offsets,
     /// The groups.
     pub groups: Groups,
-    /// The transactions that have been open for over ten minutes.
+    /// How far behind a group has to be, and how long a transaction has to be open, to count as a problem.
+    pub overdue_ms: i64,
+    pub(super) settings: Settings,
+    /// Those of the topics that lack replicas, or are on a disk that is nearly full.
+    pub(super) topic_settings: SortedMap<String, TopicSettings>,
+    /// The transactions that have been open for too long.
     pub transactions: Vec<TransactionDescription>,
     /// What did not answer.
     pub missing: Vec<Missing>,
@@ -92,7 +106,7 @@ pub struct BrokerLoad {
     /// How many partitions it leads.
     pub leaders: usize,
     pub replicas: usize,
-    /// The size of its replicas; `None` if it has not answered.
+    /// The size of its replicas; `None` if it has not answered, or a log directory has failed.
     pub used_bytes: Option<i64>,
     pub usable_bytes: Option<i64>,
 }
@@ -108,7 +122,7 @@ struct Answers {
 
 impl ClusterSnapshot {
     /// Asks all brokers. What does not answer in time is in `missing`.
-    pub(super) async fn take(admin: &Admin) -> Result<Self, AdminError> {
+    pub(super) async fn take(admin: &Admin, overdue_ms: i64) -> Result<Self, AdminError> {
         let (cluster, topics) = tokio::join!(admin.describe_cluster(), admin.topics(None));
         let (mut cluster, topics) = (cluster?, topics?);
         let taken_at = now();
@@ -122,14 +136,15 @@ impl ClusterSnapshot {
         let led = groups::by_leader(&topics);
         let asked = up.map(|node| node.id).filter(|id| !is_double(*id)).map(async |id| {
             let led = led.get(&id).map_or(&[][..], Vec::as_slice);
-            (id, ask(admin, id, led, &topics, first).await)
+            (id, ask(admin, id, led, &topics, overdue_ms, first).await)
         });
         let lacking = topics.iter().filter(|topic| topic.partitions.iter().any(|p| p.isr.len() < p.replicas.len()));
         let lacking = lacking.map(|topic| topic.name.as_str()).collect::<Vec<_>>();
-        let (controller, answers, min_isr) = tokio::join!(
+        let (controller, answers, topic_settings, sight_of_transactions) = tokio::join!(
             ask_controller(admin, first),
             join_all(asked),
-            timeout_at(first, admin.describe_topic_configs(&lacking, ["min.insync.replicas"])),
+            until(first, TopicSettings::of(admin, &lacking)),
+            until(first, sight::of_transactions(admin, &topics)),
         );
 
         let (quorum, moves) = controller;
@@ -141,8 +156,8 @@ impl ClusterSnapshot {
             }
             quorum => keep(&mut missing, None, "quorum", quorum).flatten(),
         };
-        find_silence(&mut cluster, quorum.as_ref());
-        let mut brokers = Brokers::of(&cluster.nodes, taken_at);
+        let (last_heard, stirring) = find_silence(&mut cluster, quorum.as_ref());
+        let mut brokers = Brokers { last_heard, stirring, ..Brokers::of(&cluster.nodes, taken_at) };
         if cluster.controller.is_some() || quorum.is_some() {
             brokers.moves = keep(&mut missing, None, "partitions that are being moved", moves).unwrap_or_default();
         }
@@ -162,15 +177,24 @@ impl ClusterSnapshot {
             transactions.extend(found.unwrap_or_default());
             ends.extend(keep(&mut missing, Some(id), "ends of partitions", answers.ends).unwrap_or_default());
             stores.extend(answers.store.map(|failure| (id, failure)));
-            if let Some(dirs) = keep(&mut missing, Some(id), "log directories", answers.dirs) {
+            if let Some(dirs) = keep(&mut missing, Some(id), LOG_DIRS, answers.dirs) {
                 brokers.dirs.insert(id, dirs);
             }
         }
-        let min_isr = min_isr.unwrap_or_else(|_| Err(late()));
-        let min_isr = keep(&mut missing, None, "min.insync.replicas", min_isr).unwrap_or_default();
-        let min_isr = min_isr.into_iter().filter_map(|(topic, [value])| Some((topic, value.parse().ok()?))).collect();
-        brokers.look_for_offline_logs(admin, &topics, by).await;
-        let mut unhealthy = unhealthy(&topics, &min_isr, &brokers);
+        let mut topic_settings = keep(&mut missing, None, "min.insync.replicas", topic_settings).unwrap_or_default();
+        for (id, error) in brokers.look_for_offline_logs(admin, &topics, by).await {
+            keep::<()>(&mut missing, Some(id), "offline logs", Err(error));
+        }
+        let mut unhealthy = unhealthy(&topics, &topic_settings, &brokers);
+        let (settings, sight_of_topics, of_crowded) = tokio::join!(
+            ask_for_settings(admin, &brokers, by),
+            until(by, sight::of_topics(admin, &topics, &brokers)),
+            until(by, settings_of_crowded(admin, &brokers)),
+        );
+        keep(&mut missing, None, TOPICS, sight_of_topics);
+        keep(&mut missing, None, "transactional ids", sight_of_transactions);
+        let settings = keep(&mut missing, None, "configs of brokers", settings).unwrap_or_default();
+        topic_settings.extend(keep(&mut missing, None, "configs of topics", of_crowded).unwrap_or_default());
 
         let queries = unhealthy.iter_mut().map(|one| LagQuery {
             partition: one.partition.clone(),
@@ -181,27 +205,29 @@ impl ClusterSnapshot {
         let queries = queries.collect();
         let crowded = brokers.dirs.iter().filter(|(_, dirs)| dirs.iter().any(is_crowded)).map(|(id, _)| *id);
         let crowded = crowded.collect::<Vec<_>>();
-        let limits =
-            crowded.into_iter().map(async |id| Some((id, timeout_at(by, Limits::of(admin, id)).await.ok()?.ok()?)));
+        let limits = crowded.into_iter().map(async |id| (id, until(by, Limits::of(admin, id)).await));
         let described = async {
             if transactions.is_empty() {
                 return Ok(Vec::new());
             }
-            timeout_at(by, admin.describe_transactions(&transactions)).await.unwrap_or_else(|_| Err(late()))
+            until(by, admin.describe_transactions(&transactions)).await
         };
+        // Negative times have other meanings for a broker.
+        let due = Timestamp(taken_at.0.saturating_sub(overdue_ms).max(0));
         let ((), groups, limits, transactions) = tokio::join!(
             explain(admin, &mut brokers, queries, by),
-            groups::judge(admin, groups, &ends, &topics, taken_at, by),
+            groups_behind::judge(admin, groups, &ends, &topics, due, by),
             join_all(limits),
             described,
         );
         let mut transactions = keep(&mut missing, None, "long transactions", transactions).unwrap_or_default();
-        let is_long = |began: Timestamp| taken_at.0 - began.0 > groups::SLOW_MS;
-        transactions.retain(|transaction| transaction.started.is_some_and(is_long));
+        transactions.retain(|transaction| transaction.started.is_some_and(|began| began < due));
         // We do not know which of these brokers has answered.
         clashes.iter().flat_map(|clash| &clash.brokers).for_each(|id| _ = brokers.dirs.remove(id));
-        let limits = limits.into_iter().flatten().collect();
-        Ok(Self {
+        let limits = limits.into_iter();
+        let limits = limits.filter_map(|(id, of)| Some((id, keep(&mut missing, Some(id), "disk reserve", of)?)));
+        let limits = limits.collect();
+        let mut snapshot = Self {
             taken_at,
             cluster,
             quorum,
@@ -213,14 +239,48 @@ impl ClusterSnapshot {
             unhealthy,
             ends,
             groups,
+            overdue_ms,
+            settings,
+            topic_settings,
             transactions,
             missing,
-        })
+        };
+        snapshot.note_unknown_groups();
+        Ok(snapshot)
+    }
+
+    /// Adds to `missing` what is not known about groups.
+    fn note_unknown_groups(&mut self) {
+        let mut refused = SortedMap::<i16, Vec<&str>>::new();
+        for group in &self.groups.all {
+            if let Some(code) = group.refusal {
+                refused.entry(code.0).or_default().push(&group.id);
+            }
+        }
+        for (code, ids) in refused {
+            let groups = super::Part::Groups(ids.into_iter().map(str::to_owned).collect());
+            let code = ErrorCode(code);
+            let refusal = Refusal { code, message: format!("{groups}: {}", code.message()) };
+            keep::<()>(&mut self.missing, None, GROUP_OFFSETS, Err(refusal.into()));
+        }
+        // A partition without a leader is a problem by itself.
+        let offline = self.offline();
+        let unknown = self.groups.unknown.iter().filter(|partition| !offline.contains(partition)).count();
+        if unknown > 0 {
+            let error = format!("the offsets of {} are not known", human::counted(unknown as i64, "partition"));
+            self.missing.push(Missing { broker: None, what: "lag of groups", error, is_denied: false });
+        }
+    }
+
+    /// Whether a controller answers, as far as we know.
+    #[must_use]
+    pub fn has_controller(&self) -> bool {
+        self.cluster.controller.is_some() || self.quorum.is_some()
     }
 
     /// Asks where the partitions begin.
     pub async fn starts(&self, admin: &Admin) -> Offsets {
-        groups::starts(admin, &self.topics, Instant::now() + ANSWER_TIMEOUT).await
+        groups::starts(admin, &self.topics, &self.brokers, Instant::now() + ANSWER_TIMEOUT).await
     }
 
     /// The records that were written to each topic in a second, since an earlier snapshot. Leaves out the topics of
@@ -243,6 +303,7 @@ impl ClusterSnapshot {
     #[must_use]
     pub fn may_lack_groups(&self) -> bool {
         self.lacks_coordinators(GROUPS, CONSUMER_OFFSETS)
+            || self.missing.iter().any(|missing| !missing.is_denied && missing.what == GROUP_OFFSETS)
     }
 
     /// The same for transactions.
@@ -262,6 +323,44 @@ impl ClusterSnapshot {
         self.missing.iter().any(|missing| missing.is_denied)
     }
 
+    /// Whether ACLs may have kept topics out of it.
+    #[must_use]
+    pub fn may_lack_topics(&self) -> bool {
+        self.missing.iter().any(|one| one.what == TOPICS || one.is_denied && one.what == LOG_DIRS)
+    }
+
+    /// How many partitions have a leader that answers, and count a replica as in sync whose broker does not.
+    #[must_use]
+    pub fn with_silent_replicas(&self) -> usize {
+        self.partitions().filter(|partition| self.waits_for_silent_replica(partition)).count()
+    }
+
+    pub(super) fn waits_for_silent_replica(&self, partition: &Partition) -> bool {
+        partition.leader.is_some_and(|id| self.brokers.is_reachable(id)) && self.brokers.has_silent_replicas(partition)
+    }
+
+    /// Whether a broker takes no new partitions, and has none left.
+    #[must_use]
+    pub fn is_drained(&self, id: BrokerId) -> bool {
+        self.brokers.is_cordoned(id) && self.holds_nothing(id)
+    }
+
+    /// Whether we know that a broker has no replicas.
+    pub(super) fn holds_nothing(&self, id: BrokerId) -> bool {
+        !self.may_lack_topics() && !self.partitions().any(|partition| partition.replicas.contains(&id))
+    }
+
+    /// The state of a broker for people, such as `up`, `up, drained` or `down for 12.3 s`.
+    #[must_use]
+    pub fn state_of(&self, id: BrokerId) -> String {
+        match self.brokers.down_for(id) {
+            Some(time) => format!("down for {time}"),
+            None if self.is_drained(id) => "up, drained".to_owned(),
+            None if self.brokers.is_cordoned(id) => "up, cordoned".to_owned(),
+            None => self.brokers.state(id).to_owned(),
+        }
+    }
+
     /// The partitions of all topics.
     pub fn partitions(&self) -> impl Iterator<Item = &Partition> {
         self.topics.iter().flat_map(|topic| &topic.partitions)
@@ -275,27 +374,52 @@ impl ClusterSnapshot {
         BrokerLoad {
             leaders: self.partitions().filter(|partition| partition.leader == Some(id)).count(),
             replicas: self.partitions().filter(|partition| partition.replicas.contains(&id)).count(),
-            used_bytes: sum(|dir| Some(dir.used_bytes())).flatten(),
+            used_bytes: sum(|dir| dir.error.is_none().then(|| dir.used_bytes())).flatten(),
             usable_bytes: sum(|dir| dir.usable_bytes).flatten(),
         }
     }
 
-    /// The bytes of each topic on all disks, as far as brokers have answered.
+    /// The bytes of each topic on all disks.
     #[must_use]
-    pub fn topic_sizes(&self) -> SortedMap<&str, i64> {
-        let mut sizes = SortedMap::new();
+    pub fn topic_sizes(&self) -> SortedMap<&str, Total> {
+        let mut found = SortedMap::<&str, (i64, usize)>::new();
         for replica in self.brokers.dirs.values().flatten().flat_map(|dir| &dir.replicas) {
-            *sizes.entry(replica.partition.topic.as_str()).or_insert(0) += replica.size;
+            let (bytes, replicas) = found.entry(replica.partition.topic.as_str()).or_default();
+            *bytes += replica.size;
+            *replicas += usize::from(!replica.is_future);
         }
-        sizes
+        let sizes = self.topics.iter().map(|topic| {
+            let (known, replicas) = found.get(topic.name.as_str()).copied().unwrap_or_default();
+            let all = topic.partitions.iter().map(|partition| partition.replicas.len()).sum::<usize>();
+            (topic.name.as_str(), Total { known, is_whole: replicas >= all })
+        });
+        sizes.collect()
     }
 
-    /// How many records a group has not read in some topics, which `is_meant` selects by their places in `topics`.
-    /// `None` if it reads none of them; the inner `None` if a partition has no leader who answers.
-    pub fn lag(&self, group: &groups::Group, is_meant: impl Fn(usize) -> bool) -> Option<Option<i64>> {
+    /// How many records a group has yet to read in some topics, which `is_meant` selects by their places in `topics`.
+    /// `None` if it reads none of them.
+    pub fn lag(&self, group: &groups::Group, is_meant: impl Fn(usize) -> bool) -> Option<Total> {
         let committed = group.committed().filter(|((topic, _), _)| is_meant(*topic));
-        let lags = committed.map(|(place, next)| Some((self.ends.get(place)?.0 - next.0).max(0)));
-        lags.reduce(|sum, lag| Some(sum? + lag?))
+        let lags = committed.map(|(place, next)| self.unread(place, next));
+        // Without an offset, the members decide where they begin. Only in an empty partition does that not matter.
+        let uncommitted = group.uncommitted().filter(|(topic, _)| is_meant(*topic));
+        let uncommitted = uncommitted.map(|place| self.unread(place, Offset(0)).filter(|held| *held == 0));
+        let total = Total::of(lags.chain(uncommitted))?;
+        Some(Total { is_whole: total.is_whole && group.is_known(), ..total })
+    }
+
+    /// How many records are left in a partition for a group that goes on at `next`.
+    #[must_use]
+    pub fn unread(&self, place: Place, next: Offset) -> Option<i64> {
+        Some((self.ends.get(place)?.0 - next.0).max(0) - self.deleted(place, next)?)
+    }
+
+    /// How many records of a partition were deleted before a group that goes on at `next` read them.
+    #[must_use]
+    pub fn deleted(&self, place: Place, next: Offset) -> Option<i64> {
+        let end = self.ends.get(place)?;
+        // The start is from a later moment than the end.
+        Some(if next >= end { 0 } else { (self.groups.starts.get(place)?.min(end).0 - next.0).max(0) })
     }
 
     /// The partitions that have no leader who answers.
@@ -306,9 +430,30 @@ impl ClusterSnapshot {
 }
 
 /// The error of a request that took too long.
-fn late() -> AdminError {
+pub(super) fn late() -> AdminError {
     let message = "there was no answer in time".to_owned();
-    Refusal { code: protocol::ErrorCode::REQUEST_TIMED_OUT, message }.into()
+    Refusal { code: ErrorCode::REQUEST_TIMED_OUT, message }.into()
+}
+
+/// The answer to a request, if it arrives until `by`.
+async fn until<T>(by: Instant, request: impl Future<Output = Result<T, AdminError>>) -> Result<T, AdminError> {
+    timeout_at(by, request).await.unwrap_or_else(|_| Err(late()))
+}
+
+/// Asks one of the brokers that have answered.
+async fn ask_for_settings(admin: &Admin, brokers: &Brokers, by: Instant) -> Result<Settings, AdminError> {
+    match brokers.dirs.keys().next() {
+        Some(id) => until(by, Settings::of(admin, *id)).await,
+        // The snapshot says already that something is missing.
+        None => Ok(Settings::default()),
+    }
+}
+
+/// The settings of the topics on disks that are nearly full.
+async fn settings_of_crowded(admin: &Admin, brokers: &Brokers) -> Result<SortedMap<String, TopicSettings>, AdminError> {
+    let replicas = brokers.dirs.values().flatten().filter(|dir| is_crowded(dir)).flat_map(|dir| &dir.replicas);
+    let topics = replicas.map(|replica| replica.partition.topic.as_str()).collect::<SortedSet<_>>();
+    TopicSettings::of(admin, &topics.iter().copied().collect::<Vec<_>>()).await
 }
 
 /// The answer, or `None` and a note that it is missing.
@@ -329,6 +474,7 @@ async fn ask(
     id: BrokerId,
     led: &[(usize, usize)],
     topics: &[Topic],
+    overdue_ms: i64,
     by: Instant,
 ) -> Result<Answers, String> {
     let connection = match timeout_at(by, admin.cluster().connection(Node::Broker(id))).await {
@@ -338,8 +484,8 @@ async fn ask(
     };
     // The log directories come last, because that takes longest.
     let (groups, transactions, ends, store, dirs) = tokio::join!(
-        groups::coordinated(&connection, id, topics, by),
-        old_transactions(&connection, id, by),
+        groups::coordinated(&connection, topics, by),
+        old_transactions(&connection, id, overdue_ms, by),
         groups::ends(&connection, led, topics, by),
         timeout_at(by, StoreFailure::of(admin, id)),
         timeout_at(by, admin.describe_log_dirs(id)),
@@ -355,12 +501,13 @@ async fn ask(
 async fn old_transactions(
     connection: &Connection,
     coordinator: BrokerId,
+    overdue_ms: i64,
     by: Instant,
 ) -> Result<Vec<TransactionListing>, AdminError> {
     let version = connection.version::<ListTransactionsRequest<'_>>().map_err(ClusterError::from)?;
     let request = ListTransactionsRequest {
         state_filters: OPEN_STATES.map(Into::into).to_vec(),
-        duration_filter: if version < DURATION_MIN { -1 } else { groups::SLOW_MS },
+        duration_filter: if version < DURATION_MIN { -1 } else { overdue_ms },
         ..ListTransactionsRequest::default()
     };
     let answer = groups::call(connection, &request, version, by).await?;
@@ -395,14 +542,23 @@ async fn ask_controller(admin: &Admin, by: Instant) -> (Result<Option<Quorum>, A
 }
 
 /// Finds out since when the brokers that are down have been silent. A broker is fenced some seconds after its last
-/// request.
-fn find_silence(cluster: &mut ClusterDescription, quorum: Option<&Quorum>) {
+/// request. Returns the brokers whose last request is known, and those that still fetch metadata.
+fn find_silence(
+    cluster: &mut ClusterDescription,
+    quorum: Option<&Quorum>,
+) -> (SortedSet<BrokerId>, SortedSet<BrokerId>) {
     let replicas = || quorum.into_iter().flat_map(|quorum| quorum.voters.iter().chain(&quorum.observers));
     let now = replicas().map(|replica| replica.last_fetch.0).max().unwrap_or(0);
+    let (mut last_heard, mut stirring) = (SortedSet::new(), SortedSet::new());
     for node in cluster.nodes.iter_mut().filter(|node| node.fenced) {
-        // A broker that still fetches is not down.
-        let heard_at = replicas().find(|replica| replica.id == node.id).map(|replica| replica.last_fetch);
-        let heard_at = heard_at.filter(|at| at.0 >= 0 && now - at.0 >= SILENT_MS);
-        node.fenced_at = node.fenced_at.into_iter().chain(heard_at).min();
+        let fetches = replicas().filter(|replica| replica.id == node.id).map(|replica| replica.last_fetch);
+        let Some(heard_at) = fetches.max().filter(|at| at.0 >= 0) else { continue };
+        last_heard.insert(node.id);
+        if now - heard_at.0 >= SILENT_MS {
+            node.fenced_at = node.fenced_at.into_iter().chain([heard_at]).min();
+        } else if node.fenced_at.is_some_and(|fenced_at| heard_at.0 - fenced_at.0 >= SILENT_MS) {
+            stirring.insert(node.id);
+        }
     }
+    (last_heard, stirring)
 }

@@ -5,9 +5,10 @@ use std::time::Duration;
 use client::{
     Admin, Cluster,
     admin::{AdminError, GroupDescription, GroupMember, OffsetSpec, Refusal},
-    cluster::Partition,
+    cluster::ClusterError,
     consumer::Isolation,
 };
+use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::{
     ErrorCode,
     sorted::{SortedMap, SortedSet},
@@ -19,9 +20,9 @@ use tokio::time::Instant;
 use super::{Position, is_share, positions};
 use crate::{
     List, ToJson,
-    cluster::ages_ms,
+    cluster::{Brokers, Total, ages_ms},
     error::{OperationError, about},
-    offsets,
+    human, offsets,
     transaction::{self, BlockingTransaction},
 };
 
@@ -43,18 +44,31 @@ pub struct GroupReport {
 pub struct Progress {
     pub partition: TopicPartition,
     pub position: Option<Position>,
+    pub start: Option<Offset>,
     pub end: Option<Offset>,
     /// How long ago the next record was written, if there is one.
     pub age_ms: Option<i64>,
 }
 
 impl Progress {
-    /// How many records the group has not read.
+    /// How many records the group has yet to read.
     #[must_use]
     pub fn lag(&self) -> Option<i64> {
         let position = self.position.as_ref()?;
-        // The two offsets are from different moments, so a reader can seem to be ahead.
-        position.lag.or_else(|| Some((self.end?.0 - position.offset.0).max(0)))
+        // The offsets are from different moments, so a reader can seem to be ahead.
+        position.lag.or_else(|| Some((self.end?.0 - position.offset.max(self.start?).0).max(0)))
+    }
+
+    /// How many records were deleted before the group read them.
+    #[must_use]
+    pub fn deleted(&self) -> Option<i64> {
+        Some((self.start?.0 - self.position.as_ref()?.offset.0).max(0))
+    }
+
+    /// How many records the partition holds.
+    #[must_use]
+    pub fn held(&self) -> Option<i64> {
+        Some((self.end?.0 - self.start?.0).max(0))
     }
 }
 
@@ -65,6 +79,7 @@ impl GroupReport {
         let progress = partitions.iter().map(|partition| Progress {
             partition: partition.clone(),
             position: positions.remove(partition),
+            start: None,
             end: None,
             age_ms: None,
         });
@@ -79,23 +94,60 @@ impl GroupReport {
         }
     }
 
+    /// What the lag does not show, in sentences: partitions without a commit, and records that are gone.
+    #[must_use]
+    pub fn remarks(&self) -> Vec<String> {
+        let mut remarks = Vec::new();
+        // Without an offset, the members decide where they begin. Only in an empty partition does that not matter.
+        let new = self.progress.iter().filter(|one| one.position.is_none() && one.held() != Some(0));
+        let held = new.map(Progress::held).collect::<Vec<_>>();
+        if let Some(total) = Total::of(held.iter().copied()) {
+            let (partitions, hold) = (held.len() as i64, if held.len() == 1 { "holds" } else { "hold" });
+            let records = total.show(|sum| human::counted(sum, "record"));
+            let which = records.map(|records| format!(", which {hold} {records}")).unwrap_or_default();
+            remarks.push(format!("It has committed nothing in {}{which}.", human::counted(partitions, "partition")));
+        }
+        let deleted = self.progress.iter().filter(|one| one.position.is_some()).map(Progress::deleted);
+        if let Some(total) = Total::of(deleted).filter(|total| total.known > 0) {
+            let at_least = if total.is_whole { "" } else { "At least " };
+            let (were, them) = if total.known == 1 { ("was", "it") } else { ("were", "them") };
+            let records = human::counted(total.known, "record");
+            remarks.push(format!("{at_least}{records} {were} deleted before it read {them}."));
+        }
+        remarks
+    }
+
+    /// Whether `transactions` may lack some, because the leader of a partition does not answer.
+    #[must_use]
+    pub fn may_lack_transactions(&self) -> bool {
+        self.progress.iter().any(|one| one.end.is_none())
+    }
+
     /// The members that read a partition. In a share group, there may be several.
     pub fn readers(&self, partition: &TopicPartition) -> impl Iterator<Item = &GroupMember> {
         self.group.members.iter().filter(|member| member.assignment.contains(partition))
     }
 
-    /// Adds the ends of the partitions that have a leader. A topic may have been deleted since the group read it.
-    async fn add_ends(&mut self, admin: &Admin) -> Result<(), AdminError> {
+    /// Adds where the partitions begin and end, if their leader answers. A topic may have been deleted since the group
+    /// read it.
+    async fn add_ranges(&mut self, admin: &Admin) -> Result<(), AdminError> {
         let mut names = self.progress.iter().map(|one| one.partition.topic.as_str()).collect::<Vec<_>>();
         names.dedup();
         let topics = admin.topics(Some(&names)).await?;
-        let led = self.progress.iter().map(|one| &one.partition).filter(|partition| {
-            let topic = topics.iter().find(|topic| topic.name == partition.topic && topic.error.is_none());
-            let is_led = |one: &Partition| one.index == partition.partition && one.leader.is_some();
-            topic.is_some_and(|topic| topic.partitions.iter().any(is_led))
+        let led = self.progress.iter().map(|one| &one.partition).filter_map(|partition| {
+            let topic = topics.iter().find(|topic| topic.name == partition.topic && topic.error.is_none())?;
+            Some((partition, topic.partitions.iter().find(|one| one.index == partition.partition)?.leader?))
         });
-        let ends = offsets::at(admin.cluster(), led, OffsetSpec::Latest, Isolation::ReadUncommitted).await?;
-        self.progress.iter_mut().for_each(|one| one.end = ends.get(&one.partition).copied());
+        let led = led.collect::<Vec<_>>();
+        // Without a controller, the metadata go on naming dead brokers as leaders.
+        let mut brokers = Brokers::default();
+        brokers.probe(admin, led.iter().map(|(_, leader)| *leader)).await;
+        let led = || led.iter().filter(|(_, leader)| brokers.is_reachable(*leader)).map(|(partition, _)| *partition);
+        let starts = offsets::at(admin.cluster(), led(), OffsetSpec::Earliest, Isolation::ReadUncommitted).await?;
+        let ends = offsets::at(admin.cluster(), led(), OffsetSpec::Latest, Isolation::ReadUncommitted).await?;
+        for one in &mut self.progress {
+            (one.start, one.end) = (starts.get(&one.partition).copied(), ends.get(&one.partition).copied());
+        }
         Ok(())
     }
 
@@ -133,12 +185,33 @@ pub async fn describe(admin: &Admin, id: &str) -> Result<GroupReport, OperationE
         let positions = positions(admin, id, is_share(&group)).await?;
         let mut report = GroupReport::new(group, positions);
         report.check_exists()?;
-        report.add_ends(admin).await?;
+        report.add_ranges(admin).await?;
         report.add_ages(admin).await?;
         report.add_transactions(admin).await?;
         Ok::<_, AdminError>(report)
     };
-    report.await.map_err(about("group", id))
+    match report.await {
+        Ok(report) => Ok(report),
+        Err(error) => Err(without_coordinator(admin, id, &error).await.unwrap_or_else(|| about("group", id)(error))),
+    }
+}
+
+/// Explains the error that a group has no coordinator, if brokers that are down are the reason.
+async fn without_coordinator(admin: &Admin, id: &str, error: &AdminError) -> Option<OperationError> {
+    let AdminError::Cluster(ClusterError::Coordinator { code: code @ ErrorCode::COORDINATOR_NOT_AVAILABLE, .. }) =
+        error
+    else {
+        return None;
+    };
+    let reason = match crate::topic::leaderless_partitions(admin, CONSUMER_OFFSETS).await.ok()? {
+        0 if Brokers::default().look_for_moves(admin).await => return None,
+        0 => "the cluster has no controller".to_owned(),
+        1 => format!("1 partition of {CONSUMER_OFFSETS} has no leader"),
+        count => format!("{count} partitions of {CONSUMER_OFFSETS} have no leader"),
+    };
+    Some(OperationError::Rejected(format!(
+        "group '{id}' has no coordinator ({code}), because {reason}; `milena cluster describe` says what helps"
+    )))
 }
 
 /// Describes a group for a page that repeats this every few seconds. It has only committed offsets, which a share group
@@ -154,7 +227,7 @@ pub async fn describe_briefly(admin: &Admin, id: &str) -> Result<(GroupReport, O
     if error.is_none() {
         report.check_exists()?;
     }
-    let ends = report.add_ends(admin).await;
+    let ends = report.add_ranges(admin).await;
     Ok((report, error.or(ends.err())))
 }
 
@@ -184,13 +257,16 @@ impl ToJson for GroupReport {
                 "topic": one.partition.topic,
                 "partition": one.partition.partition,
                 "committed_offset": one.position.as_ref().map(|position| position.offset.0),
+                "start_offset": one.start.map(|start| start.0),
                 "end_offset": one.end.map(|end| end.0),
                 "lag": one.lag(),
+                "deleted_unread": one.deleted(),
                 "lag_ms": if one.lag() == Some(0) { Some(0) } else { one.age_ms },
                 "metadata": one.position.as_ref().map(|position| &position.metadata),
                 "member_id": self.readers(&one.partition).next().map(|member| &member.id),
             })
         });
+        let is_known = !transactions.is_empty() || !self.may_lack_transactions();
         json!({
             "group": group.id,
             "state": group.state,
@@ -199,7 +275,8 @@ impl ToJson for GroupReport {
             "members": members.collect::<Value>(),
             "rebalances": rebalances.collect::<Value>(),
             "offsets": offsets.collect::<Value>(),
-            "open_transactions": transactions.to_json(),
+            "open_transactions": is_known.then(|| transactions.to_json()),
+            "may_be_incomplete": self.may_lack_transactions(),
         })
     }
 }

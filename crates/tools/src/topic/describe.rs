@@ -9,6 +9,7 @@ use client::{
     consumer::Isolation,
     instant,
 };
+use metadata::topic_name::TRANSACTION_STATE;
 use protocol::{
     ErrorCode,
     types::{Offset, TopicPartition},
@@ -33,6 +34,10 @@ pub struct TopicDescription {
     pub configs: Vec<ConfigEntry>,
     /// In the order of the partitions of `topic`.
     pub partitions: Vec<PartitionDescription>,
+    /// Whether some offsets may have no record: compaction leaves gaps, and each transaction ends with a marker.
+    pub may_have_gaps: bool,
+    /// Whether a controller answers, as far as we know.
+    pub has_controller: bool,
 }
 
 /// What the metadata do not say about a partition. Offsets and size are `None` without a leader who answers.
@@ -50,6 +55,7 @@ pub struct PartitionDescription {
 }
 
 impl PartitionDescription {
+    /// How many offsets it has. That is the number of its records, unless the topic has gaps.
     #[must_use]
     pub fn records(&self) -> Option<i64> {
         Some(self.end?.0 - self.start?.0)
@@ -68,8 +74,11 @@ impl TopicDescription {
             local_start: None,
             next_copy: None,
         };
+        let policy = configs.iter().find(|entry| entry.name == "cleanup.policy").and_then(|entry| entry.value.as_ref());
+        let may_have_gaps = policy.is_none_or(|policy| policy.contains("compact"));
         configs.retain(|entry| entry.source == ConfigSource::Topic);
-        Self { partitions: topic.partitions.iter().map(describe).collect(), topic, configs }
+        let partitions = topic.partitions.iter().map(describe).collect();
+        Self { partitions, topic, configs, may_have_gaps, has_controller: true }
     }
 
     /// Each partition with its description.
@@ -89,12 +98,18 @@ pub async fn describe(admin: &Admin, names: &[&str]) -> Result<List<TopicDescrip
     let mut brokers = Brokers::of(&admin.describe_cluster().await?.nodes, instant::now());
     let holders = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas);
     brokers.look_at(admin, holders.copied()).await;
-    brokers.look_for_offline_logs(admin, &topics, Instant::now() + EXPLAIN_TIMEOUT).await;
-    brokers.look_for_moves(admin).await;
+    for (id, _) in brokers.look_for_offline_logs(admin, &topics, Instant::now() + EXPLAIN_TIMEOUT).await {
+        brokers.note_silence(id);
+    }
+    // Only reading all records would show whether a transaction has written to a topic.
+    let state = admin.topics(Some(&[TRANSACTION_STATE])).await?;
+    let has_transactions = state.iter().any(|topic| topic.error != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    let has_controller = brokers.look_for_moves(admin).await;
     let mut all = Vec::new();
     for topic in topics {
         let configs = configs(admin, &topic).await?;
-        all.push(TopicDescription::new(topic, configs, &brokers));
+        let one = TopicDescription::new(topic, configs, &brokers);
+        all.push(TopicDescription { may_have_gaps: one.may_have_gaps || has_transactions, has_controller, ..one });
     }
     add_range(admin, &mut all, &brokers).await?;
     let queries = all.iter_mut().flat_map(|TopicDescription { topic, partitions, .. }| {
@@ -115,14 +130,19 @@ pub async fn describe(admin: &Admin, names: &[&str]) -> Result<List<TopicDescrip
 }
 
 /// Describes a topic for a page that repeats this every few seconds. It relies on the `brokers` of a snapshot, looks
-/// neither for tiers nor for lags, and leaves out the configs or offsets that it does not get.
-pub async fn describe_briefly(admin: &Admin, name: &str, brokers: &Brokers) -> Result<TopicDescription, AdminError> {
+/// neither for tiers nor for lags. If it does not get the configs or the offsets, it also returns why.
+pub async fn describe_briefly(
+    admin: &Admin,
+    name: &str,
+    brokers: &Brokers,
+) -> Result<(TopicDescription, Option<AdminError>), AdminError> {
     let unknown = || ClusterError::Topic { topic: name.to_owned(), code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION };
     let topic = find(admin, &[name]).await?.pop().ok_or_else(unknown)?;
-    let configs = configs(admin, &topic).await.unwrap_or_default();
-    let mut described = TopicDescription::new(topic, configs, brokers);
-    _ = add_range(admin, std::slice::from_mut(&mut described), brokers).await;
-    Ok(described)
+    let configs = configs(admin, &topic).await;
+    let error = configs.as_ref().err().cloned();
+    let mut described = TopicDescription::new(topic, configs.unwrap_or_default(), brokers);
+    let range = add_range(admin, std::slice::from_mut(&mut described), brokers).await;
+    Ok((described, error.or(range.err())))
 }
 
 async fn find(admin: &Admin, names: &[&str]) -> Result<Vec<Topic>, AdminError> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tools::{cluster::ClusterSnapshot, human};
 
 use super::{
-    Failure, Page, ago, state_of,
+    Failure, Page, only_visible, state_of,
     table::{Column, table as a_table},
     taken,
 };
@@ -26,7 +26,7 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
                 None => state_of("well", "● works"),
             },
             html!("{}", dir.path),
-            size(Some(dir.used_bytes())),
+            size(dir.error.is_none().then(|| dir.used_bytes())),
             size(dir.usable_bytes),
             size(dir.total_bytes),
         ]
@@ -39,7 +39,9 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
         (Column::Figure, "Free"),
         (Column::Number, "Disk"),
     ];
-    main.push(html!("<h2>Log directories</h2>{}{}", a_table("Log directories", columns, rows), taken(&cached)));
+    main.push(html!("<h2>Log directories</h2>{}", a_table("Log directories", columns, rows)));
+    main.extend(only_visible(state, &cached.report.snapshot));
+    main.push(taken(&cached));
     Ok(Page::live("Brokers", main))
 }
 
@@ -52,10 +54,9 @@ pub(super) fn table(snapshot: &ClusterSnapshot) -> Html {
     let ClusterSnapshot { cluster, brokers, .. } = snapshot;
     let rows = cluster.nodes.iter().map(|node| {
         let load = snapshot.load(node.id);
-        let state = match (brokers.state(node.id), brokers.down_ms(node.id)) {
-            ("up", _) => state_of("well", "● up"),
-            ("down", Some(ms)) => state_of("stopped", &format!("■ down for {}", ago(ms))),
-            ("down", None) => state_of("stopped", "■ down"),
+        let state = match brokers.state(node.id) {
+            "up" => state_of("well", &format!("● {}", snapshot.state_of(node.id))),
+            "down" => state_of("stopped", &format!("■ {}", snapshot.state_of(node.id))),
             _ => state_of("risk", "? no answer"),
         };
         [

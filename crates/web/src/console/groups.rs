@@ -3,23 +3,37 @@
 use std::sync::Arc;
 
 use http::Request;
-use protocol::sorted::SortedSet;
+use protocol::sorted::SortedMap;
 use tools::{
-    cluster::{ClusterSnapshot, Groups},
+    cluster::{ClusterSnapshot, Groups, Total},
     failure::is_absent,
+    human,
 };
 
 use super::{
     Failure, Page, ago, count, group, only_visible, state_of,
     table::{Column, List, table},
-    taken, time, topic, unknown,
+    taken, time, topic, total, unknown,
 };
 use crate::{html, html::Html, state::State};
 
-/// A group's state, in the broker's words.
-pub(super) fn state(text: &str, is_slow: bool) -> Html {
+/// What is wrong with groups, by their ids.
+pub(super) fn troubles(Groups { slow, uncommitted, missed, .. }: &Groups) -> SortedMap<&str, &'static str> {
+    let mut troubles = SortedMap::new();
+    troubles.extend(slow.iter().map(|group| (group.id.as_str(), "▲ behind")));
+    let stuck = uncommitted.iter().filter(|group| !group.commits_elsewhere);
+    troubles.extend(stuck.map(|group| (group.id.as_str(), "▲ no commits")));
+    let reading = missed.iter().filter(|group| group.has_members);
+    troubles.extend(reading.map(|group| (group.id.as_str(), "▲ missed records")));
+    troubles
+}
+
+/// What is wrong with a group, or else its state in the broker's words.
+pub(super) fn state(text: &str, trouble: Option<&&str>) -> Html {
+    if let Some(trouble) = trouble {
+        return state_of("risk", trouble);
+    }
     match text {
-        _ if is_slow => state_of("risk", "▲ behind"),
         "Stable" => state_of("well", "● stable"),
         "Empty" | "Dead" => html!("<span class=\"state\">○ {}</span>", text.to_lowercase()),
         "" => html!("?"),
@@ -36,21 +50,21 @@ pub(super) fn gaps(snapshot: &ClusterSnapshot) -> Option<Html> {
 pub(super) async fn list(of: &Arc<State>, request: &Request) -> Result<Page, Failure> {
     let cached = of.snapshot().await?;
     let list = List::of("/console/groups", request);
-    let Groups { all, slow, .. } = &cached.report.snapshot.groups;
-    let slow = slow.iter().map(|group| group.id.as_str()).collect::<SortedSet<_>>();
-    let is_slow = |id: &str| slow.contains(id);
+    let snapshot = &cached.report.snapshot;
+    let (all, troubles) = (&snapshot.groups.all, troubles(&snapshot.groups));
     let mut groups = all.iter().filter(|group| group.id.contains(list.filter)).collect::<Vec<_>>();
-    groups.sort_by_key(|group| (!is_slow(&group.id), &group.id));
+    groups.sort_by_key(|group| (!troubles.contains_key(group.id.as_str()), &group.id));
     let gaps = gaps(&cached.report.snapshot);
     let has_count = gaps.is_none() || !groups.is_empty();
     let (rows, around) = list.rows(groups, "group");
     let rows = rows.into_iter().map(|one| {
+        // Of a share group, only partitions with unfinished records are listed. Others have committed nothing.
+        let finished = (one.is_share() && one.is_known()).then_some(Total { known: 0, is_whole: true });
         [
             group(&one.id),
-            state(&one.state, is_slow(&one.id)),
+            state(&one.state, troubles.get(one.id.as_str())),
             html!("{}", one.kind.to_lowercase()),
-            // Of a share group, only partitions with unfinished records are listed. Others have committed nothing.
-            count(cached.report.snapshot.lag(one, |_| true).unwrap_or_else(|| one.is_share().then_some(0))),
+            total(snapshot.lag(one, |_| true).or(finished), human::count),
         ]
     });
     let columns =
@@ -75,14 +89,16 @@ pub(super) async fn page(of: &Arc<State>, id: &str) -> Result<Page, Failure> {
         described => described?,
     };
     let described = &report.group;
-    let is_slow = cached.report.snapshot.groups.slow.iter().any(|group| group.id == id);
-    let mut main = html!("<h1>{}</h1><p>{}</p>", id, state(&described.state, is_slow));
-    main.extend(error.map(|error| unknown(&format!("Offsets or partitions are missing here: {error}."))));
+    let mut main = html!("<h1>{}</h1><p>{}</p>", id, state(&described.state, troubles(&snapshot.groups).get(id)));
+    match error {
+        Some(error) => main.push(unknown(&format!("Offsets or partitions are missing here: {error}."))),
+        None => main.extend(report.remarks().into_iter().map(|remark| html!("<p>{}</p>", remark))),
+    }
 
     let rows = report.progress.iter().map(|one| {
         [
             html!("{} <span class=\"quiet\">{}</span>", topic(&one.partition.topic), one.partition.partition),
-            html!("{}", report.readers(&one.partition).next().map_or("nobody reads it", |member| &member.client_id)),
+            html!("{}", report.readers(&one.partition).next().map_or("no member", |member| &member.client_id)),
             count(one.position.as_ref().map(|position| position.offset.0)),
             count(one.lag()),
         ]

@@ -14,7 +14,7 @@ use tools::{
 use super::{
     Failure, Page, configs, count, group, groups, only_visible, state_of,
     table::{Column, List, ROWS, table},
-    taken, topic,
+    taken, topic, total, unknown,
 };
 use crate::{
     html,
@@ -57,7 +57,7 @@ pub(super) async fn list(of: &Arc<State>, request: &Request) -> Result<Page, Fai
                 "{}",
                 cached.rates.get(&one.name).map_or_else(|| "–".to_owned(), |rate| human::count(rate.round() as i64))
             ),
-            html!("{}", sizes.get(one.name.as_str()).map_or_else(|| "?".to_owned(), |bytes| human::size(*bytes))),
+            total(sizes.get(one.name.as_str()).copied(), human::size),
         ]
     });
     let columns = [
@@ -85,15 +85,14 @@ fn readers(snapshot: &ClusterSnapshot, name: &str) -> Html {
             if snapshot.is_restricted() { "No group that this user may see reads it." } else { "No group reads it." };
         return html!("<h2>Groups</h2>{}", gaps.unwrap_or_else(|| html!("<p>{}</p>", none)));
     }
-    readers.sort_by_key(|(one, lag)| (Reverse(*lag), one.id.as_str()));
-    let total = readers.len();
+    readers.sort_by_key(|(one, lag)| (Reverse((!lag.is_whole, lag.known)), one.id.as_str()));
+    let (all, troubles) = (readers.len(), groups::troubles(&snapshot.groups));
     let rows = readers.into_iter().take(ROWS).map(|(one, lag)| {
-        let is_slow = snapshot.groups.slow.iter().any(|slow| slow.id == one.id);
-        [group(&one.id), groups::state(&one.state, is_slow), count(lag)]
+        [group(&one.id), groups::state(&one.state, troubles.get(one.id.as_str())), total(Some(lag), human::count)]
     });
     let columns = [(Column::Name, "Group"), (Column::State, "State"), (Column::Figure, "Unread records")];
-    let rest = match total > ROWS {
-        true => html!("<p class=\"quiet\">These are the {} with most unread records, of {}.</p>", ROWS, total),
+    let rest = match all > ROWS {
+        true => html!("<p class=\"quiet\">These are the {} with most unread records, of {}.</p>", ROWS, all),
         false => Html::default(),
     };
     html!("<h2>Groups</h2>{}{}{}", gaps.unwrap_or_default(), table("Groups that read this topic", columns, rows), rest)
@@ -102,7 +101,7 @@ fn readers(snapshot: &ClusterSnapshot, name: &str) -> Html {
 pub(super) async fn page(of: &Arc<State>, name: &str) -> Result<Page, Failure> {
     let (cached, admin) = (of.snapshot().await?, of.admin().await?);
     let snapshot = &cached.report.snapshot;
-    let described = match tools::topic::describe_briefly(&admin, name, &snapshot.brokers).await {
+    let (described, error) = match tools::topic::describe_briefly(&admin, name, &snapshot.brokers).await {
         Err(error) if is_absent(&error) => {
             return Err(Failure::Missing(format!("There is no topic {name}.")));
         }
@@ -131,10 +130,11 @@ pub(super) async fn page(of: &Arc<State>, name: &str) -> Result<Page, Failure> {
     ];
     let set = described.configs.iter().collect::<Vec<_>>();
     let main = html!(
-        "<h1>{}</h1><p><a href=\"{}\">Newest records</a> · <a href=\"{}\">All configs</a></p>{}{}{}{}",
+        "<h1>{}</h1><p><a href=\"{}\">Newest records</a> · <a href=\"{}\">All configs</a></p>{}{}{}{}{}",
         name,
         link("/console/records", &[("topics", name)]),
         link("/console/configs", &[("kind", "topic"), ("name", name)]),
+        error.map(|error| unknown(&format!("Configs or offsets are missing here: {error}."))).unwrap_or_default(),
         table("Partitions", columns, rows),
         readers(snapshot, name),
         if set.is_empty() { Html::default() } else { html!("<h2>Its own configs</h2>{}", configs::table_of(&set)) },

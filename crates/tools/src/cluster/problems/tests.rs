@@ -1,16 +1,18 @@
 //! Snapshots, and what is wrong in them.
 
 use client::{
-    admin::{ClusterDescription, ClusterNode, Quorum, QuorumReplica, ReplicaSize, TransactionDescription},
+    admin::{ClusterDescription, ClusterNode, LogDir, Quorum, QuorumReplica, ReplicaSize, TransactionDescription},
     cluster::{Clash, Partition, Topic},
 };
 use protocol::{
     ErrorCode,
-    types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Uuid},
+    types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition, Uuid},
 };
 
 use super::*;
-use crate::cluster::{Brokers, Groups, Missing, Offsets, health::unhealthy};
+use crate::cluster::{
+    Brokers, Groups, Missing, Offsets, SlowGroup, TopicSettings, health::unhealthy, settings::Settings,
+};
 
 const NOW: Timestamp = Timestamp(1_000_000_000);
 
@@ -48,12 +50,13 @@ fn snapshot(down: &[i32], topics: &[OfTopic<'_>]) -> ClusterSnapshot {
     };
     let topics = topics.iter().map(topic).collect::<Vec<_>>();
     let brokers = Brokers::of(&nodes, NOW);
-    let min_isr = topics.iter().map(|topic| (topic.name.clone(), 2)).collect();
+    let settings = TopicSettings { min_isr: 2, can_delete: true };
+    let topic_settings = topics.iter().map(|topic| (topic.name.clone(), settings)).collect();
     ClusterSnapshot {
         taken_at: NOW,
         cluster: ClusterDescription { id: "c".to_owned(), controller: Some(BrokerId(1)), nodes, features: Vec::new() },
         quorum: None,
-        unhealthy: unhealthy(&topics, &min_isr, &brokers),
+        unhealthy: unhealthy(&topics, &topic_settings, &brokers),
         topics,
         brokers,
         limits: SortedMap::new(),
@@ -61,6 +64,9 @@ fn snapshot(down: &[i32], topics: &[OfTopic<'_>]) -> ClusterSnapshot {
         clashes: Vec::new(),
         ends: Offsets::default(),
         groups: Groups::default(),
+        overdue_ms: 600_000,
+        settings: Settings::default(),
+        topic_settings,
         transactions: Vec::new(),
         missing: Vec::new(),
     }
@@ -90,7 +96,7 @@ fn everything_that_suffers_from_a_broker_is_one_problem() {
     let what = "1 partition of a can be neither read nor written. Producers with acks=all are refused in 2 partitions \
                 of a and b";
     assert_eq!(all[0].what.to_string(), what);
-    assert!(all[0].why.to_string().starts_with("Broker 3 has been down for 60.0 s. "), "{}", all[0].why);
+    assert!(all[0].why.to_string().starts_with("Broker 3 has been down for at least 60.0 s. "), "{}", all[0].why);
     assert!(all[0].helps.to_string().starts_with("Start broker 3: it may have records"), "{}", all[0].helps);
     assert_eq!(all[0].since, Some(Timestamp(NOW.0 - 60_000)));
 }
@@ -144,8 +150,8 @@ fn groups_that_wait_for_something_else_are_told_with_it() {
 }
 
 #[test]
-fn a_full_disk_stops_producers_and_a_crowded_one_is_a_risk() {
-    let mut snapshot = snapshot(&[], &[]);
+fn a_full_disk_stops_producers_only_if_its_broker_cannot_give_way() {
+    let mut snapshot = snapshot(&[], &[("orders", &[(1, &[1, 2, 3])])]);
     let dir = |free, error| LogDir {
         path: "/data".to_owned(),
         error,
@@ -162,13 +168,15 @@ fn a_full_disk_stops_producers_and_a_crowded_one_is_a_risk() {
     let refusal = client::admin::Refusal { code: ErrorCode::KAFKA_STORAGE_ERROR, message: String::new() };
     let dirs = [(1, dir(0, None)), (2, dir(150, None)), (3, dir(500, Some(refusal)))];
     snapshot.brokers.dirs = dirs.map(|(id, dir)| (BrokerId(id), vec![dir])).into_iter().collect();
-    let told = told(&snapshot);
     let expected = [
-        (Severity::Stopped, Kind::DiskFailed, "Broker 3 has lost a log directory"),
-        (Severity::Stopped, Kind::DiskFull, "A disk of broker 1 is full: producers are refused there"),
+        (Severity::AtRisk, Kind::DiskFailed, "Broker 3 has lost a log directory"),
+        (Severity::AtRisk, Kind::DiskFull, "A disk of broker 1 is full"),
         (Severity::AtRisk, Kind::DiskFull, "A disk of broker 2 is more than 85 % full"),
     ];
-    assert_eq!(told, expected.map(|(severity, kind, what)| (severity, kind, what.to_owned())));
+    assert_eq!(told(&snapshot), expected.map(|(severity, kind, what)| (severity, kind, what.to_owned())));
+    snapshot.topic_settings.insert("orders".to_owned(), TopicSettings { min_isr: 3, can_delete: true });
+    let what = "A disk of broker 1 is full. Producers are refused in 1 partition of orders";
+    assert_eq!(told(&snapshot)[0], (Severity::Stopped, Kind::DiskFull, what.to_owned()));
 }
 
 #[test]
@@ -210,5 +218,11 @@ fn a_controller_that_is_no_broker_is_missed_by_the_quorum() {
     let id = snapshot.cluster.nodes[0].id;
     snapshot.quorum.as_mut().unwrap().voters[2].id = id;
     let what = format!("Controller {id} does not count in the quorum");
-    assert_eq!(self::told(&snapshot), [(Severity::AtRisk, Kind::ControllerDown, what)]);
+    // Now that a voter is a broker, the others may be meant as brokers, too.
+    let note =
+        (Severity::Note, Kind::BrokerMissing, "Nodes 11 and 12 follow the metadata, but have not joined as brokers");
+    assert_eq!(
+        self::told(&snapshot),
+        [(Severity::AtRisk, Kind::ControllerDown, what), (note.0, note.1, note.2.into())]
+    );
 }

@@ -1,0 +1,170 @@
+//! Problems of the applications: their groups and transactions.
+
+use client::escape::operands;
+use protocol::types::TopicPartition;
+
+use super::{Kind, Problem, Severity, partitions, topics_of, verb};
+use crate::{
+    cluster::{ClusterSnapshot, MissedRecords, Part, Sentence, SlowGroup, Uncommitted, sentence::say},
+    human,
+};
+
+pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
+    let mut all = transactions(snapshot).collect::<Vec<_>>();
+    all.extend(slow_groups(snapshot));
+    // A member that begins at the end commits nothing in a quiet partition. That is likely if it commits in others.
+    let (some, none) = snapshot.groups.uncommitted.iter().partition::<Vec<_>, _>(|group| group.commits_elsewhere);
+    all.extend(uncommitted(snapshot, Severity::AtRisk, &none));
+    all.extend(uncommitted(snapshot, Severity::Note, &some));
+    let (reading, stopped) = snapshot.groups.missed.iter().partition::<Vec<_>, _>(|group| group.has_members);
+    all.extend(missed(Severity::AtRisk, &reading));
+    all.extend(missed(Severity::Note, &stopped));
+    all.extend(abandoned_groups(snapshot));
+    all
+}
+
+/// Such as `10 minutes`.
+fn overdue(snapshot: &ClusterSnapshot) -> String {
+    match (snapshot.overdue_ms / 60_000, snapshot.overdue_ms % 60_000) {
+        (minutes @ 1..120, 0) => human::counted(minutes, "minute"),
+        _ => human::duration(snapshot.overdue_ms.unsigned_abs()),
+    }
+}
+
+/// Such as `groups a and b`, between other words.
+fn groups_in<'a>(before: &str, ids: impl Iterator<Item = &'a String>, after: &str) -> Sentence {
+    let ids = ids.cloned().collect::<Vec<_>>();
+    say![format!("{before}{}", verb(&ids, "group ", "groups ")), Part::Groups(ids), after]
+}
+
+/// The groups that wait for a transaction: they are behind in its partitions.
+fn waiting<'a>(snapshot: &'a ClusterSnapshot, partitions: &'a [TopicPartition]) -> impl Iterator<Item = &'a SlowGroup> {
+    snapshot.groups.slow.iter().filter(|group| group.partitions.iter().any(|partition| partitions.contains(partition)))
+}
+
+fn transactions(snapshot: &ClusterSnapshot) -> impl Iterator<Item = Problem> {
+    snapshot.transactions.iter().filter_map(|transaction| {
+        let age = human::duration((snapshot.taken_at.0 - transaction.started?.0).unsigned_abs());
+        let groups = waiting(snapshot, &transaction.partitions).map(|group| group.id.clone()).collect::<Vec<_>>();
+        let mut what = say!["transaction ", Part::Name(transaction.id.clone()), " has been open for ", age];
+        what.add(match groups.is_empty() {
+            true => say!["consumers with read_committed get no further"],
+            false => say!["groups that wait for it: ", Part::Groups(groups)],
+        });
+        let id = operands(&[&transaction.id]);
+        Some(Problem {
+            severity: Severity::AtRisk,
+            kind: Kind::TransactionOpen,
+            what,
+            why: say![format!("its producer {} has not ended it", transaction.producer_id)],
+            helps: say![format!("if the producer is gone: `milena transaction terminate {id}`")],
+            since: transaction.started,
+        })
+    })
+}
+
+/// Groups that are behind for no reason that is a problem by itself.
+fn slow_groups(snapshot: &ClusterSnapshot) -> Vec<Problem> {
+    let offline = snapshot.offline();
+    let has_other_cause = |group: &SlowGroup| {
+        let is_open = |partition| snapshot.transactions.iter().any(|one| one.partitions.contains(partition));
+        group.partitions.iter().any(|partition| offline.contains(partition) || is_open(partition))
+    };
+    let slow = snapshot.groups.slow.iter().filter(|group| !has_other_cause(group));
+    let (stable, rebalancing) = slow.partition::<Vec<_>, _>(|group| group.state == "Stable");
+    let reasons = [
+        (rebalancing, "the members are not done with a rebalance, and read nothing meanwhile"),
+        (stable, "the members read too slowly, or one of them has stopped reading"),
+    ];
+    let some = reasons.into_iter().filter(|(groups, _)| !groups.is_empty());
+    let problem = |(groups, why): (Vec<&SlowGroup>, &str)| {
+        let first = operands(&[&groups[0].id]);
+        let behind = format!(" {} more than {} behind", verb(&groups, "is", "are"), overdue(snapshot));
+        Problem {
+            severity: Severity::AtRisk,
+            kind: Kind::GroupsBehind,
+            what: groups_in("", groups.iter().map(|group| &group.id), &behind),
+            why: say![why],
+            helps: say![format!(
+                "restart a member that has stopped, or add members. `milena group describe {first}` shows what each \
+                 one reads"
+            )],
+            since: None,
+        }
+    };
+    some.map(problem).collect()
+}
+
+fn uncommitted(snapshot: &ClusterSnapshot, severity: Severity, groups: &[&Uncommitted]) -> Option<Problem> {
+    let first = operands(&[&groups.first()?.id]);
+    let all = || groups.iter().flat_map(|group| &group.partitions);
+    let has = verb(groups, " has committed nothing in ", " have committed nothing in ");
+    let mut what = groups_in("", groups.iter().map(|group| &group.id), has);
+    let topics = topics_of(all().map(|partition| partition.topic.as_str()));
+    // Several groups may read the same partitions, so a sum would count them twice.
+    what.0.extend(match groups {
+        [one] => {
+            let (hold, records) = (verb(&one.partitions, "holds", "hold"), human::counted(one.records, "record"));
+            say![partitions(one.partitions.len()), " of ", topics, format!(", which {hold} {records}")].0
+        }
+        _ => say!["partitions of ", topics].0,
+    });
+    Some(Problem {
+        severity,
+        kind: Kind::GroupsWithoutCommits,
+        what,
+        why: say![format!(
+            "the first record is more than {} old. A member is stuck on it, does not commit, or began behind it",
+            overdue(snapshot)
+        )],
+        helps: say![format!(
+            "restart a member that is stuck, and let it commit. `milena group describe {first}` shows what each one \
+             reads"
+        )],
+        since: None,
+    })
+}
+
+fn missed(severity: Severity, groups: &[&MissedRecords]) -> Option<Problem> {
+    let count = match groups {
+        [] => return None,
+        [one] => human::counted(one.records, "record"),
+        _ => "records".to_owned(),
+    };
+    let (were, them) = if count == "1 record" { ("was", "it") } else { ("were", "them") };
+    let topics = topics_of(groups.iter().flat_map(|group| &group.partitions).map(|one| one.topic.as_str()));
+    let mut what = say![count, " of ", topics];
+    let ids = groups.iter().map(|group| &group.id);
+    what.0.extend(groups_in(&format!(" {were} deleted before "), ids, &format!(" read {them}")).0);
+    Some(Problem {
+        severity,
+        kind: Kind::RecordsMissed,
+        what,
+        why: say!["the log begins behind the committed offset, because of its retention or a trim"],
+        helps: say![
+            "let the consumers read on: this ends with their next commit, and they skip what is gone. A longer \
+             retention.ms gives them more time"
+        ],
+        since: None,
+    })
+}
+
+fn abandoned_groups(snapshot: &ClusterSnapshot) -> Option<Problem> {
+    let ids = snapshot.groups.abandoned.clone();
+    let (what, their, delete) = match &ids[..] {
+        [] => return None,
+        [one] => ("1 group has".to_owned(), "its", format!("the group: `milena group delete {}`", operands(&[one]))),
+        all => {
+            let delete = "the groups that you do not need: `milena group delete GROUP`".to_owned();
+            (format!("{} groups have", human::count(all.len() as i64)), "their", delete)
+        }
+    };
+    Some(Problem {
+        severity: Severity::Note,
+        kind: Kind::GroupsAbandoned,
+        what: say![what, " unread records, but no members"],
+        why: say![format!("{their} consumers are stopped, or gone for good: "), Part::Groups(ids)],
+        helps: say![format!("start the consumers, or delete {delete}")],
+        since: None,
+    })
+}

@@ -1,0 +1,164 @@
+//! Log directories that have failed, are full, or are nearly full.
+
+use client::{
+    admin::LogDir,
+    cluster::{Partition, Topic},
+    escape::operands,
+};
+use protocol::{
+    sorted::{SortedMap, SortedSet},
+    types::{BrokerId, TopicPartition},
+};
+
+use super::{Cause, Kind, Problem, Severity, effects, partitions, topics_of, verb};
+use crate::{
+    cluster::{
+        ClusterSnapshot, Part, Sentence,
+        brokers::{CROWDED_PERCENT, is_crowded},
+        groups::place,
+        health::State,
+        sentence::say,
+    },
+    human,
+};
+
+/// The largest batch that producers send by default.
+const BATCH_BYTES: i64 = 1 << 20;
+
+/// A log directory and its broker.
+type Dir<'a> = (BrokerId, &'a LogDir);
+
+/// Names a log directory if it has failed.
+pub(super) fn failure(dir: &LogDir) -> Option<Sentence> {
+    Some(say![Part::Name(dir.path.clone()), format!(" is offline ({})", dir.error.as_ref()?.code)])
+}
+
+/// What helps against a failed disk whose records are on other brokers, too.
+pub(super) fn replace(brokers: Vec<BrokerId>) -> Sentence {
+    let first = verb(&brokers, "stop ", "one at a time, stop each of ");
+    say![first, brokers, ", replace the disk, and start it again. It prints the command that formats the new disk"]
+}
+
+/// `reported` are brokers that have a problem already, and `causes` the partitions that lack a replica because of a
+/// full disk.
+pub(super) fn problems(
+    snapshot: &ClusterSnapshot,
+    reported: &SortedSet<BrokerId>,
+    causes: &[Cause<'_>],
+) -> Vec<Problem> {
+    let all = || snapshot.brokers.dirs.iter().flat_map(|(id, dirs)| dirs.iter().map(move |dir| (*id, dir)));
+    let failed = all().filter(|(id, _)| !reported.contains(id)).filter_map(|(id, dir)| {
+        Some(Problem {
+            severity: Severity::AtRisk,
+            kind: Kind::DiskFailed,
+            what: say![id, " has lost a log directory"],
+            why: failure(dir)?,
+            helps: replace(vec![id]),
+            since: None,
+        })
+    });
+    let is_full = |(id, dir): &Dir<'_>| {
+        dir.usable_bytes == Some(0)
+            || snapshot.limits.get(id).is_some_and(|limits| limits.is_full(dir))
+            || causes.iter().any(|cause| cause.brokers.contains(id))
+    };
+    let (full, crowded) = all().filter(|(_, dir)| is_crowded(dir)).partition::<Vec<_>, _>(is_full);
+    let crowded = fullest(&crowded).map(|dir| {
+        let what = disks_are(&crowded, &format!(" more than {CROWDED_PERCENT} % full"));
+        let (why, helps) = explain(snapshot, dir, "");
+        Problem { severity: Severity::AtRisk, kind: Kind::DiskFull, what, why, helps, since: None }
+    });
+    failed.chain(full_disks(snapshot, &full, causes)).chain(crowded).collect()
+}
+
+fn fullest<'a>(dirs: &[Dir<'a>]) -> Option<Dir<'a>> {
+    dirs.iter().copied().min_by_key(|(_, dir)| dir.usable_bytes)
+}
+
+fn disks_are(dirs: &[Dir<'_>], state: &str) -> Sentence {
+    let brokers = dirs.iter().map(|(id, _)| *id).collect::<SortedSet<_>>().iter().copied().collect::<Vec<_>>();
+    say![verb(dirs, "a disk of ", "disks of "), brokers, verb(dirs, " is", " are"), state]
+}
+
+fn find<'a>(snapshot: &'a ClusterSnapshot, name: &TopicPartition) -> Option<(&'a Topic, &'a Partition)> {
+    let (topic, partition) = place(&snapshot.topics, &name.topic.as_str().into(), name.partition)?;
+    Some((&snapshot.topics[topic], &snapshot.topics[topic].partitions[partition]))
+}
+
+/// One problem for all full disks and all that suffers from them.
+fn full_disks(snapshot: &ClusterSnapshot, dirs: &[Dir<'_>], causes: &[Cause<'_>]) -> Option<Problem> {
+    let reserve = |(id, dir): Dir<'_>| snapshot.limits.get(&id)?.reserve_in(dir).filter(|bytes| *bytes > 0);
+    let remark = reserve(fullest(dirs)?).map(|bytes| format!(", and the broker keeps {} free", human::size(bytes)));
+    let (why, helps) = explain(snapshot, fullest(dirs)?, &remark.unwrap_or_default());
+    // Just above the reserve, a broker only slows producers down, unless it has been below it before.
+    let has_no_room =
+        |dir: &Dir<'_>| dir.1.usable_bytes.is_some_and(|free| free < reserve(*dir).unwrap_or(0) + BATCH_BYTES);
+    let is_certain = dirs.iter().any(has_no_room);
+    let unhealthy = causes.iter().flat_map(|cause| &cause.unhealthy).copied().collect::<Vec<_>>();
+    let stopped = snapshot.unhealthy.iter().filter(|one| one.health.state >= State::UnderMinIsr);
+    let stopped = stopped.map(|one| &one.partition).collect::<SortedSet<_>>();
+    // A broker leaves a partition to the other replicas in sync, if these are enough. Internal topics use the reserve.
+    let (mut refused, mut held_up) = (SortedSet::new(), SortedSet::new());
+    for (id, dir) in dirs {
+        for name in dir.replicas.iter().map(|replica| &replica.partition).filter(|name| !stopped.contains(name)) {
+            let Some((topic, partition)) = find(snapshot, name) else { continue };
+            let min_isr = snapshot.topic_settings.get(&topic.name).map_or(1, |settings| settings.min_isr);
+            if !topic.internal && partition.isr.contains(id) && partition.isr.len() <= min_isr {
+                if partition.leader == Some(*id) { &mut refused } else { &mut held_up }.insert(name);
+            }
+        }
+    }
+    let held_up = held_up.iter().copied().filter(|name| !refused.contains(name)).collect::<SortedSet<_>>();
+    let (mut severity, effects) = effects(snapshot, &unhealthy);
+    let mut what = disks_are(dirs, " full");
+    let words = match is_certain {
+        true => ["producers are refused in ", "producers with acks=all time out in "],
+        false => ["producers are slowed down or refused in ", "producers with acks=all may time out in "],
+    };
+    for (names, words) in [refused, held_up].into_iter().zip(words) {
+        if !names.is_empty() {
+            severity = severity.min(if is_certain { Severity::Stopped } else { Severity::AtRisk });
+            let topics = topics_of(names.iter().map(|name| name.topic.as_str()));
+            what.add(say![words, partitions(names.len()), " of ", topics]);
+        }
+    }
+    what.add(effects);
+    Some(Problem { severity, kind: Kind::DiskFull, what, why, helps, since: None })
+}
+
+/// What fills a disk, and what frees it. `remark` follows the free space, if there is any.
+fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sentence, Sentence) {
+    const SHOWN: usize = 3;
+    let (total, free) = dir.total_bytes.zip(dir.usable_bytes).expect("the size of a crowded disk is known");
+    let left = if free == 0 { "no space left".to_owned() } else { format!("{} left{remark}", human::size(free)) };
+    let mut why = say![Part::Name(dir.path.clone()), " on ", id, format!(" has {left}")];
+    if dir.used_bytes() < (total - free) / 10 {
+        let (used, total) = (human::size(dir.used_bytes()), human::size(total));
+        why.add(say![format!("its topics take only {used} of {total}")]);
+        return (why, say!["delete other files on that disk, or add space"]);
+    }
+    let largest = largest_topics(dir);
+    let shown = largest.iter().take(SHOWN).map(|name| (*name).to_owned()).collect::<Vec<_>>();
+    why.add(say![verb(&shown, "its largest topic is ", "its largest topics are "), Part::Topics(shown)]);
+    let can_delete = |name: &str| snapshot.topic_settings.get(name).is_some_and(|settings| settings.can_delete);
+    let topics = largest.iter().filter(|name| can_delete(name));
+    let topic =
+        topics.filter_map(|name| snapshot.topics.iter().find(|one| one.name == *name)).find(|one| !one.internal);
+    let Some(topic) = topic else { return (why, say!["add space"]) };
+    // A replica that has left its place does not fetch, so it would not learn that its leader has deleted records.
+    let follows = topic.partitions.iter().all(|one| one.isr.contains(&id) || !one.replicas.contains(&id));
+    let command = if follows { "trim --before TIME" } else { "alter --set retention.ms=MS" };
+    let name = operands(&[&topic.name]);
+    (why, say![format!("add space, or delete old records: `milena topic {command} {name}`")])
+}
+
+/// The topics in a log directory, the largest first.
+fn largest_topics(dir: &LogDir) -> Vec<&str> {
+    let mut sizes = SortedMap::<&str, i64>::new();
+    for replica in &dir.replicas {
+        *sizes.entry(&replica.partition.topic).or_default() += replica.size;
+    }
+    let mut sizes = sizes.into_iter().filter(|(_, size)| *size > 0).collect::<Vec<_>>();
+    sizes.sort_by_key(|(_, size)| std::cmp::Reverse(*size));
+    sizes.into_iter().map(|(topic, _)| topic).collect()
+}

@@ -1,0 +1,153 @@
+//! Problems of the metadata quorum and its members.
+
+use client::admin::{Quorum, QuorumReplica};
+use protocol::types::BrokerId;
+
+use super::{Kind, Problem, Severity, partitions, topics_of, verb};
+use crate::{
+    cluster::{ClusterSnapshot, Sentence, sentence::say, snapshot::SILENT_MS},
+    human,
+};
+
+/// A voter that has not fetched for so long is down. Voters fetch twice a second.
+const VOTER_SILENT_MS: i64 = 10_000;
+
+fn is_broker(snapshot: &ClusterSnapshot, id: BrokerId) -> bool {
+    snapshot.cluster.nodes.iter().any(|node| node.id == id)
+}
+
+/// Whether we know that a node does not vote.
+pub(super) fn is_no_voter(snapshot: &ClusterSnapshot, id: BrokerId) -> bool {
+    snapshot.quorum.as_ref().is_some_and(|quorum| quorum.voters.iter().all(|voter| voter.id != id))
+}
+
+/// Whether the metadata log names the voters, so that they can change.
+fn is_dynamic(snapshot: &ClusterSnapshot) -> bool {
+    snapshot.cluster.features.iter().any(|feature| feature.name == "kraft.version" && feature.level > 0)
+}
+
+/// The time at the active controller, which counts as having just fetched.
+fn now(quorum: &Quorum) -> i64 {
+    quorum.voters.iter().map(|voter| voter.last_fetch.0).max().unwrap_or(0)
+}
+
+/// Such as `nodes 2 and 3`.
+fn named(noun: &str, ids: &[BrokerId]) -> String {
+    let ids = ids.iter().map(ToString::to_string).collect::<Vec<_>>();
+    match ids.split_last() {
+        Some((last, others @ [_, ..])) => format!("{noun}s {} and {last}", others.join(", ")),
+        _ => format!("{noun} {}", ids.concat()),
+    }
+}
+
+pub(super) fn no_controller(snapshot: &ClusterSnapshot) -> Option<Problem> {
+    if snapshot.has_controller() {
+        return None;
+    }
+    let mut what = say!["topics, configs and leaders cannot change, because the cluster has no controller"];
+    // Only a controller can take a replica out of those in sync.
+    let all = snapshot.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one)));
+    let waiting = all.filter(|(_, one)| snapshot.waits_for_silent_replica(one)).map(|(topic, _)| topic.name.as_str());
+    let waiting = waiting.collect::<Vec<_>>();
+    if !waiting.is_empty() {
+        what.add(say!["producers with acks=all time out in ", partitions(waiting.len()), " of ", topics_of(waiting)]);
+    }
+
+    let voters = if is_dynamic(snapshot) { &[][..] } else { &snapshot.settings.voters[..] };
+    let silent = snapshot.cluster.nodes.iter().map(|node| node.id).filter(|id| snapshot.brokers.state(*id) != "up");
+    let silent = silent.filter(|id| voters.is_empty() || voters.contains(id)).collect::<Vec<_>>();
+    let unasked = voters.iter().copied().filter(|id| !is_broker(snapshot, *id)).collect::<Vec<_>>();
+    let mut why = Sentence::default();
+    if !silent.is_empty() {
+        why.add(say![silent.clone(), verb(&silent, " does not answer", " do not answer")]);
+    }
+    if silent.is_empty() || !unasked.is_empty() {
+        why.add(say!["no controller answers the brokers"]);
+    }
+    const NEW_DISK: &str = "to run, and all if one has a new disk";
+    let helps = if voters.is_empty() || silent.is_empty() || !unasked.is_empty() {
+        say![format!(
+            "start the controllers that are down: more than half of them have {NEW_DISK}. If they run, read their logs"
+        )]
+    } else {
+        let most = voters.len() / 2 + 1;
+        say!["start ", silent, format!(": {most} of the {} controllers have {NEW_DISK}", voters.len())]
+    };
+    Some(Problem { severity: Severity::Stopped, kind: Kind::NoController, what, why, helps, since: None })
+}
+
+/// Voters of the quorum that do not fetch, unless they are brokers that are down, which have a problem of their own.
+pub(super) fn silent_voters(snapshot: &ClusterSnapshot) -> Vec<Problem> {
+    let Some(quorum) = &snapshot.quorum else { return Vec::new() };
+    let silent = quorum.voters.iter().filter(|voter| {
+        let is_late = now(quorum) - voter.last_fetch.0 > VOTER_SILENT_MS;
+        let is_reported = is_broker(snapshot, voter.id) && snapshot.brokers.state(voter.id) != "up";
+        is_late && quorum.leader != Some(voter.id) && !is_reported
+    });
+    silent.map(|voter| silent_voter(snapshot, quorum, voter)).collect()
+}
+
+fn silent_voter(snapshot: &ClusterSnapshot, quorum: &Quorum, voter: &QuorumReplica) -> Problem {
+    let (id, now) = (voter.id, now(quorum));
+    let since = Some(voter.last_fetch).filter(|at| at.0 >= 0);
+    let observes = quorum.observers.iter().any(|one| one.id == id && now - one.last_fetch.0 <= VOTER_SILENT_MS);
+    let (what, why, helps) = if observes || is_broker(snapshot, id) {
+        let helps = match observes && is_dynamic(snapshot) {
+            true => format!(
+                "replace the voter with its new disk: run `milena controller remove {id}`, and then `milena controller \
+                 add {id}`"
+            ),
+            false => "read its log. With a new disk, it counts once all other controllers run".to_owned(),
+        };
+        let why = "it runs, but the active controller does not see it fetch as a voter".to_owned();
+        (format!("controller {id} does not count in the quorum"), why, helps)
+    } else {
+        let why = match since {
+            Some(at) => format!("its last fetch was {} ago", human::duration((now - at.0).unsigned_abs())),
+            None => "it has not fetched since the active controller was elected".to_owned(),
+        };
+        let all = quorum.voters.len();
+        let mut helps = format!(
+            "start it: {} of the {all} controllers have to run. With a new disk, it counts once all others run",
+            all / 2 + 1
+        );
+        if is_dynamic(snapshot) {
+            helps = format!("start it. If it is gone for good, run `milena controller remove {id}`");
+        }
+        (format!("controller {id} is down"), why, helps)
+    };
+    let (what, why, helps) = (say![what], say![why], say![helps]);
+    Problem { severity: Severity::AtRisk, kind: Kind::ControllerDown, what, why, helps, since }
+}
+
+/// Nodes that follow the metadata and may be meant as brokers, but have never registered. The cluster does not know the
+/// roles of such a node, so it counts only if other voters are brokers, or if it does not vote.
+pub(super) fn missing_brokers(snapshot: &ClusterSnapshot) -> Option<Problem> {
+    let quorum = snapshot.quorum.as_ref()?;
+    let is_combined = quorum.voters.iter().any(|voter| is_broker(snapshot, voter.id));
+    let observers = quorum.observers.iter().filter(|one| is_no_voter(snapshot, one.id));
+    let fetching = quorum.voters.iter().filter(|_| is_combined).chain(observers);
+    let fetching = fetching.filter(|one| now(quorum) - one.last_fetch.0 < SILENT_MS).map(|one| one.id);
+    let ids = fetching.filter(|id| !is_broker(snapshot, *id)).collect::<Vec<_>>();
+    if ids.is_empty() {
+        return None;
+    }
+    let brokers = snapshot.cluster.nodes.len();
+    let has = format!("the cluster has {}", human::counted(brokers as i64, "broker"));
+    let (severity, why) = match snapshot.settings.factor.filter(|(factor, _)| *factor > brokers) {
+        Some((factor, name)) => (Severity::AtRisk, format!("{has}, and {name} asks for {factor}")),
+        None => (Severity::Note, has),
+    };
+    let (what, helps) = match ids.len() {
+        1 => (
+            " follows the metadata, but has not joined as a broker",
+            "if it is meant to be one, check its process.roles, and read its log",
+        ),
+        _ => (
+            " follow the metadata, but have not joined as brokers",
+            "if they are meant to be brokers, check their process.roles, and read their logs",
+        ),
+    };
+    let (what, why, helps) = (say![named("node", &ids), what], say![why], say![helps]);
+    Some(Problem { severity, kind: Kind::BrokerMissing, what, why, helps, since: None })
+}

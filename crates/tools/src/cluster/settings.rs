@@ -1,0 +1,48 @@
+//! The configs of brokers and topics that decide how bad a problem is, and what helps.
+
+use client::{
+    Admin,
+    admin::{AdminError, ConfigResource, ResourceType},
+};
+use protocol::{sorted::SortedMap, types::BrokerId};
+
+/// What the file of a broker says about the whole cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Settings {
+    /// The ids in `controller.quorum.voters`.
+    pub(super) voters: Vec<BrokerId>,
+    /// The highest replication factor for new topics, and the config that asks for it.
+    pub(super) factor: Option<(usize, &'static str)>,
+}
+
+impl Settings {
+    pub(super) async fn of(admin: &Admin, id: BrokerId) -> Result<Self, AdminError> {
+        const NAMES: [&str; 3] =
+            ["controller.quorum.voters", "default.replication.factor", "offsets.topic.replication.factor"];
+        let resource = ConfigResource { kind: ResourceType::Broker, name: id.to_string() };
+        let found = admin.describe_configs(&resource, Some(&NAMES), false).await?;
+        let value = |name: &str| found.iter().find(|entry| entry.name == name)?.value.as_deref();
+        let voters = value(NAMES[0]).into_iter().flat_map(|voters| voters.split(','));
+        let voters = voters.filter_map(|voter| voter.split_once('@')?.0.trim().parse().ok().map(BrokerId));
+        let factor = NAMES[1..].iter().filter_map(|name| Some((value(name)?.parse().ok()?, *name))).max();
+        Ok(Self { voters: voters.collect(), factor })
+    }
+}
+
+/// The configs of a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TopicSettings {
+    pub(crate) min_isr: usize,
+    /// Whether `cleanup.policy` lets records be deleted by their age or offset.
+    pub(super) can_delete: bool,
+}
+
+impl TopicSettings {
+    pub(crate) async fn of(admin: &Admin, topics: &[&str]) -> Result<SortedMap<String, Self>, AdminError> {
+        let found = admin.describe_topic_configs(topics, ["min.insync.replicas", "cleanup.policy"]).await?;
+        let settings = found.into_iter().filter_map(|(topic, [min_isr, policy])| {
+            Some((topic, Self { min_isr: min_isr.parse().ok()?, can_delete: policy.contains("delete") }))
+        });
+        Ok(settings.collect())
+    }
+}
