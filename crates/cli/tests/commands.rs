@@ -43,6 +43,8 @@ mod operating;
 mod produce;
 #[path = "commands/profiles.rs"]
 mod profiles;
+#[path = "commands/remedies.rs"]
+mod remedies;
 #[path = "commands/restarts.rs"]
 mod restarts;
 #[path = "commands/secure.rs"]
@@ -57,6 +59,8 @@ mod start;
 mod tiers;
 #[path = "commands/transactions.rs"]
 mod transactions;
+#[path = "commands/unknowns.rs"]
+mod unknowns;
 
 const MILENA: &str = env!("CARGO_BIN_EXE_milena");
 

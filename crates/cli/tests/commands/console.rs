@@ -25,7 +25,7 @@ pub(super) fn eventually<T>(attempt: impl Fn() -> Option<T>) -> T {
 }
 
 /// `milena console` for a node.
-struct Console {
+pub(super) struct Console {
     process: Child,
     address: String,
 }
@@ -42,7 +42,7 @@ impl Console {
         Self::with(&["-b", &node.address])
     }
 
-    fn with(options: &[&str]) -> Self {
+    pub(super) fn with(options: &[&str]) -> Self {
         let args = ["console", "--listen", "127.0.0.1:0"];
         let mut process = Command::new(MILENA).args(args).args(options).stdout(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
@@ -58,14 +58,14 @@ impl Console {
         stream
     }
 
-    fn page(&self, path: &str, host: &str) -> String {
+    pub(super) fn page(&self, path: &str, host: &str) -> String {
         let mut page = String::new();
         self.ask(path, host).read_to_string(&mut page).unwrap();
         page
     }
 
     /// A page, as soon as the cluster answers.
-    fn answered(&self, path: &str) -> String {
+    pub(super) fn answered(&self, path: &str) -> String {
         eventually(|| Some(self.page(path, "localhost")).filter(|page| !page.starts_with("HTTP/1.1 503")))
     }
 }

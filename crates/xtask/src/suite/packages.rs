@@ -70,7 +70,7 @@ pub(super) fn run(binary: &Path, count: &mut Count) -> Result<()> {
     Ok(())
 }
 
-fn succeeds(program: &str, args: &[&str]) -> bool {
+pub(super) fn succeeds(program: &str, args: &[&str]) -> bool {
     let status = Command::new(program).args(args).stdout(Stdio::null()).stderr(Stdio::null()).status();
     status.is_ok_and(|status| status.success())
 }

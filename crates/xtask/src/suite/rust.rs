@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result};
 
-use super::Count;
+use super::{Count, packages::succeeds};
 use crate::{cargo, lint_if_wanted};
 
 /// The packages ship this feature. A full run compiles its libraries anyway, for the tests of `objects`.
@@ -46,9 +46,22 @@ pub(super) fn run(is_quick: bool, logs: Option<&Path>, count: &mut Count) -> Res
     if let Some(logs) = logs {
         keep_logs_in(logs, &mut tests)?;
     }
+    count_tests(tests, if is_quick { QUICK } else { &[FULL] }, count)?;
+    if is_quick {
+        return Ok(());
+    }
+    // These tests are marked as ignored, because a test cannot leave itself out.
+    if !succeeds("unshare", &["-Urm", "mount", "-t", "tmpfs", "tmpfs", "/tmp"]) {
+        count.impossible.push("the advice for full disks: needs the right to mount (unshare -Urm)".to_owned());
+        return Ok(());
+    }
+    count_tests(cargo(), &[FULL, "--test=commands", "--", "--ignored", "::with_mounts_"], count)
+}
+
+fn count_tests(mut tests: Command, args: &[&str], count: &mut Count) -> Result<()> {
     let mut tests = lint_if_wanted(&mut tests)
         .args(["test", "--workspace", "--no-fail-fast"])
-        .args(if is_quick { QUICK } else { &[FULL] })
+        .args(args)
         .stdout(Stdio::piped())
         .spawn()
         .context("starting cargo")?;

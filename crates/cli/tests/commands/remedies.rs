@@ -1,0 +1,49 @@
+//! Every problem that `milena cluster describe` names, and every remedy, on real nodes. A test brings the problem
+//! about, reads what the command says, does exactly that, and sees the problem end.
+
+use std::{fs, path::Path};
+
+use tools::cluster::Kind;
+
+#[path = "remedies/brokers.rs"]
+mod brokers;
+#[path = "remedies/clients.rs"]
+mod clients;
+#[path = "remedies/controllers.rs"]
+mod controllers;
+#[path = "remedies/disks.rs"]
+mod disks;
+#[path = "remedies/layout.rs"]
+mod layout;
+#[path = "remedies/site.rs"]
+pub(super) mod site;
+
+/// The file whose tests follow the advice for a kind of problem. A new kind does not compile without one.
+fn tests_of(kind: Kind) -> &'static str {
+    match kind {
+        Kind::NoController | Kind::ControllerDown | Kind::BrokerMissing => "remedies/controllers.rs",
+        Kind::PartitionsOffline | Kind::ProducersRefused | Kind::BrokerDown | Kind::ReplicasMissing => {
+            "remedies/brokers.rs"
+        }
+        Kind::SharedAddress | Kind::BrokerUnused | Kind::ReplicasInOneRack => "remedies/layout.rs",
+        Kind::DiskFailed | Kind::DiskFull => "remedies/disks.rs",
+        Kind::GroupsBehind
+        | Kind::GroupsAbandoned
+        | Kind::GroupsWithoutCommits
+        | Kind::RecordsMissed
+        | Kind::TransactionOpen => "remedies/clients.rs",
+        Kind::RemoteStorageFails => "tiers.rs",
+    }
+}
+
+#[test]
+fn every_kind_of_problem_has_a_test_and_is_in_the_manual() {
+    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let manual = fs::read_to_string(here.join("../../docs/clusters.md")).unwrap();
+    for kind in Kind::ALL {
+        let (key, file) = (kind.key(), tests_of(*kind));
+        let tests = fs::read_to_string(here.join("tests/commands").join(file)).unwrap();
+        assert!(tests.contains(&format!("\"{key}\"")), "no test in {file} looks for {key}");
+        assert!(manual.contains(&format!("`{key}`")), "docs/clusters.md lacks {key}");
+    }
+}

@@ -1,0 +1,94 @@
+//! Brokers that are down, and replicas that are behind.
+
+use super::site::{BROKER, Site, large_lines};
+
+#[test]
+fn the_broker_that_is_named_brings_its_partitions_back() {
+    let mut site = Site::of(&[1], &[2]);
+    site.create("orders", "--replica-assignment 1:2");
+    site.stop(2);
+    let problem = site.problem("broker_down", "Broker 2 has been down for");
+    assert_eq!(problem.json["severity"], "at_risk");
+    site.start_as_advised(&problem);
+    site.recovers_from("broker_down");
+
+    site.create("strict", "--replica-assignment 1:2 -c min.insync.replicas=2");
+    site.stop(2);
+    let problem = site.problem("producers_refused", "1 partition of strict");
+    let list = site.ok("topic list");
+    assert!(list.contains("1 under-replicated\n") && list.contains("1 refuses producers with acks=all\n"), "{list}");
+    site.start_as_advised(&problem);
+    site.recovers_from("producers_refused");
+    site.produce("strict", "a\n");
+
+    site.create("single", "--replica-assignment 2");
+    site.stop(2);
+    let problem = site.problem("partitions_offline", "it has the only replica");
+    for said in [&problem.page, &site.ok("topic describe single")] {
+        assert!(!said.contains("unclean") && !said.contains("others lack"), "{said}");
+    }
+    site.start_as_advised(&problem);
+    site.recovers_from("partitions_offline");
+    site.produce("single", "a\n");
+}
+
+/// Broker 2 has both records of `orders`, and is down. Broker 3 runs, and has only the first.
+fn with_stale_replica() -> Site {
+    let mut site = Site::of(&[1], &[2, 3]);
+    site.create("orders", "--replica-assignment 2:3");
+    site.produce("orders", "a\n");
+    site.stop(3);
+    site.produce("orders", "b\n");
+    site.stop(2);
+    site.start(3);
+    site
+}
+
+#[test]
+fn the_broker_that_a_partition_waits_for_has_all_records() {
+    let mut site = with_stale_replica();
+    let problem = site.problem("partitions_offline", "topic elect");
+    assert!(problem.text.contains("Start broker 2: it may have records that the others lack"), "{}", problem.text);
+    site.start_as_advised(&problem);
+    site.recovers_from("partitions_offline");
+    assert_eq!(site.ok("consume orders"), "a\nb\n");
+}
+
+#[test]
+fn an_unclean_election_gives_up_the_records_of_a_lost_broker() {
+    let site = with_stale_replica();
+    site.problem("partitions_offline", "topic elect").follow_and_agree("topic elect");
+    site.problem("broker_down", "1 partition of orders has fewer replicas");
+    assert_eq!(site.ok("consume orders"), "a\n");
+}
+
+#[test]
+fn a_replica_that_is_behind_catches_up_by_itself_or_without_its_limit() {
+    let mut site = Site::of(&[1], &[2]);
+    let lists = "-c leader.replication.throttled.replicas='*' -c follower.replication.throttled.replicas='*'";
+    site.create("limited", &format!("--replica-assignment 1:2 {lists}"));
+    site.ok("config alter broker 2 --set follower.replication.throttled.rate=1000");
+    site.stop(2);
+    site.produce("limited", &large_lines(40));
+    site.start(2);
+    site.problem("replicas_missing", "Broker 2 is throttled").follow("topic alter");
+    site.recovers_from("replicas_missing");
+
+    site.create("orders", "--replica-assignment 1:2");
+    site.stop(2);
+    // It fetches one batch at a time, and each fetch waits for more.
+    site.configure(
+        2,
+        BROKER,
+        "replica.fetch.max.bytes=1\nreplica.fetch.min.bytes=100000000\nreplica.fetch.wait.max.ms=400",
+    );
+    let write = |site: &Site, batches| (0..batches).for_each(|_| site.produce("orders", "a\n"));
+    write(&site, 8);
+    site.start(2);
+    let problem = site.until(|| {
+        write(&site, 2);
+        site.find("replicas_missing", "Broker 2 lags behind by")
+    });
+    super::site::succeeds(&format!("{} --ignore disk_full", problem.command("cluster wait")), "");
+    assert!(site.ok("topic list").matches("good").count() == 2, "all replicas are in sync when it returns");
+}

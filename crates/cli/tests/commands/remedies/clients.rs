@@ -1,0 +1,131 @@
+//! Groups that do not get on, and transactions that stay open.
+
+use std::{
+    io::Write as _,
+    process::{Command, Stdio},
+    sync::mpsc::{Sender, TryRecvError, channel},
+    thread::{self, JoinHandle},
+    time::Duration,
+};
+
+use client::{Cluster, ClusterOptions, GroupConsumer, group::GroupOptions};
+use serde_json::Value;
+
+use super::site::Site;
+use crate::{MILENA, console::Console};
+
+/// A member with the client id `stuck`, which stays in its group and finishes no record.
+struct Stuck(Sender<()>, JoinHandle<()>);
+
+impl Stuck {
+    fn join(site: &Site, group: &str, topic: &str) -> Self {
+        let mut options = ClusterOptions::bootstrap(&site.address(1)).unwrap();
+        "stuck".clone_into(&mut options.connect.client_id);
+        let (group, (stop, stopped)) = (GroupOptions::new(group, vec![topic.to_owned()]), channel());
+        let run = async move || {
+            let mut member = GroupConsumer::new(Cluster::connect(options).await.unwrap(), group);
+            while stopped.try_recv() == Err(TryRecvError::Empty) {
+                member.poll(Duration::from_millis(200)).await.unwrap();
+            }
+            member.close().await.unwrap();
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        Self(stop, thread::spawn(move || runtime.block_on(run())))
+    }
+
+    fn stop(self) {
+        drop(self.0);
+        self.1.join().unwrap();
+    }
+}
+
+fn impatient() -> Site {
+    let mut site = Site::of(&[1], &[]);
+    site.options = "--overdue 1ms";
+    site
+}
+
+#[test]
+fn a_member_that_is_stuck_is_found_whether_it_has_committed_or_not() {
+    let site = impatient();
+    site.create("jobs", "-p 2");
+    (0..2).for_each(|at| site.produce(&format!("jobs -p {at}"), &"job\n".repeat(500)));
+    let member = Stuck::join(&site, "workers", "jobs");
+    let words = "has committed nothing in 2 partitions of jobs, which hold 1,000 records";
+    let problem = site.problem("groups_without_commits", words);
+    assert_eq!(problem.json["severity"], "at_risk");
+    assert!(!site.ok("cluster describe").contains("committed nothing"), "the records are younger than 10 minutes");
+    let said = problem.follow("group describe");
+    assert!(said.contains("committed nothing in 2 partitions, which hold 1,000 records"), "{said}");
+    assert!(said.contains("lag      unknown") && said.contains("stuck"), "{said}");
+    let console = Console::with(&["-b", &site.address(1)]);
+    let metrics = console.answered("/metrics");
+    assert!(metrics.contains("uncommitted_records{consumergroup=\"workers\",topic=\"jobs\"} 1000\n"), "{metrics}");
+    assert!(console.answered("/console/topic?name=jobs").contains("id=workers"));
+    member.stop();
+    site.ok("consume jobs --group workers --from-beginning");
+    site.recovers_from("groups_without_commits");
+
+    site.produce("jobs", "late\n");
+    let member = Stuck::join(&site, "workers", "jobs");
+    let said = site.problem("groups_behind", "has stopped reading").follow("group describe");
+    assert!(said.contains("stuck"), "{said}");
+    member.stop();
+    assert_eq!(site.ok("consume jobs --group workers"), "late\n");
+    site.recovers_from("groups_behind");
+
+    site.produce("jobs", "later\n");
+    site.problem("groups_abandoned", "workers");
+    site.ok("consume jobs --group workers");
+    site.recovers_from("groups_abandoned");
+    site.ok("group reset-offsets 'old; touch oops' --topic jobs --to-earliest --execute");
+    site.problem("groups_abandoned", "old; touch oops").follow("group delete");
+    site.recovers_from("groups_abandoned");
+}
+
+#[test]
+fn records_that_were_deleted_unread_are_no_lag() {
+    let site = impatient();
+    site.create("jobs", "-p 1");
+    site.produce("jobs", &"old\n".repeat(900));
+    site.ok("group reset-offsets slow --topic jobs --to-offset 100 --execute");
+    let describe = |words: &str| serde_json::from_str::<Value>(&site.ok(&format!("{words} -o json"))).unwrap();
+    site.ok("topic alter jobs --set retention.ms=1");
+    site.until(|| (describe("topic describe jobs")["topics"][0]["partitions"][0]["start_offset"] == 900).then_some(()));
+    site.ok("topic alter jobs --unset retention.ms");
+    site.until(|| describe("topic describe jobs")["topics"][0]["configs"].get("retention.ms").is_none().then_some(()));
+    site.produce("jobs", &"new\n".repeat(100));
+
+    let problem = site.problem("records_missed", "800 records of jobs were deleted before group slow read them");
+    assert!(problem.text.contains("Let the consumers read on"), "{}", problem.text);
+    let said = site.ok("group describe slow");
+    assert!(said.contains("lag      100 records") && said.contains("800 records were deleted before"), "{said}");
+    let offsets = &describe("group describe slow")["groups"][0]["offsets"][0];
+    assert!(offsets["lag"] == 100 && offsets["deleted_unread"] == 800, "{offsets}");
+    let metrics = Console::with(&["-b", &site.address(1)]).answered("/metrics");
+    for (name, value) in [("kafka_consumergroup_lag_sum", 100), ("milena_consumergroup_missed_records", 800)] {
+        assert!(metrics.contains(&format!("{name}{{consumergroup=\"slow\",topic=\"jobs\"}} {value}\n")), "{metrics}");
+    }
+    site.ok("consume jobs --group slow --from-beginning");
+    site.recovers_from("records_missed");
+}
+
+#[test]
+fn the_transaction_of_a_producer_that_is_gone_is_terminated() {
+    let site = impatient();
+    site.create("orders", "-p 1");
+    let mut producer = Command::new(MILENA);
+    producer.args(["produce", "orders", "--transactional-id", "import; touch oops", "-b", &site.address(1)]);
+    let mut producer = producer.stdin(Stdio::piped()).spawn().unwrap();
+    writeln!(producer.stdin.as_mut().unwrap(), "open").unwrap();
+    site.until(|| site.ok("consume orders").contains("open").then_some(()));
+    producer.kill().unwrap();
+    producer.wait().unwrap();
+    site.produce("orders", "behind\n");
+    site.problem("transaction_open", "import; touch oops").follow("transaction terminate");
+    site.recovers_from("transaction_open");
+    site.until(|| (site.ok("consume orders --isolation read_committed") == "behind\n").then_some(()));
+    // The third offset is the marker.
+    let said = site.ok("topic describe orders");
+    assert!(said.contains("at most 3 records") && !said.contains("RECORDS"), "{said}");
+}

@@ -1,0 +1,108 @@
+//! Controllers that are down, have a new disk, or lack a role.
+
+use std::fs;
+
+use super::site::{BROKER, COMBINED, CONTROLLER, Site};
+use crate::console::Console;
+
+#[test]
+fn both_dead_nodes_of_three_are_named_and_nothing_is_said_to_work() {
+    let mut site = Site::of(&[1, 2, 3], &[]);
+    site.create("orders", "--replica-assignment 1:2:3");
+    site.create("pair", "--replica-assignment 2:3");
+    site.create("__consumer_offsets", "--replica-assignment 3");
+    site.ok("group reset-offsets billing --topic orders --to-earliest --execute");
+    site.stop(3);
+    site.problem("partitions_offline", "Broker 3 has been down");
+    site.kill(2);
+    let problem = site.problem("no_controller", "Brokers 2 and 3 do not answer");
+    assert!(problem.text.contains("Producers with acks=all time out in 1 partition of orders"), "{}", problem.text);
+    assert!(!problem.page.contains("still work") && !problem.page.contains("unclean"), "{}", problem.page);
+    let pair = site.problem("partitions_offline", "1 partition of pair");
+    assert!(pair.text.contains("Start broker 2"), "broker 3 had left before: {}", pair.text);
+
+    let said = String::from_utf8(site.run("group describe billing --timeout 1", "").stderr).unwrap();
+    assert!(said.contains("__consumer_offsets has no leader") && !said.contains("replication.factor"), "{said}");
+    let console = Console::with(&["-b", &site.address(1)]);
+    let metrics = console.answered("/metrics");
+    assert!(metrics.contains("in_sync_replica{topic=\"orders\",partition=\"0\"} 1\n"), "{metrics}");
+    assert!(!metrics.contains("partition_leader{topic=\"pair\""), "{metrics}");
+
+    site.start_as_advised(&problem);
+    site.recovers_from("no_controller");
+    site.produce("orders", "a\n");
+}
+
+#[test]
+fn a_node_that_is_no_broker_by_mistake_is_missed() {
+    let mut site = Site::new(&[1, 2]);
+    site.add(1, COMBINED, "default.replication.factor=2");
+    site.add(2, CONTROLLER, "");
+    let problem = site.problem("broker_missing", "Node 2 follows the metadata, but has not joined as a broker");
+    assert!(problem.json["severity"] == "at_risk" && problem.text.contains("process.roles"), "{}", problem.text);
+    site.configure(2, COMBINED, "");
+    site.kill(2);
+    site.start(2);
+    site.recovers_from("broker_missing");
+    site.create("orders", "-r 2");
+}
+
+fn lose_disk(site: &mut Site, id: i32, format_options: &str) {
+    site.kill(id);
+    ["data", "metadata"].iter().for_each(|dir| fs::remove_dir_all(site.path(id, dir)).unwrap());
+    site.format(id, format_options);
+    site.start(id);
+}
+
+#[test]
+fn controllers_count_again_when_all_of_them_run() {
+    let mut site = Site::new(&[1, 2, 3, 4, 5]);
+    (1..=5).for_each(|id| site.add(id, if [1, 4].contains(&id) { COMBINED } else { CONTROLLER }, ""));
+    site.wait_for_brokers(2);
+    // Each of them has to hear from all others once.
+    site.until(|| (1..=5).all(|id| site.log(id).contains("counts from now on")).then_some(()));
+    site.kill(5);
+    lose_disk(&mut site, 4, "");
+    let problem = site.problem("controller_down", "Controller 4 does not count");
+    assert!(problem.text.contains("it counts once all other controllers run"), "{}", problem.text);
+    assert!(site.problem("controller_down", "Controller 5 is down").text.contains("Start it"));
+    site.start(5);
+    site.recovers_from("controller_down");
+
+    [2, 3, 5].iter().for_each(|id| site.kill(*id));
+    let problem = site.problem("no_controller", "Start the controllers that are down");
+    assert!(!problem.text.contains("Start broker"), "{}", problem.text);
+    [2, 3, 5].iter().for_each(|id| site.start(*id));
+    site.recovers_from("no_controller");
+}
+
+#[test]
+fn a_voter_with_a_new_disk_is_replaced_and_one_that_is_gone_is_removed() {
+    let mut site = Site::dynamic(&[1, 2, 3], 4);
+    let directories = ["3Db5QLSqSZieL3rJBUUegA", "L3zMBUQ2TF6kX9kpEUhAhQ", "JEXY6aqzQY-32P5TStzaFg"];
+    let voters =
+        (1..).zip(directories).map(|(id, directory)| format!("{id}@{}:{directory}", site.controller_address(id)));
+    let initial = format!("--initial-controllers {}", voters.collect::<Vec<_>>().join(","));
+    for (id, roles, options) in [(1, CONTROLLER, &*initial), (2, CONTROLLER, &initial), (3, CONTROLLER, &initial)]
+        .into_iter()
+        .chain([(4, BROKER, "--no-initial-controllers")])
+    {
+        site.configure(id, roles, "");
+        site.format(id, options);
+        site.start(id);
+    }
+    site.wait_for_brokers(1);
+    site.until(|| (1..=3).all(|id| site.log(id).contains("counts from now on")).then_some(()));
+    lose_disk(&mut site, 3, "--no-initial-controllers");
+    let problem = site.problem("controller_down", "Controller 3 does not count");
+    problem.follow_and_agree("controller remove");
+    problem.follow("controller add");
+    site.recovers_from("controller_down");
+    let voters = |site: &Site| Some(site.describe()?["quorum"]["voters"].as_array()?.len());
+    site.until(|| voters(&site).filter(|count| *count == 3));
+
+    site.kill(3);
+    site.problem("controller_down", "Controller 3 is down").follow_and_agree("controller remove");
+    site.recovers_from("controller_down");
+    site.until(|| voters(&site).filter(|count| *count == 2));
+}

@@ -1,0 +1,185 @@
+//! Disks that fail or are full, and logs that cannot be opened.
+
+use std::{fs, io::Write as _, path::PathBuf};
+
+use super::site::{BROKER, COMBINED, Problem, Site, large_lines, run, succeeds};
+
+/// Puts a file in the place of the log directory of broker 2, which notices that when it creates the log of `topic`.
+fn break_disk(site: &Site, topic: &str, replicas: &str) {
+    fs::rename(site.path(2, "data"), site.path(2, "broken")).unwrap();
+    fs::write(site.path(2, "data"), "").unwrap();
+    site.run(&format!("topic create {topic} --replica-assignment {replicas}"), "");
+    site.until(|| {
+        (0..2).for_each(|at| _ = site.run(&format!("produce {topic} -p {at} --acks 1 --timeout 1"), "a\n"));
+        site.log(2).contains("a log directory failed").then_some(())
+    });
+}
+
+/// Node 1, and broker 2 with a second log directory that gets no partitions while the first works.
+fn with_two_disks(more: &str) -> Site {
+    let mut site = Site::new(&[1]);
+    site.add(1, COMBINED, more);
+    let [data, spare] = ["data", "spare"].map(|name| site.path(2, name).display().to_string());
+    site.add(2, BROKER, &format!("log.dirs={data},{spare}\ncordoned.log.dirs={spare}\n{more}"));
+    site.wait_for_brokers(2);
+    site
+}
+
+fn replace_disk(site: &mut Site, problem: &Problem) {
+    assert!(problem.text.contains("Stop broker 2, replace the disk, and start it again"), "{}", problem.text);
+    site.stop(2);
+    fs::remove_file(site.path(2, "data")).unwrap();
+    fs::remove_dir_all(site.path(2, "broken")).unwrap();
+    fs::remove_file(site.path(2, "log")).unwrap();
+    fs::create_dir(site.path(2, "data")).unwrap();
+    let said = String::from_utf8(run(&site.server_command(2), "").stderr).unwrap();
+    succeeds(said.lines().last().unwrap(), "");
+    site.start(2);
+}
+
+fn repair_disk(site: &mut Site) {
+    fs::remove_file(site.path(2, "data")).unwrap();
+    fs::rename(site.path(2, "broken"), site.path(2, "data")).unwrap();
+    site.restart(2);
+}
+
+#[test]
+fn a_failed_disk_is_replaced_unless_it_has_the_only_replica() {
+    let mut site = with_two_disks("");
+    break_disk(&site, "orders", "1:2,1:2");
+    let problem = site.problem("replicas_missing", "A disk of broker 2 failed");
+    replace_disk(&mut site, &problem);
+    site.recovers_from("replicas_missing");
+
+    site.ok("topic delete orders");
+    break_disk(&site, "gone", "1:2,1:2");
+    site.ok("topic delete gone");
+    let problem = site.problem("disk_failed", "Broker 2 has lost a log directory");
+    replace_disk(&mut site, &problem);
+    site.recovers_from("disk_failed");
+
+    site.create("single", "--replica-assignment 2");
+    site.produce("single", "a\n");
+    break_disk(&site, "other", "1:2,1:2");
+    let problem = site.problem("partitions_offline", "Repair the disk, and restart broker 2");
+    assert!(!problem.page.contains("replace"), "{}", problem.page);
+    repair_disk(&mut site);
+    site.recovers_from("partitions_offline");
+    assert_eq!(site.ok("consume single"), "a\n");
+}
+
+#[test]
+fn a_disk_that_the_user_may_not_see_is_not_called_failed() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let mut site = with_two_disks(&format!("{authorizer}\nallow.everyone.if.no.acl.found=true"));
+    break_disk(&site, "orders", "1:2,1:2");
+    site.ok("acl add User:ANONYMOUS all cluster");
+    // The command may fail to read back what it has added.
+    site.run("acl add User:ANONYMOUS describe cluster --deny", "");
+    let problem = site.problem("replicas_missing", "A disk of broker 2 is full or has failed");
+    assert!(problem.text.contains("Look for errors and warnings in the server log"), "{}", problem.text);
+    let (log, data) = (site.log(2), site.path(2, "data"));
+    assert!(log.lines().any(|line| line.contains("ERROR") && line.contains(data.to_str().unwrap())), "{log}");
+    repair_disk(&mut site);
+    site.until(|| (site.describe()?["under_replicated_partitions"] == 0).then_some(()));
+}
+
+#[test]
+fn the_server_log_says_why_a_log_cannot_be_opened() {
+    let mut site = Site::of(&[1], &[2]);
+    site.create("orders", "--replica-assignment 1:2");
+    site.produce("orders", "a\n");
+    site.stop(2);
+    let obstacle = site.path(2, "data/orders-0/00000000000000000005.log");
+    fs::create_dir(&obstacle).unwrap();
+    site.start(2);
+    let problem = site.problem("replicas_missing", "Broker 2 cannot open the log");
+    let words = problem.text.split('"').nth(1).unwrap();
+    let log = site.log(2);
+    assert!(log.lines().any(|line| line.contains(words) && line.contains(obstacle.to_str().unwrap())), "{log}");
+    fs::remove_dir(obstacle).unwrap();
+    site.restart(2);
+    site.recovers_from("replicas_missing");
+}
+
+/// Node 1, and broker 2 with a log directory of 16 MiB. Only its own process has that mount, so none is left behind.
+fn with_small_disk() -> Site {
+    let mut site = Site::of(&[1], &[]);
+    site.configure(2, BROKER, "log.segment.bytes=1048576");
+    let (data, format, server) = (site.path(2, "data"), site.format_command(2), site.server_command(2));
+    fs::create_dir(&data).unwrap();
+    let steps = format!("mount -t tmpfs -o size=16m tmpfs {}; {format}; exec {server}", data.display());
+    site.start_by(2, &format!("unshare -Urm sh -ec '{steps}'"));
+    site.wait_for_brokers(2);
+    site
+}
+
+/// Writes a file to that disk until it is full, or the file has this many MiB.
+fn fill(site: &Site, mebibytes: usize) -> PathBuf {
+    let path = PathBuf::from(format!("/proc/{}/root{}", site.pid(2), site.path(2, "data/filler").display()));
+    let _ = fs::File::create(&path).unwrap().write_all(&vec![0; mebibytes << 20]);
+    path
+}
+
+/// Writes to a topic until the disk of broker 2 is full, and the problem has these words.
+fn overflow(site: &Site, topic: &str, words: &str) -> Problem {
+    site.until(|| {
+        site.run(&format!("produce {topic} --key-separator : --timeout 2"), &large_lines(40));
+        site.find("disk_full", words).filter(|problem| problem.text.contains("A disk of broker 2 is full"))
+    })
+}
+
+fn has_room_again(site: &Site) {
+    site.until(|| {
+        let is_of_it = |one: &serde_json::Value| one["brokers"].as_array().unwrap().contains(&2.into());
+        (!site.describe()?["problems"].as_array()?.iter().any(is_of_it)).then_some(())
+    });
+    site.recovers_from("replicas_missing");
+}
+
+#[test]
+#[ignore = "needs the right to mount"]
+fn with_mounts_a_full_disk_is_one_problem_and_stops_only_what_has_no_other_replica() {
+    let site = with_small_disk();
+    site.create("orders", "--replica-assignment 2:1");
+    let filler = fill(&site, 14);
+    let problem = site.problem("disk_full", "A disk of broker 2 is more than 85 % full");
+    assert!(problem.text.contains("Delete other files"), "{}", problem.text);
+    fs::remove_file(filler).unwrap();
+    has_room_again(&site);
+
+    let filler = fill(&site, 16);
+    site.produce("orders", &large_lines(10));
+    let problem = site.problem("disk_full", "1 partition of orders has fewer replicas");
+    assert!(problem.text.starts_with("▲ at risk") && problem.text.contains("Delete other files"), "{}", problem.text);
+    assert!(!problem.page.contains("are refused") && problem.page.matches("▲").count() == 1, "{}", problem.page);
+    fs::remove_file(filler).unwrap();
+    has_room_again(&site);
+
+    let problem = overflow(&site, "orders", "retention.ms");
+    succeeds(&problem.command("topic alter").replace("=MS", "=1"), "");
+    has_room_again(&site);
+
+    site.create("state", "--replica-assignment 2 -c cleanup.policy=compact -c min.compaction.lag.ms=3600000");
+    let problem = overflow(&site, "state", "Producers are refused in 1 partition of state");
+    assert!(problem.text.starts_with("■ stopped") && problem.text.ends_with(" Add space."), "{}", problem.text);
+    let (pid, data) = (site.pid(2), site.path(2, "data"));
+    succeeds(
+        &format!("nsenter -t {pid} -U -m --preserve-credentials mount -o remount,size=64m {}", data.display()),
+        "",
+    );
+    has_room_again(&site);
+    site.produce("state --key-separator :", "k:v\n");
+}
+
+#[test]
+#[ignore = "needs the right to mount"]
+fn with_mounts_a_trim_lets_producers_write_again() {
+    let site = with_small_disk();
+    site.create("orders", "--replica-assignment 2");
+    let problem = overflow(&site, "orders", "Producers are refused in 1 partition of orders");
+    let now = client::instant::show(client::instant::now());
+    succeeds(&format!("{} --yes", problem.command("topic trim").replace("TIME", &now)), "");
+    has_room_again(&site);
+    site.produce("orders", "a\n");
+}

@@ -1,0 +1,49 @@
+//! Brokers that join and leave, their addresses, and their racks.
+
+use super::site::{BROKER, COMBINED, Site, free_port};
+
+#[test]
+fn a_new_broker_gets_partitions_and_a_drained_one_is_removed() {
+    let mut site = Site::new(&[1]);
+    site.add(1, COMBINED, "broker.rack=a");
+    site.add(2, BROKER, "broker.rack=a");
+    site.wait_for_brokers(2);
+    site.create("orders", "--replica-assignment 1,1,1,1");
+    let problem = site.problem("broker_unused", "Broker 2 has no partitions");
+    assert_eq!(problem.json["severity"], "note");
+    problem.follow_and_agree("cluster balance");
+    site.recovers_from("broker_unused");
+
+    site.create("pair", "--replica-assignment 1:2");
+    assert!(site.find("replicas_in_one_rack", "").is_none(), "there is no other rack");
+    site.add(3, BROKER, "broker.rack=b");
+    site.problem("replicas_in_one_rack", "1 partition of pair has all its replicas")
+        .follow_and_agree("cluster balance");
+    site.recovers_from("replicas_in_one_rack");
+
+    site.ok("cluster drain 2");
+    let page = site.until(|| Some(site.ok("cluster describe")).filter(|page| page.contains("up, drained")));
+    assert!(!page.contains("has no partitions"), "it is not meant to get any: {page}");
+    site.stop(2);
+    site.problem("broker_down", "Broker 2 is down").follow("cluster remove");
+    site.recovers_from("broker_down");
+}
+
+#[test]
+fn a_wrong_advertised_address_is_named() {
+    let mut site = Site::of(&[1], &[]);
+    site.add(2, BROKER, &format!("advertised.listeners=PLAINTEXT://{}", site.address(1)));
+    let problem = site.problem("shared_address", "brokers 1 and 2");
+    assert!(problem.text.contains("advertised.listeners, and restart"), "{}", problem.text);
+    site.configure(2, BROKER, "");
+    site.restart(2);
+    site.recovers_from("shared_address");
+
+    site.configure(2, BROKER, &format!("advertised.listeners=PLAINTEXT://127.0.0.1:{}", free_port()));
+    site.restart(2);
+    let problem = site.problem("broker_down", "Broker 2 does not answer");
+    assert!(problem.text.contains("begin with advertised.listeners"), "{}", problem.text);
+    site.configure(2, BROKER, "");
+    site.restart(2);
+    site.recovers_from("broker_down");
+}
