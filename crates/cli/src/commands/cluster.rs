@@ -12,7 +12,6 @@ use tools::{
         health::{alike, summary},
     },
     tiered_storage,
-    units::{self, UnitError},
 };
 
 use crate::{
@@ -112,12 +111,8 @@ enum Action {
 #[derive(Debug, Args)]
 struct Overdue {
     /// Report groups that are further behind than this, and transactions that have been open for longer
-    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = crate::units::limit)]
     overdue: Duration,
-}
-
-fn parse_duration(text: &str) -> Result<Duration, UnitError> {
-    units::duration(text, Duration::from_secs(1))
 }
 
 /// How many lines to show about partitions with problems. JSON has all of them.

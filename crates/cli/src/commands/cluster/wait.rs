@@ -14,7 +14,7 @@ use tools::{
     cluster::{Kind, Verdict, describe_with},
 };
 
-use super::{Overdue, parse_duration, print_problems};
+use super::{Overdue, print_problems};
 use crate::{context::Context, terminal::note, text};
 
 /// How long one look waits for a silent broker, so that the next can try another.
@@ -29,7 +29,7 @@ pub(super) struct Wait {
     ignore: Vec<Kind>,
     /// How long to wait, such as 90s or 1h; a number alone means seconds
     // It replaces the option of all commands, so it needs the same name and type.
-    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = crate::units::limit)]
     timeout: Duration,
     #[command(flatten)]
     overdue: Overdue,
