@@ -32,7 +32,8 @@ fn tests_of(kind: Kind) -> &'static str {
         | Kind::GroupsWithoutCommits
         | Kind::RecordsMissed
         | Kind::TransactionOpen => "remedies/clients.rs",
-        Kind::RemoteStorageFails => "tiers.rs",
+        Kind::RemoteStorageFails => "store_failures.rs",
+        Kind::CertificateExpires | Kind::CertificateExpired => "certificates.rs",
     }
 }
 

@@ -89,6 +89,8 @@ kinds! {
     DiskFailed => "disk_failed",
     DiskFull => "disk_full",
     RemoteStorageFails => "remote_storage_fails",
+    CertificateExpires => "certificate_expires",
+    CertificateExpired => "certificate_expired",
     GroupsBehind => "groups_behind",
     TransactionOpen => "transaction_open",
     GroupsAbandoned => "groups_abandoned",
