@@ -5,6 +5,8 @@
 //! ```
 //!
 //! Java leaves the public key out of an EC key, and `ring` wants it there. The certificate has it.
+//!
+//! cert-manager and `openssl ecparam` write only the inner key: PKCS#1 for RSA, SEC 1 for EC.
 
 use std::sync::Arc;
 
@@ -52,14 +54,32 @@ pub(crate) fn load(key: &[u8], public: &[u8], provider: &dyn KeyProvider) -> Res
         DSA => return unusable("DSA"),
         _ => return unusable("of an unknown algorithm"),
     };
-    let whole =
-        write(tag::SEQUENCE, &[&write(tag::INTEGER, &[&[0]]), description, &write(tag::OCTET_STRING, &[&private])]);
+    let whole = pkcs8(description, &private);
     // `ring` compares an EC key with its public key.
     let key = provider.load_private_key(PrivateKeyDer::Pkcs8(whole.into())).map_err(|_| match algorithm {
         EC => Problem::OtherKey,
         _ => Problem::Key,
     })?;
     if key.public_key().is_some_and(|key| key.as_ref() != public) { Err(Problem::OtherKey) } else { Ok(key) }
+}
+
+fn pkcs8(algorithm: &[u8], private: &[u8]) -> Vec<u8> {
+    write(tag::SEQUENCE, &[&write(tag::INTEGER, &[&[0]]), algorithm, &write(tag::OCTET_STRING, &[private])])
+}
+
+/// An `RSA PRIVATE KEY` in PKCS#8.
+pub(crate) fn of_pkcs1(private: &[u8]) -> Vec<u8> {
+    const NULL: &[u8] = &[5, 0];
+    pkcs8(&write(tag::SEQUENCE, &[&write(tag::OID, &[RSA]), NULL]), private)
+}
+
+/// An `EC PRIVATE KEY` in PKCS#8. `None` if it is damaged, or does not name its curve.
+pub(crate) fn of_sec1(private: &[u8]) -> Option<Vec<u8>> {
+    let mut fields = Reader::new(private).enter(tag::SEQUENCE)?;
+    fields.take(tag::INTEGER)?;
+    fields.take(tag::OCTET_STRING)?;
+    let curve = fields.enter(tag::explicit(0))?.value(tag::OID)?;
+    Some(pkcs8(&write(tag::SEQUENCE, &[&write(tag::OID, &[EC]), curve.whole]), private))
 }
 
 fn rsa_bits(private: &[u8]) -> Option<usize> {

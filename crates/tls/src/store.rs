@@ -83,7 +83,7 @@ pub enum Problem {
     Order,
     /// The private key is damaged.
     Key,
-    /// PKCS#1 or SEC 1, which Java cannot read.
+    /// A key in none of PKCS#8, PKCS#1 and SEC 1, or with the encryption that OpenSSL has for the last two.
     OldKeyFormat,
     /// The key has a password, but none is configured.
     EncryptedKey,
@@ -259,14 +259,23 @@ fn from_pem(
     password: Option<&Secret>,
     provider: &dyn KeyProvider,
 ) -> Result<CertifiedKey, Problem> {
+    let has_old_encryption = key.contains("Proc-Type: 4,ENCRYPTED");
+    if has_old_encryption {
+        return Err(Problem::OldKeyFormat);
+    }
     let mut keys = pem::entries(key, "PRIVATE KEY")?;
     let key = keys.pop().ok_or(Problem::NoKey)?;
     if !keys.is_empty() {
         return Err(Problem::SeveralKeys);
     }
     let chain = certificates_of_pem(certificates)?;
-    let entry = |is_encrypted| KeyEntry { key: key.der, is_encrypted, chain };
-    match (key.label, password) {
+    let (label, key) = match key.label {
+        "RSA PRIVATE KEY" => ("PRIVATE KEY", key::of_pkcs1(&key.der)),
+        "EC PRIVATE KEY" => ("PRIVATE KEY", key::of_sec1(&key.der).ok_or(Problem::Key)?),
+        label => (label, key.der),
+    };
+    let entry = |is_encrypted| KeyEntry { key, is_encrypted, chain };
+    match (label, password) {
         ("PRIVATE KEY", None) => entry(false).certify(&Secret::from(""), provider),
         ("PRIVATE KEY", Some(_)) => Err(Problem::UnencryptedKey),
         ("ENCRYPTED PRIVATE KEY", Some(password)) => entry(true).certify(password, provider),

@@ -261,7 +261,13 @@ fn a_key_must_be_that_of_the_certificate_and_of_use() {
     assert_eq!(with(&app, &one), Err(Problem::OtherKey));
     assert_eq!(with(&one, &[&*one, &*app].concat()), Err(Problem::Order));
     assert_eq!(with(&[&*one, &*app].concat(), &one), Err(Problem::SeveralKeys));
-    assert_eq!(with(&one.replace("PRIVATE", "EC PRIVATE"), &one), Err(Problem::OldKeyFormat));
+    assert_eq!(with(&one.replace("PRIVATE", "DSA PRIVATE"), &one), Err(Problem::OldKeyFormat));
+    assert_eq!(with(&one.replace("PRIVATE", "EC PRIVATE"), &one), Err(Problem::Key));
+    let (pkcs1, sec1, rsa) = (read("rsa-pkcs1.key"), read("one-sec1.key"), read("rsa.pem"));
+    assert_eq!([with(&pkcs1, &rsa), with(&sec1, &one)], [Ok(()), Ok(())]);
+    assert_eq!([with(&pkcs1, &one), with(&sec1, &app)], [Err(Problem::OtherKey), Err(Problem::OtherKey)]);
+    let encrypted = pkcs1.replacen("-----\n", "-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\n", 1);
+    assert_eq!(with(&encrypted, &rsa), Err(Problem::OldKeyFormat));
     for (file, what) in
         [("rsa-1024.pem", "RSA with 1024 bits"), ("dsa.pem", "DSA"), ("p-521.pem", "EC with another curve")]
     {

@@ -150,3 +150,7 @@ weak p-521 -keyalg EC -groupname secp521r1
 
 # Small and without a password, for the fuzzer.
 openssl pkcs12 -export -in old.pem -keypbe NONE -certpbe NONE -nomac -passout pass: -out open.p12
+
+# Keys as cert-manager writes them.
+openssl rsa -in rsa.pem -traditional -out rsa-pkcs1.key
+openssl ec -in one.pem -out one-sec1.key
