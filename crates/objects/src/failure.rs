@@ -26,6 +26,12 @@ const CREDENTIAL_REQUESTS: [&str; 4] =
 /// Source: the S3 API reference, GetObject, "Permissions".
 const NO_RIGHT_TO_LIST: &str = " is not authorized to perform: s3:ListBucket on resource: ";
 
+/// How S3 says that a right in its key management service is missing.
+const NO_RIGHT_TO_KEY: &str = " is not authorized to perform: kms:";
+
+/// How the codes begin for a key of the customer that is disabled or gone: AWS, Azure, Google.
+const KEY_CODES: [&str; 3] = ["KMS.", "KeyVault", "CloudKms"];
+
 /// Why a request has failed.
 #[derive(Debug)]
 pub(crate) enum Failure {
@@ -69,6 +75,12 @@ fn explain(error: &Error, status: Option<u16>, operation: &str, path: &Path) -> 
         (Some(404), "NoSuchBucket" | "ContainerNotFound") => (Other, "there is no such bucket or container".to_owned()),
         _ if matches!(error, Error::NotFound { .. }) && operation != "write" => missing(),
         (Some(403), "AccessDenied") if is_read && cause.contains(NO_RIGHT_TO_LIST) => missing(),
+        (Some(_), code) if KEY_CODES.iter().any(|start| code.starts_with(start)) => {
+            (Other, format!("the key that encrypts the object cannot be used, and has to be enabled: {reason}"))
+        }
+        (Some(403), "AccessDenied") if cause.contains(NO_RIGHT_TO_KEY) => {
+            (PermissionDenied, format!("the credentials may not use the key that encrypts the object: {reason}"))
+        }
         (Some(403), "AccessDenied") if is_read && path.starts_with("s3:") => {
             let text = format!("the credentials lack a right: {reason}; allow s3:GetObject and s3:ListBucket");
             (PermissionDenied, text)

@@ -53,6 +53,22 @@ fn an_archived_object_is_not_blamed_on_the_credentials() {
 }
 
 #[test]
+fn a_key_that_cannot_be_used_is_named_as_the_reason() {
+    let (store, disk) = start();
+    add(&store, "0.log", 3);
+    for (fault, reason) in [
+        (Fault::Refuse(400, "KMS.DisabledException", "It is disabled."), "the key that encrypts the object cannot be"),
+        (Fault::Refuse(403, "KeyVaultEncryptionKeyNotFound", "It is gone."), "the key that encrypts the object cannot"),
+        (Fault::Refuse(403, "AccessDenied", "X is not authorized to perform: kms:Decrypt"), "may not use the key"),
+    ] {
+        store.fail("GET", fault, ALWAYS);
+        let said = read(&disk, "0.log").unwrap_err().source.to_string();
+        assert!(said.contains(reason), "{said}");
+        store.recover();
+    }
+}
+
+#[test]
 fn without_the_right_to_list_a_missing_object_is_still_missing() {
     let (store, disk) = start();
     store.bucket().denies_lists = true;
