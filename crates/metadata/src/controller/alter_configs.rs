@@ -175,14 +175,17 @@ impl Controller {
             let existing = self.image().configs.get(&resource).map_or(&NOTHING, |configs| &**configs);
             let altered = decide(index, &resource, existing).map_err(AlterConfigsError::Config)?;
             self.check_existence(&resource)?;
+            let mut after = existing.clone();
+            for (name, value) in &altered.changes {
+                match value {
+                    Some(value) => after.insert(name.clone(), value.clone()),
+                    None => after.remove(name),
+                };
+            }
+            if kind == ResourceType::Broker {
+                self.check_inherited_policy(&resource.name, existing, &after).map_err(AlterConfigsError::Config)?;
+            }
             if kind == ResourceType::Topic {
-                let mut after = existing.clone();
-                for (name, value) in &altered.changes {
-                    match value {
-                        Some(value) => after.insert(name.clone(), value.clone()),
-                        None => after.remove(name),
-                    };
-                }
                 self.check_tiers(&resource.name, &after).map_err(AlterConfigsError::Config)?;
                 let changes = altered.changes.iter().map(|(name, value)| (name, value));
                 self.check_remote_log_metadata(&resource.name, changes).map_err(AlterConfigsError::Config)?;

@@ -2,7 +2,7 @@
 
 use super::Controller;
 use crate::{
-    config::{AlterError, Overrides},
+    config::{AlterError, BrokerLayers, Overrides, ResourceType},
     topic_name::{REMOTE_LOG_METADATA, has_state_of_brokers},
 };
 
@@ -31,6 +31,39 @@ impl Controller {
             }
             () => return Ok(()),
         };
+        Err(AlterError::Conflict { reason })
+    }
+
+    /// Checks that a change of the configs of a broker, or of all if `broker` is empty, compacts no tiered topic.
+    pub(super) fn check_inherited_policy(
+        &self,
+        broker: &str,
+        before: &Overrides,
+        after: &Overrides,
+    ) -> Result<(), AlterError> {
+        let none = Overrides::new();
+        let compacts = |configs| {
+            let layers = match broker {
+                "" => BrokerLayers { per_broker: &none, cluster_default: configs, ..self.layers() },
+                _ => BrokerLayers { per_broker: configs, ..self.layers() },
+            };
+            layers.list("log.cleanup.policy").is_some_and(|policies| policies.iter().any(|policy| policy == "compact"))
+        };
+        if compacts(before) || !compacts(after) {
+            return Ok(());
+        }
+        let mut heirs = self.image().configs.iter().filter(|(resource, configs)| {
+            resource.kind == ResourceType::Topic && is_tiered(configs) && !configs.contains_key("cleanup.policy")
+        });
+        let Some((first, _)) = heirs.next() else { return Ok(()) };
+        let (topics, them) = match heirs.count() {
+            0 => (format!("topic {}", first.name), "it"),
+            more => (format!("topics {} and {more} more", first.name), "them"),
+        };
+        let reason = format!(
+            "The tiered {topics} would inherit log.cleanup.policy=compact, but tiered topics cannot be compacted. Set \
+             cleanup.policy=delete for {them} first."
+        );
         Err(AlterError::Conflict { reason })
     }
 
