@@ -135,6 +135,8 @@ pub struct Node {
     pub metrics: Arc<Metrics>,
     /// Clients whose requests have versions too old for this node.
     pub outdated: Outdated,
+    /// When the certificates of this node and of some others end, a line for each. Only the driver knows them.
+    pub certificates: Mutex<String>,
     /// Who may log in, and who this node is at others.
     pub logins: Logins,
     /// Decides who may do what; `None` if everybody may do everything.
@@ -276,6 +278,7 @@ impl Node {
             broker_id: BrokerId(config.node_id),
             metrics: Arc::default(),
             outdated: Outdated::default(),
+            certificates: Mutex::default(),
             authorizer: Authorizer::of_file(&config.file),
             logins: Logins::new(Arc::clone(&config), Arc::clone(&published), on_disk),
             random,

@@ -80,7 +80,10 @@ pub enum Purpose {
     Verification(usize),
     /// The metadata of the remote store. A fetch that waits must not hold up records.
     RemoteLogMetadata { writes: bool },
-    /// The controller compares the logs of a partition without a leader.
+    /// A broker asks when the certificates of another one end.
+    Certificates,
+    /// The controller compares the logs of a partition without a leader, or a follower without space asks where its
+    /// leader's log begins.
     LogEnds,
     /// The controller asks whether a process is alive. The last purpose: [`Destination::all_to`] ends with it.
     Liveness,

@@ -29,12 +29,14 @@ mod deferred;
 pub mod dir_assignments;
 pub mod fetcher;
 mod giving_way;
+pub(crate) mod leader_starts;
 pub mod log_dirs;
 pub mod log_starts;
 pub mod mover;
 mod opening;
 pub mod partition;
 pub mod remote;
+mod retention;
 pub mod scrubber;
 pub mod space;
 pub mod sync_queue;
@@ -55,6 +57,7 @@ use self::{
     opening::ToOpen,
     partition::{Follows, Partition},
     remote::RemoteLogManager,
+    retention::Urgent,
     scrubber::Scrubber,
     sync_queue::SyncQueue,
     throttles::Throttles,
@@ -104,6 +107,8 @@ pub struct Replicas {
     stalled: Deferred,
     /// Replicas that have left the ISR to others, because the disk is full.
     giving_way: GivingWay,
+    /// Logs whose retention does not wait for the next check.
+    urgent: Urgent,
     random: Arc<Random>,
     clock: Mutex<RetentionClock>,
 }
@@ -145,6 +150,7 @@ impl Replicas {
             late: Mutex::default(),
             stalled: Deferred::default(),
             giving_way: GivingWay::default(),
+            urgent: Urgent::default(),
             random,
             trash: Trash::new(leftovers, now),
             clock: Mutex::default(),
@@ -163,6 +169,7 @@ impl Replicas {
         }
         if follows.saves_start {
             self.log_starts.save_of_follower(partition);
+            self.note_deleted_records(partition);
         }
         if follows.is_late {
             self.stalled.note_change(partition);
@@ -224,19 +231,6 @@ impl Replicas {
     #[must_use]
     pub fn clock_ahead_ms(&self) -> i64 {
         self.clock.lock().ahead_ms()
-    }
-
-    /// Takes the segments that retention deletes out of all logs. Their files are removed later.
-    pub fn retire(&self, now: Now) {
-        let steady = Now { wall: self.steady_now(now), ..now };
-        for partition in self.topics.responsive() {
-            let Some(retired) = partition.retire(steady) else { continue };
-            tracing::info!(segments = retired.count(), "retention is deleting segments");
-            match retired.rename() {
-                Ok(()) => self.discard(retired, now),
-                Err(error) => tracing::error!(%error, "cannot rename segments to delete them"),
-            }
-        }
     }
 
     /// Queues the syncs that are due by `flush.ms`, and those of logs that should get a checkpoint.

@@ -28,6 +28,7 @@ pub mod alter;
 pub mod def;
 pub mod describe;
 pub mod layers;
+mod log_dir_path;
 pub mod properties;
 pub mod providers;
 pub mod resolved;
@@ -40,6 +41,7 @@ pub use alter::{AlterError, Altered, Change, Standing};
 pub use def::{ConfigDef, Kind, ResourceType};
 pub use describe::{Entry, Source};
 pub use layers::{BrokerLayers, Overrides};
+pub use log_dir_path::normalized_dir;
 pub use server::{Notice, ServerConfig, cordoned_log_dirs, remote_storage};
 pub use topic::TopicConfig;
 

@@ -86,8 +86,7 @@ fn send(node: &Node, topic: &str, index: i32, path: &str) -> Result<Arc<DataDir>
     if !LogDir::can_be_moved(&id) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
-    let known = node.replicas.dirs.described().find(|(name, _)| *name == path);
-    let (_, to) = known.ok_or(ErrorCode::LOG_DIR_NOT_FOUND)?;
+    let (_, to) = node.replicas.dirs.named(path).ok_or(ErrorCode::LOG_DIR_NOT_FOUND)?;
     let to = to.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
     if to.is_cordoned() {
         return Err(ErrorCode::INVALID_REPLICA_ASSIGNMENT);

@@ -159,5 +159,7 @@ fn delete(
     }
     node.follow(&partition, partition.brokers_changed(&node.image()));
     let old = partition.log_start();
-    partition.delete_records(before).map(|deleted| (old, deleted)).map_err(|error| error.code())
+    let deleted = partition.delete_records(before).map_err(|error| error.code())?;
+    node.replicas.note_deleted_records(&partition);
+    Ok((old, deleted))
 }

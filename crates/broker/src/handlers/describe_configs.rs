@@ -6,8 +6,8 @@
 //!
 //! A resource that is named twice is answered twice, as long as there is room.
 //!
-//! While its remote store fails, a broker has three more read-only entries, for clients that ask for them by name:
-//! [`STORE_FAILURE`]. Kafka's protocol has no other place for this, and other clients never see them.
+//! A node has more read-only entries for clients that ask for them by name: [`CERTIFICATES`], and [`STORE_FAILURE`]
+//! while its remote store fails. Kafka's protocol has no other place for this, and other clients never see them.
 
 use metadata::{
     authorizer::{Operation, Resource},
@@ -34,9 +34,22 @@ use crate::{
 
 mod listings;
 
-/// The reason, how long it has lasted, and how long the disks will last.
-const STORE_FAILURE: [&str; 3] =
-    ["milena.remote.storage.failure", "milena.remote.storage.failure.ms", "milena.remote.storage.disks.last.ms"];
+/// The reason, how long it has lasted, how long the disks will last, and what consumers cannot read.
+const STORE_FAILURE: [&str; 4] = [
+    "milena.remote.storage.failure",
+    "milena.remote.storage.failure.ms",
+    "milena.remote.storage.disks.last.ms",
+    "milena.remote.storage.unreadable",
+];
+
+/// For how many partitions that says it.
+const UNREADABLE_MAX: usize = 100;
+
+/// When certificates end. Nodes may ask each other for this alone.
+const CERTIFICATES: &str = "milena.certificates";
+
+/// The longest value in the old versions, in bytes.
+const VALUE_BYTES_MAX: usize = i16::MAX as usize;
 
 /// Answers DescribeConfigs.
 pub fn handle(node: &Node, cx: &Context<'_>, request: DescribeConfigsRequest<'_>, now: Now) -> Reply<Listed> {
@@ -56,7 +69,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: DescribeConfigsRequest<'_>
                 let is_wanted = |name: &str| names.as_ref().is_none_or(|names| names.contains(name.as_bytes()));
                 let is_own =
                     resource.resource_type == ResourceType::Broker.code() && !resource.resource_name.is_empty();
-                let more = if is_own && names.is_some() { store_failure(node, now) } else { Vec::new() };
+                let more = if is_own && names.is_some() { reports(node, now) } else { Vec::new() };
                 let wanted = entries.into_iter().chain(more).filter(|entry| is_wanted(&entry.name));
                 result.configs = wanted.map(|entry| told(&request, entry)).collect();
                 let listed = listings.entries(node, |name| is_own && names.is_some() && is_wanted(name));
@@ -69,9 +82,13 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: DescribeConfigsRequest<'_>
     Listed::new(cx.to, &cx.room, &DescribeConfigsResponse::default(), &request.resources, result).into()
 }
 
-fn store_failure(node: &Node, now: Now) -> Vec<describe::Entry> {
-    let Some(Failure { reason, lasted, left }) = node.replicas.remote.failure(now.mono) else { return Vec::new() };
-    let values = [Some(reason), Some(lasted.as_millis().to_string()), left.map(|left| left.as_millis().to_string())];
+fn reports(node: &Node, now: Now) -> Vec<describe::Entry> {
+    let failure = node.replicas.remote.failure(now.mono).map(|Failure { reason, lasted, left }| {
+        let [lasted, left] = [Some(lasted), left].map(|time| time.map(|time| time.as_millis().to_string()));
+        [Some(reason), lasted, left, Some(first_lines(&unreadable(node)))]
+    });
+    let certificates = Some(first_lines(&node.certificates.lock())).filter(|lines| !lines.is_empty());
+    let certificates = certificates.map(|lines| (CERTIFICATES, Some(lines)));
     let entry = |(name, value): (&str, Option<String>)| describe::Entry {
         name: name.to_owned(),
         value,
@@ -82,7 +99,28 @@ fn store_failure(node: &Node, now: Now) -> Vec<describe::Entry> {
         kind_code: 0,
         doc: None,
     };
-    STORE_FAILURE.into_iter().zip(values).map(entry).collect()
+    STORE_FAILURE.into_iter().zip(failure.into_iter().flatten()).chain(certificates).map(entry).collect()
+}
+
+/// A line for each partition: topic, index, the offset before which the records end, whether they are lost, and why.
+fn unreadable(node: &Node) -> String {
+    let lines =
+        node.replicas.remote.unreadable(UNREADABLE_MAX).into_iter().filter_map(|((topic_id, index), records)| {
+            let topic = node.replicas.topics.by_id(topic_id)?;
+            let reason = records.reason.replace(char::is_control, "\u{fffd}");
+            Some(format!("{}\t{index}\t{}\t{}\t{reason}\n", topic.name, records.offsets.end, records.is_lost))
+        });
+    lines.collect()
+}
+
+/// As many lines as a value has room for.
+fn first_lines(text: &str) -> String {
+    let mut bytes = 0;
+    let fits = |line: &&str| {
+        bytes += line.len();
+        bytes <= VALUE_BYTES_MAX
+    };
+    text.split_inclusive('\n').take_while(fits).collect()
 }
 
 /// Whether the client may see the configs of a resource. Otherwise, the error.
@@ -105,6 +143,13 @@ fn entries(
     }
     let image = cx.image(node);
     let name = resource.resource_name.to_text();
+    if resource.resource_type == ResourceType::Broker.code()
+        && matches!(resource.configuration_keys.as_deref(), Some([only]) if *only == CERTIFICATES)
+        && *name == *node.broker_id.to_string()
+        && cx.sees(Operation::ClusterAction, Resource::CLUSTER)
+    {
+        return Ok(Vec::new());
+    }
     if let Some(code) = refused(cx, resource.resource_type, &name) {
         return Err((code, code.message()));
     }

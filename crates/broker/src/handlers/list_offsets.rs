@@ -23,8 +23,8 @@
 //! Controllers compare logs by it, and go on without a replica that answers KAFKA_STORAGE_ERROR. So a log that cannot
 //! be opened yet answers REPLICA_NOT_AVAILABLE.
 //!
-//! A search by time may have to open copies in the remote store. Then the answer waits, at most for the request's
-//! timeout, and partitions that are not done get REQUEST_TIMED_OUT.
+//! A search by time or for the largest timestamp may have to open copies in the remote store. Then the answer waits, at
+//! most for the request's timeout, and partitions that are not done get REQUEST_TIMED_OUT.
 //!
 //! A negative timestamp that the version or the table lacks is UNSUPPORTED_VERSION for the partition. A partition that
 //! is named twice gets one answer, INVALID_REQUEST.

@@ -7,7 +7,7 @@
 
 use metadata::{
     authorizer::{Operation, Resource},
-    config::{BrokerLayers, ResourceType, cordoned_log_dirs, providers::is_of_security, table},
+    config::{BrokerLayers, ResourceType, cordoned_log_dirs, normalized_dir, providers::is_of_security, table},
     controller::Refuse,
     image::ConfigResource,
 };
@@ -17,7 +17,7 @@ use protocol::{
     types::Str,
 };
 
-use crate::{node::Node, request::Context};
+use crate::{node::Node, replicas::log_dirs::working_dir, request::Context};
 
 const CORDONED: &str = "cordoned.log.dirs";
 
@@ -127,7 +127,7 @@ fn try_own(node: &Node, changes: impl Iterator<Item = Change>) -> Result<(), Str
         node.logins.configs.try_new(layers, &of_security)?;
     }
     if has_cordons {
-        cordoned_log_dirs(layers).map_err(|error| error.to_string())?;
+        cordoned_log_dirs(layers, &working_dir()).map_err(|error| error.to_string())?;
     }
     Ok(())
 }
@@ -137,7 +137,9 @@ fn adds_cordons(node: &Node, change: &Change) -> bool {
     let image = node.image();
     let configs = image.configs.get(&ConfigResource::new(ResourceType::Broker, change.broker.as_str()));
     let old = configs.and_then(|configs| configs.get(CORDONED)).map_or("", String::as_str);
-    let is_known = |dir: &str| old.split(',').any(|old| old.trim() == dir.trim());
+    // Only the broker knows where its relative paths begin.
+    let normalized = |dir: &str| normalized_dir(dir, std::path::Path::new(""));
+    let is_known = |dir: &str| old.split(',').any(|old| normalized(old) == normalized(dir));
     let new = change.value.as_deref().filter(|value| !value.trim().is_empty());
     new.is_some_and(|value| !value.split(',').all(is_known))
 }

@@ -325,6 +325,7 @@ impl Replicas {
             let config = self.partition_config(image, &topic.name);
             for partition in topic.partitions() {
                 let becomes_tiered = config.remote.is_some() && partition.config().remote.is_none();
+                self.urgent.note_config(partition, &config.topic);
                 let follows = partition.set_config(Arc::clone(&config), self.random.u64());
                 if let Some(dir) = partition.dir().filter(|_| becomes_tiered) {
                     // From now on, a restart believes a saved start that is below the first segment.

@@ -121,6 +121,16 @@ pub struct Cleaner {
     /// Wakes the workers.
     pub notify: Notify,
     dead: AtomicU64,
+    /// How often the workers were asked to end their rest.
+    hurries: AtomicU64,
+}
+
+impl Cleaner {
+    /// Lets the workers look for logs now, because the rules of one have changed.
+    pub(super) fn hurry(&self) {
+        self.hurries.fetch_add(1, Ordering::Relaxed);
+        self.notify.notify_one();
+    }
 }
 
 /// The cleaner's metrics.
@@ -219,6 +229,8 @@ pub(crate) struct Worker {
     index: usize,
     running: Option<Running>,
     rests_until: Monotonic,
+    /// The last number of [hurries](Cleaner::hurry) and the last `log.cleaner.backoff.ms` that it has seen.
+    seen: (u64, u64),
 }
 
 impl Worker {
@@ -288,7 +300,8 @@ impl Worker {
     pub(crate) fn clean(&mut self, replicas: &Replicas, now: Now, pay: Pay<'_>) -> Step {
         let config = replicas.cleaner_config();
         let Some(running) = &mut self.running else {
-            if now.mono < self.rests_until {
+            let seen = (replicas.cleaner.hurries.load(Ordering::Relaxed), config.backoff_ms);
+            if std::mem::replace(&mut self.seen, seen) == seen && now.mono < self.rests_until {
                 return Step::Rest(self.rests_until);
             }
             self.running = find(replicas, now, &config);

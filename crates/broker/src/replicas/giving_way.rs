@@ -36,6 +36,12 @@ type Away = SortedMap<(Uuid, i32), (Arc<Partition>, Monotonic)>;
 pub(super) struct GivingWay(Mutex<Away>);
 
 impl Replicas {
+    /// The replicas that would have returned by now if there were room.
+    pub(super) fn long_away(&self, now: Monotonic) -> Vec<Arc<Partition>> {
+        let away = self.giving_way.0.lock();
+        away.values().filter(|(_, until)| *until <= now).map(|(partition, _)| Arc::clone(partition)).collect()
+    }
+
     /// Lets replicas without space for records leave their places, and lets others return. Call this regularly.
     pub(crate) fn give_way(&self, now: Now) {
         let (image, broker) = (self.published.image(), self.published.broker_id());

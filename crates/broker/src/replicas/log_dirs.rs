@@ -22,7 +22,7 @@
 //! Source: Kafka `LogManager`, `MetaPropertiesEnsemble`, `KafkaRaftServer.initializeLogDirs`; KIP-112, KIP-858.
 
 use std::{
-    path::Path,
+    path::{Path, PathBuf},
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -30,7 +30,7 @@ use std::{
 };
 
 use metadata::{
-    config::ServerConfig,
+    config::{ServerConfig, normalized_dir},
     image::{BrokerRegistration, directory},
     topic_name::CLUSTER_METADATA,
 };
@@ -40,11 +40,15 @@ use protocol::{
 };
 use storage::{
     Assigned, Checkpoint, DeletedDir, Disk, DiskError, Holding, LogDir, LogDirError, LogDirLimits, MetaProperties,
+    SpaceLevel, SpaceStatus,
     disk::OpenFileLimits,
     log_dir::{self, read_meta_properties},
 };
 
 use crate::{random::Random, replicas::space::SpaceWatch};
+
+/// With this much free space, a directory has room for a new partition, however much others have. It is one segment.
+const ROOM_BYTES: u64 = 1 << 30;
 
 /// A log directory that could be used when the node started.
 #[derive(Debug)]
@@ -343,9 +347,29 @@ impl LogDirs {
         }
     }
 
-    /// The directory for a partition: the one with its files, else the one that the metadata assign, else the one with
-    /// the fewest partitions that is not cordoned or stalled. `None` if the partition has to stay offline, because its
-    /// files may be in a directory that is offline or missing.
+    /// The entry of [`described`](Self::described) for a path, however that is written.
+    #[must_use]
+    pub fn named(&self, path: &str) -> Option<(&str, Option<&Arc<DataDir>>)> {
+        let working_dir = working_dir();
+        let path = normalized_dir(path, &working_dir);
+        self.described().find(|(name, _)| normalized_dir(name, &working_dir) == path)
+    }
+
+    /// The directory for a new partition: of those that have room and are not cordoned or stalled, the one with the
+    /// fewest partitions.
+    fn emptiest(&self) -> Option<&Arc<DataDir>> {
+        let open = self.online().filter(|dir| !dir.is_cordoned());
+        let most = open.map(|dir| dir.space.status().free).max().unwrap_or(0);
+        // The controller may have chosen this broker just before all its directories were cordoned.
+        self.online().min_by_key(|dir| {
+            let room = shortage(dir.space.status(), most);
+            (dir.is_cordoned(), dir.is_stalled(), room, dir.partitions.load(Ordering::Relaxed))
+        })
+    }
+
+    /// The directory for a partition: the one with its files, else the one that the metadata assign, else the
+    /// [emptiest](Self::emptiest). `None` if the partition has to stay offline, because its files may be in a directory
+    /// that is offline or missing.
     ///
     /// # Arguments
     /// - `assigned`: the directory that the metadata assign.
@@ -374,10 +398,7 @@ impl LogDirs {
             let is_unassigned = matches!(assigned, directory::MIGRATING | directory::UNASSIGNED | directory::LOST);
             let may_be_made_again = || is_unassigned || has_others || self.has_newcomer.load(Ordering::Relaxed);
             if chosen.is_none() && (is_new || self.are_all_online() && may_be_made_again()) {
-                // The controller may have chosen this broker just before all its directories were cordoned.
-                chosen = self
-                    .online()
-                    .min_by_key(|dir| (dir.is_cordoned(), dir.is_stalled(), dir.partitions.load(Ordering::Relaxed)));
+                chosen = self.emptiest();
             }
             chosen.map(|dir| (dir, Holding::Nothing))
         });
@@ -498,5 +519,36 @@ fn examine_one(
 }
 
 fn absolute(path: &Path) -> String {
-    std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string()
+    // Like Java, without a slash at the end.
+    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    path.components().collect::<PathBuf>().display().to_string()
+}
+
+/// Where relative paths of log directories begin; empty if that is not known.
+#[must_use]
+pub fn working_dir() -> PathBuf {
+    std::path::absolute(".").unwrap_or_default()
+}
+
+/// How short of space a disk is for a new partition, if the roomiest has `most` bytes free. Less is better.
+fn shortage(space: SpaceStatus, most: u64) -> (bool, bool, SpaceLevel) {
+    // A small disk can be far from full by its own measure. The total is 0 until the first look.
+    let is_small = space.total > 0 && space.free < ROOM_BYTES.min(most / 4);
+    (space.level == SpaceLevel::ReadOnly, is_small, space.level)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_disks_without_room_are_passed_over() {
+        let of = |level, free_mib: u64, most_mib: u64| {
+            shortage(SpaceStatus { level, free: free_mib << 20, total: 1, throttle_ms: 0 }, most_mib << 20)
+        };
+        let roomy = of(SpaceLevel::Ok, 2000, 2000);
+        assert!(of(SpaceLevel::Ok, 11, 2000) > roomy && of(SpaceLevel::Alert, 2000, 2000) > roomy);
+        assert_eq!([of(SpaceLevel::Ok, 2000, 900_000), of(SpaceLevel::Ok, 11, 20)], [roomy; 2], "the count decides");
+        assert!(of(SpaceLevel::ReadOnly, 60, 60) > of(SpaceLevel::Ok, 11, 60));
+    }
 }

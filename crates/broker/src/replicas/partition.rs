@@ -531,23 +531,31 @@ impl Partition {
         inner.log.producers().producers().iter().map(|(&id, producer)| (id, *producer)).collect()
     }
 
-    /// Forgets silent producers, and takes out the segments that retention deletes.
+    /// Forgets silent producers, and takes out the segments that retention deletes. Also returns whether more are due,
+    /// which have to wait for a sync or for space.
     #[must_use = "the files stay until they are removed"]
-    pub fn retire(&self, now: Now) -> Option<RetiredSegments> {
+    pub fn retire(&self, now: Now) -> (Option<RetiredSegments>, bool) {
+        let is_crowded = self.dir().is_some_and(|dir| dir.space.is_crowded());
         let mut inner = self.inner();
         inner.log.expire_producers(now.wall);
         let high_watermark = inner.role.high_watermark();
-        match inner.log.retire_segments(now.wall, high_watermark) {
+        // Only where space is short: Kafka Streams deletes all records of some topics twice a minute.
+        let rolled = if is_crowded { inner.log.roll_if_deleted(now.wall, high_watermark) } else { Ok(()) };
+        // Without space for a new segment, the older ones make room for the next try.
+        let retired = inner.log.retire_segments(now.wall, high_watermark);
+        let lacks_space = rolled.as_ref().is_err_and(storage::AppendError::may_pass);
+        let is_more = lacks_space || inner.log.has_due_segments(now.wall, high_watermark);
+        match retired {
             Ok(retired) => {
                 if retired.is_some() {
                     inner.waiters.note();
                 }
-                retired
+                (retired, is_more)
             }
             Err(error) => {
                 let failed = self.failed(&mut inner, error);
                 tracing::warn!(partition = %format_args!("{}-{}", self.topic, self.index), error = %failed, "retention failed");
-                None
+                (None, is_more)
             }
         }
     }

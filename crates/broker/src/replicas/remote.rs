@@ -18,17 +18,22 @@
 //! - [`turns`]: keeps slow partitions from occupying all workers.
 //! - [`quota`]: limits on the bytes that are copied and read.
 //! - [`activity`]: what was done there, for the metrics, and what fails.
+//! - [`unreadable`]: the records that consumers have asked for in vain.
 //! - [`forecast`]: how long the disks last while something fails.
 //!
 //! Locks are taken in this order: `copier` or `expirer`, a partition, `progress`, `metadata_cache`. The workers lock
 //! partitions while they choose their next task, and a partition asks the cache about its copies while it holds its own
-//! lock. Code that holds `inspector`, `index_cache`, `tier_states`, `reads` or `forecast` takes none of the others.
+//! lock. Code that holds `inspector`, `index_cache`, `tier_states`, `reads`, `forecast` or `unreadable` takes none of
+//! the others.
 //!
 //! Source: Kafka `RemoteLogManager`.
 
 use std::{
     fmt,
-    sync::{Arc, atomic::AtomicBool},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use ::metadata::config::ServerConfig;
@@ -55,6 +60,7 @@ pub(crate) mod reader;
 pub mod store;
 mod tier_state;
 mod turns;
+pub mod unreadable;
 
 use activity::Activity;
 use copier::Copier;
@@ -139,6 +145,7 @@ pub struct RemoteLogManager {
     /// Whether the expirer should not wait for its next round. Its lock may be held for long.
     has_news: AtomicBool,
     forecast: Mutex<DiskForecast>,
+    unreadable: Mutex<unreadable::UnreadableRecords>,
     /// What was done in the store.
     pub activity: Activity,
     /// Wakes the worker that reads and writes the metadata topic.
@@ -177,6 +184,7 @@ impl RemoteLogManager {
             expirer: Mutex::default(),
             has_news: AtomicBool::new(false),
             forecast: Mutex::default(),
+            unreadable: Mutex::default(),
             activity: Activity::default(),
             metadata: Arc::default(),
             opening: Notify::default(),
@@ -190,6 +198,19 @@ impl RemoteLogManager {
     fn interval_ms(&self, replicas: &Replicas) -> u64 {
         let image = replicas.published.image();
         u64::try_from(replicas.published.layers(&image).long("remote.log.manager.task.interval.ms")).unwrap_or(1)
+    }
+
+    /// Lets the workers turn to a partition before their next round. `is_news` if its retention has just changed.
+    pub(super) fn hurry(&self, key: PartitionKey, is_news: bool) {
+        if !self.is_on() {
+            return;
+        }
+        self.copy_soon(key);
+        self.inspect(key);
+        if is_news {
+            self.has_news.store(true, Ordering::Relaxed);
+            self.expiring.notify_one();
+        }
     }
 
     /// How many workers there are of a kind, by the config that says it. Without a store, there is nothing to do.

@@ -51,6 +51,12 @@ impl SpaceWatch {
         self.watched.lock().status
     }
 
+    /// Whether less than a fifth of the disk is free, so that an operator may be waiting for space.
+    pub(super) fn is_crowded(&self) -> bool {
+        let status = self.status();
+        status.level != SpaceLevel::Ok || status.free < status.total / 5
+    }
+
     /// For how long to throttle producers, in milliseconds for each request.
     #[must_use]
     pub fn throttle_ms(&self) -> u64 {

@@ -7,7 +7,11 @@ use metadata::config::cordoned_log_dirs;
 use protocol::types::{Monotonic, Now};
 use storage::{DiskError, SmallSync, SyncJob};
 
-use crate::{node::Node, replicas::partition::Partition, stall};
+use crate::{
+    node::Node,
+    replicas::{log_dirs::working_dir, partition::Partition},
+    stall,
+};
 
 impl Node {
     /// Checks for followers that lag for too long.
@@ -86,7 +90,8 @@ impl Node {
     pub(super) fn cordon_dirs(&self, now: Now) {
         let image = self.image();
         let is_possible = image.metadata_version().has_cordoned_dirs();
-        let wanted = if is_possible { cordoned_log_dirs(self.published.layers(&image)) } else { Ok(Vec::new()) };
+        let layers = self.published.layers(&image);
+        let wanted = if is_possible { cordoned_log_dirs(layers, &working_dir()) } else { Ok(Vec::new()) };
         match wanted {
             Ok(paths) => self.replicas.dirs.cordon(&paths),
             // It was set while the file still had the directory.

@@ -6,7 +6,7 @@
 use protocol::types::{Monotonic, Now, Uuid};
 
 use super::{Pay, Step, Worker};
-use crate::node::Node;
+use crate::{node::Node, replicas::leader_starts::LeaderStarts};
 
 /// How often to check whether `flush.ms` calls for a sync.
 const FLUSH_CHECK_MS: u64 = 1000;
@@ -19,6 +19,7 @@ pub(super) struct Logs {
     flush_check: Monotonic,
     /// When logs were last checked for syncs.
     checked: Monotonic,
+    leader_starts: LeaderStarts,
 }
 
 /// Whether a log gets a checkpoint between two times. Each has its own moment in the interval: with thousands at once,
@@ -54,6 +55,10 @@ impl Worker for Logs {
         let interval_ms = logs.flush_offset_checkpoint_interval_ms.max(0) as u64;
         let checkpoint = is_due(&mut self.checkpoint, interval_ms);
         let flush_check = is_due(&mut self.flush_check, FLUSH_CHECK_MS);
+        if flush_check {
+            self.leader_starts.step(replicas, &node.outbox, now);
+            replicas.retire_urgent(now);
+        }
         if retention {
             replicas.retire(now);
         }

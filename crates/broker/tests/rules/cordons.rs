@@ -56,6 +56,14 @@ fn new_partitions_avoid_a_cordoned_directory_and_a_cordoned_broker() {
 }
 
 #[test]
+fn a_directory_is_found_however_its_path_is_written() {
+    let node = two_disks();
+    assert_eq!(cordon(&node, "//disk-b/../disk-a/"), GOOD);
+    assert_eq!(cordoned(&node), [true, false]);
+    assert_eq!(send(&node, "t", 0, "/disk-b/"), GOOD);
+}
+
+#[test]
 fn only_the_broker_can_judge_a_new_entry() {
     let node = two_disks();
     assert_eq!(cordon(&node, "/disk-c"), ErrorCode::INVALID_REQUEST);

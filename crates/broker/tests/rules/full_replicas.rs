@@ -2,12 +2,15 @@
 
 use std::path::Path;
 
-use protocol::{ErrorCode, types::BrokerId};
+use protocol::{
+    ErrorCode,
+    types::{BrokerId, Offset},
+};
 use storage::disk::{Disk, Open};
 
 use crate::{
     cluster::Cluster,
-    following::{TOPIC, are_equal, leader, produce, replicated},
+    following::{TOPIC, are_equal, leader, produce, replica, replicated},
     requests::DIR,
 };
 
@@ -80,4 +83,24 @@ fn only_one_replica_leaves_its_place_where_all_disks_are_full() {
     (0..3).for_each(|at| cluster.members[at].disk.set_capacity(u64::MAX));
     cluster.until("all are in sync again", |cluster| in_sync(cluster, 1).len() == 3);
     produce_patiently(&mut cluster, "after");
+}
+
+#[test]
+fn a_replica_that_has_left_its_place_deletes_what_its_leader_has_deleted_and_no_more() {
+    let mut cluster = replicated(&[]);
+    for value in ["a", "b"] {
+        assert_eq!(produce(&mut cluster, 0, -1, &[value]), ErrorCode::NONE);
+    }
+    fill(&mut cluster, 2);
+    produce_patiently(&mut cluster, "meanwhile");
+    let away = replica(&cluster, 2);
+    assert!(replica(&cluster, 0).delete_records(Offset(1)).is_ok());
+    cluster.pass(15_000);
+    assert_eq!((away.gives_way(), away.log_start(), away.log_end()), (true, Offset(1), Offset(2)));
+    assert!(replica(&cluster, 0).delete_records(Offset(2)).is_ok());
+    cluster.pass(5000);
+    assert_eq!((away.size(), away.log_start()), (0, Offset(2)));
+    cluster.members[2].disk.set_capacity(u64::MAX);
+    cluster.until("it is in sync again", |cluster| in_sync(cluster, 0).len() == 3);
+    assert_eq!((away.log_start(), away.log_end()), (Offset(2), Offset(3)));
 }

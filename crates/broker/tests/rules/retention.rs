@@ -1,6 +1,9 @@
 //! How long records are kept: by age, size and on demand, and never less long because a clock jumps.
 
+use std::path::Path;
+
 use protocol::ErrorCode;
+use storage::disk::{Disk, Open};
 
 use crate::{
     batches::{batch, timed},
@@ -53,10 +56,10 @@ fn how_often_it_is_looked_and_what_is_kept_follow_the_settings() {
     node.pass_ms(10_000);
     assert_eq!(start_of(&node), 0, "kept for ever");
     assert_eq!(alter(&node, TOPIC, "t", &[("retention.ms", SET, Some("60000"))]), ErrorCode::NONE);
-    node.pass_ms(9999);
-    assert_eq!(start_of(&node), 0, "it is not looked yet");
-    node.pass_ms(1);
-    assert_eq!(start_of(&node), 1);
+    node.pass_ms(1000);
+    assert_eq!(start_of(&node), 0, "a node that catches up with the metadata may just pass through this config");
+    node.pass_ms(1000);
+    assert_eq!(start_of(&node), 1, "a change does not wait for the next check");
     assert_eq!(alter(&node, TOPIC, "t", &[("cleanup.policy", SET, Some(""))]), ErrorCode::NONE);
     node.pass_ms(1_000_000);
     assert_eq!(start_of(&node), 1, "no policy keeps everything");
@@ -80,9 +83,9 @@ fn all_records_go_when_all_are_old_and_offsets_go_on() {
     let node = TestNode::new();
     node.topic("t", 1, &[("retention.ms", "1000")]);
     produce_ages(&node, &[0, 0]);
-    // The active segment is closed by the first look, and goes with the second.
+    // The check closes the active segment, which goes after its sync.
     node.pass_ms(CHECK_MS);
-    node.pass_ms(CHECK_MS);
+    node.pass_ms(1000);
     assert_eq!(start_of(&node), 2);
     assert_eq!(node.produced("t", batch(&["next"])), 2);
 }
@@ -122,7 +125,7 @@ fn logs_do_not_all_begin_a_segment_at_once() {
     }
     let rolled = (0..64).filter(|partition| {
         let dir = node.path(&format!("t-{partition}"));
-        let files = storage::Disk::list(&node.disk, &dir).expect("it has a directory");
+        let files = node.disk.list(&dir).expect("it has a directory");
         files.iter().filter(|file| file.name.ends_with(".log")).count() == 2
     });
     let rolled = rolled.count();
@@ -159,4 +162,36 @@ fn a_clock_that_jumps_ahead_deletes_nothing_unless_that_lasts() {
     node.jump_ms(1_000_000_000);
     (0..14).for_each(|_| node.pass_ms(CHECK_MS));
     assert_eq!(start_of(&node), 3, "it has lasted for an hour: the clock was set right");
+}
+
+#[test]
+fn a_retention_that_is_taken_back_at_once_deletes_nothing() {
+    let node = TestNode::new();
+    node.topic("t", 1, &[TINY, ("retention.ms", "-1")]);
+    produce_ages(&node, &[5000, 5000]);
+    for value in ["1", "-1"] {
+        assert_eq!(alter(&node, TOPIC, "t", &[("retention.ms", SET, Some(value))]), ErrorCode::NONE);
+        node.pass_ms(1000);
+    }
+    (0..5).for_each(|_| node.pass_ms(1000));
+    assert_eq!(start_of(&node), 0);
+}
+
+#[test]
+fn on_a_crowded_disk_deleted_records_leave_at_once_and_no_others() {
+    let node = TestNode::new();
+    node.topic("t", 1, &[("retention.ms", "-1")]);
+    produce_ages(&node, &[0, 0, 0]);
+    let (free, total) = node.disk.space(&node.path("")).expect("a disk");
+    node.disk.set_capacity(total - free + (100 << 30));
+    let other = node.disk.open(Path::new("/other"), Open::OrCreate).expect("a file");
+    other.allocate(90 << 30).expect("there is room");
+    node.pass_ms(1000);
+    for (before, segments) in [(2, [0]), (3, [3])] {
+        delete_records(&node, "t", 0, before);
+        (0..3).for_each(|_| node.pass_ms(1000));
+        assert_eq!((start_of(&node), node.segments("t")), (before, segments.to_vec()));
+    }
+    let node = node.lose_power();
+    assert_eq!((start_of(&node), node.produced("t", batch(&["next"]))), (3, 3));
 }

@@ -14,7 +14,7 @@ use protocol::{
 use storage::{Disk, disk::FaultRule};
 
 use crate::{
-    batches::batch,
+    batches::{batch, timed},
     node::TestNode,
     requests::produce_request,
     tiers::{SETTINGS, TIERED, alter, changed_configs, copies, ends, moved, numbers, read, settle},
@@ -231,4 +231,19 @@ fn a_node_tells_those_who_ask_why_the_store_fails_and_how_long_its_disk_will_las
     assert!(reason.contains("mounted"), "{reason}");
     assert!((2_000_000..3_200_000).contains(&left_ms.parse::<u64>().expect("a number")), "{left_ms}");
     assert_eq!(ask(None), [""; 0], "they are no configs");
+}
+
+#[test]
+fn a_record_from_the_future_stays_readable_but_keeps_no_segment_on_the_disk() {
+    let node = TestNode::with(&SETTINGS);
+    let configs = [("local.retention.ms", "1000"), ("message.timestamp.after.max.ms", "90000000000")];
+    node.topic("t", 1, &[TIERED[0], TIERED[1], TIERED[3], configs[0], configs[1]]);
+    let next_year = node.now().wall.0 + 365 * 86_400_000;
+    write(&node, "t", 0..1);
+    node.produced("t", timed(&[next_year]));
+    write(&node, "t", 2..4);
+    settle(&node);
+    assert_eq!((ends(&node)[0], node.segments("t"), read(&node, 0, 0).len()), (0, vec![4], 4));
+    let newest = node.list_offset(11, "t", -3);
+    assert_eq!((newest.offset.0, newest.timestamp.0), (1, next_year), "only a copy has the largest timestamp");
 }

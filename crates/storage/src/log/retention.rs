@@ -268,6 +268,26 @@ impl Log {
         Ok(Some(RetiredSegments { is_tiered, ..retired }))
     }
 
+    /// Whether [`retire_segments`](Self::retire_segments) has left segments that are due: they wait for a sync, or for
+    /// the space to begin a new one.
+    #[must_use]
+    pub fn has_due_segments(&self, now: Timestamp, high_watermark: Offset) -> bool {
+        self.check_open().is_ok() && self.count_retired(now, high_watermark, self.found).is_ok_and(|count| count > 0)
+    }
+
+    /// Begins a new segment if all records of the active one are below the start, so that it can be removed, too.
+    ///
+    /// # Errors
+    /// As for [`retire_segments`](Self::retire_segments).
+    pub fn roll_if_deleted(&mut self, now: Timestamp, high_watermark: Offset) -> Result<(), AppendError> {
+        self.check_open().map_err(AppendError::Offline)?;
+        let is_deleted = self.end <= self.start.min(high_watermark);
+        match self.segments.last() {
+            Some(active) if is_deleted && active.size > 0 => self.roll_with_reserve(self.end, now),
+            _ => Ok(()),
+        }
+    }
+
     /// How many segments can be removed, starting with the oldest.
     ///
     /// # Arguments
@@ -299,7 +319,14 @@ impl Log {
     }
 
     pub(super) fn is_too_old(&self, segment: &Segment, retention_ms: i64, now: Timestamp) -> Result<bool, DiskError> {
-        Ok(retention_ms >= 0 && now.0.saturating_sub(self.newest_in(segment)?.0) > retention_ms)
+        if retention_ms < 0 {
+            return Ok(false);
+        }
+        let newest = self.newest_in(segment)?;
+        // A record from the future must not keep all later segments on the disk (KAFKA-20609). The copy keeps it until
+        // its time has come.
+        let newest = if newest > now && self.config.tiers.is_some() { segment.touched } else { newest };
+        Ok(now.0.saturating_sub(newest.0) > retention_ms)
     }
 
     /// The largest timestamp of a segment, or without timestamps the time of its last change.

@@ -337,6 +337,27 @@ impl Partition {
         Follows { saves_start: new_start > start, ..inner.after(high_watermark != before) }
     }
 
+    /// Takes over the start of the leader's log, for a replica that [does not fetch](Self::gives_way).
+    pub(in crate::replicas) fn take_start(&self, leader_start: Offset, epoch: LeaderEpoch, now: Now) -> Follows {
+        let mut guard = self.inner();
+        let inner = &mut *guard;
+        let Role::Follower { high_watermark, .. } = inner.role else { return Follows::default() };
+        if inner.term.epoch != epoch || !self.gives_way() {
+            return Follows::default();
+        }
+        // Its high watermark is usually behind its last records, which would keep the last segment for good.
+        if leader_start >= inner.log.end() && inner.log.size() > 0 {
+            return self.truncate_fetched(inner, Next::StartAt(leader_start), ErrorCode::NONE, now).1;
+        }
+        let (start, new_start) = (inner.log.start(), leader_start.min(high_watermark));
+        if new_start <= start || inner.log.advance_start(new_start).is_err() {
+            return Follows::default();
+        }
+        inner.saved_start.get_or_insert(start);
+        inner.waiters.note();
+        Follows { saves_start: true, ..Follows::default() }
+    }
+
     /// Truncates the log to where it agrees with the leader's, or begins it again at the leader's start. Waits for the
     /// disk.
     fn truncate_fetched(&self, inner: &mut Inner, next: Next, error: ErrorCode, now: Now) -> (Fetched, Follows) {

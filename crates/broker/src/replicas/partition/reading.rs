@@ -340,7 +340,23 @@ impl Partition {
     /// # Errors
     /// See [`ReadError`].
     pub fn offset_of_max_timestamp(&self) -> Result<Option<TimestampOffset>, ReadError> {
-        Ok(self.inner().log.max_timestamp()?)
+        loop {
+            let (local_start, on_disk) = {
+                let log = &self.inner().log;
+                (log.local_start(), log.max_timestamp()?)
+            };
+            let Some(remote) = &self.config.load().remote else { return Ok(on_disk) };
+            let view = self.view();
+            // Otherwise retention has just taken a segment.
+            if view.on_disk.start == local_start {
+                let least = on_disk.as_ref().map_or(Timestamp(0), |found| found.timestamp);
+                return match remote.search_newest(self.key(), &view, least)? {
+                    Searched::Found(found) => Ok(Some(found)),
+                    Searched::Opening => Err(ReadError::Opening),
+                    Searched::Nothing => Ok(on_disk),
+                };
+            }
+        }
     }
 
     /// When the first record from `offset` on was written, as precisely as the header of its batch tells. `None` if

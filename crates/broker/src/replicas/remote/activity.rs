@@ -18,6 +18,8 @@ pub(in crate::replicas) enum Cause {
     /// Something keeps a single partition from working.
     Partition,
     Deleting,
+    /// Consumers cannot read some copies. The disks keep nothing because of that.
+    Reading,
 }
 
 impl Cause {
@@ -34,6 +36,7 @@ impl Cause {
             ],
             Self::Partition => ["a tiered partition is stuck", "no tiered partition is stuck any more"],
             Self::Deleting => ["copies cannot be deleted from the remote store", "copies are deleted again"],
+            Self::Reading => ["consumers cannot read old records", "no read of old records fails any more"],
         }
     }
 }
@@ -60,7 +63,7 @@ pub struct Activity {
     /// The last copy that the store seemed to lack.
     doubted: Mutex<Option<PathBuf>>,
     /// By cause.
-    failures: Mutex<[Option<String>; 5]>,
+    failures: Mutex<[Option<String>; 6]>,
 }
 
 impl Activity {
@@ -68,6 +71,11 @@ impl Activity {
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         self.failures.lock().iter().flatten().next().cloned()
+    }
+
+    /// Whether something else fails than reads of consumers.
+    pub(super) fn may_keep_segments(&self) -> bool {
+        self.failures.lock()[..Cause::Reading as usize].iter().any(Option::is_some)
     }
 
     /// Notes a failure. The log says so once, however often it is tried again.

@@ -126,6 +126,13 @@ impl Copier {
 }
 
 impl RemoteLogManager {
+    /// Lets a worker look for a segment to copy, unless one is choosing its task: that may wait for a disk.
+    pub(super) fn copy_soon(&self, key: PartitionKey) {
+        if self.copier.try_lock().is_some_and(|mut copier| copier.turns.enqueue(key)) {
+            self.copying.notify_one();
+        }
+    }
+
     /// Does the next step of copying segments.
     pub(crate) fn copy_next(&self, replicas: &Replicas, now: Now) -> Step {
         let Some(store) = &self.store else { return Step::Wait };

@@ -91,7 +91,7 @@ impl RemoteLogManager {
                     let grown = bytes.saturating_sub(failing.kept.get(id).copied().unwrap_or(0));
                     Duration::try_from_secs_f64(rooms.get(id)? / grown as f64 * seconds).ok()
                 };
-                failing.left = kept.iter().filter_map(left).min();
+                failing.left = kept.iter().filter_map(left).min().filter(|_| self.activity.may_keep_segments());
                 if let Some(left) = failing.left.filter(|_| failing.tells_at <= now) {
                     failing.tells_at = now.plus_ms(TELLS_EVERY_MS);
                     tracing::warn!("the remote store still fails: {}", forecast(left));

@@ -125,6 +125,7 @@ impl RemoteLogManager {
 
     /// Lets the workers look at all tiered partitions, and returns these.
     fn want_all(&self, replicas: &Replicas) -> SortedSet<PartitionKey> {
+        self.forget_unreadable(replicas);
         let partitions = replicas.tiered();
         for partition in &partitions {
             // A follower has more records by now, so more copies count for it.
@@ -177,6 +178,7 @@ impl RemoteLogManager {
         if let Some(until) = until {
             return self.find_next(store, &partition, until);
         }
+        self.read_again(store, &partition);
         if self.inspector.lock().doubted.contains(&key) {
             self.find_all(store, &partition)?;
             self.inspector.lock().doubted.remove(&key);

@@ -16,13 +16,14 @@ use protocol::{
     records::{BatchHeader, batch::HEADER_SIZE},
     types::{Monotonic, Now, Offset, OffsetRange, Timestamp},
 };
-use replication::remote_log::{Epochs, PartitionKey};
+use replication::remote_log::{Epochs, PartitionKey, State};
 use storage::{FileRange, RemoteSegment, RemoteSegmentError, TimestampOffset, disk::read_exact, txn_index::AbortedTxn};
 
 use super::{
     RemoteLogManager,
     index_cache::{Failed, Wanted},
     store::{CopyName, StoreError},
+    unreadable::Attempt,
 };
 use crate::{
     pace::Step,
@@ -77,15 +78,16 @@ impl RemoteLogManager {
     }
 
     fn complete(&self, partition: &Partition, request: &ReadRequest, mut read: Read) -> Result<Read, ReadError> {
-        let epochs = partition.view().epochs;
-        let Some((copy, until)) = self.serving(partition.key(), &epochs, request.offset)? else { return Ok(read) };
+        let Some((copy, until)) = self.serving(partition.key(), &partition.view(), request.offset)? else {
+            return Ok(read);
+        };
         let lacks = |wanted| Ok(Read { missing: Some(Box::new(wanted)), ..read.clone() });
         let Some(segment) = self.segment(&copy)? else { return lacks(Wanted { copy, bytes: None }) };
         let until = until.min(read.end);
         let found = match segment.read(request.offset, until, u64::try_from(request.max_bytes).unwrap_or(0)) {
             Ok(found) => found,
             Err(RemoteSegmentError::Far(bytes)) => return lacks(Wanted { copy, bytes: Some((segment, bytes)) }),
-            Err(error) => return Err(self.fail(&copy, &error)),
+            Err(error) => return Err(self.fail(&copy, Attempt::Records(request.offset..until), error)),
         };
         if !request.at_least_one && found.first_len > u64::try_from(request.max_bytes).unwrap_or(0) {
             return Ok(read);
@@ -104,9 +106,10 @@ impl RemoteLogManager {
     fn serving(
         &self,
         key: PartitionKey,
-        epochs: Epochs<'_>,
+        view: &LogView,
         offset: Offset,
     ) -> Result<Option<(CopyName, Offset)>, ReadError> {
+        let epochs = &view.epochs;
         if !self.is_on() {
             return Err(ReadError::Remote);
         }
@@ -125,6 +128,14 @@ impl RemoteLogManager {
                 "a record is neither in a copy nor on the disk"
             );
         }
+        let copies = cache.copies.get(&key).into_iter().flat_map(|copies| copies.iter());
+        let later = copies.filter(|copy| copy.state == State::Copied && copy.offsets.start > offset);
+        let end = later.map(|copy| copy.offsets.start).fold(view.on_disk.start, Offset::min);
+        drop(cache);
+        // Retention may have deleted the record just now.
+        if (view.start..end).contains(&offset) {
+            self.note_gap(key, offset..end);
+        }
         Err(ReadError::Remote)
     }
 
@@ -137,7 +148,12 @@ impl RemoteLogManager {
         segment.map_err(|_| ReadError::Remote)
     }
 
-    fn fail(&self, copy: &CopyName, error: &RemoteSegmentError) -> ReadError {
+    fn fail(&self, copy: &CopyName, attempt: Attempt, error: RemoteSegmentError) -> ReadError {
+        let error = match (error, &self.store) {
+            (RemoteSegmentError::Damaged, Some(store)) => store.damaged(copy),
+            (error, _) => StoreError::Copy(error),
+        };
+        self.note_unreadable(copy, attempt, &error);
         self.index_cache.lock().fail(copy, error.to_string());
         self.opening.notify_one();
         ReadError::Remote
@@ -233,7 +249,7 @@ impl RemoteLogManager {
     ) -> Result<Searched, ReadError> {
         let mut at = view.start;
         while at < view.on_disk.start {
-            let Some((copy, until)) = self.serving(key, &view.epochs, at)? else { return Ok(Searched::Opening) };
+            let Some((copy, until)) = self.serving(key, view, at)? else { return Ok(Searched::Opening) };
             if copy.newest >= timestamp {
                 let Some(segment) = self.segment(&copy)? else {
                     self.want(Wanted { copy, bytes: None });
@@ -246,10 +262,35 @@ impl RemoteLogManager {
                         self.want(Wanted { copy, bytes: Some((segment, bytes)) });
                         return Ok(Searched::Opening);
                     }
-                    Err(error) => return Err(self.fail(&copy, &error)),
+                    Err(error) => return Err(self.fail(&copy, Attempt::Time(timestamp, at), error)),
                 }
             }
             at = until;
+        }
+        Ok(Searched::Nothing)
+    }
+
+    /// Finds the first record with the largest timestamp among those that are only in the store, if that is at least
+    /// `least`.
+    pub(in crate::replicas) fn search_newest(
+        &self,
+        key: PartitionKey,
+        view: &LogView,
+        least: Timestamp,
+    ) -> Result<Searched, ReadError> {
+        let (mut at, mut times) = (view.start, Vec::new());
+        while at < view.on_disk.start {
+            let Some((copy, until)) = self.serving(key, view, at)? else { return Ok(Searched::Opening) };
+            times.push(copy.newest);
+            at = until;
+        }
+        times.sort_unstable();
+        // The newest record of the first copy may be below the start of the log.
+        for timestamp in times.into_iter().rev().take(2).filter(|timestamp| *timestamp >= least) {
+            match self.search(key, view, timestamp)? {
+                Searched::Nothing => {}
+                searched => return Ok(searched),
+            }
         }
         Ok(Searched::Nothing)
     }
@@ -284,7 +325,11 @@ impl RemoteLogManager {
         let opened = match opened {
             // There may be a second copy. If not, the reader wants this one again, and then gets the error.
             Err(StoreError::Lost { .. }) if self.set_missing(copy, true) => Ok(None),
-            Err(error) => Err(error.to_string()),
+            Err(error) => {
+                let attempt = wanted.bytes.as_ref().map_or(Attempt::Open, |(_, bytes)| Attempt::Bytes(bytes.clone()));
+                self.note_unreadable(copy, attempt, &error);
+                Err(error.to_string())
+            }
             Ok(segment) => {
                 self.set_missing(copy, false);
                 if let Some(copies) = self.metadata_cache.lock().copies.get_mut(&copy.key) {

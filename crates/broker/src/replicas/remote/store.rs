@@ -163,6 +163,13 @@ impl fmt::Display for StoreError {
 
 impl std::error::Error for StoreError {}
 
+impl StoreError {
+    /// Whether the store works, but a copy in it is missing or damaged.
+    pub(super) fn is_loss(&self) -> bool {
+        matches!(self, Self::Lost { .. } | Self::Copy(RemoteSegmentError::Damaged))
+    }
+}
+
 impl From<DiskError> for StoreError {
     fn from(error: DiskError) -> Self {
         Self::Disk(error)
@@ -215,6 +222,11 @@ impl RemoteStore {
     /// Why a file of a copy is not as it should be.
     fn lacks(&self, file: PathBuf) -> StoreError {
         self.check(&ExpectedContent::Some).err().unwrap_or(StoreError::Lost { file, reason: None })
+    }
+
+    /// The error for a copy whose batches make no sense.
+    pub(super) fn damaged(&self, copy: &CopyName) -> StoreError {
+        StoreError::Lost { file: self.path(copy, "log"), reason: Some(RemoteSegmentError::Damaged.to_string()) }
     }
 
     /// Checks that the disk of the store has room for `bytes`. It may be the one with the logs.

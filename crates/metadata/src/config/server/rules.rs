@@ -9,6 +9,7 @@ use super::listeners::{Listener, ProtocolMap, SecurityProtocol, check_distinct, 
 use super::roles::{self, Roles};
 use super::{About, Notice, ServerConfigError, consumer_assignors};
 use crate::config::layers::BrokerLayers;
+use crate::config::normalized_dir;
 use crate::config::value::{Address, Voter, parse_address};
 
 /// The only authorizer.
@@ -43,7 +44,7 @@ pub(super) fn check(layers: BrokerLayers<'_>, notices: &mut Vec<Notice>) -> Vec<
     roles::check(layers, &mut broken, notices);
     check_remote_storage(layers, &mut broken);
     check_logs(layers, &mut broken);
-    broken.0.extend(cordoned_log_dirs(layers).err());
+    broken.0.extend(cordoned_log_dirs(layers, Path::new("")).err());
     let selector = layers.string("replica.selector.class").filter(|class| !class.is_empty());
     broken.unless(
         selector.is_none_or(|class| class == super::RACK_AWARE_SELECTOR),
@@ -163,23 +164,28 @@ pub(super) fn log_dirs(layers: BrokerLayers<'_>) -> Result<Vec<String>, ServerCo
     Ok(dirs)
 }
 
-/// The log directories that get no new partitions (KIP-1066).
+/// The log directories that get no new partitions (KIP-1066), as `log.dirs` writes them.
+///
+/// # Arguments
+/// - `working_dir`: where relative paths begin; empty if that is not known.
 ///
 /// # Errors
 /// `cordoned.log.dirs` names something else.
-pub fn cordoned_log_dirs(layers: BrokerLayers<'_>) -> Result<Vec<String>, ServerConfigError> {
+pub fn cordoned_log_dirs(layers: BrokerLayers<'_>, working_dir: &Path) -> Result<Vec<String>, ServerConfigError> {
     let cordoned = layers.list("cordoned.log.dirs").unwrap_or_default();
     let dirs = log_dirs(layers)?;
     if cordoned.iter().any(|dir| dir == "*") {
         let alone = "When cordoned.log.dirs is set to *, it must not contain other values";
         return require(cordoned.len() == 1, alone).map(|()| dirs);
     }
-    let unknown = cordoned.iter().filter(|dir| !dirs.contains(dir)).map(String::as_str).collect::<Vec<_>>();
+    let find =
+        |dir: &String| dirs.iter().find(|known| normalized_dir(known, working_dir) == normalized_dir(dir, working_dir));
+    let unknown = cordoned.iter().filter(|dir| find(dir).is_none()).map(String::as_str).collect::<Vec<_>>();
     let missing = format!(
         "All entries in cordoned.log.dirs must be present in log.dirs or log.dir. Missing entries : {}",
         unknown.join(", ")
     );
-    require(unknown.is_empty(), &missing).map(|()| cordoned)
+    require(unknown.is_empty(), &missing).map(|()| cordoned.iter().filter_map(find).cloned().collect())
 }
 
 /// The address of an HTTP listener, if it is set.

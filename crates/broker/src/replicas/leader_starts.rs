@@ -1,0 +1,78 @@
+//! Lets replicas that have [left their places](super::giving_way) delete what their leaders have deleted.
+//!
+//! A follower learns the start of its leader's log from its fetches. One without space does not fetch, so neither
+//! DeleteRecords nor the leader's retention would ever make room for it. It asks with ListOffsets instead.
+
+use std::{
+    sync::Arc,
+    task::{Poll, Waker},
+};
+
+use protocol::{
+    messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic},
+    sorted::SortedMap,
+    types::{BrokerId, LeaderEpoch, Now, Timestamp},
+};
+
+use super::{Replicas, partition::Partition};
+use crate::{
+    outbox::{Destination, Outbox, PendingResponse, Purpose},
+    stall::LockTimeout,
+};
+
+/// The timestamp that asks for the start of a log.
+const EARLIEST: Timestamp = Timestamp(-2);
+
+/// How long a leader has to answer.
+const ANSWER_MS: u64 = 10_000;
+
+/// Replicas, each with the epoch of its leader.
+type Followers = Vec<(Arc<Partition>, LeaderEpoch)>;
+
+/// The questions that are under way, by leader.
+#[derive(Debug, Default)]
+pub(crate) struct LeaderStarts(SortedMap<BrokerId, (PendingResponse, Followers)>);
+
+impl LeaderStarts {
+    /// Takes the answers, and asks again. Call this every second.
+    pub(crate) fn step(&mut self, replicas: &Replicas, outbox: &Outbox, now: Now) {
+        self.0.retain(|_, (asked, followers)| {
+            let Poll::Ready(answer) = asked.poll(now.mono, Waker::noop()) else { return true };
+            let response = answer.as_ref().ok().and_then(|answer| answer.read::<ListOffsetsRequest<'_>>().ok());
+            let mut starts = SortedMap::new();
+            for topic in response.iter().flat_map(|response| &response.topics) {
+                let found = topic.partitions.iter().filter(|found| found.error_code.is_none());
+                starts.extend(found.map(|found| ((topic.name.as_bytes(), found.partition_index), found.offset)));
+            }
+            for (partition, epoch) in followers.iter() {
+                let Some(start) = starts.get(&(partition.topic().as_bytes(), partition.index())) else { continue };
+                if partition.is_open() && !partition.is_stalled(LockTimeout::Long) {
+                    replicas.follow(partition, partition.take_start(*start, *epoch, now));
+                }
+            }
+            false
+        });
+        let (image, broker) = (replicas.published.image(), replicas.published.broker_id());
+        let mut by_leader = SortedMap::<BrokerId, Followers>::new();
+        for partition in replicas.long_away(now.mono) {
+            let topic = image.topics.by_id(partition.topic_id());
+            let Some(known) = topic.and_then(|topic| topic.partitions.get(&partition.index())) else { continue };
+            if let Some(leader) = known.leader.filter(|leader| *leader != broker && !self.0.contains_key(leader)) {
+                by_leader.entry(leader).or_default().push((partition, known.leader_epoch));
+            }
+        }
+        for (id, followers) in by_leader {
+            let topics = followers.chunk_by(|(one, _), (next, _)| one.topic_id() == next.topic_id()).map(|of_topic| {
+                let partitions = of_topic.iter().map(|(partition, epoch)| ListOffsetsPartition {
+                    partition_index: partition.index(),
+                    current_leader_epoch: *epoch,
+                    timestamp: EARLIEST,
+                });
+                ListOffsetsTopic { name: of_topic[0].0.topic().to_owned().into(), partitions: partitions.collect() }
+            });
+            let request = ListOffsetsRequest { replica_id: broker, topics: topics.collect(), ..Default::default() };
+            let destination = Destination::Broker { id, purpose: Purpose::LogEnds };
+            self.0.insert(id, (outbox.ask(destination, request, now.mono.plus_ms(ANSWER_MS)), followers));
+        }
+    }
+}

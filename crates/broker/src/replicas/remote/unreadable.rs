@@ -1,0 +1,143 @@
+//! The records that consumers have asked for in vain.
+//!
+//! A store may say that it has a copy and still not give its bytes: the object is archived, its key is disabled, or it
+//! is damaged. Only a read shows that. So a failed read counts until the same read works, or nobody can ask for these
+//! records any more. The [inspector](super::inspector) repeats it, because the consumer may have given up.
+
+use std::ops::Range;
+
+use protocol::{
+    sorted::SortedMap,
+    types::{Offset, OffsetRange, Timestamp},
+};
+use replication::remote_log::PartitionKey;
+use storage::{RemoteSegment, RemoteSegmentError};
+
+use super::{
+    RemoteLogManager,
+    activity::Cause,
+    store::{CopyName, RemoteStore, StoreError},
+};
+use crate::replicas::{Replicas, partition::Partition};
+
+/// How often a repeated read may have to fetch more bytes.
+const FETCHES_MAX: usize = 64;
+
+/// What a reader wanted of a copy.
+#[derive(Clone, Debug)]
+pub(super) enum Attempt {
+    Open,
+    Bytes(Range<u64>),
+    /// The first of these records.
+    Records(OffsetRange),
+    /// The first record with this time, from this offset on.
+    Time(Timestamp, Offset),
+}
+
+/// Records that cannot be read.
+#[derive(Clone, Debug)]
+pub struct Unreadable {
+    pub offsets: OffsetRange,
+    pub reason: String,
+    /// Whether they are missing or damaged. Otherwise the store has failed to give them.
+    pub is_lost: bool,
+    /// `None` if no copy has them.
+    read: Option<(CopyName, Attempt)>,
+}
+
+/// By partition, and by the offset before which they end.
+pub(super) type UnreadableRecords = SortedMap<(PartitionKey, Offset), Unreadable>;
+
+impl RemoteLogManager {
+    /// Notes that a consumer gets an error in place of the records of a copy.
+    pub(super) fn note_unreadable(&self, copy: &CopyName, attempt: Attempt, error: &StoreError) {
+        let (reason, is_lost) = (error.to_string(), error.is_loss());
+        let listed =
+            self.metadata_cache.lock().copies.get(&copy.key).and_then(|of| Some(of.get(copy.id)?.offsets.clone()));
+        if let Some(offsets) = listed {
+            self.add_unreadable(copy.key, Unreadable { offsets, reason, is_lost, read: Some((copy.clone(), attempt)) });
+        }
+    }
+
+    /// The same for records that no copy has.
+    pub(super) fn note_gap(&self, key: PartitionKey, offsets: OffsetRange) {
+        let reason = "records are neither in a copy nor on the disk".to_owned();
+        self.add_unreadable(key, Unreadable { offsets, reason, is_lost: true, read: None });
+    }
+
+    fn add_unreadable(&self, key: PartitionKey, unreadable: Unreadable) {
+        self.change_unreadable(|all| _ = all.insert((key, unreadable.offsets.end), unreadable));
+    }
+
+    fn change_unreadable(&self, change: impl FnOnce(&mut UnreadableRecords)) {
+        let mut all = self.unreadable.lock();
+        change(&mut all);
+        match all.values().next() {
+            Some(first) => self.activity.fails(Cause::Reading, first.reason.clone()),
+            None => self.activity.works(Cause::Reading),
+        }
+    }
+
+    /// The first records that cannot be read of each partition, for at most `count` of them.
+    #[must_use]
+    pub fn unreadable(&self, count: usize) -> Vec<(PartitionKey, Unreadable)> {
+        let mut last = None;
+        let all = self.unreadable.lock();
+        let first = all.iter().filter(|((key, _), _)| last.replace(*key) != Some(*key));
+        first.take(count).map(|((key, _), unreadable)| (*key, unreadable.clone())).collect()
+    }
+
+    /// Forgets the failures of partitions that this node no longer has, or that are no longer tiered.
+    pub(super) fn forget_unreadable(&self, replicas: &Replicas) {
+        let is_tiered = |key| replicas.held(key).is_some_and(|partition| partition.config().remote.is_some());
+        let gone: Vec<_> =
+            self.unreadable(usize::MAX).into_iter().map(|(key, _)| key).filter(|key| !is_tiered(*key)).collect();
+        self.change_unreadable(|all| all.retain(|(key, _), _| gone.binary_search(key).is_err()));
+    }
+
+    /// Repeats the reads of a partition that have failed, up to the first that still does.
+    pub(super) fn read_again(&self, store: &RemoteStore, partition: &Partition) {
+        let key = partition.key();
+        loop {
+            let first = {
+                let all = self.unreadable.lock();
+                all.range((key, Offset(i64::MIN))..=(key, Offset(i64::MAX))).next().map(|(_, first)| first.clone())
+            };
+            let Some(first) = first else { return };
+            let view = partition.view();
+            let last = first.offsets.end.min(view.on_disk.start).plus(-1);
+            let serving = {
+                let cache = self.metadata_cache.lock();
+                cache.copies.get(&key).and_then(|of| Some(of.serving(&view.epochs, last)?.copy.id))
+            };
+            let is_needed =
+                last >= view.start.max(first.offsets.start) && serving == first.read.as_ref().map(|(copy, _)| copy.id);
+            if is_needed {
+                let Some((copy, attempt)) = &first.read else { return };
+                if let Err(error) = repeat(store, copy, attempt) {
+                    return self.note_unreadable(copy, attempt.clone(), &error);
+                }
+            }
+            self.change_unreadable(|all| _ = all.remove(&(key, first.offsets.end)));
+        }
+    }
+}
+
+/// Opens a copy anew, and reads from it as a consumer did.
+fn repeat(store: &RemoteStore, copy: &CopyName, attempt: &Attempt) -> Result<(), StoreError> {
+    let segment = store.open(copy)?;
+    let read = |segment: &RemoteSegment| match attempt {
+        Attempt::Open => Ok(segment.bring_in(&(0..1))?),
+        Attempt::Bytes(bytes) => Ok(segment.bring_in(bytes)?),
+        Attempt::Records(offsets) => segment.read(offsets.start, offsets.end, 1).map(drop),
+        Attempt::Time(timestamp, from) => segment.offset_for_timestamp(*timestamp, *from).map(drop),
+    };
+    for _ in 0..FETCHES_MAX {
+        match read(&segment) {
+            Err(RemoteSegmentError::Far(bytes)) => segment.bring_in(&bytes)?,
+            Err(RemoteSegmentError::Damaged) => return Err(store.damaged(copy)),
+            read => return read.map_err(StoreError::Copy),
+        }
+    }
+    Ok(())
+}

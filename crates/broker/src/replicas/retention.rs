@@ -1,0 +1,129 @@
+//! Applies retention to logs: to all of them at each check, and at once where a person waits for it.
+//!
+//! | case | why it cannot wait for `log.retention.check.interval.ms` |
+//! |---|---|
+//! | the retention or the cleanup policy of a topic has changed | the operator expects the space |
+//! | the start of a log has moved, and its disk is nearly full | the same |
+//! | a check has begun a new segment | the old one can only go after the next sync |
+//!
+//! This decides only when a log is looked at. [`storage::Log::retire_segments`] decides what goes.
+//!
+//! Source: Kafka `LogManager.cleanupLogs`, which only has the checks.
+
+use metadata::config::TopicConfig;
+use parking_lot::Mutex;
+use protocol::{
+    sorted::SortedMap,
+    types::{Monotonic, Now},
+};
+use replication::remote_log::PartitionKey;
+
+use super::{Replicas, partition::Partition};
+use crate::stall::LockTimeout;
+
+/// So many looks at a log are a second apart, and later ones [`REST_MS`].
+const QUICK_LOOKS: u32 = 10;
+const REST_MS: u64 = 10_000;
+
+/// How often a tiered log is looked at after a change, in any case. Its segments first have to be closed and copied.
+const TIERED_LOOKS: u32 = 20;
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Wanted {
+    /// Whether its configuration has changed.
+    is_changed: bool,
+    /// Whether that was after the last round. A node that catches up with the metadata passes through configs that were
+    /// taken back long ago, and must not act on them.
+    is_fresh: bool,
+    looks: u32,
+    due: Monotonic,
+}
+
+/// The logs that do not wait for the next check.
+#[derive(Debug, Default)]
+pub(super) struct Urgent(Mutex<SortedMap<PartitionKey, Wanted>>);
+
+impl Urgent {
+    /// Notes that a partition gets another configuration.
+    pub(super) fn note_config(&self, partition: &Partition, new: &TopicConfig) {
+        let rules = |topic: &TopicConfig| {
+            let retention = (topic.cleanup_delete, topic.retention_ms, topic.retention_bytes);
+            let tiers = (topic.remote_storage, topic.copy_disabled, topic.local_retention());
+            let lags = (topic.min_compaction_lag_ms, topic.max_compaction_lag_ms, topic.delete_retention_ms);
+            (retention, tiers, topic.cleanup_compact, lags, topic.min_cleanable_ratio.to_bits())
+        };
+        if rules(&partition.config().topic) != rules(new) {
+            self.0.lock().insert(partition.key(), Wanted { is_changed: true, is_fresh: true, ..Wanted::default() });
+        }
+    }
+
+    fn add(&self, partition: &Partition) {
+        self.0.lock().entry(partition.key()).or_default().due = Monotonic::default();
+    }
+}
+
+impl Replicas {
+    /// Notes that the start of a log has moved. If the disk needs the space, it gets it soon.
+    pub(crate) fn note_deleted_records(&self, partition: &Partition) {
+        if partition.dir().is_some_and(|dir| dir.space.is_crowded()) {
+            self.urgent.add(partition);
+        }
+    }
+
+    /// Takes the segments that retention deletes out of all logs. Their files are removed later.
+    pub fn retire(&self, now: Now) {
+        let steady = Now { wall: self.steady_now(now), ..now };
+        for partition in self.topics.responsive() {
+            if self.retire_one(&partition, steady) {
+                self.urgent.add(&partition);
+            }
+        }
+    }
+
+    /// Returns whether more segments are due, which have to wait for a sync or for space.
+    fn retire_one(&self, partition: &Partition, steady: Now) -> bool {
+        let (retired, is_more) = partition.retire(steady);
+        if let Some(retired) = retired {
+            tracing::info!(segments = retired.count(), "retention is deleting segments");
+            match retired.rename() {
+                Ok(()) => self.discard(retired, steady),
+                Err(error) => tracing::error!(%error, "cannot rename segments to delete them"),
+            }
+        }
+        is_more
+    }
+
+    /// Applies retention to the logs that do not wait for the next check. Call this every second.
+    pub(crate) fn retire_urgent(&self, now: Now) {
+        let keys: Vec<_> = self.urgent.0.lock().keys().copied().collect();
+        for key in keys {
+            let partition = self.held(key);
+            if partition.as_ref().is_some_and(|partition| partition.is_stalled(LockTimeout::Long)) {
+                continue;
+            }
+            // Taken out before the look, so that news from meanwhile stay.
+            let Some(mut wanted) = self.urgent.0.lock().remove(&key) else { continue };
+            let Some(partition) = partition else { continue };
+            if std::mem::take(&mut wanted.is_fresh) || now.mono < wanted.due || self.look(&partition, &mut wanted, now)
+            {
+                self.urgent.0.lock().entry(key).or_insert(wanted);
+            }
+        }
+    }
+
+    /// Returns whether to look again.
+    fn look(&self, partition: &Partition, wanted: &mut Wanted, now: Now) -> bool {
+        let config = partition.config();
+        if wanted.is_changed && wanted.looks == 0 && config.topic.cleanup_compact {
+            self.cleaner.hurry();
+        }
+        let is_tiered = wanted.is_changed && config.remote.is_some();
+        if is_tiered {
+            self.remote.hurry(partition.key(), wanted.looks == 0);
+        }
+        wanted.looks = wanted.looks.saturating_add(1);
+        wanted.due = if wanted.looks < QUICK_LOOKS { now.mono } else { now.mono.plus_ms(REST_MS) };
+        let is_more = self.retire_one(partition, Now { wall: self.steady_now(now), ..now });
+        is_more || is_tiered && wanted.looks < TIERED_LOOKS
+    }
+}
