@@ -17,6 +17,8 @@ mod access;
 mod balance;
 #[path = "../../protocol/src/records/legacy/build.rs"]
 mod build;
+#[path = "commands/certificates.rs"]
+mod certificates;
 #[path = "commands/console.rs"]
 mod console;
 #[path = "commands/consume.rs"]
@@ -47,6 +49,8 @@ mod profiles;
 mod remedies;
 #[path = "commands/restarts.rs"]
 mod restarts;
+#[path = "commands/retention.rs"]
+mod retention;
 #[path = "commands/secure.rs"]
 mod secure;
 #[path = "commands/settings.rs"]
@@ -55,6 +59,8 @@ mod settings;
 mod share_groups;
 #[path = "commands/start.rs"]
 mod start;
+#[path = "commands/store_failures.rs"]
+mod store_failures;
 #[path = "commands/tiers.rs"]
 mod tiers;
 #[path = "commands/transactions.rs"]

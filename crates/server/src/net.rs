@@ -33,6 +33,7 @@ pub mod certificates;
 pub mod connection;
 pub mod connection_quotas;
 pub mod dns;
+pub(crate) mod expiry;
 pub mod host;
 pub mod listener;
 mod output;

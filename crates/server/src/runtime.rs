@@ -406,6 +406,11 @@ impl Server {
         let followers = Arc::clone(&runtimes.pools.followers);
         runtimes.nodes.spawn(peers::run(Arc::clone(&shared.node), Arc::clone(&shared.certificates), followers, clock));
         runtimes.nodes.spawn(Arc::clone(&reconfiguration).run(clock));
+        runtimes.nodes.spawn(crate::net::expiry::run(
+            Arc::clone(&shared.node),
+            Arc::clone(&shared.certificates),
+            clock,
+        ));
         if let Some(socket) = http {
             runtimes.nodes.spawn(metrics::serve(socket, Arc::clone(&shared)));
         }

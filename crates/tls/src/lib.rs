@@ -39,6 +39,7 @@ use security::ssl::{CRL, ClientAuth, SslConfig, Version};
 mod certificate;
 mod der;
 mod encrypted;
+pub mod expiry;
 mod explain;
 mod extension;
 mod host;
@@ -108,6 +109,8 @@ pub struct Certificate {
 #[derive(Clone)]
 pub struct Connector {
     pub config: Arc<ClientConfig>,
+    /// When its own certificate ends, and those of the CAs above it. Empty without a key store.
+    pub expiries: Arc<[expiry::Expiry]>,
     verifier: Arc<Verifier>,
 }
 
@@ -265,16 +268,17 @@ pub fn client(config: &SslConfig) -> Result<Connector, TlsError> {
     let verifier = verifier(config, &provider)?;
     let builder = begin(ClientConfig::builder_with_provider(Arc::clone(&provider)), config)?;
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::clone(&verifier) as _);
-    let mut config = match &config.key_store {
-        None => builder.with_no_client_auth(),
+    let (expiries, mut config) = match &config.key_store {
+        None => (Vec::new(), builder.with_no_client_auth()),
         Some(store) => {
             let own = store::certified_key(store, provider.key_provider)?;
-            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)))
+            let expiries = verifier.expiries(&own.cert);
+            (expiries, builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own))))
         }
     };
     // In a resumed session, the certificate of the server would not be judged.
     config.resumption = Resumption::disabled();
-    Ok(Connector { config: Arc::new(config), verifier })
+    Ok(Connector { config: Arc::new(config), expiries: expiries.into(), verifier })
 }
 
 /// The subject of a certificate, as Java's `X500Principal.getName` writes it: `CN=app,OU=Sales,O=Example`.

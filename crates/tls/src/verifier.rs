@@ -15,6 +15,7 @@ use security::ssl::{ClientAuth, SslConfig};
 use crate::{
     TlsError,
     certificate::Certificate,
+    expiry::{self, Expiry},
     explain::Refusal,
     path::{Purpose, Rules, Trusted},
     revocation::ListFile,
@@ -59,6 +60,11 @@ impl Verifier {
         let lists = lists.map(|path| ListFile::open(path, Arc::clone(&trusted), algorithms.all)).transpose()?;
         let (client_auth, checks_host_names) = (config.client_auth, config.checks_host_names);
         Ok(Self { trusted, lists: lists.map(Arc::new), subjects, algorithms, client_auth, checks_host_names })
+    }
+
+    /// When the certificates of this end expire, and those of the CAs above them.
+    pub(crate) fn expiries(&self, own: &[CertificateDer<'_>]) -> Vec<Expiry> {
+        expiry::of_chain(own, &self.trusted, self.algorithms.all)
     }
 
     fn judge(

@@ -13,6 +13,7 @@ use client::{
 };
 
 mod brokers;
+mod certificates;
 mod groups;
 mod groups_behind;
 pub mod health;
@@ -29,11 +30,12 @@ mod total;
 mod verdict;
 
 pub use brokers::Brokers;
+pub use certificates::{Handshakes, Unconnected};
 pub use groups::{Group, Offsets, Place};
 pub use groups_behind::{Groups, MissedRecords, SlowGroup, Uncommitted};
 pub use problems::{Kind, Problem, Severity};
 pub(crate) use record_ages::ages_ms;
-pub use remote_storage::StoreFailure;
+pub use remote_storage::{StoreFailure, Unreadable};
 pub use replica_lag::{Lag, Limits};
 pub(crate) use replica_lag::{LagQuery, explain};
 pub use sentence::{Part, Sentence};
@@ -66,8 +68,11 @@ pub async fn describe(admin: &Admin) -> Result<ClusterReport, AdminError> {
 /// # Errors
 /// No broker described the cluster and its topics.
 pub async fn describe_with(admin: &Admin, overdue: Duration) -> Result<ClusterReport, AdminError> {
-    let snapshot = ClusterSnapshot::take(admin, i64::try_from(overdue.as_millis()).unwrap_or(i64::MAX)).await?;
-    Ok(ClusterReport { problems: problems::problems(&snapshot), snapshot })
+    let snapshot = ClusterSnapshot::take(admin, i64::try_from(overdue.as_millis()).unwrap_or(i64::MAX));
+    let (mut snapshot, handshakes) = tokio::try_join!(snapshot, Handshakes::of_cluster(admin))?;
+    let mut problems = problems::problems(&snapshot);
+    handshakes.add_to(&mut snapshot, &mut problems);
+    Ok(ClusterReport { problems, snapshot })
 }
 
 /// Whether ACLs may hide something from this user. Brokers leave that out of their lists without a word.

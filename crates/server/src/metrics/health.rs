@@ -8,7 +8,7 @@ use http::{Request, Response, Status};
 use metadata::{Image, image::PartitionImage};
 use protocol::types::{BrokerId, Monotonic};
 
-use crate::net::Shared;
+use crate::net::{Shared, expiry};
 
 pub(super) fn answer(request: &Request, shared: &Shared) -> Response {
     let node = &shared.node;
@@ -19,10 +19,13 @@ pub(super) fn answer(request: &Request, shared: &Shared) -> Response {
         known.or_else(|| node.why_out_of_touch(shared.clock.now().mono))
     };
     let out_of_sync = || request.has("in-sync").then(behind).flatten();
+    let now = shared.clock.now();
+    let certificates = expiry::warnings(&shared.certificates.reports(), now.wall);
     match node.trouble().or_else(|| shared.certificates.closed_listeners()).or_else(joining).or_else(out_of_sync) {
-        Some(reason) => Response::text(Status::ServiceUnavailable, format!("{reason}\n")),
-        // A restart would not bring the store back, so the node counts as well.
-        None => Response::text(Status::Ok, format!("ok\n{}", warning(node, shared.clock.now().mono))),
+        Some(reason) => Response::text(Status::ServiceUnavailable, format!("{reason}\n{certificates}")),
+        // A restart would not bring the store back. With an expired certificate, it would end the connections that
+        // still work, and the node might not start again. So the node counts as well.
+        None => Response::text(Status::Ok, format!("ok\n{}{certificates}", warning(node, now.mono))),
     }
 }
 

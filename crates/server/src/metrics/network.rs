@@ -47,7 +47,7 @@ pub(super) fn write(shared: &Shared, out: &mut Writer) {
 
     let left = shared.certificates.left_ms(shared.clock.now().wall);
     if !left.is_empty() {
-        let help = "Seconds until the certificate of a listener expires";
+        let help = "Seconds until the certificate of a listener expires, or that of a CA above it";
         let mut family = out.gauges("milena_certificate_seconds_left", help);
         for (listener, left) in left {
             family.series(&[("listener", &listener)], left / 1000);

@@ -25,23 +25,22 @@ use std::{
 use broker::outbox::Destination;
 pub(crate) use metadata::config::server::HTTP;
 use metadata::config::{
-    BrokerLayers, ServerConfig,
+    BrokerLayers, Overrides, ServerConfig,
     providers::is_of_tls,
     resolved::{Resolved, Unresolved, is_for},
     table::{self, LISTENER_PREFIX},
 };
 use parking_lot::Mutex;
 use protocol::{sorted::SortedMap, types::Timestamp};
-use security::ssl::{KeyStore, SslConfig, SslConfigError, TrustStore};
+use security::ssl::{ClientAuth, KeyStore, SslConfig, SslConfigError, TrustStore};
 use tls::{
     Acceptor, Connector, ListFile, TlsError,
+    expiry::{DAY_MS, Report},
     rustls::{self, pki_types::CertificateDer, server::ResolvesServerCertUsingSni},
 };
 
-/// How many days before a certificate expires the log warns.
-const WARN_DAYS: [i64; 3] = [30, 7, 1];
-
-const DAY_MS: i64 = 24 * 60 * 60 * 1000;
+use super::expiry;
+use crate::runtime::Clock;
 
 /// Why a listener cannot use TLS.
 #[derive(Debug)]
@@ -63,6 +62,8 @@ pub enum Reason {
     NoHttps(String),
     /// A store is, or what is in it.
     Tls(TlsError),
+    /// Other nodes would refuse a certificate that has expired.
+    Expired(Box<Report>),
     /// Nodes that have the old stores, and those that have the new ones, would refuse each other.
     Apart(TlsError),
     /// A new certificate has other names.
@@ -89,6 +90,9 @@ impl fmt::Display for CertificateError {
                  config, or set {LISTENER_PREFIX}{HTTP}.ssl.keystore.location in the file"
             ),
             Reason::Tls(error) => error.fmt(f),
+            Reason::Expired(report) => {
+                write!(f, "{} has expired, on {}: replace {}", report.name(), report.date(), report.place)
+            }
             Reason::Apart(error) => {
                 write!(f, "between a node with the new stores and one with the old, {error}; ")?;
                 f.write_str("first let the trust stores of all nodes have both the old and the new CA")
@@ -137,6 +141,8 @@ pub(super) struct ListsSeen(u64);
 struct Kept {
     config: SslConfig,
     stamps: [Stamp; 2],
+    /// When its certificates end.
+    reports: Arc<[Report]>,
     /// `None` if the listener is one of other nodes.
     acceptor: Option<Acceptor>,
     connector: Connector,
@@ -172,7 +178,7 @@ impl Certificates {
         for (name, _, is_own) in own.chain([controllers, http]).filter(|(_, has_tls, _)| *has_tls) {
             if !of.contains_key(name) {
                 let ssl = config.ssl(layers, name).map_err(Reason::Config);
-                let kept = ssl.and_then(|ssl| Kept::read(config, ssl, name, is_own));
+                let kept = ssl.and_then(|ssl| Kept::read(config, &Overrides::new(), ssl, name, is_own));
                 let kept = kept.map_err(|reason| {
                     let reason = if has_references(config, name) { reason.without_values() } else { reason };
                     CertificateError { listener: name.to_owned(), reason }
@@ -265,24 +271,38 @@ impl Certificates {
         Some(format!("listener {closed} cannot use TLS; the log says why"))
     }
 
-    /// How many milliseconds the certificate of each listener is still valid.
+    /// How many milliseconds the certificate of each listener is still valid, with the CAs above it.
     #[must_use]
     pub fn left_ms(&self, now: Timestamp) -> Vec<(&str, i64)> {
         let expiry = |kept: &Mutex<Kept>| {
             let kept = kept.lock();
-            kept.acceptor.as_ref().filter(|_| !kept.is_closed).map(|acceptor| acceptor.certificate.expires_ms)
+            let first = kept.reports.iter().map(|report| report.expiry.expires_ms).min();
+            first.filter(|_| kept.acceptor.is_some() && !kept.is_closed)
         };
         self.of.iter().filter_map(|(name, kept)| Some((&**name, expiry(kept)? - now.0))).collect()
     }
 
-    /// Warns before certificates expire, and once a day about an outdated list. `warned` has the last warnings.
-    pub fn warn_of_expiry(&self, now: Timestamp, warned: &mut SortedMap<String, Option<i64>>) {
-        for (name, left) in self.left_ms(now) {
-            let due = WARN_DAYS.into_iter().filter(|days| left < days * DAY_MS).min();
-            if due.is_some() && warned.insert(name.to_owned(), due) != Some(due) {
-                tracing::warn!(listener = name, days = left.div_euclid(DAY_MS), "a certificate expires soon");
+    /// When the certificates in use end, the first one first. Listeners with the same certificate share a report.
+    #[must_use]
+    pub fn reports(&self) -> Vec<Report> {
+        let in_use = self.of.values().map(Mutex::lock).filter(|kept| !kept.is_closed);
+        let mut all = Vec::<Report>::new();
+        for report in in_use.flat_map(|kept| kept.reports.to_vec()) {
+            match all.iter_mut().find(|known| (&known.expiry, &known.place) == (&report.expiry, &report.place)) {
+                Some(known) => {
+                    known.listeners.extend(report.listeners);
+                    known.is_for_nodes |= report.is_for_nodes;
+                }
+                None => all.push(report),
             }
         }
+        all.sort_by_key(|report| report.expiry.expires_ms);
+        all
+    }
+
+    /// Warns before certificates expire, and once a day about an outdated list. `warned` has the last warnings.
+    pub fn warn_of_expiry(&self, now: Timestamp, warned: &mut SortedMap<String, Option<i64>>) {
+        expiry::warn(&self.reports(), now, warned);
         let today = Some(now.0 / DAY_MS);
         for warning in self.of.values().filter_map(|kept| kept.lock().connector.lists()?.outdated(now.0)) {
             if warned.insert(warning.clone(), today) != Some(today) {
@@ -400,7 +420,8 @@ impl Kept {
         listener: &str,
         how: Renew,
     ) -> Result<Self, CertificateError> {
-        let new = ssl(node, configs, listener).and_then(|ssl| Self::read(node, ssl, listener, self.acceptor.is_some()));
+        let (dynamic, is_own) = (configs.written().per_broker, self.acceptor.is_some());
+        let new = ssl(node, configs, listener).and_then(|ssl| Self::read(node, dynamic, ssl, listener, is_own));
         let is_in_use = how == Renew::Running && !self.is_closed;
         new.and_then(|new| if is_in_use { new.after(self, node, listener) } else { Ok(new) }).map_err(|reason| {
             let hides = configs.has_hidden_values(listener) || has_references(node, listener);
@@ -413,7 +434,13 @@ impl Kept {
         self.is_closed.then(|| self.refused.clone().unwrap_or_default())
     }
 
-    fn read(config: &ServerConfig, ssl: SslConfig, listener: &str, is_own: bool) -> Result<Self, Reason> {
+    fn read(
+        config: &ServerConfig,
+        dynamic: &Overrides,
+        ssl: SslConfig,
+        listener: &str,
+        is_own: bool,
+    ) -> Result<Self, Reason> {
         // Before the stores, so that a later change is noticed.
         let stamps = stamps_of(&ssl);
         let acceptor = match is_own {
@@ -421,10 +448,33 @@ impl Kept {
             false => None,
         };
         let connector = tls::client(&ssl).map_err(Reason::Tls)?;
-        let kept =
-            Self { config: ssl, stamps, acceptor, connector, refused: None, refused_lists: None, is_closed: false };
+        let places = expiry::places(config, dynamic, listener, &ssl);
+        // At the listener of other nodes, this one shows its certificate only if they ask for it.
+        let is_shown = is_own || ssl.client_auth != ClientAuth::None;
+        let reports = connector.expiries.iter().map(|expiry| Report {
+            node: config.node_id,
+            expiry: expiry.clone(),
+            place: places[usize::from(expiry.is_in_trust_store)].clone(),
+            listeners: vec![listener.to_owned()],
+            is_for_nodes: is_shown && is_for_nodes(config, listener),
+        });
+        let reports = reports.collect();
+        let kept = Self {
+            config: ssl,
+            stamps,
+            reports,
+            acceptor,
+            connector,
+            refused: None,
+            refused_lists: None,
+            is_closed: false,
+        };
         if is_for_nodes(config, listener) {
-            kept.admits(&kept).map_err(Reason::Tls)?;
+            kept.admits(&kept).map_err(|error| {
+                let now = Clock::start().now().wall;
+                let expired = kept.reports.iter().find(|report| report.cuts_off(now.0));
+                expired.map_or(Reason::Tls(error), |report| Reason::Expired(Box::new(report.clone())))
+            })?;
         }
         Ok(kept)
     }

@@ -23,6 +23,8 @@ pub enum Obstacle {
     },
     /// A log directory that would be offline: the node would start without it.
     Offline(LogDirError),
+    /// A certificate that has expired or soon will, in words. The node would start with it.
+    Expiring(String),
     /// The error with which the start would fail.
     Start(StartError),
 }
@@ -34,6 +36,7 @@ impl fmt::Display for Obstacle {
                 write!(f, "process {process} is using {dir}; stop it before you start a node with this file")
             }
             Self::Offline(error) => write!(f, "{error}; what is in that log directory would be offline"),
+            Self::Expiring(text) => f.write_str(text),
             Self::Start(error) => error.fmt(f),
         }
     }
@@ -49,7 +52,14 @@ pub fn obstacles(config: &ServerConfig) -> Vec<Obstacle> {
     };
     let mut found: Vec<_> = log_dirs::examine(&OsDisk, config).1.into_iter().map(obstacle).collect();
     found.extend(super::Disks::new(config).err().map(|error| Obstacle::Start(error.into())));
-    found.extend(Certificates::read(config).err().map(|error| Obstacle::Start(error.into())));
+    match Certificates::read(config) {
+        Ok(certificates) => {
+            let now = super::Clock::start().now().wall.0;
+            let due = certificates.reports().into_iter().filter(|report| report.is_due(now));
+            found.extend(due.map(|report| Obstacle::Expiring(report.sentence(now))));
+        }
+        Err(error) => found.push(Obstacle::Start(error.into())),
+    }
     let all = config.all_log_dirs();
     let running = all.iter().find_map(|dir| Some((dir, log_dir::holder(Path::new(dir))?)));
     if let Some((dir, process)) = running {

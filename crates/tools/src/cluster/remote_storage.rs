@@ -3,18 +3,23 @@
 use client::{
     Admin,
     admin::{ConfigResource, ResourceType},
+    escape::operands,
 };
 use protocol::{
-    sorted::SortedMap,
-    types::{BrokerId, Timestamp},
+    sorted::{SortedMap, SortedSet},
+    types::{BrokerId, Offset, Timestamp, TopicPartition},
 };
 
-use super::{ClusterSnapshot, Kind, Problem, Severity, sentence::say};
+use super::{ClusterSnapshot, Kind, Part, Problem, Sentence, Severity, sentence::say};
 use crate::human;
 
 /// A broker has these only while its store fails, and only if it is asked for them.
-const NAMES: [&str; 3] =
-    ["milena.remote.storage.failure", "milena.remote.storage.failure.ms", "milena.remote.storage.disks.last.ms"];
+const NAMES: [&str; 4] = [
+    "milena.remote.storage.failure",
+    "milena.remote.storage.failure.ms",
+    "milena.remote.storage.disks.last.ms",
+    "milena.remote.storage.unreadable",
+];
 
 /// What is wrong with the remote store, as one broker sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +29,27 @@ pub struct StoreFailure {
     pub lasted_ms: u64,
     /// How long it takes until a disk of the broker is full; `None` if nothing is written.
     pub left_ms: Option<u64>,
+    /// What consumers have asked it for in vain.
+    pub unreadable: Vec<Unreadable>,
+}
+
+/// The first records of a partition that the store does not give.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unreadable {
+    pub partition: TopicPartition,
+    /// The offset behind them.
+    pub end: Offset,
+    /// Whether their copy is missing or damaged.
+    pub is_lost: bool,
+    pub reason: String,
+}
+
+impl Unreadable {
+    fn parse(line: &str) -> Option<Self> {
+        let [topic, index, end, is_lost, reason, ..] = line.split('\t').collect::<Vec<_>>()[..] else { return None };
+        let (partition, end) = (TopicPartition::new(topic, index.parse().ok()?), Offset(end.parse().ok()?));
+        Some(Self { partition, end, is_lost: is_lost == "true", reason: reason.to_owned() })
+    }
 }
 
 impl StoreFailure {
@@ -31,34 +57,80 @@ impl StoreFailure {
     pub(super) async fn of(admin: &Admin, id: BrokerId) -> Option<Self> {
         let resource = ConfigResource { kind: ResourceType::Broker, name: id.to_string() };
         let found = admin.describe_configs(&resource, Some(&NAMES), false).await.ok()?;
-        let [reason, lasted, left] = NAMES.map(|name| found.iter().find(|entry| entry.name == name)?.value.clone());
+        let [reason, lasted, left, unreadable] =
+            NAMES.map(|name| found.iter().find(|entry| entry.name == name)?.value.clone());
         let ms = |value: Option<String>| value?.parse().ok();
-        Some(Self { reason: reason?, lasted_ms: ms(lasted).unwrap_or(0), left_ms: ms(left) })
+        let unreadable = unreadable.unwrap_or_default().lines().filter_map(Unreadable::parse).collect();
+        Some(Self { reason: reason?, lasted_ms: ms(lasted).unwrap_or(0), left_ms: ms(left), unreadable })
     }
 }
 
-/// A problem for each reason.
+type Failures<'a> = Vec<(BrokerId, &'a StoreFailure)>;
+
+/// A problem for records that are lost, one for those that the store does not give, and one for each other reason.
 pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
-    let mut by_reason = SortedMap::<&str, Vec<(BrokerId, &StoreFailure)>>::new();
+    let mut problems: Vec<_> = [true, false].into_iter().filter_map(|is_lost| of_reads(snapshot, is_lost)).collect();
+    let mut by_reason = SortedMap::<&str, Failures<'_>>::new();
     for (id, failure) in &snapshot.stores {
-        by_reason.entry(&failure.reason).or_default().push((*id, failure));
-    }
-    let problem = |(reason, failures): (&str, Vec<(BrokerId, &StoreFailure)>)| {
-        let brokers = failures.iter().map(|(id, _)| *id).collect::<Vec<_>>();
-        let mut what = say!["tiered storage fails on ", brokers];
-        what.add(say!["segments stay on the disks, and old records may be out of reach"]);
-        if let Some((left_ms, id)) = failures.iter().filter_map(|(id, failure)| Some((failure.left_ms?, *id))).min() {
-            what.add(say!["at this rate, the disks of ", id, format!(" have room for {}", human::duration(left_ms))]);
+        if failure.unreadable.iter().all(|records| records.reason != failure.reason) {
+            by_reason.entry(&failure.reason).or_default().push((*id, failure));
         }
-        let lasted_ms = failures.iter().map(|(_, failure)| failure.lasted_ms).max().filter(|ms| *ms > 0);
+    }
+    problems.extend(by_reason.into_iter().map(|(reason, failures)| {
+        let mut what = say!["tiered storage fails on ", failures.iter().map(|(id, _)| *id).collect::<Vec<_>>()];
+        what.add(say!["segments stay on the disks, and old records may be out of reach"]);
+        what.add(forecast(&failures));
         Problem {
             severity: Severity::AtRisk,
             kind: Kind::RemoteStorageFails,
             what,
             why: say![format!("reason: {reason}")],
             helps: say!["remove the cause. Copying goes on by itself"],
-            since: lasted_ms.map(|ms| Timestamp(snapshot.taken_at.0.saturating_sub_unsigned(ms))),
+            since: since(snapshot, &failures),
         }
+    }));
+    problems
+}
+
+fn of_reads(snapshot: &ClusterSnapshot, is_lost: bool) -> Option<Problem> {
+    let all = snapshot.stores.iter().flat_map(|(id, of)| of.unreadable.iter().map(move |records| (*id, of, records)));
+    let all: Vec<_> = all.filter(|(.., records)| records.is_lost == is_lost).collect();
+    let (id, _, Unreadable { partition, end, reason, .. }) = *all.first()?;
+    let partitions: SortedSet<_> = all.iter().map(|(.., records)| &records.partition).collect();
+    let topics: SortedSet<_> = partitions.iter().map(|partition| partition.topic.clone()).collect();
+    let (count, topics) = (human::counted(partitions.len() as i64, "partition"), topics.iter().cloned().collect());
+    let mut what = say!["consumers cannot read old records in ", count, " of ", Part::Topics(topics)];
+    let same = all.iter().filter(|(_, failure, records)| failure.reason == records.reason);
+    let same: Failures<'_> = same.map(|(id, failure, _)| (*id, *failure)).collect();
+    what.add(forecast(&same));
+    let helps = match is_lost {
+        true => format!(
+            "put the copy back. If it is lost for good, `milena topic trim --partition {} --before-offset {end} {}` \
+             lets consumers go on: it deletes all records before that offset, also those that can be read",
+            partition.partition,
+            operands(&[&partition.topic])
+        ),
+        false => "remove the cause. Consumers keep their positions, and the broker tries again by itself".to_owned(),
     };
-    by_reason.into_iter().map(problem).collect()
+    Some(Problem {
+        severity: Severity::Stopped,
+        kind: Kind::RemoteStorageFails,
+        what,
+        why: say![id, format!(" does not get records of {partition} from the remote store: {reason}")],
+        helps: say![helps],
+        since: since(snapshot, &same),
+    })
+}
+
+/// How long the disks last, if that is known.
+fn forecast(failures: &Failures<'_>) -> Sentence {
+    let first = failures.iter().filter_map(|(id, failure)| Some((failure.left_ms?, *id))).min();
+    first.map_or_else(Sentence::default, |(left_ms, id)| {
+        say!["at this rate, the disks of ", id, format!(" have room for {}", human::duration(left_ms))]
+    })
+}
+
+fn since(snapshot: &ClusterSnapshot, failures: &Failures<'_>) -> Option<Timestamp> {
+    let lasted_ms = failures.iter().map(|(_, failure)| failure.lasted_ms).max().filter(|ms| *ms > 0);
+    lasted_ms.map(|ms| Timestamp(snapshot.taken_at.0.saturating_sub_unsigned(ms)))
 }

@@ -2,6 +2,9 @@
 //!
 //! Some things only get better if one waits: replicas catch up, and a controller comes back. Others never do, such as a
 //! partition with a single replica. The command waits for the first, and names the second.
+//!
+//! The metadata show a death only seconds later, and an expired certificate not at all. So another node counts only if
+//! a new connection to it works now.
 
 use std::time::{Duration, Instant};
 
@@ -10,12 +13,14 @@ use client::{
     Admin,
     admin::Quorum,
     cluster::{Partition, Topic},
+    instant::now,
 };
 use protocol::{
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{BrokerId, Timestamp, TopicPartition},
 };
 use serde_json::json;
+use tools::cluster::Handshakes;
 
 use crate::{context::Context, terminal::note, text};
 
@@ -46,15 +51,20 @@ struct Losses {
     writes: Vec<TopicPartition>,
     offline: Vec<TopicPartition>,
     quorum: Option<Loss>,
+    /// Why the node could not come back, or why others that it needs do not count.
+    obstacle: Option<String>,
 }
 
 impl Losses {
     fn can_stop(&self) -> bool {
-        self.waits.is_empty() && self.quorum != Some(Loss::Wait)
+        self.waits.is_empty() && self.quorum != Some(Loss::Wait) && self.obstacle.is_none()
     }
 
     /// Why the node has to wait.
     fn reason(&self) -> String {
+        if let Some(obstacle) = &self.obstacle {
+            return obstacle.clone();
+        }
         if self.quorum == Some(Loss::Wait) {
             return "the controllers would lose their majority, because another one is down or behind".to_owned();
         }
@@ -131,19 +141,53 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
     let names = topics.iter().map(|topic| topic.name.as_str()).collect::<Vec<_>>();
     let min_isr = admin.describe_topic_configs(&names, ["min.insync.replicas"]).await?;
     let min_isr = min_isr.into_iter().filter_map(|(topic, [value])| Some((topic, value.parse().ok()?))).collect();
+    let handshakes = Handshakes::of(admin, &cluster.nodes, true).await;
+    let is_up = |other: &BrokerId| *other != id && cluster.nodes.iter().any(|node| node.id == *other && !node.fenced);
+    let silent = handshakes.unconnected.keys().copied().filter(is_up).collect::<Vec<_>>();
+    let needed = needed(&topics, quorum.as_ref(), id);
+    // After a restart, all its connections are new.
+    let expired = needed.iter().filter(|other| is_up(other) || cluster.nodes.iter().all(|node| node.id != **other));
+    let expired = expired.chain([&id]).find_map(|other| handshakes.cutting_off(*other, now())).map(|report| {
+        let effect = if report.node == id.0 { "it would not start again" } else { "it could not connect to that node" };
+        format!("the certificate of node {} has expired, so {effect}: replace {}", report.node, report.place)
+    });
+    let leader = quorum.as_ref().and_then(|quorum| quorum.leader);
+    for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+        partition.isr.retain(|other| !silent.contains(other));
+    }
     let quorum = match quorum {
-        Some(quorum) => losses_of_quorum(admin, quorum, id).await?,
+        Some(quorum) => losses_of_quorum(admin, quorum, id, &silent).await?,
         None => None,
     };
-    Ok(Losses { quorum, ..of_topics(&topics, &min_isr, id) })
+    let losses = Losses { quorum, ..of_topics(&topics, &min_isr, id) };
+    let unconnected = silent.iter().filter(|other| needed.contains(other)).find_map(|other| {
+        let why = &handshakes.unconnected[other];
+        let matters = !losses.can_stop() || why.has_expired || leader == Some(*other);
+        matters.then(|| format!("it needs node {other}, which takes no new connection: {}", why.reason))
+    });
+    Ok(Losses { obstacle: expired.or(unconnected), ..losses })
 }
 
-/// Counts only voters that have asked for metadata after the first look.
-async fn losses_of_quorum(admin: &Admin, mut quorum: Quorum, id: BrokerId) -> Result<Option<Loss>> {
+/// The other nodes that have partitions together with this one, or that it needs as controllers.
+fn needed(topics: &[Topic], quorum: Option<&Quorum>, id: BrokerId) -> SortedSet<BrokerId> {
+    let shared = topics.iter().flat_map(|topic| &topic.partitions).filter(|partition| partition.replicas.contains(&id));
+    let mut needed = shared.flat_map(|partition| partition.replicas.iter().copied()).collect::<SortedSet<_>>();
+    needed.extend(quorum.into_iter().flat_map(|quorum| &quorum.voters).map(|voter| voter.id));
+    needed.remove(&id);
+    needed
+}
+
+/// Counts only voters that have asked for metadata after the first look, and are not `silent`.
+async fn losses_of_quorum(
+    admin: &Admin,
+    mut quorum: Quorum,
+    id: BrokerId,
+    silent: &[BrokerId],
+) -> Result<Option<Loss>> {
     let times = quorum.voters.iter().map(|voter| voter.last_caught_up.max(voter.last_fetch));
     let (since, began) = (times.max().unwrap_or(Timestamp::NONE), Instant::now());
     loop {
-        let loss = of_quorum(&quorum, id, since);
+        let loss = of_quorum(&quorum, id, since, silent);
         if loss != Some(Loss::Wait) || began.elapsed() > VOTER_SILENCE {
             return Ok(loss);
         }
@@ -180,11 +224,12 @@ fn of_partition(partition: &Partition, min_isr: usize, id: BrokerId) -> Option<L
     }
 }
 
-fn of_quorum(quorum: &Quorum, id: BrokerId, since: Timestamp) -> Option<Loss> {
+fn of_quorum(quorum: &Quorum, id: BrokerId, since: Timestamp, silent: &[BrokerId]) -> Option<Loss> {
     let voters = &quorum.voters;
     let majority = voters.len() / 2 + 1;
     let others = voters.iter().filter(|voter| voter.id != id);
     let follow = others.clone().filter(|voter| quorum.leader == Some(voter.id) || voter.last_caught_up >= since);
+    let follow = follow.filter(|voter| !silent.contains(&voter.id));
     match (others.count(), follow.count()) {
         (others, _) if others == voters.len() => None,
         (_, follow) if follow >= majority => None,
@@ -259,7 +304,7 @@ mod tests {
         let (voters, observers) = (voters.collect(), Vec::new());
         let leader = Some(BrokerId(1));
         let quorum = Quorum { leader, leader_epoch: LeaderEpoch(1), high_watermark: Offset(9), voters, observers };
-        of_quorum(&quorum, BrokerId(1), Timestamp(99_000))
+        of_quorum(&quorum, BrokerId(1), Timestamp(99_000), &[])
     }
 
     #[test]

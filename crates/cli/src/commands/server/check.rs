@@ -25,7 +25,7 @@ pub(super) fn run(command: &Server) -> Result<()> {
             for obstacle in runtime::obstacles(config) {
                 match obstacle {
                     Obstacle::Running { .. } => running = Some(obstacle.to_string()),
-                    Obstacle::Offline(_) => warnings.push(obstacle.to_string()),
+                    Obstacle::Offline(_) | Obstacle::Expiring(_) => warnings.push(obstacle.to_string()),
                     Obstacle::Start(error) if error.is_not_formatted() => {
                         let hint = format_hint(&command.config, config);
                         errors.push(format!("{error}{}", hint.replace('\n', "\n         ")));

@@ -1,0 +1,307 @@
+//! Certificates that expire, and `cluster can-stop` with nodes that take no new connections.
+
+use std::{
+    fs::{self, File},
+    io::{Read as _, Write as _},
+    net::{TcpListener, TcpStream},
+    path::{Path, PathBuf},
+    process::{Child, Command, Output},
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::{MILENA, console::eventually};
+
+const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/tests/stores");
+const DAY: u64 = 86_400;
+const CONTROLLER: u16 = 9;
+
+fn now() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()
+}
+
+fn in_days(days: u64) -> u64 {
+    now() + days * DAY + 3600
+}
+
+/// The last second of a certificate, as Milena shows it.
+fn date(end: u64) -> String {
+    let time = date_time_ymd(1970, 1, 1) + Duration::from_secs(end);
+    format!("{} {:02}:{:02}:{:02} UTC", time.date(), time.hour(), time.minute(), time.second())
+}
+
+fn params(name: &str, end: u64) -> CertificateParams {
+    let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.not_after = date_time_ymd(1970, 1, 1) + Duration::from_secs(end);
+    params
+}
+
+struct Ca {
+    issuer: Issuer<'static, KeyPair>,
+    pem: String,
+}
+
+impl Ca {
+    fn new(name: &str, end: u64, above: Option<&Self>) -> Self {
+        let (mut params, key) = (params(name, end), KeyPair::generate().unwrap());
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let own = above.map_or_else(|| params.self_signed(&key), |above| params.signed_by(&key, &above.issuer));
+        Self { pem: own.unwrap().pem(), issuer: Issuer::new(params, key) }
+    }
+
+    /// A key store in PEM.
+    fn certify(&self, name: &str, end: u64) -> String {
+        let key = KeyPair::generate().unwrap();
+        key.serialize_pem() + &params(name, end).signed_by(&key, &self.issuer).unwrap().pem()
+    }
+}
+
+fn said(output: &Output) -> String {
+    String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
+}
+
+/// The files and the processes of a cluster.
+struct Site {
+    dir: TempDir,
+    root: Ca,
+    /// For each id: that of its listener, and that of HTTP.
+    ports: Vec<[u16; 2]>,
+    nodes: Vec<(u16, Child)>,
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        for (_, node) in &mut self.nodes {
+            let _ = node.kill();
+            let _ = node.wait();
+        }
+    }
+}
+
+impl Site {
+    fn new(root_end: u64) -> Self {
+        let sockets = [(); 10].map(|()| [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap()));
+        let ports = sockets.iter().map(|pair| pair.each_ref().map(|socket| socket.local_addr().unwrap().port()));
+        let (dir, root) = (tempfile::tempdir().unwrap(), Ca::new("Root", root_end, None));
+        let site = Self { dir, root, ports: ports.collect(), nodes: Vec::new() };
+        site.write("ca.pem", &site.root.pem);
+        site.write("client.properties", &format!("security.protocol=SSL\n{}", site.trust()));
+        site
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.path("new"), text).unwrap();
+        fs::rename(self.path("new"), self.path(name)).unwrap();
+    }
+
+    fn trust(&self) -> String {
+        format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", self.path("ca.pem").display())
+    }
+
+    fn store(&self, id: u16) -> String {
+        self.path(&format!("{id}.pem")).display().to_string()
+    }
+
+    fn certify(&self, id: u16, end: u64) {
+        self.write(&format!("{id}.pem"), &self.root.certify(&format!("node-{id}"), end));
+    }
+
+    /// Writes the file of a node with these lines for its key store, and formats it.
+    fn prepare(&self, id: u16, key_store: &str) {
+        let ([port, http], [voter, _]) = (self.ports[usize::from(id)], self.ports[usize::from(CONTROLLER)]);
+        let (role, listener) = if id == CONTROLLER { ("controller", "CONTROLLER") } else { ("broker", "SSL") };
+        let text = format!(
+            "process.roles={role}\nnode.id={id}\nlisteners={listener}://127.0.0.1:{port}\n\
+             controller.listener.names=CONTROLLER\ncontroller.quorum.voters={CONTROLLER}@127.0.0.1:{voter}\n\
+             listener.security.protocol.map=SSL:SSL,CONTROLLER:SSL\ninter.broker.listener.name=SSL\n\
+             log.dirs={}\nmilena.http.listener=127.0.0.1:{http}\ndefault.replication.factor=2\n\
+             ssl.keystore.type=PEM\n{key_store}\n{}",
+            self.path(&format!("data-{id}")).display(),
+            self.trust()
+        );
+        self.write(&format!("{id}.properties"), &text);
+        let output = self.on(id, &["format", "--cluster-id", "4L6g3nShT-eMCtK--X86sw"]).output().unwrap();
+        assert!(output.status.success(), "{}", said(&output));
+    }
+
+    fn on(&self, id: u16, args: &[&str]) -> Command {
+        let mut command = Command::new(MILENA);
+        command.args(args).arg("--config").arg(self.path(&format!("{id}.properties")));
+        command
+    }
+
+    fn check(&self, id: u16) -> String {
+        said(&self.on(id, &["server", "--check"]).output().unwrap())
+    }
+
+    fn start(&mut self, id: u16) {
+        let log = File::create(self.path(&format!("{id}.log"))).unwrap();
+        self.nodes.push((id, self.on(id, &["server"]).stderr(log).spawn().unwrap()));
+    }
+
+    /// Starts the controller and three brokers, whose certificates are there, and creates a topic.
+    fn start_all(&mut self) {
+        for id in [CONTROLLER, 1, 2, 3] {
+            self.prepare(id, &format!("ssl.keystore.location={}", self.store(id)));
+            self.start(id);
+        }
+        eventually(|| [1, 2, 3].iter().all(|id| self.health(*id).starts_with("HTTP/1.1 200")).then_some(()));
+        let create = "topic create orders --replica-assignment 1:2:3,2:3:1 -c min.insync.replicas=2 --if-not-exists";
+        eventually(|| self.run(create).status.success().then_some(()));
+    }
+
+    fn signal(&self, id: u16, signal: &str) {
+        let (_, node) = self.nodes.iter().find(|(known, _)| *known == id).unwrap();
+        assert!(Command::new("kill").args([signal, &node.id().to_string()]).status().unwrap().success());
+    }
+
+    /// Waits for a line with all these words in the log of a node.
+    fn logs(&self, id: u16, words: &[&str]) {
+        let log = || fs::read_to_string(self.path(&format!("{id}.log"))).unwrap();
+        eventually(|| log().lines().any(|line| words.iter().all(|word| line.contains(word))).then_some(()));
+    }
+
+    fn health(&self, id: u16) -> String {
+        let mut answer = String::new();
+        if let Ok(mut socket) = TcpStream::connect(("127.0.0.1", self.ports[usize::from(id)][1])) {
+            let _ = socket.write_all(b"GET /health HTTP/1.1\r\n\r\n").and_then(|()| socket.read_to_string(&mut answer));
+        }
+        answer
+    }
+
+    fn run(&self, command: &str) -> Output {
+        let mut milena = Command::new(MILENA);
+        milena.args(command.split(' ')).args(["-b", &format!("127.0.0.1:{}", self.ports[1][0]), "--command-config"]);
+        milena.arg(self.path("client.properties")).output().unwrap()
+    }
+
+    /// Waits until the problems are as wanted. Those with disks depend on where the test runs.
+    fn problems(&self, are_wanted: impl Fn(&[Value]) -> bool) -> Vec<Value> {
+        eventually(|| {
+            let report: Value = serde_json::from_slice(&self.run("cluster describe --output json").stdout).ok()?;
+            let mut problems = report["problems"].as_array()?.clone();
+            problems.retain(|problem| !problem["kind"].as_str().unwrap().starts_with("disk_"));
+            are_wanted(&problems).then_some(problems)
+        })
+    }
+
+    /// Waits for a problem of this kind that has all these words.
+    fn problem(&self, kind: &str, words: &[&str]) -> Vec<Value> {
+        let is_it = |one: &Value| one["kind"] == kind && words.iter().all(|word| one.to_string().contains(word));
+        self.problems(|problems| problems.iter().any(is_it))
+    }
+}
+
+#[test]
+fn a_certificate_is_named_before_and_after_its_end_and_a_new_file_is_enough() {
+    let mut site = Site::new(in_days(900));
+    let (soon, later) = (in_days(10), in_days(20));
+    [(1, in_days(31)), (2, soon), (3, in_days(400)), (CONTROLLER, later)]
+        .into_iter()
+        .for_each(|(id, end)| site.certify(id, end));
+    site.start_all();
+    let (file, of_controller) = (site.store(2), site.store(CONTROLLER));
+    let words = ["broker 2", &file, &date(soon), "controller 9", &of_controller, &date(later)];
+    let problems = site.problem("certificate_expires", &words);
+    assert!(!Value::from(problems).to_string().contains("1.pem"), "31 days are enough");
+    let checked = site.check(2);
+    assert!(checked.contains(&format!("expires on {}: replace {file}", date(soon))), "{checked}");
+    site.logs(CONTROLLER, &["WARN", &of_controller, "CN=node-9", &date(later)]);
+    site.certify(CONTROLLER, in_days(400));
+
+    // A node takes no certificate that others would refuse, so this one has to be in use before it ends.
+    let end = (0..).find_map(|attempt| {
+        let end = now() + (7 << attempt);
+        site.certify(2, end);
+        eventually(|| (site.health(2).contains(&date(end)) || now() > end + 1).then_some(()));
+        site.health(2).contains(&date(end)).then_some(end)
+    });
+    let date = date(end.unwrap());
+    let replace = format!("Replace {file} on broker 2");
+    site.problem("certificate_expired", &["The certificate of broker 2 has expired", &replace, &date]);
+    let problems = Value::from(site.problem("partitions_offline", &[&replace])).to_string();
+    assert!(!problems.to_lowercase().contains("start broker"), "{problems}");
+    site.logs(2, &["ERROR", "has expired", &file, "CN=node-2", &date]);
+    let health = site.health(2);
+    assert!(health.starts_with("HTTP/1.1 200"), "a probe must not restart it: {health}");
+    assert!(health.contains("node 2") && health.contains(&format!("expired on {date}: replace 2.pem")), "{health}");
+    assert!(!health.contains("CN=") && !health.contains(&file), "strangers can read it: {health}");
+    assert!(site.check(2).contains(&format!("has expired, on {date}: replace {file}")), "{}", site.check(2));
+    for id in [1, 2] {
+        let output = site.run(&format!("cluster can-stop {id}"));
+        assert!(output.status.code() == Some(1) && said(&output).contains(&file), "{}", said(&output));
+    }
+
+    site.certify(2, in_days(400));
+    site.problems(<[Value]>::is_empty);
+    assert!(site.health(2).ends_with("\r\n\r\nok\n") && site.run("cluster can-stop 1 --wait").status.success());
+}
+
+#[test]
+fn a_broker_that_has_just_frozen_does_not_count() {
+    let mut site = Site::new(in_days(900));
+    [1, 2, 3, CONTROLLER].into_iter().for_each(|id| site.certify(id, in_days(400)));
+    site.start_all();
+    assert!(site.run("cluster can-stop 2 --wait").status.success());
+    site.signal(3, "-STOP");
+    let output = site.run("cluster can-stop 2");
+    assert!(output.status.code() == Some(1) && said(&output).contains("cannot stop yet"), "{}", said(&output));
+    site.signal(3, "-CONT");
+    assert!(site.run("cluster can-stop 2 --wait").status.success());
+}
+
+#[test]
+fn the_authorities_above_a_certificate_count_and_no_others() {
+    let (root_end, middle_end) = (in_days(20), in_days(2));
+    let site = Site::new(root_end);
+    let middle = Ca::new("Middle", middle_end, Some(&site.root));
+    site.write("1.pem", &(middle.certify("node-1", in_days(400)) + &middle.pem));
+    site.write("ca.pem", &(Ca::new("Unused", in_days(1), None).pem + &site.root.pem));
+    site.prepare(1, &format!("ssl.keystore.location={}", site.store(1)));
+    let checked = site.check(1);
+    for (name, end, file) in [("Middle", middle_end, "1.pem"), ("Root", root_end, "ca.pem")] {
+        let (date, file) = (date(end), site.path(file));
+        let line =
+            format!("the CA CN={name} for listeners CONTROLLER, SSL expires on {date}: replace {}", file.display());
+        assert!(checked.contains(&line), "{line}\n{checked}");
+    }
+    assert!(!checked.contains("Unused") && !checked.contains("node-1"), "{checked}");
+}
+
+#[test]
+fn the_two_files_of_cert_manager_work_as_they_are() {
+    let mut site = Site::new(in_days(900));
+    let fixture = |name| fs::read_to_string(Path::new(STORES).join(name)).unwrap();
+    let key = KeyPair::from_pem(&fixture("rsa.pem")).unwrap();
+    let certify = |site: &Site, end| {
+        site.write("tls.crt", &params("node-9", end).signed_by(&key, &site.root.issuer).unwrap().pem());
+    };
+    certify(&site, in_days(5));
+    site.write("tls.key", &fixture("rsa-pkcs1.key"));
+    let dir = site.dir.path().display().to_string();
+    let lines = format!(
+        "config.providers=dir\n\
+         config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider\n\
+         config.providers.dir.param.allowed.paths={dir}\n\
+         ssl.keystore.key=${{dir:{dir}:tls.key}}\nssl.keystore.certificate.chain=${{dir:{dir}:tls.crt}}"
+    );
+    site.prepare(CONTROLLER, &lines);
+    assert!(site.check(CONTROLLER).contains(&format!("replace {dir}/tls.crt")), "{}", site.check(CONTROLLER));
+    site.start(CONTROLLER);
+    eventually(|| site.health(CONTROLLER).contains("replace tls.crt").then_some(()));
+    certify(&site, in_days(400));
+    eventually(|| site.health(CONTROLLER).ends_with("\r\n\r\nok\n").then_some(()));
+
+    site.write("tls.key", &fixture("one-sec1.key"));
+    site.write("tls.crt", &fixture("one.pem"));
+    site.write("ca.pem", &fixture("trust.pem"));
+    assert!(!site.check(CONTROLLER).contains("  error"), "{}", site.check(CONTROLLER));
+}
