@@ -68,10 +68,8 @@ pub async fn describe(admin: &Admin) -> Result<ClusterReport, AdminError> {
 /// # Errors
 /// No broker described the cluster and its topics.
 pub async fn describe_with(admin: &Admin, overdue: Duration) -> Result<ClusterReport, AdminError> {
-    let snapshot = ClusterSnapshot::take(admin, i64::try_from(overdue.as_millis()).unwrap_or(i64::MAX));
-    let (mut snapshot, handshakes) = tokio::try_join!(snapshot, Handshakes::of_cluster(admin))?;
-    let mut problems = problems::problems(&snapshot);
-    handshakes.add_to(&mut snapshot, &mut problems);
+    let snapshot = ClusterSnapshot::take(admin, i64::try_from(overdue.as_millis()).unwrap_or(i64::MAX)).await?;
+    let problems = Handshakes::after(admin, &snapshot).await.add_to(&snapshot, problems::problems(&snapshot));
     Ok(ClusterReport { problems, snapshot })
 }
 

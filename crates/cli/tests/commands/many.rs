@@ -21,7 +21,7 @@ use protocol::{
     messages::{
         api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse},
         describe_cluster::{DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse},
-        describe_configs::{DescribeConfigsRequest, DescribeConfigsResponse},
+        describe_configs::{DescribeConfigsRequest, DescribeConfigsResponse, DescribeConfigsResult},
         describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup},
         describe_log_dirs::{
             DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
@@ -169,7 +169,10 @@ impl Cluster {
             ListPartitionReassignmentsRequest::KEY => {
                 put(writer, header, &ListPartitionReassignmentsResponse::default());
             }
-            DescribeConfigsRequest::KEY => put(writer, header, &DescribeConfigsResponse::default()),
+            DescribeConfigsRequest::KEY => {
+                let results = vec![DescribeConfigsResult::default()];
+                put(writer, header, &DescribeConfigsResponse { results, ..Default::default() })
+            }
             ListTransactionsRequest::KEY => put(writer, header, &ListTransactionsResponse::default()),
             DescribeLogDirsRequest::KEY => {
                 let partition = |index| DescribeLogDirsPartition {

@@ -57,7 +57,8 @@ fn old_records_move_to_the_folder_and_are_read_from_there() {
     }
     wait_for(&node, [json!(2), json!(2)]);
     assert_eq!(files(&folder).iter().filter(|name| name.ends_with(".log")).count(), 2);
-    assert!(!node.segment("orders-0", "log").exists());
+    // The log forgets a segment before its files are renamed.
+    wait_until("the first segment has left the disk", || !node.segment("orders-0", "log").exists());
     assert_eq!(node.ok(&["consume", "orders", "--from-beginning"]), "a\nb\nc\n");
     let text = node.ok(&["topic", "describe", "orders"]);
     assert!(text.contains("DISK START") && text.contains("NEXT COPY") && text.contains("on the disk"), "{text}");

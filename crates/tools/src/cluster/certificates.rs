@@ -1,15 +1,11 @@
-//! Faults that hit only new connections: certificates that expire, and logins that no longer work.
+//! Certificates that expire, and brokers that take no new connections.
 //!
-//! Open connections hide them, so this makes a new one to each broker. It also asks brokers when their certificates
-//! end. They know that of some other nodes, too, which may be out of reach. Those of Apache Kafka say nothing.
+//! Open connections go on after the end of a certificate, so only a new one shows it. Brokers also say when their
+//! certificates end, and know that of some other nodes, which may be out of reach. Those of Apache Kafka say nothing.
 
 use std::time::Duration;
 
-use client::{
-    Admin, Connection,
-    admin::{AdminError, ClusterNode, ConfigResource, ResourceType},
-    connection::ConnectError,
-};
+use client::{Admin, Connection, admin::ClusterNode, connection::ConnectError};
 use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, Timestamp},
@@ -18,12 +14,13 @@ use tls::expiry::{self, Report};
 use tokio::time::timeout;
 
 use super::{
-    ANSWER_TIMEOUT, ClusterSnapshot, Kind, Missing, Part, Problem, Sentence, Severity, join_all, sentence::say,
+    ANSWER_TIMEOUT, ClusterSnapshot, Kind, Part, Problem, Sentence, Severity, join_all, remote_storage::Troubles,
+    sentence::say,
 };
-use crate::{failure::is_denied, human};
+use crate::human;
 
-/// How long to wait for a broker that is probably down. It may only have been fenced because of its certificate.
-const FENCED_TIMEOUT: Duration = Duration::from_millis(700);
+/// How long to wait for the handshake of a broker that is probably down.
+const SILENT_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// How many certificates a problem describes.
 const DESCRIBED_MAX: usize = 6;
@@ -37,58 +34,30 @@ pub struct Unconnected {
 }
 
 /// Whether new connections to the nodes of a cluster work, and for how long.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Handshakes {
     /// The ends of their certificates, the first one first.
     pub certificates: Vec<Report>,
     pub unconnected: SortedMap<BrokerId, Unconnected>,
-    /// The brokers that have not said when their certificates end.
-    missing: Vec<Missing>,
 }
 
 impl Handshakes {
-    /// For a snapshot. Without TLS and a login, a new connection is like an old one.
-    pub(super) async fn of_cluster(admin: &Admin) -> Result<Self, AdminError> {
-        let options = &admin.cluster().options().connect;
-        let connects = options.tls.is_some() || options.login.is_some();
-        Ok(Self::of(admin, &admin.describe_cluster().await?.nodes, connects).await)
+    /// Makes a new connection to each broker that is not fenced, and asks it for its certificates.
+    pub async fn of(admin: &Admin, brokers: &[ClusterNode]) -> Self {
+        let up = || brokers.iter().filter(|broker| !broker.fenced);
+        let asked = up().map(async |broker| {
+            let troubles = timeout(ANSWER_TIMEOUT, Troubles::of(admin, broker.id)).await.ok()?.ok()?;
+            Some((broker.id, troubles.certificates))
+        });
+        let (told, unconnected) = tokio::join!(join_all(asked), connect(admin, up(), ANSWER_TIMEOUT));
+        Self { certificates: newest(&told.into_iter().flatten().collect()), unconnected }
     }
 
-    /// Asks these brokers. With `connects`, it also makes a new connection to each.
-    pub async fn of(admin: &Admin, brokers: &[ClusterNode], connects: bool) -> Self {
+    /// Finds out whether the brokers that are down or silent in a snapshot only have a certificate that has expired.
+    pub(super) async fn after(admin: &Admin, snapshot: &ClusterSnapshot) -> Self {
         let has_tls = admin.cluster().options().connect.tls.is_some();
-        let asked = brokers.iter().map(async |broker| {
-            let unconnected =
-                async { if connects && (has_tls || !broker.fenced) { connect(admin, broker).await } else { None } };
-            let reports = async { if broker.fenced { None } else { Some(ask(admin, broker.id).await) } };
-            (broker.id, tokio::join!(unconnected, reports))
-        });
-        let mut found = Self::default();
-        // What a node says of itself is newer than what others have kept. Of these, the later date is the newer one.
-        let mut by_node = SortedMap::<i32, ((bool, Option<i64>), Vec<Report>)>::new();
-        for (id, (unconnected, reports)) in join_all(asked).await {
-            found.unconnected.extend(unconnected.map(|why| (id, why)));
-            let reports = match reports {
-                Some(Ok(reports)) => reports,
-                Some(Err(missing)) if has_tls => {
-                    found.missing.push(missing);
-                    continue;
-                }
-                _ => continue,
-            };
-            let mut told = SortedMap::<i32, Vec<Report>>::new();
-            told.insert(id.0, Vec::new());
-            reports.into_iter().for_each(|report| told.entry(report.node).or_default().push(report));
-            for (node, reports) in told {
-                let rank = (node == id.0, reports.iter().map(|report| report.expiry.expires_ms).min());
-                if by_node.get(&node).is_none_or(|(known, _)| *known < rank) {
-                    by_node.insert(node, (rank, reports));
-                }
-            }
-        }
-        found.certificates = by_node.into_values().flat_map(|(_, reports)| reports).collect();
-        found.certificates.sort_by_key(|report| report.expiry.expires_ms);
-        found
+        let silent = snapshot.cluster.nodes.iter().filter(|node| has_tls && snapshot.brokers.state(node.id) != "up");
+        Self { certificates: newest(&snapshot.certificates), unconnected: connect(admin, silent, SILENT_TIMEOUT).await }
     }
 
     /// The certificate because of which a node and the others can make no new connections to each other.
@@ -103,7 +72,7 @@ impl Handshakes {
     }
 
     /// Adds the problems with certificates, and corrects the advice of those that they cause.
-    pub(super) fn add_to(self, snapshot: &mut ClusterSnapshot, problems: &mut Vec<Problem>) {
+    pub(super) fn add_to(&self, snapshot: &ClusterSnapshot, mut problems: Vec<Problem>) -> Vec<Problem> {
         let now = snapshot.taken_at;
         let mut groups = SortedMap::<(bool, Option<&str>), Vec<&Report>>::new();
         for report in self.certificates.iter().filter(|report| report.is_due(now.0)) {
@@ -117,22 +86,9 @@ impl Handshakes {
         let mut all: Vec<_> = groups.values().map(|reports| problem(snapshot, reports)).collect();
         all.extend((!shown.is_empty()).then(|| without_details(shown)));
         // The cause comes before what follows from it.
-        all.append(problems);
+        all.extend(problems);
         all.sort_by_key(|problem| problem.severity);
-        *problems = all;
-
-        let unconnected = self.unconnected.into_iter().filter(|(_, why)| !why.has_expired);
-        let unconnected = unconnected.map(|(id, why)| Missing {
-            broker: Some(id),
-            what: "new connections",
-            error: why.reason,
-            is_denied: false,
-        });
-        for missing in unconnected.chain(self.missing) {
-            if missing.broker.is_some_and(|id| snapshot.brokers.state(id) == "up") {
-                snapshot.missing.push(missing);
-            }
-        }
+        all
     }
 
     fn expired(&self, now: Timestamp) -> impl Iterator<Item = &Report> {
@@ -186,31 +142,42 @@ impl Handshakes {
     }
 }
 
-/// Makes a new connection to a broker. Returns why that fails.
-async fn connect(admin: &Admin, broker: &ClusterNode) -> Option<Unconnected> {
+/// Makes a new connection to each broker. Returns where that fails.
+async fn connect(
+    admin: &Admin,
+    brokers: impl Iterator<Item = &ClusterNode>,
+    within: Duration,
+) -> SortedMap<BrokerId, Unconnected> {
     let mut options = admin.cluster().options().connect.clone();
-    options.connect_timeout = if broker.fenced { FENCED_TIMEOUT } else { ANSWER_TIMEOUT };
-    let ClusterNode { host, port, .. } = broker;
-    let is_ipv6 = host.contains(':') && !host.starts_with('[');
-    let address = if is_ipv6 { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-    let error = Connection::connect(&address, &options).await.err()?;
-    let has_expired = matches!(&error, ConnectError::Tls { error, .. } if expiry::is_cause_of(error));
-    Some(Unconnected { reason: error.to_string(), has_expired })
+    options.connect_timeout = within;
+    let tried = brokers.map(async |ClusterNode { id, host, port, .. }| {
+        let is_ipv6 = host.contains(':') && !host.starts_with('[');
+        let address = if is_ipv6 { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+        let error = Connection::connect(&address, &options).await.err()?;
+        let has_expired = matches!(&error, ConnectError::Tls { error, .. } if expiry::is_cause_of(error));
+        Some((*id, Unconnected { reason: error.to_string(), has_expired }))
+    });
+    join_all(tried).await.into_iter().flatten().collect()
 }
 
-/// What a broker knows of certificates.
-async fn ask(admin: &Admin, id: BrokerId) -> Result<Vec<Report>, Missing> {
-    let resource = ConfigResource { kind: ResourceType::Broker, name: id.to_string() };
-    let missing = |error, is_denied| Missing { broker: Some(id), what: "certificates", error, is_denied };
-    match timeout(ANSWER_TIMEOUT, admin.describe_configs(&resource, Some(&[expiry::CONFIG]), false)).await {
-        Ok(Ok(entries)) => {
-            let values =
-                entries.iter().filter(|entry| entry.name == expiry::CONFIG).filter_map(|entry| entry.value.as_ref());
-            Ok(values.flat_map(|value| value.lines()).filter_map(Report::parse).collect())
+/// The newest reports about each node, out of those that each broker has. The first one to expire comes first.
+fn newest(told: &SortedMap<BrokerId, Vec<Report>>) -> Vec<Report> {
+    let mut by_node = SortedMap::<i32, Vec<&Report>>::new();
+    let first_end = |reports: &[&Report]| reports.iter().map(|report| report.expiry.expires_ms).min();
+    for (id, reports) in told {
+        // What a node says of itself is newer than what others have kept. Of these, the later date is the newer one.
+        let counts = |report: &&Report| report.node == id.0 || !told.contains_key(&BrokerId(report.node));
+        let reports: Vec<_> = reports.iter().filter(counts).collect();
+        for of_node in reports.chunk_by(|one, next| one.node == next.node) {
+            let known = by_node.entry(of_node[0].node).or_default();
+            if first_end(known) < first_end(of_node) {
+                *known = of_node.to_vec();
+            }
         }
-        Ok(Err(error)) => Err(missing(error.to_string(), is_denied(&error))),
-        Err(_) => Err(missing("there was no answer in time".to_owned(), false)),
     }
+    let mut all: Vec<_> = by_node.into_values().flatten().cloned().collect();
+    all.sort_by_key(|report| report.expiry.expires_ms);
+    all
 }
 
 /// `brokers 1 and 2 and controller 9`.

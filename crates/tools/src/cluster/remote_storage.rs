@@ -1,20 +1,23 @@
-//! What brokers say about their remote store. Those of Apache Kafka say nothing.
+//! What brokers say about their remote store, and in the same answer about certificates. Those of Apache Kafka say
+//! nothing.
 
 use client::{
     Admin,
-    admin::{ConfigResource, ResourceType},
+    admin::{AdminError, ConfigResource, ResourceType},
     escape::operands,
 };
 use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, Offset, Timestamp, TopicPartition},
 };
+use tls::expiry::{self, Report};
 
 use super::{ClusterSnapshot, Kind, Part, Problem, Sentence, Severity, sentence::say};
 use crate::human;
 
-/// A broker has these only while its store fails, and only if it is asked for them.
-const NAMES: [&str; 4] = [
+/// A broker has these only if it is asked for them, and all but the first only while its store fails.
+const NAMES: [&str; 5] = [
+    expiry::CONFIG,
     "milena.remote.storage.failure",
     "milena.remote.storage.failure.ms",
     "milena.remote.storage.disks.last.ms",
@@ -52,16 +55,26 @@ impl Unreadable {
     }
 }
 
-impl StoreFailure {
-    /// Asks a broker. `None` if nothing is wrong, or if we may not ask.
-    pub(super) async fn of(admin: &Admin, id: BrokerId) -> Option<Self> {
+/// What only a broker of Milena can say.
+#[derive(Debug)]
+pub(super) struct Troubles {
+    pub(super) store: Option<StoreFailure>,
+    /// When its certificates end, and those of some other nodes.
+    pub(super) certificates: Vec<Report>,
+}
+
+impl Troubles {
+    /// Asks a broker.
+    pub(super) async fn of(admin: &Admin, id: BrokerId) -> Result<Self, AdminError> {
         let resource = ConfigResource { kind: ResourceType::Broker, name: id.to_string() };
-        let found = admin.describe_configs(&resource, Some(&NAMES), false).await.ok()?;
-        let [reason, lasted, left, unreadable] =
+        let found = admin.describe_configs(&resource, Some(&NAMES), false).await?;
+        let [certificates, reason, lasted, left, unreadable] =
             NAMES.map(|name| found.iter().find(|entry| entry.name == name)?.value.clone());
         let ms = |value: Option<String>| value?.parse().ok();
+        let (lasted_ms, left_ms) = (ms(lasted).unwrap_or(0), ms(left));
         let unreadable = unreadable.unwrap_or_default().lines().filter_map(Unreadable::parse).collect();
-        Some(Self { reason: reason?, lasted_ms: ms(lasted).unwrap_or(0), left_ms: ms(left), unreadable })
+        let certificates = certificates.unwrap_or_default().lines().filter_map(Report::parse).collect();
+        Ok(Self { store: reason.map(|reason| StoreFailure { reason, lasted_ms, left_ms, unreadable }), certificates })
     }
 }
 

@@ -26,6 +26,7 @@ use super::{
     groups_behind,
     health::{UnhealthyPartition, unhealthy},
     join_all,
+    remote_storage::Troubles,
     replica_lag::Limits,
     settings::Settings,
     sight,
@@ -68,6 +69,8 @@ pub struct ClusterSnapshot {
     pub limits: SortedMap<BrokerId, Limits>,
     /// The brokers that cannot use their remote store.
     pub stores: SortedMap<BrokerId, StoreFailure>,
+    /// What each broker that has answered knows of certificates.
+    pub(super) certificates: SortedMap<BrokerId, Vec<tls::expiry::Report>>,
     /// Brokers that advertise the same address.
     pub clashes: Vec<Clash>,
     /// The partitions with a problem, the worst first.
@@ -116,7 +119,7 @@ struct Answers {
     groups: Result<Vec<groups::Group>, AdminError>,
     transactions: Result<Vec<TransactionListing>, AdminError>,
     ends: Result<Vec<groups::End>, AdminError>,
-    store: Option<StoreFailure>,
+    troubles: Result<Troubles, AdminError>,
     dirs: Result<Vec<LogDir>, AdminError>,
 }
 
@@ -162,7 +165,7 @@ impl ClusterSnapshot {
             brokers.moves = keep(&mut missing, None, "partitions that are being moved", moves).unwrap_or_default();
         }
         let (mut groups, mut transactions, mut ends) = (Vec::new(), Vec::new(), Offsets::none(&topics));
-        let mut stores = SortedMap::new();
+        let (mut stores, mut certificates) = (SortedMap::new(), SortedMap::new());
         for (id, answers) in answers {
             let answers = match answers {
                 Ok(answers) => answers,
@@ -176,7 +179,10 @@ impl ClusterSnapshot {
             let found = keep(&mut missing, Some(id), TRANSACTIONS, answers.transactions);
             transactions.extend(found.unwrap_or_default());
             ends.extend(keep(&mut missing, Some(id), "ends of partitions", answers.ends).unwrap_or_default());
-            stores.extend(answers.store.map(|failure| (id, failure)));
+            if let Some(troubles) = keep(&mut missing, Some(id), "certificates and remote store", answers.troubles) {
+                stores.extend(troubles.store.map(|failure| (id, failure)));
+                certificates.insert(id, troubles.certificates);
+            }
             if let Some(dirs) = keep(&mut missing, Some(id), LOG_DIRS, answers.dirs) {
                 brokers.dirs.insert(id, dirs);
             }
@@ -235,6 +241,7 @@ impl ClusterSnapshot {
             brokers,
             limits,
             stores,
+            certificates,
             clashes,
             unhealthy,
             ends,
@@ -483,17 +490,17 @@ async fn ask(
         Err(_) => return Err(late().to_string()),
     };
     // The log directories come last, because that takes longest.
-    let (groups, transactions, ends, store, dirs) = tokio::join!(
+    let (groups, transactions, ends, troubles, dirs) = tokio::join!(
         groups::coordinated(&connection, topics, by),
         old_transactions(&connection, id, overdue_ms, by),
         groups::ends(&connection, led, topics, by),
-        timeout_at(by, StoreFailure::of(admin, id)),
+        timeout_at(by, Troubles::of(admin, id)),
         timeout_at(by, admin.describe_log_dirs(id)),
     );
     let (ends, dirs) = (ends.map_err(AdminError::from), dirs.unwrap_or_else(|_| Err(late())));
     match (&groups, &transactions, &dirs) {
         (Err(error), Err(_), Err(_)) if !matches!(error, AdminError::Refused(_)) => Err(error.to_string()),
-        _ => Ok(Answers { groups, transactions, ends, store: store.ok().flatten(), dirs }),
+        _ => Ok(Answers { groups, transactions, ends, troubles: troubles.unwrap_or_else(|_| Err(late())), dirs }),
     }
 }
 

@@ -141,7 +141,7 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
     let names = topics.iter().map(|topic| topic.name.as_str()).collect::<Vec<_>>();
     let min_isr = admin.describe_topic_configs(&names, ["min.insync.replicas"]).await?;
     let min_isr = min_isr.into_iter().filter_map(|(topic, [value])| Some((topic, value.parse().ok()?))).collect();
-    let handshakes = Handshakes::of(admin, &cluster.nodes, true).await;
+    let handshakes = Handshakes::of(admin, &cluster.nodes).await;
     let is_up = |other: &BrokerId| *other != id && cluster.nodes.iter().any(|node| node.id == *other && !node.fenced);
     let silent = handshakes.unconnected.keys().copied().filter(is_up).collect::<Vec<_>>();
     let needed = needed(&topics, quorum.as_ref(), id);

@@ -61,6 +61,7 @@ fn snapshot(down: &[i32], topics: &[OfTopic<'_>]) -> ClusterSnapshot {
         brokers,
         limits: SortedMap::new(),
         stores: SortedMap::new(),
+        certificates: SortedMap::new(),
         clashes: Vec::new(),
         ends: Offsets::default(),
         groups: Groups::default(),
