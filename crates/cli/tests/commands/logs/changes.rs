@@ -205,7 +205,8 @@ fn groups(node: &Node, client: &Client, logs: &Logs) {
 fn transactions(node: &Node, client: &Client, logs: &Logs) {
     node.ok_with(&words("produce orders --transactional-id fine"), "committed\n");
     let mut producer = begin(node, "import", "open");
-    let open = client.run(client.admin.open_transactions(None)).unwrap();
+    let topics = client.run(client.admin.topics(None)).unwrap();
+    let open = client.run(client.admin.open_transactions(&topics)).unwrap();
     let import = client.run(client.admin.describe_transaction("import")).unwrap().producer_id;
     let open = open.iter().find(|open| open.producer_id == import).unwrap();
     client.run(client.admin.end_transaction(open, false)).unwrap();
