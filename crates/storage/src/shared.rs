@@ -125,6 +125,14 @@ pub(crate) struct Books {
     pub(crate) unsaved: SortedSet<Checkpoint>,
 }
 
+impl Books {
+    /// Notes that the name of a partition is only free after [`Shared::sync_vacated`].
+    pub(crate) fn vacate(&mut self, partition: &TopicPartition) {
+        self.removals += 1;
+        self.vacated.insert(partition.clone(), self.removals);
+    }
+}
+
 impl Shared {
     pub(crate) fn new(disk: Arc<dyn Disk>, root: PathBuf, limits: LogDirLimits) -> Self {
         let files = Arc::new(SegmentFiles::new(limits.open_files, limits.files_of_readers));
@@ -326,9 +334,7 @@ impl Shared {
         match change {
             Change::Made(partition, _) => books.dirs.insert(partition.clone()),
             Change::Removed(partition) => {
-                books.removals += 1;
-                let number = books.removals;
-                books.vacated.insert(partition.clone(), number);
+                books.vacate(partition);
                 books.dirs.remove(partition)
             }
             Change::Durable(_) => false,

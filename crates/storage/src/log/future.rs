@@ -284,7 +284,10 @@ impl Log {
     pub(super) fn note_dir_removed(&self) -> Result<(), DiskError> {
         match self.future {
             Some(_) => {
-                self.shared.books.lock().futures.remove(&self.partition);
+                let mut books = self.shared.books.lock();
+                books.futures.remove(&self.partition);
+                // The files of the checkpoints still have its offsets, under the partition's name.
+                books.vacate(&self.partition);
                 Ok(())
             }
             None => self.shared.record(Change::Removed(&self.partition)),

@@ -129,6 +129,22 @@ fn the_log_of_a_tiered_topic_keeps_the_start_that_is_only_in_the_store() {
 }
 
 #[test]
+fn a_new_log_does_not_inherit_the_checkpoints_of_a_cancelled_copy() {
+    let (disk, mut node, mut log, mut future) = half_moved();
+    future.settle().unwrap();
+    drop((future.delete().unwrap(), log.delete(Uuid([9; 16])).unwrap()));
+    drop(log);
+    node.at = 1;
+    let config = Kind::Append.config();
+    let mut log = node.dirs[1].open_log(&partition(), TOPIC_ID, config, NOW).unwrap().0;
+    append(&mut log, 0);
+    drop(log);
+    disk.kill();
+    let log = node.open(config).unwrap().0;
+    assert_eq!((log.end(), log.damage()), (Offset(1), Vec::new()));
+}
+
+#[test]
 fn a_log_goes_on_where_it_is_if_the_other_directory_fails() {
     let (disk, node, mut log, mut future) = half_moved();
     disk.fail(FaultRule { path_contains: Some("/other/".into()), times: u64::MAX, ..FaultRule::default() });
