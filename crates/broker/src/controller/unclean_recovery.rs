@@ -79,12 +79,13 @@ impl Inquiries {
         for (&id, inquiry) in &mut self.brokers {
             let Some((asked, epoch, partitions)) = &mut inquiry.asked else { continue };
             let Poll::Ready(answer) = asked.poll(now, waker) else { continue };
-            let ends = answer.and_then(|answer| ends(&answer, partitions)).unwrap_or_default();
+            let (ends, unknown) = answer.and_then(|answer| ends(&answer, partitions)).unwrap_or_default();
             if ends.len() < partitions.len() || ends.iter().any(|(_, end)| end.is_none()) {
                 (inquiry.is_incomplete, inquiry.retry_at) = (true, Some(now.plus_ms(RETRY_MS)));
             }
             controller.note_log_ends(id, *epoch, &ends);
-            known.extend(ends.into_iter().map(|(key, _)| key));
+            controller.note_unknown_logs(id, *epoch, &unknown);
+            known.extend(ends.into_iter().map(|(key, _)| key).chain(unknown));
             inquiry.asked = None;
             inquiry.end_page(now);
         }
@@ -143,15 +144,15 @@ fn question(partitions: &[(PartitionKey, Arc<str>)]) -> ListOffsetsRequest<'stat
     ListOffsetsRequest { replica_id: DEBUGGING, topics: topics.collect(), ..ListOffsetsRequest::default() }
 }
 
-/// The ends of the logs in a response, as far as the broker has them.
-fn ends(
-    answer: &RawResponse,
-    partitions: &[(PartitionKey, Arc<str>)],
-) -> Result<Vec<(PartitionKey, Option<LogEnd>)>, NoResponse> {
+/// Where logs end; `None` for one that has failed.
+type Ends = Vec<(PartitionKey, Option<LogEnd>)>;
+
+/// The ends of the logs in a response, as far as the broker has them, and the partitions that it does not know.
+fn ends(answer: &RawResponse, partitions: &Named) -> Result<(Ends, Vec<PartitionKey>), NoResponse> {
     let response = answer.read::<ListOffsetsRequest<'_>>()?;
     let asked: SortedMap<(&str, i32), PartitionKey> =
         partitions.iter().map(|(key, name)| ((&**name, key.1), *key)).collect();
-    let mut ends = Vec::with_capacity(partitions.len());
+    let (mut ends, mut unknown) = (Vec::with_capacity(partitions.len()), Vec::new());
     for topic in &response.topics {
         let name = topic.name.to_text();
         for partition in &topic.partitions {
@@ -161,12 +162,13 @@ fn ends(
                     ends.push((key, Some(LogEnd { epoch: partition.leader_epoch, offset: partition.offset })));
                 }
                 ErrorCode::KAFKA_STORAGE_ERROR => ends.push((key, None)),
-                // The broker does not know yet that it has a replica, or cannot open its log yet.
+                ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => unknown.push(key),
+                // It cannot open its log yet.
                 _ => {}
             }
         }
     }
-    Ok(ends)
+    Ok((ends, unknown))
 }
 
 impl QuorumController {

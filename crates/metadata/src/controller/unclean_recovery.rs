@@ -16,7 +16,8 @@
 //! may have the last acknowledged records. It does not wait for a replica whose disk was replaced, or whose broker was
 //! unregistered. If all that were in sync are gone like that, any other replica may have the most records, so it waits
 //! for all of them. Replicas on active brokers are always asked, because an in-sync replica may have come back from an
-//! old copy of its disk.
+//! old copy of its disk. That includes a replica that has left its place because its disk is full. If it has the longest
+//! log, the partition waits until it has returned.
 //!
 //! In a power cut, an in-sync replica loses records that were not on its disk yet. A replica that had fallen behind
 //! may still have them. An operating system writes records to the disk after half a minute. So the partition also waits
@@ -48,7 +49,7 @@ use super::{
 };
 use crate::{
     Image, MetadataRecord,
-    image::{BrokerRegistration, LeaderRecoveryState, PartitionImage},
+    image::{BrokerRegistration, LeaderRecoveryState, PartitionImage, directory},
 };
 
 /// After this time, even unsynced records are on the disk. Every 5 s, Linux writes what has been in memory for 30 s,
@@ -204,7 +205,7 @@ impl Controller {
             let topic = self.image().topics.by_id(key.0)?;
             let partition = topic.partitions.get(&key.1)?;
             let is_wanted = partition.replicas.contains(&broker)
-                && registration.holds_online(partition)
+                && may_have_log(registration, partition)
                 && log_end(&leaderless.answers, registration).is_none();
             is_wanted.then(|| (*key, Arc::clone(&topic.name)))
         });
@@ -231,6 +232,17 @@ impl Controller {
                 leaderless.answers.insert(broker, Answer { epoch, end });
             }
         }
+    }
+
+    /// Notes that a broker has answered without knowing these partitions. It may only be behind, so that counts only
+    /// for replicas that it has called lost.
+    pub fn note_unknown_logs(&mut self, broker: BrokerId, epoch: i64, keys: &[PartitionKey]) {
+        let is_lost = |key: &&PartitionKey| {
+            let partition = self.image().topics.by_id(key.0).and_then(|topic| topic.partitions.get(&key.1));
+            partition.is_some_and(|partition| partition.directory(broker) == Some(directory::LOST))
+        };
+        let ends: Vec<_> = keys.iter().filter(is_lost).map(|key| (*key, None)).collect();
+        self.note_log_ends(broker, epoch, &ends);
     }
 
     /// Elects leaders for those of these partitions whose logs have to be compared, if all logs that matter are known.
@@ -293,7 +305,7 @@ impl Controller {
             return false;
         }
         let is_silent =
-            |broker: &&BrokerRegistration| broker.holds_online(partition) && answer(answers, broker).is_none();
+            |broker: &&BrokerRegistration| may_have_log(broker, partition) && answer(answers, broker).is_none();
         let may_have_more = |broker: &BrokerRegistration| {
             let is_at_work = broker.is_active() && !self.doubted.contains_key(&broker.id);
             let was_here = *since < sessions.last_heard(broker.id).plus_ms(UNWRITTEN_MS);
@@ -325,6 +337,11 @@ impl Controller {
         };
         ends.iter().max_by_key(rank).map(|(broker, _)| *broker)
     }
+}
+
+/// Whether a broker may be able to read its replica. It also calls a replica lost that only lacks space.
+fn may_have_log(broker: &BrokerRegistration, partition: &PartitionImage) -> bool {
+    broker.holds_online(partition) || partition.directory(broker.id) == Some(directory::LOST)
 }
 
 /// Where the log of a broker ends, if that is known.

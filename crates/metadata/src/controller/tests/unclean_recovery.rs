@@ -10,7 +10,7 @@ use protocol::{
 use super::*;
 use crate::{
     controller::unclean_recovery::{LogEnd, PartitionKey, UNWRITTEN_MS},
-    image::LeaderRecoveryState,
+    image::{LeaderRecoveryState, directory},
 };
 
 /// Three brokers that lead and follow a partition of the topic `t`, which needs `min_isr` replicas in sync.
@@ -38,9 +38,14 @@ fn restart_with_new_disk(world: &mut World, id: i32) {
     let outcome = world.controller.register_broker(&request, Former::Gone, Offset(world.log_end)).unwrap();
     world.apply(outcome);
     world.beat(id, false);
+    assign(world, id, new);
+}
+
+/// A broker says in which directory its replica is.
+fn assign(world: &mut World, id: i32, directory: Uuid) {
     let (topic_id, broker_epoch) = (world.controller.image().topics.id("t").unwrap(), world.epoch(id));
     let topics = vec![RequestTopicData { topic_id, partitions: vec![RequestPartitionData { partition_index: 0 }] }];
-    let directories = vec![RequestDirectoryData { id: new, topics }];
+    let directories = vec![RequestDirectoryData { id: directory, topics }];
     let request = AssignReplicasToDirsRequest { broker_id: BrokerId(id), broker_epoch, directories };
     let outcome = world.controller.assign_replicas_to_dirs(&request).unwrap();
     world.apply(outcome);
@@ -84,6 +89,31 @@ pub(super) fn after_a_power_cut_a_broker_with_a_new_disk_empties_nobody_in_whate
         assert_eq!(partition.leader_recovery_state, LeaderRecoveryState::Recovering);
         assert_eq!(partition.last_known_elr, []);
     }
+}
+
+#[test]
+fn a_replica_that_has_left_its_place_on_a_full_disk_is_compared_too() {
+    let waiting = || {
+        let mut world = three("1");
+        let place = world.partition("t", 0).directory(BrokerId(2)).unwrap();
+        assign(&mut world, 2, directory::LOST);
+        [3, 1].into_iter().for_each(|id| restart(&mut world, id));
+        [3, 1].into_iter().for_each(|id| answer(&mut world, id, -1, 0));
+        assert_eq!(leader(&world), None);
+        let key = (world.controller.image().topics.id("t").unwrap(), 0);
+        (world, key, place)
+    };
+    let (mut world, key, place) = waiting();
+    answer(&mut world, 2, 0, 300);
+    assert_eq!(leader(&world), None);
+    assign(&mut world, 2, place);
+    decide(&mut world, key);
+    assert_eq!(leader(&world), Some(2));
+
+    let (mut world, key, _) = waiting();
+    world.controller.note_unknown_logs(BrokerId(2), world.epoch(2), &[key]);
+    decide(&mut world, key);
+    assert_eq!(leader(&world), Some(1), "a replica that is really lost holds up nothing");
 }
 
 #[test]
