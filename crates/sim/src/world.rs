@@ -43,6 +43,9 @@ pub(crate) mod set_up;
 /// After the faults have ended, everything has to settle within this much simulated time.
 pub(crate) const REST_NS: u64 = 300_000_000_000;
 
+/// After that, replicas that are still behind have to come closer to their leaders in each such time.
+const PROGRESS_NS: u64 = 10_000_000_000;
+
 /// So many times more events happen in a cluster with pipelines or moves: most are what its nodes say to each other,
 /// and a transaction needs hundreds of them.
 const CHATTER: u64 = 5;
@@ -289,10 +292,18 @@ impl World {
         }
         let mut until = self.time_ns + REST_NS;
         let mut is_draining = self.is_draining();
+        let mut least_lag = i64::MAX;
         while !self.is_at_rest() {
             // Balancing begins when the last drain has ended, and may copy the same logs again.
             if is_draining && !self.is_draining() {
                 (until, is_draining) = (self.time_ns + REST_NS, false);
+            }
+            // A slow disk may need longer to copy a log. The lag has to shrink, so this ends.
+            if self.time_ns > until
+                && let lag @ 1.. = self.lag()
+                && lag < least_lag
+            {
+                (until, least_lag) = (self.time_ns + PROGRESS_NS, lag);
             }
             if self.time_ns > until {
                 let waiting = self.clients.iter().filter(|one| !one.client.is_done(&self.history));

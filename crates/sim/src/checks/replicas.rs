@@ -38,6 +38,19 @@ impl World {
         topics.flat_map(|(i, topic)| (0..topic.partitions.len()).map(move |p| (i, p))).collect()
     }
 
+    /// How many offsets the replicas of these partitions lack, all together.
+    pub(crate) fn lag(&self) -> i64 {
+        let lag_of = |(i, p): (usize, usize)| {
+            let nodes = self.hosts.iter().filter_map(|host| host.node.as_ref());
+            let topics = nodes.filter_map(|node| node.replicas.topics.by_id(self.history.topics[i].id));
+            let ends =
+                topics.filter_map(|topic| Some(topic.partition(p as i32).filter(|one| one.is_open())?.log_end()));
+            let ends = ends.collect::<Vec<_>>();
+            ends.iter().max().map_or(0, |longest| ends.iter().map(|end| longest.0 - end.0).sum())
+        };
+        self.replicated().into_iter().map(lag_of).sum()
+    }
+
     /// Compares new leaders with what the clients know.
     pub(crate) fn compare_leaders(&mut self) -> Result<(), String> {
         if !self.is_cluster() {
