@@ -61,10 +61,10 @@ pub fn handle(
             let moved = match (known, path.as_str()) {
                 (None, _) => Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
                 (_, None) => Err(ErrorCode::LOG_DIR_NOT_FOUND),
-                (Some(name), Some(path)) => send(node, name, partition_index, path).map(|from| {
+                (Some(name), Some(path)) => send(node, name, partition_index, path).map(|(from, to)| {
                     // If a move was under way, the request has replaced its target.
                     let old = targets.get(&TopicPartition::new(name, partition_index)).unwrap_or(&from);
-                    changed.extend((old.name != path).then(|| (partition_index, old.name.clone(), path)));
+                    changed.extend((old.id != to.id).then(|| (partition_index, old.name.clone(), to.name.clone())));
                 }),
             };
             AlterReplicaLogDirPartitionResult { partition_index, error_code: moved.err().unwrap_or(ErrorCode::NONE) }
@@ -80,8 +80,8 @@ pub fn handle(
     AlterReplicaLogDirsResponse { results: results.collect(), ..AlterReplicaLogDirsResponse::default() }.into()
 }
 
-/// Returns the directory that has the partition now.
-fn send(node: &Node, topic: &str, index: i32, path: &str) -> Result<Arc<DataDir>, ErrorCode> {
+/// Returns the directory that has the partition now, and the one that `path` names.
+fn send(node: &Node, topic: &str, index: i32, path: &str) -> Result<(Arc<DataDir>, Arc<DataDir>), ErrorCode> {
     let id = TopicPartition::new(topic, index);
     if !LogDir::can_be_moved(&id) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
@@ -114,5 +114,5 @@ fn send(node: &Node, topic: &str, index: i32, path: &str) -> Result<Arc<DataDir>
         })?;
     }
     node.replicas.mover.send(&partition, to);
-    Ok(from)
+    Ok((from, Arc::clone(to)))
 }

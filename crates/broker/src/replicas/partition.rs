@@ -486,7 +486,11 @@ impl Partition {
         if let storage::AppendError::Offline(reason) = &error
             && !self.offline.swap(true, Ordering::AcqRel)
         {
-            tracing::error!(partition = %format_args!("{}-{}", self.topic, self.index), %reason, "a log is offline");
+            // Work that was under way meets a replica that has just moved away, or whose topic is gone.
+            if !inner.log.is_deleted() {
+                let partition = format!("{}-{}", self.topic, self.index);
+                tracing::error!(%partition, %reason, "a log is offline");
+            }
             for (promise, answer) in inner.role.refuse_all(ErrorCode::KAFKA_STORAGE_ERROR) {
                 promise.keep(answer);
             }
@@ -553,8 +557,13 @@ impl Partition {
                 (retired, is_more)
             }
             Err(error) => {
-                let failed = self.failed(&mut inner, error);
-                tracing::warn!(partition = %format_args!("{}-{}", self.topic, self.index), error = %failed, "retention failed");
+                // A full disk has a line of its own, and this is tried again every few seconds.
+                let may_pass = error.may_pass();
+                let error = self.failed(&mut inner, error);
+                if !may_pass {
+                    let partition = format!("{}-{}", self.topic, self.index);
+                    tracing::warn!(%partition, %error, "retention failed");
+                }
                 (None, is_more)
             }
         }

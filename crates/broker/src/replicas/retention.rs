@@ -82,9 +82,17 @@ impl Replicas {
 
     /// Returns whether more segments are due, which have to wait for a sync or for space.
     fn retire_one(&self, partition: &Partition, steady: Now) -> bool {
+        let old_start = partition.local_start().0;
         let (retired, is_more) = partition.retire(steady);
         if let Some(retired) = retired {
-            tracing::info!(segments = retired.count(), "retention is deleting segments");
+            tracing::info!(
+                partition = %format_args!("{}-{}", partition.topic(), partition.index()),
+                segments = retired.count(),
+                old_local_start = old_start.0,
+                local_start = partition.local_start().0.0,
+                start = partition.log_start().0,
+                "retention is deleting segments"
+            );
             match retired.rename() {
                 Ok(()) => self.discard(retired, steady),
                 Err(error) => tracing::error!(%error, "cannot rename segments to delete them"),
@@ -95,6 +103,10 @@ impl Replicas {
 
     /// Applies retention to the logs that do not wait for the next check. Call this every second.
     pub(crate) fn retire_urgent(&self, now: Now) {
+        // A broker that was cut off is fenced in the metadata that it has missed, until it has caught up.
+        if !self.published.image().cluster.is_active(self.published.broker_id()) {
+            return;
+        }
         let keys: Vec<_> = self.urgent.0.lock().keys().copied().collect();
         for key in keys {
             let partition = self.held(key);

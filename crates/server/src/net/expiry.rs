@@ -31,6 +31,10 @@ const NEIGHBOURS: usize = 2;
 const PAUSE_MS: u64 = 30_000;
 const SHORT_PAUSE_MS: u64 = 5_000;
 
+/// The pause after a refusal by ACLs, which the other node logs. Apache Kafka and earlier releases refuse a broker that
+/// may not describe configs.
+const DENIED_PAUSE_MS: u64 = 3_600_000;
+
 /// How long a node has to answer.
 const ANSWER_MS: u64 = 10_000;
 
@@ -122,9 +126,11 @@ impl Neighbour {
         if let Some(asked) = &mut self.asked {
             let Poll::Ready(answer) = poll_fn(|cx| Poll::Ready(asked.poll(now.mono, cx.waker()))).await else { return };
             self.asked = None;
-            let reports = answer.ok().and_then(|answer| read(&answer, id));
+            let reports = answer.as_ref().ok().and_then(|answer| read(answer, id));
             let is_calm = reports.as_ref().is_some_and(|all| !all.iter().any(|report| report.is_due(now.wall.0)));
-            self.due = now.mono.plus_ms(if is_calm { PAUSE_MS } else { SHORT_PAUSE_MS });
+            let is_denied = answer.is_ok_and(|answer| is_denied(&answer));
+            let pause_ms = if is_calm { PAUSE_MS } else { SHORT_PAUSE_MS };
+            self.due = now.mono.plus_ms(if is_denied { DENIED_PAUSE_MS } else { pause_ms });
             self.reports = reports.or(self.reports.take());
         }
         if self.due <= now.mono {
@@ -137,6 +143,12 @@ impl Neighbour {
             self.asked = Some(node.outbox.ask(destination, request, now.mono.plus_ms(ANSWER_MS)));
         }
     }
+}
+
+fn is_denied(answer: &RawResponse) -> bool {
+    answer.read::<DescribeConfigsRequest<'_>>().is_ok_and(|response| {
+        response.results.iter().any(|result| result.error_code == protocol::ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
+    })
 }
 
 /// The reports of a node about itself. Apache Kafka answers without any.

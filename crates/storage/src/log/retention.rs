@@ -34,6 +34,9 @@ use crate::{
     shared::Shared,
 };
 
+/// Why a deleted log cannot be used.
+const DELETED: &str = "it was deleted";
+
 /// Segments that no longer belong to the log, but whose files still exist.
 #[derive(Debug)]
 #[must_use = "the files stay until they are removed"]
@@ -570,9 +573,15 @@ impl Log {
         Ok(Some(DeletedDir { shared: self.shared.clone(), dir }))
     }
 
+    /// Whether it was [deleted](Self::delete).
+    #[must_use]
+    pub fn is_deleted(&self) -> bool {
+        self.closed.as_deref() == Some(DELETED)
+    }
+
     fn close_for_deletion(&mut self) {
         self.cancel_cleaning();
-        self.closed = Some("it was deleted".into());
+        self.closed = Some(DELETED.into());
         self.cancel_sync();
         for kind in Checkpoint::ALL {
             self.shared.set_checkpoint(kind, &self.partition, None);

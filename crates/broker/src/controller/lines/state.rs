@@ -1,7 +1,7 @@
 //! How the states of brokers and partitions have changed. One decision may change 100,000 partitions, so a line counts
 //! all that have changed in the same way, and names the first.
 
-use metadata::image::BrokerRegistration;
+use metadata::image::{BrokerRegistration, LeaderRecoveryState};
 use protocol::{
     api::{Api, ApiKey},
     types::BrokerId,
@@ -91,7 +91,9 @@ impl Decided {
 /// Whether the new leader was neither in sync nor eligible. The only replica has all records that are left.
 fn is_unclean(one: &Changed<'_>) -> bool {
     let is_complete = |id| one.old.isr.contains(&id) || one.old.eligible_leader_replicas.contains(&id);
-    one.old.replicas.len() > 1 && !one.new.leader.is_some_and(is_complete)
+    // A replica that catches up last can join the ISR and lead by the same record, which ends its move.
+    let is_recovering = one.new.leader_recovery_state == LeaderRecoveryState::Recovering;
+    is_recovering && one.old.replicas.len() > 1 && !one.new.leader.is_some_and(is_complete)
 }
 
 fn log_replicas(partitions: &[Changed<'_>], reason: &str) {

@@ -153,6 +153,11 @@ fn the_logs_tell_the_story_of_an_incident() {
     logs.one(json!({ "message": "reassigned partitions", "old": "0: 4,3", "new": "0: 3,2", "client_id": "tool" }));
     let moved = logs.one(json!({ "message": "partitions have finished moving" }));
     assert!(named(&[moved]).ends_with(" -> 3,2; "), "{}", logs.text());
+    // The new replica joins the ISR and leads by the same decision.
+    let target = SortedMap::from([(TopicPartition::new("pair", 0), Some(vec![BrokerId(1)]))]);
+    assert!(client.run(client.admin.reassign(&target, true)).unwrap().is_empty());
+    logs.wait_for(2, &json!({ "message": "partitions have finished moving" }));
+    logs.one(json!({ "message": message }));
     ann("topic delete wide");
     nodes[3] = Running(start(&homes[3]));
     of(4).one(json!({ "message": "the last stop was not clean: the node checks the ends of its logs" }));
