@@ -300,7 +300,7 @@ impl World {
             }
             // A slow disk may need longer to copy a log. The lag has to shrink, so this ends.
             if self.time_ns > until
-                && let lag @ 1.. = self.lag()
+                && let lag = self.lag()
                 && lag < least_lag
             {
                 (until, least_lag) = (self.time_ns + PROGRESS_NS, lag);

@@ -6,7 +6,7 @@ use protocol::types::{BrokerId, LeaderEpoch, Offset};
 
 use crate::{
     history::{Seen, value_of},
-    host::Death,
+    host::{Death, host_of},
     world::World,
 };
 
@@ -87,8 +87,14 @@ impl World {
                 }
                 // Its disk was lost during a move, when the new replica had everything. It must not lead, and unless it
                 // does, its own log says nothing.
-                let is_spared = |one: &&PartitionImage| one.replicas.len() > 1 && one.leader != Some(node.broker_id);
-                if let Some(one) = placed.filter(is_spared).filter(|_| has_other_disk) {
+                let has_records = |other: &BrokerId| {
+                    *other != node.broker_id
+                        && self.hosts[host_of(*other)].logs(&image).reach(&topic.name, id, p as i32).is_some()
+                };
+                let is_spared = |one: &&PartitionImage| {
+                    has_other_disk && one.leader != Some(node.broker_id) && one.replicas.iter().any(has_records)
+                };
+                if let Some(one) = placed.filter(is_spared) {
                     self.note(format_args!("{}-{p} is left to another replica: {one:?}", topic.name));
                     continue;
                 }
