@@ -331,7 +331,11 @@ impl QuorumController {
 
     /// Becomes inactive, because this node no longer leads. Clients that wait have to ask the next controller.
     pub(crate) fn resign(&self, epoch: LeaderEpoch) {
-        let Some(active) = self.active.lock().take_if(|active| active.epoch <= epoch) else { return };
+        let Some(active) = self.active.lock().take_if(|active| active.epoch <= epoch) else {
+            let what = "this node was elected, but did not become the active controller: a majority of the voters has \
+                        to run and have room on its disks";
+            return tracing::warn!(target: STATE, %epoch, "{what}");
+        };
         tracing::info!(target: STATE, %epoch, "this node is no longer the active controller");
         active.waiting.into_iter().for_each(|(_, waiting)| waiting(Fate::Unknown));
     }

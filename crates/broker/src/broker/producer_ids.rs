@@ -26,6 +26,8 @@ struct State {
     /// Callers that wait for the next block, oldest first.
     waiting: VecDeque<Promise<Given>>,
     asked: Option<PendingResponse>,
+    /// Whether the last request got no ids.
+    is_failing: bool,
 }
 
 /// The producer ids that this broker hands out.
@@ -74,9 +76,18 @@ impl ProducerIds {
                     producer_id_start,
                     producer_id_len,
                     ..
-                }) => state.left = producer_id_start.0..producer_id_start.0 + i64::from(producer_id_len),
+                }) => {
+                    state.left = producer_id_start.0..producer_id_start.0 + i64::from(producer_id_len);
+                    if std::mem::take(&mut state.is_failing) {
+                        tracing::info!("the controller gives producer ids again");
+                    }
+                }
                 response => {
-                    tracing::warn!(?response, "the controller gives no producer ids");
+                    // Each producer that retries causes another request.
+                    if !std::mem::replace(&mut state.is_failing, true) {
+                        let reason = response.map_or_else(|why| why.to_string(), |said| said.error_code.to_string());
+                        tracing::warn!(reason, "the controller gives no producer ids, so new producers have to wait");
+                    }
                     // Producers retry on this error.
                     let refused = Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
                     state.waiting.drain(..).for_each(|waiting| waiting.keep(refused));

@@ -135,7 +135,7 @@ impl SpaceWatch {
                 tracing::warn!(%dir, free, level, "the disk is getting full, and producers are slowed down")
             }
             SpaceLevel::ReadOnly => tracing::error!(
-                %dir, free, level, "the disk is full: producers are refused until there is room; everything else continues"
+                %dir, free, level, "the disk is full: its replicas take no records until there is room"
             ),
         }
     }

@@ -16,8 +16,8 @@
 //! may have the last acknowledged records. It does not wait for a replica whose disk was replaced, or whose broker was
 //! unregistered. If all that were in sync are gone like that, any other replica may have the most records, so it waits
 //! for all of them. Replicas on active brokers are always asked, because an in-sync replica may have come back from an
-//! old copy of its disk. That includes a replica that has left its place because its disk is full. If it has the longest
-//! log, the partition waits until it has returned.
+//! old copy of its disk. That includes a replica that has left its place because its disk is full. If it has the
+//! longest log, the partition waits until it has returned.
 //!
 //! In a power cut, an in-sync replica loses records that were not on its disk yet. A replica that had fallen behind
 //! may still have them. An operating system writes records to the disk after half a minute. So the partition also waits
