@@ -362,11 +362,14 @@ impl Cluster {
     /// # Errors
     /// The topic does not exist.
     pub async fn topic_id(&self, name: &str) -> Result<Uuid, ClusterError> {
-        let known = self.state().topics.get(name).map(|topic| topic.id);
-        match known {
+        match self.cached_topic_id(name) {
             Some(id) => Ok(id),
             None => Ok(self.topic(name, false).await?.id),
         }
+    }
+
+    pub(crate) fn cached_topic_id(&self, name: &str) -> Option<Uuid> {
+        self.state().topics.get(name).map(|topic| topic.id)
     }
 
     /// The addresses that several known brokers advertise.

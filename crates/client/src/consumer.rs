@@ -30,6 +30,7 @@ mod aside;
 mod error;
 mod filter;
 mod isolation;
+mod topic_ids;
 mod turns;
 
 use aside::Aside;
@@ -37,6 +38,7 @@ pub use error::ConsumeError;
 pub use filter::Filter;
 use isolation::Aborted;
 pub use isolation::Isolation;
+use topic_ids::TopicIds;
 use turns::Turns;
 
 /// The epoch of a Fetch without a session.
@@ -112,6 +114,7 @@ pub struct Consumer {
     cluster: Cluster,
     options: ConsumerOptions,
     positions: SortedMap<TopicPartition, Offset>,
+    topic_ids: TopicIds,
     turns: Turns,
     fetches: JoinSet<Fetched>,
     /// Leaders with a Fetch in progress.
@@ -139,6 +142,7 @@ impl Consumer {
             cluster,
             options,
             positions: SortedMap::new(),
+            topic_ids: TopicIds::default(),
             turns: Turns::default(),
             fetches: JoinSet::new(),
             busy: SortedSet::new(),
@@ -152,6 +156,7 @@ impl Consumer {
     pub fn assign(&mut self, positions: SortedMap<TopicPartition, Offset>) {
         self.turns.retain(|partition| positions.contains_key(partition));
         self.aside.retain(|partition| positions.get(partition) == self.positions.get(partition));
+        self.topic_ids.retain(&positions);
         self.positions = positions;
     }
 
@@ -217,8 +222,8 @@ impl Consumer {
     /// Returns the next records of some partition, or none after `wait`. Dropping the future loses nothing.
     ///
     /// # Errors
-    /// A position is not in the log, a batch cannot be read, a partition does not exist any more, or the cluster was
-    /// unavailable for longer than the settings allow.
+    /// A position is not in the log, a batch cannot be read, a partition does not exist any more, a topic was created
+    /// again, or the cluster was unavailable for longer than the settings allow.
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<ConsumedRecord>, ConsumeError> {
         let deadline = Instant::now() + wait;
         loop {
@@ -259,15 +264,17 @@ impl Consumer {
         let mut by_leader: SortedMap<BrokerId, Vec<(TopicPartition, Uuid, Offset)>> = SortedMap::new();
         for (partition, &offset) in &self.positions {
             let leader = match self.options.reads_what_it_can {
-                false => self.cluster.leader(partition).await?,
+                false => self.cluster.leader(partition).await,
                 true if self.aside.has(partition) => continue,
-                true => match self.cluster.leader_at_once(partition).await {
-                    Ok(leader) => leader,
-                    Err(error) => {
-                        self.aside.put(partition, error.into(), &self.options)?;
-                        continue;
-                    }
-                },
+                true => self.cluster.leader_at_once(partition).await,
+            };
+            self.topic_ids.check(&self.cluster, &partition.topic)?;
+            let leader = match leader {
+                Ok(leader) => leader,
+                Err(error) => {
+                    self.aside.put(partition, error.into(), &self.options)?;
+                    continue;
+                }
             };
             if !self.busy.contains(&leader) {
                 let id = self.cluster.topic_id(&partition.topic).await?;
@@ -348,7 +355,7 @@ impl Consumer {
         let mut trouble = None;
         for (partition, id, offset) in &fetched.asked {
             // The partition may have been assigned with another position in the meantime.
-            if self.positions.get(partition) != Some(offset) {
+            if self.positions.get(partition) != Some(offset) || self.topic_ids.is_other(&partition.topic, *id) {
                 continue;
             }
             // A response contains a topic as often as the request does: more than once, if partitions of other topics

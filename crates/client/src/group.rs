@@ -190,7 +190,8 @@ impl GroupConsumer {
     /// takes as long as the rebalance.
     ///
     /// # Errors
-    /// The group refused it, or records cannot be read.
+    /// The group refused it, or records cannot be read. After [`ConsumeError::Recreated`], the next poll begins at the
+    /// first record of that topic.
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<ConsumedRecord>, GroupError> {
         let deadline = Instant::now() + wait;
         loop {
@@ -231,11 +232,23 @@ impl GroupConsumer {
                 }
             }
             let until = deadline.min(self.heartbeat_due);
-            let records = self.consumer.poll(until.saturating_duration_since(Instant::now())).await?;
+            let records = self.consumer.poll(until.saturating_duration_since(Instant::now())).await;
+            if let Err(ConsumeError::Recreated { topic }) = &records {
+                self.start_again(topic);
+            }
+            let records = records?;
             if !records.is_empty() || Instant::now() >= deadline {
                 return Ok(records);
             }
         }
+    }
+
+    /// Forgets how far it was in a deleted topic, and reads its successor.
+    fn start_again(&mut self, topic: &str) {
+        self.processed.retain(|partition, _| partition.topic != topic);
+        self.committed.retain(|partition, _| partition.topic != topic);
+        let own = self.positions().keys().filter(|partition| partition.topic == topic).cloned().collect::<Vec<_>>();
+        self.consumer.start_again(topic, own);
     }
 
     /// Marks everything before `next` in a partition as processed, so that it can be committed.
@@ -268,6 +281,11 @@ impl GroupConsumer {
         for topic in &mut topics {
             topic.topic_id = self.topic_id(&topic.name.to_text()).await?;
         }
+        // The offsets in a deleted topic mean nothing in its successor.
+        topics.retain(|topic| !self.consumer.has_read_another(&topic.name.to_text(), topic.topic_id));
+        if topics.is_empty() && !offsets.is_empty() {
+            return Ok(false);
+        }
         let request = OffsetCommitRequest {
             group_id: (&self.options.group).into(),
             generation_id_or_member_epoch: self.generation,
@@ -297,6 +315,7 @@ impl GroupConsumer {
                     return Ok(false);
                 }
                 Some(ErrorCode::REBALANCE_IN_PROGRESS) => return Ok(false),
+                Some(ErrorCode::UNKNOWN_TOPIC_ID) if self.is_any_recreated(&offsets).await => return Ok(false),
                 // The next heartbeat brings the new epoch.
                 Some(ErrorCode::STALE_MEMBER_EPOCH) => {
                     self.heartbeat_due = Instant::now();
@@ -308,6 +327,14 @@ impl GroupConsumer {
                 Some(code) => return Err(self.refused("commit", code)),
             }
         }
+    }
+
+    /// Whether the topic of one of these offsets has been deleted and created again. The next poll handles that.
+    async fn is_any_recreated(&self, offsets: &SortedMap<TopicPartition, Offset>) -> bool {
+        let mut names = offsets.keys().map(|partition| partition.topic.as_str()).collect::<Vec<_>>();
+        names.dedup();
+        let Ok(metadata) = self.cluster.metadata(Some(&names), false).await else { return false };
+        metadata.topics.iter().any(|topic| self.consumer.has_read_another(&topic.name, topic.id))
     }
 
     /// Commits, and leaves the group. A static member does not leave; its partitions stay assigned to it.

@@ -27,6 +27,9 @@ pub use topics::Topics;
 /// How long one poll may take. This also limits how soon a rebalance is noticed.
 pub const POLL: Duration = Duration::from_millis(500);
 
+/// How often a reader that follows a pattern looks for new topics.
+const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+
 /// How many partitions an error names.
 const NAMED_MAX: usize = 10;
 
@@ -88,6 +91,12 @@ impl From<ClusterError> for ReadError {
     fn from(error: ClusterError) -> Self {
         Self::Consume(error.into())
     }
+}
+
+/// The warning about a topic that has been replaced while it was read.
+#[must_use]
+pub fn recreated(topic: &str) -> String {
+    format!("{}; it goes on at the first record", ConsumeError::Recreated { topic: topic.to_owned() })
 }
 
 /// Whether a consumer has reached `ends` in all its partitions. If it `follows` them, it needs them beyond their ends.

@@ -1,7 +1,8 @@
 //! `milena consume`: prints the records of topics, alone or as a member of a group.
 //!
 //! Without `--follow` it prints the records that exist when it starts, and ends. With `--follow` it continues until it
-//! is interrupted. A member of a group commits what it has printed, and leaves the group at the end.
+//! is interrupted. A member of a group commits what it has printed or filtered out, and
+//! leaves the group at the end.
 
 use std::{
     io::{self, IsTerminal},
@@ -14,13 +15,14 @@ use clap::{Args, ValueEnum};
 use client::{
     Cluster, GroupConsumer,
     admin::OffsetSpec,
-    consumer::{ConsumerOptions, Filter, Isolation},
-    group::{GroupOptions, GroupProtocol},
+    consumer::{ConsumeError, ConsumerOptions, Filter, Isolation},
+    group::{GroupError, GroupOptions, GroupProtocol},
 };
 use protocol::sorted::SortedSet;
 use tools::{
     consume::{
         End, Format, POLL, Printer, ReadError, Reader, Selection, Span, Start, Topics, by_partition, has_reached,
+        recreated,
     },
     offsets::PartitionOffsets,
 };
@@ -86,8 +88,8 @@ pub(crate) struct Consume {
     from_beginning: bool,
     /// Where to start: an offset, -N for the last N records of each partition, 'beginning', 'end', or a time such as
     /// @-1h, @2026-11-25T08:00:00Z or @1700000000000. FROM:TO is the same as --offset FROM --until TO
-    #[arg(long, value_name = "WHERE", allow_hyphen_values = true)]
-    offset: Option<Span>,
+    #[arg(long, value_name = "WHERE", allow_hyphen_values = true, value_parser = TypedSpan::parse)]
+    offset: Option<TypedSpan>,
     /// Stop before this offset of each partition, or before its first record at or after a time such as @-10m
     #[arg(long, value_name = "WHERE", conflicts_with_all = ["follow", "group"])]
     until: Option<End>,
@@ -104,7 +106,7 @@ pub(crate) struct Consume {
     #[arg(short, long = "partition", value_name = "N", value_delimiter = ',', conflicts_with = "group", value_parser = clap::value_parser!(i32).range(0..))]
     partitions: Vec<i32>,
     /// Read as a member of this group: continue after its committed offsets, share the partitions with the other
-    /// members, and commit what is printed
+    /// members, and commit what is read, also the records that a filter leaves out
     #[arg(short, long, value_name = "GROUP", conflicts_with = "offset")]
     group: Option<String>,
     /// How the members of the group get their partitions
@@ -122,6 +124,20 @@ pub(crate) struct Consume {
     /// How to print a record: see below, or 'json'
     #[arg(long, value_name = "FORMAT", default_value = r"%v\n")]
     format: Format,
+}
+
+/// The value of `--offset`.
+#[derive(Clone, Copy, Debug)]
+struct TypedSpan {
+    span: Span,
+    /// In rpk, `+5` counts from the first record.
+    has_plus: bool,
+}
+
+impl TypedSpan {
+    fn parse(text: &str) -> Result<Self, &'static str> {
+        Ok(Self { span: text.parse()?, has_plus: text.starts_with('+') })
+    }
 }
 
 /// Kafka's `group.protocol`.
@@ -155,7 +171,7 @@ impl IsolationArg {
 impl Consume {
     fn span(&self) -> Result<Span, Usage> {
         let usual = if self.follow && !self.from_beginning { OffsetSpec::Latest } else { OffsetSpec::Earliest };
-        let Span { start, end } = self.offset.unwrap_or(Span { start: Start::At(usual), end: None });
+        let Span { start, end } = self.offset.map_or(Span { start: Start::At(usual), end: None }, |typed| typed.span);
         let span = match end {
             Some(_) if self.until.is_some() => Err("the range of --offset has an end already; leave out --until"),
             Some(_) if self.follow => Err("the range of --offset has an end; leave out --follow"),
@@ -179,6 +195,16 @@ impl Consume {
         }
         if self.follow && self.topics.len() > 1 && self.topics.iter().any(|topic| topic == "json") {
             note!("warning: -f means --follow, so json is a topic; for JSON, write --output json");
+        }
+        if let Some(TypedSpan { span, has_plus: true }) = self.offset
+            && let Start::At(OffsetSpec::Offset(offset)) = span.start
+        {
+            note!("warning: +{offset} means offset {offset}; it does not count from the first record, as in rpk");
+        }
+        if let Some(group) = &self.group
+            && [&self.key, &self.key_contains, &self.value_contains].iter().any(|filter| filter.is_some())
+        {
+            note!("warning: group '{group}' also commits the records that the filter leaves out, and so skips them");
         }
         if !self.regex && self.topics.iter().any(|topic| topic.contains(['*', '^'])) {
             note!("warning: a pattern of topics needs --regex, as in --regex 'orders.*'");
@@ -288,7 +314,9 @@ impl Run<'_> {
         let mut reader = Reader::new(self.cluster.clone(), options, selection).await.map_err(plain)?;
         while !self.printer.is_done() {
             self.is_reading = reader.is_reading();
-            let Some(records) = reader.next().await.map_err(plain)? else { break };
+            let records = reader.next().await;
+            reader.take_warnings().iter().for_each(|warning| note!("warning: {warning}"));
+            let Some(records) = records.map_err(plain)? else { break };
             self.printer.print(&records, self.out.raw())?;
         }
         Ok(())
@@ -296,8 +324,17 @@ impl Run<'_> {
 
     async fn in_group(&mut self, group: &str, mut stop: Stop<'_>) -> Result<Ending> {
         let command = self.command;
-        let topics = tokio::select! {
-            topics = self.topics.find(&self.cluster) => topics.map_err(plain)?,
+        let find = async {
+            match self.topics.find(&self.cluster).await {
+                Err(ReadError::NoMatch(_)) if command.follow => {
+                    note!("warning: {}", self.topics.no_match_yet());
+                    self.topics.wait_for_match(&self.cluster).await.map(|topics| (topics, true))
+                }
+                topics => topics.map(|topics| (topics, false)),
+            }
+        };
+        let (topics, are_new) = tokio::select! {
+            found = find => found.map_err(plain)?,
             ending = &mut stop => return Ok(ending?),
         };
         let mut options = GroupOptions::new(group, topics.into_iter().map(|topic| topic.name).collect());
@@ -306,8 +343,11 @@ impl Run<'_> {
             ProtocolArg::Consumer => GroupProtocol::Consumer,
         };
         options.consumer = command.consumer_options(&self.cluster);
-        options.start =
-            if command.follow && !command.from_beginning { OffsetSpec::Latest } else { OffsetSpec::Earliest };
+        options.start = if command.follow && !command.from_beginning && !are_new {
+            OffsetSpec::Latest
+        } else {
+            OffsetSpec::Earliest
+        };
         // The committed records may be gone.
         options.consumer.reset = Some(options.start);
         let mut member = GroupConsumer::new(self.cluster.clone(), options);
@@ -327,7 +367,13 @@ impl Run<'_> {
         // The partitions in which the group has got further.
         let mut moved = SortedSet::new();
         loop {
-            let records = member.poll(POLL).await?;
+            let records = match member.poll(POLL).await {
+                Err(GroupError::Consume(ConsumeError::Recreated { topic })) if self.command.follow => {
+                    note!("warning: {}", recreated(&topic));
+                    continue;
+                }
+                records => records?,
+            };
             for (partition, missed) in member.take_missed() {
                 let offsets = match (missed.start.0, missed.end.0 - 1) {
                     (first, last) if first == last => format!("offset {first} of {partition} was"),

@@ -147,3 +147,40 @@ fn a_partition_without_a_leader_does_not_hide_the_others() {
         });
     }
 }
+
+#[test]
+fn a_follower_reads_a_topic_that_was_created_again_from_its_first_record() {
+    for options in ["orders --from-beginning", "-r ord.*", "orders --from-beginning -g one", "-r ord.* -g two"] {
+        let node = Node::start();
+        let is_pattern = options.starts_with("-r");
+        if !is_pattern {
+            node.ok_with(&["produce", "orders"], "a\nb\n");
+        }
+        let mut command = Command::new(MILENA);
+        command.args(words(&format!("consume {options} -f -n 5 --timeout 2m --max-time 2m -b {}", node.address)));
+        let mut consumer = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut printed = BufReader::new(consumer.stdout.take().unwrap()).lines().map(Result::unwrap);
+        let mut said = BufReader::new(consumer.stderr.take().unwrap()).lines().map(Result::unwrap);
+        if is_pattern {
+            assert!(said.next().unwrap().contains("it waits for such a topic"), "{options}");
+            node.ok_with(&["produce", "orders"], "a\nb\n");
+        }
+        assert_eq!(printed.by_ref().take(2).collect::<String>(), "ab", "{options}");
+        // It does not see the topic missing, and its old position exists in the new one.
+        let signal =
+            |name: &str| assert!(Command::new("kill").args([name, &consumer.id().to_string()]).status().is_ok());
+        signal("-STOP");
+        node.ok(&words("topic delete orders"));
+        let is_alone = !options.contains("-g");
+        node.ok(&["topic", "create", "orders", "-p", if is_alone { "2" } else { "1" }]);
+        node.ok_with(&words("produce orders -p 0"), "c\nd\n");
+        node.ok_with(&["produce", "orders", "-p", if is_alone { "1" } else { "0" }], "e\n");
+        signal("-CONT");
+        let mut rest = printed.collect::<Vec<_>>();
+        rest.sort();
+        assert_eq!(rest, ["c", "d", "e"], "{options}");
+        let said = said.collect::<Vec<_>>();
+        assert!(said.len() == 1 && said[0].contains("'orders' was deleted and created again"), "{options}: {said:?}");
+        assert!(consumer.wait().unwrap().success());
+    }
+}

@@ -63,6 +63,12 @@ impl Aside {
         Ok(())
     }
 
+    /// Lets a partition wait until its leader has named this start.
+    pub(super) fn begin_at(&mut self, partition: TopicPartition, start: OffsetSpec) {
+        self.waiting.insert(partition, Some(start));
+        self.next_try = Some(Instant::now());
+    }
+
     pub(super) fn forget(&mut self, partition: &TopicPartition) {
         self.waiting.remove(partition);
         self.troubles.remove(partition);
@@ -127,7 +133,9 @@ impl Consumer {
         troubled.iter().for_each(|topic| self.cluster.forget_topic(topic));
         let mut by_leader: SortedMap<BrokerId, Vec<TopicPartition>> = SortedMap::new();
         for partition in waiting {
-            match self.cluster.leader_at_once(&partition).await {
+            let leader = self.cluster.leader_at_once(&partition).await;
+            self.topic_ids.check(&self.cluster, &partition.topic)?;
+            match leader {
                 Ok(leader) => by_leader.entry(leader).or_default().push(partition),
                 Err(error) => self.aside.put(&partition, error.into(), &self.options)?,
             }

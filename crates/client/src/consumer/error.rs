@@ -35,6 +35,11 @@ pub enum ConsumeError {
         /// The error.
         code: ErrorCode,
     },
+    /// The topic was deleted and created again, so the positions mean nothing any more.
+    Recreated {
+        /// Its name.
+        topic: String,
+    },
     /// A batch is invalid.
     Unreadable {
         /// The partition.
@@ -53,7 +58,7 @@ impl ConsumeError {
         match self {
             Self::Cluster(error) => error.is_retriable(),
             Self::Partition { code, .. } | Self::Fetch { code } => code.is_retriable(),
-            Self::OutOfRange { .. } | Self::Unreadable { .. } => false,
+            Self::OutOfRange { .. } | Self::Recreated { .. } | Self::Unreadable { .. } => false,
         }
     }
 }
@@ -72,6 +77,7 @@ impl fmt::Display for ConsumeError {
                 write!(f, "cannot read {partition}: {} ({code})", code.message())
             }
             Self::Fetch { code } => write!(f, "the broker refused the fetch: {} ({code})", code.message()),
+            Self::Recreated { topic } => write!(f, "topic '{topic}' was deleted and created again"),
             Self::Unreadable { partition, offset, problem } => {
                 write!(f, "the batch at offset {offset} of {partition} is invalid: {problem}")
             }

@@ -3,7 +3,7 @@
 //! The start and the end of a partition are looked up once its leader answers, so one without a leader does not hold up
 //! the others.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use client::{
     Cluster, Consumer,
@@ -13,14 +13,11 @@ use client::{
 };
 use protocol::{
     sorted::{SortedMap, SortedSet},
-    types::{Offset, TopicPartition},
+    types::{Offset, TopicPartition, Uuid},
 };
 
-use super::{End, POLL, ReadError, Span, Start, Topics, by_partition, has_reached, last};
+use super::{End, LOOK_INTERVAL, POLL, ReadError, Span, Start, Topics, by_partition, has_reached, last, recreated};
 use crate::{error::Usage, offsets::PartitionOffsets};
-
-/// How often a reader that follows a pattern looks for new topics.
-const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// What to read.
 #[derive(Debug)]
@@ -45,6 +42,9 @@ pub struct Reader {
     unplanned: SortedSet<TopicPartition>,
     ends: PartitionOffsets,
     looked: Instant,
+    /// The latest id of each topic that it has read.
+    ids: SortedMap<String, Uuid>,
+    warnings: Vec<String>,
 }
 
 impl Reader {
@@ -53,20 +53,18 @@ impl Reader {
     /// # Errors
     /// A topic, a partition or the start does not exist.
     pub async fn new(cluster: Cluster, options: ConsumerOptions, selection: Selection) -> Result<Self, ReadError> {
-        let topics = selection.topics.find(&cluster).await?;
-        for Topic { name, partitions, .. } in &topics {
-            if let Some(absent) = selection.partitions.iter().find(|&&index| index as usize >= partitions.len()) {
-                let last = partitions.len().saturating_sub(1);
-                let problem = format!("topic '{name}' has no partition {absent}, only 0 to {last}");
-                return Err(ReadError::Usage(Usage(problem)));
-            }
-        }
+        let (topics, warnings) = match selection.topics.find(&cluster).await {
+            Err(ReadError::NoMatch(_)) if selection.follows => (Vec::new(), vec![selection.topics.no_match_yet()]),
+            topics => (topics?, Vec::new()),
+        };
+        topics.iter().try_for_each(|topic| selection.check_partitions(topic))?;
+        let ids = topics.iter().map(|topic| (topic.name.clone(), topic.id)).collect();
         let unplanned = selection.partitions_of(&topics);
         let mut consumer = Consumer::new(cluster.clone(), options.clone());
         // `plan` replaces these positions before the first fetch.
         consumer.assign_at(&all_at(&unplanned, OffsetSpec::Offset(Offset(0)))).await?;
         let (ends, looked) = (SortedMap::new(), Instant::now());
-        let mut reader = Self { cluster, options, consumer, selection, unplanned, ends, looked };
+        let mut reader = Self { cluster, options, consumer, selection, unplanned, ends, looked, ids, warnings };
         reader.plan().await?;
         Ok(reader)
     }
@@ -77,11 +75,45 @@ impl Reader {
         !self.consumer.positions().keys().any(|partition| self.consumer.has_set_aside(partition))
     }
 
+    /// What the user should know, since the last call.
+    pub fn take_warnings(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.warnings)
+    }
+
     /// The next records, perhaps none yet; `None` at the end.
     ///
     /// # Errors
     /// Records cannot be read. A partition that is unavailable is an error only after the others are read.
     pub async fn next(&mut self) -> Result<Option<Vec<ConsumedRecord>>, ReadError> {
+        match self.read().await {
+            Err(ReadError::Consume(ConsumeError::Recreated { topic })) if self.selection.follows => {
+                self.start_again(&topic).await.map(|()| Some(Vec::new()))
+            }
+            result => result,
+        }
+    }
+
+    /// Reads a topic that was deleted and created again, which may have other partitions now.
+    async fn start_again(&mut self, name: &str) -> Result<(), ReadError> {
+        let topic = self.cluster.topic(name, false).await?;
+        if !self.selection.topics.is_pattern() {
+            self.selection.check_partitions(&topic)?;
+        }
+        self.note_id(&topic);
+        let wanted = self.selection.partitions_of(&[topic]);
+        self.unplanned.retain(|partition| partition.topic != name);
+        self.ends.extend(wanted.iter().map(|partition| (partition.clone(), Offset(0))));
+        self.consumer.start_again(name, wanted);
+        Ok(())
+    }
+
+    fn note_id(&mut self, topic: &Topic) {
+        if topic.id != Uuid::ZERO && self.ids.insert(topic.name.clone(), topic.id).is_some_and(|old| old != topic.id) {
+            self.warnings.push(recreated(&topic.name));
+        }
+    }
+
+    async fn read(&mut self) -> Result<Option<Vec<ConsumedRecord>>, ReadError> {
         let follows = self.selection.follows;
         if follows && self.selection.topics.is_pattern() && self.looked.elapsed() >= LOOK_INTERVAL {
             self.look_for_topics().await?;
@@ -159,6 +191,7 @@ impl Reader {
             Err(ReadError::Consume(error)) if error.is_retriable() => return Ok(()),
             topics => topics?,
         };
+        topics.iter().for_each(|topic| self.note_id(topic));
         let (wanted, positions) = (self.selection.partitions_of(&topics), self.consumer.positions());
         if wanted.iter().eq(positions.keys()) {
             return Ok(());
@@ -174,6 +207,14 @@ impl Reader {
 }
 
 impl Selection {
+    fn check_partitions(&self, Topic { name, partitions, .. }: &Topic) -> Result<(), ReadError> {
+        let Some(absent) = self.partitions.iter().find(|&&index| index as usize >= partitions.len()) else {
+            return Ok(());
+        };
+        let last = partitions.len().saturating_sub(1);
+        Err(ReadError::Usage(Usage(format!("topic '{name}' has no partition {absent}, only 0 to {last}"))))
+    }
+
     fn partitions_of(&self, topics: &[Topic]) -> SortedSet<TopicPartition> {
         let all = topics.iter().flat_map(|topic| topic.partitions.iter().map(|one| (&topic.name, one.index)));
         let wanted = all.filter(|(_, index)| self.partitions.is_empty() || self.partitions.contains(index));

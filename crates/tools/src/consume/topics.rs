@@ -3,7 +3,7 @@
 use client::{Cluster, cluster::Topic};
 use regex_automata::{nfa::thompson::pikevm::PikeVM, util::syntax};
 
-use super::ReadError;
+use super::{LOOK_INTERVAL, ReadError};
 use crate::error::Usage;
 
 /// Names of topics, or patterns.
@@ -58,6 +58,27 @@ impl Topics {
             topics.push(cluster.topic(name, false).await?);
         }
         Ok(topics)
+    }
+
+    /// The warning of a reader that waits, because no topic matches.
+    #[must_use]
+    pub fn no_match_yet(&self) -> String {
+        format!("{}; it waits for such a topic", ReadError::NoMatch(self.words.clone()))
+    }
+
+    /// Waits until a topic matches.
+    ///
+    /// # Errors
+    /// The topics cannot be listed, and another attempt would not help.
+    pub async fn wait_for_match(&self, cluster: &Cluster) -> Result<Vec<Topic>, ReadError> {
+        loop {
+            tokio::time::sleep(LOOK_INTERVAL).await;
+            match self.find(cluster).await {
+                Err(ReadError::NoMatch(_)) => {}
+                Err(ReadError::Consume(error)) if error.is_retriable() => {}
+                found => return found,
+            }
+        }
     }
 
     pub(super) async fn matches(&self, cluster: &Cluster) -> Result<Vec<Topic>, ReadError> {
