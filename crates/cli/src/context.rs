@@ -145,7 +145,7 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
             let Err(error) = result else { return Ok(flushed?) };
             cut = error.downcast_ref::<Cut>().map(|cut| cut.exit_code);
             let error = if target.is_implied() { error.context(target.to_string()) } else { error };
-            Err(failure::explain(error, &context.options, context.connected.take()).await)
+            Err(failure::explain(error, &context.options, &target.origin, context.connected.take()).await)
         }),
     };
     let exit_code = match (cut, result) {
@@ -214,6 +214,21 @@ impl Out {
     /// Prints the result of an operation: its JSON, or else what `text` prints.
     pub(crate) fn print<T: ToJson>(&mut self, value: &T, text: impl FnOnce(&mut Self, &T) -> Result<()>) -> Result<()> {
         if self.json { Ok(self.json(&value.to_json())?) } else { text(self, value) }
+    }
+
+    /// Prints a plan that has been carried out. If that has failed, JSON still says whether it has begun.
+    pub(crate) fn print_outcome<T: ToJson, R>(
+        &mut self,
+        plan: &T,
+        result: Result<R>,
+        text: impl FnOnce(&mut Self, R) -> Result<()>,
+    ) -> Result<()> {
+        if !self.json {
+            return text(self, result?);
+        }
+        let printed = self.json(&plan.to_json());
+        result?;
+        Ok(printed?)
     }
 
     /// Prints what a batch has done, and then fails if a part of it has.

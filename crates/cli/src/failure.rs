@@ -12,7 +12,7 @@ use protocol::ErrorCode;
 pub(crate) use tools::error::Usage;
 use tools::{
     ToJson as _,
-    failure::{Failure, cluster_error, refused_with},
+    failure::{Failure, Origin, cluster_error, refused_with},
 };
 
 use crate::terminal;
@@ -87,7 +87,7 @@ fn failure(error: &Error, program: &str) -> Failure {
         Some(During { error, attempt }) => (error, attempt),
         None => (error, &unknown),
     };
-    let failure = Failure::of(error.as_ref());
+    let failure = Failure::with_origin(error.as_ref(), &attempt.origin);
     // Another user has to grant rights, so that command begins differently.
     let hint = rights::hint(error, attempt).or_else(|| {
         let hint = hint::of(error, attempt).or(failure.hint)?;
@@ -116,9 +116,14 @@ impl std::error::Error for During {
 }
 
 /// Adds to the error of a command what its hint depends on: the command line, the user, and the state of the cluster.
-pub(crate) async fn explain(error: Error, options: &ClusterOptions, cluster: Option<Cluster>) -> Error {
+pub(crate) async fn explain(
+    error: Error,
+    options: &ClusterOptions,
+    origin: &Origin,
+    cluster: Option<Cluster>,
+) -> Error {
     let error = because_of(cluster.as_ref().map(Cluster::clashes).unwrap_or_default(), error);
-    let mut attempt = Attempt::of(options);
+    let mut attempt = Attempt::of(options, origin);
     if let Some(cluster) = &cluster {
         attempt.look_at(cluster, tools::failure::first(error.as_ref())).await;
     }

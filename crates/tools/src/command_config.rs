@@ -5,6 +5,7 @@ use std::{fmt, path::Path, time::Duration};
 use client::ClusterOptions;
 use metadata::config::{
     properties::{Properties, Property, blanks_after_backslashes, has_name},
+    providers::PROVIDERS,
     server::SecurityProtocol,
     table,
 };
@@ -77,6 +78,23 @@ pub fn apply(
     let lists = options.connect.tls.as_ref().and_then(tls::Connector::lists);
     lists.and_then(|lists| lists.outdated(client::instant::now().0)).into_iter().for_each(warn);
     Ok(())
+}
+
+/// Only the servers of a file, whose login another one replaces. There may be none.
+pub(crate) fn servers(path: &Path) -> Result<Vec<String>, String> {
+    let file = path.display().to_string();
+    let bytes = small_file::read(path)?;
+    let mut properties = Properties::read(&bytes).map_err(within(&format!("{file} cannot be read as properties")))?;
+    properties.edit(|Property { key, .. }| {
+        ["bootstrap.servers", "metadata.broker.list"].contains(&key.as_str()) || key.starts_with(PROVIDERS)
+    });
+    let written = properties.clone();
+    providers::resolve_for_client(&mut properties).map_err(within(&file))?;
+    let mut options = crate::profile::without_servers();
+    apply_to(&properties, &JvmOptions::default(), &mut options, true)
+        .map_err(|reason| Redaction::of(&written).hidden(&reason).unwrap_or(reason))
+        .map_err(within(&file))?;
+    Ok(options.bootstrap)
 }
 
 fn is_nameless(entry: &Property) -> bool {

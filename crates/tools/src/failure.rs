@@ -19,6 +19,9 @@ use crate::{
 
 mod connection;
 mod hint;
+mod origin;
+
+pub use origin::Origin;
 
 /// The kind of a failure. Its number is the exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,12 +45,18 @@ pub struct Failure {
 impl Failure {
     #[must_use]
     pub fn of(error: &(dyn Error + 'static)) -> Self {
+        Self::with_origin(error, &Origin::default())
+    }
+
+    /// The same, with a hint that names where the servers and the login come from.
+    #[must_use]
+    pub fn with_origin(error: &(dyn Error + 'static), origin: &Origin) -> Self {
         let status = match cluster_error(error) {
             Some(ClusterError::Unreachable { .. } | ClusterError::Broker { .. }) => Status::Unreachable,
             _ if chain(error).any(|cause| cause.is::<Usage>()) => Status::Usage,
             _ => Status::Failed,
         };
-        Self { message: message(error), hint: hint::of(first(error)), status }
+        Self { message: message(error), hint: hint::of(first(error), origin), status }
     }
 }
 

@@ -13,7 +13,10 @@ use std::{
 };
 
 use client::ClusterOptions;
-use metadata::config::properties::{Properties, Property};
+use metadata::config::{
+    properties::{Properties, Property},
+    providers::{self, PROVIDERS, Reference},
+};
 use serde_json::{Value, json};
 
 use crate::{List, ToJson, command_config, small_file};
@@ -109,6 +112,12 @@ impl Profiles {
         Self { directory: base.map(|base| base.join("milena/profiles")) }
     }
 
+    /// Those in another directory.
+    #[must_use]
+    pub fn in_directory(directory: PathBuf) -> Self {
+        Self { directory: Some(directory) }
+    }
+
     fn directory(&self) -> Result<&Path, ProfileError> {
         self.directory.as_deref().ok_or(ProfileError::NoDirectory)
     }
@@ -198,7 +207,8 @@ impl Profiles {
         }
         let mut text = String::new();
         for Property { key, value, .. } in properties.iter().filter(|property| property.key != SERVERS) {
-            _ = writeln!(text, "{}={}", escaped(key, " =:#!"), escaped(&anchored(key, value), ""));
+            let value = with_anchored_references(&anchored(key, value), &properties)?;
+            _ = writeln!(text, "{}={}", escaped(key, " =:#!"), escaped(&value, ""));
         }
         _ = writeln!(text, "{SERVERS}={}", escaped(&options.bootstrap.join(","), ""));
         self.write(&path, &text)
@@ -289,9 +299,35 @@ fn is_name(name: &str) -> bool {
 
 /// The value with an absolute path, if it names a file: a profile is used from any directory.
 fn anchored(key: &str, value: &str) -> String {
+    if key.starts_with(PROVIDERS) && key.ends_with(".param.allowed.paths") {
+        let paths = value.split(',').map(str::trim).filter(|path| !path.is_empty());
+        return paths.map(absolute).collect::<Vec<_>>().join(",");
+    }
     let is_path = key.ends_with(".location") && Path::new(value.trim()).exists();
-    let absolute = path::absolute(value.trim()).ok().filter(|_| is_path);
-    absolute.map_or_else(|| value.to_owned(), |path| path.to_string_lossy().into_owned())
+    if is_path { absolute(value.trim()) } else { value.to_owned() }
+}
+
+/// The same for the paths in references, such as `${file:secrets.properties:password}`.
+fn with_anchored_references(value: &str, properties: &Properties) -> Result<String, ProfileError> {
+    providers::replace(value, |reference| {
+        let Reference { provider, path, .. } = reference;
+        // Without such a provider, the text may be a password.
+        let is_known = properties.get(PROVIDERS).is_some_and(|all| all.split(',').any(|one| one.trim() == provider));
+        let class = properties.get(&format!("{PROVIDERS}.{provider}.class")).unwrap_or_default().trim();
+        if !is_known || class.ends_with("EnvVarConfigProvider") || Path::new(path).is_absolute() {
+            return Ok(None);
+        }
+        let path = absolute(if path.is_empty() { "." } else { path });
+        if path.contains([':', '}']) {
+            let problem = format!("a reference cannot name {path}, because that has a : or a }}; move it elsewhere");
+            return Err(ProfileError::Content(problem));
+        }
+        Ok(Some(Reference { path: &path, ..reference }.to_string()))
+    })
+}
+
+fn absolute(path: &str) -> String {
+    path::absolute(path).map_or_else(|_| path.to_owned(), |path| path.to_string_lossy().into_owned())
 }
 
 /// A key or a value of a properties file, in ASCII. The characters in `special` get a backslash.

@@ -2,6 +2,7 @@
 //!
 //! Three places can say it: the options, the environment, and the current profile. The first that names a cluster
 //! decides. A login comes from that place or an earlier one, so it never goes to a cluster that it was not meant for.
+//! A file without servers only replaces the login, and never changes the cluster.
 
 use std::{
     error::Error,
@@ -14,6 +15,7 @@ use client::{ClusterOptions, escape};
 use crate::{
     command_config,
     error::Usage,
+    failure::Origin,
     profile::{self, NONE, ProfileError, Profiles},
 };
 
@@ -89,7 +91,15 @@ pub struct Target {
     named: Naming,
     /// The variable that has named the cluster.
     variable: Option<&'static str>,
+    /// Where the user can change the servers and the login.
+    pub origin: Origin,
 }
+
+/// What a place calls its servers, its file and its profile.
+type Names = [&'static str; 3];
+
+const OPTIONS: Names = ["--bootstrap-server", "--command-config", "--profile"];
+const VARIABLES: Names = [BOOTSTRAP_SERVER, COMMAND_CONFIG, PROFILE];
 
 impl Target {
     /// Finds the cluster. `options` has the settings that a file may change.
@@ -104,18 +114,18 @@ impl Target {
         warn: &mut dyn FnMut(String),
     ) -> Result<Self, TargetError> {
         let options = ClusterOptions { bootstrap: Vec::new(), ..options };
-        let mut target = Self { options, named: Naming::default(), variable: None };
-        if target.follow(flags, ["--bootstrap-server", "--profile"], profiles, warn)? {
+        let mut target = Self { options, named: Naming::default(), variable: None, origin: Origin::default() };
+        if target.follow(flags, OPTIONS, profiles, warn)? {
             if flags.file.is_none() && flags.profile.is_none() {
                 target.add_login_of(variables, warn)?;
             }
         } else if flags.profile.is_some() {
             // `--profile none` leaves only the default.
-        } else if target.follow(variables, [BOOTSTRAP_SERVER, PROFILE], profiles, warn)? {
+        } else if target.follow(variables, VARIABLES, profiles, warn)? {
             target.variable = Some(if variables.servers.is_some() { BOOTSTRAP_SERVER } else { COMMAND_CONFIG });
         } else if variables.profile.is_none() {
             let current = Naming { profile: profiles.current()?, ..Naming::default() };
-            target.follow(&current, ["", ""], profiles, warn)?;
+            target.follow(&current, [""; 3], profiles, warn)?;
         }
         if target.options.bootstrap.is_empty() {
             target.options.bootstrap = vec![DEFAULT_SERVER.to_owned()];
@@ -130,40 +140,77 @@ impl Target {
     fn follow(
         &mut self,
         place: &Naming,
-        [servers_name, profile_name]: [&str; 2],
+        names @ [servers_name, file_name, profile_name]: Names,
         profiles: &Profiles,
         warn: &mut dyn FnMut(String),
     ) -> Result<bool, TargetError> {
         let usage = |problem| TargetError::Usage(Usage(problem));
         let servers = place.servers.as_deref().map(ClusterOptions::bootstrap).transpose();
         let servers = servers.map_err(|error| usage(format!("{servers_name}: {error}")))?.map(|found| found.bootstrap);
-        if let (Some(file), None) = (&place.file, &self.named.file) {
-            let names_servers = servers.is_none() && place.real_profile().is_none();
-            command_config::apply(file, &mut self.options, names_servers, warn).map_err(TargetError::File)?;
-            self.named.file = Some(file.clone());
+        if let Some(file) = &place.file {
+            self.follow_file(file, names, servers.is_none(), warn)?;
         }
         if let Some(name) = place.real_profile() {
             // A file that the user has named replaces the login of the profile.
             let mut own = if self.named.file.is_some() { profile::without_servers() } else { self.options.clone() };
-            profile::apply(&profiles.file(name)?, &mut own, warn).map_err(TargetError::File)?;
-            if let Some(other) = servers.iter().flatten().find(|server| !own.bootstrap.contains(server)) {
+            let file = profiles.file(name)?;
+            profile::apply(&file, &mut own, warn).map_err(TargetError::File)?;
+            let is_other = |server: &&String| !own.bootstrap.contains(server);
+            // A file may list more brokers of the same cluster than the profile does.
+            let of_file = &self.options.bootstrap;
+            let clash = match &servers {
+                Some(servers) => servers.iter().find(is_other).map(|other| (servers_name.to_owned(), other)),
+                None if of_file.iter().any(|server| own.bootstrap.contains(server)) => None,
+                None => of_file.first().map(|other| (format!("the file of {file_name}"), other)),
+            };
+            if let Some((what, other)) = clash {
                 return Err(usage(format!(
-                    "{servers_name} names {other}, but {profile_name} names '{name}', which is for {}; \
+                    "{what} names {other}, but {profile_name} names '{name}', which is for {}; \
                      leave out one of them",
                     own.bootstrap.join(",")
                 )));
             }
+            let place = format!("{} (profile '{name}')", file.display());
+            self.origin.servers = Some(format!("bootstrap.servers in {place}"));
             match self.named.file {
                 Some(_) => self.options.bootstrap = own.bootstrap,
-                None => self.options = own,
+                None => (self.options, self.origin.login) = (own, Some(place)),
             }
+            self.named.servers = None;
             self.named.profile = Some(name.to_owned());
         }
         if let Some(servers) = servers {
             self.named.servers = Some(servers.join(","));
             self.options.bootstrap = servers;
+            self.origin.servers = (names != OPTIONS).then(|| servers_name.to_owned());
         }
         Ok(!self.options.bootstrap.is_empty())
+    }
+
+    /// Takes the login of a file unless an earlier place has one, and its servers if they count.
+    fn follow_file(
+        &mut self,
+        file: &Path,
+        names: Names,
+        names_servers: bool,
+        warn: &mut dyn FnMut(String),
+    ) -> Result<(), TargetError> {
+        let place = format!("{} ({})", file.display(), names[1]);
+        if self.named.file.is_none() {
+            command_config::apply(file, &mut self.options, names_servers, warn).map_err(TargetError::File)?;
+            self.named.file = Some(file.to_owned());
+            self.origin.login = (names != OPTIONS).then(|| place.clone());
+        } else if names_servers {
+            let servers = command_config::servers(file);
+            self.options.bootstrap =
+                servers.map_err(|problem| TargetError::File(format!("{}: {problem}", names[1])))?;
+            // A suggested command names the other file, which has no servers.
+            self.named.servers = Some(self.options.bootstrap.join(",")).filter(|servers| !servers.is_empty());
+        }
+        if !self.options.bootstrap.is_empty() {
+            self.origin.servers = Some(format!("bootstrap.servers in {place}"));
+        }
+        Ok(())
     }
 
     /// Takes the file of the environment for servers that an option has named, unless it is meant for others.
@@ -182,6 +229,7 @@ impl Target {
         if options.bootstrap.is_empty() || is_meant(&options.bootstrap) {
             self.options = ClusterOptions { bootstrap: self.options.bootstrap.clone(), ..options };
             self.named.file = Some(file.clone());
+            self.origin.login = Some(format!("{} ({COMMAND_CONFIG})", file.display()));
             warnings.into_iter().for_each(warn);
         }
         Ok(())

@@ -6,10 +6,16 @@ use clap::{ArgMatches, CommandFactory as _};
 use client::{Cluster, ClusterOptions, cluster::ClusterError};
 use metadata::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use protocol::ErrorCode;
-use tools::failure::{cluster_error, refused_with};
+use tools::{
+    consume::Topics,
+    failure::{Origin, cluster_error, is_denied, refused_with},
+};
 
 /// How long a failed command looks at the cluster for the sake of its hint.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How many topics of a pattern a hint names. For more, it has a placeholder.
+const MATCHES_MAX: usize = 10;
 
 static WORDS: OnceLock<Vec<OsString>> = OnceLock::new();
 
@@ -26,6 +32,9 @@ pub(super) struct Attempt {
     arguments: ArgMatches,
     /// The bootstrap servers, with commas between them.
     pub(super) servers: String,
+    pub(super) origin: Origin,
+    /// The topics that the patterns of `--regex` match, if the hint needs them.
+    matches: Vec<String>,
     /// The user who has logged in by SASL.
     pub(super) user: Option<String>,
     /// How many brokers are up, if the error may depend on that.
@@ -36,7 +45,7 @@ pub(super) struct Attempt {
 
 impl Attempt {
     /// The command of this process.
-    pub(super) fn of(options: &ClusterOptions) -> Self {
+    pub(super) fn of(options: &ClusterOptions, origin: &Origin) -> Self {
         let words = WORDS.get().into_iter().flatten();
         let mut arguments = crate::Cli::command().try_get_matches_from(words).unwrap_or_default();
         let mut command = Vec::new();
@@ -45,11 +54,15 @@ impl Attempt {
             arguments = inner;
         }
         let user = options.connect.login.as_ref().map(|login| login.user.clone());
-        Self { command: command.join(" "), arguments, servers: options.bootstrap.join(","), user, ..Self::default() }
+        let (servers, origin) = (options.bootstrap.join(","), origin.clone());
+        Self { command: command.join(" "), arguments, servers, origin, user, ..Self::default() }
     }
 
     /// Asks the cluster for what tells the causes of this error apart. Without an answer, the hint is more general.
     pub(super) async fn look_at(&mut self, cluster: &Cluster, error: &(dyn Error + 'static)) {
+        if self.has_patterns() && is_denied(error) {
+            self.matches = self.find_matches(cluster).await.unwrap_or_default();
+        }
         let topic = match (cluster_error(error), refused_with(error)) {
             (Some(ClusterError::Coordinator { .. }), Some(ErrorCode::COORDINATOR_NOT_AVAILABLE)) => {
                 Some(CONSUMER_OFFSETS)
@@ -67,6 +80,18 @@ impl Attempt {
         self.missing_topic = topic.filter(|_| is_missing);
     }
 
+    /// Whether the command takes its topics as regular expressions.
+    pub(super) fn has_patterns(&self) -> bool {
+        self.value("regex") == Some("true")
+    }
+
+    async fn find_matches(&self, cluster: &Cluster) -> Option<Vec<String>> {
+        let patterns = self.values(&["topics"]).into_iter().map(str::to_owned).collect::<Vec<_>>();
+        let topics = Topics::matching(&patterns).ok()?;
+        let found = tokio::time::timeout(LOOK_TIMEOUT, topics.find(cluster)).await.ok()?.ok()?;
+        (found.len() <= MATCHES_MAX).then(|| found.into_iter().map(|topic| topic.name).collect())
+    }
+
     /// The values of the arguments that have one of these fields in the struct of the command.
     pub(super) fn values(&self, fields: &[&str]) -> Vec<&str> {
         let raw = fields.iter().filter_map(|field| self.arguments.try_get_raw(field).ok().flatten());
@@ -79,6 +104,9 @@ impl Attempt {
 
     /// The topics that the command names.
     pub(super) fn topics(&self) -> Vec<&str> {
+        if self.has_patterns() {
+            return self.matches.iter().map(String::as_str).collect();
+        }
         let is_of_topics = self.command.starts_with("topic ") || self.value("kind") == Some("topic");
         let words =
             self.values(if is_of_topics { &["topic", "topics", "name", "names"] } else { &["topic", "topics"] });

@@ -42,11 +42,14 @@ pub(super) fn of(error: &Error, attempt: &Attempt) -> Option<String> {
     }
     let error = first(error.as_ref());
     if let (Some(ClusterError::Call(CallError::Closed { .. })), None) = (cluster_error(error), &attempt.user) {
-        return Some(
-            "If the listener wants a login, give --command-config a file with security.protocol=SASL_SSL or \
-             SASL_PLAINTEXT, sasl.mechanism and sasl.jaas.config. Otherwise, see the log of the broker."
-                .to_owned(),
-        );
+        let how = match &attempt.origin.login {
+            Some(file) => format!("give {file} the configs"),
+            None => "give --command-config a file with".to_owned(),
+        };
+        return Some(format!(
+            "If the listener wants a login, {how} security.protocol=SASL_SSL or SASL_PLAINTEXT, sasl.mechanism and \
+             sasl.jaas.config. Otherwise, see the log of the broker."
+        ));
     }
     attempt.missing_topic.map(|topic| of_missing_topic(topic, attempt)).or_else(|| of_code(error, attempt))
 }

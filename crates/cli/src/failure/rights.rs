@@ -35,6 +35,9 @@ pub(super) fn hint(error: &Error, attempt: &Attempt) -> Option<String> {
         };
         lines.push(format!("  `{program} acl add {arguments}`"));
     }
+    if attempt.has_patterns() {
+        lines.push("An ACL takes no pattern. With --prefix, it covers all names that begin alike.".to_owned());
+    }
     if attempt.user.is_none() {
         lines.push("NAME comes from the certificate of this client. Without one, it is ANONYMOUS.".to_owned());
     }

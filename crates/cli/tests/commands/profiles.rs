@@ -6,6 +6,9 @@ use tempfile::TempDir;
 
 use super::{MILENA, Node, habits::words};
 
+#[path = "profiles/combinations.rs"]
+mod combinations;
+
 /// A user with a home of its own, and no variables but those of a test.
 struct User(TempDir);
 
@@ -86,4 +89,37 @@ fn the_first_place_that_names_a_cluster_decides_and_keeps_its_login() {
     assert_eq!(user.run(&[], &format!("profile create ../up -b {test}")).0, 2);
     assert!(user.ok(&[], "profile delete prod").contains("No profile is current"));
     assert!(user.run(&[], "topic list --profile prod").1.contains("there is no profile 'prod'"));
+}
+
+#[test]
+fn a_hint_names_the_file_or_variable_that_has_the_mistake() {
+    let node = Node::start_with(tempfile::tempdir().unwrap(), &["--secure".as_ref()]);
+    let user = User(tempfile::tempdir().unwrap());
+    let write = |name: &str, text: &str| fs::write(user.0.path().join(name), text).unwrap();
+    let right = fs::read_to_string(node.data.path().join("admin.properties")).unwrap();
+    let password = right.split('"').nth(3).unwrap();
+    let providers = "config.providers=file\nconfig.providers.file.param.allowed.paths=.\n\
+                     config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider\n";
+    write("my.properties", &format!("{providers}{}", right.replace(password, "${file:secret.txt:pw}")));
+    write("secret.txt", &format!("pw={password}"));
+    user.ok(&[], &format!("profile create prod -b {} --command-config my.properties", node.address));
+    // The test runs in another directory than the one that has the secret.
+    let file = user.0.path().join(".config/milena/profiles/prod.properties");
+    node.ok(&["topic", "list", "--command-config", file.to_str().unwrap()]);
+
+    write("secret.txt", "pw=wrong");
+    let nowhere = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    user.ok(&[], &format!("profile create gone -b {nowhere}"));
+    write("gone.properties", &format!("bootstrap.servers={nowhere}"));
+    let [server, config, profile] = ["MILENA_BOOTSTRAP_SERVER", "MILENA_COMMAND_CONFIG", "MILENA_PROFILE"];
+    for (variables, hint) in [
+        (&[(profile, "prod")][..], "/prod.properties (profile 'prod')."),
+        (&[(server, &node.address), (config, "my.properties")], "in my.properties (MILENA_COMMAND_CONFIG)."),
+        (&[(profile, "gone")], "/gone.properties (profile 'gone')."),
+        (&[(server, &nowhere)], "change MILENA_BOOTSTRAP_SERVER."),
+        (&[(config, "gone.properties")], "change bootstrap.servers in gone.properties (MILENA_COMMAND_CONFIG)."),
+    ] {
+        let (_, said) = user.run(variables, "topic list");
+        assert!(said.contains(hint) && !said.contains("--bootstrap") && !said.contains("--command"), "{said}");
+    }
 }

@@ -10,22 +10,23 @@ use metadata::{
 };
 use protocol::ErrorCode;
 
-use super::{cluster_error, connection, is_denied, refusal, refused_with};
+use super::{Origin, cluster_error, connection, is_denied, refusal, refused_with};
 use crate::{error::chain, human};
 
 const WHICH_ARE_DOWN: &str = "`milena cluster describe` shows which brokers are down, and what to do.";
 
-pub(super) fn of(error: &(dyn Error + 'static)) -> Option<String> {
+pub(super) fn of(error: &(dyn Error + 'static), origin: &Origin) -> Option<String> {
     if is_denied(error) {
         return Some("The ACLs do not allow this user that. `milena acl add --help` shows how to allow it.".to_owned());
     }
-    cluster_error(error).and_then(of_cluster).or_else(|| of_message(error)).or_else(|| of_code(error))
+    let of_cluster = cluster_error(error).and_then(|error| of_cluster(error, origin));
+    of_cluster.or_else(|| of_message(error)).or_else(|| of_code(error, origin))
 }
 
-fn of_cluster(error: &ClusterError) -> Option<String> {
+fn of_cluster(error: &ClusterError, origin: &Origin) -> Option<String> {
     let hint = match error {
-        ClusterError::Unreachable { tried } => return Some(connection::of_bootstrap(tried)),
-        ClusterError::Broker { error, .. } => match connection::of_settings(error) {
+        ClusterError::Unreachable { tried } => return Some(connection::of_bootstrap(tried, origin)),
+        ClusterError::Broker { error, .. } => match connection::of_settings(error, origin) {
             // A broker that dies also ends a handshake.
             Some(hint) if !error.is_retriable() => return Some(hint),
             _ => {
@@ -46,8 +47,10 @@ fn of_cluster(error: &ClusterError) -> Option<String> {
             WHICH_ARE_DOWN
         }
         ClusterError::Call(CallError::Unsupported { theirs: None, .. }) => {
-            "This may be the port of a controller, or a broker that is too old. --bootstrap-server needs a broker's \
-             port."
+            let servers = origin.servers();
+            return Some(format!(
+                "This may be the port of a controller, or a broker that is too old. {servers} needs a broker's port."
+            ));
         }
         ClusterError::Call(CallError::Closed { .. }) => "The broker may have stopped. If not, its log has the reason.",
         ClusterError::Call(CallError::TimedOut { .. }) => {
@@ -80,7 +83,7 @@ fn meant(kind: ResourceType, name: &str) -> Option<&'static str> {
     same.map(|def| def.name).or_else(|| table::nearest(kind, name))
 }
 
-fn of_code(error: &(dyn Error + 'static)) -> Option<String> {
+fn of_code(error: &(dyn Error + 'static), origin: &Origin) -> Option<String> {
     let is_of_records = chain(error).any(|cause| matches!(cause.downcast_ref(), Some(ProduceError::Refused { .. })));
     let hint = match refused_with(error)? {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => "`milena topic list` shows all topics.",
@@ -100,7 +103,9 @@ fn of_code(error: &(dyn Error + 'static)) -> Option<String> {
         | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND
         | ErrorCode::COORDINATOR_NOT_AVAILABLE => WHICH_ARE_DOWN,
         ErrorCode::KAFKA_STORAGE_ERROR => "`milena cluster describe` shows which disk or store fails, and what to do.",
-        ErrorCode::MISMATCHED_ENDPOINT_TYPE => "This is the port of a controller; --bootstrap-server needs a broker's.",
+        ErrorCode::MISMATCHED_ENDPOINT_TYPE => {
+            return Some(format!("This is the port of a controller; {} needs a broker's.", origin.servers()));
+        }
         ErrorCode::MESSAGE_TOO_LARGE => "The topic's max.message.bytes limits the size of a batch.",
         ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC => "A member of the group reads the topic; stop it first.",
         ErrorCode::SECURITY_DISABLED => {
