@@ -132,10 +132,10 @@ impl FeaturePlan {
 
     /// Sets the levels, and waits until the broker shows them, so that the next command sees them too.
     pub async fn apply(&mut self, admin: &Admin) -> Result<(), OperationError> {
+        self.is_applied = true;
         let result = self.ask(admin, false).await;
         let subject = "not all levels may have been set, and `milena feature list` shows which";
         result.map_err(|error| OperationError::request(subject, error))?;
-        self.is_applied = true;
         let mut retry = admin.cluster().retry();
         while let Ok(features) = admin.features().await {
             let is_shown =

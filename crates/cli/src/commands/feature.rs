@@ -98,9 +98,9 @@ async fn change(out: &mut Out, admin: &Admin, mut plan: FeaturePlan, consent: &C
     if !consent.is_given(out, &plan, print_plan, "Go on?")? {
         return Ok(());
     }
-    plan.apply(admin).await?;
+    let result = plan.apply(admin).await.map_err(Into::into);
     let verb = if plan.is_downgrade { "Downgraded" } else { "Upgraded" };
-    out.print(&plan, |out, plan| {
+    out.print_outcome(&plan, result, |out, ()| {
         Ok(out.line(format!("{verb} {}.", text::counted(plan.updates.len() as i64, "feature")))?)
     })
 }

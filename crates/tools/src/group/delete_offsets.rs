@@ -51,12 +51,12 @@ impl DeleteOffsetsPlan {
     /// Deletes them. The coordinator refuses that while a member reads the topic.
     pub async fn apply(&mut self, admin: &Admin) -> Result<(), OperationError> {
         let partitions = self.offsets.iter().map(|(index, _)| *index).collect::<Vec<_>>();
+        self.is_applied = true;
         let deleted = match self.is_share {
             true => admin.delete_share_offsets(&self.group, &self.topic).await,
             false => admin.delete_offsets(&self.group, &self.topic, &partitions).await,
         };
         deleted.map_err(about("group", &self.group))?;
-        self.is_applied = true;
         Ok(())
     }
 }

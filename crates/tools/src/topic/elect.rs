@@ -79,6 +79,8 @@ pub enum Outcome {
 pub struct ElectPlan {
     pub kind: ElectionType,
     pub elections: Vec<Election>,
+    /// Why more groups may have read records that are lost.
+    pub unknown: Vec<String>,
     is_applied: bool,
 }
 
@@ -93,7 +95,7 @@ impl ElectPlan {
         let topics = select(admin, names, partitions).await?;
         let up = brokers_up(admin).await?;
         let elections = all(&topics).filter_map(|(name, partition)| election(kind, name, partition, &up));
-        let mut plan = Self { kind, elections: elections.collect(), is_applied: false };
+        let mut plan = Self { kind, elections: elections.collect(), unknown: Vec::new(), is_applied: false };
         if kind == ElectionType::Unclean && plan.planned().next().is_some() {
             plan.find_losses(admin, &up).await;
         }
@@ -133,6 +135,10 @@ impl ElectPlan {
                 loss.groups = read.filter(|(_, offset)| *offset > end).collect();
             }
             election.loss = Some(loss);
+        }
+        self.unknown = readers.unknown;
+        if self.planned().any(|election| election.loss.as_ref().and_then(Loss::end).is_none()) {
+            self.unknown.push("a broker has not said where its log ends".to_owned());
         }
     }
 
@@ -257,7 +263,12 @@ fn election(
 impl ToJson for ElectPlan {
     fn to_json(&self) -> Value {
         let kind = if self.kind == ElectionType::Unclean { "unclean" } else { "preferred" };
-        json!({ "election_type": kind, "executed": self.is_applied, "partitions": self.elections.to_json() })
+        json!({
+            "election_type": kind,
+            "executed": self.is_applied,
+            "partitions": self.elections.to_json(),
+            "groups_may_be_incomplete": !self.unknown.is_empty(),
+        })
     }
 }
 

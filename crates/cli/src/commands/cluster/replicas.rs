@@ -79,10 +79,10 @@ pub(crate) async fn run(out: &mut Out, admin: &Admin, options: &ChangeReplicas) 
     if !options.consent.is_given(out, &plan, |out, plan| print_plan(out, plan, &cost), "Carry it out?")? {
         return Ok(());
     }
-    let moves = Moves::begin(admin, &survey, written, &limit, Goal::Planned(&plan.plan), &out.program).await?;
-    let moved = moves.finish().await?;
     plan.is_applied = true;
-    out.print(&plan, |out, plan| {
+    let moves = Moves::begin(admin, &survey, written, &limit, Goal::Planned(&plan.plan), &out.program).await;
+    let result = async { moves?.finish().await }.await;
+    out.print_outcome(&plan, result, |out, moved| {
         let partitions = text::counted(plan.plan.changes.len() as i64, "partition");
         let took = text::duration(moved.took.as_millis() as u64);
         Ok(out.line(format!("Changed the replicas of {partitions} of {} in {took}.", plan.topic))?)

@@ -39,8 +39,8 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &DeleteOffsets) -
     if !command.consent.is_given(out, &plan, print_plan, "Go on?")? {
         return Ok(());
     }
-    plan.apply(admin).await?;
-    out.print(&plan, |out, plan| Ok(out.line(format!("Deleted {}.", offsets(plan)))?))
+    let result = plan.apply(admin).await.map_err(Into::into);
+    out.print_outcome(&plan, result, |out, ()| Ok(out.line(format!("Deleted {}.", offsets(&plan)))?))
 }
 
 fn offsets(DeleteOffsetsPlan { group, topic, offsets, .. }: &DeleteOffsetsPlan) -> String {

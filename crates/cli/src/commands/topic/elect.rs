@@ -124,6 +124,9 @@ fn print_losses(out: &mut Out, plan: &ElectPlan) -> Result<()> {
             out.line(format!("Group {group} has read {partition} up to offset {offset}, and may skip new records."))?;
         }
     }
+    for why in &plan.unknown {
+        out.line(format!("It is not known whether other groups have read lost records: {why}."))?;
+    }
     Ok(out.line("")?)
 }
 

@@ -42,6 +42,20 @@ fn the_acls_that_a_hint_names_are_all_that_the_command_needs() {
         admin.ok("acl remove User:app --all");
     }
 
+    // Only a user who sees a topic gets as far as to read it by a pattern.
+    admin.ok("acl add User:app describe topic orders");
+    let said = app.fails("consume --regex 'ord.*'");
+    assert!(!said.contains("ord.*"), "{said}");
+    admin.follow(&said.replace("ADMIN_FILE", "admin.properties"), "consume orders");
+    app.ok("consume --regex 'ord.*'");
+
+    // A plan that fails still prints its object.
+    admin.ok("consume orders --group kept");
+    admin.ok("acl add User:app describe group kept");
+    let said = app.fails("group delete-offsets kept --topic orders --yes -o json 2>/dev/null");
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&said).unwrap()["executed"], true);
+    admin.ok("acl remove User:app --all");
+
     admin.ok("acl add User:app write topic orders");
     let said = admin.ok("acl check User:app write topic orders --from 127.0.0.1");
     assert!(said.starts_with("yes: ") && said.matches("may write").count() == 1, "{said}");

@@ -32,6 +32,7 @@ fn an_unclean_election_first_says_what_it_loses() {
         "groups_ahead": [{ "group": "billing", "offset": 4 }],
     });
     assert_eq!(plan["partitions"][0]["loss"], loss, "{plan}");
+    assert_eq!(plan["groups_may_be_incomplete"], false);
     cluster.ok("group delete billing");
     cluster.says(2, "topic elect orders --unclean", &["unknown", "are lost", "needs --yes"]);
     assert_eq!(cluster.partitions("orders", "leader"), json!([null]));
@@ -43,6 +44,23 @@ fn an_unclean_election_first_says_what_it_loses() {
     cluster.says(0, "topic elect", &["Elected 1 leader"]);
     assert_eq!(cluster.partitions("orders", "leader"), json!([2]));
     cluster.says(0, "topic elect", &["No election is needed"]);
+}
+
+#[test]
+fn an_unclean_election_says_that_it_cannot_ask_all_groups() {
+    let mut cluster = Cluster::start("");
+    [2, 3].into_iter().for_each(|id| cluster.add_broker(id, ""));
+    cluster.ok("topic create __consumer_offsets --replica-assignment 2");
+    cluster.ok("topic create orders --replica-assignment 2:3");
+    cluster.produce("orders", "a");
+    cluster.end(3, "-TERM");
+    cluster.wait_for_partitions("orders", "isr", &json!([[2]]));
+    cluster.end(2, "-TERM");
+    cluster.start_node(3);
+    cluster.wait_for_broker(3, "up");
+    let elect = "topic elect orders --unclean --dry-run";
+    cluster.says(0, elect, &["It is not known whether other groups", "no leader for 1 partition"]);
+    assert_eq!(cluster.json(elect)["groups_may_be_incomplete"], true);
 }
 
 #[test]

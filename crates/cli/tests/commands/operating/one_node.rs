@@ -28,6 +28,7 @@ fn records_are_deleted_only_after_a_plan_and_a_yes() {
     let time = cluster.ok("consume orders -p 1 -n 1 --format %T");
     let time = time.lines().next().unwrap();
     cluster.says(0, "topic trim orders --before 2001-01-01 --yes", &["no such records"]);
+    cluster.says(0, "topic trim orders --before -1h --yes", &["no such records"]);
     assert_eq!(cluster.json(&format!("topic trim orders --before {time} --yes"))["partitions"][0]["deleted"], true);
     assert_eq!(cluster.consume("orders"), "xy");
     cluster.ok("topic trim orders --all --yes");
