@@ -5,7 +5,10 @@
 
 use std::ffi::OsString;
 
-use clap::error::{ContextKind, Error};
+use clap::{
+    Command, CommandFactory as _,
+    error::{ContextKind, Error},
+};
 use tools::consume::Span;
 
 /// The command (empty for any), the other tool's option, and Milena's.
@@ -117,13 +120,17 @@ pub(crate) fn respelled(words: &[OsString]) -> Vec<OsString> {
     let command = words.get(1).and_then(|word| word.to_str()).unwrap_or_default();
     let mut new: Vec<OsString> = Vec::new();
     let mut rest = words.iter();
+    let all = crate::Cli::command();
+    let mut innermost = &all;
     while let Some(word) = rest.next() {
+        innermost = innermost.find_subcommand(word).unwrap_or(innermost);
         let (name, attached) = split(word.to_str().unwrap_or_default());
         let value = attached.or_else(|| rest.as_slice().first()?.to_str());
         let is_operand = OPERANDS.iter().any(|(of, names)| *of == command && names.contains(&name));
         let spelling = SPELLINGS.iter().find(|(of, theirs, _)| [command, ""].contains(of) && *theirs == name);
         match (name, value, spelling) {
             ("--", ..) => new.extend([word].into_iter().chain(rest.by_ref()).cloned()),
+            _ if (is_operand || spelling.is_some()) && has_option(innermost, name) => new.push(word.clone()),
             ("help", None, _) if new.len() == 2 => new.push("--help".into()),
             // The topic of `produce` stands before its file.
             (_, Some(value), _) if is_operand => {
@@ -146,6 +153,15 @@ pub(crate) fn respelled(words: &[OsString]) -> Vec<OsString> {
         }
     }
     new
+}
+
+/// Whether a command has an option of this name itself, such as `--brokers` of `topic replicas`.
+fn has_option(command: &Command, name: &str) -> bool {
+    command.get_arguments().any(|option| {
+        let longs = option.get_long().into_iter().chain(option.get_all_aliases().unwrap_or_default());
+        let shorts = option.get_short().into_iter().chain(option.get_all_short_aliases().unwrap_or_default());
+        longs.map(|long| format!("--{long}")).chain(shorts.map(|short| format!("-{short}"))).any(|own| own == name)
+    })
 }
 
 fn is_like_an_offset(text: &str) -> bool {

@@ -77,8 +77,8 @@ pub(crate) struct Produce {
     /// The text between key and value in each line, \t for a tab; without this option, empty lines are records too
     #[arg(short, short_alias = 'K', long, value_name = "TEXT")]
     key_separator: Option<Separator>,
-    /// Write an empty value as null, which deletes its key from a compacted topic; with --key and without input, write
-    /// one such record
+    /// Write an empty value as null, which deletes its key from a compacted topic; with --key and without FILE, write
+    /// one such record, and do not read standard input
     #[arg(short = 'Z', long)]
     tombstone: bool,
     /// What a line is
@@ -321,9 +321,9 @@ async fn write(command: &Produce, input: Lines, import: &mut Import) -> Result<(
 }
 
 impl Produce {
-    /// Whether it writes a tombstone if there is no input.
+    /// Whether it writes one tombstone, and reads nothing: standard input may belong to a loop around the command.
     fn is_one_tombstone(&self) -> bool {
-        self.tombstone && self.key.is_some()
+        self.tombstone && self.key.is_some() && self.file.is_none()
     }
 }
 
@@ -336,7 +336,7 @@ fn open(command: &Produce) -> Result<Lines> {
             }
             Box::new(file)
         }
-        None if command.is_one_tombstone() && io::stdin().is_terminal() => Box::new(io::empty()),
+        None if command.is_one_tombstone() => Box::new(io::empty()),
         None => {
             if io::stdin().is_terminal() && !command.quiet {
                 note!("Each line becomes a record. Press Ctrl-D to end.");

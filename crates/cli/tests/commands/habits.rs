@@ -38,6 +38,8 @@ fn the_spelling_of_other_tools_works() {
         ("produce users -k user1", "for a key, write --key"),
         ("consume orders --format text", "no part of the record"),
         ("consume orders --format %v{hex}", "no modifiers"),
+        ("consume orders --offset +1", "+1 means offset 1"),
+        ("consume orders --group billing --key k", "also commits the records that the filter leaves out"),
         ("consume orders -f json", "-f means --follow"),
         ("consume orders -f --from-beginning -n 1 --timeout 60", "--max-time"),
     ] {
@@ -59,6 +61,8 @@ fn other_commands_of_other_tools_get_milenas_form() {
         ("consume orders --property print.key=true", "--format"),
         ("consume orders -e", "stops at the end"),
         ("consume orders -o stored", "--group"),
+        ("topic replicas orders --brokers 3,1,2", "provided:\n  --partition"),
+        ("--brokers h:1 topic replicas orders --brokers 3,1,2 -p 0 --yess", "'--yess'"),
         ("cluster info", "milena cluster describe"),
         ("topic list -X sasl.password=hunter2", "--command-config"),
     ] {

@@ -20,6 +20,12 @@ fn a_given_key_and_a_tombstone_are_written() {
     node.ok(&words("produce users --key user1 --tombstone"));
     node.ok_with(&words("produce users -k : -Z"), "user2:b\nuser2:\n");
     assert_eq!(node.ok(&words("consume users --format %k=%V;")), "user1=7;user1=-1;user2=1;user2=-1;");
+
+    // In a loop of a shell, standard input has the next keys.
+    node.ok_with(&words("produce loop --key a --tombstone"), "b\nc\n");
+    node.ok_with(&words("produce loop - --key d --tombstone"), "x\n\n");
+    node.ok(&words("produce loop - --key e --tombstone"));
+    assert_eq!(node.ok(&words("consume loop --format %k=%V;")), "a=-1;d=1;d=-1;");
 }
 
 #[test]
