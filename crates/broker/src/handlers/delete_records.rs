@@ -83,8 +83,7 @@ pub fn handle(
             partitions.push(result);
         }
         // The records are gone for readers now, whatever becomes of the wait for the disk and the followers.
-        // Kafka Streams deletes what it has processed of its own topics twice a minute.
-        if !moved.is_empty() && !name.ends_with("-repartition") {
+        if !moved.is_empty() {
             let old = listed(moved.iter().map(|(index, old, _)| format!("{index}: {old}")));
             let new = listed(moved.iter().map(|(index, _, new)| format!("{index}: {new}")));
             cx.asker().did(&Change::of("deleted records", "topic", &name).was(old).is(new));
