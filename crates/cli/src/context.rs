@@ -110,7 +110,10 @@ impl Context {
     /// Connects to the cluster to write or read records. A silent broker does not end the operation: its request gets
     /// only a part of the time, and another broker takes over.
     pub(crate) async fn cluster_for_records(&self) -> Result<Cluster> {
-        self.connect(self.options.clone().with_failover()).await
+        let mut options = self.options.clone().with_failover();
+        // These commands say themselves what has become of their records.
+        options.connect.last_change = client::connection::LastChange::default();
+        self.connect(options).await
     }
 
     async fn connect(&self, options: ClusterOptions) -> Result<Cluster> {
@@ -143,6 +146,7 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
             // A closed pipe must not hide that the command has failed.
             let flushed = context.out.flush();
             let Err(error) = result else { return Ok(flushed?) };
+            let error = failure::with_doubt(error, &context.options);
             cut = error.downcast_ref::<Cut>().map(|cut| cut.exit_code);
             let error = if target.is_implied() { error.context(target.to_string()) } else { error };
             Err(failure::explain(error, &context.options, &target.origin, context.connected.take()).await)

@@ -130,6 +130,14 @@ pub(crate) async fn explain(
     During { error, attempt }.into()
 }
 
+/// Adds to an error that the change of its command may still take effect, if that is so.
+pub(crate) fn with_doubt(error: Error, options: &ClusterOptions) -> Error {
+    match tools::failure::may_take_effect(&options.connect.last_change, error.as_ref()) {
+        true => error.context("the change is not confirmed, and may still take effect"),
+        false => error,
+    }
+}
+
 /// Adds the reason to an error that did not go away with retries: requests for several brokers all went to the same
 /// one.
 fn because_of(clashes: Vec<Clash>, error: Error) -> Error {

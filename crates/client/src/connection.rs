@@ -36,10 +36,12 @@ use tokio::{
 };
 
 mod error;
+mod last_change;
 mod versions;
 
 use error::CLOSED;
 pub use error::{CallError, ConnectError};
+pub use last_change::LastChange;
 pub use versions::{Feature, Versions};
 
 /// The largest response in bytes. A Fetch asks for less, so anything larger does not come from a broker.
@@ -66,6 +68,8 @@ pub struct ConnectOptions {
     pub tls: Option<Connector>,
     /// How to log in, if the listener wants that.
     pub login: Option<Arc<Credentials>>,
+    /// Where connections note the requests that change the cluster.
+    pub last_change: LastChange,
 }
 
 impl Default for ConnectOptions {
@@ -76,6 +80,7 @@ impl Default for ConnectOptions {
             request_timeout: Duration::from_secs(30),
             tls: None,
             login: None,
+            last_change: LastChange::default(),
         }
     }
 }
@@ -287,7 +292,23 @@ impl Connection {
         version: i16,
         within: Duration,
     ) -> Result<Answer, CallError> {
-        self.submit(request, version).await?.answer(within).await
+        let (submitted, last_change) = (self.submit(request, version).await?, &self.shared.options.last_change);
+        last_change.note(ApiKey(R::KEY), false);
+        let answer = submitted.answer(within).await?;
+        last_change.note(ApiKey(R::KEY), true);
+        Ok(answer)
+    }
+
+    /// Like [`Self::call`], but a request that only validates does not count as a change.
+    pub(crate) async fn change<'r, R: Request<'r> + Encode>(
+        &self,
+        request: &R,
+        validate_only: bool,
+    ) -> Result<Answer, CallError> {
+        if !validate_only {
+            return self.call(request).await;
+        }
+        self.submit(request, self.version::<R>()?).await?.answer(self.shared.options.request_timeout).await
     }
 
     /// Submits a request without waiting for the response. Requests are sent in the order of these calls, and the

@@ -20,8 +20,10 @@ use crate::{
 mod connection;
 mod hint;
 mod origin;
+mod unconfirmed;
 
 pub use origin::Origin;
+pub use unconfirmed::may_take_effect;
 
 /// The kind of a failure. Its number is the exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

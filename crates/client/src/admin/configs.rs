@@ -262,7 +262,7 @@ impl Admin {
         let result = self
             .cluster
             .retrying(node, async |connection| {
-                let answer = connection.call(&request).await?;
+                let answer = connection.change(&request, validate_only).await?;
                 let response = answer.read::<IncrementalAlterConfigsRequest<'_>>()?;
                 let result = response.responses.first();
                 let checked =

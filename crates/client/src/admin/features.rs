@@ -43,7 +43,8 @@ impl Admin {
         });
         let request =
             UpdateFeaturesRequest { timeout_ms: CHANGE_TIMEOUT_MS, feature_updates: updates.collect(), validate_only };
-        let answer = self.cluster.call(Node::Controller, &request).await?;
+        let connection = self.cluster.connection(Node::Controller).await?;
+        let answer = connection.change(&request, validate_only).await.map_err(ClusterError::from)?;
         let response = answer.read::<UpdateFeaturesRequest<'_>>().map_err(ClusterError::from)?;
         Refusal::check(response.error_code, response.error_message.as_ref())?;
         let mut results = response.results.iter();

@@ -100,7 +100,7 @@ impl Admin {
         let result = self
             .cluster
             .retrying(Node::Controller, async |connection| {
-                let answer = connection.call(&request).await?;
+                let answer = connection.change(&request, validate_only).await?;
                 let response = answer.read::<CreateTopicsRequest<'_>>()?;
                 let result = response.topics.first().map_or(Err(unmentioned()), |topic| {
                     Refusal::check(topic.error_code, topic.error_message.as_ref()).map(|()| CreatedTopic {
@@ -168,7 +168,7 @@ impl Admin {
         let result = self
             .cluster
             .retrying(Node::Controller, async |connection| {
-                let answer = connection.call(&request).await?;
+                let answer = connection.change(&request, validate_only).await?;
                 let response = answer.read::<CreatePartitionsRequest<'_>>()?;
                 let result = response.results.first();
                 let checked =
