@@ -60,6 +60,20 @@ fn what_consume_prints_as_json_is_written_back_without_loss() {
     }
 }
 
+#[test]
+fn what_kcat_prints_as_json_is_read() {
+    let node = Node::start();
+    node.ok(&words("topic create copy -c retention.ms=-1"));
+    let line = json!({
+        "topic": "orders", "partition": 0, "offset": 7, "tstype": "create", "ts": 5, "broker": 1,
+        "headers": ["a", "1", "b", null], "key": "k", "payload": "v",
+    });
+    node.ok_with(&words("produce copy --input json"), &line.to_string());
+    let read: Value = serde_json::from_str(&node.ok(&words("consume copy -o json"))).unwrap();
+    assert!(read["key"] == "k" && read["value"] == "v" && read["timestamp"] == 5, "{read}");
+    assert_eq!(read["headers"], json!([{ "key": "a", "value": "1" }, { "key": "b", "value": null }]));
+}
+
 /// The value of `--skip` in the line that begins with `advice`.
 fn skip_of<'a>(said: &'a str, advice: &str) -> &'a str {
     let line = said.lines().find(|line| line.starts_with(advice)).unwrap_or_else(|| panic!("{said}"));
@@ -104,10 +118,18 @@ fn an_import_that_one_partition_refuses_goes_on_without_duplicates() {
 
 #[test]
 fn lines_without_an_answer_are_unknown() {
+    let (_, said) = interrupted_without_an_answer(&[]);
+    assert!(said.contains("written      lines 1-2") && said.contains("unknown      line 3"), "{said}");
+    let json: Value = serde_json::from_str(&interrupted_without_an_answer(&["-o", "json"]).0).unwrap();
+    assert!(json["skip_written"] == "2" && json["skip_written_and_unknown"] == "3", "{json}");
+}
+
+/// The output and the errors of a producer whose third line gets no answer.
+fn interrupted_without_an_answer(options: &[&str]) -> (String, String) {
     let node = Node::start();
     node.ok(&words("topic create orders"));
     let mut command = Command::new(MILENA);
-    command.args(["produce", "orders", "-b", &node.address, "--timeout", "10m"]);
+    command.args(["produce", "orders", "-b", &node.address, "--timeout", "10m"]).args(options).stdout(Stdio::piped());
     let mut producer = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut input = producer.stdin.take().unwrap();
     let signal =
@@ -135,7 +157,7 @@ fn lines_without_an_answer_are_unknown() {
     let output = producer.wait_with_output().unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(143), "{said}");
-    assert!(said.contains("written      lines 1-2") && said.contains("unknown      line 3"), "{said}");
+    (String::from_utf8(output.stdout).unwrap(), said)
 }
 
 #[test]

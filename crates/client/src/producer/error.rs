@@ -69,7 +69,13 @@ impl fmt::Display for ProduceError {
             Self::Cluster(error) => error.fmt(f),
             Self::Refused { partition, code, message } => {
                 let message = message.as_deref().filter(|m| !m.is_empty()).unwrap_or(code.message());
-                write!(f, "{partition} refused the records: {message} ({code})")
+                match *code {
+                    // The leader gives these answers after it has appended the batch.
+                    ErrorCode::REQUEST_TIMED_OUT | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND => {
+                        write!(f, "{partition} has not confirmed the records, but may have them: {message} ({code})")
+                    }
+                    _ => write!(f, "{partition} refused the records: {message} ({code})"),
+                }
             }
             Self::Unanswered { partition } => write!(f, "the response to Produce does not contain {partition}"),
             Self::NoProducerId { code } => write!(f, "cannot get a producer id: {} ({code})", code.message()),

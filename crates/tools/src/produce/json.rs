@@ -1,10 +1,10 @@
-//! Reads a record as `consume --output json` prints it.
+//! Reads a record as `consume --output json` or `kcat -J` prints it.
 //!
 //! It is strict: if it took any object for a record, a file of other JSON would become a row of tombstones.
 
 use client::producer::NewRecord;
 use protocol::types::Timestamp;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::base64;
 
@@ -17,7 +17,10 @@ pub(super) fn record(line: &[u8]) -> Result<(Option<i32>, NewRecord), String> {
         return Err("it is no JSON object; each record takes one line, as `jq -c` writes it".to_owned());
     };
     if !object.contains_key("value") && !object.contains_key("value_base64") {
-        return Err(r#"it has no "value"; without --input json, the whole line is the value"#.to_owned());
+        if !object.contains_key("payload") || !object.contains_key("ts") {
+            return Err(r#"it has no "value"; without --input json, the whole line is the value"#.to_owned());
+        }
+        from_kcat(&mut object)?;
     }
     let (key, value) = (bytes(&mut object, "key", "key_base64")?, bytes(&mut object, "value", "value_base64")?);
     let headers = match take(&mut object, "headers") {
@@ -39,6 +42,25 @@ pub(super) fn record(line: &[u8]) -> Result<(Option<i32>, NewRecord), String> {
         return Err(format!(r#"a record has no "{name}", only key, value, headers, timestamp and partition"#));
     }
     Ok((partition, NewRecord { key, value, headers, timestamp }))
+}
+
+/// Gives a record of kcat our names. Its headers are one list, in which names and values alternate.
+fn from_kcat(object: &mut Map<String, Value>) -> Result<(), String> {
+    object.retain(|name, _| !["tstype", "broker"].contains(&name.as_str()));
+    for (theirs, ours) in [("payload", "value"), ("ts", "timestamp")] {
+        let value = object.remove(theirs).unwrap_or_default();
+        object.insert(ours.to_owned(), value);
+    }
+    let headers = match take(object, "headers") {
+        None => return Ok(()),
+        Some(Value::Array(flat)) if flat.len().is_multiple_of(2) && flat.iter().step_by(2).all(Value::is_string) => {
+            flat
+        }
+        Some(_) => return Err(r#"beside "payload", its "headers" must look like ["a", "1"]"#.to_owned()),
+    };
+    let headers = headers.chunks_exact(2).map(|pair| json!({ "key": pair[0], "value": pair[1] }));
+    object.insert("headers".to_owned(), headers.collect());
+    Ok(())
 }
 
 const HEADERS: &str = r#"its "headers" must look like [{"key": "a", "value": "1"}]"#;

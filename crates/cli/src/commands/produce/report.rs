@@ -84,9 +84,13 @@ pub(super) fn failed(context: &mut Context, command: &Produce, import: &Import, 
         return;
     }
     if context.out.is_json() {
-        let (written, unknown, skip) = (written.to_json(), unknown.to_json(), skip.argument());
-        let progress =
-            json!({ "topic": command.topic, "written_lines": written, "unknown_lines": unknown, "skip": skip });
+        let progress = json!({
+            "topic": command.topic,
+            "written_lines": written.to_json(),
+            "unknown_lines": unknown.to_json(),
+            "skip_written": skip.argument(),
+            "skip_written_and_unknown": skip.with(&unknown).argument(),
+        });
         // The error matters more than a closed pipe.
         _ = context.out.json(&progress);
         return;
