@@ -23,6 +23,8 @@ mod certificates;
 mod console;
 #[path = "commands/consume.rs"]
 mod consume;
+#[path = "commands/doubts.rs"]
+mod doubts;
 #[path = "commands/groups.rs"]
 mod groups;
 #[path = "commands/habits.rs"]

@@ -15,6 +15,7 @@ use client::{
 mod brokers;
 mod certificates;
 mod groups;
+mod groups_ahead;
 mod groups_behind;
 pub mod health;
 pub(crate) mod json;

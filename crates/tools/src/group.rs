@@ -14,11 +14,13 @@ use serde_json::{Value, json};
 
 use crate::{ToJson, topic};
 
+mod beyond_end;
 pub mod delete_offsets;
 mod describe;
 pub mod offsets_file;
 pub mod reset_offsets;
 
+pub use beyond_end::BeyondEnd;
 pub use describe::{GroupReport, Progress, describe, describe_briefly};
 
 /// The groups that have a coordinator, by id.

@@ -17,6 +17,7 @@ pub mod error;
 pub mod failure;
 pub mod feature;
 pub mod group;
+pub mod hidden;
 pub mod human;
 mod json;
 pub mod jvm_options;

@@ -111,7 +111,7 @@ async fn describe(out: &mut Out, admin: &Admin, groups: &[String]) -> Result<()>
         groups => (groups.to_vec(), ""),
     };
     // Coordinators leave out the offsets in topics that the user may not see.
-    let may_hide = !out.is_json() && tools::cluster::may_hide(admin).await;
+    let may_hide = !out.is_json() && tools::hidden::may_hide_topics(admin).await;
     let mut all = Vec::new();
     for (i, id) in ids.iter().enumerate() {
         let report = group::describe(admin, id).await?;
@@ -169,7 +169,7 @@ fn print_report(out: &mut Out, report: &GroupReport, may_hide: bool) -> Result<(
     let which = if is_oldest { "the oldest" } else { "one of them" };
     let age = age.map_or_else(String::new, |ms| format!(", {which} written {} ago", text::duration(ms)));
     out.line(format!("  lag      {lag}{age}"))?;
-    report.remarks().iter().try_for_each(|remark| out.line(format!("           {remark}")))?;
+    report.remarks().iter().try_for_each(|remark| out.advice(format!("           {remark}")))?;
     if may_hide {
         out.line("           This covers only the topics that this user may see.")?;
     }

@@ -31,6 +31,7 @@ fn tests_of(kind: Kind) -> &'static str {
         | Kind::GroupsAbandoned
         | Kind::GroupsWithoutCommits
         | Kind::RecordsMissed
+        | Kind::OffsetsBeyondEnd
         | Kind::TransactionOpen => "remedies/clients.rs",
         Kind::RemoteStorageFails => "store_failures.rs",
         Kind::CertificateExpires | Kind::CertificateExpired => "certificates.rs",

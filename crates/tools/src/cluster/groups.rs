@@ -49,7 +49,8 @@ pub struct Group {
     /// Why its offsets or its members are not known.
     pub(super) refusal: Option<ErrorCode>,
     committed: Vec<(Place, Offset)>,
-    /// The partitions that its members read; `None` while it has no members, or rebalances.
+    /// The partitions that its members read; `None` while it rebalances. Without members, these are all partitions of
+    /// its topics, or `None` if it has committed in each of them.
     assigned: Option<SortedSet<Place>>,
 }
 
@@ -66,7 +67,7 @@ impl Group {
         self.committed.iter().copied()
     }
 
-    /// The partitions that a member reads, and in which the group has committed nothing.
+    /// The partitions that a member reads or would read, and in which the group has committed nothing.
     pub fn uncommitted(&self) -> impl Iterator<Item = Place> {
         let assigned = self.assigned.as_ref().filter(|_| self.is_known() && !self.is_share());
         let committed = assigned.map(|_| self.committed().map(|(place, _)| place).collect::<SortedSet<_>>());
@@ -83,6 +84,13 @@ impl Group {
     /// Whether a member reads a partition. While a group rebalances, its members have none, so all count.
     pub(super) fn is_reading(&self, place: Place) -> bool {
         self.has_members() && self.assigned.as_ref().is_none_or(|assigned| assigned.contains(&place))
+    }
+
+    /// The next member that subscribes to its topics also gets the partitions without a commit.
+    fn assign_its_topics(&mut self, topics: &[Topic]) {
+        let read = self.committed().map(|((topic, _), _)| topic).collect::<SortedSet<_>>();
+        let all = || read.iter().flat_map(|&topic| (0..topics[topic].partitions.len()).map(move |at| (topic, at)));
+        self.assigned = (all().count() > self.committed.len()).then(|| all().collect());
     }
 
     /// Notes an error in the answer about this group. A group that has just been deleted has no offsets.
@@ -139,6 +147,7 @@ pub(super) async fn coordinated(
     let (committed, started, described) =
         tokio::join!(join_all(committed), join_all(started), describe(connection, &active, by));
     committed.into_iter().chain(started).collect::<Result<(), ClusterError>>()?;
+    groups.iter_mut().filter(|group| !group.has_members()).for_each(|group| group.assign_its_topics(topics));
     groups.append(&mut shared);
     for group in groups.iter_mut().filter(|group| group.has_members()) {
         let Some(described) = &described else {

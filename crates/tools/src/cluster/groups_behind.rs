@@ -22,9 +22,10 @@ use tokio::time::{Instant, timeout_at};
 use super::{
     Group, Offsets, Place,
     groups::{START, by_leader, offsets, partition},
-    join_all,
+    groups_ahead, join_all,
     record_ages::last_records,
 };
+use crate::group::BeyondEnd;
 
 /// If a group lacks more offsets than this, there are records among them.
 const MARKERS_MAX: i64 = 100;
@@ -75,6 +76,10 @@ pub struct Groups {
     pub slow: Vec<SlowGroup>,
     pub uncommitted: Vec<Uncommitted>,
     pub missed: Vec<MissedRecords>,
+    /// The offsets that lie beyond the end of their partition.
+    pub ahead: Vec<BeyondEnd>,
+    /// The ends of these partitions, from a later moment than the offsets.
+    pub(super) passed_ends: SortedMap<Place, Offset>,
     /// Those without members that have unread records.
     pub abandoned: Vec<String>,
     /// Where the partitions begin in which a group has something to read.
@@ -175,8 +180,11 @@ pub(super) async fn judge(
     due: Timestamp,
     by: Instant,
 ) -> Groups {
-    let marks = Marks::ask(admin, &groups, ends, topics, due, by).await;
-    let (mut behind, mut unknown) = (Vec::new(), SortedSet::new());
+    let (marks, (ahead, unknown)) = tokio::join!(
+        Marks::ask(admin, &groups, ends, topics, due, by),
+        groups_ahead::find(admin, &groups, ends, topics, by)
+    );
+    let (mut behind, mut unknown) = (Vec::new(), unknown.into_iter().collect::<SortedSet<_>>());
     for group in &groups {
         let late = positions(group).filter(|&(place, next)| {
             marks.is_behind(group, (place, next)).unwrap_or_else(|| {
@@ -216,7 +224,9 @@ pub(super) async fn judge(
     let missed = groups.iter().filter(|group| !group.is_share()).filter_map(|group| marks.missed(group, topics));
     let missed = missed.collect();
     let unknown = unknown.iter().map(|place| partition(*place, topics)).collect();
-    Groups { all: groups, missed, starts: marks.starts, unknown, ..judged }
+    let passed_ends = ahead.iter().map(|(place, one)| (*place, one.end)).collect();
+    let ahead = ahead.into_iter().map(|(_, one)| one).collect();
+    Groups { all: groups, missed, ahead, passed_ends, starts: marks.starts, unknown, ..judged }
 }
 
 /// Omits the partitions in which a group lacks no record, only the marker that ends a transaction. Many clients commit

@@ -96,6 +96,7 @@ kinds! {
     GroupsAbandoned => "groups_abandoned",
     GroupsWithoutCommits => "groups_without_commits",
     RecordsMissed => "records_missed",
+    OffsetsBeyondEnd => "offsets_beyond_end",
     BrokerMissing => "broker_missing",
     BrokerUnused => "broker_unused",
     ReplicasInOneRack => "replicas_in_one_rack",

@@ -418,6 +418,9 @@ impl ClusterSnapshot {
     /// How many records are left in a partition for a group that goes on at `next`.
     #[must_use]
     pub fn unread(&self, place: Place, next: Offset) -> Option<i64> {
+        if self.groups.passed_ends.get(&place).is_some_and(|end| next > *end) {
+            return None;
+        }
         Some((self.ends.get(place)?.0 - next.0).max(0) - self.deleted(place, next)?)
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use client::{
     Admin, Cluster,
     admin::{AdminError, GroupDescription, GroupMember, OffsetSpec, Refusal},
-    cluster::ClusterError,
+    cluster::{ClusterError, Topic},
     consumer::Isolation,
 };
 use metadata::topic_name::CONSUMER_OFFSETS;
@@ -17,7 +17,7 @@ use protocol::{
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{Position, is_share, positions};
+use super::{BeyondEnd, Position, is_share, positions};
 use crate::{
     List, ToJson,
     cluster::{Brokers, Total, ages_ms},
@@ -33,7 +33,7 @@ const AGES_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub struct GroupReport {
     pub group: GroupDescription,
-    /// For each partition that it has read, or that a member is to read.
+    /// For each partition of the topics that it has read, or that a member is to read.
     pub progress: Vec<Progress>,
     /// The open transactions in these partitions. Members that read only committed records get no further.
     pub transactions: Vec<BlockingTransaction>,
@@ -51,11 +51,20 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// How many records the group has yet to read.
+    fn new(partition: TopicPartition, position: Option<Position>) -> Self {
+        Self { partition, position, start: None, end: None, age_ms: None }
+    }
+
+    /// How far the offset of the group lies beyond the end. The end is from a later moment, so this is no race.
+    #[must_use]
+    pub fn beyond_end(&self) -> Option<i64> {
+        Some((self.position.as_ref()?.offset.0 - self.end?.0).max(0))
+    }
+
+    /// How many records the group has yet to read. Beyond the end, it is not known which of them are new.
     #[must_use]
     pub fn lag(&self) -> Option<i64> {
-        let position = self.position.as_ref()?;
-        // The offsets are from different moments, so a reader can seem to be ahead.
+        let position = self.position.as_ref().filter(|_| self.beyond_end().is_none_or(|offsets| offsets == 0))?;
         position.lag.or_else(|| Some((self.end?.0 - position.offset.max(self.start?).0).max(0)))
     }
 
@@ -76,13 +85,7 @@ impl GroupReport {
     fn new(group: GroupDescription, mut positions: SortedMap<TopicPartition, Position>) -> Self {
         let assigned = group.members.iter().flat_map(|member| &member.assignment);
         let partitions = positions.keys().chain(assigned).cloned().collect::<SortedSet<_>>();
-        let progress = partitions.iter().map(|partition| Progress {
-            partition: partition.clone(),
-            position: positions.remove(partition),
-            start: None,
-            end: None,
-            age_ms: None,
-        });
+        let progress = partitions.iter().map(|partition| Progress::new(partition.clone(), positions.remove(partition)));
         Self { progress: progress.collect(), group, transactions: Vec::new() }
     }
 
@@ -94,7 +97,8 @@ impl GroupReport {
         }
     }
 
-    /// What the lag does not show, in sentences: partitions without a commit, and records that are gone.
+    /// What the lag does not show, in sentences: partitions without a commit, records that are gone, and offsets
+    /// beyond the end.
     #[must_use]
     pub fn remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();
@@ -114,6 +118,14 @@ impl GroupReport {
             let records = human::counted(total.known, "record");
             remarks.push(format!("{at_least}{records} {were} deleted before it read {them}."));
         }
+        for one in &self.progress {
+            let offset = one.position.as_ref().map(|position| position.offset);
+            let Some((offset, end)) = offset.zip(one.end).filter(|(offset, end)| offset > end) else { continue };
+            let partition = one.partition.clone();
+            remarks.push(format!("Its offset {offset} is beyond the end of {partition}, so it may skip new records."));
+            let command = BeyondEnd { group: self.group.id.clone(), partition, offset, end }.command();
+            remarks.push(format!("Stop its members, and run `{command}`."));
+        }
         remarks
     }
 
@@ -128,12 +140,25 @@ impl GroupReport {
         self.group.members.iter().filter(|member| member.assignment.contains(partition))
     }
 
+    /// The next member that subscribes to these topics also gets the partitions without a commit.
+    fn add_other_partitions(&mut self, topics: &[Topic]) {
+        let known = self.progress.iter().map(|one| one.partition.clone()).collect::<SortedSet<_>>();
+        for topic in topics {
+            let all = topic.partitions.iter().map(|one| TopicPartition::new(topic.name.as_str(), one.index));
+            self.progress.extend(all.filter(|name| !known.contains(name)).map(|name| Progress::new(name, None)));
+        }
+        self.progress.sort_by(|a, b| a.partition.cmp(&b.partition));
+    }
+
     /// Adds where the partitions begin and end, if their leader answers. A topic may have been deleted since the group
     /// read it.
     async fn add_ranges(&mut self, admin: &Admin) -> Result<(), AdminError> {
         let mut names = self.progress.iter().map(|one| one.partition.topic.as_str()).collect::<Vec<_>>();
         names.dedup();
         let topics = admin.topics(Some(&names)).await?;
+        if !is_share(&self.group) {
+            self.add_other_partitions(&topics);
+        }
         let led = self.progress.iter().map(|one| &one.partition).filter_map(|partition| {
             let topic = topics.iter().find(|topic| topic.name == partition.topic && topic.error.is_none())?;
             Some((partition, topic.partitions.iter().find(|one| one.index == partition.partition)?.leader?))
@@ -261,6 +286,7 @@ impl ToJson for GroupReport {
                 "end_offset": one.end.map(|end| end.0),
                 "lag": one.lag(),
                 "deleted_unread": one.deleted(),
+                "beyond_end": one.beyond_end(),
                 "lag_ms": if one.lag() == Some(0) { Some(0) } else { one.age_ms },
                 "metadata": one.position.as_ref().map(|position| &position.metadata),
                 "member_id": self.readers(&one.partition).next().map(|member| &member.id),

@@ -16,7 +16,7 @@ use protocol::{
 use serde_json::{Value, json};
 
 use super::{readers::Readers, select::select};
-use crate::{ToJson, error::OperationError};
+use crate::{ToJson, cluster::Brokers, error::OperationError, group::BeyondEnd, hidden::may_hide_topics};
 
 /// One request elects so many leaders. Their producers have to find the new ones, and wait meanwhile.
 const ELECTIONS_MAX: usize = metadata::balance::batch::LEADERS_MAX;
@@ -31,6 +31,25 @@ pub struct Election {
     /// What an unclean election loses.
     pub loss: Option<Loss>,
     pub outcome: Outcome,
+}
+
+impl Election {
+    /// The groups whose offsets lie beyond the end of the leader that was elected.
+    pub fn groups_ahead(&self) -> impl Iterator<Item = BeyondEnd> {
+        let ahead = || {
+            let (Outcome::Elected(leader), Some(loss)) = (&self.outcome, &self.loss) else { return None };
+            let at = self.candidates.iter().position(|id| Some(*id) == *leader);
+            Some((&loss.groups, at.and_then(|at| loss.ends[at]).unwrap_or(loss.end()?.0)))
+        };
+        ahead().into_iter().flat_map(move |(groups, end)| {
+            groups.iter().map(move |(group, offset)| BeyondEnd {
+                group: group.clone(),
+                partition: self.partition.clone(),
+                offset: *offset,
+                end,
+            })
+        })
+    }
 }
 
 /// What is known of the records that an unclean election gives up.
@@ -99,7 +118,37 @@ impl ElectPlan {
         if kind == ElectionType::Unclean && plan.planned().next().is_some() {
             plan.find_losses(admin, &up).await;
         }
+        plan.add_silent_leaders(admin, &topics).await;
         Ok(plan)
+    }
+
+    /// Adds the partitions that only seem to need no election. The metadata name a dead leader until the controller
+    /// notices it, and for ever without a controller.
+    async fn add_silent_leaders(&mut self, admin: &Admin, topics: &[Topic]) {
+        let is_settled =
+            |one: &Partition| self.kind == ElectionType::Unclean || one.leader == one.replicas.first().copied();
+        let led = all(topics).filter(|(_, one)| is_settled(one)).filter_map(|(name, one)| Some((name, one.leader?)));
+        let (led, mut brokers) = (led.collect::<Vec<_>>(), Brokers::default());
+        brokers.probe(admin, led.iter().map(|(_, id)| *id)).await;
+        for (partition, id) in led.into_iter().filter(|(_, id)| !brokers.is_reachable(*id)) {
+            let why = format!("its leader, broker {id}, does not answer, but the cluster still counts it as up");
+            let (old_leader, outcome) = (Some(id), Outcome::Impossible(why));
+            self.elections.push(Election { partition, old_leader, candidates: Vec::new(), loss: None, outcome });
+        }
+        self.elections.sort_by(|a, b| a.partition.cmp(&b.partition));
+    }
+
+    /// Fails if more partitions may need an election than the plan has. `names` are those that it was made for.
+    pub async fn check_is_whole(&self, admin: &Admin, names: &[&str]) -> Result<(), OperationError> {
+        let why = if !self.is_applied && !Brokers::default().look_for_moves(admin).await {
+            "no controller answers, so there can be no election, and the leaders that brokers name may be outdated; \
+             `milena cluster describe` says what helps"
+        } else if names.is_empty() && may_hide_topics(admin).await {
+            "ACLs may hide topics from this user, and it is not known whether those need an election; name the topics"
+        } else {
+            return Ok(());
+        };
+        Err(OperationError::Rejected(why.to_owned()))
     }
 
     /// The elections that are possible, and have not been asked for.
@@ -169,14 +218,19 @@ impl ElectPlan {
             {
                 some.iter_mut().for_each(|election| election.outcome = Outcome::Planned);
             }
-            let results = results?;
+            let (results, mut late) = (results?, None);
             for election in some {
                 election.outcome = match &results[&election.partition] {
                     Ok(()) => Outcome::Elected(None),
                     Err(refusal) if refusal.code == ErrorCode::ELECTION_NOT_NEEDED => Outcome::NotNeeded,
+                    Err(refusal) if refusal.code == ErrorCode::REQUEST_TIMED_OUT => {
+                        late = Some(AdminError::from(refusal.clone()));
+                        Outcome::Unknown
+                    }
                     Err(refusal) => Outcome::Impossible(refusal.to_string()),
                 };
             }
+            late.map_or(Ok(()), Err)?;
         }
         self.find_leaders(admin, &topics).await;
         Ok(())

@@ -18,13 +18,14 @@ use super::{
 use crate::{html, html::Html, state::State};
 
 /// What is wrong with groups, by their ids.
-pub(super) fn troubles(Groups { slow, uncommitted, missed, .. }: &Groups) -> SortedMap<&str, &'static str> {
+pub(super) fn troubles(Groups { slow, uncommitted, missed, ahead, .. }: &Groups) -> SortedMap<&str, &'static str> {
     let mut troubles = SortedMap::new();
     troubles.extend(slow.iter().map(|group| (group.id.as_str(), "▲ behind")));
     let stuck = uncommitted.iter().filter(|group| !group.commits_elsewhere);
     troubles.extend(stuck.map(|group| (group.id.as_str(), "▲ no commits")));
     let reading = missed.iter().filter(|group| group.has_members);
     troubles.extend(reading.map(|group| (group.id.as_str(), "▲ missed records")));
+    troubles.extend(ahead.iter().map(|one| (one.group.as_str(), "▲ beyond the end")));
     troubles
 }
 

@@ -3,7 +3,10 @@
 use anyhow::{Result, bail};
 use clap::Args;
 use client::{Admin, admin::ElectionType};
-use tools::topic::elect::{ElectPlan, Election, Loss, Outcome};
+use tools::{
+    error::OperationError,
+    topic::elect::{ElectPlan, Election, Loss, Outcome},
+};
 
 use crate::{
     ask::Consent,
@@ -46,14 +49,16 @@ pub(super) struct Elect {
 /// Runs the command.
 pub(super) async fn run(out: &mut Out, admin: &Admin, command: &Elect) -> Result<()> {
     let kind = if command.unclean { ElectionType::Unclean } else { ElectionType::Preferred };
-    let mut plan = ElectPlan::new(admin, kind, &strs(&command.topics), &command.partitions).await?;
+    let names = strs(&command.topics);
+    let mut plan = ElectPlan::new(admin, kind, &names, &command.partitions).await?;
     if plan.planned().next().is_none() {
         let none = if command.unclean { "a leader" } else { "its preferred leader" };
-        out.print(&plan, |out, plan| match plan.elections.is_empty() {
+        let whole = plan.check_is_whole(admin, &names).await;
+        out.print(&plan, |out, plan| match plan.elections.is_empty() && whole.is_ok() {
             true => Ok(out.line(format!("No election is needed: each partition has {none}."))?),
             false => Ok(()),
         })?;
-        return name_impossible(&plan);
+        return conclude(&plan, whole);
     }
     let goes_on = match kind {
         ElectionType::Unclean => command.consent.is_given(out, &plan, print_losses, "Give up these records?")?,
@@ -64,19 +69,21 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &Elect) -> Result
         out.print(&plan, print_result)?;
         result?;
     }
-    name_impossible(&plan)
+    conclude(&plan, plan.check_is_whole(admin, &names).await)
 }
 
-fn name_impossible(plan: &ElectPlan) -> Result<()> {
+/// Fails if a partition may still need an election.
+fn conclude(plan: &ElectPlan, whole: Result<(), OperationError>) -> Result<()> {
     let impossible = plan.elections.iter().filter_map(|election| match &election.outcome {
         Outcome::Impossible(why) => Some(format!("{}: {why}", election.partition)),
         _ => None,
     });
     let mut items = impossible.collect::<Vec<_>>();
     if items.is_empty() {
-        return Ok(());
+        return Ok(whole?);
     }
-    let title = format!("{} cannot get a new leader:", text::counted(items.len() as i64, "partition"));
+    let doubt = whole.err().map(|doubt| format!("{doubt}. ")).unwrap_or_default();
+    let title = format!("{doubt}{} cannot get a new leader:", text::counted(items.len() as i64, "partition"));
     if items.len() > NAMED_MAX {
         let more = items.drain(NAMED_MAX..).count();
         items.push(format!("and {} more; --output json shows all", text::count(more as i64)));
@@ -152,6 +159,12 @@ fn print_result(out: &mut Out, plan: &ElectPlan) -> Result<()> {
         if count > 0 {
             out.line(format!("{what} {}.", text::counted(count as i64, "partition")))?;
         }
+    }
+    for ahead in plan.elections.iter().flat_map(Election::groups_ahead) {
+        out.line("")?;
+        let (group, partition) = (&ahead.group, &ahead.partition);
+        out.line(format!("Group {group} would skip new records of {partition}. Stop its members, and run:"))?;
+        out.advice(format!("  `{}`", ahead.command()))?;
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use std::{
 use client::{Cluster, ClusterOptions, GroupConsumer, group::GroupOptions};
 use serde_json::Value;
 
-use super::site::Site;
+use super::site::{Site, succeeds};
 use crate::{MILENA, console::Console};
 
 /// A member with the client id `stuck`, which stays in its group and finishes no record.
@@ -108,6 +108,50 @@ fn records_that_were_deleted_unread_are_no_lag() {
     }
     site.ok("consume jobs --group slow --from-beginning");
     site.recovers_from("records_missed");
+}
+
+#[test]
+fn groups_that_have_read_lost_records_do_not_skip_new_ones() {
+    let mut site = Site::of(&[1], &[2, 3]);
+    site.create("__consumer_offsets", "--replica-assignment 1");
+    site.create("orders", "--replica-assignment 2:3");
+    site.produce("orders", "a\n");
+    site.stop(3);
+    site.produce("orders", "b\nc\n");
+    for group in ["first", "second"] {
+        site.ok(&format!("group reset-offsets {group} --topic orders --to-latest --execute"));
+    }
+    site.stop(2);
+    site.start(3);
+    let said = site.problem("partitions_offline", "topic elect").follow_and_agree("topic elect");
+    let problem = site.problem("offsets_beyond_end", "in orders-0 is 3, but the log ends at 1");
+    assert!(problem.text.contains("Groups first and second may skip new records of orders"), "{}", problem.text);
+    let first = said.split('`').find(|part| part.ends_with("--execute first")).expect(&said);
+    let described = site.ok("group describe first");
+    assert!(described.contains("lag      unknown") && described.contains(first), "{described}");
+    let metrics = Console::with(&["-b", &site.address(1)]).answered("/metrics");
+    assert!(metrics.contains("current_offset{") && !metrics.contains("consumergroup_lag{"), "{metrics}");
+
+    succeeds(first, "");
+    site.problem("offsets_beyond_end", "second in orders-0 is 3").follow("reset-offsets");
+    site.produce("orders", "x\ny\nz\n");
+    for group in ["first", "second"] {
+        assert_eq!(site.ok(&format!("consume orders --group {group}")), "x\ny\nz\n");
+    }
+    site.start(2);
+    site.recovers_from("offsets_beyond_end");
+}
+
+#[test]
+fn a_group_without_members_also_has_to_read_the_partitions_without_commits() {
+    let site = Site::of(&[1], &[]);
+    site.create("jobs", "-p 3");
+    (0..3).for_each(|at| site.produce(&format!("jobs -p {at}"), "a\nb\n"));
+    site.ok("group reset-offsets billing --topic jobs -p 1 --to-offset 1 --execute");
+    let said = site.ok("group describe billing");
+    assert!(said.contains("at least 1 record") && said.contains("in 2 partitions, which hold 4 records"), "{said}");
+    let page = Console::with(&["-b", &site.address(1)]).answered("/console/groups");
+    assert!(page.contains(">at least "), "{page}");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Problems of the applications: their groups and transactions.
 
 use client::escape::operands;
-use protocol::types::TopicPartition;
+use protocol::{sorted::SortedSet, types::TopicPartition};
 
 use super::{Kind, Problem, Severity, partitions, topics_of, verb};
 use crate::{
@@ -19,6 +19,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     let (reading, stopped) = snapshot.groups.missed.iter().partition::<Vec<_>, _>(|group| group.has_members);
     all.extend(missed(Severity::AtRisk, &reading));
     all.extend(missed(Severity::Note, &stopped));
+    all.extend(beyond_end(snapshot));
     all.extend(abandoned_groups(snapshot));
     all
 }
@@ -147,6 +148,27 @@ fn missed(severity: Severity, groups: &[&MissedRecords]) -> Option<Problem> {
         ],
         since: None,
     })
+}
+
+fn beyond_end(snapshot: &ClusterSnapshot) -> Option<Problem> {
+    let all = &snapshot.groups.ahead;
+    let first = all.first()?;
+    let ids = all.iter().map(|one| &one.group).collect::<SortedSet<_>>();
+    let mut what = groups_in("", ids.iter().copied(), " may skip new records of ");
+    what.0.push(topics_of(all.iter().map(|one| one.partition.topic.as_str())));
+    let mut why = say![
+        "the offset of ",
+        Part::Groups(vec![first.group.clone()]),
+        format!(" in {} is {}, but the log ends at {}", first.partition, first.offset, first.end)
+    ];
+    why.add(say!["a log gets shorter when it loses records, as in an unclean election"]);
+    let mut helps = say![format!("stop the members, and run `{}`", first.command())];
+    helps.add(say!["if records were written since the loss, choose an earlier offset, so that the group reads them"]);
+    if all.len() > 1 {
+        let others = human::counted(all.len() as i64 - 1, "other offset");
+        helps.add(say![format!("do the same for {others}, which `milena group describe` shows")]);
+    }
+    Some(Problem { severity: Severity::AtRisk, kind: Kind::OffsetsBeyondEnd, what, why, helps, since: None })
 }
 
 fn abandoned_groups(snapshot: &ClusterSnapshot) -> Option<Problem> {
