@@ -19,7 +19,7 @@ use crate::terminal;
 
 mod attempt;
 mod hint;
-mod rights;
+pub(crate) mod rights;
 
 use attempt::Attempt;
 pub(crate) use attempt::remember;

@@ -12,16 +12,18 @@ use serde_json::{Value, json};
 
 use crate::{ToJson, error::OperationError};
 
+mod active;
 mod change;
 mod endpoints;
 
+pub use active::{active, after_election};
 pub use change::{Step, VoterPlan};
 
 /// A node that follows the metadata log.
 #[derive(Debug)]
 pub struct Controller {
     pub id: BrokerId,
-    /// `leader`, `voter` or `observer`.
+    /// `leader`, `voter` or `observer`; `elected` for a leader that cannot commit.
     pub role: &'static str,
     pub directory_id: Option<Uuid>,
     /// Empty if unknown.
@@ -43,9 +45,12 @@ pub struct Controllers {
 
 /// Asks the active controller.
 pub async fn list(admin: &Admin) -> Result<Controllers, OperationError> {
-    let quorum = quorum(admin).await?;
+    let first = quorum(admin).await?;
     let of_voters = admin.repeating(async || admin.voter_endpoints().await).await?;
     let registered = endpoints::registered(admin).await;
+    let is_dynamic = is_dynamic(admin).await?;
+    // This comes last, because it may leave a request without an answer, which holds up later ones.
+    let quorum = after_election(admin, first).await;
     let end = quorum.voters.iter().map(|voter| voter.log_end_offset.0).max().unwrap_or(0);
     let now = time_of(&quorum);
     let controller = |replica: &QuorumReplica, role, endpoints: Option<&Vec<Endpoint>>| Controller {
@@ -58,7 +63,11 @@ pub async fn list(admin: &Admin) -> Result<Controllers, OperationError> {
     };
     let mut items = Vec::new();
     for voter in &quorum.voters {
-        let role = if quorum.leader == Some(voter.id) { "leader" } else { "voter" };
+        let role = match Some(voter.id) {
+            id if id == active(&quorum) => "leader",
+            id if id == quorum.leader => "elected",
+            _ => "voter",
+        };
         items.push(controller(voter, role, of_voters.get(&voter.id)));
     }
     for observer in &quorum.observers {
@@ -72,7 +81,7 @@ pub async fn list(admin: &Admin) -> Result<Controllers, OperationError> {
     }
     items.sort_by_key(|controller| controller.id);
     let may_have_brokers = registered.is_none() && !quorum.observers.is_empty();
-    Ok(Controllers { items, is_dynamic: is_dynamic(admin).await?, may_have_brokers })
+    Ok(Controllers { items, is_dynamic, may_have_brokers })
 }
 
 async fn quorum(admin: &Admin) -> Result<Quorum, OperationError> {

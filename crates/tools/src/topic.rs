@@ -6,6 +6,7 @@ use client::{
     cluster::{Partition, Topic},
     instant,
 };
+use protocol::sorted::SortedSet;
 use serde_json::{Value, json};
 
 use crate::{
@@ -40,6 +41,10 @@ pub struct TopicListing {
     pub under_min_isr: Option<usize>,
     /// Those with a replica that counts as in sync, although its broker does not answer.
     pub with_silent_replicas: usize,
+    /// Those with a replica that counts as in sync on a full disk; `None` if none is known, and disks cannot be seen.
+    pub on_full_disks: Option<usize>,
+    /// Those of them that may need this replica to take records.
+    pub needing_full_disks: usize,
 }
 
 /// All topics; Kafka's own ones only with `internal`.
@@ -50,11 +55,17 @@ pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, A
     // Without a quorum, the metadata go on naming dead brokers as leaders and as in sync.
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let named = partitions.flat_map(|partition| partition.isr.iter().copied().chain(partition.leader));
-    brokers.probe(admin, named).await;
+    let named = named.collect::<SortedSet<_>>();
+    brokers.probe(admin, named.iter().copied()).await;
+    let unseen = brokers.probe_disks(admin, &named).await;
+    let on_full_disks = |topic: &Topic| {
+        topic.partitions.iter().filter(|partition| !brokers.on_full_disks(&topic.name, partition).is_empty()).count()
+    };
+    let full = topics.iter().map(on_full_disks).collect::<Vec<_>>();
     let is_offline = |partition: &&Partition| partition.leader.is_none_or(|id| !brokers.is_reachable(id));
     let offline = topics.iter().map(|topic| topic.partitions.iter().filter(is_offline).count()).collect::<Vec<_>>();
-    let lacking = topics.iter().filter(|topic| under_replicated(topic, &brokers) > 0);
-    let lacking = lacking.map(|topic| topic.name.as_str()).collect::<Vec<_>>();
+    let lacking = topics.iter().zip(&full).filter(|(topic, full)| **full > 0 || under_replicated(topic, &brokers) > 0);
+    let lacking = lacking.map(|(topic, _)| topic.name.as_str()).collect::<Vec<_>>();
     // Without the right to read configs, the rest of the list is still correct.
     let settings = TopicSettings::of(admin, &lacking).await.unwrap_or_default();
     if !lacking.is_empty() {
@@ -68,14 +79,21 @@ pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, A
         let state = |partition: &Partition| Health::of(&topic.name, partition, min_isr, &brokers).state;
         Some(topic.partitions.iter().filter(|partition| state(partition) == State::UnderMinIsr).count())
     };
-    let listing = |(topic, leaderless): (Topic, usize)| TopicListing {
+    let is_seen = |topic: &Topic| topic.partitions.iter().flat_map(|one| &one.isr).all(|id| !unseen.contains(id));
+    let needing_full_disks = |topic: &Topic| {
+        let min_isr = settings.get(&topic.name).map_or(usize::MAX, |settings| settings.min_isr);
+        topic.partitions.iter().filter(|partition| brokers.needs_full_disk(topic, partition, min_isr)).count()
+    };
+    let listing = |((topic, leaderless), full): ((Topic, usize), usize)| TopicListing {
         leaderless,
+        on_full_disks: (full > 0 || is_seen(&topic)).then_some(full),
+        needing_full_disks: needing_full_disks(&topic),
         under_min_isr: under_min_isr(&topic),
         with_silent_replicas: topic.partitions.iter().filter(|one| brokers.has_silent_replicas(one)).count(),
         under_replicated: under_replicated(&topic, &brokers),
         topic,
     };
-    Ok(List::new("topics", topics.into_iter().zip(offline).map(listing).collect()))
+    Ok(List::new("topics", topics.into_iter().zip(offline).zip(full).map(listing).collect()))
 }
 
 /// How many partitions of a topic have no leader. If coordinators keep their state in it, a list of groups or
@@ -100,7 +118,7 @@ fn under_replicated(topic: &Topic, brokers: &Brokers) -> usize {
 
 impl ToJson for TopicListing {
     fn to_json(&self) -> Value {
-        let Self { topic, leaderless, under_replicated, under_min_isr, with_silent_replicas } = self;
+        let Self { topic, leaderless, under_replicated, under_min_isr, with_silent_replicas, .. } = self;
         json!({
             "name": topic.name,
             "id": topic.id.to_string(),
@@ -111,6 +129,7 @@ impl ToJson for TopicListing {
             "under_replicated": under_replicated,
             "under_min_isr": under_min_isr,
             "with_silent_replicas": with_silent_replicas,
+            "on_full_disks": self.on_full_disks,
         })
     }
 }

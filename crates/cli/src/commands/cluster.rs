@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use client::{admin::Quorum, escape};
+use client::{ClusterOptions, admin::Quorum, escape};
 use protocol::types::BrokerId;
 use tools::{
     cluster::{
@@ -16,6 +16,7 @@ use tools::{
 
 use crate::{
     context::{Context, Out, Shared},
+    failure::rights,
     text::{self, Table},
 };
 
@@ -92,9 +93,12 @@ enum Action {
     },
     /// Check whether the cluster can spare a node, for example to restart it
     ///
-    /// It can if all partitions keep min.insync.replicas, and the controllers a majority. Partitions with a single
-    /// replica go offline in any case, so the command only names them. Two checks at once do not know of each other, so
-    /// restart one node at a time.
+    /// It can if all partitions keep min.insync.replicas, and the controllers a majority. Replicas and controllers on a
+    /// full or failed disk do not count.
+    ///
+    /// No waiting helps a partition with too few replicas, or a quorum of one or two controllers. The command only
+    /// names what these lose, and succeeds. Two checks at once do not know of each other, so restart one node at a
+    /// time.
     #[command(after_help = "Examples:\n  milena cluster can-stop 2\n  \
                             milena cluster can-stop 2 --wait && ssh node2 systemctl restart milena")]
     CanStop {
@@ -132,7 +136,8 @@ pub(crate) async fn run(context: &mut Context, command: &Cluster) -> Result<()> 
     let admin = context.admin().await?;
     match &command.action {
         Action::Describe(Overdue { overdue }) => {
-            context.out.print(&tools::cluster::describe_with(&admin, *overdue).await?, print_report)
+            let report = tools::cluster::describe_with(&admin, *overdue).await?;
+            context.out.print(&report, |out, report| print_report(out, report, admin.cluster().options()))
         }
         Action::Wait(_) => unreachable!("it connects by itself"),
         Action::Balance(options) => balance::run(context, &admin, options).await,
@@ -144,7 +149,7 @@ pub(crate) async fn run(context: &mut Context, command: &Cluster) -> Result<()> 
 }
 
 /// Prints the problems, or that there are none. A cluster is well only if all brokers say so.
-fn print_problems(out: &mut Out, problems: &[Problem], missing: &[Missing]) -> Result<()> {
+fn print_problems(out: &mut Out, problems: &[Problem], missing: &[Missing], options: &ClusterOptions) -> Result<()> {
     let paragraph = |out: &mut Out, text: &str| -> Result<()> {
         text::wrap(&escape::controls(text), WIDTH - 4).iter().try_for_each(|line| out.line(format!("    {line}")))?;
         Ok(())
@@ -174,25 +179,36 @@ fn print_problems(out: &mut Out, problems: &[Problem], missing: &[Missing]) -> R
             None => paragraph(out, &format!("{what}: {error}"))?,
         }
     }
+    if missing.iter().any(|one| one.is_denied) {
+        out.line("")?;
+        rights::to_see_all(options).lines().try_for_each(|line| out.line(format!("    {line}")))?;
+    }
     Ok(out.line("")?)
 }
 
-fn print_report(out: &mut Out, ClusterReport { snapshot, problems }: &ClusterReport) -> Result<()> {
+fn print_report(
+    out: &mut Out,
+    ClusterReport { snapshot, problems }: &ClusterReport,
+    options: &ClusterOptions,
+) -> Result<()> {
     let ClusterSnapshot { cluster, topics, unhealthy, .. } = snapshot;
     let quorum = snapshot.quorum.as_ref();
     out.title(&format!("Cluster {}", cluster.id))?;
     out.line("")?;
-    print_problems(out, problems, &snapshot.missing)?;
+    print_problems(out, problems, &snapshot.missing, options)?;
     match quorum {
         Some(quorum) => {
-            let leader = quorum.leader.map_or_else(|| "none".to_owned(), |id| format!("node {id}"));
+            let leader = snapshot.controller().map_or_else(|| "none is active".to_owned(), |id| format!("node {id}"));
             let voters = text::list(quorum.voters.iter().map(|voter| voter.id));
             out.line(format!("  controller  {leader}, epoch {}, voters {voters}", quorum.leader_epoch))?;
-            let committed = Some(quorum.high_watermark).filter(|end| end.0 >= 0);
-            out.line(format!("  metadata    committed to offset {}", text::or_dash(committed)))?;
+            match quorum.high_watermark.0 {
+                ..0 => out.line("  metadata    nothing is committed in this epoch")?,
+                end => out.line(format!("  metadata    committed to offset {end}"))?,
+            }
         }
-        None => match cluster.controller {
+        None => match snapshot.controller() {
             Some(id) => out.line(format!("  controller  {id}"))?,
+            None if snapshot.has_controller() => out.line("  controller  unknown")?,
             None => out.line("  controller  none answers: most of them may be down, and metadata cannot change")?,
         },
     }
@@ -260,7 +276,8 @@ fn print_report(out: &mut Out, ClusterReport { snapshot, problems }: &ClusterRep
         let now = all().map(|replica| replica.last_fetch.0).max().unwrap_or(0);
         let rows = quorum.voters.iter().map(|v| (v, "voter")).chain(quorum.observers.iter().map(|o| (o, "observer")));
         for (replica, role) in rows {
-            let role = if quorum.leader == Some(replica.id) { "leader" } else { role };
+            let leads = if snapshot.has_controller() { "leader" } else { "elected" };
+            let role = if quorum.leader == Some(replica.id) { leads } else { role };
             let known = Some(replica.log_end_offset.0).filter(|end| *end >= 0);
             table.row([
                 replica.id.to_string(),

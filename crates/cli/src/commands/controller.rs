@@ -113,7 +113,10 @@ fn print_list(out: &mut Out, Controllers { items, is_dynamic, may_have_brokers }
     }
     out.table(&table, 0)?;
     let has_observers = items.iter().any(|one| one.role == "observer");
-    if !is_dynamic {
+    if items.iter().any(|one| one.role == "elected") {
+        out.line("")?;
+        out.advice("No controller is active: the elected one cannot commit. `milena cluster describe` says why.")?;
+    } else if !is_dynamic {
         out.line("")?;
         out.line("controller.quorum.voters names the voters, so they cannot change.")?;
         out.advice("`milena feature upgrade kraft.version=1` moves the list into the metadata log.")?;

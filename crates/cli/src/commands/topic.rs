@@ -11,7 +11,7 @@ use client::{
 use protocol::types::BrokerId;
 use tools::{
     List,
-    cluster::{Total, health::State},
+    cluster::{Part, Total, health::State},
     deletion::DeletePlan,
     topic::{
         self, AlterPlan, Altered, CreatePlan, Creation, Outcome, PartitionDescription, TopicDescription, TopicListing,
@@ -238,18 +238,24 @@ fn print_list(out: &mut Out, topics: &List<TopicListing>, if_none: &str) -> Resu
 
 /// What is wrong with the partitions of a topic, the worst first.
 fn health(listing: &TopicListing) -> String {
-    let TopicListing { topic, leaderless, under_replicated, under_min_isr, with_silent_replicas: silent } = listing;
+    let TopicListing { topic, leaderless, under_replicated, under_min_isr, with_silent_replicas: silent, .. } = listing;
+    let (full, needing) = (listing.on_full_disks.unwrap_or(0), listing.needing_full_disks);
+    let has_no_leader = topic.partitions.iter().filter(|partition| partition.leader.is_none()).count();
+    // Other clients may reach a leader that we cannot.
+    let leader = if has_no_leader == *leaderless { "a leader" } else { "a leader that answers here" };
     let refusing = under_min_isr
         .filter(|count| *count > 0)
         .map(|count| format!("{count} {} producers with acks=all", if count == 1 { "refuses" } else { "refuse" }));
     match (*leaderless, refusing) {
         _ if topic.error.is_error() => topic.error.message().to_owned(),
-        (1.., Some(refusing)) => format!("{leaderless} without a leader, {refusing}"),
-        (1.., None) => format!("{leaderless} without a leader"),
+        (1.., Some(refusing)) => format!("{leaderless} without {leader}, {refusing}"),
+        (1.., None) => format!("{leaderless} without {leader}"),
         (0, Some(refusing)) => refusing,
+        _ if needing > 0 => format!("{needing} on a full disk, may refuse producers"),
         _ if *silent > 0 => format!("{silent} with replicas that do not answer"),
         _ if under_min_isr.is_none() => format!("{under_replicated} under-replicated, may refuse producers"),
         _ if *under_replicated > 0 => format!("{under_replicated} under-replicated"),
+        _ if full > 0 => format!("{full} with a replica on a full disk"),
         _ => "good".to_owned(),
     }
 }
@@ -314,12 +320,29 @@ fn print_description(out: &mut Out, described: &TopicDescription) -> Result<()> 
         }
         table.row(row);
         if health.state != State::Good {
-            problems.push(format!("  partition {} is {}: {}", partition.index, health.state, health.reasons()));
+            let is = if partition.leader.is_some_and(|id| described.unreachable.contains_key(&id)) {
+                "may be"
+            } else {
+                "is"
+            };
+            problems.push(format!("  partition {} {is} {}: {}", partition.index, health.state, health.reasons()));
+        }
+        if !one.on_full_disks.is_empty() {
+            let effect = if one.needs_full_disk { "may refuse producers" } else { "is at risk" };
+            let (disks, are) = if one.on_full_disks.len() == 1 { ("a disk", "is") } else { ("disks", "are") };
+            let brokers = Part::Brokers(one.on_full_disks.clone());
+            problems.push(format!("  partition {} {effect}: {disks} of {brokers} {are} full", partition.index));
         }
         let slow = health.slow();
         if !slow.is_empty() {
             problems.push(format!("  producers with acks=all wait for partition {}: {slow}", partition.index));
         }
+    }
+    for (id, why) in described.unreachable.iter() {
+        problems.push(format!("  this command cannot reach broker {id}: {why}"));
+    }
+    if !described.unreachable.is_empty() {
+        problems.push("  Other clients and brokers may still have connections that work.".to_owned());
     }
     out.table(&table, 2)?;
     if !problems.is_empty() {

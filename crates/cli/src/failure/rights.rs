@@ -2,7 +2,10 @@
 //! a producer without any ACL is "not authorized for the cluster".
 
 use anyhow::Error;
-use client::escape::{for_shell, operands};
+use client::{
+    ClusterOptions,
+    escape::{for_shell, operands},
+};
 use metadata::topic_name::TRANSACTION_STATE;
 use protocol::ErrorCode;
 use tools::failure::{first, is_denied, refused_with};
@@ -20,10 +23,27 @@ pub(super) fn hint(error: &Error, attempt: &Attempt) -> Option<String> {
     if !is_denied(first(error.as_ref())) || attempt.command.is_empty() {
         return None;
     }
+    Some(commands(attempt, needed(error, attempt)))
+}
+
+/// The commands that let the user see all of a cluster. One missing right hides that the next is missing, too.
+pub(crate) fn to_see_all(options: &ClusterOptions) -> String {
+    let rights: [&[&str]; 6] = [
+        &["describe", "cluster"],
+        &["describe-configs", "cluster"],
+        &["describe", "topic", "*"],
+        &["describe-configs", "topic", "*"],
+        &["describe", "group", "*"],
+        &["describe", "transactional-id", "*"],
+    ];
+    commands(&Attempt::of(options), rights.map(|words| Right { words: words.to_vec(), option: None }).into())
+}
+
+fn commands(attempt: &Attempt, rights: Vec<Right<'_>>) -> String {
     let principal = format!("User:{}", attempt.user.as_deref().unwrap_or("NAME"));
     let program = format!("milena -b {} --command-config ADMIN_FILE", for_shell(&attempt.servers));
     let mut lines = vec!["An administrator, whose login is in ADMIN_FILE, can allow it:".to_owned()];
-    for Right { words, option } in needed(error, attempt) {
+    for Right { words, option } in rights {
         let operands = operands(&[&[principal.as_str()], &words[..]].concat());
         let arguments = match option {
             None => operands,
@@ -42,7 +62,7 @@ pub(super) fn hint(error: &Error, attempt: &Attempt) -> Option<String> {
         lines.push("NAME comes from the certificate of this client. Without one, it is ANONYMOUS.".to_owned());
     }
     lines.push("If that does not help, `acl check` with the same arguments shows which ACL denies it.".to_owned());
-    Some(lines.join("\n"))
+    lines.join("\n")
 }
 
 fn needed<'a>(error: &Error, attempt: &'a Attempt) -> Vec<Right<'a>> {

@@ -235,6 +235,9 @@ fn a_certificate_is_named_before_and_after_its_end_and_a_new_file_is_enough() {
     assert!(health.contains("node 2") && health.contains(&format!("expired on {date}: replace 2.pem")), "{health}");
     assert!(!health.contains("CN=") && !health.contains(&file), "strangers can read it: {health}");
     assert!(site.check(2).contains(&format!("has expired, on {date}: replace {file}")), "{}", site.check(2));
+    let described = said(&site.run("topic describe"));
+    assert!(described.contains("cannot reach broker 2: its certificate has expired"), "{described}");
+    assert!(!described.contains("acks=all wait") && !described.contains("is offline"), "{described}");
     for id in [1, 2] {
         let output = site.run(&format!("cluster can-stop {id}"));
         assert!(output.status.code() == Some(1) && said(&output).contains(&file), "{}", said(&output));

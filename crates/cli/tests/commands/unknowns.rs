@@ -63,6 +63,13 @@ fn a_cluster_of_which_the_user_sees_only_a_part_is_not_called_well() {
     let said = run("app", "cluster describe").1;
     assert!(said.contains("topics      none that this user may see") && !said.contains("well"), "{said}");
 
+    assert!(said.contains("controller  unknown"), "{said}");
+    let json: Value = serde_json::from_str(&run("app", "cluster describe -o json").1).unwrap();
+    assert!(json["controller"].is_null() && json["moving_partitions"].is_null(), "{json}");
+    for said in [said, run("app", "cluster wait --ignore disk_full").1] {
+        assert!(said.contains("acl add User:app describe-configs cluster`"), "{said}");
+    }
+
     // Each right uncovers the next thing that is hidden.
     for (right, hidden) in [
         ("describe cluster", "topics: this user may not see 3 topics"),

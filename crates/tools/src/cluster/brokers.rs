@@ -12,7 +12,7 @@ use protocol::{
 };
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{ANSWER_TIMEOUT, join_all, replica_lag::holder, snapshot::late};
+use super::{ANSWER_TIMEOUT, Limits, join_all, replica_lag::holder, snapshot::late};
 use crate::human;
 
 /// From this part of a disk on, it is about to be full.
@@ -20,8 +20,11 @@ pub(super) const CROWDED_PERCENT: i64 = 85;
 
 /// Whether the volume of a log directory is about to be full.
 pub(super) fn is_crowded(dir: &LogDir) -> bool {
-    let Some((total, free)) = dir.total_bytes.filter(|total| *total > 0).zip(dir.usable_bytes) else { return false };
-    ((total - free) as f64 / total as f64 * 100.0) as i64 >= CROWDED_PERCENT
+    dir.total_bytes.zip(dir.usable_bytes).is_some_and(|(total, free)| is_crowded_volume(total, free))
+}
+
+pub(super) fn is_crowded_volume(total: i64, free: i64) -> bool {
+    total > 0 && ((total - free) as f64 / total as f64 * 100.0) as i64 >= CROWDED_PERCENT
 }
 
 /// The state of the brokers, and the content of their disks.
@@ -38,6 +41,8 @@ pub struct Brokers {
     pub(super) unreachable: SortedSet<BrokerId>,
     /// The log directories of the brokers that have answered.
     pub(super) dirs: SortedMap<BrokerId, Vec<LogDir>>,
+    /// Those of the brokers whose disks are about to be full, and perhaps of others.
+    pub(super) limits: SortedMap<BrokerId, Limits>,
     /// The brokers that cannot open their log of a partition, although its directory works.
     pub(super) offline_logs: SortedMap<TopicPartition, Vec<BrokerId>>,
     /// The brokers that partitions are being moved to.

@@ -14,8 +14,8 @@ use tls::expiry::{self, Report};
 use tokio::time::timeout;
 
 use super::{
-    ANSWER_TIMEOUT, ClusterSnapshot, Kind, Part, Problem, Sentence, Severity, join_all, remote_storage::Troubles,
-    sentence::say,
+    ANSWER_TIMEOUT, Brokers, ClusterSnapshot, Kind, Part, Problem, Sentence, Severity, join_all,
+    remote_storage::Troubles, sentence::say,
 };
 use crate::human;
 
@@ -58,6 +58,22 @@ impl Handshakes {
         let has_tls = admin.cluster().options().connect.tls.is_some();
         let silent = snapshot.cluster.nodes.iter().filter(|node| has_tls && snapshot.brokers.state(node.id) != "up");
         Self { certificates: newest(&snapshot.certificates), unconnected: connect(admin, silent, SILENT_TIMEOUT).await }
+    }
+
+    /// Finds out why this machine gets no answer from the brokers that the cluster calls up.
+    pub(crate) async fn why_unreachable(
+        admin: &Admin,
+        nodes: &[ClusterNode],
+        brokers: &Brokers,
+    ) -> SortedMap<BrokerId, String> {
+        let silent = || nodes.iter().filter(|node| !brokers.is_reachable(node.id));
+        let unconnected = connect(admin, silent(), SILENT_TIMEOUT).await;
+        let why = |id: BrokerId| match unconnected.get(&id) {
+            Some(why) if why.has_expired => "its certificate has expired".to_owned(),
+            Some(why) => why.reason.clone(),
+            None => "it does not answer in time".to_owned(),
+        };
+        silent().map(|node| (node.id, why(node.id))).collect()
     }
 
     /// The certificate because of which a node and the others can make no new connections to each other.

@@ -226,7 +226,7 @@ pub(super) fn reason(why: Why, ids: &[BrokerId], lag: Option<&Lag>) -> Sentence 
     let by = lag.map_or_else(String::new, |lag| format!(" by {lag}"));
     match why {
         Why::Down => say![brokers, is, " down"],
-        Why::Unreachable => say![brokers, " cannot be reached"],
+        Why::Unreachable => say![brokers, " cannot be reached from here"],
         Why::DiskFailed => say![disks, brokers, " failed"],
         Why::DiskUnusable => say![disks, brokers, is, " full or", if one { " has" } else { " have" }, " failed"],
         Why::LogOffline => say![brokers, " cannot open the log"],
@@ -337,10 +337,10 @@ mod tests {
         assert_eq!(health(Some(1), &[1, 2], &[3], &[3], &[]), (State::AtMinIsr, "broker 3 is down".to_owned()));
         let reasons = "a disk of broker 2 is full or has failed, broker 3 lags behind".to_owned();
         assert_eq!(health(Some(1), &[1], &[2], &[], &[]), (State::UnderMinIsr, reasons));
-        assert_eq!(health(Some(1), &[1], &[], &[], &[2, 3]).1, "brokers 2 and 3 cannot be reached");
+        assert_eq!(health(Some(1), &[1], &[], &[], &[2, 3]).1, "brokers 2 and 3 cannot be reached from here");
         let reasons = "broker 3 is down, brokers 1 and 2 may lack its last records".to_owned();
         assert_eq!(health(None, &[3], &[3], &[3], &[]), (State::Offline, reasons));
-        let reasons = "broker 1 cannot be reached".to_owned();
+        let reasons = "broker 1 cannot be reached from here".to_owned();
         assert_eq!(health(Some(1), &[1, 2, 3], &[], &[], &[1]), (State::Offline, reasons));
     }
 

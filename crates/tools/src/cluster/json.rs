@@ -26,6 +26,7 @@ impl ToJson for ClusterReport {
                 })
             });
             let has_dirs = !brokers.dirs(node.id).is_empty();
+            let may_be_drained = brokers.is_cordoned(node.id) && snapshot.may_lack_topics();
             json!({
                 "id": node.id.0,
                 "host": node.host,
@@ -34,7 +35,7 @@ impl ToJson for ClusterReport {
                 "fenced": node.fenced,
                 "state": brokers.state(node.id),
                 "cordoned": has_dirs.then(|| brokers.is_cordoned(node.id)),
-                "drained": has_dirs.then(|| snapshot.is_drained(node.id)),
+                "drained": (has_dirs && !may_be_drained).then(|| snapshot.is_drained(node.id)),
                 "down_since_ms": node.fenced_at.map(|at| at.0),
                 "log_dirs": dirs.collect::<Vec<_>>(),
             })
@@ -48,8 +49,6 @@ impl ToJson for ClusterReport {
                 "last_caught_up_timestamp": replica.last_caught_up.0,
             })
         };
-        // Any broker claims to be the controller, unless there is no quorum.
-        let controller = quorum.map_or(cluster.controller, |quorum| quorum.leader);
         let quorum = quorum.map(|quorum| {
             json!({
                 "leader": quorum.leader.map(|id| id.0),
@@ -88,16 +87,16 @@ impl ToJson for ClusterReport {
             "problems": problems.iter().map(problem).collect::<Vec<_>>(),
             "unanswered": snapshot.missing.iter().map(missing).collect::<Vec<_>>(),
             "cluster_id": cluster.id,
-            "controller": controller.map(|id| id.0),
+            "controller": snapshot.controller().map(|id| id.0),
             "topics": topics.len(),
             "partitions": snapshot.partitions().count(),
             "topics_may_be_hidden": snapshot.may_lack_topics(),
             "partitions_with_silent_replicas": snapshot.with_silent_replicas(),
             "leaderless_partitions": count(State::Offline),
-            "moving_partitions": count(State::Moving),
+            "moving_partitions": snapshot.knows_moves().then(|| count(State::Moving)),
             "under_replicated_partitions": lack_replicas - count(State::Moving),
-            "at_min_isr_partitions": count(State::AtMinIsr),
-            "under_min_isr_partitions": count(State::UnderMinIsr),
+            "at_min_isr_partitions": snapshot.knows_min_isr().then(|| count(State::AtMinIsr)),
+            "under_min_isr_partitions": snapshot.knows_min_isr().then(|| count(State::UnderMinIsr)),
             "unhealthy_partitions": unhealthy.collect::<Vec<_>>(),
             "brokers": nodes.collect::<Vec<_>>(),
             "address_clashes": clashes.collect::<Vec<_>>(),

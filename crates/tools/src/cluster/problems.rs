@@ -195,13 +195,16 @@ fn effects(snapshot: &ClusterSnapshot, unhealthy: &[&UnhealthyPartition]) -> (Se
     let at_limit = in_state(&[State::AtMinIsr]).len();
     let mut what = Sentence::default();
     if !offline.is_empty() {
-        what.add(say![partitions(offline.len()), " of ", topics(&offline), " can be neither read nor written"]);
+        // Other clients may reach a leader that we cannot.
+        let is_unreached = offline.iter().all(|one| one.leader.is_some_and(|id| !snapshot.brokers.is_reachable(id)));
+        let (here, cannot) = if is_unreached { (" from here", "may fail to") } else { ("", "cannot") };
+        what.add(say![partitions(offline.len()), " of ", topics(&offline), " can be neither read nor written", here]);
         let is_offline = |topic: &str| offline.iter().any(|one| one.partition.topic == topic);
         if is_offline("__consumer_offsets") {
-            what.add(say!["some groups cannot commit"]);
+            what.add(say![format!("some groups {cannot} commit")]);
         }
         if is_offline("__transaction_state") {
-            what.add(say!["some transactions cannot begin or end"]);
+            what.add(say![format!("some transactions {cannot} begin or end")]);
         }
         let lost = offline.iter().map(|one| &one.partition).collect::<SortedSet<_>>();
         let waiting = snapshot.groups.slow.iter().filter(|group| group.partitions.iter().any(|p| lost.contains(p)));

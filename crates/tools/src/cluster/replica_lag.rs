@@ -100,10 +100,7 @@ pub(crate) async fn explain(admin: &Admin, brokers: &mut Brokers, mut queries: V
         let Some(leader) = query.leader else { continue };
         let end_of = |id: BrokerId| ends.get(&id)?.get(&query.partition).copied();
         for id in query.followers() {
-            if !brokers.is_reachable(id) {
-                query.health.slow.insert(id, Why::Unreachable);
-                continue;
-            }
+            // A replica that we cannot reach has no end here. Its leader may well hear from it.
             let (Some(all), Some(end)) = (end_of(leader), end_of(id)) else { continue };
             let health = &mut *query.health;
             let is_missing = health.missing.contains_key(&id);
@@ -132,7 +129,7 @@ pub(crate) async fn explain(admin: &Admin, brokers: &mut Brokers, mut queries: V
             lag.age_ms = ages.get(id).and_then(|ages| ages.get(&partition).copied());
         }
         // A younger record is still on its way.
-        slow.retain(|id, why| *why == Why::Unreachable || lags.get(id).is_some_and(|lag| lag.age_ms >= Some(SLOW_MS)));
+        slow.retain(|id, _| lags.get(id).is_some_and(|lag| lag.age_ms >= Some(SLOW_MS)));
     }
 }
 
@@ -232,20 +229,27 @@ pub struct Limits {
     follower: bool,
     /// How many bytes have to stay free on its disks.
     reserve: i64,
+    /// Where its metadata log is.
+    pub(super) metadata_dir: Option<String>,
 }
 
 impl Limits {
+    /// The defaults, for a broker that does not tell us its configs.
+    pub(super) const ASSUMED: Self = Self { leader: false, follower: false, reserve: 64 << 20, metadata_dir: None };
+
     pub(super) async fn of(admin: &Admin, id: BrokerId) -> Result<Self, AdminError> {
         const NAMES: [&str; 3] =
             ["leader.replication.throttled.rate", "follower.replication.throttled.rate", "milena.disk.reserve.bytes"];
+        // The first of these that is set counts.
+        const DIRS: [&str; 3] = ["metadata.log.dir", "log.dirs", "log.dir"];
         let resource = ConfigResource { kind: ResourceType::Broker, name: id.to_string() };
-        let found = admin.describe_configs(&resource, Some(&NAMES), false).await?;
-        let [leader, follower, reserve] = NAMES.map(|name| {
-            let entry = found.iter().find(|entry| entry.name == name);
-            entry.and_then(|entry| entry.value.as_ref()?.parse::<i64>().ok())
-        });
+        let found = admin.describe_configs(&resource, Some(&[NAMES, DIRS].concat()), false).await?;
+        let value = |name: &str| found.iter().find(|entry| entry.name == name)?.value.as_deref();
+        let [leader, follower, reserve] = NAMES.map(|name| value(name)?.parse::<i64>().ok());
+        let dirs = DIRS.into_iter().filter_map(value).find(|dirs| !dirs.is_empty());
+        let metadata_dir = dirs.and_then(|dirs| dirs.split(',').next()).map(|dir| dir.trim().to_owned());
         let is_limit = |rate: Option<i64>| rate.is_some_and(|rate| rate < i64::MAX);
-        Ok(Self { leader: is_limit(leader), follower: is_limit(follower), reserve: reserve.unwrap_or(0) })
+        Ok(Self { leader: is_limit(leader), follower: is_limit(follower), reserve: reserve.unwrap_or(0), metadata_dir })
     }
 
     /// Whether replicas in a directory have no room to grow. On a small disk, the broker keeps only a fraction of it

@@ -31,7 +31,12 @@ use super::{
     settings::Settings,
     sight,
 };
-use crate::{failure::is_denied, human, transaction::OPEN_STATES};
+use crate::{
+    controller::{active, after_election},
+    failure::is_denied,
+    human,
+    transaction::OPEN_STATES,
+};
 
 /// How long all requests may take after the metadata has arrived.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_millis(2900);
@@ -51,6 +56,9 @@ const GROUP_OFFSETS: &str = "offsets of groups";
 /// What is missing if ACLs hide topics, or if we cannot tell.
 const TOPICS: &str = "topics";
 const LOG_DIRS: &str = "log directories";
+/// What is missing if the controller does not tell us.
+const QUORUM: &str = "quorum";
+const MOVES: &str = "partitions that are being moved";
 
 /// A cluster at one moment.
 #[derive(Debug)]
@@ -65,8 +73,6 @@ pub struct ClusterSnapshot {
     pub topics: Vec<Topic>,
     /// The brokers and their disks.
     pub brokers: Brokers,
-    /// The brokers on whose disks records have no room any more, or are about to.
-    pub limits: SortedMap<BrokerId, Limits>,
     /// The brokers that cannot use their remote store.
     pub stores: SortedMap<BrokerId, StoreFailure>,
     /// What each broker that has answered knows of certificates.
@@ -144,7 +150,7 @@ impl ClusterSnapshot {
         let lacking = topics.iter().filter(|topic| topic.partitions.iter().any(|p| p.isr.len() < p.replicas.len()));
         let lacking = lacking.map(|topic| topic.name.as_str()).collect::<Vec<_>>();
         let (controller, answers, topic_settings, sight_of_transactions) = tokio::join!(
-            ask_controller(admin, first),
+            ask_controller(admin, first, by),
             join_all(asked),
             until(first, TopicSettings::of(admin, &lacking)),
             until(first, sight::of_transactions(admin, &topics)),
@@ -157,12 +163,12 @@ impl ClusterSnapshot {
                 cluster.controller = None;
                 None
             }
-            quorum => keep(&mut missing, None, "quorum", quorum).flatten(),
+            quorum => keep(&mut missing, None, QUORUM, quorum).flatten(),
         };
         let (last_heard, stirring) = find_silence(&mut cluster, quorum.as_ref());
         let mut brokers = Brokers { last_heard, stirring, ..Brokers::of(&cluster.nodes, taken_at) };
-        if cluster.controller.is_some() || quorum.is_some() {
-            brokers.moves = keep(&mut missing, None, "partitions that are being moved", moves).unwrap_or_default();
+        if has_controller(&cluster, quorum.as_ref()) {
+            brokers.moves = keep(&mut missing, None, MOVES, moves).unwrap_or_default();
         }
         let (mut groups, mut transactions, mut ends) = (Vec::new(), Vec::new(), Offsets::none(&topics));
         let (mut stores, mut certificates) = (SortedMap::new(), SortedMap::new());
@@ -232,14 +238,13 @@ impl ClusterSnapshot {
         clashes.iter().flat_map(|clash| &clash.brokers).for_each(|id| _ = brokers.dirs.remove(id));
         let limits = limits.into_iter();
         let limits = limits.filter_map(|(id, of)| Some((id, keep(&mut missing, Some(id), "disk reserve", of)?)));
-        let limits = limits.collect();
+        brokers.limits = limits.collect();
         let mut snapshot = Self {
             taken_at,
             cluster,
             quorum,
             topics,
             brokers,
-            limits,
             stores,
             certificates,
             clashes,
@@ -279,10 +284,31 @@ impl ClusterSnapshot {
         }
     }
 
-    /// Whether a controller answers, as far as we know.
+    /// Whether a controller is active, as far as we know.
     #[must_use]
     pub fn has_controller(&self) -> bool {
-        self.cluster.controller.is_some() || self.quorum.is_some()
+        has_controller(&self.cluster, self.quorum.as_ref())
+    }
+
+    /// The active controller, if there is one and we know it. With a quorum, brokers name any broker as controller.
+    #[must_use]
+    pub fn controller(&self) -> Option<BrokerId> {
+        match &self.quorum {
+            Some(quorum) => active(quorum),
+            None => self.cluster.controller.filter(|_| self.missing.iter().all(|one| one.what != QUORUM)),
+        }
+    }
+
+    /// Whether we know which partitions are being moved.
+    pub(super) fn knows_moves(&self) -> bool {
+        self.has_controller() && self.missing.iter().all(|one| one.what != MOVES)
+    }
+
+    /// Whether we know `min.insync.replicas` of all topics that lack replicas.
+    pub(super) fn knows_min_isr(&self) -> bool {
+        let mut lacking =
+            self.topics.iter().filter(|one| one.partitions.iter().any(|p| p.isr.len() < p.replicas.len()));
+        lacking.all(|topic| self.topic_settings.contains_key(&topic.name))
     }
 
     /// Asks where the partitions begin.
@@ -376,13 +402,12 @@ impl ClusterSnapshot {
     /// Adds up the partitions and the log directories of a broker.
     #[must_use]
     pub fn load(&self, id: BrokerId) -> BrokerLoad {
-        let sum =
-            |part: fn(&LogDir) -> Option<i64>| self.brokers.dirs(id).iter().map(part).reduce(|a, b| Some(a? + b?));
+        let used = self.brokers.dirs(id).iter().map(|dir| dir.error.is_none().then(|| dir.used_bytes()));
         BrokerLoad {
             leaders: self.partitions().filter(|partition| partition.leader == Some(id)).count(),
             replicas: self.partitions().filter(|partition| partition.replicas.contains(&id)).count(),
-            used_bytes: sum(|dir| dir.error.is_none().then(|| dir.used_bytes())).flatten(),
-            usable_bytes: sum(|dir| dir.usable_bytes).flatten(),
+            used_bytes: used.reduce(|a, b| Some(a? + b?)).flatten(),
+            usable_bytes: self.brokers.usable_bytes(id),
         }
     }
 
@@ -437,6 +462,10 @@ impl ClusterSnapshot {
         let offline = self.unhealthy.iter().filter(|one| one.health.state == super::health::State::Offline);
         offline.map(|one| &one.partition).collect()
     }
+}
+
+fn has_controller(cluster: &ClusterDescription, quorum: Option<&Quorum>) -> bool {
+    quorum.map_or(cluster.controller, active).is_some()
 }
 
 /// The error of a request that took too long.
@@ -537,14 +566,29 @@ async fn old_transactions(
 type Moves = SortedMap<TopicPartition, Vec<BrokerId>>;
 
 /// Asks the controller. Without one, brokers do not answer these requests, nor any later ones on the same connection.
-/// So it gets a connection of its own.
-async fn ask_controller(admin: &Admin, by: Instant) -> (Result<Option<Quorum>, AdminError>, Result<Moves, AdminError>) {
+/// So it gets a connection of its own. The first answer has to arrive until `by`, and the others until `last`.
+async fn ask_controller(
+    admin: &Admin,
+    by: Instant,
+    last: Instant,
+) -> (Result<Option<Quorum>, AdminError>, Result<Moves, AdminError>) {
     let mut options = admin.cluster().options().clone();
     options.connect.request_timeout = by.saturating_duration_since(Instant::now());
     match timeout_at(by, Cluster::connect(options)).await {
         Ok(Ok(cluster)) => {
             let admin = Admin::new(cluster);
-            tokio::join!(admin.describe_quorum(), admin.moves())
+            let quorum = match admin.describe_quorum().await {
+                Ok(Some(quorum)) => {
+                    Ok(Some(timeout_at(last, after_election(&admin, quorum.clone())).await.unwrap_or(quorum)))
+                }
+                other => other,
+            };
+            let moves = match &quorum {
+                Ok(Some(quorum)) if active(quorum).is_none() => Err(late()),
+                Err(error @ AdminError::Cluster(_)) => Err(error.clone()),
+                _ => until(last, admin.moves()).await,
+            };
+            (quorum, moves)
         }
         Ok(Err(error)) => (Err(error.clone().into()), Err(error.into())),
         Err(_) => (Err(late()), Err(late())),
@@ -552,7 +596,7 @@ async fn ask_controller(admin: &Admin, by: Instant) -> (Result<Option<Quorum>, A
 }
 
 /// Finds out since when the brokers that are down have been silent. A broker is fenced some seconds after its last
-/// request. Returns the brokers whose last request is known, and those that still fetch metadata.
+/// request. Returns the brokers of which that is known, and those that still fetch metadata.
 fn find_silence(
     cluster: &mut ClusterDescription,
     quorum: Option<&Quorum>,
@@ -563,10 +607,12 @@ fn find_silence(
     for node in cluster.nodes.iter_mut().filter(|node| node.fenced) {
         let fetches = replicas().filter(|replica| replica.id == node.id).map(|replica| replica.last_fetch);
         let Some(heard_at) = fetches.max().filter(|at| at.0 >= 0) else { continue };
-        last_heard.insert(node.id);
+        // Requests after a new start say nothing about when the broker went down.
+        let has_started = node.fenced_at.is_some_and(|fenced_at| heard_at.0 - fenced_at.0 >= SILENT_MS);
         if now - heard_at.0 >= SILENT_MS {
+            last_heard.extend((!has_started).then_some(node.id));
             node.fenced_at = node.fenced_at.into_iter().chain([heard_at]).min();
-        } else if node.fenced_at.is_some_and(|fenced_at| heard_at.0 - fenced_at.0 >= SILENT_MS) {
+        } else if has_started {
             stirring.insert(node.id);
         }
     }

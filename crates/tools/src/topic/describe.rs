@@ -12,7 +12,8 @@ use client::{
 use metadata::topic_name::TRANSACTION_STATE;
 use protocol::{
     ErrorCode,
-    types::{Offset, TopicPartition},
+    sorted::SortedMap,
+    types::{BrokerId, Offset, TopicPartition},
 };
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -20,7 +21,7 @@ use tokio::time::Instant;
 use super::replication_factor;
 use crate::{
     List, ToJson,
-    cluster::{Brokers, LagQuery, explain, health::Health, json::replicas},
+    cluster::{Brokers, Handshakes, LagQuery, explain, health::Health, json::replicas},
     offsets, tiered_storage,
 };
 
@@ -38,12 +39,18 @@ pub struct TopicDescription {
     pub may_have_gaps: bool,
     /// Whether a controller answers, as far as we know.
     pub has_controller: bool,
+    /// The brokers with replicas that this machine cannot reach although the cluster calls them up, and why.
+    pub unreachable: SortedMap<BrokerId, String>,
 }
 
 /// What the metadata do not say about a partition. Offsets and size are `None` without a leader who answers.
 #[derive(Debug)]
 pub struct PartitionDescription {
     pub health: Health,
+    /// The replicas that count as in sync, and are on a full disk.
+    pub on_full_disks: Vec<BrokerId>,
+    /// Whether it needs one of them to take records.
+    pub needs_full_disk: bool,
     pub start: Option<Offset>,
     pub end: Option<Offset>,
     /// The bytes on the leader's disk.
@@ -68,6 +75,8 @@ impl TopicDescription {
         let min_isr = min_isr.and_then(|entry| entry.value.as_ref()?.parse().ok()).unwrap_or(1);
         let describe = |partition: &Partition| PartitionDescription {
             health: Health::of(&topic.name, partition, min_isr, brokers),
+            on_full_disks: brokers.on_full_disks(&topic.name, partition),
+            needs_full_disk: brokers.needs_full_disk(&topic, partition, min_isr),
             start: None,
             end: None,
             size: partition.leader.and_then(|leader| brokers.replica_size(leader, &place(&topic, partition))),
@@ -78,7 +87,7 @@ impl TopicDescription {
         let may_have_gaps = policy.is_none_or(|policy| policy.contains("compact"));
         configs.retain(|entry| entry.source == ConfigSource::Topic);
         let partitions = topic.partitions.iter().map(describe).collect();
-        Self { partitions, topic, configs, may_have_gaps, has_controller: true }
+        Self { partitions, topic, configs, may_have_gaps, has_controller: true, unreachable: SortedMap::new() }
     }
 
     /// Each partition with its description.
@@ -95,12 +104,15 @@ impl TopicDescription {
 /// Describes these topics, or all except Kafka's own if there are no names.
 pub async fn describe(admin: &Admin, names: &[&str]) -> Result<List<TopicDescription>, AdminError> {
     let topics = find(admin, names).await?;
-    let mut brokers = Brokers::of(&admin.describe_cluster().await?.nodes, instant::now());
+    let nodes = admin.describe_cluster().await?.nodes;
+    let mut brokers = Brokers::of(&nodes, instant::now());
     let holders = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas);
     brokers.look_at(admin, holders.copied()).await;
     for (id, _) in brokers.look_for_offline_logs(admin, &topics, Instant::now() + EXPLAIN_TIMEOUT).await {
         brokers.note_silence(id);
     }
+    brokers.look_for_full_disks(admin).await;
+    let unreachable = Handshakes::why_unreachable(admin, &nodes, &brokers).await;
     // Only reading all records would show whether a transaction has written to a topic.
     let state = admin.topics(Some(&[TRANSACTION_STATE])).await?;
     let has_transactions = state.iter().any(|topic| topic.error != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
@@ -108,7 +120,9 @@ pub async fn describe(admin: &Admin, names: &[&str]) -> Result<List<TopicDescrip
     let mut all = Vec::new();
     for topic in topics {
         let configs = configs(admin, &topic).await?;
-        let one = TopicDescription::new(topic, configs, &brokers);
+        let mut one = TopicDescription::new(topic, configs, &brokers);
+        one.unreachable = unreachable.clone();
+        one.unreachable.retain(|id, _| one.topic.partitions.iter().any(|partition| partition.replicas.contains(id)));
         all.push(TopicDescription { may_have_gaps: one.may_have_gaps || has_transactions, has_controller, ..one });
     }
     add_range(admin, &mut all, &brokers).await?;
@@ -204,6 +218,7 @@ impl ToJson for TopicDescription {
                 "missing_replicas": replicas(health, &health.missing),
                 "awaited_brokers": health.awaited.to_json(),
                 "slow_replicas": replicas(health, &health.slow),
+                "replicas_on_full_disks": described.on_full_disks.to_json(),
                 "start_offset": number(described.start),
                 "local_start_offset": number(described.local_start),
                 "next_copy_offset": number(described.next_copy),
@@ -211,6 +226,7 @@ impl ToJson for TopicDescription {
                 "size_bytes": described.size,
             })
         });
+        let unreachable = self.unreachable.iter().map(|(id, error)| json!({ "broker": id.0, "error": error }));
         json!({
             "name": self.topic.name,
             "id": self.topic.id.to_string(),
@@ -218,6 +234,7 @@ impl ToJson for TopicDescription {
             "replication_factor": replication_factor(&self.topic),
             "configs": self.configs.iter().map(|config| (&config.name, config.value.as_deref())).collect::<Value>(),
             "partitions": partitions.collect::<Value>(),
+            "unreachable_brokers": unreachable.collect::<Value>(),
         })
     }
 }

@@ -4,7 +4,7 @@
 //! partition with a single replica. The command waits for the first, and names the second.
 //!
 //! The metadata show a death only seconds later, and an expired certificate not at all. So another node counts only if
-//! a new connection to it works now.
+//! a new connection to it works now. Nor do they show a full disk under an idle replica, so the command looks at disks.
 
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,10 @@ use protocol::{
     types::{BrokerId, Timestamp, TopicPartition},
 };
 use serde_json::json;
-use tools::cluster::Handshakes;
+use tools::{
+    cluster::{Brokers, Handshakes},
+    controller::{active, after_election},
+};
 
 use crate::{context::Context, terminal::note, text};
 
@@ -53,6 +56,8 @@ struct Losses {
     quorum: Option<Loss>,
     /// Why the node could not come back, or why others that it needs do not count.
     obstacle: Option<String>,
+    /// The nodes that count, although their disks cannot be seen.
+    unseen: Vec<BrokerId>,
 }
 
 impl Losses {
@@ -68,8 +73,7 @@ impl Losses {
         if self.quorum == Some(Loss::Wait) {
             return "the controllers would lose their majority, because another one is down or behind".to_owned();
         }
-        let (partitions, have) = counted(&self.waits, "has", "have");
-        format!("{partitions} {have} too few other replicas in sync: {}", named(&self.waits))
+        too_few(&self.waits)
     }
 }
 
@@ -108,6 +112,7 @@ fn tell(context: &mut Context, id: BrokerId, losses: &Losses) -> Result<()> {
             "offline_partitions": names(&losses.offline),
             "partitions_without_acks_all": names(&losses.writes),
             "loses_quorum": losses.quorum.is_some(),
+            "nodes_with_unknown_disks": losses.unseen.iter().map(|id| id.0).collect::<Vec<_>>(),
         }))?);
     }
     out.line(format!("Node {id} can stop."))?;
@@ -126,6 +131,14 @@ fn tell(context: &mut Context, id: BrokerId, losses: &Losses) -> Result<()> {
     }
     if losses.quorum.is_some() {
         out.line("Until it is back, there is no active controller: nothing about topics and brokers can change.")?;
+        out.line("It takes three controllers to spare one.")?;
+    }
+    if !losses.unseen.is_empty() {
+        let (nodes, have) = if losses.unseen.len() == 1 { ("node", "has") } else { ("nodes", "have") };
+        let ids = text::list(&losses.unseen);
+        out.line(format!(
+            "It is not known whether {nodes} {ids} {have} free space: not all disks can be seen from here."
+        ))?;
     }
     Ok(())
 }
@@ -135,6 +148,14 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
     let is_voter = quorum.as_ref().is_some_and(|quorum| quorum.voters.iter().any(|voter| voter.id == id));
     if !is_voter && !cluster.nodes.iter().any(|node| node.id == id) {
         bail!("there is no node {id}: `milena cluster describe` lists them");
+    }
+    let quorum = match quorum {
+        Some(quorum) => Some(after_election(admin, quorum).await),
+        None => None,
+    };
+    if quorum.as_ref().is_some_and(|quorum| active(quorum).is_none()) {
+        let obstacle = "no controller is active: `milena cluster describe` says why".to_owned();
+        return Ok(Losses { obstacle: Some(obstacle), ..Losses::default() });
     }
     let mut topics = admin.topics(None).await?;
     topics.retain(|topic| topic.partitions.iter().any(|partition| partition.replicas.contains(&id)));
@@ -152,20 +173,62 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
         format!("the certificate of node {} has expired, so {effect}: replace {}", report.node, report.place)
     });
     let leader = quorum.as_ref().and_then(|quorum| quorum.leader);
-    for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
-        partition.isr.retain(|other| !silent.contains(other));
+    let mut brokers = Brokers::of(&cluster.nodes, now());
+    let asked = needed.iter().copied().filter(|other| !silent.contains(other)).collect::<Vec<_>>();
+    brokers.look_at_disks(admin, &asked, &topics).await;
+    let mut unseen = SortedSet::new();
+    for Topic { name, partitions, .. } in &mut topics {
+        for Partition { index, isr, .. } in partitions.iter_mut().filter(|partition| partition.replicas.contains(&id)) {
+            isr.retain(|other| !silent.contains(other) && brokers.trouble_of_replica(*other, name, *index).is_none());
+            unseen.extend(isr.iter().copied().filter(|other| *other != id && brokers.dirs(*other).is_empty()));
+        }
     }
+    let voters = quorum.iter().flat_map(|quorum| &quorum.voters).map(|voter| voter.id).filter(|other| *other != id);
+    let (unfit, fit) = voters.partition::<Vec<_>, _>(|other| brokers.trouble_of_voter(*other).is_some());
     let quorum = match quorum {
-        Some(quorum) => losses_of_quorum(admin, quorum, id, &silent).await?,
+        Some(quorum) => losses_of_quorum(admin, quorum, id, &[&silent[..], &unfit].concat()).await?,
         None => None,
     };
-    let losses = Losses { quorum, ..of_topics(&topics, &min_isr, id) };
+    if is_voter && quorum.is_none() {
+        unseen.extend(fit.into_iter().filter(|other| brokers.metadata_dir(*other).is_none()));
+    }
+    let losses = Losses { quorum, unseen: unseen.iter().copied().collect(), ..of_topics(&topics, &min_isr, id) };
+    let unfit = if quorum == Some(Loss::Wait) { &unfit[..] } else { &[] };
+    let disk = disk_in_the_way(&brokers, &topics, &losses.waits, unfit);
     let unconnected = silent.iter().filter(|other| needed.contains(other)).find_map(|other| {
         let why = &handshakes.unconnected[other];
         let matters = !losses.can_stop() || why.has_expired || leader == Some(*other);
         matters.then(|| format!("it needs node {other}, which takes no new connection: {}", why.reason))
     });
-    Ok(Losses { obstacle: expired.or(unconnected), ..losses })
+    Ok(Losses { obstacle: expired.or(unconnected).or(disk), ..losses })
+}
+
+/// Names a disk because of which a node has to wait: that of one of the `voters`, or of a partition that `waits`.
+fn disk_in_the_way(
+    brokers: &Brokers,
+    topics: &[Topic],
+    waits: &[TopicPartition],
+    voters: &[BrokerId],
+) -> Option<String> {
+    let of_voter = voters.iter().find_map(|other| {
+        let trouble = brokers.trouble_of_voter(*other)?;
+        Some(format!("the controllers would lose their majority, because a disk of node {other} {trouble}"))
+    });
+    of_voter.or_else(|| {
+        waits.iter().find_map(|waiting| {
+            let topic = &topics[topics.binary_search_by(|topic| topic.name.cmp(&waiting.topic)).ok()?];
+            let partition = topic.partitions.get(usize::try_from(waiting.partition).ok()?)?;
+            partition.replicas.iter().find_map(|other| {
+                let trouble = brokers.trouble_of_replica(*other, &topic.name, partition.index)?;
+                Some(format!("{}. A disk of node {other} {trouble}", too_few(waits)))
+            })
+        })
+    })
+}
+
+fn too_few(waits: &[TopicPartition]) -> String {
+    let (partitions, have) = counted(waits, "has", "have");
+    format!("{partitions} {have} too few other replicas in sync: {}", named(waits))
 }
 
 /// The other nodes that have partitions together with this one, or that it needs as controllers.

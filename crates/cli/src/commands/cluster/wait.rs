@@ -79,7 +79,7 @@ pub(super) async fn run(context: &mut Context, wait: &Wait) -> Result<()> {
     } else if verdict.problems.is_empty() && verdict.missing.is_empty() {
         context.out.line(format!("{}.", catching_up(verdict.catching_up)))?;
     } else {
-        print_problems(&mut context.out, &verdict.problems, &verdict.missing)?;
+        print_problems(&mut context.out, &verdict.problems, &verdict.missing, &options)?;
     }
     if verdict.lacks_only_rights() {
         bail!("cannot tell whether the cluster is healthy, because this user may not see all of it");

@@ -178,8 +178,73 @@ fn with_mounts_a_trim_lets_producers_write_again() {
     let site = with_small_disk();
     site.create("orders", "--replica-assignment 2");
     let problem = overflow(&site, "orders", "Producers are refused in 1 partition of orders");
+    site.until(|| site.ok("topic list").contains("1 on a full disk, may refuse producers").then_some(()));
+    let said = site.ok("topic describe orders");
+    assert!(said.contains("partition 0 may refuse producers: a disk of broker 2 is full"), "{said}");
     let now = client::instant::show(client::instant::now());
     succeeds(&format!("{} --yes", problem.command("topic trim").replace("TIME", &now)), "");
     has_room_again(&site);
     site.produce("orders", "a\n");
+}
+
+/// The error of `cluster can-stop`, which has to refuse.
+fn cannot_stop(site: &Site, id: i32) -> String {
+    let output = site.run(&format!("cluster can-stop {id}"), "");
+    assert_eq!(output.status.code(), Some(1), "{}", String::from_utf8_lossy(&output.stdout));
+    String::from_utf8(output.stderr).unwrap()
+}
+
+#[test]
+#[ignore = "needs the right to mount"]
+fn with_mounts_an_idle_replica_on_a_full_disk_does_not_let_another_stop() {
+    let site = with_small_disk();
+    site.create("orders", "--replica-assignment 1:2");
+    site.ok("cluster can-stop 1 --wait");
+    let filler = fill(&site, 16);
+    let said =
+        site.until(|| String::from_utf8(site.run("cluster can-stop 1", "").stderr).ok().filter(|s| !s.is_empty()));
+    assert!(said.contains("orders-0. A disk of node 2 is full"), "{said}");
+    fs::remove_file(filler).unwrap();
+    site.ok("cluster can-stop 1 --wait");
+}
+
+#[test]
+#[ignore = "needs the right to mount"]
+fn with_mounts_a_voter_on_a_full_disk_does_not_count_and_is_named() {
+    let mut site = Site::new(&[1, 2, 3]);
+    [1, 3].into_iter().for_each(|id| site.add(id, COMBINED, ""));
+    let data = site.path(2, "data");
+    site.configure(2, COMBINED, &format!("metadata.log.dir={}\nmilena.disk.reserve.bytes=0", data.display()));
+    fs::create_dir(&data).unwrap();
+    let (format, server) = (site.format_command(2), site.server_command(2));
+    let steps = format!("mount -t tmpfs -o size=16m tmpfs {}; {format}; exec {server}", data.display());
+    site.start_by(2, &format!("unshare -Urm sh -ec '{steps}'"));
+    site.wait_for_brokers(3);
+    let said = site.ok("cluster can-stop 3 --wait");
+    assert!(said.contains("It is not known whether node 1 has free space"), "it has a metadata.log.dir: {said}");
+
+    let filler = fill(&site, 16);
+    site.problem("disk_full", "A disk of broker 2 is full");
+    let said = cannot_stop(&site, 3);
+    assert!(said.contains("lose their majority, because a disk of node 2 is full"), "{said}");
+
+    // These records use up what the metadata log has allocated in advance.
+    let value = "0:1,".repeat(8000) + "0:1";
+    site.until(|| {
+        let config = format!("-c leader.replication.throttled.replicas={value}");
+        site.run(&format!("topic create big --replica-assignment 1 {config}"), "");
+        site.run("topic delete big", "");
+        let voters = site.describe()?["quorum"]["voters"].clone();
+        let end = |id| voters.as_array()?.iter().find(|one| one["id"] == id)?["log_end_offset"].as_i64();
+        (end(2)? + 5 < end(1)?).then_some(())
+    });
+    site.kill(3);
+    let problem = site.problem("no_controller", "was elected, but too few voters store its records");
+    assert!(problem.text.contains("A disk of broker 2 is full"), "{}", problem.text);
+    assert!(problem.text.contains("Free space on broker 2, or start broker 3"), "{}", problem.text);
+    assert!(!problem.page.contains("new disk") && !problem.page.contains("controller  node"), "{}", problem.page);
+    site.until(|| String::from_utf8(site.run("controller list", "").stdout).unwrap().find("No controller is active"));
+    fs::remove_file(filler).unwrap();
+    site.until(|| site.describe()?["controller"].as_i64());
+    site.create("orders", "--replica-assignment 1");
 }

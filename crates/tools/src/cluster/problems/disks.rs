@@ -59,7 +59,7 @@ pub(super) fn problems(
     });
     let is_full = |(id, dir): &Dir<'_>| {
         dir.usable_bytes == Some(0)
-            || snapshot.limits.get(id).is_some_and(|limits| limits.is_full(dir))
+            || snapshot.brokers.limits.get(id).is_some_and(|limits| limits.is_full(dir))
             || causes.iter().any(|cause| cause.brokers.contains(id))
     };
     let (full, crowded) = all().filter(|(_, dir)| is_crowded(dir)).partition::<Vec<_>, _>(is_full);
@@ -87,7 +87,7 @@ fn find<'a>(snapshot: &'a ClusterSnapshot, name: &TopicPartition) -> Option<(&'a
 
 /// One problem for all full disks and all that suffers from them.
 fn full_disks(snapshot: &ClusterSnapshot, dirs: &[Dir<'_>], causes: &[Cause<'_>]) -> Option<Problem> {
-    let reserve = |(id, dir): Dir<'_>| snapshot.limits.get(&id)?.reserve_in(dir).filter(|bytes| *bytes > 0);
+    let reserve = |(id, dir): Dir<'_>| snapshot.brokers.limits.get(&id)?.reserve_in(dir).filter(|bytes| *bytes > 0);
     let remark = reserve(fullest(dirs)?).map(|bytes| format!(", and the broker keeps {} free", human::size(bytes)));
     let (why, helps) = explain(snapshot, fullest(dirs)?, &remark.unwrap_or_default());
     // Just above the reserve, a broker only slows producers down, unless it has been below it before.
@@ -98,24 +98,30 @@ fn full_disks(snapshot: &ClusterSnapshot, dirs: &[Dir<'_>], causes: &[Cause<'_>]
     let stopped = snapshot.unhealthy.iter().filter(|one| one.health.state >= State::UnderMinIsr);
     let stopped = stopped.map(|one| &one.partition).collect::<SortedSet<_>>();
     // A broker leaves a partition to the other replicas in sync, if these are enough. Internal topics use the reserve.
-    let (mut refused, mut held_up) = (SortedSet::new(), SortedSet::new());
+    let (mut refused, mut shared, mut held_up) = (SortedSet::new(), SortedSet::new(), SortedSet::new());
     for (id, dir) in dirs {
         for name in dir.replicas.iter().map(|replica| &replica.partition).filter(|name| !stopped.contains(name)) {
             let Some((topic, partition)) = find(snapshot, name) else { continue };
             let min_isr = snapshot.topic_settings.get(&topic.name).map_or(1, |settings| settings.min_isr);
             if !topic.internal && partition.isr.contains(id) && partition.isr.len() <= min_isr {
-                if partition.leader == Some(*id) { &mut refused } else { &mut held_up }.insert(name);
+                match (partition.leader == Some(*id), partition.isr.len()) {
+                    (true, 1) => refused.insert(name),
+                    (true, _) => shared.insert(name),
+                    (false, _) => held_up.insert(name),
+                };
             }
         }
     }
-    let held_up = held_up.iter().copied().filter(|name| !refused.contains(name)).collect::<SortedSet<_>>();
+    let held_up = held_up.iter().copied().filter(|name| !shared.contains(name)).collect::<SortedSet<_>>();
     let (mut severity, effects) = effects(snapshot, &unhealthy);
     let mut what = disks_are(dirs, " full");
-    let words = match is_certain {
-        true => ["producers are refused in ", "producers with acks=all time out in "],
-        false => ["producers are slowed down or refused in ", "producers with acks=all may time out in "],
-    };
-    for (names, words) in [refused, held_up].into_iter().zip(words) {
+    // With other replicas in sync, the leader may change, and a follower may have room for a few more records.
+    let words = [
+        if is_certain { "producers are refused in " } else { "producers may be slowed down or refused in " },
+        "producers may be refused in ",
+        "producers with acks=all may time out in ",
+    ];
+    for (names, words) in [refused, shared, held_up].into_iter().zip(words) {
         if !names.is_empty() {
             severity = severity.min(if is_certain { Severity::Stopped } else { Severity::AtRisk });
             let topics = topics_of(names.iter().map(|name| name.topic.as_str()));

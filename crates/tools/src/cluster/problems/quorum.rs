@@ -5,7 +5,7 @@ use protocol::types::BrokerId;
 
 use super::{Kind, Problem, Severity, partitions, topics_of, verb};
 use crate::{
-    cluster::{ClusterSnapshot, Sentence, sentence::say, snapshot::SILENT_MS},
+    cluster::{ClusterSnapshot, DiskTrouble, Sentence, sentence::say, snapshot::SILENT_MS},
     human,
 };
 
@@ -14,6 +14,10 @@ const VOTER_SILENT_MS: i64 = 10_000;
 
 fn is_broker(snapshot: &ClusterSnapshot, id: BrokerId) -> bool {
     snapshot.cluster.nodes.iter().any(|node| node.id == id)
+}
+
+fn is_full(snapshot: &ClusterSnapshot, id: BrokerId) -> bool {
+    snapshot.brokers.trouble_of_voter(id) == Some(DiskTrouble::Full)
 }
 
 /// Whether we know that a node does not vote.
@@ -53,7 +57,13 @@ pub(super) fn no_controller(snapshot: &ClusterSnapshot) -> Option<Problem> {
         what.add(say!["producers with acks=all time out in ", partitions(waiting.len()), " of ", topics_of(waiting)]);
     }
 
-    let voters = if is_dynamic(snapshot) { &[][..] } else { &snapshot.settings.voters[..] };
+    let voters = match &snapshot.quorum {
+        Some(quorum) => quorum.voters.iter().map(|voter| voter.id).collect(),
+        None if is_dynamic(snapshot) => Vec::new(),
+        None => snapshot.settings.voters.clone(),
+    };
+    let full = snapshot.cluster.nodes.iter().map(|node| node.id).filter(|id| is_full(snapshot, *id));
+    let full = full.filter(|id| voters.is_empty() || voters.contains(id)).collect::<Vec<_>>();
     let silent = snapshot.cluster.nodes.iter().map(|node| node.id).filter(|id| snapshot.brokers.state(*id) != "up");
     let silent = silent.filter(|id| voters.is_empty() || voters.contains(id)).collect::<Vec<_>>();
     let unasked = voters.iter().copied().filter(|id| !is_broker(snapshot, *id)).collect::<Vec<_>>();
@@ -61,13 +71,26 @@ pub(super) fn no_controller(snapshot: &ClusterSnapshot) -> Option<Problem> {
     if !silent.is_empty() {
         why.add(say![silent.clone(), verb(&silent, " does not answer", " do not answer")]);
     }
-    if silent.is_empty() || !unasked.is_empty() {
+    if !full.is_empty() {
+        let so =
+            verb(&full, " is full, so it may fail to store metadata", " are full, so they may fail to store metadata");
+        why.add(say![verb(&full, "a disk of ", "disks of "), full.clone(), so]);
+    }
+    if let Some(leader) = snapshot.quorum.as_ref().and_then(|quorum| quorum.leader) {
+        why.add(say![format!("node {leader} was elected, but too few voters store its records")]);
+    } else if silent.is_empty() || !unasked.is_empty() {
         why.add(say!["no controller answers the brokers"]);
     }
     const NEW_DISK: &str = "to run, and all if one has a new disk";
-    let helps = if voters.is_empty() || silent.is_empty() || !unasked.is_empty() {
+    const ROOM: &str = "more than half of the controllers have to run and have free space";
+    let helps = if !full.is_empty() && !silent.is_empty() {
+        say!["free space on ", full, ", or start ", silent, ": ", ROOM]
+    } else if !full.is_empty() {
+        say!["free space on ", full, ", or start the controllers that are down: ", ROOM]
+    } else if voters.is_empty() || silent.is_empty() || !unasked.is_empty() {
         say![format!(
-            "start the controllers that are down: more than half of them have {NEW_DISK}. If they run, read their logs"
+            "start the controllers that are down: more than half of them have {NEW_DISK}. If they run, check \
+             their free space, and read their logs"
         )]
     } else {
         let most = voters.len() / 2 + 1;
@@ -78,7 +101,8 @@ pub(super) fn no_controller(snapshot: &ClusterSnapshot) -> Option<Problem> {
 
 /// Voters of the quorum that do not fetch, unless they are brokers that are down, which have a problem of their own.
 pub(super) fn silent_voters(snapshot: &ClusterSnapshot) -> Vec<Problem> {
-    let Some(quorum) = &snapshot.quorum else { return Vec::new() };
+    // A leader that is not active has just been elected, and has not heard from all who run.
+    let Some(quorum) = snapshot.quorum.as_ref().filter(|_| snapshot.has_controller()) else { return Vec::new() };
     let silent = quorum.voters.iter().filter(|voter| {
         let is_late = now(quorum) - voter.last_fetch.0 > VOTER_SILENT_MS;
         let is_reported = is_broker(snapshot, voter.id) && snapshot.brokers.state(voter.id) != "up";
@@ -91,7 +115,10 @@ fn silent_voter(snapshot: &ClusterSnapshot, quorum: &Quorum, voter: &QuorumRepli
     let (id, now) = (voter.id, now(quorum));
     let since = Some(voter.last_fetch).filter(|at| at.0 >= 0);
     let observes = quorum.observers.iter().any(|one| one.id == id && now - one.last_fetch.0 <= VOTER_SILENT_MS);
-    let (what, why, helps) = if observes || is_broker(snapshot, id) {
+    let (what, why, helps) = if !observes && is_full(snapshot, id) {
+        let why = "its disk is full, and the active controller does not see it fetch".to_owned();
+        (format!("controller {id} does not count in the quorum"), why, "free space on its disk".to_owned())
+    } else if observes || is_broker(snapshot, id) {
         let helps = match observes && is_dynamic(snapshot) {
             true => format!(
                 "replace the voter with its new disk: run `milena controller remove {id}`, and then `milena controller \

@@ -59,7 +59,6 @@ fn snapshot(down: &[i32], topics: &[OfTopic<'_>]) -> ClusterSnapshot {
         unhealthy: unhealthy(&topics, &topic_settings, &brokers),
         topics,
         brokers,
-        limits: SortedMap::new(),
         stores: SortedMap::new(),
         certificates: SortedMap::new(),
         clashes: Vec::new(),
@@ -176,7 +175,7 @@ fn a_full_disk_stops_producers_only_if_its_broker_cannot_give_way() {
     ];
     assert_eq!(told(&snapshot), expected.map(|(severity, kind, what)| (severity, kind, what.to_owned())));
     snapshot.topic_settings.insert("orders".to_owned(), TopicSettings { min_isr: 3, can_delete: true });
-    let what = "A disk of broker 1 is full. Producers are refused in 1 partition of orders";
+    let what = "A disk of broker 1 is full. Producers may be refused in 1 partition of orders";
     assert_eq!(told(&snapshot)[0], (Severity::Stopped, Kind::DiskFull, what.to_owned()));
 }
 
@@ -226,4 +225,19 @@ fn a_controller_that_is_no_broker_is_missed_by_the_quorum() {
         self::told(&snapshot),
         [(Severity::AtRisk, Kind::ControllerDown, what), (note.0, note.1, note.2.into())]
     );
+}
+
+#[test]
+fn directories_on_one_disk_count_once() {
+    let mut snapshot = snapshot(&[], &[]);
+    let dir = |free| LogDir {
+        path: "/data".to_owned(),
+        error: None,
+        is_cordoned: false,
+        total_bytes: Some(1000),
+        usable_bytes: Some(free),
+        replicas: Vec::new(),
+    };
+    snapshot.brokers.dirs.insert(BrokerId(1), vec![dir(500), dir(400), dir(500)]);
+    assert_eq!([1, 2].map(|id| snapshot.load(BrokerId(id)).usable_bytes), [Some(900), None]);
 }
