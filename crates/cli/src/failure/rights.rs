@@ -36,7 +36,9 @@ pub(crate) fn to_see_all(options: &ClusterOptions) -> String {
         &["describe", "group", "*"],
         &["describe", "transactional-id", "*"],
     ];
-    commands(&Attempt::of(options), rights.map(|words| Right { words: words.to_vec(), option: None }).into())
+    // Only hints about a login need to know where it came from.
+    let attempt = Attempt::of(options, &tools::failure::Origin::default());
+    commands(&attempt, rights.map(|words| Right { words: words.to_vec(), option: None }).into())
 }
 
 fn commands(attempt: &Attempt, rights: Vec<Right<'_>>) -> String {
