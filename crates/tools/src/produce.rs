@@ -200,7 +200,7 @@ impl Import {
             // Only compressing it shows whether it fits.
             _ if self.compression != Compression::of(CompressionType::None) => u64::MAX,
             Input::Json { .. } => (limit * JSON_GROWTH + ASKS_AFTER) as u64,
-            Input::Lines { .. } => (limit + ASKS_AFTER) as u64,
+            Input::Lines { .. } | Input::DeletedKeys => (limit + ASKS_AFTER) as u64,
         })
     }
 

@@ -50,7 +50,7 @@ const LAST_FLUSH: Duration = Duration::from_secs(2);
 #[command(after_help = concat!("Examples:
   echo 'hello' | milena produce orders
   echo 'paid' | milena produce orders --key order-1
-  milena produce orders --key order-1 --tombstone
+  milena produce orders --delete order-1
   milena consume orders -o json | milena produce copy --input json
   milena produce orders --key-separator '\\t' < orders.tsv
   milena produce orders lines.txt --compression zstd --header source=import
@@ -77,10 +77,13 @@ pub(crate) struct Produce {
     /// The text between key and value in each line, \t for a tab; without this option, empty lines are records too
     #[arg(short, short_alias = 'K', long, value_name = "TEXT")]
     key_separator: Option<Separator>,
-    /// Write an empty value as null, which deletes its key from a compacted topic; with --key and without FILE, write
-    /// one such record, and do not read standard input
+    /// Write each empty value in the input as null, which deletes its key from a compacted topic
     #[arg(short = 'Z', long)]
     tombstone: bool,
+    /// Write a null value for this key, which deletes it from a compacted topic, and read no input; may be repeated
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["file", "key", "key_separator", "tombstone"])]
+    #[arg(conflicts_with_all = ["input", "keep_partitions", "skip", "as_is"])]
+    delete: Vec<String>,
     /// What a line is
     #[arg(long, value_name = "KIND", default_value = "text")]
     input: InputArg,
@@ -176,9 +179,14 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
     let mut import = Import::new(cluster, options, command.topic.clone(), layout, skip).await?;
     let written = if command.transactional_id.is_none() {
         if let Err(error) = write_until_signal(command, input, &mut import, is_idempotent).await {
-            report::failed(context, command, &import, &error);
+            if command.delete.is_empty() {
+                report::failed(context, command, &import, &error);
+            } else if import.lines() > 0 {
+                context.epilogue.push("Not all tombstones are confirmed. Run the command again.".to_owned());
+            }
             return Err(error);
         }
+        warn_of_no_tombstone(command, &import);
         import.finish().1
     } else {
         let mut interrupted = std::pin::pin!(async {
@@ -197,6 +205,9 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
                 () = tokio::time::sleep(SIGNAL_AFTER_END) => Ok(()),
             };
         }
+        if result.is_ok() {
+            warn_of_no_tombstone(command, &import);
+        }
         let (producer, written) = import.finish();
         match result {
             Ok(()) => commit(producer).await?,
@@ -205,6 +216,12 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
         written
     };
     if command.quiet { Ok(()) } else { report::written(&mut context.out, command, &written) }
+}
+
+fn warn_of_no_tombstone(command: &Produce, import: &Import) {
+    if command.may_mean_delete() && import.lines() == 0 {
+        note!("warning: the input has no lines, so --tombstone has deleted nothing; to delete a key, use --delete KEY");
+    }
 }
 
 fn layout(command: &Produce) -> Result<Layout, Usage> {
@@ -217,6 +234,7 @@ fn layout(command: &Produce) -> Result<Layout, Usage> {
         note!("warning: -k is the text between key and value, and cuts each line there; for a key, write --key");
     }
     let input = match (command.input, key) {
+        _ if !command.delete.is_empty() => Input::DeletedKeys,
         (InputArg::Text, _) if command.keep_partitions => {
             return Err(Usage("--keep-partitions needs --input json".to_owned()));
         }
@@ -286,9 +304,12 @@ enum Chunk {
 /// Sends the lines until the input ends.
 async fn write(command: &Produce, input: Lines, import: &mut Import) -> Result<()> {
     let (sender, mut chunks) = mpsc::channel(CHUNKS);
-    let (is_one_tombstone, is_text) = (command.is_one_tombstone(), command.input == InputArg::Text);
+    let is_text = command.input == InputArg::Text;
+    let keys = command.delete.iter().map(|key| key.clone().into_bytes()).collect::<Vec<_>>();
     std::thread::spawn(move || {
-        if let Err(error) = read_lines(input, &sender, is_one_tombstone, is_text) {
+        if !keys.is_empty() {
+            _ = sender.blocking_send(Chunk::Lines(keys));
+        } else if let Err(error) = read_lines(input, &sender, is_text) {
             _ = sender.blocking_send(Chunk::Failed(error));
         }
     });
@@ -321,9 +342,9 @@ async fn write(command: &Produce, input: Lines, import: &mut Import) -> Result<(
 }
 
 impl Produce {
-    /// Whether it writes one tombstone, and reads nothing: standard input may belong to a loop around the command.
-    fn is_one_tombstone(&self) -> bool {
-        self.tombstone && self.key.is_some() && self.file.is_none()
+    /// Whether its user may expect a tombstone for the key without any input.
+    fn may_mean_delete(&self) -> bool {
+        self.tombstone && self.key.is_some()
     }
 }
 
@@ -336,9 +357,13 @@ fn open(command: &Produce) -> Result<Lines> {
             }
             Box::new(file)
         }
-        None if command.is_one_tombstone() => Box::new(io::empty()),
+        // Standard input may belong to a loop around the command.
+        None if !command.delete.is_empty() => Box::new(io::empty()),
         None => {
-            if io::stdin().is_terminal() && !command.quiet {
+            if io::stdin().is_terminal() && command.may_mean_delete() {
+                note!("Waiting for lines: an empty one becomes a tombstone. Press Ctrl-D to end.");
+                note!("To delete a key without any input, use --delete KEY.");
+            } else if io::stdin().is_terminal() && !command.quiet {
                 note!("Each line becomes a record. Press Ctrl-D to end.");
             }
             Box::new(io::stdin())
@@ -348,15 +373,12 @@ fn open(command: &Produce) -> Result<Lines> {
 }
 
 /// Sends lines. Lines that are available at once are sent together.
-fn read_lines(mut input: Lines, chunks: &mpsc::Sender<Chunk>, is_one_tombstone: bool, is_text: bool) -> io::Result<()> {
+fn read_lines(mut input: Lines, chunks: &mpsc::Sender<Chunk>, is_text: bool) -> io::Result<()> {
     let send = |chunk| chunks.blocking_send(chunk).is_ok();
     match input.look()? {
         Some(Some(doubt)) if is_text || doubt != crate::input::RECORDS_AS_JSON => note!("warning: {doubt}"),
         Some(_) => {}
-        None => {
-            send(Chunk::Lines(if is_one_tombstone { vec![Vec::new()] } else { Vec::new() }));
-            return Ok(());
-        }
+        None => return Ok(()),
     }
     let longest = || {
         let (answer, answered) = oneshot::channel();

@@ -17,15 +17,20 @@ use super::{
 fn a_given_key_and_a_tombstone_are_written() {
     let node = Node::start();
     node.ok_with(&words("produce users --key user1"), "user1:a\n");
-    node.ok(&words("produce users --key user1 --tombstone"));
+    node.ok(&words("produce users --delete user1"));
     node.ok_with(&words("produce users -k : -Z"), "user2:b\nuser2:\n");
     assert_eq!(node.ok(&words("consume users --format %k=%V;")), "user1=7;user1=-1;user2=1;user2=-1;");
 
     // In a loop of a shell, standard input has the next keys.
-    node.ok_with(&words("produce loop --key a --tombstone"), "b\nc\n");
-    node.ok_with(&words("produce loop - --key d --tombstone"), "x\n\n");
-    node.ok(&words("produce loop - --key e --tombstone"));
-    assert_eq!(node.ok(&words("consume loop --format %k=%V;")), "a=-1;d=1;d=-1;");
+    node.ok_with(&words("produce loop --delete a --delete b"), "b\nc\n");
+    node.ok_with(&words("produce loop --key d -Z"), "x\n\n");
+    node.ok(&words("produce loop --delete f --transactional-id one"));
+    let (_, printed, said) = outcome(&node, "produce loop --key e --tombstone", "");
+    assert!(printed.contains("Wrote 0 records") && said.contains("--delete KEY"), "{printed}{said}");
+    for other in ["-", "--key k", "-k :", "-Z", "--input json", "--skip 1", "--as-is"] {
+        assert_eq!(outcome(&node, &format!("produce loop --delete g {other}"), "").0, 2, "{other}");
+    }
+    assert_eq!(node.ok(&words("consume loop --format %k=%V;")), "a=-1;b=-1;d=1;d=-1;f=-1;");
 }
 
 #[test]

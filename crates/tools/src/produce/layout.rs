@@ -22,6 +22,8 @@ pub struct Layout {
 pub enum Input {
     /// A line is a value, or a key and a value. With `tombstones`, an empty value is null.
     Lines { key: Key, tombstones: bool },
+    /// A line is a key, whose value is null.
+    DeletedKeys,
     /// A line is what `consume --output json` prints.
     Json { keeps_partitions: bool },
 }
@@ -80,7 +82,7 @@ impl Layout {
     pub(super) fn ignores(&self, line: &[u8]) -> bool {
         match self.input {
             Input::Lines { key: Key::Before(_), .. } => line.is_empty() && !self.as_is,
-            Input::Lines { .. } => false,
+            Input::Lines { .. } | Input::DeletedKeys => false,
             Input::Json { .. } => line.trim_ascii().is_empty(),
         }
     }
@@ -101,6 +103,7 @@ impl Layout {
                 let value = Some(value).filter(|value| !(*tombstones && value.is_empty()));
                 (self.partition, NewRecord { key, value, ..NewRecord::default() })
             }
+            Input::DeletedKeys => (self.partition, NewRecord { key: Some(line), value: None, ..NewRecord::default() }),
             Input::Json { keeps_partitions } => match (json::record(&line)?, keeps_partitions) {
                 ((_, record), false) => (self.partition, record),
                 ((None, _), true) => return Err("it names no partition to keep".to_owned()),
