@@ -211,6 +211,7 @@ impl Consumer {
     pub fn unassign(&mut self, partition: &TopicPartition) {
         self.positions.remove(partition);
         self.aside.forget(partition);
+        self.topic_ids.retain(&self.positions);
     }
 
     /// The partitions, with the offset of the next record for each.

@@ -45,9 +45,11 @@ use crate::{
 pub mod assignor;
 mod error;
 mod heartbeats;
+mod recreated;
 
 pub use error::GroupError;
 use heartbeats::Heartbeats;
+use recreated::Recreated;
 
 /// The protocol type of consumers.
 const PROTOCOL_TYPE: &str = "consumer";
@@ -121,6 +123,7 @@ pub struct GroupConsumer {
     heartbeat_due: Instant,
     /// For the protocol of KIP-848.
     heartbeats: Heartbeats,
+    recreated: Recreated,
     /// Assigned partitions that it does not read yet, because an open transaction may change their offsets.
     unstable: SortedSet<TopicPartition>,
     /// The last committed offsets.
@@ -142,6 +145,7 @@ impl GroupConsumer {
             generation: -1,
             heartbeat_due: Instant::now(),
             heartbeats: Heartbeats::default(),
+            recreated: Recreated::default(),
             unstable: SortedSet::new(),
             committed: SortedMap::new(),
             processed: SortedMap::new(),
@@ -183,6 +187,7 @@ impl GroupConsumer {
     pub fn is_reading(&self) -> bool {
         self.generation >= 0
             && self.unstable.is_empty()
+            && !self.recreated.needs_rebalance
             && self.heartbeats.is_settled(!self.consumer.positions().is_empty())
     }
 
@@ -190,20 +195,40 @@ impl GroupConsumer {
     /// takes as long as the rebalance.
     ///
     /// # Errors
-    /// The group refused it, or records cannot be read. After [`ConsumeError::Recreated`], the next poll begins at the
-    /// first record of that topic.
+    /// The group refused it, or records cannot be read. After [`ConsumeError::Recreated`] the caller may poll again:
+    /// the group assigns the partitions of the new topic, and those without a commit begin at their first record.
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<ConsumedRecord>, GroupError> {
+        match self.read(wait).await {
+            Err(GroupError::Consume(ConsumeError::Recreated { topic })) => {
+                self.start_again(&topic, self.cluster.cached_topic_id(&topic));
+            }
+            Ok(records) if records.is_empty() => {}
+            result => return result,
+        }
+        self.recreated.unreported.pop().map_or(Ok(Vec::new()), |topic| Err(ConsumeError::Recreated { topic }.into()))
+    }
+
+    async fn read(&mut self, wait: Duration) -> Result<Vec<ConsumedRecord>, GroupError> {
         let deadline = Instant::now() + wait;
         loop {
             let is_classic = self.options.protocol == GroupProtocol::Classic;
             if !is_classic {
                 self.keep_up().await?;
-            } else if self.generation < 0 {
-                self.join().await?;
-            }
-            if is_classic && Instant::now() >= self.heartbeat_due && !self.heartbeat().await? {
+            } else if self.generation < 0 || self.recreated.needs_rebalance {
                 self.rejoin().await?;
-                continue;
+            }
+            if is_classic && Instant::now() >= self.heartbeat_due {
+                if !self.heartbeat().await? {
+                    self.rejoin().await?;
+                    continue;
+                }
+                // It may have no partition of that topic, and then no fetch would show that the topic is back.
+                if self.recreated.is_any_missing {
+                    _ = self.look_at_topics().await;
+                }
+            }
+            if !self.recreated.unreported.is_empty() {
+                return Ok(Vec::new());
             }
             if !self.unstable.is_empty() {
                 match self.begin().await {
@@ -232,23 +257,11 @@ impl GroupConsumer {
                 }
             }
             let until = deadline.min(self.heartbeat_due);
-            let records = self.consumer.poll(until.saturating_duration_since(Instant::now())).await;
-            if let Err(ConsumeError::Recreated { topic }) = &records {
-                self.start_again(topic);
-            }
-            let records = records?;
+            let records = self.consumer.poll(until.saturating_duration_since(Instant::now())).await?;
             if !records.is_empty() || Instant::now() >= deadline {
                 return Ok(records);
             }
         }
-    }
-
-    /// Forgets how far it was in a deleted topic, and reads its successor.
-    fn start_again(&mut self, topic: &str) {
-        self.processed.retain(|partition, _| partition.topic != topic);
-        self.committed.retain(|partition, _| partition.topic != topic);
-        let own = self.positions().keys().filter(|partition| partition.topic == topic).cloned().collect::<Vec<_>>();
-        self.consumer.start_again(topic, own);
     }
 
     /// Marks everything before `next` in a partition as processed, so that it can be committed.
@@ -433,6 +446,8 @@ impl GroupConsumer {
     /// Joins the next generation.
     async fn rejoin(&mut self) -> Result<(), GroupError> {
         if self.generation >= 0 {
+            // Older brokers would take the offsets in a deleted topic for its successor. Joining looks again.
+            _ = self.look_at_topics().await;
             self.commit().await?;
         }
         self.join().await
@@ -467,8 +482,10 @@ impl GroupConsumer {
 
     async fn join_once(&mut self) -> Result<(), Rejoin> {
         self.generation = -1;
+        self.recreated.needs_rebalance = false;
         let subscription = ConsumerProtocolSubscription {
             topics: self.options.topics.iter().map(Into::into).collect(),
+            user_data: self.recreated.user_data().map(Into::into),
             ..ConsumerProtocolSubscription::default()
         };
         let metadata = prefixed(SUBSCRIPTION_VERSION, &subscription, SUBSCRIPTION_VERSION)
@@ -530,6 +547,7 @@ impl GroupConsumer {
         self.processed.clear();
         self.generation = joined.generation_id;
         self.heartbeat_due = Instant::now() + self.options.heartbeat_interval;
+        self.look_at_topics().await?;
         self.begin().await?;
         Ok(())
     }
@@ -592,7 +610,9 @@ impl GroupConsumer {
         let starts = partitions
             .into_iter()
             .map(|partition| {
-                let start = committed.get(&partition).map_or(self.options.start, |c| OffsetSpec::Offset(c.offset));
+                let usual =
+                    if self.recreated.has(&partition.topic) { OffsetSpec::Earliest } else { self.options.start };
+                let start = committed.get(&partition).map_or(usual, |c| OffsetSpec::Offset(c.offset));
                 (partition, start)
             })
             .chain(held)

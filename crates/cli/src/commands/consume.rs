@@ -18,7 +18,7 @@ use client::{
     consumer::{ConsumeError, ConsumerOptions, Filter, Isolation},
     group::{GroupError, GroupOptions, GroupProtocol},
 };
-use protocol::sorted::SortedSet;
+use protocol::{sorted::SortedSet, types::TopicPartition};
 use tools::{
     consume::{
         End, Format, POLL, Printer, ReadError, Reader, Selection, Span, Start, Topics, by_partition, has_reached,
@@ -365,11 +365,12 @@ impl Run<'_> {
     async fn read_in_group(&mut self, group: &str, member: &mut GroupConsumer) -> Result<()> {
         let (mut ends, mut committed) = (PartitionOffsets::new(), Instant::now());
         // The partitions in which the group has got further.
-        let mut moved = SortedSet::new();
+        let mut moved = SortedSet::<TopicPartition>::new();
         loop {
             let records = match member.poll(POLL).await {
                 Err(GroupError::Consume(ConsumeError::Recreated { topic })) if self.command.follow => {
                     note!("warning: {}", recreated(&topic));
+                    moved.retain(|partition| partition.topic != topic);
                     continue;
                 }
                 records => records?,

@@ -3,8 +3,15 @@
 use std::{
     io::{BufRead as _, BufReader},
     process::{Command, Stdio},
+    time::{Duration, Instant},
 };
 
+use client::{
+    Cluster, GroupConsumer,
+    cluster::ClusterOptions,
+    consumer::ConsumeError,
+    group::{GroupError, GroupOptions, GroupProtocol},
+};
 use serde_json::json;
 
 use super::{
@@ -150,7 +157,8 @@ fn a_partition_without_a_leader_does_not_hide_the_others() {
 
 #[test]
 fn a_follower_reads_a_topic_that_was_created_again_from_its_first_record() {
-    for options in ["orders --from-beginning", "-r ord.*", "orders --from-beginning -g one", "-r ord.* -g two"] {
+    let in_groups = ["orders --from-beginning -g one", "-r ord.* -g two", "-r ord.* -g new --group-protocol consumer"];
+    for options in ["orders --from-beginning", "-r ord.*"].into_iter().chain(in_groups) {
         let node = Node::start();
         let is_pattern = options.starts_with("-r");
         if !is_pattern {
@@ -171,10 +179,9 @@ fn a_follower_reads_a_topic_that_was_created_again_from_its_first_record() {
             |name: &str| assert!(Command::new("kill").args([name, &consumer.id().to_string()]).status().is_ok());
         signal("-STOP");
         node.ok(&words("topic delete orders"));
-        let is_alone = !options.contains("-g");
-        node.ok(&["topic", "create", "orders", "-p", if is_alone { "2" } else { "1" }]);
+        node.ok(&words("topic create orders -p 3"));
         node.ok_with(&words("produce orders -p 0"), "c\nd\n");
-        node.ok_with(&["produce", "orders", "-p", if is_alone { "1" } else { "0" }], "e\n");
+        node.ok_with(&words("produce orders -p 2"), "e\n");
         signal("-CONT");
         let mut rest = printed.collect::<Vec<_>>();
         rest.sort();
@@ -183,4 +190,80 @@ fn a_follower_reads_a_topic_that_was_created_again_from_its_first_record() {
         assert!(said.len() == 1 && said[0].contains("'orders' was deleted and created again"), "{options}: {said:?}");
         assert!(consumer.wait().unwrap().success());
     }
+}
+
+/// A member that starts at the end, and polls only when the test wants it.
+struct Member {
+    member: GroupConsumer,
+    runtime: tokio::runtime::Runtime,
+    /// The values that it has read, and `!` for each topic that was created again.
+    seen: Vec<String>,
+}
+
+impl Member {
+    fn of_orders(node: &Node, protocol: GroupProtocol) -> Self {
+        node.ok_with(&["produce", "orders"], "old\n");
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let cluster = runtime.block_on(Cluster::connect(ClusterOptions::bootstrap(&node.address).unwrap())).unwrap();
+        let mut options = GroupOptions::new("billing", vec!["orders".to_owned()]);
+        (options.protocol, options.heartbeat_interval) = (protocol, Duration::from_millis(20));
+        options.consumer.reads_what_it_can = true;
+        let mut member = Self { member: GroupConsumer::new(cluster, options), runtime, seen: Vec::new() };
+        member.poll_until(|one| one.member.positions().values().any(|offset| offset.0 == 1));
+        member
+    }
+
+    fn poll_until(&mut self, is_done: impl Fn(&Self) -> bool) {
+        let began = Instant::now();
+        while !is_done(self) {
+            assert!(began.elapsed() < Duration::from_secs(120), "{:?} {:?}", self.seen, self.member.positions());
+            match self.runtime.block_on(self.member.poll(Duration::from_millis(50))) {
+                Err(GroupError::Consume(ConsumeError::Recreated { .. })) => self.seen.push("!".to_owned()),
+                records => {
+                    let values = records.unwrap().into_iter().map(|record| record.value.unwrap());
+                    self.seen.extend(values.map(|value| String::from_utf8(value).unwrap()));
+                }
+            }
+        }
+    }
+}
+
+fn reads_the_new_topic(protocol: GroupProtocol, rebalances: bool, sees_it_missing: bool) {
+    let node = Node::start();
+    node.ok(&words("topic create other"));
+    let mut member = Member::of_orders(&node, protocol);
+    node.ok(&words("topic delete orders"));
+    let other = rebalances.then(|| {
+        let mut command = Command::new(MILENA);
+        command.args(words(&format!("consume other -g billing -f --max-time 2m -b {}", node.address)));
+        let other = command.spawn().unwrap();
+        eventually(|| node.ok(&words("group list -o json")).to_lowercase().contains("preparing").then_some(()));
+        other
+    });
+    if sees_it_missing {
+        member.poll_until(|one| one.member.positions().is_empty());
+    }
+    node.ok(&words("topic create orders -p 3"));
+    for partition in ["0", "1", "2"] {
+        node.ok_with(&["produce", "orders", "-p", partition], partition);
+    }
+    member.poll_until(|one| one.seen.len() >= 4);
+    if let Some(mut other) = other {
+        other.kill().unwrap();
+        other.wait().unwrap();
+    }
+    member.seen[1..].sort();
+    assert_eq!(member.seen, ["!", "0", "1", "2"]);
+}
+
+#[test]
+fn a_classic_member_reads_all_of_a_topic_that_was_created_again() {
+    for (rebalances, sees_it_missing) in [(false, false), (true, false), (true, true)] {
+        reads_the_new_topic(GroupProtocol::Classic, rebalances, sees_it_missing);
+    }
+}
+
+#[test]
+fn a_member_that_has_lost_a_deleted_topic_reads_all_of_the_one_that_was_created_again() {
+    reads_the_new_topic(GroupProtocol::Consumer, false, true);
 }

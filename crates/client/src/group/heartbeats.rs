@@ -25,6 +25,8 @@ const PAUSE: i32 = -2;
 pub(super) struct Heartbeats {
     /// The assignment that it has not applied yet, by topic id.
     target: Option<Vec<(Uuid, Vec<i32>)>>,
+    /// The last assignment that it has looked at.
+    last: SortedSet<(Uuid, i32)>,
     /// Whether the coordinator knows which partitions it reads.
     is_known: bool,
     /// The ids of the topics that it reads.
@@ -161,6 +163,7 @@ impl GroupConsumer {
             }
             metadata => metadata?,
         };
+        self.compare_ids(&metadata.topics);
         let mut wanted = SortedSet::new();
         let mut are_known = true;
         for (id, partitions) in target {
@@ -173,7 +176,13 @@ impl GroupConsumer {
             wanted.extend(partitions.iter().map(|&partition| TopicPartition::new(topic.name.clone(), partition)));
         }
         let held = self.held();
+        let assigned = target.iter().flat_map(|(id, partitions)| partitions.iter().map(|partition| (*id, *partition)));
+        let before = std::mem::replace(&mut self.heartbeats.last, assigned.collect());
         if held == wanted {
+            // The coordinator also waits for a confirmation if the member has given up partitions by itself.
+            if before != self.heartbeats.last {
+                self.report_partitions();
+            }
             return Ok(are_known);
         }
         let lost: Vec<&TopicPartition> = held.difference(&wanted).collect();
@@ -188,9 +197,14 @@ impl GroupConsumer {
             self.processed.remove(partition);
         }
         self.unstable.extend(wanted.difference(&held).cloned());
+        self.report_partitions();
+        Ok(are_known)
+    }
+
+    /// Makes a heartbeat due that tells the coordinator which partitions it owns now.
+    pub(super) fn report_partitions(&mut self) {
         self.heartbeats.is_known = false;
         self.heartbeat_due = Instant::now();
-        Ok(are_known)
     }
 }
 
