@@ -33,8 +33,10 @@ mod moves;
 mod progress;
 mod remove;
 pub(super) mod replicas;
+mod stop;
 mod survey;
 mod wait;
+mod waits;
 mod written;
 
 /// Show the state of the cluster, balance it, and empty or remove brokers

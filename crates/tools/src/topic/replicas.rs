@@ -6,12 +6,13 @@
 
 use std::cmp::Reverse;
 
-use client::Admin;
+use client::{Admin, admin::ElectionType};
 use metadata::{
     balance::{Change, Cluster, Partition, Plan, Role},
     topic_name::has_state_of_brokers,
 };
 use protocol::{
+    ErrorCode,
     sorted::SortedMap,
     types::{BrokerId, TopicPartition},
 };
@@ -38,6 +39,8 @@ pub enum Wanted<'a> {
 pub struct ReplicasPlan {
     pub topic: String,
     pub plan: Plan,
+    /// The partition whose first broker was named, and has to take over as its leader.
+    pub election: Option<(TopicPartition, BrokerId)>,
     /// What gets less safe.
     pub warnings: Vec<String>,
     pub is_applied: bool,
@@ -53,10 +56,66 @@ impl ReplicasPlan {
         let min_isr = configs.get(name).and_then(|[value]| value.trim().parse().ok()).unwrap_or(1);
         let names = topic.partitions.iter().map(|one| TopicPartition::new(name, one.index)).collect::<Vec<_>>();
         let plan = plan(cluster, &names, wanted, min_isr);
-        let plan = plan.map_err(|why| OperationError::Rejected(format!("topic '{name}': {why}")))?;
-        let warnings = warnings(cluster, name, &plan, min_isr);
-        Ok(Self { topic: name.to_owned(), plan, warnings, is_applied: false })
+        let rejected = |why| OperationError::Rejected(format!("topic '{name}': {why}"));
+        let plan = plan.map_err(rejected)?;
+        let mut warnings = warnings(cluster, name, &plan, min_isr);
+        let election = match election(cluster, name, wanted) {
+            Ok(election) => election,
+            Err(why) if plan.changes.is_empty() => return Err(rejected(why)),
+            Err(why) => {
+                warnings.push(why);
+                None
+            }
+        };
+        Ok(Self { topic: name.to_owned(), plan, election, warnings, is_applied: false })
     }
+
+    /// Makes the first broker the leader, once the replicas are in place.
+    pub async fn elect(&self, admin: &Admin) -> Result<(), OperationError> {
+        let Some((name, id)) = &self.election else { return Ok(()) };
+        let elected = admin.repeating(async || admin.elect_leaders(ElectionType::Preferred, &[name]).await).await;
+        let mut refused = elected.map_err(about("topic", &self.topic))?.into_values().filter_map(Result::err);
+        match refused.find(|refusal| refusal.code != ErrorCode::ELECTION_NOT_NEEDED) {
+            Some(why) => Err(OperationError::Rejected(format!("broker {id} does not lead {name}: {why}"))),
+            None => Ok(()),
+        }
+    }
+}
+
+/// The election that named brokers need, or why the first one cannot lead.
+fn election(cluster: &Cluster, topic: &str, wanted: Wanted<'_>) -> Result<Option<(TopicPartition, BrokerId)>, String> {
+    let Wanted::Brokers { partition: index, brokers: &[first, ..] } = wanted else { return Ok(None) };
+    let name = TopicPartition::new(topic, index);
+    let Some(partition) = cluster.partitions.get(&name).filter(|one| one.leader != Some(first)) else {
+        return Ok(None);
+    };
+    let gets_copy = !partition.replicas.contains(&first) || partition.arriving.iter().any(|(id, _)| *id == first);
+    if !gets_copy && !partition.in_sync.contains(&first) {
+        return Err(format!("broker {first} is not in sync, so it cannot lead partition {index} now"));
+    }
+    Ok(Some((name, first)))
+}
+
+/// Whether the move of a partition can be a step towards these replicas. A partition gets one copy at a time.
+fn is_on_its_way(partition: &Partition, to: &[BrokerId]) -> bool {
+    match &partition.arriving[..] {
+        _ if partition.replicas == to => true,
+        // A move without copies ends at once, unless it waits for a replica that is behind.
+        [] => partition.replicas.iter().all(|id| partition.in_sync.contains(id)),
+        arriving => arriving.iter().all(|(id, _)| to.contains(id)),
+    }
+}
+
+/// The replicas that a partition has without the copies that are under way, the leader first.
+fn before_move(partition: &Partition) -> Vec<BrokerId> {
+    let old = partition.replicas.iter().filter(|id| partition.arriving.iter().all(|(new, _)| new != *id));
+    let mut ids = Vec::new();
+    for id in partition.leader.iter().chain(&partition.in_sync).chain(old) {
+        if !ids.contains(id) {
+            ids.push(*id);
+        }
+    }
+    ids
 }
 
 /// What the brokers have while a plan grows.
@@ -89,19 +148,12 @@ fn plan(cluster: &Cluster, names: &[TopicPartition], wanted: Wanted<'_>, min_isr
             Wanted::Factor(factor) => placer.choose(index, partition, factor)?,
             Wanted::Brokers { brokers, .. } => brokers.to_vec(),
         };
-        // An interrupted run may have begun this move. Then the plan waits for it.
-        if let (true, Some(leader)) = (partition.stays && to == *from, partition.leader) {
-            let others = partition.in_sync.iter().copied().filter(|id| *id != leader);
-            let from = std::iter::once(leader).chain(others).collect();
-            changes.insert(name.clone(), Change { from, to, bytes: partition.bytes });
-            continue;
-        }
-        if partition.stays {
+        if partition.stays && !is_on_its_way(partition, &to) {
             return Err(format!(
                 "partition {index} is being moved elsewhere; wait for that, or run `milena cluster balance --stop`"
             ));
         }
-        if to == *from {
+        if to == *from && !partition.stays {
             continue;
         }
         if partition.leader.is_none() {
@@ -111,8 +163,14 @@ fn plan(cluster: &Cluster, names: &[TopicPartition], wanted: Wanted<'_>, min_isr
             let replicas = human::counted(to.len() as i64, "replica");
             return Err(format!("{replicas} would be fewer than its min.insync.replicas={min_isr}; lower that first"));
         }
-        let change = Change { from: from.clone(), to, bytes: partition.bytes };
-        placer.take(index, &change)?;
+        let mut change = Change { from: from.clone(), to, bytes: partition.bytes };
+        if change.to != *from {
+            placer.take(index, partition, &change)?;
+        }
+        // An interrupted run may have begun this move. Then the plan waits for it, and does the rest.
+        if partition.stays {
+            change.from = before_move(partition);
+        }
         changes.insert(name.clone(), change);
     }
     Ok(Plan { changes })
@@ -159,9 +217,11 @@ impl Placer<'_> {
     }
 
     /// Checks that the brokers can carry out a change, and counts it.
-    fn take(&mut self, index: i32, Change { from, to, bytes }: &Change) -> Result<(), String> {
+    fn take(&mut self, index: i32, partition: &Partition, Change { from, to, bytes }: &Change) -> Result<(), String> {
         for (place, &id) in to.iter().enumerate() {
             let is_new = !from.contains(&id);
+            let is_behind =
+                !is_new && !partition.in_sync.contains(&id) && partition.arriving.iter().all(|(new, _)| *new != id);
             match self.role(id) {
                 _ if to[..place].contains(&id) => return Err(format!("broker {id} is named twice")),
                 None => return Err(format!("there is no broker {id}; `milena cluster describe` shows all")),
@@ -171,6 +231,12 @@ impl Placer<'_> {
                 // With fewer replicas, the controller waits until all that stay are in sync.
                 Some(Role::Down) if is_new || to.len() < from.len() => {
                     return Err(format!("broker {id} is down, so the change of partition {index} could not end"));
+                }
+                Some(Role::Open) if is_behind && to.len() < from.len() => {
+                    return Err(format!(
+                        "broker {id} is not in sync, so the change of partition {index} could not end; `milena cluster \
+                         describe` says what helps"
+                    ));
                 }
                 Some(Role::Down | Role::Open) => {}
             }
@@ -239,6 +305,7 @@ impl ToJson for ReplicasPlan {
             "topic": self.topic,
             "executed": self.is_applied,
             "partitions": partitions.collect::<Value>(),
+            "new_leader": self.election.as_ref().map(|(_, id)| id.0),
             "copied_replicas": self.plan.copies(),
             "copied_bytes": self.plan.bytes(),
             "warnings": self.warnings,

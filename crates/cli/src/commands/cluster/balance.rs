@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use super::{
     dirs::{self, DirsPlan},
     limit::{self, Limit},
-    lists::Lists,
     moves::{self, Done, Goal, Moves},
+    stop,
     survey::Survey,
     written::{Written, warn_of_busy},
 };
@@ -31,7 +31,7 @@ pub(super) struct Balance {
     /// runs in other terminals
     #[arg(long, value_name = "RATE", value_parser = limit::parse_rate)]
     max: Option<u64>,
-    /// Cancel all moves in the cluster, also those that other tools have begun
+    /// Cancel all moves between brokers and between log directories, also those that other tools have begun
     #[arg(long, conflicts_with_all = ["yes", "max"])]
     stop: bool,
 }
@@ -39,7 +39,7 @@ pub(super) struct Balance {
 /// Runs the command.
 pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Balance) -> Result<()> {
     if options.stop {
-        return stop(context, admin).await;
+        return stop::run(&mut context.out, admin).await;
     }
     if context.out.is_json() && (options.yes || options.max.is_some()) {
         let message = "--output json only prints the plan, so it does not go with --yes and --max";
@@ -54,11 +54,11 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Balance)
         survey.warn_of_down(&SortedSet::new());
         return Ok(context.out.json(&plan_json(&plan, &dirs_plans))?);
     }
-    let limit = Limit::of_brokers(admin, options.max).await?;
+    let limit = Limit::of_brokers(admin, options.max).await?.for_plan(&plan)?;
     show(context, &survey, &plan, limit.rate, written.is_known(), dirs_plans.is_empty())?;
     let mut dirs_limits = Vec::new();
     for DirsPlan { broker, cluster, plan, .. } in &dirs_plans {
-        let limit = Limit::of_dirs(admin, *broker, options.max).await?;
+        let limit = Limit::of_dirs(admin, *broker, options.max).await?.for_plan(plan)?;
         let cost = moves::cost_in_turns(plan, cluster, limit.rate, 1);
         context.out.line(format!("Between the log directories of broker {broker}, the plan {cost}."))?;
         dirs_limits.push((*broker, limit));
@@ -93,24 +93,6 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Balance)
     let (replicas, bytes) = (text::counted(moved.0 as i64, "replica"), text::size(moved.1 as i64));
     let took = text::duration(began.elapsed().as_millis() as u64);
     Ok(context.out.line(format!("Done: {replicas} with {bytes} moved in {took}."))?)
-}
-
-async fn stop(context: &mut Context, admin: &Admin) -> Result<()> {
-    let moving = admin.reassignments().await?;
-    let up = admin.describe_cluster().await?.nodes.iter().filter(|node| !node.fenced).map(|node| node.id).collect();
-    // Only where the lists are needed can a run of this command have made them.
-    let needs_lists = !moving.is_empty() && limit::needs_lists(admin, &up).await?;
-    let lists = if needs_lists { Lists::of_moves(admin).await? } else { Lists::default() };
-    let cancelled = moves::cancel(admin, moving.keys()).await?;
-    lists.clear(admin).await?;
-    if context.out.is_json() {
-        return Ok(context.out.json(&json!({ "cancelled_partitions": cancelled }))?);
-    }
-    let partitions = text::counted(cancelled as i64, "partition");
-    Ok(context.out.line(match cancelled {
-        0 => "Nothing is being moved.".to_owned(),
-        _ => format!("Cancelled the moves of {partitions}. They stay where they were."),
-    })?)
 }
 
 /// The plan in the format of Kafka's reassignment files. Their readers ignore the moves between log directories.

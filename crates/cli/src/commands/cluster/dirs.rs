@@ -76,7 +76,8 @@ pub(super) async fn run(
     if dirs.cluster.brokers.values().all(|dir| dir.role != Role::Open) {
         bail!("broker {broker} has no other log directory that gets partitions");
     }
-    let (plan, limit) = (dirs.plan(broker)?, Limit::of_dirs(admin, broker, options.max).await?);
+    let plan = dirs.plan(broker)?;
+    let limit = Limit::of_dirs(admin, broker, options.max).await?.for_plan(&plan)?;
     if !context.out.is_json() && plan.copies() > 0 {
         context.out.line(format!("This {}.", cost_in_turns(&plan, &dirs.cluster, limit.rate, 1)))?;
         context.out.flush()?;
@@ -232,6 +233,7 @@ impl<'a> Moves<'a> {
     async fn look(&mut self) -> Result<usize> {
         let mut dirs = Dirs::of(self.admin.describe_log_dirs(self.broker).await?, self.drained);
         let (mut unmoved, moved) = (SortedMap::new(), &mut self.moved);
+        let mut may_be_cancelled = false;
         self.started.retain(|name, Started { to, astray }| {
             let Some(partition) = dirs.cluster.partitions.get_mut(name) else { return false };
             if partition.replicas == *to && partition.arriving.is_empty() && !dirs.left.contains(name) {
@@ -239,10 +241,14 @@ impl<'a> Moves<'a> {
                 return false;
             }
             if partition.arriving.is_empty() {
+                may_be_cancelled = true;
                 partition.stays = true;
                 partition.replicas.clone_from(to);
                 if astray.get_or_insert_with(Instant::now).elapsed() > LISTED_FOR {
-                    unmoved.insert(name.clone(), "the broker has given up the copy, and its log says why".to_owned());
+                    unmoved.insert(
+                        name.clone(),
+                        "the copy was cancelled or has failed; the broker's log says which".to_owned(),
+                    );
                 }
             }
             true
@@ -266,6 +272,9 @@ impl<'a> Moves<'a> {
         if plan.changes.keys().all(|name| is_internal(&name.topic)) {
             // Coordinators keep their state, so they need not move one by one.
             started = plan.changes.iter().map(|(name, change)| (name.clone(), change.to.clone())).collect();
+        }
+        if may_be_cancelled {
+            started.clear();
         }
         self.moves.add(started.keys());
         self.start(&dirs, started).await?;

@@ -90,7 +90,7 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Drain) -
             bail!("nothing was moved");
         }
     }
-    let limit = Limit::of_brokers(admin, options.max).await?;
+    let limit = Limit::of_brokers(admin, options.max).await?.for_plan(&plan)?;
     if !context.out.is_json() && plan.copies() > 0 {
         context.out.line(format!("This {}.", moves::cost(&plan, &survey.cluster, limit.rate)))?;
         context.out.flush()?;

@@ -6,11 +6,12 @@
 //! stays behind does no harm. Apache Kafka applies them only to what topics list, so there [these lists](super::lists)
 //! are needed, too.
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use client::{
     Admin,
     admin::{AdminError, ConfigChange, ConfigOp, ConfigResource, ConfigSource, ResourceType},
 };
+use metadata::balance::Plan;
 use protocol::{sorted::SortedSet, types::BrokerId};
 
 use crate::{terminal::note, text};
@@ -64,6 +65,18 @@ impl Limit {
         let rate = set.iter().filter_map(|config| config.value.as_ref()?.parse().ok()).min().unwrap_or(DEFAULT);
         let names = names.iter().copied().filter(|name| !set.iter().any(|config| config.name == *name)).collect();
         Ok(Self { rate, resource, names })
+    }
+
+    /// Refuses a stored limit with which the copies of this plan would never end.
+    pub(super) fn for_plan(self, plan: &Plan) -> Result<Self> {
+        if self.rate == 0 && plan.copies() > 0 {
+            let limit = match &*self.resource.name {
+                "" => "the cluster limits copies between brokers".to_owned(),
+                id => format!("broker {id} limits copies between its log directories"),
+            };
+            bail!("{limit} to 0 bytes per second, so nothing would move; set another limit, as in --max 64MiB");
+        }
+        Ok(self)
     }
 
     /// Puts it in force.

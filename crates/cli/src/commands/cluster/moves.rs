@@ -30,9 +30,10 @@ use super::{
     lists::Lists,
     progress::{Progress, STANDS_STILL},
     survey::Survey,
+    waits::Waits,
     written::Written,
 };
-use crate::text;
+use crate::{terminal::note, text};
 
 /// The least time between two looks at the cluster.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -94,6 +95,9 @@ pub(super) struct Moves<'a> {
     /// The partitions that stay where they are, and why.
     given_up: SortedMap<TopicPartition, String>,
     progress: Progress,
+    waits: Waits,
+    /// How the commands begin that warnings suggest.
+    program: String,
     /// How many replicas have moved, and their bytes.
     moved: (u64, u64),
 }
@@ -122,33 +126,43 @@ impl<'a> Moves<'a> {
             (true, Goal::Planned(plan)) => Some(Lists::of_moves(admin).await?.only_of(plan)),
             (true, _) => Some(Lists::of_moves(admin).await?),
         };
-        Ok(Self { lists, written, limit: limit.rate, ..Self::without_copies(admin, survey, goal) })
+        Ok(Self {
+            lists,
+            written,
+            limit: limit.rate,
+            program: program.to_owned(),
+            ..Self::without_copies(admin, survey, goal)
+        })
     }
 
     /// For a goal that only changes leaders, and so needs no limit.
     pub(super) fn without_copies(admin: &'a Admin, survey: &Survey, goal: Goal<'a>) -> Self {
-        // A plan may include moves that an earlier run has begun.
+        // A plan may include moves that an earlier run has begun. They may be only a step towards its replicas.
         let begun = survey.moving.iter().filter_map(|name| {
             let Goal::Planned(plan) = goal else { return None };
-            let Change { from, to, bytes } = plan.changes.get(name)?.clone();
+            let Change { from, bytes, .. } = plan.changes.get(name)?.clone();
+            let to = survey.cluster.partitions.get(name)?.replicas.clone();
             Some((name.clone(), Started { from, to, bytes, astray: None }))
         });
+        let started = begun.collect::<SortedMap<_, _>>();
         Self {
             admin,
             goal,
             drained: if let Goal::Drained(ids) = goal { ids } else { &[] },
             down: survey.down(),
             lists: None,
-            given: SortedMap::new(),
+            given: started.iter().map(|(name, one)| (name.clone(), one.to.clone())).collect(),
             in_place: 0,
             written: Written::default(),
             limit: u64::MAX,
-            started: begun.collect(),
+            started,
             moves: batch::Moved::default(),
             asked: SortedSet::new(),
             offline: SortedMap::new(),
             given_up: SortedMap::new(),
             progress: Progress::start(SortedMap::new()),
+            waits: Waits::default(),
+            program: "milena".to_owned(),
             moved: (0, 0),
         }
     }
@@ -204,6 +218,7 @@ impl<'a> Moves<'a> {
             cordoned.for_each(|broker| broker.role = Role::Drained);
         }
         self.written.add_to(&mut survey.cluster);
+        self.explain_waits(&survey);
         let is_doubtful = self.settle(&mut survey)?;
         let unled = self.elect_leaders(&survey.cluster).await?;
         self.give_up(&survey.cluster).await?;
@@ -238,6 +253,15 @@ impl<'a> Moves<'a> {
         let elsewhere =
             survey.moving.iter().filter(|name| self.is_concerned(name) && !self.started.contains_key(*name));
         Ok(self.started.len() + waiting.count() + elsewhere.count() + self.offline.len() + unled)
+    }
+
+    fn explain_waits(&mut self, survey: &Survey) {
+        let moving = survey.moving.iter().filter(|name| self.is_concerned(name)).collect::<Vec<_>>();
+        for sentence in self.waits.news(survey, &moving, self.limit) {
+            self.progress.clear();
+            note!("Warning: {sentence}.");
+            note!("The command waits. `{} cluster balance --stop` cancels all moves.", self.program);
+        }
     }
 
     /// The changes of a plan that have yet to start. It gives up those whose partition is not as the plan has found it.
@@ -483,7 +507,7 @@ pub(super) fn cost(plan: &Plan, cluster: &Cluster, limit: u64) -> String {
 pub(super) fn cost_in_turns(plan: &Plan, cluster: &Cluster, limit: u64, turns: usize) -> String {
     let copies = text::counted(plan.copies() as i64, "replica");
     let copied = plan.bytes_of_busiest(cluster) as f64 / limit as f64 * 1000.0;
-    let takes = text::duration(copied as u64 + turns as u64 * EACH_MS);
+    let takes = text::duration((copied as u64).saturating_add(turns as u64 * EACH_MS));
     let (bytes, limit) = (text::size(plan.bytes() as i64), text::size(limit as i64));
     format!("moves {copies} with {bytes}. At {limit}/s for each broker (--max), it takes about {takes}")
 }

@@ -1,6 +1,8 @@
 //! `milena topic replicas`: changes which brokers hold the partitions of a topic. It is here because it moves them as
 //! `balance` does.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use clap::Args;
 use client::Admin;
@@ -68,28 +70,42 @@ pub(crate) async fn run(out: &mut Out, admin: &Admin, options: &ChangeReplicas) 
     survey.let_unhealthy_ones_move();
     survey.warn_of_down(&SortedSet::new());
     let mut plan = ReplicasPlan::new(admin, &survey.cluster, &options.topic, wanted).await?;
-    if plan.plan.changes.is_empty() {
+    if plan.plan.changes.is_empty() && plan.election.is_none() {
         return out.print(&plan, |out, plan| Ok(out.line(format!("{} has these replicas already.", plan.topic))?));
     }
     let written = Written::take(admin, &survey).await?;
     written.add_to(&mut survey.cluster);
-    let limit = Limit::of_brokers(admin, options.max).await?;
+    let limit = Limit::of_brokers(admin, options.max).await?.for_plan(&plan.plan)?;
     warn_of_busy(&plan.plan, &survey.cluster, limit.rate);
     let cost = moves::cost_of_planned(&plan.plan, &survey.cluster, limit.rate);
     if !options.consent.is_given(out, &plan, |out, plan| print_plan(out, plan, &cost), "Carry it out?")? {
         return Ok(());
     }
     plan.is_applied = true;
-    let moves = Moves::begin(admin, &survey, written, &limit, Goal::Planned(&plan.plan), &out.program).await;
-    let result = async { moves?.finish().await }.await;
-    out.print_outcome(&plan, result, |out, moved| {
+    let result = async {
+        let mut took = Duration::ZERO;
+        if !plan.plan.changes.is_empty() {
+            let moves = Moves::begin(admin, &survey, written, &limit, Goal::Planned(&plan.plan), &out.program).await?;
+            took = moves.finish().await?.took;
+        }
+        plan.elect(admin).await?;
+        anyhow::Ok(took)
+    };
+    let result = result.await;
+    out.print_outcome(&plan, result, |out, took| {
+        if let Some((name, id)) = plan.election.as_ref().filter(|_| plan.plan.changes.is_empty()) {
+            return Ok(out.line(format!("Broker {id} leads {name} now."))?);
+        }
         let partitions = text::counted(plan.plan.changes.len() as i64, "partition");
-        let took = text::duration(moved.took.as_millis() as u64);
+        let took = text::duration(took.as_millis() as u64);
         Ok(out.line(format!("Changed the replicas of {partitions} of {} in {took}.", plan.topic))?)
     })
 }
 
-fn print_plan(out: &mut Out, ReplicasPlan { plan, warnings, .. }: &ReplicasPlan, cost: &str) -> Result<()> {
+fn print_plan(out: &mut Out, ReplicasPlan { plan, election, warnings, .. }: &ReplicasPlan, cost: &str) -> Result<()> {
+    if let Some((name, id)) = election.as_ref().filter(|_| plan.changes.is_empty()) {
+        return Ok(out.line(format!("{name} has these replicas already. The plan makes broker {id} its leader."))?);
+    }
     let mut table = Table::new(&[">PARTITION", "REPLICAS", "NEW REPLICAS", ">SIZE"]);
     for (name, Change { from, to, bytes }) in plan.changes.iter().take(SHOWN_MAX) {
         table.row([name.partition.to_string(), text::list(from), text::list(to), text::size(*bytes as i64)]);
@@ -111,6 +127,9 @@ fn print_plan(out: &mut Out, ReplicasPlan { plan, warnings, .. }: &ReplicasPlan,
     let led = plan.changes.values().filter(|change| change.from[0] != change.to[0]).count();
     if led > 0 {
         out.line(format!("The plan changes the preferred leader of {}.", text::counted(led as i64, "partition")))?;
+    }
+    if let Some((_, id)) = election {
+        out.line(format!("Broker {id} becomes the leader."))?;
     }
     Ok(warnings.iter().try_for_each(|warning| out.line(format!("Warning: {warning}.")))?)
 }

@@ -1,6 +1,9 @@
 //! Leaders and replicas that change their brokers and directories.
 
-use std::process::{Command, Stdio};
+use std::{
+    io::{BufRead as _, BufReader},
+    process::{Child, Command, Stdio},
+};
 
 use serde_json::{Value, json};
 
@@ -143,4 +146,110 @@ fn a_change_of_replicas_that_was_interrupted_is_finished_by_the_next_run() {
     cluster.says(1, "topic replicas orders -r 1 --yes", &["is being moved elsewhere"]);
     cluster.says(0, "topic replicas orders -r 2 --max 1GB --yes", &["Changed the replicas of 1 partition"]);
     cluster.wait_for_partitions("orders", "isr", &json!([[1, 2]]));
+}
+
+impl Cluster {
+    fn spawn(&self, command: &str) -> Child {
+        let mut process = Command::new(MILENA);
+        process.args(command.split(' ')).args(["-b", &self.address]);
+        process.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap()
+    }
+
+    /// Writes more than a limit of 1 kB lets pass while a test runs.
+    fn fill(&self, to: &str) {
+        let records = format!("{}\n", "x".repeat(100_000)).repeat(80);
+        assert!(self.run(&format!("produce {to}"), &records).status.success());
+    }
+}
+
+fn kill(mut process: Child) {
+    process.kill().unwrap();
+    process.wait().unwrap();
+}
+
+#[test]
+fn a_move_in_steps_that_was_interrupted_is_finished_and_its_first_broker_leads() {
+    let mut cluster = Cluster::start("");
+    [2, 3, 4].into_iter().for_each(|id| cluster.add_broker(id, ""));
+    cluster.ok("topic create orders --replica-assignment 1:2");
+    cluster.fill("orders");
+    let command = "topic replicas orders -p 0 --brokers 3,4 --yes";
+    let first = cluster.spawn(&format!("{command} --max 1kB"));
+    eventually(|| (cluster.partitions("orders", "replicas")[0].as_array()?.len() == 3).then_some(()));
+    kill(first);
+    cluster.says(1, "topic replicas orders -p 0 --brokers 1,2 --yes", &["is being moved elsewhere"]);
+    cluster.says(0, &format!("{command} --max 1GB"), &["Changed the replicas of 1 partition"]);
+    cluster.wait_for_partitions("orders", "replicas", &json!([[3, 4]]));
+    cluster.wait_for_partitions("orders", "leader", &json!([3]));
+
+    cluster.end(3, "-TERM");
+    cluster.wait_for_partitions("orders", "isr", &json!([[4]]));
+    cluster.says(1, command, &["broker 3 is not in sync, so it cannot lead"]);
+    cluster.start_node(3);
+    eventually(|| (cluster.partitions("orders", "isr")[0].as_array()?.len() == 2).then_some(()));
+    cluster.says(0, command, &["Broker 3 leads orders-0 now"]);
+    cluster.wait_for_partitions("orders", "leader", &json!([3]));
+    cluster.says(0, command, &["has these replicas already"]);
+}
+
+#[test]
+fn a_reduction_that_could_not_end_is_refused_and_a_wait_says_why() {
+    let mut cluster = Cluster::start("");
+    [2, 3].into_iter().for_each(|id| cluster.add_broker(id, ""));
+    cluster.ok("topic create orders --replica-assignment 1:2:3");
+    // Broker 2 comes back, and cannot catch up.
+    cluster.ok("topic alter orders --set leader.replication.throttled.replicas=*");
+    cluster.ok("config alter broker 1 --set leader.replication.throttled.rate=1000");
+    cluster.end(2, "-TERM");
+    eventually(|| (cluster.partitions("orders", "isr")[0].as_array()?.len() == 2).then_some(()));
+    cluster.fill("orders");
+    cluster.start_node(2);
+    cluster.wait_for_broker(2, "up");
+    cluster.says(1, "topic replicas orders -p 0 --brokers 1,2 --yes", &["broker 2 is not in sync", "could not end"]);
+
+    // Another tool asks for it.
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+        use protocol::types::{BrokerId, TopicPartition};
+        let options = client::cluster::ClusterOptions::bootstrap(&cluster.address).unwrap();
+        let admin = client::Admin::new(client::Cluster::connect(options).await.unwrap());
+        let request = [(TopicPartition::new("orders", 0), Some(vec![BrokerId(1), BrokerId(2)]))].into();
+        assert!(admin.reassign(&request, true).await.unwrap().is_empty());
+    });
+    let mut waiting = cluster.spawn("topic replicas orders -p 0 --brokers 1,2 --yes");
+    let mut said = BufReader::new(waiting.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let why = said.find(|line| line.contains("stands still")).unwrap();
+    assert!(why.contains("orders-0") && why.contains("broker 2 is not in sync"), "{why}");
+    kill(waiting);
+}
+
+#[test]
+fn a_stored_limit_of_zero_is_refused_and_copies_between_directories_are_cancelled() {
+    let mut cluster = Cluster::start("log.dirs=one,two\n");
+    cluster.ok("topic create orders");
+    cluster.fill("orders");
+    let dir = if cluster.folder(1).join("one/orders-0").exists() { "one" } else { "two" };
+    let drain = format!("cluster drain 1 --dir {dir}");
+    cluster.ok("config alter broker 1 --set replica.alter.log.dirs.io.max.bytes.per.second=0");
+    eventually(|| cluster.ok("config describe broker 1").contains("replica.alter.log.dirs.io").then_some(()));
+    cluster.says(1, &drain, &["0 bytes per second", "--max"]);
+
+    let copying = cluster.spawn(&format!("{drain} --max 1kB"));
+    let has_copy = |cluster: &Cluster| {
+        let entries = ["one", "two"].into_iter().flat_map(|dir| cluster.folder(1).join(dir).read_dir().unwrap());
+        entries.flatten().any(|entry| entry.file_name().to_string_lossy().ends_with("-future"))
+    };
+    eventually(|| has_copy(&cluster).then_some(()));
+    kill(copying);
+    cluster.says(1, "cluster balance --stop", &["drained directory", "--undo"]);
+    cluster.ok(&format!("{drain} --undo"));
+    let stop = || String::from_utf8(cluster.run("cluster balance --stop", "").stdout).unwrap();
+    eventually(|| stop().contains("Cancelled 1 move between log directories").then_some(()));
+    assert!(cluster.folder(1).join(dir).join("orders-0").exists());
+    cluster.says(0, "cluster balance --stop", &["Nothing is being moved."]);
+
+    cluster.add_broker(2, "");
+    cluster.ok("config alter broker default --set follower.replication.throttled.rate=0");
+    eventually(|| cluster.ok("config describe broker default").contains("follower.replication").then_some(()));
+    cluster.says(1, "topic replicas orders -r 2 --yes", &["0 bytes per second", "--max"]);
+    cluster.ok("topic replicas orders -r 2 --yes --max 1GB");
 }
