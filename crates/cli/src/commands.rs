@@ -45,6 +45,13 @@ fn warn_of_offline(offline: usize, program: &str, topic: &str, what: &str) {
     }
 }
 
+/// Says that ACLs may have left something out of a list. For an empty one, [`if_empty`] says so.
+fn note_hidden<T>(may_hide: bool, items: &[T], what: &str) {
+    if may_hide && !items.is_empty() {
+        crate::terminal::note!("This covers only the {what} that this user may see.");
+    }
+}
+
 /// What to say about an empty list: `none`, or `none_visible` if ACLs may have left something out of it.
 async fn if_empty<T>(admin: &Admin, items: &[T], [none, none_visible]: [&'static str; 2]) -> &'static str {
     if items.is_empty() && tools::cluster::may_hide(admin).await { none_visible } else { none }

@@ -282,7 +282,7 @@ fn topics_and_configs_are_changed_and_shown() {
     assert!(topic["configs"].get("retention.ms").is_none());
     assert_eq!(node.json(&["topic", "create", "orders", "--if-not-exists"])["topics"][0]["created"], false);
     node.ok(&["topic", "delete", "orders"]);
-    assert_eq!(node.json(&["topic", "list"]), json!({ "topics": [] }));
+    assert_eq!(node.json(&["topic", "list"]), json!({ "topics": [], "may_be_incomplete": false }));
     let cluster = node.json(&["cluster", "describe"]);
     assert_eq!(cluster["brokers"][0]["id"], cluster["quorum"]["leader"]);
 }

@@ -12,7 +12,7 @@ use protocol::{
 };
 use serde_json::{Value, json};
 
-use crate::{ToJson, topic};
+use crate::{ToJson, hidden, topic};
 
 mod beyond_end;
 pub mod delete_offsets;
@@ -21,7 +21,7 @@ pub mod offsets_file;
 pub mod reset_offsets;
 
 pub use beyond_end::BeyondEnd;
-pub use describe::{GroupReport, Progress, describe, describe_briefly};
+pub use describe::{GroupReport, Progress, describe, describe_briefly, describe_one_of_many};
 
 /// The groups that have a coordinator, by id.
 #[derive(Debug)]
@@ -29,17 +29,27 @@ pub struct GroupList {
     pub items: Vec<GroupListing>,
     /// How many partitions of the topic of offsets have no leader. Their groups are missing.
     pub leaderless: usize,
+    /// Whether ACLs may have left some out.
+    pub may_hide: bool,
+}
+
+impl GroupList {
+    #[must_use]
+    pub fn may_be_incomplete(&self) -> bool {
+        self.leaderless > 0 || self.may_hide
+    }
 }
 
 /// All groups, as far as they are known.
 pub async fn list(admin: &Admin) -> Result<GroupList, AdminError> {
     let items = admin.list_groups().await?;
-    Ok(GroupList { items, leaderless: topic::leaderless_partitions(admin, CONSUMER_OFFSETS).await? })
+    let may_hide = hidden::may_hide_groups(admin).await;
+    Ok(GroupList { items, may_hide, leaderless: topic::leaderless_partitions(admin, CONSUMER_OFFSETS).await? })
 }
 
 impl ToJson for GroupList {
     fn to_json(&self) -> Value {
-        json!({ "groups": self.items.to_json(), "may_be_incomplete": self.leaderless > 0 })
+        json!({ "groups": self.items.to_json(), "may_be_incomplete": self.may_be_incomplete() })
     }
 }
 

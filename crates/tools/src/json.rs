@@ -14,17 +14,26 @@ pub struct List<T> {
     /// The name of the items in JSON.
     key: &'static str,
     pub items: Vec<T>,
+    /// Whether there may be more; `None` if the user has named the items.
+    pub may_be_incomplete: Option<bool>,
 }
 
 impl<T> List<T> {
     pub(crate) fn new(key: &'static str, items: Vec<T>) -> Self {
-        Self { key, items }
+        Self { key, items, may_be_incomplete: None }
+    }
+
+    /// Makes it a list of all items, and says whether there may be more.
+    #[must_use]
+    pub fn of_all(self, may_be_incomplete: bool) -> Self {
+        Self { may_be_incomplete: Some(may_be_incomplete), ..self }
     }
 }
 
 impl<T: ToJson> ToJson for List<T> {
     fn to_json(&self) -> Value {
-        Value::from_iter([(self.key, self.items.to_json())])
+        let doubt = self.may_be_incomplete.map(|may| ("may_be_incomplete", Value::from(may)));
+        [(self.key, self.items.to_json())].into_iter().chain(doubt).collect()
     }
 }
 

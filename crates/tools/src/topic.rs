@@ -50,6 +50,7 @@ pub struct TopicListing {
 /// All topics; Kafka's own ones only with `internal`.
 pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, AdminError> {
     let mut topics = admin.topics(None).await?;
+    let may_hide = crate::hidden::may_hide_topics(admin).await;
     topics.retain(|topic| internal || !topic.internal);
     let mut brokers = Brokers::of(&admin.describe_cluster().await?.nodes, instant::now());
     // Without a quorum, the metadata go on naming dead brokers as leaders and as in sync.
@@ -93,7 +94,7 @@ pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, A
         under_replicated: under_replicated(&topic, &brokers),
         topic,
     };
-    Ok(List::new("topics", topics.into_iter().zip(offline).zip(full).map(listing).collect()))
+    Ok(List::new("topics", topics.into_iter().zip(offline).zip(full).map(listing).collect()).of_all(may_hide))
 }
 
 /// How many partitions of a topic have no leader. If coordinators keep their state in it, a list of groups or

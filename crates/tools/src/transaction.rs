@@ -34,17 +34,20 @@ pub struct TransactionList {
     pub items: Vec<TransactionListing>,
     /// How many partitions of the topic of transactions have no leader. Their ids are missing.
     pub leaderless: usize,
+    /// Whether ACLs may have left some out.
+    pub may_hide: bool,
 }
 
 /// The transactional ids in these states, or all if there are no states.
 pub async fn list(admin: &Admin, states: &[&str]) -> Result<TransactionList, AdminError> {
     let items = admin.list_transactions(states, &SortedSet::new()).await?;
-    Ok(TransactionList { items, leaderless: topic::leaderless_partitions(admin, TRANSACTION_STATE).await? })
+    let may_hide = crate::hidden::may_hide_transactions(admin).await;
+    Ok(TransactionList { items, may_hide, leaderless: topic::leaderless_partitions(admin, TRANSACTION_STATE).await? })
 }
 
 impl ToJson for TransactionList {
     fn to_json(&self) -> Value {
-        json!({ "transactions": self.items.to_json(), "may_be_incomplete": self.leaderless > 0 })
+        json!({ "transactions": self.items.to_json(), "may_be_incomplete": self.leaderless > 0 || self.may_hide })
     }
 }
 

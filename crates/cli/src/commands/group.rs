@@ -16,7 +16,7 @@ use tools::{
 mod delete_offsets;
 mod reset_offsets;
 
-use super::{if_empty, print_deletions, strs, transaction, warn_of_offline};
+use super::{if_empty, note_hidden, print_deletions, strs, transaction, warn_of_offline};
 use crate::{
     context::{Context, Out, Shared},
     instant,
@@ -75,13 +75,14 @@ pub(crate) async fn run(context: &mut Context, command: &Group) -> Result<()> {
 
 const NO_GROUPS: [&str; 2] = [
     "There are no groups. `milena consume TOPIC --group GROUP` creates one.",
-    "There are no groups that this user may see. `milena acl list`, run as an administrator, shows the ACLs.",
+    "There are no groups that this user may see. An administrator can look at the ACLs with `acl list`.",
 ];
 
 /// All groups, and what to say if there are none. Warns if some may be missing.
 async fn list(admin: &Admin, program: &str) -> Result<(GroupList, &'static str)> {
     let groups = group::list(admin).await?;
     warn_of_offline(groups.leaderless, program, CONSUMER_OFFSETS, "groups");
+    note_hidden(groups.may_hide, &groups.items, "groups");
     let none = match groups.leaderless {
         0 => if_empty(admin, &groups.items, NO_GROUPS).await,
         _ => "It is not known whether there are groups.",
@@ -103,18 +104,20 @@ fn print_list(out: &mut Out, groups: &GroupList, if_none: &str) -> Result<()> {
 
 /// Prints each group as soon as it is known, because thousands of them take long.
 async fn describe(out: &mut Out, admin: &Admin, groups: &[String]) -> Result<()> {
+    let mut may_be_incomplete = None;
     let (ids, none) = match groups {
         [] => {
             let (all, none) = list(admin, &out.program).await?;
+            may_be_incomplete = Some(all.may_be_incomplete());
             (all.items.into_iter().map(|group| group.id).collect(), none)
         }
         groups => (groups.to_vec(), ""),
     };
     // Coordinators leave out the offsets in topics that the user may not see.
-    let may_hide = !out.is_json() && tools::hidden::may_hide_topics(admin).await;
+    let may_hide = tools::hidden::may_hide_topics(admin).await;
     let mut all = Vec::new();
     for (i, id) in ids.iter().enumerate() {
-        let report = group::describe(admin, id).await?;
+        let report = group::describe_one_of_many(admin, id, may_hide).await?;
         if out.is_json() {
             all.push(report);
             continue;
@@ -122,10 +125,12 @@ async fn describe(out: &mut Out, admin: &Admin, groups: &[String]) -> Result<()>
         if i > 0 {
             out.line("")?;
         }
-        print_report(out, &report, may_hide)?;
+        print_report(out, &report)?;
     }
     if out.is_json() {
-        out.json(&List::from(all).to_json())?;
+        let mut all = List::from(all);
+        all.may_be_incomplete = may_be_incomplete;
+        out.json(&all.to_json())?;
     } else if ids.is_empty() {
         out.advice(none)?;
     }
@@ -152,8 +157,8 @@ fn label(group: &GroupDescription, member: &GroupMember) -> String {
     }
 }
 
-fn print_report(out: &mut Out, report: &GroupReport, may_hide: bool) -> Result<()> {
-    let GroupReport { group, progress, transactions } = report;
+fn print_report(out: &mut Out, report: &GroupReport) -> Result<()> {
+    let GroupReport { group, progress, transactions, may_hide_topics } = report;
     out.title(&group.id)?;
     let protocol = if group.protocol.is_empty() { String::new() } else { format!(", {} assignor", group.protocol) };
     out.line(format!("  state    {}{protocol}", group.state))?;
@@ -162,6 +167,7 @@ fn print_report(out: &mut Out, report: &GroupReport, may_hide: bool) -> Result<(
     let lags = progress.iter().filter(|p| p.position.is_some() || p.held() != Some(0)).map(Progress::lag);
     let lag = match progress.iter().any(|p| p.position.is_some()) {
         true => text::total(lags, |sum| text::counted(sum, "record"), "unknown"),
+        false if *may_hide_topics => "unknown".to_owned(),
         false => "unknown, without committed offsets".to_owned(),
     };
     let age = progress.iter().filter_map(|p| p.age_ms).max().and_then(|ms| u64::try_from(ms).ok());
@@ -170,7 +176,7 @@ fn print_report(out: &mut Out, report: &GroupReport, may_hide: bool) -> Result<(
     let age = age.map_or_else(String::new, |ms| format!(", {which} written {} ago", text::duration(ms)));
     out.line(format!("  lag      {lag}{age}"))?;
     report.remarks().iter().try_for_each(|remark| out.advice(format!("           {remark}")))?;
-    if may_hide {
+    if *may_hide_topics {
         out.line("           This covers only the topics that this user may see.")?;
     }
     if !progress.is_empty() {

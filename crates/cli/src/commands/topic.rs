@@ -25,7 +25,7 @@ mod trim;
 use super::{
     cluster::replicas,
     config::{self, Assignment},
-    if_empty, print_deletions, strs,
+    if_empty, note_hidden, print_deletions, strs,
 };
 use crate::{
     context::{Context, Out, Shared},
@@ -172,11 +172,13 @@ pub(crate) async fn run(context: &mut Context, command: &Topic) -> Result<()> {
         }
         Action::List { internal } => {
             let topics = topic::list(&admin, *internal).await?;
+            note_hidden(topics.may_be_incomplete == Some(true), &topics.items, "topics");
             let none = if_empty(&admin, &topics.items, NO_TOPICS).await;
             out.print(&topics, |out, topics| print_list(out, topics, none))
         }
         Action::Describe { names } => {
             let topics = topic::describe(&admin, &strs(names)).await?;
+            note_hidden(topics.may_be_incomplete == Some(true), &topics.items, "topics");
             let none = if_empty(&admin, &topics.items, NO_TOPICS).await;
             out.print(&topics, |out, topics| print_descriptions(out, topics, none))
         }
@@ -201,7 +203,7 @@ pub(crate) async fn run(context: &mut Context, command: &Topic) -> Result<()> {
 
 const NO_TOPICS: [&str; 2] = [
     "There are no topics yet. `milena topic create NAME` creates one.",
-    "There are no topics that this user may see. `milena acl list`, run as an administrator, shows the ACLs.",
+    "There are no topics that this user may see. An administrator can look at the ACLs with `acl list`.",
 ];
 
 fn print_creations(out: &mut Out, creations: &List<Creation>) -> Result<()> {
@@ -256,6 +258,7 @@ fn health(listing: &TopicListing) -> String {
         _ if under_min_isr.is_none() => format!("{under_replicated} under-replicated, may refuse producers"),
         _ if *under_replicated > 0 => format!("{under_replicated} under-replicated"),
         _ if full > 0 => format!("{full} with a replica on a full disk"),
+        _ if listing.on_full_disks.is_none() => "in sync, disks not known".to_owned(),
         _ => "good".to_owned(),
     }
 }

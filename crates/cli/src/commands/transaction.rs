@@ -9,7 +9,7 @@ use tools::transaction::{
     self, BlockingTransaction, Decision, EndPlan, Ended, TerminatePlan, Terminated, TransactionList,
 };
 
-use super::{if_empty, strs, warn_of_offline};
+use super::{if_empty, note_hidden, strs, warn_of_offline};
 use crate::{
     context::{Context, Out, Shared},
     instant,
@@ -123,6 +123,7 @@ pub(crate) async fn run(context: &mut Context, command: &Transaction) -> Result<
             let listed =
                 transaction::list(&admin, &states.iter().map(|one| one.get_name()).collect::<Vec<_>>()).await?;
             warn_of_offline(listed.leaderless, &out.program, TRANSACTION_STATE, "transactional ids");
+            note_hidden(listed.may_hide, &listed.items, "transactional ids");
             let none = ["There are no such transactions.", "There are no such transactions that this user may see."];
             let none = match listed.leaderless {
                 0 => if_empty(&admin, &listed.items, none).await,
@@ -137,6 +138,7 @@ pub(crate) async fn run(context: &mut Context, command: &Transaction) -> Result<
         Action::Open { topics } => {
             let open = transaction::open(&admin, &strs(topics)).await?;
             let none = ["No transaction is open.", "No transaction is open in the topics that this user may see."];
+            note_hidden(open.may_hide_topics, &open.items, "topics");
             open::warn_of_gaps(&open, &out.program);
             let none = match open.may_be_incomplete() {
                 true => "It is not known whether a transaction is open.",
@@ -147,6 +149,7 @@ pub(crate) async fn run(context: &mut Context, command: &Transaction) -> Result<
         Action::FindHanging { topics } => {
             let hanging = transaction::find_hanging(&admin, &strs(topics)).await?;
             let none = ["No transaction hangs.", "No transaction hangs in the topics that this user may see."];
+            note_hidden(hanging.may_hide_topics, &hanging.items, "topics");
             open::warn_of_gaps(&hanging, &out.program);
             let none = match hanging.may_be_incomplete() {
                 true => "It is not known whether a transaction hangs.",

@@ -63,7 +63,8 @@ fn commands(attempt: &Attempt, rights: Vec<Right<'_>>) -> String {
     if attempt.user.is_none() {
         lines.push("NAME comes from the certificate of this client. Without one, it is ANONYMOUS.".to_owned());
     }
-    lines.push("If that does not help, `acl check` with the same arguments shows which ACL denies it.".to_owned());
+    lines.push("If the user has these rights already, the cause is an ACL that denies, even for one name:".to_owned());
+    lines.push(format!("  `{program} acl list`"));
     lines.join("\n")
 }
 
@@ -92,7 +93,8 @@ fn needed<'a>(error: &Error, attempt: &'a Attempt) -> Vec<Right<'a>> {
         "consume" | "group reset-offsets" => vec![client("consume", "--group", attempt.value("group"))],
         // The others of a batch have been done.
         "topic create" => vec![on("create", "topic", &named(attempt.topics(), error.as_ref()))],
-        "topic delete" | "topic trim" => vec![on("delete", "topic", &named(attempt.topics(), error.as_ref()))],
+        "topic delete" => vec![on("delete", "topic", &named(attempt.topics(), error.as_ref()))],
+        "topic trim" => vec![on("delete", "topic", &topics), on("describe-configs", "topic", &topics)],
         "group delete" => vec![on("delete", "group", &named(attempt.groups(), error.as_ref()))],
         "group delete-offsets" => vec![on("delete", "group", &groups), on("read", "topic", &topics)],
         "topic describe" => vec![on("describe", "topic", &topics), on("describe-configs", "topic", &topics)],
@@ -110,8 +112,15 @@ fn needed<'a>(error: &Error, attempt: &'a Attempt) -> Vec<Right<'a>> {
         "transaction commit" | "transaction abort" => {
             sight().into_iter().chain([on("read", "topic", &[TRANSACTION_STATE]), cluster("alter")]).collect()
         }
-        "acl add" | "acl remove" | "user add" | "user remove" | "cluster remove" | "controller add"
-        | "controller remove" | "feature upgrade" | "feature downgrade" | "feature disable" => vec![cluster("alter")],
+        "acl add" | "acl remove" | "user add" | "user remove" | "controller add" | "controller remove"
+        | "feature upgrade" | "feature downgrade" | "feature disable" => vec![cluster("alter")],
+        "cluster remove" => vec![cluster("alter"), on("describe", "topic", &[])],
+        "cluster can-stop" => vec![
+            cluster("describe"),
+            cluster("describe-configs"),
+            on("describe", "topic", &[]),
+            on("describe-configs", "topic", &[]),
+        ],
         "cluster connections" => vec![cluster("describe-configs")],
         "cluster balance" | "cluster drain" | "topic replicas" => vec![
             cluster("alter"),

@@ -16,6 +16,8 @@ use super::{MILENA, Node, console::eventually};
 mod brokers;
 #[path = "hints/files.rs"]
 mod files;
+#[path = "hints/hidden.rs"]
+mod hidden;
 #[path = "hints/logins.rs"]
 mod logins;
 #[path = "hints/search.rs"]

@@ -48,7 +48,8 @@ impl fmt::Display for Lag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&human::counted(self.records, "record"))?;
         let age = self.age_ms.map(|ms| human::duration(ms.unsigned_abs()));
-        let details = self.bytes.map(human::size).into_iter().chain(age).collect::<Vec<_>>();
+        // Sizes are from another moment than offsets, and retention changes them, too.
+        let details = self.bytes.filter(|bytes| *bytes > 0).map(human::size).into_iter().chain(age).collect::<Vec<_>>();
         if details.is_empty() { Ok(()) } else { write!(f, " ({})", details.join(", ")) }
     }
 }

@@ -104,7 +104,7 @@ impl Brokers {
     }
 
     /// The replicas of a partition that count as in sync, and are on a full disk.
-    pub(crate) fn on_full_disks(&self, topic: &str, partition: &Partition) -> Vec<BrokerId> {
+    pub fn on_full_disks(&self, topic: &str, partition: &Partition) -> Vec<BrokerId> {
         let is_full = |id: &BrokerId| self.trouble_of_replica(*id, topic, partition.index) == Some(DiskTrouble::Full);
         partition.isr.iter().copied().filter(is_full).collect()
     }
@@ -116,9 +116,10 @@ impl Brokers {
     }
 
     /// The free space on all disks of a broker. Brokers do not say which directories share a disk, so those count as
-    /// one whose size and free space are the same to the byte.
+    /// one whose size and free space are the same to the byte. A cordoned directory counts only if all are cordoned.
     pub(super) fn usable_bytes(&self, id: BrokerId) -> Option<i64> {
-        let disks = self.dirs(id).iter().map(|dir| (dir.total_bytes, dir.usable_bytes)).collect::<SortedSet<_>>();
+        let open = self.dirs(id).iter().filter(|dir| !dir.is_cordoned || self.is_cordoned(id));
+        let disks = open.map(|dir| (dir.total_bytes, dir.usable_bytes)).collect::<SortedSet<_>>();
         disks.iter().map(|(_, free)| *free).reduce(|a, b| Some(a? + b?)).flatten()
     }
 }

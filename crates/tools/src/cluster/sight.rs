@@ -2,14 +2,15 @@
 
 use client::{
     Admin,
-    admin::{AdminError, Refusal},
-    cluster::{ClusterError, Node, Topic},
+    admin::{AdminError, ClusterNode, Refusal},
+    cluster::Topic,
+    instant::now,
 };
 use metadata::topic_name::TRANSACTION_STATE;
-use protocol::{ErrorCode, messages::describe_transactions::DescribeTransactionsRequest, sorted::SortedSet};
+use protocol::{ErrorCode, sorted::SortedSet, types::BrokerId};
 
 use super::Brokers;
-use crate::human;
+use crate::{hidden, human};
 
 /// Checks that we see all topics. A hidden one is missing in the metadata, but not in the log directories.
 pub(super) async fn of_topics(admin: &Admin, topics: &[Topic], brokers: &Brokers) -> Result<(), AdminError> {
@@ -36,13 +37,19 @@ pub(super) async fn of_transactions(admin: &Admin, topics: &[Topic]) -> Result<(
     if !topics.iter().any(|topic| topic.name == TRANSACTION_STATE) {
         return Ok(());
     }
-    // A broker checks the right before it looks for the id, so any broker will do.
-    let request = DescribeTransactionsRequest { transactional_ids: vec!["milena-cluster-describe".into()] };
-    let answer = admin.cluster().call(Node::Any, &request).await?;
-    let response = answer.read::<DescribeTransactionsRequest<'_>>().map_err(ClusterError::from)?;
-    let code = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-    match response.transaction_states.iter().any(|one| one.error_code == code) {
-        true => Err(Refusal { code, message: "this user may not see all transactional ids".to_owned() }.into()),
-        false => Ok(()),
+    hidden::check_transactions(admin).await
+}
+
+/// Checks that we see all topics of which a broker has replicas.
+pub async fn check_sight_of_broker(admin: &Admin, nodes: &[ClusterNode], id: BrokerId) -> Result<(), AdminError> {
+    if nodes.iter().all(|node| node.id != id) || !hidden::may_hide_topics(admin).await {
+        return Ok(());
     }
+    let mut brokers = Brokers::of(nodes, now());
+    brokers.look_at(admin, [id]).await;
+    if brokers.dirs(id).is_empty() {
+        let message = format!("ACLs may hide topics from this user, and broker {id} does not say which it has");
+        return Err(Refusal { code: ErrorCode::TOPIC_AUTHORIZATION_FAILED, message }.into());
+    }
+    of_topics(admin, &admin.topics(None).await?, &brokers).await
 }

@@ -157,7 +157,7 @@ impl ClusterSnapshot {
         );
 
         let (quorum, moves) = controller;
-        let quorum = match quorum {
+        let mut quorum = match quorum {
             Err(AdminError::Cluster(ClusterError::Call(CallError::TimedOut { .. }))) => {
                 // The broker only names a broker that forwards requests.
                 cluster.controller = None;
@@ -192,6 +192,9 @@ impl ClusterSnapshot {
             if let Some(dirs) = keep(&mut missing, Some(id), LOG_DIRS, answers.dirs) {
                 brokers.dirs.insert(id, dirs);
             }
+        }
+        if let Some(quorum) = quorum.as_mut().filter(|quorum| has_lost_majority(quorum, &cluster, &brokers)) {
+            (quorum.leader, cluster.controller) = (None, None);
         }
         let mut topic_settings = keep(&mut missing, None, "min.insync.replicas", topic_settings).unwrap_or_default();
         for (id, error) in brokers.look_for_offline_logs(admin, &topics, by).await {
@@ -466,6 +469,14 @@ impl ClusterSnapshot {
 
 fn has_controller(cluster: &ClusterDescription, quorum: Option<&Quorum>) -> bool {
     quorum.map_or(cluster.controller, active).is_some()
+}
+
+/// Whether too many voters answer neither us nor the leader. The leader takes some seconds to give up.
+fn has_lost_majority(quorum: &Quorum, cluster: &ClusterDescription, brokers: &Brokers) -> bool {
+    let now = quorum.voters.iter().map(|voter| voter.last_fetch.0).max().unwrap_or(0);
+    let is_silent = |id| cluster.nodes.iter().any(|node| node.id == id) && brokers.state(id) != "up";
+    let lost = quorum.voters.iter().filter(|voter| is_silent(voter.id) && now - voter.last_fetch.0 >= SILENT_MS / 2);
+    active(quorum).is_some() && lost.count() * 2 >= quorum.voters.len().max(1)
 }
 
 /// The error of a request that took too long.

@@ -22,7 +22,7 @@ use crate::{
     List, ToJson,
     cluster::{Brokers, Total, ages_ms},
     error::{OperationError, about},
-    human, offsets,
+    hidden, human, offsets,
     transaction::{self, BlockingTransaction},
 };
 
@@ -37,6 +37,8 @@ pub struct GroupReport {
     pub progress: Vec<Progress>,
     /// The open transactions in these partitions. Members that read only committed records get no further.
     pub transactions: Vec<BlockingTransaction>,
+    /// Whether ACLs may hide topics. Coordinators leave out the offsets in those.
+    pub may_hide_topics: bool,
 }
 
 /// The progress of a group in a partition, and the end of the partition.
@@ -86,7 +88,7 @@ impl GroupReport {
         let assigned = group.members.iter().flat_map(|member| &member.assignment);
         let partitions = positions.keys().chain(assigned).cloned().collect::<SortedSet<_>>();
         let progress = partitions.iter().map(|partition| Progress::new(partition.clone(), positions.remove(partition)));
-        Self { progress: progress.collect(), group, transactions: Vec::new() }
+        Self { progress: progress.collect(), group, transactions: Vec::new(), may_hide_topics: false }
     }
 
     /// Brokers before Kafka 4.0 describe an unknown group as if it were dead.
@@ -205,10 +207,19 @@ impl GroupReport {
 }
 
 pub async fn describe(admin: &Admin, id: &str) -> Result<GroupReport, OperationError> {
+    describe_one_of_many(admin, id, hidden::may_hide_topics(admin).await).await
+}
+
+/// The same for a caller that knows already whether ACLs may hide topics.
+pub async fn describe_one_of_many(
+    admin: &Admin,
+    id: &str,
+    may_hide_topics: bool,
+) -> Result<GroupReport, OperationError> {
     let report = async {
         let group = admin.describe_group(id).await?;
         let positions = positions(admin, id, is_share(&group)).await?;
-        let mut report = GroupReport::new(group, positions);
+        let mut report = GroupReport { may_hide_topics, ..GroupReport::new(group, positions) };
         report.check_exists()?;
         report.add_ranges(admin).await?;
         report.add_ages(admin).await?;
@@ -245,7 +256,7 @@ pub async fn describe_briefly(admin: &Admin, id: &str) -> Result<(GroupReport, O
     let (group, positions) = tokio::join!(admin.describe_group(id), positions(admin, id, false));
     let group = group?;
     if is_share(&group) {
-        return Ok((GroupReport { group, progress: Vec::new(), transactions: Vec::new() }, None));
+        return Ok((GroupReport::new(group, SortedMap::new()), None));
     }
     let error = positions.as_ref().err().cloned();
     let mut report = GroupReport::new(group, positions.unwrap_or_default());
@@ -264,7 +275,7 @@ impl From<Vec<GroupReport>> for List<GroupReport> {
 
 impl ToJson for GroupReport {
     fn to_json(&self) -> Value {
-        let Self { group, progress, transactions } = self;
+        let Self { group, progress, transactions, may_hide_topics } = self;
         let members = group.members.iter().map(|member| {
             json!({
                 "member_id": member.id,
@@ -302,7 +313,8 @@ impl ToJson for GroupReport {
             "rebalances": rebalances.collect::<Value>(),
             "offsets": offsets.collect::<Value>(),
             "open_transactions": is_known.then(|| transactions.to_json()),
-            "may_be_incomplete": self.may_lack_transactions(),
+            "topics_may_be_hidden": may_hide_topics,
+            "may_be_incomplete": *may_hide_topics || self.may_lack_transactions(),
         })
     }
 }

@@ -11,6 +11,7 @@ use super::{is_share, positions};
 use crate::{
     ToJson,
     error::{OperationError, about},
+    hidden::may_hide_topics,
     offsets::PartitionOffsets,
 };
 
@@ -56,6 +57,8 @@ pub struct ResetPlan {
     pub is_applied: bool,
     /// Whether the group has members, which have to stop before the offsets can move.
     pub has_members: bool,
+    /// Whether it is meant for all topics of a group, and ACLs may hide some.
+    pub may_be_incomplete: bool,
     is_share: bool,
 }
 
@@ -87,10 +90,15 @@ impl ResetPlan {
         let is_share = described.as_ref().is_ok_and(is_share);
         let has_members = described.is_ok_and(|group| !group.members.is_empty());
         let positions = positions(admin, group, is_share).await.map_err(about("group", group))?;
+        let is_of_all = matches!(scope, Scope::AllTopics) && !matches!(target, Target::Copied);
+        let may_be_incomplete = is_of_all && may_hide_topics(admin).await;
         let partitions = match scope {
             _ if matches!(target, Target::Copied) => select_copied(admin, scope, copied).await?,
             Scope::AllTopics if positions.is_empty() => {
-                let reason = format!("group '{group}' has no committed offsets; name the topics with --topic");
+                let reason = format!(
+                    "group '{group}' has no committed offsets{}; name the topics with --topic",
+                    within(may_be_incomplete)
+                );
                 return Err(OperationError::Rejected(reason));
             }
             Scope::AllTopics => positions.keys().cloned().collect(),
@@ -124,7 +132,7 @@ impl ResetPlan {
             let to = to.clamp(start, end.max(start));
             moves.push(Move { partition: partition.clone(), from, to, lag: end.0 - to.0 });
         }
-        Ok(Self { group: group.to_owned(), target, moves, is_applied: false, has_members, is_share })
+        Ok(Self { group: group.to_owned(), target, moves, is_applied: false, has_members, may_be_incomplete, is_share })
     }
 
     /// Sets the offsets. The coordinator refuses that while the group has members.
@@ -139,12 +147,18 @@ impl ResetPlan {
     }
 }
 
+/// Limits a statement about the offsets of a group.
+fn within(may_hide_topics: bool) -> &'static str {
+    if may_hide_topics { " in the topics that this user may see" } else { "" }
+}
+
 /// The offsets of a group, for [`ResetPlan::copy`].
 pub async fn offsets_of(admin: &Admin, group: &str) -> Result<PartitionOffsets, OperationError> {
     let is_share = admin.describe_group(group).await.is_ok_and(|group| is_share(&group));
     let positions = positions(admin, group, is_share).await.map_err(about("group", group))?;
     if positions.is_empty() {
-        return Err(OperationError::Rejected(format!("group '{group}' has no committed offsets to copy")));
+        let within = within(may_hide_topics(admin).await);
+        return Err(OperationError::Rejected(format!("group '{group}' has no committed offsets to copy{within}")));
     }
     Ok(positions.into_iter().map(|(partition, position)| (partition, position.offset)).collect())
 }
@@ -209,6 +223,7 @@ impl ToJson for ResetPlan {
         json!({
             "group": self.group,
             "executed": self.is_applied,
+            "may_be_incomplete": self.may_be_incomplete,
             "to_datetime": if let Target::Datetime(time) = self.target { Some(instant::show(time)) } else { None },
             "offsets": offsets.collect::<Value>(),
         })

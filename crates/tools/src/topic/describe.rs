@@ -103,6 +103,7 @@ impl TopicDescription {
 
 /// Describes these topics, or all except Kafka's own if there are no names.
 pub async fn describe(admin: &Admin, names: &[&str]) -> Result<List<TopicDescription>, AdminError> {
+    let may_hide = if names.is_empty() { Some(crate::hidden::may_hide_topics(admin).await) } else { None };
     let topics = find(admin, names).await?;
     let nodes = admin.describe_cluster().await?.nodes;
     let mut brokers = Brokers::of(&nodes, instant::now());
@@ -140,7 +141,9 @@ pub async fn describe(admin: &Admin, names: &[&str]) -> Result<List<TopicDescrip
         add_offsets(admin, tiered, &brokers, OffsetSpec::EarliestLocal, |one| &mut one.local_start).await?;
         add_offsets(admin, tiered, &brokers, OffsetSpec::EarliestPendingUpload, |one| &mut one.next_copy).await?;
     }
-    Ok(List::new("topics", all))
+    let mut all = List::new("topics", all);
+    all.may_be_incomplete = may_hide;
+    Ok(all)
 }
 
 /// Describes a topic for a page that repeats this every few seconds. It relies on the `brokers` of a snapshot, looks

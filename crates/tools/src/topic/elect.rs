@@ -144,7 +144,8 @@ impl ElectPlan {
             "no controller answers, so there can be no election, and the leaders that brokers name may be outdated; \
              `milena cluster describe` says what helps"
         } else if names.is_empty() && may_hide_topics(admin).await {
-            "ACLs may hide topics from this user, and it is not known whether those need an election; name the topics"
+            "ACLs may hide topics from this user, and it is not known whether those need an election; name the topics, \
+             or ask for the rights to describe the cluster and all topics"
         } else {
             return Ok(());
         };

@@ -9,7 +9,7 @@ use protocol::{
     types::{Offset, TopicPartition},
 };
 
-use crate::{group, hidden::may_hide_groups, human};
+use crate::{group, human};
 
 /// The groups that read some topics.
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ impl Readers {
             let partitions = human::counted(all.leaderless as i64, "partition");
             readers.unknown.push(format!("there is no leader for {partitions} of __consumer_offsets"));
         }
-        if may_hide_groups(admin).await {
+        if all.may_hide {
             readers.unknown.push("ACLs may hide groups from this user".to_owned());
         }
         for (done, listed) in all.items.iter().enumerate() {

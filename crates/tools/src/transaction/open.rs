@@ -13,7 +13,7 @@ use protocol::{
 use serde_json::{Value, json};
 
 use super::decision::{Decision, decisions};
-use crate::{ToJson, error::OperationError, failure::is_denied, topic::leaderless_partitions};
+use crate::{ToJson, error::OperationError, failure::is_denied, hidden, topic::leaderless_partitions};
 
 /// A transaction that has been open for longer than this is worth a look.
 const LONG_MS: i64 = 5000;
@@ -58,6 +58,8 @@ pub struct OpenTransactions {
     pub leaderless: Vec<TopicPartition>,
     /// How many open transactions [`find_hanging`] has left out, because their coordinator may be the one that is down.
     pub undecided: usize,
+    /// Whether all topics were meant, and ACLs may hide some.
+    pub may_hide_topics: bool,
 }
 
 impl OpenTransactions {
@@ -113,7 +115,8 @@ async fn check_sight(admin: &Admin) -> Result<bool, AdminError> {
     if leaderless_partitions(admin, TRANSACTION_STATE).await? > 0 {
         return Ok(false);
     }
-    admin.check_sight_of_transactions().await.map(|()| true)
+    admin.check_sight_of_transactions().await?;
+    hidden::check_transactions(admin).await.map(|()| true)
 }
 
 /// The matching open transactions in these topics, without decisions. The coordinators are asked after the leaders, and
@@ -123,6 +126,7 @@ pub(super) async fn find_where(
     topics: &[&str],
     matches: impl Fn(&OpenTransaction) -> bool,
 ) -> Result<OpenTransactions, AdminError> {
+    let may_hide_topics = topics.is_empty() && hidden::may_hide_topics(admin).await;
     let topics = admin.topics((!topics.is_empty()).then_some(topics)).await?;
     let leaderless = topics.iter().flat_map(|topic| {
         let offline = topic.partitions.iter().filter(|partition| partition.leader.is_none());
@@ -132,7 +136,7 @@ pub(super) async fn find_where(
     let mut open = admin.open_transactions(&topics).await?;
     open.retain(&matches);
     if open.is_empty() {
-        return Ok(OpenTransactions { items: Vec::new(), leaderless, undecided: 0 });
+        return Ok(OpenTransactions { items: Vec::new(), leaderless, undecided: 0, may_hide_topics });
     }
     let producers = open.iter().map(|open| open.producer_id).collect::<SortedSet<_>>();
     let listed = admin.list_transactions(&[], &producers).await?;
@@ -157,14 +161,14 @@ pub(super) async fn find_where(
         found.retain(|one| one.owner.is_some() || still.contains(&one.open));
         found.iter_mut().filter(|one| one.owner.is_none()).for_each(|one| one.doubt = doubt);
     }
-    Ok(OpenTransactions { items: found, leaderless, undecided: 0 })
+    Ok(OpenTransactions { items: found, leaderless, undecided: 0, may_hide_topics })
 }
 
 impl ToJson for OpenTransactions {
     fn to_json(&self) -> Value {
         json!({
             "transactions": self.items.to_json(),
-            "may_be_incomplete": self.may_be_incomplete(),
+            "may_be_incomplete": self.may_be_incomplete() || self.may_hide_topics,
             "leaderless_partitions": self.leaderless.to_json(),
         })
     }

@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, sync::Arc};
 
-use client::cluster::Topic;
+use client::cluster::{Partition, Topic};
 use http::Request;
 use protocol::{sorted::SortedMap, types::BrokerId};
 use tools::{
@@ -22,10 +22,16 @@ use crate::{
     state::State,
 };
 
-/// A state in words. `is_silent` says that replicas do not answer which the metadata call in sync.
-fn state(health: Health, is_silent: bool) -> Html {
+/// The state of some partitions of a topic in words. The metadata call a replica in sync until it has to write.
+fn state(snapshot: &ClusterSnapshot, health: Health, topic: &str, partitions: &[Partition]) -> Html {
+    let brokers = &snapshot.brokers;
+    let is_silent = partitions.iter().any(|one| brokers.has_silent_replicas(one));
+    let is_full = partitions.iter().any(|one| !brokers.on_full_disks(topic, one).is_empty());
+    let is_unseen = partitions.iter().flat_map(|one| &one.isr).any(|id| brokers.dirs(*id).is_empty());
     match health {
         Health::Good | Health::Moving if is_silent => state_of("risk", "▲ replicas do not answer"),
+        Health::Good | Health::Moving if is_full => state_of("risk", "▲ on a full disk"),
+        Health::Good if is_unseen => state_of("risk", "? in sync, disks not known"),
         Health::Good => state_of("well", "● in sync"),
         Health::Moving => state_of("well", "● moving"),
         Health::UnderReplicated | Health::AtMinIsr => state_of("risk", &format!("▲ {health}")),
@@ -41,16 +47,19 @@ pub(super) async fn list(of: &Arc<State>, request: &Request) -> Result<Page, Fai
     let mut worst = SortedMap::<&str, Health>::new();
     snapshot.unhealthy.iter().for_each(|one| _ = worst.entry(&one.partition.topic).or_insert(one.health.state));
     let mut topics = snapshot.topics.iter().filter(|topic| topic.name.contains(list.filter)).collect::<Vec<_>>();
-    let is_silent = |topic: &Topic| topic.partitions.iter().any(|one| snapshot.brokers.has_silent_replicas(one));
+    let is_at_risk = |topic: &Topic| {
+        let is_full = |one: &Partition| !snapshot.brokers.on_full_disks(&topic.name, one).is_empty();
+        topic.partitions.iter().any(|one| snapshot.brokers.has_silent_replicas(one) || is_full(one))
+    };
     // Those with problems first, and Kafka's own last.
     topics.sort_by_cached_key(|topic| {
-        (!worst.contains_key(topic.name.as_str()) && !is_silent(topic), topic.internal, &topic.name)
+        (!worst.contains_key(topic.name.as_str()) && !is_at_risk(topic), topic.internal, &topic.name)
     });
     let (rows, around) = list.rows(topics, "topic");
     let rows = rows.into_iter().map(|one| {
         [
             topic(&one.name),
-            state(worst.get(one.name.as_str()).copied().unwrap_or(Health::Good), is_silent(one)),
+            state(snapshot, worst.get(one.name.as_str()).copied().unwrap_or(Health::Good), &one.name, &one.partitions),
             html!("{}", human::count(one.partitions.len() as i64)),
             html!("{}", tools::topic::replication_factor(one)),
             html!(
@@ -95,6 +104,7 @@ fn readers(snapshot: &ClusterSnapshot, name: &str) -> Html {
         true => html!("<p class=\"quiet\">These are the {} with most unread records, of {}.</p>", ROWS, all),
         false => Html::default(),
     };
+    let gaps = gaps.or_else(|| snapshot.is_restricted().then(|| unknown("ACLs may hide other groups that read it.")));
     html!("<h2>Groups</h2>{}{}{}", gaps.unwrap_or_default(), table("Groups that read this topic", columns, rows), rest)
 }
 
@@ -111,7 +121,7 @@ pub(super) async fn page(of: &Arc<State>, name: &str) -> Result<Page, Failure> {
         let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0.to_string()).collect::<Vec<_>>().join(", ");
         [
             html!("partition {}", partition.index),
-            state(one.health.state, snapshot.brokers.has_silent_replicas(partition)),
+            state(snapshot, one.health.state, name, std::slice::from_ref(partition)),
             html!("{}", partition.leader.map_or_else(|| "none".to_owned(), |id| id.0.to_string())),
             html!("{}", ids(&partition.replicas)),
             html!("{}", ids(&partition.isr)),

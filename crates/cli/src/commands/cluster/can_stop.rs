@@ -8,7 +8,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
 use client::{
     Admin,
     admin::Quorum,
@@ -21,8 +21,9 @@ use protocol::{
 };
 use serde_json::json;
 use tools::{
-    cluster::{Brokers, Handshakes},
+    cluster::{Brokers, Handshakes, check_sight_of_broker},
     controller::{active, after_election},
+    failure::{first, is_denied},
 };
 
 use crate::{context::Context, terminal::note, text};
@@ -92,6 +93,7 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, id: BrokerId, wait
                     note!("Waiting: {}", losses.reason());
                 }
             }
+            Err(error) if is_denied(first(error.as_ref())) => return Err(error),
             // While a controller restarts, there may be none for a moment.
             Err(error) if !wait || heard_at.elapsed() > timeout => return Err(error),
             Err(_) => {}
@@ -157,6 +159,8 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
         let obstacle = "no controller is active: `milena cluster describe` says why".to_owned();
         return Ok(Losses { obstacle: Some(obstacle), ..Losses::default() });
     }
+    let sight = check_sight_of_broker(admin, &cluster.nodes, id).await;
+    sight.with_context(|| format!("it is not known whether node {id} can stop"))?;
     let mut topics = admin.topics(None).await?;
     topics.retain(|topic| topic.partitions.iter().any(|partition| partition.replicas.contains(&id)));
     let names = topics.iter().map(|topic| topic.name.as_str()).collect::<Vec<_>>();

@@ -95,17 +95,20 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &ResetOffsets) ->
         TargetArgs { to_earliest: true, .. } => Target::Earliest,
         _ => Target::Latest,
     };
-    let plan = match (&command.target.to_group, &command.target.from_file) {
+    let mut plan = match (&command.target.to_group, &command.target.from_file) {
         (Some(other), _) => ResetPlan::copy(admin, &command.group, scope, &offsets_of(admin, other).await?).await?,
         (_, Some(file)) => ResetPlan::copy(admin, &command.group, scope, &offsets_file::read(file)?).await?,
         _ => ResetPlan::new(admin, &command.group, scope, target).await?,
     };
+    if command.scope.all_topics && command.target.to_group.is_some() {
+        plan.may_be_incomplete = tools::hidden::may_hide_topics(admin).await;
+    }
     out.print(&if command.execute { plan.apply(admin).await? } else { plan }, print_plan)
 }
 
 fn print_plan(
     out: &mut Out,
-    ResetPlan { group, target, moves, is_applied, has_members, .. }: &ResetPlan,
+    ResetPlan { group, target, moves, is_applied, has_members, may_be_incomplete, .. }: &ResetPlan,
 ) -> Result<()> {
     if let Target::Datetime(time) = target {
         out.line(format!("To {}:", instant::show(*time)))?;
@@ -117,6 +120,9 @@ fn print_plan(
     }
     out.table(&table, 0)?;
     out.line("")?;
+    if *may_be_incomplete {
+        out.line("This covers only the topics that this user may see. Offsets in other topics stay as they are.")?;
+    }
     let offsets = text::counted(moves.len() as i64, "offset");
     Ok(out.line(match is_applied {
         true => format!("Moved {offsets} of {group}."),

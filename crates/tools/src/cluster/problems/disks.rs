@@ -140,7 +140,10 @@ fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sen
     let mut why = say![Part::Name(dir.path.clone()), " on ", id, format!(" has {left}")];
     if dir.used_bytes() < (total - free) / 10 {
         let (used, total) = (human::size(dir.used_bytes()), human::size(total));
-        why.add(say![format!("its topics take only {used} of {total}")]);
+        why.add(match dir.used_bytes() {
+            0 => say![format!("its topics take none of the {total}")],
+            _ => say![format!("its topics take only {used} of {total}")],
+        });
         return (why, say!["delete other files on that disk, or add space"]);
     }
     let largest = largest_topics(dir);

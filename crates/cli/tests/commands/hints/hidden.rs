@@ -1,0 +1,93 @@
+//! What ACLs hide from a user is not shown as none, complete or safe.
+
+use super::{Node, Shell, commands, eventually};
+
+/// A node with the topics `open` and `secret`, and the shells of its administrator and of a user without rights.
+fn site() -> (Node, Shell, Shell) {
+    let node = Node::start_with(tempfile::tempdir().unwrap(), &["--secure".as_ref()]);
+    let [admin, app] =
+        ["admin", "app"].map(|user| Shell::of(&node).with(&format!("--command-config {user}.properties")));
+    admin.ok("topic create open secret");
+    (node, admin, app)
+}
+
+#[test]
+fn no_command_takes_a_hidden_topic_for_none() {
+    let (_node, admin, app) = site();
+    admin.ok("produce secret --transactional-id import");
+    admin.ok("produce open");
+    admin.ok("consume secret --group g");
+    admin.ok("consume open secret --group both");
+    // Each command, and the place where its JSON says that there may be more. The others have to refuse.
+    let table = [
+        ("topic list", Some("/may_be_incomplete")),
+        ("topic describe", Some("/may_be_incomplete")),
+        ("group describe g", Some("/groups/0/may_be_incomplete")),
+        ("group reset-offsets both --all-topics --to-earliest", Some("/may_be_incomplete")),
+        ("group reset-offsets new --all-topics --to-group both", Some("/may_be_incomplete")),
+        ("transaction list", Some("/may_be_incomplete")),
+        ("transaction open", Some("/may_be_incomplete")),
+        ("group reset-offsets g --all-topics --to-earliest", None),
+        ("group reset-offsets new --all-topics --to-group g", None),
+        ("transaction find-hanging", None),
+        ("cluster can-stop 1", None),
+        ("cluster can-stop 1 --wait", None),
+    ];
+    for (command, place) in table {
+        let json = admin.json(command);
+        assert!(place.is_none_or(|place| json.pointer(place) == Some(&false.into())), "{command}: {json}");
+    }
+    let common = ["describe cluster", "describe-configs cluster", "describe group '*'", "describe-configs topic '*'"];
+    let unallowed = ["read topic open"];
+    let denied = [
+        "describe topic secret --deny",
+        "describe transactional-id import --deny",
+        "read topic '*'",
+        "describe transactional-id '*'",
+    ];
+    for rights in [&[&common[..], &unallowed[..]].concat()[..], &denied[..]] {
+        rights.iter().for_each(|right| _ = admin.ok(&format!("acl add User:app {right}")));
+        eventually(|| app.ok("topic list").contains("open").then_some(()));
+        for (command, place) in table {
+            let said = if place.is_some() { app.ok(command) } else { app.fails(command) };
+            assert!(said.contains("user may see") || said.contains("may not see"), "{command}: {said}");
+            if let Some(place) = place {
+                assert_eq!(app.json(command).pointer(place), Some(&true.into()), "{command}");
+            }
+        }
+        let said = app.run("cluster describe").1;
+        assert!(said.contains("may not see") && said.contains("an ACL that denies"), "{said}");
+    }
+}
+
+#[test]
+fn the_rights_that_a_hint_names_are_enough_to_operate_a_cluster() {
+    let (_node, admin, app) = site();
+    let said = app.ok("topic list");
+    assert!(said.contains("acl list") && !said.contains("app.properties"), "{said}");
+    admin.ok("acl add User:app describe topic open");
+    assert!(app.soon("topic list").contains("disks not known"));
+    admin.ok("acl remove User:app --all");
+    for command in [
+        "cluster can-stop 1",
+        "cluster balance",
+        "cluster drain 1",
+        "cluster remove 7",
+        "cluster connections",
+        "controller list",
+        "controller remove 7 --yes",
+        "feature upgrade --yes",
+        "topic trim open --all --yes",
+        "topic elect open --yes",
+        "topic replicas open --replication-factor 1 --yes",
+    ] {
+        let said = app.run(command).1;
+        for line in commands(&said).into_iter().filter(|line| line.contains("ADMIN_FILE")) {
+            assert!(admin.exactly(&line.replace("ADMIN_FILE", "admin.properties")).0, "{line}");
+        }
+        let (is_ok, then) = app.run(command);
+        println!("{command}: {said}\nthen: {then}");
+        assert!(!then.contains("ADMIN_FILE") && is_ok == admin.run(command).0, "{command}: {said}\nthen: {then}");
+        admin.run("acl remove User:app --all");
+    }
+}
