@@ -8,7 +8,7 @@ use client::{
 use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::{
     sorted::SortedMap,
-    types::{Offset, TopicPartition},
+    types::{LeaderEpoch, Offset, TopicPartition},
 };
 use serde_json::{Value, json};
 
@@ -21,6 +21,7 @@ pub mod offsets_file;
 pub mod reset_offsets;
 
 pub use beyond_end::BeyondEnd;
+pub(crate) use beyond_end::divergence;
 pub use describe::{GroupReport, Progress, describe, describe_briefly, describe_one_of_many};
 
 /// The groups that have a coordinator, by id.
@@ -69,6 +70,8 @@ impl ToJson for GroupListing {
 pub struct Position {
     /// The committed offset. For a share group, this is the first offset that it has not finished.
     pub offset: Offset,
+    /// The leader epoch of the last record that the group has read, if it has committed one.
+    epoch: Option<LeaderEpoch>,
     metadata: String,
     /// The lag according to the broker: a share group may have finished records after its offset.
     lag: Option<i64>,
@@ -81,9 +84,15 @@ fn is_share(group: &GroupDescription) -> bool {
 async fn positions(admin: &Admin, id: &str, is_share: bool) -> Result<SortedMap<TopicPartition, Position>, AdminError> {
     Ok(if is_share {
         let read = admin.share_progress(id).await?.into_iter();
-        read.map(|(place, at)| (place, Position { offset: at.start, metadata: String::new(), lag: at.lag })).collect()
+        read.map(|(place, at)| {
+            (place, Position { offset: at.start, epoch: None, metadata: String::new(), lag: at.lag })
+        })
+        .collect()
     } else {
         let read = admin.committed_offsets(id, None).await?.into_iter();
-        read.map(|(place, at)| (place, Position { offset: at.offset, metadata: at.metadata, lag: None })).collect()
+        read.map(|(place, at)| {
+            (place, Position { offset: at.offset, epoch: Some(at.leader_epoch), metadata: at.metadata, lag: None })
+        })
+        .collect()
     })
 }

@@ -35,6 +35,7 @@ mod remove;
 pub(super) mod replicas;
 mod stop;
 mod survey;
+mod too_few;
 mod wait;
 mod waits;
 mod written;
@@ -92,6 +93,12 @@ enum Action {
     Remove {
         /// The id of the broker
         broker: i32,
+        /// Go on without asking, as this command always does
+        #[arg(short, long)]
+        yes: bool,
+        /// Only check that the broker can be removed
+        #[arg(long, conflicts_with = "yes")]
+        dry_run: bool,
     },
     /// Check whether the cluster can spare a node, for example to restart it
     ///
@@ -130,6 +137,9 @@ const PARTITIONS_LEN: usize = 20;
 /// Where lines end.
 const WIDTH: usize = 80;
 
+/// The last line of a dry run.
+const UNCHANGED: &str = "Nothing has changed.";
+
 /// Runs the command.
 pub(crate) async fn run(context: &mut Context, command: &Cluster) -> Result<()> {
     if let Action::Wait(options) = &command.action {
@@ -145,9 +155,19 @@ pub(crate) async fn run(context: &mut Context, command: &Cluster) -> Result<()> 
         Action::Balance(options) => balance::run(context, &admin, options).await,
         Action::Drain(options) => drain::run(context, &admin, options).await,
         Action::Connections(options) => connections::run(&mut context.out, &admin, options).await,
-        Action::Remove { broker } => remove::run(context, &admin, BrokerId(*broker)).await,
+        Action::Remove { broker, dry_run, .. } => remove::run(context, &admin, BrokerId(*broker), *dry_run).await,
         Action::CanStop { id, wait } => can_stop::run(context, &admin, BrokerId(*id), *wait).await,
     }
+}
+
+/// Prints the plan of a dry run, as a sentence or as an object.
+fn show_only(out: &mut Out, plan: &str, mut object: serde_json::Value) -> Result<()> {
+    if out.is_json() {
+        object["executed"] = false.into();
+        return Ok(out.json(&object)?);
+    }
+    out.line(plan)?;
+    Ok(out.line(UNCHANGED)?)
 }
 
 /// Prints the problems, or that there are none. A cluster is well only if all brokers say so.

@@ -12,7 +12,10 @@ use super::{
     groups::{self, by_leader, partition},
     join_all,
 };
-use crate::group::BeyondEnd;
+use crate::group::{BeyondEnd, divergence};
+
+/// For how many offsets to ask where the loss began. The problem shows the command for only one.
+const TRACED_MAX: usize = 20;
 
 /// The offsets beyond an end, and the partitions for which that is not known.
 ///
@@ -43,11 +46,20 @@ pub(super) async fn find(
         match later.get(place) {
             Some(end) if offset > end => {
                 let partition = partition(place, topics);
-                ahead.push((place, BeyondEnd { group: group.id.clone(), partition, offset, end }));
+                ahead.push((place, BeyondEnd { group: group.id.clone(), partition, offset, end, diverged: None }));
             }
             Some(_) => {}
             None => unknown.push(place),
         }
+    }
+    for (_, one) in ahead.iter_mut().take(TRACED_MAX) {
+        let asked = async {
+            let only = std::slice::from_ref(&one.partition);
+            let committed = admin.committed_offsets(&one.group, Some(only)).await.ok()?.remove(&one.partition)?;
+            divergence(admin, &one.partition, committed.leader_epoch).await
+        };
+        let diverged = timeout_at(by, asked).await.ok().flatten();
+        one.diverged = diverged;
     }
     (ahead, unknown)
 }

@@ -17,7 +17,7 @@ use protocol::{
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{BeyondEnd, Position, is_share, positions};
+use super::{BeyondEnd, Position, divergence, is_share, positions};
 use crate::{
     List, ToJson,
     cluster::{Brokers, Total, ages_ms},
@@ -50,11 +50,13 @@ pub struct Progress {
     pub end: Option<Offset>,
     /// How long ago the next record was written, if there is one.
     pub age_ms: Option<i64>,
+    /// Where the loss began, if the offset is beyond the end.
+    diverged: Option<Offset>,
 }
 
 impl Progress {
     fn new(partition: TopicPartition, position: Option<Position>) -> Self {
-        Self { partition, position, start: None, end: None, age_ms: None }
+        Self { partition, position, start: None, end: None, age_ms: None, diverged: None }
     }
 
     /// How far the offset of the group lies beyond the end. The end is from a later moment, so this is no race.
@@ -125,8 +127,8 @@ impl GroupReport {
             let Some((offset, end)) = offset.zip(one.end).filter(|(offset, end)| offset > end) else { continue };
             let partition = one.partition.clone();
             remarks.push(format!("Its offset {offset} is beyond the end of {partition}, so it may skip new records."));
-            let command = BeyondEnd { group: self.group.id.clone(), partition, offset, end }.command();
-            remarks.push(format!("Stop its members, and run `{command}`."));
+            let ahead = BeyondEnd { group: self.group.id.clone(), partition, offset, end, diverged: one.diverged };
+            remarks.push(format!("Stop its members, and run `{}`: {}.", ahead.command(), ahead.effect()));
         }
         remarks
     }
@@ -174,6 +176,10 @@ impl GroupReport {
         let ends = offsets::at(admin.cluster(), led(), OffsetSpec::Latest, Isolation::ReadUncommitted).await?;
         for one in &mut self.progress {
             (one.start, one.end) = (starts.get(&one.partition).copied(), ends.get(&one.partition).copied());
+            let epoch = one.position.as_ref().and_then(|position| position.epoch);
+            if let Some(epoch) = epoch.filter(|_| one.beyond_end().is_some_and(|offsets| offsets > 0)) {
+                one.diverged = divergence(admin, &one.partition, epoch).await;
+            }
         }
         Ok(())
     }

@@ -42,11 +42,12 @@ impl Election {
             Some((&loss.groups, at.and_then(|at| loss.ends[at]).unwrap_or(loss.end()?.0)))
         };
         ahead().into_iter().flat_map(move |(groups, end)| {
-            groups.iter().map(move |(group, offset)| BeyondEnd {
+            groups.iter().filter(move |(_, offset)| *offset > end).map(move |(group, offset)| BeyondEnd {
                 group: group.clone(),
                 partition: self.partition.clone(),
                 offset: *offset,
                 end,
+                diverged: Some(end),
             })
         })
     }
@@ -59,7 +60,7 @@ pub struct Loss {
     pub ends: Vec<Option<Offset>>,
     /// The brokers that are down and may have later records; `None` if unknown.
     pub awaited: Option<Vec<BrokerId>>,
-    /// The groups that have read beyond all these ends, and their offsets.
+    /// The groups that have read beyond one of these ends, and their offsets.
     pub groups: Vec<(String, Offset)>,
 }
 
@@ -75,7 +76,7 @@ impl Loss {
     #[must_use]
     pub fn at_least(&self) -> Option<i64> {
         let read = self.groups.iter().map(|(_, offset)| offset.0).max()?;
-        Some(read - self.end()?.1.0)
+        Some(read - self.end()?.1.0).filter(|lost| *lost > 0)
     }
 }
 
@@ -180,7 +181,7 @@ impl ElectPlan {
             let name = &election.partition;
             let ends = election.candidates.iter().map(|id| ends.get(id)?.get(name).copied()).collect();
             let mut loss = Loss { ends, awaited: awaited.get(name).cloned(), groups: Vec::new() };
-            if let Some((_, end)) = loss.end() {
+            if let Some((end, _)) = loss.end() {
                 let read = readers.groups.iter().filter_map(|(id, offsets)| Some((id.clone(), *offsets.get(name)?)));
                 loss.groups = read.filter(|(_, offset)| *offset > end).collect();
             }

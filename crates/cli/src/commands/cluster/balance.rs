@@ -8,6 +8,7 @@ use protocol::sorted::SortedSet;
 use serde_json::{Value, json};
 
 use super::{
+    UNCHANGED,
     dirs::{self, DirsPlan},
     limit::{self, Limit},
     moves::{self, Done, Goal, Moves},
@@ -27,17 +28,23 @@ pub(super) struct Balance {
     /// Carry out the plan without asking
     #[arg(short, long)]
     yes: bool,
+    /// Only show the plan
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
     /// How many bytes per second each broker may send and receive for this, such as 100MB; it stays in force, also for
     /// runs in other terminals
     #[arg(long, value_name = "RATE", value_parser = limit::parse_rate)]
     max: Option<u64>,
     /// Cancel all moves between brokers and between log directories, also those that other tools have begun
-    #[arg(long, conflicts_with_all = ["yes", "max"])]
+    #[arg(long, conflicts_with = "max")]
     stop: bool,
 }
 
 /// Runs the command.
 pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Balance) -> Result<()> {
+    if options.stop && options.dry_run {
+        return stop::show(&mut context.out, admin).await;
+    }
     if options.stop {
         return stop::run(&mut context.out, admin).await;
     }
@@ -52,7 +59,11 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Balance)
     let dirs_plans = dirs::plans(&survey);
     if context.out.is_json() {
         survey.warn_of_down(&SortedSet::new());
-        return Ok(context.out.json(&plan_json(&plan, &dirs_plans))?);
+        let mut shown = plan_json(&plan, &dirs_plans);
+        if options.dry_run {
+            shown["executed"] = false.into();
+        }
+        return Ok(context.out.json(&shown)?);
     }
     let limit = Limit::of_brokers(admin, options.max).await?.for_plan(&plan)?;
     show(context, &survey, &plan, limit.rate, written.is_known(), dirs_plans.is_empty())?;
@@ -69,6 +80,9 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Balance)
     }
     context.out.flush()?;
     warn_of_busy(&plan, &survey.cluster, limit.rate);
+    if options.dry_run {
+        return Ok(context.out.line(UNCHANGED)?);
+    }
     let (question, hint) = match is_empty {
         true => ("Wait until they are in place?", "With --yes, this command waits until they are in place."),
         false => ("Carry it out?", "With --yes, this command carries it out."),
@@ -96,7 +110,7 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Balance)
 }
 
 /// The plan in the format of Kafka's reassignment files. Their readers ignore the moves between log directories.
-fn plan_json(plan: &Plan, dirs_plans: &[DirsPlan]) -> Value {
+pub(super) fn plan_json(plan: &Plan, dirs_plans: &[DirsPlan]) -> Value {
     let partitions = plan.changes.iter().map(|(partition, change)| {
         json!({
             "topic": partition.topic,

@@ -24,11 +24,13 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{
+    balance::plan_json,
     cordon, dir_names,
     drain::Drain,
     limit::Limit,
     moves::{after_moving, cost_in_turns, name_unmoved, until_done},
     progress::{Progress, STANDS_STILL},
+    show_only,
     survey::{Survey, disk},
 };
 use crate::{context::Context, terminal::note, text};
@@ -53,6 +55,10 @@ pub(super) async fn run(
     let dirs = Dirs::of(found.clone(), Some(path));
     let cordoned = dirs.found.iter().filter(|dir| dir.is_cordoned && dir.path != path);
     let mut cordoned = cordoned.map(|dir| &*dir.path).collect::<Vec<_>>();
+    if options.undo && options.dry_run {
+        let plan = format!("Broker {broker} would put new partitions into {path} again.");
+        return show_only(&mut context.out, &plan, json!({ "broker": broker.0, "dir": path }));
+    }
     if options.undo {
         match &cordoned[..] {
             [] => {
@@ -78,6 +84,13 @@ pub(super) async fn run(
     }
     let plan = dirs.plan(broker)?;
     let limit = Limit::of_dirs(admin, broker, options.max).await?.for_plan(&plan)?;
+    if options.dry_run {
+        let cost = cost_in_turns(&plan, &dirs.cluster, limit.rate, 1);
+        let first = if plan.copies() > 0 { format!("This {cost}.") } else { "This starts no moves.".to_owned() };
+        let within = DirsPlan { broker, paths: paths().map(str::to_owned).collect(), cluster: dirs.cluster, plan };
+        let object = plan_json(&Plan::default(), &[within]);
+        return show_only(&mut context.out, &format!("{first} {path} would get no new partitions."), object);
+    }
     if !context.out.is_json() && plan.copies() > 0 {
         context.out.line(format!("This {}.", cost_in_turns(&plan, &dirs.cluster, limit.rate, 1)))?;
         context.out.flush()?;

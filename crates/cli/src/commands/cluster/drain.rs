@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use clap::Args;
 use client::{Admin, admin::AdminError};
-use metadata::balance::{Plan, batch::LEADERS_MAX, drain::drain};
+use metadata::balance::{Plan, batch::LEADERS_MAX};
 use protocol::{
     sorted::SortedSet,
     types::{BrokerId, TopicPartition},
@@ -13,10 +13,13 @@ use protocol::{
 use serde_json::json;
 
 use super::{
+    balance::plan_json,
     cordon, dirs,
     limit::{self, Limit},
     moves::{self, Done, Goal, Moves},
+    show_only,
     survey::Survey,
+    too_few,
     written::{Written, warn_of_busy},
 };
 use crate::{ask, context::Context, failure::Usage, terminal::note, text};
@@ -40,8 +43,11 @@ pub(super) struct Drain {
     #[arg(long, value_name = "RATE", value_parser = limit::parse_rate, conflicts_with = "undo")]
     pub(super) max: Option<u64>,
     /// Go on without asking if partitions lose a rack
-    #[arg(short, long, conflicts_with_all = ["undo", "dir"])]
+    #[arg(short, long)]
     yes: bool,
+    /// Only show the plan
+    #[arg(long, conflicts_with = "yes")]
+    pub(super) dry_run: bool,
 }
 
 /// Runs the command.
@@ -57,6 +63,14 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Drain) -
     }
     let list = text::list(&ids);
     let brokers = if ids.len() == 1 { format!("Broker {list}") } else { format!("Brokers {list}") };
+    if options.undo && options.dry_run {
+        let known = admin.describe_cluster().await?.nodes;
+        if let Some(unknown) = ids.iter().find(|id| known.iter().all(|node| node.id != **id)) {
+            bail!("there is no broker {unknown}; `milena cluster describe` shows all");
+        }
+        let plan = format!("{brokers} would get new partitions again.");
+        return show_only(&mut context.out, &plan, json!({ "brokers": numbers(&ids) }));
+    }
     if options.undo {
         for id in &ids {
             cordon::lift(admin, *id).await.with_context(|| format!("broker {id}"))?;
@@ -78,19 +92,26 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Drain) -
     survey.warn_of_down(&SortedSet::new());
     let written = Written::take(admin, &survey).await?;
     written.add_to(&mut survey.cluster);
-    let plan = drain(&survey.cluster)?;
+    let plan = too_few::plan(&survey)?;
     let crowded = plan.with_fewer_racks(&survey.cluster);
     if crowded > 0 {
         let partitions = text::counted(crowded as i64, "partition");
         let racks = format!("After this, {partitions} would have replicas in fewer racks than now.");
-        if !options.yes && !ask::is_anyone_there() {
+        if options.dry_run {
+            note!("{racks}");
+        } else if !options.yes && !ask::is_anyone_there() {
             return Err(Usage(format!("{racks} Use --yes if that is what you want")).into());
-        }
-        if !options.yes && !ask::agrees(&format!("{racks} Go on?"))? {
+        } else if !options.yes && !ask::agrees(&format!("{racks} Go on?"))? {
             bail!("nothing was moved");
         }
     }
     let limit = Limit::of_brokers(admin, options.max).await?.for_plan(&plan)?;
+    if options.dry_run {
+        let cost = moves::cost(&plan, &survey.cluster, limit.rate);
+        let first = if plan.copies() > 0 { format!("This {cost}.") } else { "This starts no moves.".to_owned() };
+        let shown = format!("{first} {brokers} would get no new partitions.");
+        return show_only(&mut context.out, &shown, plan_json(&plan, &[]));
+    }
     if !context.out.is_json() && plan.copies() > 0 {
         context.out.line(format!("This {}.", moves::cost(&plan, &survey.cluster, limit.rate)))?;
         context.out.flush()?;

@@ -12,10 +12,7 @@ use client::{
     admin::{AdminError, ElectionType},
 };
 use metadata::{
-    balance::{
-        self, Change, Cluster, Plan, Role, batch,
-        drain::{Refusal, drain},
-    },
+    balance::{self, Change, Cluster, Plan, Role, batch, drain::Refusal},
     topic_name::is_internal,
 };
 use protocol::{
@@ -30,6 +27,7 @@ use super::{
     lists::Lists,
     progress::{Progress, STANDS_STILL},
     survey::Survey,
+    too_few::{self, BrokersDown},
     waits::Waits,
     written::Written,
 };
@@ -96,6 +94,8 @@ pub(super) struct Moves<'a> {
     given_up: SortedMap<TopicPartition, String>,
     progress: Progress,
     waits: Waits,
+    /// Whether the last look has found that the drain cannot go on.
+    is_refused: bool,
     /// How the commands begin that warnings suggest.
     program: String,
     /// How many replicas have moved, and their bytes.
@@ -162,6 +162,7 @@ impl<'a> Moves<'a> {
             given_up: SortedMap::new(),
             progress: Progress::start(SortedMap::new()),
             waits: Waits::default(),
+            is_refused: false,
             program: "milena".to_owned(),
             moved: (0, 0),
         }
@@ -233,7 +234,7 @@ impl<'a> Moves<'a> {
                 self.moves.settle(&mut survey.cluster);
                 balance::rest(&survey.cluster)
             }
-            Goal::Drained(_) => drain(&survey.cluster)?,
+            Goal::Drained(_) => self.rest_of_drain(&survey)?,
             Goal::Planned(plan) => self.rest_of(plan, &survey.cluster),
         };
         self.progress.show(&survey.cluster, &plan);
@@ -257,11 +258,22 @@ impl<'a> Moves<'a> {
 
     fn explain_waits(&mut self, survey: &Survey) {
         let moving = survey.moving.iter().filter(|name| self.is_concerned(name)).collect::<Vec<_>>();
-        for sentence in self.waits.news(survey, &moving, self.limit) {
+        for line in self.waits.news(survey, &moving, self.limit, &self.program) {
             self.progress.clear();
-            note!("Warning: {sentence}.");
-            note!("The command waits. `{} cluster balance --stop` cancels all moves.", self.program);
+            note!("{line}");
         }
+    }
+
+    /// What is left of a drain. [`until_done`] bears a refusal for a while, which must not look like a hang.
+    fn rest_of_drain(&mut self, survey: &Survey) -> Result<Plan> {
+        let plan = too_few::plan(survey);
+        if let (Err(error), false) = (&plan, self.is_refused) {
+            self.progress.clear();
+            note!("Warning: {error:#}.");
+            note!("The command gives up if that lasts for {}.", text::duration(SILENCE_MAX.as_millis() as u64));
+        }
+        self.is_refused = plan.is_err();
+        plan
     }
 
     /// The changes of a plan that have yet to start. It gives up those whose partition is not as the plan has found it.
@@ -394,7 +406,11 @@ impl<'a> Moves<'a> {
         let mut hopeless = full.map(|(name, why)| (name.clone(), why.to_owned())).collect::<SortedMap<_, _>>();
         for (name, id) in self.progress.hopeless(cluster) {
             let why = format!("the copy on broker {id} has come no closer for {}", text::duration(STANDS_STILL));
-            hopeless.insert(name, format!("{why}. A higher --max helps if producers are faster"));
+            let helps = match cluster.brokers.get(&id).is_none_or(|broker| broker.role == Role::Down) {
+                true => "That broker is down; run the command again",
+                false => "A higher --max helps if producers are faster",
+            };
+            hopeless.insert(name, format!("{why}. {helps}"));
         }
         hopeless.retain(|name, _| self.is_concerned(name));
         cancel(self.admin, hopeless.keys()).await?;
@@ -421,8 +437,9 @@ pub(super) async fn until_done(mut look: impl AsyncFnMut() -> Result<usize>) -> 
                 Ok(count) => (answered_at, left) = (Instant::now(), count),
                 Err(error) => {
                     // Without a broker that is being restarted, too few may be left.
-                    let may_pass =
-                        error.is::<Refusal>() || matches!(error.downcast_ref(), Some(AdminError::Cluster(_)));
+                    let may_pass = error.is::<Refusal>()
+                        || error.is::<BrokersDown>()
+                        || matches!(error.downcast_ref(), Some(AdminError::Cluster(_)));
                     if !may_pass || answered_at.elapsed() > SILENCE_MAX {
                         return Err(error);
                     }

@@ -8,7 +8,7 @@ use protocol::{ErrorCode, types::BrokerId};
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::{cordon, survey::Survey};
+use super::{cordon, show_only, survey::Survey};
 use crate::{context::Context, terminal::note, text};
 
 /// The cluster counts a broker that was killed as up until its session ends. That takes 9 seconds by default.
@@ -17,9 +17,12 @@ const SESSION_MAX: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Runs the command.
-pub(super) async fn run(context: &mut Context, admin: &Admin, id: BrokerId) -> Result<()> {
+pub(super) async fn run(context: &mut Context, admin: &Admin, id: BrokerId, dry_run: bool) -> Result<()> {
     let survey = Survey::take(admin, &[id]).await?;
     if !survey.cluster.brokers.contains_key(&id) {
+        if dry_run {
+            bail!("the cluster lists no broker {id}; `milena cluster describe` shows all");
+        }
         // Apache Kafka before 4.0 does not list brokers that are down, but knows them.
         return match admin.unregister_broker(id).await {
             Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::BROKER_ID_NOT_REGISTERED => {
@@ -47,6 +50,9 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, id: BrokerId) -> R
         );
     }
     wait_for_session(admin, id).await?;
+    if dry_run {
+        return show_only(&mut context.out, &format!("This removes broker {id}."), json!({ "broker": id.0 }));
+    }
     // A later broker with the same id would inherit it, and it cannot be changed without one.
     if let Err(error) = cordon::lift(admin, id).await {
         let AdminError::Refused(refusal) = error else { return Err(error.into()) };

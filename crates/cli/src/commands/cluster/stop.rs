@@ -9,8 +9,21 @@ use protocol::{
 };
 use serde_json::json;
 
-use super::{limit, lists::Lists, moves};
+use super::{limit, lists::Lists, moves, show_only, survey::Survey, waits::some_of};
 use crate::{context::Out, failure::Listed, terminal::note, text};
+
+/// Shows what [`run`] would cancel.
+pub(super) async fn show(out: &mut Out, admin: &Admin) -> Result<()> {
+    let survey = Survey::take(admin, &[]).await?;
+    survey.warn_of_down(&SortedSet::new());
+    let moving = survey.moving.iter().map(ToString::to_string).collect::<Vec<_>>();
+    let replicas = survey.dirs.values().flatten().flat_map(|dir| &dir.replicas);
+    let copies = replicas.filter(|replica| replica.is_future).count();
+    let names = if moving.is_empty() { String::new() } else { format!(" ({})", some_of(&moving)) };
+    let [between, within] = [moving.len(), copies].map(|count| text::counted(count as i64, "move"));
+    let plan = format!("This cancels {between} between brokers{names}, and {within} between log directories.");
+    show_only(out, &plan, json!({ "moving_partitions": moving.len(), "log_dir_moves": copies }))
+}
 
 pub(super) async fn run(out: &mut Out, admin: &Admin) -> Result<()> {
     let moving = admin.reassignments().await?;

@@ -13,7 +13,7 @@ use protocol::{
     types::{BrokerId, TopicPartition},
 };
 
-use super::limit;
+use super::{limit, waits::some_of};
 use crate::{terminal::note, text};
 
 /// A cluster as the planner wants it, and what else has to be known to carry out a plan.
@@ -127,7 +127,13 @@ impl Survey {
     /// Names them, except those that have been named before.
     pub(super) fn warn_of_down(&self, named: &SortedSet<BrokerId>) {
         for id in self.down().difference(named) {
-            note!("Warning: broker {id} {}, so this goes on without it.", self.closed.get(id).unwrap_or(&"is down"));
+            let state = self.closed.get(id).unwrap_or(&"is down");
+            let copied = self.cluster.partitions.iter().filter(|(_, one)| one.arriving.iter().any(|(to, _)| to == id));
+            match &copied.map(|(name, _)| name).collect::<Vec<_>>()[..] {
+                [] => note!("Warning: broker {id} {state}, so this goes on without it."),
+                [name] => note!("Warning: broker {id} {state}, and the move of {name} waits for it."),
+                names => note!("Warning: broker {id} {state}, and the moves of {} wait for it.", some_of(names)),
+            }
         }
     }
 }

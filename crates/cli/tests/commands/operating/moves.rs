@@ -253,3 +253,49 @@ fn a_stored_limit_of_zero_is_refused_and_copies_between_directories_are_cancelle
     cluster.says(1, "topic replicas orders -r 2 --yes", &["0 bytes per second", "--max"]);
     cluster.ok("topic replicas orders -r 2 --yes --max 1GB");
 }
+
+#[test]
+fn a_drain_says_which_broker_it_needs_and_ends_once_that_one_runs() {
+    let mut cluster = Cluster::start("");
+    [2, 3].into_iter().for_each(|id| cluster.add_broker(id, ""));
+    cluster.ok("topic create orders --replica-assignment 1:3");
+    cluster.fill("orders");
+    let mut waiting = cluster.spawn("cluster drain 3 --yes --max 1kB");
+    eventually(|| (cluster.partitions("orders", "replicas")[0].as_array()?.len() == 3).then_some(()));
+    cluster.end(2, "-TERM");
+    let lines = BufReader::new(waiting.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let said = lines.take_while(|line| !line.contains("gives up a copy")).collect::<Vec<_>>().join("\n");
+    kill(waiting);
+    assert!(said.contains("the move of orders-0 waits for it") && said.contains("Start broker 2, or"), "{said}");
+    assert!(!said.contains("goes on without it"), "{said}");
+
+    cluster.says(0, "cluster balance --stop --dry-run", &["1 move between brokers (orders-0)"]);
+    cluster.says(0, "cluster balance --stop --yes", &["Cancelled the move of 1 partition"]);
+    eventually(|| (cluster.partitions("orders", "replicas")[0].as_array()?.len() == 2).then_some(()));
+    let said = cluster.ends_with(1, "cluster drain 3 --yes");
+    assert!(said.contains("cannot move orders") && said.contains("start broker 2, which is down"), "{said}");
+    assert!(!said.contains("fewer replicas"), "{said}");
+    cluster.start_node(2);
+    cluster.wait_for_broker(2, "up");
+    cluster.says(0, "cluster drain 3 --yes --max 1GB", &["has no partitions now"]);
+    cluster.says(0, "cluster drain 3 --undo --dry-run", &["Nothing has changed."]);
+    cluster.end(3, "-TERM");
+    cluster.says(0, "cluster remove 3 --dry-run", &["Nothing has changed."]);
+    cluster.says(0, "cluster remove 3 --yes", &["Removed broker 3."]);
+}
+
+#[test]
+fn dry_runs_move_and_cordon_nothing() {
+    let mut cluster = Cluster::start("log.dirs=one,two\n");
+    cluster.ok("topic create orders -p 4");
+    cluster.produce("orders", "abcd");
+    cluster.add_broker(2, "");
+    for command in ["balance", "drain 1", "drain 1 --dir one"] {
+        let command = format!("cluster {command} --dry-run");
+        cluster.says(0, &command, &[" moves ", "Nothing has changed."]);
+        assert_eq!(cluster.json(&command)["executed"], false);
+    }
+    assert_eq!(cluster.partitions("orders", "replicas"), json!([[1], [1], [1], [1]]));
+    cluster.says(0, "cluster drain 1 --dir two --yes", &["has no partitions of broker 1 now"]);
+    cluster.ok("cluster drain 1 --dir two --undo --yes");
+}

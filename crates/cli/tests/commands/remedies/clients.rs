@@ -110,6 +110,27 @@ fn records_that_were_deleted_unread_are_no_lag() {
     site.recovers_from("records_missed");
 }
 
+/// Commits an offset of orders-0 with the first leader epoch, as the Java consumer does.
+fn commit_with_epoch(site: &Site, group: &str, offset: i64) {
+    use protocol::{
+        messages::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic},
+        types::{BrokerId, LeaderEpoch, Offset},
+    };
+    let partition = OffsetCommitRequestPartition {
+        committed_offset: Offset(offset),
+        committed_leader_epoch: LeaderEpoch(0),
+        ..Default::default()
+    };
+    let topic = OffsetCommitRequestTopic { name: "orders".into(), partitions: vec![partition], ..Default::default() };
+    let request = OffsetCommitRequest { group_id: group.into(), topics: vec![topic], ..Default::default() };
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+        let options = client::ClusterOptions::bootstrap(&site.address(1)).unwrap();
+        let cluster = client::Cluster::connect(options).await.unwrap();
+        let connection = cluster.connection(client::cluster::Node::Broker(BrokerId(1))).await.unwrap();
+        connection.call_at(&request, 8, std::time::Duration::from_secs(60)).await.unwrap();
+    });
+}
+
 #[test]
 fn groups_that_have_read_lost_records_do_not_skip_new_ones() {
     let mut site = Site::of(&[1], &[2, 3]);
@@ -118,14 +139,19 @@ fn groups_that_have_read_lost_records_do_not_skip_new_ones() {
     site.produce("orders", "a\n");
     site.stop(3);
     site.produce("orders", "b\nc\n");
-    for group in ["first", "second"] {
+    site.produce("orders", "d\ne\n");
+    for group in ["first", "second", "third"] {
         site.ok(&format!("group reset-offsets {group} --topic orders --to-latest --execute"));
+    }
+    for group in ["first", "second"] {
+        commit_with_epoch(&site, group, 5);
     }
     site.stop(2);
     site.start(3);
     let said = site.problem("partitions_offline", "topic elect").follow_and_agree("topic elect");
-    let problem = site.problem("offsets_beyond_end", "in orders-0 is 3, but the log ends at 1");
-    assert!(problem.text.contains("Groups first and second may skip new records of orders"), "{}", problem.text);
+    site.produce("orders", "x\n");
+    let problem = site.problem("offsets_beyond_end", "in orders-0 is 5, but the log ends at 2");
+    assert!(problem.text.contains("and third may skip new records of orders"), "{}", problem.text);
     let first = said.split('`').find(|part| part.ends_with("--execute first")).expect(&said);
     let described = site.ok("group describe first");
     assert!(described.contains("lag      unknown") && described.contains(first), "{described}");
@@ -133,8 +159,12 @@ fn groups_that_have_read_lost_records_do_not_skip_new_ones() {
     assert!(metrics.contains("current_offset{") && !metrics.contains("consumergroup_lag{"), "{metrics}");
 
     succeeds(first, "");
-    site.problem("offsets_beyond_end", "second in orders-0 is 3").follow("reset-offsets");
-    site.produce("orders", "x\ny\nz\n");
+    site.problem("offsets_beyond_end", "second in orders-0 is 5").follow("reset-offsets");
+    let problem = site.problem("offsets_beyond_end", "third in orders-0 is 5");
+    assert!(problem.text.contains("may read records twice"), "{}", problem.text);
+    problem.follow("reset-offsets");
+    site.produce("orders", "y\nz\n");
+    assert_eq!(site.ok("consume orders --group third"), "a\nx\ny\nz\n");
     for group in ["first", "second"] {
         assert_eq!(site.ok(&format!("consume orders --group {group}")), "x\ny\nz\n");
     }

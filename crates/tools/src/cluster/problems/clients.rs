@@ -163,7 +163,7 @@ fn beyond_end(snapshot: &ClusterSnapshot) -> Option<Problem> {
     ];
     why.add(say!["a log gets shorter when it loses records, as in an unclean election"]);
     let mut helps = say![format!("stop the members, and run `{}`", first.command())];
-    helps.add(say!["if records were written since the loss, choose an earlier offset, so that the group reads them"]);
+    helps.add(say![first.effect()]);
     if all.len() > 1 {
         let others = human::counted(all.len() as i64 - 1, "other offset");
         helps.add(say![format!("do the same for {others}, which `milena group describe` shows")]);
