@@ -197,9 +197,9 @@ fn a_reduction_that_could_not_end_is_refused_and_a_wait_says_why() {
     let mut cluster = Cluster::start("");
     [2, 3].into_iter().for_each(|id| cluster.add_broker(id, ""));
     cluster.ok("topic create orders --replica-assignment 1:2:3");
-    // Broker 2 comes back, and cannot catch up.
-    cluster.ok("topic alter orders --set leader.replication.throttled.replicas=*");
-    cluster.ok("config alter broker 1 --set leader.replication.throttled.rate=1000");
+    // Broker 2 comes back, and cannot catch up. The leader would not throttle a follower that was in sync just now.
+    cluster.ok("topic alter orders --set follower.replication.throttled.replicas=*");
+    cluster.ok("config alter broker 2 --set follower.replication.throttled.rate=1000");
     cluster.end(2, "-TERM");
     eventually(|| (cluster.partitions("orders", "isr")[0].as_array()?.len() == 2).then_some(()));
     cluster.fill("orders");
