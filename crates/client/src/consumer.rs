@@ -123,6 +123,8 @@ pub struct Consumer {
     aside: Aside,
     /// Offsets that were deleted before it read them.
     missed: Vec<(TopicPartition, Range<Offset>)>,
+    /// Positions that were beyond the end of their log, each with the one that has replaced it.
+    rewound: Vec<(TopicPartition, Offset, Offset)>,
 }
 
 /// The result of a Fetch.
@@ -149,6 +151,7 @@ impl Consumer {
             retry,
             aside: Aside::default(),
             missed: Vec::new(),
+            rewound: Vec::new(),
         }
     }
 
@@ -205,6 +208,11 @@ impl Consumer {
     /// The offsets that were deleted before it read them, since the last call.
     pub fn take_missed(&mut self) -> Vec<(TopicPartition, Range<Offset>)> {
         std::mem::take(&mut self.missed)
+    }
+
+    /// The positions that were beyond the end of their log since the last call, each with the one that it went on at.
+    pub fn take_rewound(&mut self) -> Vec<(TopicPartition, Offset, Offset)> {
+        std::mem::take(&mut self.rewound)
     }
 
     /// Stops reading a partition.
@@ -420,6 +428,11 @@ impl Consumer {
             return Ok(());
         }
         self.positions.extend(resolve(&self.cluster, &at(to), self.options.isolation).await?);
+        if self.options.reads_what_it_can
+            && let Some(&new) = self.positions.get(partition).filter(|new| **new < offset)
+        {
+            self.rewound.push((partition.clone(), offset, new));
+        }
         Ok(())
     }
 

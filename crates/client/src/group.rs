@@ -169,6 +169,11 @@ impl GroupConsumer {
         self.consumer.take_missed()
     }
 
+    /// See [`Consumer::take_rewound`].
+    pub fn take_rewound(&mut self) -> Vec<(TopicPartition, Offset, Offset)> {
+        self.consumer.take_rewound()
+    }
+
     /// Its member id; empty before it has joined.
     #[must_use]
     pub fn member_id(&self) -> &str {

@@ -43,7 +43,7 @@ pub(crate) use replica_lag::{LagQuery, explain};
 pub use room::DiskTrouble;
 pub use sentence::{Part, Sentence};
 pub(crate) use settings::TopicSettings;
-pub use sight::check_sight_of_broker;
+pub use sight::{check_sight_of_broker, lists_all, may_have_hidden_topics};
 pub use snapshot::{BrokerLoad, ClusterSnapshot, Missing};
 pub use total::Total;
 pub use verdict::Verdict;

@@ -375,6 +375,12 @@ impl Run<'_> {
                 }
                 records => records?,
             };
+            for (partition, old, new) in member.take_rewound() {
+                note!(
+                    "warning: group '{group}' was at offset {old} of {partition}, which is beyond the end: the log has \
+                     lost records; it goes on at {new}"
+                );
+            }
             for (partition, missed) in member.take_missed() {
                 let offsets = match (missed.start.0, missed.end.0 - 1) {
                     (first, last) if first == last => format!("offset {first} of {partition} was"),

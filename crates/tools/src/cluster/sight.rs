@@ -2,7 +2,7 @@
 
 use client::{
     Admin,
-    admin::{AdminError, ClusterNode, Refusal},
+    admin::{AdminError, ClusterNode, LogDir, Refusal},
     cluster::Topic,
     instant::now,
 };
@@ -12,8 +12,35 @@ use protocol::{ErrorCode, sorted::SortedSet, types::BrokerId};
 use super::Brokers;
 use crate::{hidden, human};
 
-/// Checks that we see all topics. A hidden one is missing in the metadata, but not in the log directories.
-pub(super) async fn of_topics(admin: &Admin, topics: &[Topic], brokers: &Brokers) -> Result<(), AdminError> {
+/// Checks that we see all topics. Only ACLs can tell that for a broker that is down, and for a failed disk.
+pub(super) async fn of_topics(
+    admin: &Admin,
+    nodes: &[ClusterNode],
+    topics: &[Topic],
+    brokers: &Brokers,
+) -> Result<(), AdminError> {
+    of_stored_topics(admin, topics, brokers).await?;
+    match nodes.iter().find(|node| !lists_all(brokers.dirs(node.id))) {
+        Some(silent) if hidden::may_hide_topics(admin).await => Err(may_have_hidden_topics(silent.id).into()),
+        _ => Ok(()),
+    }
+}
+
+/// Whether the log directories that a broker has described show all its replicas.
+#[must_use]
+pub fn lists_all(dirs: &[LogDir]) -> bool {
+    !dirs.is_empty() && dirs.iter().all(|dir| dir.error.is_none())
+}
+
+/// The refusal to judge a broker that does not list all its replicas, for a user from whom ACLs may hide topics.
+#[must_use]
+pub fn may_have_hidden_topics(id: BrokerId) -> Refusal {
+    let message = format!("ACLs may hide topics from this user, and broker {id} does not say which it has");
+    Refusal { code: ErrorCode::TOPIC_AUTHORIZATION_FAILED, message }
+}
+
+/// A hidden topic is missing in the metadata, but not in the log directories.
+async fn of_stored_topics(admin: &Admin, topics: &[Topic], brokers: &Brokers) -> Result<(), AdminError> {
     let known = topics.iter().map(|topic| topic.name.as_str()).collect::<SortedSet<_>>();
     let stored = brokers.dirs.values().flatten().flat_map(|dir| &dir.replicas);
     let unknown = stored.map(|replica| replica.partition.topic.as_str()).filter(|name| !known.contains(name));
@@ -47,9 +74,8 @@ pub async fn check_sight_of_broker(admin: &Admin, nodes: &[ClusterNode], id: Bro
     }
     let mut brokers = Brokers::of(nodes, now());
     brokers.look_at(admin, [id]).await;
-    if brokers.dirs(id).is_empty() {
-        let message = format!("ACLs may hide topics from this user, and broker {id} does not say which it has");
-        return Err(Refusal { code: ErrorCode::TOPIC_AUTHORIZATION_FAILED, message }.into());
+    if !lists_all(brokers.dirs(id)) {
+        return Err(may_have_hidden_topics(id).into());
     }
-    of_topics(admin, &admin.topics(None).await?, &brokers).await
+    of_stored_topics(admin, &admin.topics(None).await?, &brokers).await
 }

@@ -203,7 +203,7 @@ impl ClusterSnapshot {
         let mut unhealthy = unhealthy(&topics, &topic_settings, &brokers);
         let (settings, sight_of_topics, of_crowded) = tokio::join!(
             ask_for_settings(admin, &brokers, by),
-            until(by, sight::of_topics(admin, &topics, &brokers)),
+            until(by, sight::of_topics(admin, &cluster.nodes, &topics, &brokers)),
             until(by, settings_of_crowded(admin, &brokers)),
         );
         keep(&mut missing, None, TOPICS, sight_of_topics);

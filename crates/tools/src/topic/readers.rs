@@ -39,6 +39,7 @@ impl Readers {
                 Ok(Some(offsets)) => _ = readers.groups.insert(listed.id.clone(), offsets),
                 Ok(None) => {}
                 Err(AdminError::Refused(refusal)) => readers.unknown.push(format!("group '{}': {refusal}", listed.id)),
+                Err(error) if crate::failure::is_denied(&error) => readers.unknown.push(error.to_string()),
                 // Each of the others could take as long to fail.
                 Err(error) => {
                     let left = human::counted((all.items.len() - done) as i64, "group");

@@ -12,6 +12,10 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, TopicPartition},
 };
+use tools::{
+    cluster::{lists_all, may_have_hidden_topics},
+    hidden::may_hide_topics,
+};
 
 use super::{limit, waits::some_of};
 use crate::{terminal::note, text};
@@ -42,7 +46,7 @@ impl Survey {
     pub(super) async fn take(admin: &Admin, drained: &[BrokerId]) -> Result<Self> {
         let (mut brokers, mut closed, mut sizes) = (SortedMap::new(), SortedMap::new(), Sizes::new());
         let (mut up, mut cordoned) = (SortedSet::new(), SortedSet::new());
-        let (mut dirs, mut lost) = (SortedMap::new(), None);
+        let (mut dirs, mut lost, mut listed) = (SortedMap::new(), None, SortedSet::new());
         for node in admin.repeating(async || admin.describe_cluster().await).await?.nodes {
             let (id, is_drained) = (node.id, drained.contains(&node.id));
             let closed_as = |why| (Broker { role: Role::Down, rack: node.rack.clone(), disk: None }, Some(why));
@@ -56,6 +60,7 @@ impl Survey {
                 Some(answer) => {
                     let (found, chooses_by_room) = answer?;
                     up.insert(id);
+                    listed.extend(lists_all(&found).then_some(id));
                     let looked = look_at(&node, &found, chooses_by_room, &mut sizes);
                     if found.len() > 1 {
                         dirs.insert(id, found);
@@ -83,6 +88,12 @@ impl Survey {
         let moves = admin.repeating(async || admin.reassignments().await).await?;
         let topics = admin.repeating(async || admin.topics(None).await).await?;
         check_nothing_is_hidden(admin, &topics, sizes.keys()).await?;
+        // A broker would be called empty, although its disk may have the only copy of a hidden topic.
+        if let Some(id) = drained.iter().find(|id| brokers.contains_key(id) && !listed.contains(id))
+            && may_hide_topics(admin).await
+        {
+            return Err(AdminError::from(may_have_hidden_topics(*id)).into());
+        }
         let (mut partitions, mut held) = (SortedMap::new(), SortedMap::new());
         for topic in &topics {
             for partition in &topic.partitions {

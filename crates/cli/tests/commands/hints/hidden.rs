@@ -1,6 +1,6 @@
 //! What ACLs hide from a user is not shown as none, complete or safe.
 
-use super::{Node, Shell, commands, eventually};
+use super::{Node, Server, Shell, commands, eventually, free_address};
 
 /// A node with the topics `open` and `secret`, and the shells of its administrator and of a user without rights.
 fn site() -> (Node, Shell, Shell) {
@@ -58,6 +58,39 @@ fn no_command_takes_a_hidden_topic_for_none() {
         let said = app.run("cluster describe").1;
         assert!(said.contains("may not see") && said.contains("an ACL that denies"), "{said}");
     }
+}
+
+#[test]
+fn a_broker_that_is_down_is_not_called_empty_if_it_may_have_a_hidden_topic() {
+    let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+    let common = format!(
+        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,USERS:SASL_PLAINTEXT\n\
+         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:ANONYMOUS\n\
+         sasl.enabled.mechanisms=PLAIN\nlistener.name.users.plain.sasl.jaas.config={module} user_ann=\"secret\";"
+    );
+    let (mut first, users) = (Server::new(1, None, &common), free_address());
+    let (address, controller) = (first.address.clone(), first.controller.clone());
+    first.restart_with(&format!("listeners=PLAINTEXT://{address},CONTROLLER://{controller},USERS://{users}"));
+    let mut second = Server::new(2, Some(&controller), &common);
+    let listeners = format!("PLAINTEXT://{},USERS://{}", second.address, free_address());
+    second.restart_with(&format!("process.roles=broker\nlisteners={listeners}"));
+    let admin = &first.shell;
+    admin.soon("topic create secret --replica-assignment 2");
+    for right in ["all cluster", "all topic '*'", "all group '*'", "all topic secret --deny"] {
+        admin.ok(&format!("acl add User:ann {right}"));
+    }
+    let login = format!("sasl.jaas.config={module} username=\"ann\" password=\"secret\";");
+    admin.write("ann.properties", format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n{login}\n"));
+    let ann = Shell { dir: admin.dir.clone(), options: format!("-b {users} --command-config ann.properties") };
+    second.stop();
+    eventually(|| admin.ok("cluster describe").contains("Broker 2 has been down").then_some(()));
+    for command in ["cluster drain 2 --yes", "cluster remove 2", "cluster can-stop 2"] {
+        let said = ann.fails(command);
+        assert!(said.contains("ACLs may hide topics"), "{command}: {said}");
+    }
+    assert_eq!(ann.json("cluster describe")["topics_may_be_hidden"], true);
+    let said = ann.ok("cluster describe");
+    assert!(!said.contains("no partitions"), "{said}");
 }
 
 #[test]

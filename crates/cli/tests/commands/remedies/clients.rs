@@ -140,7 +140,7 @@ fn groups_that_have_read_lost_records_do_not_skip_new_ones() {
     site.stop(3);
     site.produce("orders", "b\nc\n");
     site.produce("orders", "d\ne\n");
-    for group in ["first", "second", "third"] {
+    for group in ["first", "second", "third", "warned"] {
         site.ok(&format!("group reset-offsets {group} --topic orders --to-latest --execute"));
     }
     for group in ["first", "second"] {
@@ -149,6 +149,9 @@ fn groups_that_have_read_lost_records_do_not_skip_new_ones() {
     site.stop(2);
     site.start(3);
     let said = site.problem("partitions_offline", "topic elect").follow_and_agree("topic elect");
+    let warned = String::from_utf8(site.run("consume orders --group warned", "").stderr).unwrap();
+    assert!(warned.contains("offset 5 of orders-0, which is beyond the end"), "{warned}");
+    site.ok("group delete warned");
     site.produce("orders", "x\n");
     let problem = site.problem("offsets_beyond_end", "in orders-0 is 5, but the log ends at 2");
     assert!(problem.text.contains("and third may skip new records of orders"), "{}", problem.text);
