@@ -75,9 +75,15 @@ fn servers_follow_each_other_over_their_connections() {
     assert_eq!(created.topics[0].error_code, ErrorCode::NONE, "{created:?}");
     until(&|| servers.iter().all(|server| server.node().image().topics.by_name(TOPIC).is_some()));
     let value = "v".repeat(1000);
+    let client = std::cell::RefCell::new(client);
+    let produce = || {
+        let request = produce_request(-1, &[(TOPIC, 0, batch(&[&value]))]);
+        only_produced(client.borrow_mut().ask(9, &request)).error_code
+    };
+    // The replicas follow the metadata a moment after these are published.
+    until(&|| produce() == ErrorCode::NONE);
     for _ in 0..VALUES {
-        let produced = only_produced(client.ask(9, &produce_request(-1, &[(TOPIC, 0, batch(&[&value]))])));
-        assert_eq!(produced.error_code, ErrorCode::NONE);
+        assert_eq!(produce(), ErrorCode::NONE);
     }
     let logs = dirs.each_ref().map(|dir| dir.path().join(format!("{TOPIC}-0/00000000000000000000.log")));
     let read = |path: &Path| std::fs::read(path).unwrap_or_default();
