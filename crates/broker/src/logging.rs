@@ -96,7 +96,7 @@ impl Asker {
         tracing::info!(target: AUDIT, resource, config, old, new, principal, address, client_id, "{what}");
     }
 
-    /// Logs a change whose end this node will not see. No other node knows who has asked for it.
+    /// Logs a change whose end this node will not see. No other node knows which client requested it.
     pub(crate) fn may_have_done(&self, change: &Change) {
         let Change { what, resource, config, old, new } = change;
         let (principal, address, client_id) = self.fields();

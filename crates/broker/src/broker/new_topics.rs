@@ -124,7 +124,7 @@ impl NewTopics {
         Self { state: Mutex::default(), waker, log_limit }
     }
 
-    /// Notes that somebody wants a topic that does not exist: a client, or without `asker` this broker itself. Returns
+    /// Notes that a topic is needed and does not exist. Without `asker`, this broker itself needs it. Returns
     /// whether the controller will be asked to create it.
     pub fn mention(&self, layers: BrokerLayers<'_>, name: &str, asker: Option<Asker>) -> bool {
         let mut state = self.state.lock();

@@ -72,7 +72,8 @@ impl Quorum {
         match (lagged, has_room) {
             (false, false) => tracing::error!(
                 dir = %self.dir.display(),
-                "the disk is full: this node stores no metadata until there is room, and cannot be part of a majority of the voters"
+                "the disk is full: this node stores no metadata until there is room, and cannot be part of a \
+                 majority of the voters"
             ),
             (true, true) => tracing::info!("there is room again for metadata"),
             _ => {}

@@ -18,7 +18,7 @@
 //! - [`turns`]: keeps slow partitions from occupying all workers.
 //! - [`quota`]: limits on the bytes that are copied and read.
 //! - [`activity`]: what was done there, for the metrics, and what fails.
-//! - [`unreadable`]: the records that consumers have asked for in vain.
+//! - [`unreadable`]: the records that consumers have failed to read.
 //! - [`forecast`]: how long the disks last while something fails.
 //!
 //! Locks are taken in this order: `copier` or `expirer`, a partition, `progress`, `metadata_cache`. The workers lock

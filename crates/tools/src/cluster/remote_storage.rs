@@ -32,7 +32,7 @@ pub struct StoreFailure {
     pub lasted_ms: u64,
     /// How long it takes until a disk of the broker is full; `None` if nothing is written.
     pub left_ms: Option<u64>,
-    /// What consumers have asked it for in vain.
+    /// What consumers have failed to read from it.
     pub unreadable: Vec<Unreadable>,
 }
 

@@ -373,7 +373,12 @@ impl Partition {
                     lost = committed.0.abs_diff(to.0);
                     tracing::error!(partition = ?self, from = %to, to = %committed, "the leader does not have these records, which were committed: they are deleted here too");
                 } else if to < end {
-                    tracing::info!(partition = ?self, from = %to, to = %end, "the leader has other records at these offsets: those of this replica are deleted");
+                    tracing::info!(
+                        partition = ?self,
+                        from = %to,
+                        to = %end,
+                        "the leader has other records at these offsets: those of this replica are deleted"
+                    );
                 }
                 inner.log.truncate_to(to)
             }

@@ -1,8 +1,8 @@
-//! The records that consumers have asked for in vain.
+//! The records that consumers have failed to read.
 //!
 //! A store may say that it has a copy and still not give its bytes: the object is archived, its key is disabled, or it
-//! is damaged. Only a read shows that. So a failed read counts until the same read works, or nobody can ask for these
-//! records any more. The [inspector](super::inspector) repeats it, because the consumer may have given up.
+//! is damaged. Only a read shows that. So a failed read counts until the same read works, or no client can ask for
+//! these records any more. The [inspector](super::inspector) repeats it, because the consumer may have given up.
 
 use std::ops::Range;
 

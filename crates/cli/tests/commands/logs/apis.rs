@@ -5,7 +5,7 @@ use protocol::api::ApiKey as K;
 
 /// What the log says about the requests of an API.
 pub(super) enum Logged {
-    /// These lines, with who has asked.
+    /// These lines, which name the client.
     Changes(&'static [&'static str]),
     /// Nodes or members send it all the time. If it changes a role or a state, that has a line.
     States,
