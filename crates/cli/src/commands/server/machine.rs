@@ -19,8 +19,9 @@ pub(super) struct ThisMachine {
 
 impl ThisMachine {
     pub(super) fn new() -> Self {
-        // Tests have no right to mount, so they name a file of their own.
-        let path = std::env::var_os("MILENA_MOUNTINFO").unwrap_or_else(|| "/proc/self/mountinfo".into());
+        // Tests have no right to mount, so they name a file of their own. A release build lacks the variable.
+        let of_test = if cfg!(debug_assertions) { std::env::var_os("MILENA_MOUNTINFO") } else { None };
+        let path = of_test.unwrap_or_else(|| "/proc/self/mountinfo".into());
         Self { mounts: String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned() }
     }
 
