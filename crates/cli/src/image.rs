@@ -12,7 +12,7 @@ use std::{
 use anyhow::{Error, Result, anyhow, bail};
 
 use crate::{
-    commands::{health, server},
+    commands::{dev, health, server},
     failure,
     terminal::note,
 };
@@ -47,7 +47,10 @@ pub(crate) fn intercept(typed: &[OsString]) -> Option<ExitCode> {
         }),
         [program, ..] if checks::name(program) != "milena" && is_this() => Some(stand_in(&words)),
         [_, "dev", ..] if is_this() && !words.contains(&"--help") => {
-            refusal_of_dev().map(|error| failure::report_lines(Err(error)))
+            refusal_of_dev().map(|error| match dev::wants_json(typed) {
+                true => failure::report(Err(error), true),
+                false => failure::report_lines(Err(error)),
+            })
         }
         [_, first, ..] if is_a_program(first) && is_this() => Some(failure::report_lines(Err(anyhow!(
             "this container's command is for another image, and Milena's image has no shell and no scripts\n  \

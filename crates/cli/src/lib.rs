@@ -139,7 +139,12 @@ fn run(typed: Vec<OsString>) -> ExitCode {
     if let Some(code) = image::intercept(&typed) {
         return code;
     }
-    let (cli, words) = parse(typed).unwrap_or_else(|error| error.exit());
+    let is_dev_with_json = commands::dev::wants_json(&command_first(typed.clone()));
+    let (cli, words) = match parse(typed) {
+        Ok(parsed) => parsed,
+        Err(error) if is_dev_with_json && error.use_stderr() => return commands::dev::report_usage(&error),
+        Err(error) => error.exit(),
+    };
     failure::remember(&words);
     match cli.command {
         Command::Dev(command) => commands::dev::main(&command),

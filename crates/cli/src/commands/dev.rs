@@ -1,6 +1,7 @@
 //! `milena dev`: one node on this machine, or several, without any setup.
 
 use std::{
+    ffi::OsString,
     net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
     process::ExitCode,
@@ -162,6 +163,22 @@ pub(crate) fn main(command: &Dev) -> ExitCode {
         Err(error) if command.output.is_json() => failure::report(Err(error), true),
         Err(error) => failure::report_lines(Err(error)),
     }
+}
+
+/// Whether a command line that may be wrong is one for `milena dev --output json`.
+pub(crate) fn wants_json(words: &[OsString]) -> bool {
+    let is_option = |pair: &[OsString]| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json";
+    let is_joined = |word: &OsString| ["--output=json", "-ojson", "-o=json"].iter().any(|known| word == known);
+    words.get(1).is_some_and(|word| word == "dev") && (words.windows(2).any(is_option) || words.iter().any(is_joined))
+}
+
+/// Reports a wrong command line as JSON, because a program reads all errors of the start that way.
+pub(crate) fn report_usage(error: &clap::Error) -> ExitCode {
+    let text = error.to_string();
+    let is_of_help = |line: &&str| line.starts_with("Usage:") || line.starts_with("For more information");
+    let lines = text.lines().take_while(|line| !is_of_help(line)).map(str::trim).filter(|line| !line.is_empty());
+    let text = lines.collect::<Vec<_>>().join(" ").replace(" tip: ", "; ");
+    failure::report(Err(Usage(text.trim_start_matches("error: ").to_owned()).into()), true)
 }
 
 fn run(command: &Dev) -> Result<ExitCode> {

@@ -180,6 +180,8 @@ fn wrong_configs_and_topics_end_the_start_and_leave_nothing() {
     ] {
         let said = refused(home.path(), &format!("--ephemeral {options}"), code);
         assert!(said.contains(expected) && !said.contains("hunter2"), "{options}: {said}");
+        let last = serde_json::from_str::<Value>(said.lines().last().unwrap());
+        assert!(last.is_ok_and(|error| error["exit_code"] == code), "{options}: {said}");
         assert_eq!(fs::read_dir(home.path()).unwrap().count(), 0, "{options}");
     }
     let said = refused(home.path(), "--secure --override num.partitions=0", 2);
