@@ -262,8 +262,8 @@ fn bitnamis_users_and_stores_keep_others_out() {
     kafka.set("KAFKA_CLIENT_USERS=ann,eve");
     fs::write(kafka.path("passwords"), "hunter4,hunter5").unwrap();
     kafka.start();
-    let log = eventually(|| Some(kafka.log()).filter(|log| log.contains("lacks users")));
-    for (user, what) in [("ann", "another password"), ("eve", "the cluster lacks it"), ("bob", "milena user remove")] {
+    let log = eventually(|| Some(kafka.log()).filter(|log| log.contains("lack users")));
+    for (user, what) in [("ann", "another password"), ("eve", "add eve --mechanism"), ("bob", "user remove bob`")] {
         assert!(log.lines().any(|line| line.contains(&format!("\"{user}\"")) && line.contains(what)), "{user}: {log}");
     }
     assert!(!log.contains("hunter") && !log.contains("user=\"broker"), "{log}");

@@ -3,10 +3,14 @@
 //! As in Bitnami's image, the variables count only for a new cluster. A node must not follow them later: it would
 //! remove the users that `milena user` has added, and nodes with different variables would undo each other's changes.
 
+use client::escape::for_shell;
 use metadata::Image;
 use security::sasl::scram::Keys;
 
 use super::translation::ScramUser;
+
+/// A listener with logins refuses a command without these.
+const OPTIONS: &str = "with --bootstrap-server and an administrator's --command-config";
 
 /// Logs each user for whom the variables do not hold.
 pub(super) fn warn_of_differences(wanted: &[ScramUser], image: &Image) {
@@ -15,12 +19,16 @@ pub(super) fn warn_of_differences(wanted: &[ScramUser], image: &Image) {
             let salted = hash.salt(password.reveal(), &keys.salt, keys.rounds);
             Keys::new(*hash, &salted, keys.salt.clone(), keys.rounds) == keys
         };
-        let text = match image.kept.scram_keys(*hash, name).map(is_right) {
+        // Without the option, the command changes all passwords of a user, but creates only one.
+        let (text, only) = match image.kept.scram_keys(*hash, name).map(is_right) {
             Some(true) => continue,
-            Some(false) => "this user logs in with another password than the variables have; `milena user add` sets it",
-            None => "the variables name this user, but the cluster lacks it; `milena user add` creates it",
+            Some(false) => ("this user logs in with another password than the variables have", String::new()),
+            None => {
+                ("the variables name this user, but the cluster lacks it", format!(" --mechanism {}", hash.mechanism()))
+            }
         };
-        tracing::warn!(user = name, mechanism = hash.mechanism(), "{text}");
+        let command = format!("milena user add {}{only}", for_shell(name));
+        tracing::warn!(user = name, mechanism = hash.mechanism(), "{text}; run `{command}` {OPTIONS}");
     }
     let mut others: Vec<String> = Vec::new();
     for (name, code, _) in image.kept.scram_users() {
@@ -31,9 +39,11 @@ pub(super) fn warn_of_differences(wanted: &[ScramUser], image: &Image) {
         }
     }
     if !others.is_empty() {
+        let name = if let [only] = &others[..] { for_shell(only) } else { "NAME".to_owned() };
         tracing::warn!(
             users = others.join(", "),
-            "KAFKA_CLIENT_USERS lacks users that can log in by SCRAM; `milena user remove` ends a login"
+            "the variables lack users that can still log in by SCRAM; to remove one that no application and no node \
+             needs, run `milena user remove {name}` {OPTIONS}"
         );
     }
 }
