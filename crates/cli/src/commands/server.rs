@@ -14,6 +14,7 @@ mod check;
 mod doubts;
 mod env;
 mod file;
+mod last_start;
 mod machine;
 mod old_data;
 mod scram_users;
@@ -42,7 +43,7 @@ pub(crate) struct Server {
     /// Set a config, whatever the file says; may be repeated
     #[arg(long = "override", value_name = "NAME=VALUE", value_parser = parse_override)]
     overrides: Vec<(String, String)>,
-    /// Show all errors and warnings of a start without starting; fail if there are any
+    /// Show errors and warnings without starting, and fail if there are any; this reads no logs and no remote store
     #[arg(long)]
     check: bool,
     /// Stop as after SIGTERM when standard input ends, as it does with the process that started this one

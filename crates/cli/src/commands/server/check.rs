@@ -8,7 +8,7 @@ use server::runtime::{self, Obstacle};
 use super::{
     Server,
     file::{self, Reading},
-    format_hint,
+    format_hint, last_start,
 };
 use crate::context::Out;
 
@@ -38,6 +38,7 @@ pub(super) fn run(command: &Server, path: &Path) -> Result<()> {
                     Obstacle::Start(error) => found.errors.push(error.to_string()),
                 }
             }
+            last_start::check(config, &|error| error.to_string(), &mut found);
         }
         Err(wrong) => found.errors.extend(wrong.iter().map(ToString::to_string)),
     }
