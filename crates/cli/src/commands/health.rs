@@ -22,6 +22,7 @@ use clap::Args;
 use client::escape;
 use server::runtime::{self, Question, Server};
 
+use super::server::in_variables;
 use crate::{image, terminal::to_stdout};
 
 /// Check the node that runs in this container
@@ -202,13 +203,27 @@ impl Responder {
         });
         let answer = match verdict {
             Ok(warnings) => format!("+node {} {state}\n{warnings}", self.node),
-            Err(reason) if reason.contains("another cluster.id") => format!(
-                "-node {}: {reason}This node has the id {}. Check the address, and give all nodes the same \
-                 CLUSTER_ID. If a new volume was formatted with a wrong one, empty it",
-                self.node, self.cluster
-            ),
-            Err(reason) => format!("-node {}: {reason}", self.node),
+            Err(reason) => format!("-node {}: {}", self.node, self.explained(reason)),
         };
         stream.write_all(answer.as_bytes())
+    }
+
+    /// Why the node is not healthy, in the words of its user.
+    fn explained(&self, mut reason: String) -> String {
+        // A node that closes the connection may well run, and refuse this one.
+        if reason.contains("closed without an answer") || reason.contains("super.users lacks") {
+            reason = reason.replace("all voters run: start ", "all voters answer: it waits for ");
+        }
+        let is_of_id = reason.contains("another cluster.id");
+        let mut reason = in_variables(&reason).unwrap_or(reason);
+        if is_of_id {
+            reason.push_str(&format!(
+                "This node has the id {}. Check the address, and give all nodes the same {}. If a new volume was \
+                 formatted with a wrong one, empty it",
+                self.cluster,
+                in_variables("CLUSTER_ID").as_deref().unwrap_or("cluster id")
+            ));
+        }
+        reason
     }
 }

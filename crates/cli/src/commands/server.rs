@@ -21,7 +21,7 @@ mod scram_users;
 mod translation;
 mod volumes;
 
-pub(crate) use env::{is_configured_by_image, name_unused_volumes, variables};
+pub(crate) use env::{in_variables, is_configured_by_image, name_unused_volumes, variables};
 pub(crate) use file::read_config;
 pub(crate) use volumes::refusal as why_not_writable;
 

@@ -154,6 +154,13 @@ fn a_node_follows_its_variables_and_keeps_its_data() {
     assert_eq!(topic["topics"][0]["partitions"].as_array().unwrap().len(), 6);
     kafka.kill();
 
+    let voters = kafka.variables.iter().find(|(name, _)| name.ends_with("_VOTERS")).unwrap().1.clone();
+    kafka.set(&format!("KAFKA_CONTROLLER_QUORUM_VOTERS=2@127.0.0.1:{},{voters}", free_port()));
+    let changed = "KAFKA_CONTROLLER_QUORUM_VOTERS had the nodes [1] at the last start, and has [1, 2] now";
+    assert!(kafka.refusal().contains(changed) && kafka.milena("server --from-env --check").1.contains(changed));
+    kafka.variables.pop();
+    assert!(kafka.ok("server --from-env --check").contains("only a start reads the logs"));
+
     kafka.set("CLUSTER_ID=other");
     assert!(kafka.refusal().contains("belongs to cluster my shop; write that id"));
     fs::remove_file(kafka.path("data/meta.properties")).unwrap();
@@ -314,6 +321,71 @@ fn volumes_and_files_that_stay_unused_are_named() {
     kafka.set("KAFKA_LOG_RETENTION_HOURS=-1\nKAFKA_SSL_KEY_PASSWORD=hunter2");
     let (_, said) = kafka.milena("server --from-env --check");
     assert!(said.contains("kafka.properties: not read;") && said.contains("; a node starts"), "{said}");
+}
+
+#[test]
+fn each_directory_outside_the_volume_is_named_with_its_variable() {
+    let mut kafka = Container::new(&apache(1, free_port(), &[free_port()]));
+    kafka.mount(&["data"]);
+    kafka.set("KAFKA_LOG_DIRS=data,second,data/../third\nKAFKA_METADATA_LOG_DIR=meta");
+    let (_, said) = kafka.milena("server --from-env --check");
+    for (dir, variable) in [("second", "LOG_DIRS"), ("data/../third", "LOG_DIRS"), ("meta", "METADATA_LOG_DIR")] {
+        let start = format!("  warning  the data in {dir} is lost");
+        let is_named = |line: &str| line.starts_with(&start) && line.ends_with(&format!("in KAFKA_{variable}"));
+        assert!(said.lines().any(is_named), "{dir}: {said}");
+    }
+    assert_eq!(said.matches("is lost").count(), 3, "{said}");
+    fs::write(kafka.path("data/meta.properties"), "version=1\nnode.id=1\ncluster.id=shop\n").unwrap();
+    let said = kafka.refusal();
+    assert!(said.contains("KAFKA_METADATA_LOG_DIR: data has data, but meta has no metadata"), "{said}");
+}
+
+#[test]
+fn a_refusal_names_a_variable_that_is_set_or_says_to_add_it() {
+    let variables = bitnami(&[free_port()]);
+    let map = "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,PLAINTEXT";
+    let users = format!("{map}:SASL_PLAINTEXT\nKAFKA_INTER_BROKER_PASSWORD=a\nKAFKA_BROKER_PASSWORD=a");
+    let tls = format!("{map}:SSL\nKAFKA_MOUNTED_CONF_DIR=.");
+    for (more, expected) in [
+        (users.clone(), "KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL (not set): "),
+        (
+            "KAFKA_CFG_LISTENERS=KAFKA_LAN://127.0.0.1:1,CONTROLLER://127.0.0.1:2".to_owned(),
+            "listener KAFKA_LAN; add it to KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP (not set)",
+        ),
+        (
+            format!("{users}\nKAFKA_BROKER_USER=a,b"),
+            "KAFKA_BROKER_PASSWORD needs one password for each user in KAFKA_BR",
+        ),
+        (tls.clone(), "kafka.keystore.jks also needs KAFKA_CERTIFICATE_PASSWORD"),
+        (
+            format!("{tls}\nKAFKA_CERTIFICATE_PASSWORD=store-secret\nJAVA_TOOL_OPTIONS_FILE=jvm"),
+            "in JAVA_TOOL_OPTIONS_FILE",
+        ),
+        ("KAFKA_CFG_METADATA_LOG_DIR=jvm".to_owned(), "KAFKA_CFG_METADATA_LOG_DIR: cannot "),
+        ("CLUSTER_ID_FILE=none".to_owned(), "CLUSTER_ID_FILE must name a file"),
+    ] {
+        let kafka = Container::new(&format!("{variables}\n{more}"));
+        fs::write(kafka.path("jvm"), "-Djdk.tls.server.protocols=TLSv1.3\n").unwrap();
+        fs::create_dir(kafka.path("certs")).unwrap();
+        for (from, to) in [("one.p12", "keystore"), ("trust.jks", "truststore")] {
+            fs::copy(format!("{STORES}/{from}"), kafka.path(&format!("certs/kafka.{to}.jks"))).unwrap();
+        }
+        let said = kafka.refusal();
+        assert!(said.contains(expected), "{more}: {said}");
+    }
+}
+
+#[test]
+fn health_names_the_variable_if_the_controllers_refuse_each_other() {
+    let controllers = [free_port(), free_port()];
+    let mut nodes = [1, 2].map(|id| Container::new(&apache(id, free_port(), &controllers)));
+    for node in &mut nodes {
+        node.set("KAFKA_AUTHORIZER_CLASS_NAME=org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+        node.start();
+    }
+    let said = eventually(|| Some(nodes[0].milena("health").1).filter(|said| said.contains("User:ANONYMOUS")));
+    assert!(said.contains("KAFKA_SUPER_USERS=User:ANONYMOUS"), "{said}");
+    assert!(!said.contains("start node") && !said.contains("super.users") && !said.contains("the file"), "{said}");
 }
 
 /// The variables of a node for Bitnami's image.

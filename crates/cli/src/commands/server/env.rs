@@ -1,6 +1,6 @@
 //! `milena server --from-env`: a node configured by the variables of a container.
 
-use std::path::Path;
+use std::{collections::BTreeSet, path::Path, sync::OnceLock};
 
 use anyhow::{Result, bail};
 use metadata::config::{Notice, ServerConfig, properties};
@@ -12,11 +12,25 @@ use super::{
     Server,
     check::{self, Findings},
     file::{self, Reading},
+    last_start,
     machine::ThisMachine,
     translation::{self, Machine as _, Mount, Names, Options, Translation, Variables},
     volumes,
 };
 use crate::{failure::Listed, terminal::note};
+
+/// What the user has called the configs of the node in this process, if it runs from variables.
+static NAMES: OnceLock<Names> = OnceLock::new();
+
+/// A message of the running node with variables in place of configs. `None` if it runs from a file.
+pub(crate) fn in_variables(text: &str) -> Option<String> {
+    let names = NAMES.get()?;
+    let mut text = names.as_written(&names.in_text(text));
+    if names.of("super.users").starts_with("KAFKA_") {
+        text = text.replace("write this line into the file of each", "set this variable for each");
+    }
+    Some(text)
+}
 
 /// All variables, and the names of those whose values are not UTF-8.
 fn environment() -> (Variables, Vec<String>) {
@@ -58,7 +72,9 @@ pub(crate) fn name_unused_volumes(dir: &str) {
 pub(super) fn name_unread(path: &Path) -> Result<()> {
     // A config provider may read a variable.
     let text = properties::text(&small_file::read(path).unwrap_or_default());
-    let unread: Vec<String> = variables().into_iter().filter(|name| !text.contains(name.as_str())).collect();
+    let of_jvm = environment().0.into_keys().filter(|name| translation::is_file_of_jvm(name));
+    let all: BTreeSet<String> = variables().into_iter().chain(of_jvm).collect();
+    let unread: Vec<String> = all.into_iter().filter(|name| !text.contains(name.as_str())).collect();
     if unread.iter().any(|name| translation::guards(name)) {
         bail!("this command would ignore {}; add --from-env, or unset what you do not need", unread.join(", "));
     }
@@ -84,11 +100,17 @@ pub(super) fn run(command: &Server) -> Result<()> {
     let Translation { names, formatting, .. } = &translation;
     let node = config.map(|config| (volumes::plan(&config, formatting, names, &mut found), config));
     found.errors.dedup();
+    let refusal = |errors: Vec<String>| {
+        let items = errors.iter().map(|error| names.for_refusal(error)).collect();
+        anyhow::Error::from(Listed { title: "no node starts with these variables:".to_owned(), items })
+    };
     if command.check {
         if let Some((plan, config)) = node.filter(|_| found.errors.is_empty()) {
             found.notes.extend(plan.empty.iter().map(|dir| format!("the start will format {dir}")));
             add_obstacles(&config, names, &mut found);
+            last_start::check(&config, &|error| in_words(error, names, &config), &mut found);
         }
+        found.errors = found.errors.iter().map(|error| names.for_refusal(error)).collect();
         return check::report("the environment", "these variables", &found);
     }
     command.log.start(LevelFilter::INFO);
@@ -103,11 +125,9 @@ pub(super) fn run(command: &Server) -> Result<()> {
         }
     }
     plan.apply(&config, formatting)?;
-    super::serve(command, config.clone(), &formatting.scram_users, &|error| in_words(error, names, &config))
-}
-
-fn refusal(errors: Vec<String>) -> anyhow::Error {
-    Listed { title: "no node starts with these variables:".to_owned(), items: errors }.into()
+    _ = NAMES.set(names.clone());
+    let explained = |error: &StartError| names.for_refusal(&in_words(error, names, &config));
+    super::serve(command, config.clone(), &formatting.scram_users, &explained)
 }
 
 /// The settings of the node, unless they have errors.
@@ -116,7 +136,7 @@ fn read(translation: &Translation, variables: &Variables, found: &mut Findings) 
     let configs: Vec<_> = translation.configs.clone().into_iter().collect();
     let options = JvmOptions::read(|name| match name {
         "KAFKA_OPTS" => Some(translation.kafka_opts.clone()),
-        _ => variables.get(name).cloned(),
+        _ => translation.jvm_files.get(name).or(variables.get(name)).cloned(),
     });
     let Reading { config, notices, .. } =
         file::read_bytes(Path::new(&path), &bytes, &configs)?.for_start_with(&options);
@@ -159,11 +179,16 @@ fn in_words(error: &StartError, names: &Names, config: &ServerConfig) -> String 
     let text = names.in_text(&error.to_string());
     let mut variables = match error {
         StartError::Bind(_) => vec![names.of("listeners")],
-        StartError::Open(_) => vec![names.of("log.dirs")],
+        StartError::Open(_) => {
+            let dir = config.all_log_dirs().into_iter().filter(|dir| text.contains(*dir)).max_by_key(|dir| dir.len());
+            dir.and_then(|dir| names.that_placed(dir, config)).into_iter().collect()
+        }
         StartError::Certificate(_) => of_stores(&text, names, config),
         _ => Vec::new(),
     };
     variables.dedup();
+    // A store that was mounted for Bitnami's image has its path for a name.
+    variables.retain(|name| !name.contains('/'));
     if variables.is_empty() || text.contains("KAFKA_") { text } else { format!("{}: {text}", variables.join(", ")) }
 }
 

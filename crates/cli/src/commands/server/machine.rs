@@ -5,7 +5,7 @@ use std::{
     io::{self, ErrorKind, Read as _},
     net::{IpAddr, ToSocketAddrs as _, UdpSocket},
     os::unix::fs::MetadataExt as _,
-    path::Path,
+    path::{Component, Path, PathBuf},
 };
 
 use super::translation::{Machine, Mount};
@@ -61,6 +61,18 @@ impl Machine for ThisMachine {
     fn why_closed(&self, dir: &str) -> Option<String> {
         let error = fs::metadata(format!("{dir}/.")).err()?;
         (error.kind() == ErrorKind::PermissionDenied).then(|| not_allowed(Path::new(dir), &error))
+    }
+
+    fn resolved(&self, dir: &str) -> String {
+        let mut path = PathBuf::new();
+        for part in std::path::absolute(dir).unwrap_or_else(|_| dir.into()).components() {
+            match part {
+                Component::ParentDir => _ = path.pop(),
+                _ => path.push(part),
+            }
+            path = fs::canonicalize(&path).unwrap_or(path);
+        }
+        path.to_string_lossy().into_owned()
     }
 
     fn mount(&self, path: &str) -> Option<Mount> {

@@ -36,7 +36,7 @@ pub(super) fn check(
     near.extend(path.ancestors().skip(1).find(|above| above.is_dir()).into_iter().flat_map(|it| formatted_in(it, 1)));
     near.extend(machine.mount_points().iter().flat_map(|point| formatted_in(Path::new(point), VOLUME_DEPTH)));
     seen.extend(config.all_log_dirs().into_iter().chain(wanted.ignored.iter().map(String::as_str)).map(PathBuf::from));
-    let variable = names.of(if config.log_dirs.iter().any(|it| it == dir) { "log.dirs" } else { "metadata.log.dir" });
+    let (variable, empty) = (names.of_dir(dir, config), names.about_dir(dir, config, &format!("{dir} is empty")));
     let mut own = Vec::new();
     for other in near {
         if seen.iter().any(|known| is_same(known, &other)) {
@@ -50,11 +50,11 @@ pub(super) fn check(
             }
             Some(meta) if wanted.cluster_id.as_ref().is_some_and(|given| given.value != meta.cluster_id) => {
                 let id = meta.cluster_id;
-                found.warnings.push(format!("{variable}: {dir} is empty, and {name} has the data of cluster {id}"));
+                found.warnings.push(format!("{empty}, and {name} has the data of cluster {id}"));
             }
             // The engine keeps the image's own volume, with the data of an earlier `milena dev`, beside a new one.
             Some(_) if name == crate::image::DATA && machine.mount(&name) == Some(Mount::Anonymous) => {
-                found.warnings.push(format!("{variable}: {dir} is empty, and {name} has the data of an earlier start"));
+                found.warnings.push(format!("{empty}, and {name} has the data of an earlier start"));
             }
             _ => own.push(name),
         }
@@ -62,8 +62,8 @@ pub(super) fn check(
     }
     if let Some(first) = own.first() {
         found.errors.push(format!(
-            "{variable}: {dir} is empty, but {first} has the data of a node; name that directory instead, or mount it \
-             at {dir}. To begin without that data, set {IGNORE_DATA_IN}={}",
+            "{empty}, but {first} has the data of a node; name that directory in {variable}, or mount it at {dir}. To \
+             begin without that data, set {IGNORE_DATA_IN}={}",
             [&wanted.ignored[..], &own[..]].concat().join(",")
         ));
     }

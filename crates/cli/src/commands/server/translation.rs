@@ -27,7 +27,7 @@ mod variables;
 
 pub(super) use names::Names;
 pub(super) use unread::config_files;
-pub(super) use variables::{counts, guards};
+pub(super) use variables::{counts, guards, is_file_of_jvm};
 
 /// Names with their values.
 pub(super) type Variables = BTreeMap<String, String>;
@@ -65,6 +65,8 @@ pub(super) trait Machine {
     fn has(&self, path: &str) -> bool;
     /// Why this user cannot enter a directory. Every path in it then counts for [`Self::has`].
     fn why_closed(&self, dir: &str) -> Option<String>;
+    /// The absolute path of a directory that may not exist yet, without links and `..`.
+    fn resolved(&self, dir: &str) -> String;
     fn mount(&self, path: &str) -> Option<Mount>;
     /// The paths at which the user may have mounted something for this node.
     fn mount_points(&self) -> Vec<String>;
@@ -105,6 +107,8 @@ pub(super) struct Translation {
     pub(super) names: Names,
     /// What counts as `KAFKA_OPTS`.
     pub(super) kafka_opts: String,
+    /// What counts for other variables of the JVM, because one with `_FILE` replaces them.
+    pub(super) jvm_files: Variables,
     pub(super) formatting: Formatting,
     pub(super) errors: Vec<String>,
     pub(super) warnings: Vec<String>,
@@ -128,7 +132,7 @@ pub(super) fn translate(variables: &Variables, options: Options<'_>, machine: &d
         own: BTreeMap::new(),
         config_dir: BITNAMI_MOUNTED.to_owned(),
         file: Properties::default(),
-        out: Translation { names: Names::new(is_bitnami), ..Translation::default() },
+        out: Translation { names: Names::new(is_bitnami, variables), ..Translation::default() },
     };
     variables::sort(&mut draft, variables);
     draft.read_file(options.file);
@@ -145,7 +149,7 @@ pub(super) fn translate(variables: &Variables, options: Options<'_>, machine: &d
     defaults::node(&mut draft);
     names::check_listeners(&mut draft);
     stores::configure(&mut draft);
-    logins::configure(&mut draft);
+    logins::configure(&mut draft, variables);
     defaults::log_dirs(&mut draft);
     unread::name_files(&mut draft, needs_a_file, options.file.is_some());
     draft.formatting();
@@ -277,6 +281,11 @@ impl Draft<'_> {
             self.out.errors.push(format!("/docker-entrypoint-initdb.d: {text}"));
         }
         let Some(path) = path else { return };
+        // The file may not be there at all.
+        let dir = path.rsplit_once('/').filter(|_| named.is_none()).map(|(dir, _)| dir);
+        if let Some(error) = dir.and_then(|dir| unread::closed(dir, self.machine)) {
+            return self.out.errors.push(error);
+        }
         let read = |bytes: Vec<u8>| Ok((Properties::read(&bytes).map_err(|error| error.to_string())?, bytes));
         let (file, bytes) = match self.machine.read(&path).and_then(read) {
             Ok(read) => read,
@@ -323,6 +332,7 @@ impl Draft<'_> {
                 Some(_) => {}
             }
         }
+        self.out.names.is_of_file = is_of_bitnami;
         self.file = file;
         self.out.file = Some((path, bytes));
     }
@@ -367,6 +377,7 @@ impl Draft<'_> {
             if value.len() > 255 || value.contains(|c: char| !c.is_ascii() || c.is_control() || c == '\\') {
                 self.out.errors.push(format!("{variable} is no id of a cluster; `milena random-uuid` creates one"));
             }
+            self.out.names.spell("CLUSTER_ID", &variable);
             self.out.formatting.cluster_id = Some(Given { variable, value });
         }
         let skip = self.take("KAFKA_SKIP_KRAFT_STORAGE_INIT").filter(|skip| variables::is_yes(&skip.value));

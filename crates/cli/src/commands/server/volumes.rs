@@ -39,33 +39,35 @@ pub(super) struct Plan {
 
 /// Looks at the directories, and changes nothing. The plan is of no use if this adds errors.
 pub(super) fn plan(config: &ServerConfig, wanted: &Formatting, names: &Names, found: &mut Findings) -> Plan {
-    let (dirs, errors_before) = (names.of("log.dirs"), found.errors.len());
+    let errors_before = found.errors.len();
     let (mut empty, mut formatted) = (Vec::new(), None);
     for dir in config.all_log_dirs() {
         let meta = read_meta_properties(&OsDisk, Path::new(dir));
+        let about = |text: String| names.about_dir(dir, config, &text);
         match (refusal(Path::new(dir), matches!(meta, Ok(None))), meta) {
-            (Some(reason), _) => found.errors.push(format!("{dirs}: {reason}")),
+            (Some(reason), _) => found.errors.push(about(reason)),
             (None, Ok(None)) => match data_in(Path::new(dir)) {
-                Some(name) => found.errors.push(format!(
-                    "{dirs}: {dir} has data ({name}) but no meta.properties, so it is not formatted; name the \
-                     directory that has that file, or an empty one"
-                )),
+                Some(name) => found.errors.push(about(format!(
+                    "{dir} has data ({name}) but no meta.properties, so it is not formatted; name the directory \
+                     that has that file, or an empty one, in {}",
+                    names.of_dir(dir, config)
+                ))),
                 None => empty.push(dir.to_owned()),
             },
-            (None, _) if is_of_zookeeper(Path::new(dir), config) => found.errors.push(format!(
-                "{dirs}: {dir} has the data of a cluster with ZooKeeper; mount an empty volume, or first migrate the \
-                 cluster to KRaft with Apache Kafka 3.9"
-            )),
+            (None, _) if is_of_zookeeper(Path::new(dir), config) => found.errors.push(about(format!(
+                "{dir} has the data of a cluster with ZooKeeper; mount an empty volume, or first migrate the cluster \
+                 to KRaft with Apache Kafka 3.9"
+            ))),
             (None, Ok(Some(meta))) if meta.node_id.0 != config.node_id => found.errors.push(format!(
                 "{}: {dir} belongs to node {}, not to node {}; give each node its own id and volume",
-                names.of("node.id"),
+                names.of_id(),
                 meta.node_id,
                 config.node_id
             )),
             (None, Ok(Some(meta))) => _ = formatted.get_or_insert((dir, meta.cluster_id)),
             // The node decides whether it can run without this disk.
             (None, Err(LogDirError::Disk(_))) => _ = formatted.get_or_insert((dir, String::new())),
-            (None, Err(error)) => found.errors.push(format!("{dirs}: {error}")),
+            (None, Err(error)) => found.errors.push(about(error.to_string())),
         }
     }
     let mut plan = Plan { cluster_id: String::new(), empty, voters: Voters::Elsewhere };
@@ -76,8 +78,8 @@ pub(super) fn plan(config: &ServerConfig, wanted: &Formatting, names: &Names, fo
     let is_new = plan.empty.contains(&config.metadata_log_dir);
     if !(wanted.scram_users.is_empty() || is_new && config.roles.controller) {
         found.notes.push(
-            "KAFKA_CLIENT_USERS: as in Bitnami's image, only the controllers of a new cluster take users for SCRAM \
-             from the variables. A removed user or an old password works until you change it with `milena user`"
+            "as in Bitnami's image, only the controllers of a new cluster take users for SCRAM from the variables. A \
+             removed user logs in until `milena user remove NAME`, and an old password until `milena user add NAME`"
                 .to_owned(),
         );
     }
@@ -90,10 +92,13 @@ pub(super) fn plan(config: &ServerConfig, wanted: &Formatting, names: &Names, fo
         found.errors.push(format!("{variable} forbids formatting, and {first} is not formatted; remove the line"));
     }
     match formatted {
-        Some((other, _)) if is_new && config.roles.controller && is_alone(config) => found.errors.push(format!(
-            "{dirs}: {other} has data, but {first} has no metadata, and there is no other controller; mount the volume \
-             that has the metadata"
-        )),
+        Some((other, _)) if is_new && config.roles.controller && is_alone(config) => {
+            let text = format!(
+                "{other} has data, but {first} has no metadata, and there is no other controller; mount the volume \
+                 that has the metadata at {first}"
+            );
+            found.errors.push(names.about_dir(first, config, &text));
+        }
         Some(_) => found.notes.extend(plan.empty.iter().map(|dir| format!("{dir} is empty, and counts as a new disk"))),
         None => match voters(config, wanted, names) {
             Ok(voters) => plan.voters = voters,
@@ -137,7 +142,7 @@ fn cluster_id(
         (Some((_, id)), _) | (None, Some(Given { value: id, .. })) => return id.clone(),
         // Two clusters with one id would take each other's copies for their own.
         (None, None) if config.remote_storage.is_some() => found.errors.push(
-            "CLUSTER_ID is missing, and a remote store knows its cluster by it; `milena random-uuid` creates one"
+            "CLUSTER_ID is missing, and a remote store knows its cluster by it; add one from `milena random-uuid`"
                 .into(),
         ),
         (None, None) => found.notes.push(format!("CLUSTER_ID is not set, so the cluster is {DEFAULT_CLUSTER_ID}")),
@@ -177,8 +182,8 @@ fn voters(config: &ServerConfig, wanted: &Formatting, names: &Names) -> Result<V
         None if joins(config) => Ok(Voters::Elsewhere),
         // Formatted to join, the controllers of a new cluster would wait for each other for good.
         None => Err(names.in_text(
-            "controller.quorum.bootstrap.servers does not say who votes first. For a new cluster, set \
-             controller.quorum.voters=ID@HOST:PORT,… or KAFKA_INITIAL_CONTROLLERS. To join one that runs, set \
+            "controller.quorum.bootstrap.servers does not say who votes first. For a new cluster, add \
+             controller.quorum.voters=ID@HOST:PORT,… or add KAFKA_INITIAL_CONTROLLERS. To join one that runs, set \
              controller.quorum.auto.join.enable=true",
         )),
     }

@@ -50,7 +50,8 @@ pub(super) fn node(draft: &mut Draft<'_>) {
         let servers = initial.value.split(',').map(address).collect::<Option<Vec<&str>>>();
         match servers.map(|servers| servers.join(",")) {
             Some(_) if draft.get("controller.quorum.voters").is_some() => {}
-            Some(servers) => draft.fill("controller.quorum.bootstrap.servers", &servers),
+            Some(_) if draft.get("controller.quorum.bootstrap.servers").is_some() => {}
+            Some(servers) => draft.set("controller.quorum.bootstrap.servers", &servers, &initial.variable),
             None => draft.out.errors.push(format!("{}: write ID@HOST:PORT:DIRECTORY-ID,…", initial.variable)),
         }
         draft.out.formatting.initial_controllers = Some(initial);
@@ -104,6 +105,8 @@ fn alone(draft: &mut Draft<'_>, replicas: i16) {
     let name = draft.controller_listeners().into_iter().next();
     let listener = draft.endpoints("listeners").into_iter().find(|listener| Some(&listener.name) == name.as_ref());
     let (Some(listener), Some(id)) = (listener, draft.get("node.id").or(draft.get("broker.id"))) else { return };
+    // An id that is no number gets an error of its own.
+    let id = id.parse::<i32>().unwrap_or_default();
     let host = if ["", "0.0.0.0", "[::]"].contains(&listener.host.as_str()) { "localhost" } else { &listener.host };
     let (voter, voters) = (format!("{id}@{host}:{}", listener.port), draft.name("controller.quorum.voters"));
     draft.fill("controller.quorum.voters", &voter);
@@ -138,10 +141,12 @@ pub(super) fn log_dirs(draft: &mut Draft<'_>) {
             draft.out.errors.push(format!("{single} would keep the data out of {dir}; name their place in {variable}"));
         } else if let Some((dir, point)) = missed {
             draft.out.warnings.push(format!(
-                "{variable}: the data is not in the volume at {point}, and is lost with the container; write {dir}"
+                "{}: the data is not in the volume at {point}, and is lost with the container; write {dir}",
+                draft.name(key_of_logs(draft))
             ));
+            name_dirs_without_volume(draft, Some(key_of_logs(draft)));
         } else {
-            name_dirs_without_volume(draft);
+            name_dirs_without_volume(draft, None);
         }
         return;
     }
@@ -164,31 +169,58 @@ pub(super) fn log_dirs(draft: &mut Draft<'_>) {
     match volume.filter(|(other, _)| *other != dir) {
         Some((_, point)) => {
             draft.out.warnings.push(format!("the volume at {point} stays unused, because the data is in {dir}"));
+            name_dirs_without_volume(draft, Some("log.dirs"));
         }
-        None => name_dirs_without_volume(draft),
+        None => name_dirs_without_volume(draft, None),
     }
+}
+
+fn key_of_logs(draft: &Draft<'_>) -> &'static str {
+    if draft.get("log.dirs").is_some() { "log.dirs" } else { "log.dir" }
+}
+
+/// The path and kind of the mount that has a directory, unless that is the root.
+fn mount_of(machine: &dyn Machine, dir: &str) -> Option<(String, Mount)> {
+    let dir = machine.resolved(dir);
+    let mut above = Path::new(&dir).ancestors().filter_map(Path::to_str).filter(|path| *path != "/");
+    above.find_map(|path| Some((path.to_owned(), machine.mount(path)?)))
 }
 
 fn is_in_a_volume(machine: &dyn Machine, dir: &str) -> bool {
-    let mut above = Path::new(dir).ancestors().filter_map(Path::to_str).filter(|path| *path != "/");
-    above.find_map(|path| machine.mount(path)).is_some_and(|mount| mount != Mount::Anonymous)
+    mount_of(machine, dir).is_some_and(|(_, mount)| mount != Mount::Anonymous)
 }
 
-/// Says which data the container takes with it. That is a mistake if it has a volume for data.
-fn name_dirs_without_volume(draft: &mut Draft<'_>) {
+/// Names each directory that the container takes with it. That is a mistake if it has a volume for data. A warning
+/// has named those of the config `named` already.
+fn name_dirs_without_volume(draft: &mut Draft<'_>, named: Option<&str>) {
     let (machine, mut dirs) = (draft.machine, Vec::new());
-    for key in [if draft.get("log.dirs").is_some() { "log.dirs" } else { "log.dir" }, "metadata.log.dir"] {
-        dirs.extend(draft.list(key).into_iter().filter(|dir| dir.starts_with('/')).map(|dir| (key, dir)));
+    for key in [key_of_logs(draft), "metadata.log.dir", "milena.remote.storage", "rsm.config.dir"] {
+        for dir in draft.list(key).into_iter().filter(|dir| !dir.contains("://") && !dir.contains("${")) {
+            dirs.push((key, mount_of(machine, &dir), dir));
+        }
     }
-    let Some((key, dir)) = dirs.iter().find(|(_, dir)| !is_in_a_volume(machine, dir)) else { return };
-    let (variable, lost) = (draft.name(key), format!("the data in {dir} is lost with the container"));
-    let is_unused = |point: &String| dirs.iter().all(|(_, dir)| !Path::new(dir).starts_with(point));
-    if let Some(point) = machine.mount_points().into_iter().find(|it| is_unused(it) && machine.is_for_data(it)) {
-        let advice = format!("name a directory of that volume in {variable}");
-        draft.out.warnings.push(format!("the volume at {point} stays unused, and {lost}; {advice}"));
-    } else if machine.mount(OWN_DATA).is_some() {
-        let keeps_others = dirs.iter().any(|(_, dir)| is_in_a_volume(machine, dir));
-        let said = if keeps_others { &mut draft.out.warnings } else { &mut draft.out.notes };
-        said.push(format!("{lost}; to keep it, mount a named volume there"));
+    let points = machine.mount_points();
+    let mounts: Vec<&(String, Mount)> = dirs.iter().filter_map(|(_, mount, _)| mount.as_ref()).collect();
+    let keeps_some = mounts.iter().any(|(point, mount)| *mount == Mount::Volume && points.contains(point));
+    let unused = points.iter().find(|point| {
+        dirs.iter().all(|(_, _, dir)| !Path::new(&machine.resolved(dir)).starts_with(point))
+            && machine.is_for_data(point)
+    });
+    let has_volume = keeps_some || unused.is_some_and(|point| machine.mount(point) == Some(Mount::Volume));
+    for (key, mount, dir) in dirs.iter().filter(|(key, ..)| Some(*key) != named) {
+        // A node that has only a tmpfs is meant to forget.
+        if matches!(mount, Some((_, Mount::Volume))) || matches!(mount, Some((_, Mount::Memory))) && !has_volume {
+            continue;
+        }
+        let (variable, lost) = (draft.name(key), format!("the data in {dir} is lost with the container"));
+        if let Some(point) = unused {
+            let advice = format!("name a directory of that volume in {variable}");
+            draft.out.warnings.push(format!("the volume at {point} stays unused, and {lost}; {advice}"));
+        } else if keeps_some {
+            let advice = format!("mount a named volume there, or name a directory of a volume in {variable}");
+            draft.out.warnings.push(format!("{lost}, unlike the node's other data; {advice}"));
+        } else if machine.mount(OWN_DATA).is_some() {
+            draft.out.notes.push(format!("{lost}; to keep it, mount a named volume there"));
+        }
     }
 }

@@ -4,7 +4,7 @@ use metadata::config::server::SecurityProtocol;
 use security::{Mechanism, jaas};
 
 use super::{
-    Draft, ScramUser,
+    Draft, ScramUser, Variables,
     variables::{is_yes, left_over},
 };
 
@@ -19,7 +19,7 @@ const CLIENTS: Kind = ("KAFKA_CLIENT_USERS", "KAFKA_CLIENT_PASSWORDS", "user");
 const BROKERS: Kind = ("KAFKA_INTER_BROKER_USER", "KAFKA_INTER_BROKER_PASSWORD", "user");
 const CONTROLLERS: Kind = ("KAFKA_CONTROLLER_USER", "KAFKA_CONTROLLER_PASSWORD", "controller_user");
 
-pub(super) fn configure(draft: &mut Draft<'_>) {
+pub(super) fn configure(draft: &mut Draft<'_>, variables: &Variables) {
     let mounted_file = draft.of_bitnami("kafka_jaas.conf");
     let has_file = options(draft, mounted_file.as_deref());
     refuse_plaintext(draft);
@@ -34,8 +34,17 @@ pub(super) fn configure(draft: &mut Draft<'_>) {
     }
     // Apache's and Confluent's images take their users from elsewhere, so these may be leftovers.
     let other = given.filter(|_| !draft.is_bitnami);
-    if let Some(variable) = other.as_ref().filter(|_| has_file) {
-        return draft.out.errors.push(format!("{variable} and KAFKA_OPTS both say who may log in; remove one of them"));
+    let in_use = mounted_file.as_ref().filter(|path| draft.out.kafka_opts.ends_with(path.as_str()));
+    let names_file = variables.iter().find(|(_, value)| value.contains(JAAS_OPTION)).map(|(name, _)| name);
+    let source = names_file.or(in_use).map(String::as_str).or(has_file.then_some("KAFKA_OPTS"));
+    if let (Some(variable), Some(source)) = (&other, source) {
+        return draft.out.errors.push(format!("{variable} and {source} both say who may log in; remove one of them"));
+    }
+    // A later error would blame KAFKA_OPTS. One about a closed directory says it all.
+    if let Some(path) = in_use.filter(|_| draft.out.errors.is_empty())
+        && let Err(reason) = draft.machine.read(path)
+    {
+        return draft.out.errors.push(format!("cannot read {path}: {reason}"));
     }
     let has_modules = draft.out.configs.keys().any(|key| key.ends_with(".sasl.jaas.config"));
     if let Some(variable) = other.filter(|_| has_modules || draft.out.file.is_some()) {
@@ -108,7 +117,8 @@ impl Users<'_, '_> {
             return Vec::new();
         }
         let Some(passwords) = passwords else {
-            let error = format!("{of_passwords} is missing or empty; set it, because Milena has no default password");
+            let error =
+                format!("{of_passwords} is missing or empty; add a password, because Milena has no default password");
             self.draft.out.errors.push(error);
             return Vec::new();
         };

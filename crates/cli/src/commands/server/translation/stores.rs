@@ -120,7 +120,7 @@ fn from_certs(draft: &mut Draft<'_>) {
             }
         }
     } else if let Some(path) = find(draft, "kafka.keystore.jks", has_keys) {
-        draft.fill("ssl.keystore.location", &path);
+        fill_with_store(draft, "ssl.keystore.location", &path);
     }
     if let Some(mut given) = draft.take("KAFKA_TLS_TRUSTSTORE_FILE") {
         given.value = draft.original_of(&given.value).unwrap_or(given.value);
@@ -129,11 +129,23 @@ fn from_certs(draft: &mut Draft<'_>) {
         find(draft, &format!("kafka.truststore.{}", if is_pem { "pem" } else { "jks" }), has_trust)
         && draft.get("ssl.truststore.certificates").is_none()
     {
-        draft.fill("ssl.truststore.location", &path);
+        fill_with_store(draft, "ssl.truststore.location", &path);
     }
-    if let Some(password) = draft.take("KAFKA_CERTIFICATE_PASSWORD") {
-        let keys = ["ssl.key.password", "ssl.keystore.password", "ssl.truststore.password"];
-        keys[..if is_pem { 1 } else { 3 }].iter().for_each(|key| draft.fill_from(key, &password));
+    let password = draft.take("KAFKA_CERTIFICATE_PASSWORD");
+    let keys = ["ssl.key.password", "ssl.keystore.password", "ssl.truststore.password"];
+    for key in &keys[..if is_pem { 1 } else { 3 }] {
+        match &password {
+            Some(password) => draft.fill_from(key, password),
+            None if draft.get(key).is_none() => draft.out.names.set(key, "KAFKA_CERTIFICATE_PASSWORD"),
+            None => {}
+        }
+    }
+}
+
+/// No variable names such a store, so messages name the file.
+fn fill_with_store(draft: &mut Draft<'_>, key: &str, path: &str) {
+    if draft.get(key).is_none() {
+        draft.set(key, path, path);
     }
 }
 

@@ -18,6 +18,10 @@ impl Machine for Fake {
         closed.any(|above| dir.starts_with(above)).then(|| "no access".to_owned())
     }
 
+    fn resolved(&self, dir: &str) -> String {
+        dir.to_owned()
+    }
+
     fn mount(&self, path: &str) -> Option<Mount> {
         self.0.iter().find_map(|line| match line.strip_prefix(path)? {
             "" => Some(Mount::Volume),
@@ -171,6 +175,12 @@ fn what_cannot_be_followed_is_named() {
         (APACHE, &[OWN_VOLUME, "/var/lib/kafka/kraft"], "warning the volume at /var/lib/kafka/kraft stays unused"),
         (APACHE, &[OWN_VOLUME, "KAFKA_LOG_DIRS=/a"], "note the data in /a is lost with the container"),
         (APACHE, &[OWN_VOLUME, "/a", "KAFKA_LOG_DIRS=/a", "KAFKA_METADATA_LOG_DIR=/b"], "warning the data in /b is"),
+        (APACHE, &["/a", "KAFKA_LOG_DIRS=/a,/b,/c"], "warning the data in /c is lost"),
+        (APACHE, &["/a", "/tmp tmpfs", "KAFKA_LOG_DIRS=/a,/tmp/b"], "warning the data in /tmp/b is lost"),
+        (APACHE, &["/a", "/tmp tmpfs", "KAFKA_LOG_DIRS=/tmp/b"], "warning the volume at /a stays unused"),
+        (APACHE, &["JAVA_TOOL_OPTIONS_FILE=/j", "/j=-Xmx1g"], "warning JAVA_TOOL_OPTIONS_FILE: no effect"),
+        (BITNAMI, &["/bitnami closed"], "error cannot read /bitnami, which may have configs"),
+        (&ssl, &["JAVA_TOOL_OPTIONS=-Djava.security.auth.login.config=/j", "KAFKA_CLIENT_USERS=a"], "both say who"),
         (APACHE, &["/etc/kafka/kafka.properties=super.users=hunter2"], "error /etc/kafka/kafka.properties: not read"),
         (APACHE, &["/etc/kafka/kafka.properties=num.partitions=2"], "warning /etc/kafka/kafka.properties: not read"),
         (APACHE, &["/opt/kafka/config/server.properties=log.dirs=/a"], "records stay (log.dirs); mount it at"),

@@ -67,22 +67,26 @@ fn is_of_a_client(path: &str, machine: &dyn Machine) -> bool {
         && !has_any(path, machine, &["listeners", "process.roles"])
 }
 
+/// Says so if this user cannot enter a directory. It names the highest closed one, because only that surely exists.
+pub(super) fn closed(dir: &str, machine: &dyn Machine) -> Option<String> {
+    let above = Path::new(dir).ancestors().filter_map(Path::to_str);
+    let (dir, reason) = above.map_while(|dir| Some((dir, machine.why_closed(dir)?))).last()?;
+    Some(format!("cannot read {dir}, which may have configs: {reason}"))
+}
+
 /// `is_needed`: nothing else configures the node. `is_chosen`: the command line names the file to read.
 pub(super) fn name_files(draft: &mut Draft<'_>, is_needed: bool, is_chosen: bool) {
     let (machine, read) = (draft.machine, draft.out.file.as_ref().map(|(path, _)| path.clone()));
     let mut files = Vec::new();
-    let mut closed: Vec<String> = Vec::new();
     for dir in DIRS {
-        let Some(reason) = machine.why_closed(dir) else {
+        let Some(text) = closed(dir, machine) else {
             files.extend(files_in(dir, machine));
             continue;
         };
-        let has_error = draft.out.errors.iter().any(|error| error.starts_with(&format!("cannot read {dir}/")));
-        if !has_error && !closed.iter().any(|above| dir.starts_with(above)) {
-            let said = if is_chosen { &mut draft.out.warnings } else { &mut draft.out.errors };
-            said.push(format!("cannot read {dir}, which may have configs: {reason}"));
+        let said = if is_chosen { &mut draft.out.warnings } else { &mut draft.out.errors };
+        if !said.contains(&text) {
+            said.push(text);
         }
-        closed.push(format!("{dir}/"));
     }
     for point in machine.mount_points() {
         let found = files_at(point.clone(), machine);

@@ -72,6 +72,12 @@ const OF_OTHERS: [&str; 10] = [
     "KAFKA_SSL_TRUSTSTORE_FILENAME",
 ];
 
+/// The configs that the table lacks: it has only those of the node itself.
+pub(super) const OF_AUTHORIZER: [&str; 2] = ["allow.everyone.if.no.acl.found", "super.users"];
+
+/// The variables beside `KAFKA_OPTS` with options of the JVM that Bitnami's image also reads with `_FILE`.
+const JVM_FILES_OF_BITNAMI: [&str; 2] = ["JAVA_TOOL_OPTIONS", "KAFKA_HEAP_OPTS"];
+
 /// Old names in Bitnami's image, and today's.
 const ALIASES: [(&str, &str); 7] = [
     ("KAFKA_BROKER_PASSWORD", "KAFKA_CLIENT_PASSWORDS"),
@@ -97,8 +103,27 @@ const NEEDLESS: [(&[&str], &str); 7] = [
 /// Whether this variable shows that a container was configured for one of the images.
 pub(in super::super) fn counts(name: &str, value: &str) -> bool {
     let is_of_kafka = name.starts_with("KAFKA_") && name != "KAFKA_OPTS" && !name.starts_with("KAFKA_PORT");
-    let is_other = ["CLUSTER_ID", "ALLOW_PLAINTEXT_LISTENER"].contains(&name) && !value.is_empty();
+    let stem = name.strip_suffix("_FILE").unwrap_or(name);
+    let is_other = ["CLUSTER_ID", "ALLOW_PLAINTEXT_LISTENER"].contains(&stem) && !value.is_empty();
     is_of_kafka && !is_of_a_service(name, value) || is_other
+}
+
+/// Whether this variable names a file with options of the JVM. `KAFKA_OPTS_FILE` is like those for configs.
+pub(in super::super) fn is_file_of_jvm(name: &str) -> bool {
+    let others = ["JDK_JAVA_OPTIONS", "_JAVA_OPTIONS", "EXTRA_ARGS"];
+    name.strip_suffix("_FILE").is_some_and(|stem| JVM_FILES_OF_BITNAMI.contains(&stem) || others.contains(&stem))
+}
+
+/// Reads such a file if the old image does. Its options may name a JAAS file, or limit TLS.
+fn read_file_of_jvm(draft: &mut Draft<'_>, variable: &str, path: &str) {
+    let stem = variable.trim_end_matches("_FILE");
+    if !(draft.is_bitnami && JVM_FILES_OF_BITNAMI.contains(&stem)) {
+        draft.out.warnings.push(format!("{variable}: no effect, as in the old image; put its options into {stem}"));
+    } else if let Some(text) = draft.text_in(variable, path, "") {
+        draft.out.notes.push(format!("{variable}: Milena has no JVM, so only options for logins and TLS count"));
+        draft.out.names.spell(stem, variable);
+        draft.out.jvm_files.insert(stem.to_owned(), text);
+    }
 }
 
 /// Whether Kubernetes has set this variable, as it does for each service in the namespace.
@@ -155,17 +180,20 @@ fn is_own(name: &str) -> bool {
 }
 
 fn is_config(name: &str) -> bool {
-    // The table has only the configs of the node itself.
-    const OF_AUTHORIZER: [&str; 2] = ["allow.everyone.if.no.acl.found", "super.users"];
     config_of(name).is_some_and(|key| table::find_broker(&key).is_some() || OF_AUTHORIZER.contains(&&*key))
+}
+
+/// Whether a variable of this name has a meaning.
+pub(super) fn is_known(name: &str) -> bool {
+    is_own(name) || is_config(name)
 }
 
 /// Whether a variable may control access.
 pub(in super::super) fn guards(name: &str) -> bool {
     const WORDS: &str =
         "ACL AUTHORIZER IP LISTENER LISTENERS PASSWORD PASSWORDS PRINCIPAL SASL SECURITY SSL TLS USER USERS";
-    let name = name.strip_suffix("_FILE").filter(|stem| is_own(stem) || is_config(stem)).unwrap_or(name);
-    (is_own(name) || is_config(name)) && name.split('_').any(|word| WORDS.split(' ').any(|known| known == word))
+    let name = name.strip_suffix("_FILE").filter(|stem| is_known(stem)).unwrap_or(name);
+    is_known(name) && name.split('_').any(|word| WORDS.split(' ').any(|known| known == word))
 }
 
 /// Whether a variable that sets this config may let others in, or delete or hide data. If the old image ignores it, it
@@ -230,7 +258,11 @@ pub(super) fn sort(draft: &mut Draft<'_>, variables: &Variables) {
     let mut rest = Vec::new();
     for (variable, value) in variables.iter().filter(|(name, value)| !is_of_a_service(name, value)) {
         let begins = |starts: &[&str]| starts.iter().any(|start| variable.starts_with(start));
-        if let Some(kind) = NEEDLESS.iter().position(|(starts, _)| begins(starts)) {
+        if is_file_of_jvm(variable) {
+            if !value.is_empty() {
+                read_file_of_jvm(draft, variable, value);
+            }
+        } else if let Some(kind) = NEEDLESS.iter().position(|(starts, _)| begins(starts)) {
             // The node follows the options for logins and stores in any variable of the JVM.
             if !["-Djava.security.", "-Djavax.net."].iter().any(|option| value.contains(option)) {
                 needless[kind].push(variable.as_str());
@@ -239,8 +271,8 @@ pub(super) fn sort(draft: &mut Draft<'_>, variables: &Variables) {
             rest.push(variable.as_str());
         } else if variable.ends_with("_COMMAND") && begins(&["KAFKA_", "BROKER_ID_"]) && !value.is_empty() {
             let plain = variable.trim_start_matches("KAFKA_").trim_end_matches("_COMMAND");
-            draft.out.errors.push(format!("{variable}: this image has no shell to run it; set KAFKA_{plain} instead"));
-        } else if variable.starts_with("KAFKA_") || is_own(variable) {
+            draft.out.errors.push(format!("{variable}: this image has no shell to run it; add KAFKA_{plain} instead"));
+        } else if variable.starts_with("KAFKA_") || is_own(variable.strip_suffix("_FILE").unwrap_or(variable)) {
             sort_one(draft, variable, value);
             if let Some(meant) = spelling(variable, draft.is_bitnami).filter(|meant| !variables.contains_key(meant)) {
                 refuse(draft, variable, format!("the old image ignores it, {GRAVE}; remove it, or write {meant}"));
@@ -263,7 +295,6 @@ fn sort_one(draft: &mut Draft<'_>, variable: &str, value: &str) {
     let alias = ALIASES.iter().find(|(old, _)| draft.is_bitnami && *old == variable);
     let mut name = alias.map_or(variable, |(_, new)| new);
     let mut value = value.to_owned();
-    let is_known = |name: &str| is_own(name) || is_config(name);
     if let Some(stem) = name.strip_suffix("_FILE").filter(|stem| !is_known(name) && is_known(stem)) {
         let Some(text) = (!value.is_empty()).then(|| draft.text_in(variable, &value, "")).flatten() else { return };
         // The job that writes the file may have failed.
@@ -274,6 +305,7 @@ fn sort_one(draft: &mut Draft<'_>, variable: &str, value: &str) {
     }
     let is_from_a_file = variable.ends_with("_FILE") && name != variable;
     if is_own(name) {
+        draft.out.names.spell(name, variable);
         // To the images' scripts, an empty variable is unset. A name with `_FILE` comes later, and wins.
         if !value.trim().is_empty() {
             let earlier = draft.own.insert(name.to_owned(), Given { variable: variable.to_owned(), value });
