@@ -101,6 +101,8 @@ pub struct LogDir {
     clean: Option<CleanShutdown>,
     /// Whether `.kafka_cleanshutdown` is still there.
     has_marker: Mutex<bool>,
+    /// Whether this start has begun, but has not written its manifest and checkpoints yet.
+    is_unfinished: Mutex<bool>,
     leftovers: Vec<DeletedDirName>,
     /// Checkpoints whose file was missing.
     removed: SortedSet<Checkpoint>,
@@ -234,6 +236,7 @@ impl LogDir {
             meta,
             clean: None,
             has_marker: Mutex::new(false),
+            is_unfinished: Mutex::new(false),
             leftovers: Vec::new(),
             removed: SortedSet::new(),
             warnings: Vec::new(),
@@ -256,7 +259,10 @@ impl LogDir {
                 }),
                 Err(error) if error.is_missing() => {
                     // Apache Kafka creates empty files at its first start.
-                    write_file(&*self.shared.disk, &path, b"")?;
+                    match write_file(&*self.shared.disk, &path, b"") {
+                        Err(error) if !error.is_full() => return Err(error),
+                        _ => {}
+                    }
                     self.removed.insert(kind);
                     Default::default()
                 }
@@ -415,6 +421,12 @@ impl LogDir {
         }
     }
 
+    /// Whether Milena has got as far as [`begin`](Self::begin) here before.
+    #[must_use]
+    pub fn has_manifest(&self) -> bool {
+        self.shared.disk.size(&self.shared.root.join(crate::manifest::FILE_NAME)).is_ok()
+    }
+
     fn has_dir(&self, partition: &TopicPartition) -> bool {
         self.shared.books.lock().dirs.contains(partition)
     }
@@ -530,6 +542,7 @@ impl LogDir {
         }
         let _waiting = if exists { self.shared.begin_steps()? } else { wait_in_shortage() };
         if !is_metadata(partition) {
+            self.finish_beginning()?;
             self.forget_clean_shutdown()?;
         }
         if !exists {

@@ -116,6 +116,8 @@ pub(crate) struct Books {
     /// ids.
     pub(crate) promised: SortedMap<TopicPartition, Uuid>,
     pub(crate) manifest: Manifest,
+    /// Whether `manifest` is that of this start.
+    pub(crate) has_begun: bool,
     /// The manifest's file and size, once this start has written its own.
     pub(crate) manifest_file: Option<(Arc<dyn DiskFile>, u64)>,
     /// Whether no other program has used the directory since the files with the lineage were written.
@@ -279,7 +281,7 @@ impl Shared {
     pub(crate) fn owner(&self, partition: &TopicPartition) -> Owner {
         let books = self.books.lock();
         match books.manifest.partitions.get(partition) {
-            _ if books.manifest_file.is_none() => Owner::Anyone,
+            _ if !books.has_begun => Owner::Anyone,
             Some(entry) if entry.topic_id.is_zero() => Owner::Anyone,
             Some(entry) => Owner::Topic(entry.topic_id),
             None => Owner::Unknown,
@@ -335,6 +337,8 @@ impl Shared {
                 (Err(error), Change::Removed(_) | Change::Durable(_)) if error.is_full() => {}
                 (Err(error), _) => return Err(error),
             }
+        } else if books.has_begun {
+            books.manifest.apply(change);
         }
         match change {
             Change::Made(partition, _) => books.dirs.insert(partition.clone()),
@@ -405,7 +409,7 @@ impl Shared {
             if !books.unsaved.remove(&kind) {
                 return Ok(());
             }
-            (format_offsets(books.checkpoints.entry(kind).or_default()), books.manifest_file.is_some())
+            (format_offsets(books.checkpoints.entry(kind).or_default()), books.has_begun)
         };
         let path = self.root.join(kind.file_name());
         let copy = kind.copy_name().filter(|_| has_begun).map(|name| (self.root.join(name), seal_copy(&bytes)));

@@ -10,7 +10,7 @@ use protocol::{
 use super::{LogDir, is_metadata};
 use crate::{
     checkpoint::{Checkpoint, parse_copy},
-    disk::{DiskError, Open, read_file, replace_file},
+    disk::{DiskError, Open, read_file, replace_file, wait_in_shortage},
     journal,
     manifest::{self, Manifest, ManifestEntry},
     shared::Books,
@@ -32,11 +32,16 @@ impl LogDir {
     pub fn begin(&self, last: Option<Uuid>, incarnation: Uuid) -> Result<bool, DiskError> {
         let last = last.unwrap_or(Uuid::ZERO);
         let begun = Manifest { incarnation, lineage: incarnation, registered: vec![last], ..Manifest::default() };
-        self.begin_manifest(begun, |found| found.since(last))
+        let trusted = self.begin_manifest(begun, |found| found.since(last))?;
+        self.finish_beginning()?;
+        Ok(trusted)
     }
 
     /// Does the same in another directory of the node, after that of the metadata log. This directory may have been
     /// offline for some starts; that of the metadata log knows whether another program has run in between.
+    ///
+    /// If the disk has no room for the manifest, the old one stays. No log opens here until there is room, so it stays
+    /// true.
     ///
     /// # Errors
     /// The disk failed.
@@ -46,10 +51,37 @@ impl LogDir {
             Manifest { incarnation, lineage, registered: registered.clone(), ..Manifest::default() }
         };
         let (lineage, registered) = (begun.lineage, begun.registered.clone());
-        self.begin_manifest(begun, |found| (found.lineage == lineage).then_some(registered))
+        let trusted = self.begin_manifest(begun, |found| (found.lineage == lineage).then_some(registered))?;
+        match self.finish_beginning() {
+            Err(error) if !error.is_full() => Err(error),
+            _ => Ok(trusted),
+        }
     }
 
-    /// `ours` returns the registered incarnations for the next manifest, if the existing one is ours.
+    /// Writes the manifest of this incarnation and the checkpoints, if that is still to do. No log may change before.
+    pub(super) fn finish_beginning(&self) -> Result<(), DiskError> {
+        let mut is_unfinished = self.is_unfinished.lock();
+        if *is_unfinished {
+            let _waiting = wait_in_shortage();
+            let written = self.shared.with_reserve(|| self.write_manifest());
+            written.inspect_err(|error| _ = self.shared.refusal(error))?;
+            Checkpoint::ALL.into_iter().try_for_each(|kind| self.shared.save(kind))?;
+            *is_unfinished = false;
+        }
+        Ok(())
+    }
+
+    fn write_manifest(&self) -> Result<(), DiskError> {
+        let mut books = self.shared.books.lock();
+        if books.manifest_file.is_none() {
+            let (path, bytes) = (self.shared.root.join(manifest::FILE_NAME), books.manifest.to_bytes());
+            replace_file(&*self.shared.disk, &path, &bytes)?;
+            books.manifest_file = Some((self.shared.disk.open(&path, Open::Existing)?, bytes.len() as u64));
+        }
+        Ok(())
+    }
+
+    /// Makes the next manifest in memory. `ours` returns its registered incarnations, if the existing one is ours.
     fn begin_manifest(
         &self,
         mut begun: Manifest,
@@ -108,14 +140,12 @@ impl LogDir {
                 unsaved.insert(*kind);
             }
         }
-        let bytes = next.to_bytes();
-        replace_file(&*self.shared.disk, &path, &bytes)?;
-        let file = self.shared.disk.open(&path, Open::Existing)?;
-        books.manifest_file = Some((file, bytes.len() as u64));
         books.manifest = next;
+        books.manifest_file = None;
+        books.has_begun = true;
         books.trusted = trusted;
         drop(books);
-        Checkpoint::ALL.into_iter().try_for_each(|kind| self.shared.save(kind))?;
+        *self.is_unfinished.lock() = true;
         Ok(trusted)
     }
 

@@ -191,6 +191,7 @@ impl LogDir {
         now: Timestamp,
     ) -> Result<FutureLog, OpenError> {
         let _waiting = wait_in_shortage();
+        self.finish_beginning()?;
         self.forget_clean_shutdown()?;
         // The log handles retention, and the copy removes the same segments.
         let config = LogConfig { delete_old_segments: false, headroom: false, ..*config };

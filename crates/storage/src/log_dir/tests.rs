@@ -160,6 +160,50 @@ fn our_files_count_too_where_the_disk_was_away_for_some_starts() {
 }
 
 #[test]
+fn a_further_directory_that_is_full_at_the_start_opens_its_logs_once_there_is_room() {
+    for crashes in [false, true] {
+        let (home, disk) = (formatted(1), formatted(2));
+        let start = |last: Option<u8>, next: u8| {
+            let (metadata, dir) = (open(&home), open(&disk));
+            metadata.begin(last.map(|last| Uuid([last; 16])), Uuid([next; 16])).unwrap();
+            let trusted = dir.begin_beside(&metadata).unwrap();
+            home.kill();
+            (dir, trusted)
+        };
+        let (dir, _) = start(None, 1);
+        for number in 0..2 {
+            let mut log = open_log(&dir, number).unwrap();
+            assert!(append(&mut log) && sync(&mut log));
+        }
+        disk.kill();
+        disk.set_capacity(0);
+        let (mut dir, trusted) = start(Some(1), 2);
+        assert!(trusted && dir.offline().is_none());
+        assert_eq!(dir.holding(&partition(0), Uuid([5; 16])), Holding::Directory);
+        for number in [0, 2] {
+            assert!(open_log(&dir, number).unwrap_err().is_full());
+        }
+        if let Some(deleted) = dir.delete_closed(&partition(1), Uuid([7; 16])).unwrap() {
+            deleted.remove_gently(&|| true).unwrap();
+        }
+        disk.set_capacity(u64::MAX);
+        if crashes {
+            disk.crash();
+            let (again, trusted) = start(Some(2), 3);
+            assert!(trusted);
+            dir = again;
+        }
+        assert_eq!(open_log(&dir, 0).unwrap().end(), Offset(1));
+        let mut log = open_log(&dir, 2).unwrap();
+        assert!(append(&mut log) && sync(&mut log));
+        disk.crash();
+        let (dir, trusted) = start(Some(2 + u8::from(crashes)), 4);
+        assert!(trusted);
+        assert_eq!([0, 2].map(|number| open_log(&dir, number).unwrap().end()), [Offset(1); 2]);
+    }
+}
+
+#[test]
 fn garbage_in_a_checkpoint_is_a_warning() {
     let disk = formatted(1);
     write_file(&disk, &Path::new(ROOT).join("log-start-offset-checkpoint"), b"0\n7\nx").unwrap();
