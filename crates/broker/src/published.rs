@@ -42,20 +42,24 @@ pub struct Mark {
     pub epoch: LeaderEpoch,
 }
 
-/// A fenced broker.
+/// A state of a broker, such as being fenced, and how long it has lasted.
 #[derive(Clone, Copy, Debug)]
-struct Fenced {
-    /// When it was fenced; -1 if that record is not in the part of the metadata log that this node has read.
+struct Lasting {
+    /// When it began; -1 if that record is not in the part of the metadata log that this node has read.
     at: Timestamp,
     /// The last controller that has written something since, and when it first did. Only times of the same controller
     /// are compared, because others may have wrong clocks.
     epoch: LeaderEpoch,
     since: Timestamp,
-    /// The longest time that a single controller has seen it fenced.
+    /// The longest time that a single controller has seen it.
     for_ms: i64,
 }
 
-impl Fenced {
+impl Lasting {
+    fn is_at_least(&self, ms: u64) -> bool {
+        u64::try_from(self.for_ms).is_ok_and(|long| long >= ms)
+    }
+
     fn see(&mut self, mark: Mark) {
         if mark.appended_at == Timestamp::NONE {
             return;
@@ -88,7 +92,9 @@ pub struct Published {
     is_loaded: AtomicBool,
     /// Where `image` ends. Locked while both change.
     mark: Mutex<Mark>,
-    fenced: Mutex<SortedMap<BrokerId, Fenced>>,
+    fenced: Mutex<SortedMap<BrokerId, Lasting>>,
+    /// The log directories of each broker, and for how long it has lost none.
+    directories: Mutex<SortedMap<BrokerId, (Vec<Uuid>, Lasting)>>,
 }
 
 /// Leaves out `file`, which may contain passwords.
@@ -115,6 +121,7 @@ impl Published {
             is_loaded: AtomicBool::new(false),
             mark,
             fenced,
+            directories: Mutex::default(),
         }
     }
 
@@ -132,26 +139,36 @@ impl Published {
 
     /// Publishes the image of a snapshot. Snapshots do not say when brokers were fenced.
     pub fn begin(&self, mark: Mark, image: Image) {
-        self.note_fenced(&image, Timestamp::NONE, mark);
+        self.note_brokers(&image, Timestamp::NONE, mark);
         self.publish(mark, image);
     }
 
-    /// Notes which brokers are fenced after a batch of the metadata log.
+    /// Notes which brokers are fenced, and which log directories they have, after a batch of the metadata log.
     ///
     /// # Arguments
     /// - `at`: when those were fenced that were not before.
-    pub fn note_fenced(&self, image: &Image, at: Timestamp, mark: Mark) {
+    pub fn note_brokers(&self, image: &Image, at: Timestamp, mark: Mark) {
         let mut fenced = self.fenced.lock();
         fenced.retain(|id, _| image.cluster.broker(*id).is_some_and(|broker| broker.fenced));
-        let new = Fenced { at, epoch: mark.epoch, since: mark.appended_at, for_ms: 0 };
+        let new = Lasting { at, epoch: mark.epoch, since: mark.appended_at, for_ms: 0 };
         for broker in image.cluster.brokers.values().filter(|broker| broker.fenced) {
             fenced.entry(broker.id).or_insert(new).see(mark);
         }
+        let mut directories = self.directories.lock();
+        directories.retain(|id, (known, _)| {
+            image.cluster.broker(*id).is_some_and(|broker| known.iter().all(|dir| broker.log_dirs.contains(dir)))
+        });
+        for broker in image.cluster.brokers.values() {
+            let (known, kept) = directories.entry(broker.id).or_insert((Vec::new(), new));
+            known.clone_from(&broker.log_dirs);
+            kept.see(mark);
+        }
     }
 
-    /// Notes that the brokers that were fenced before a batch of the metadata log still are.
+    /// Notes a batch of the metadata log that changes no broker.
     pub fn note_time(&self, mark: Mark) {
         self.fenced.lock().values_mut().for_each(|fenced| fenced.see(mark));
+        self.directories.lock().values_mut().for_each(|(_, kept)| kept.see(mark));
     }
 
     /// When a broker was fenced; `None` if it is not fenced, or the time is not known.
@@ -163,14 +180,18 @@ impl Published {
     /// The brokers that a controller has seen fenced for at least `ms` milliseconds.
     #[must_use]
     pub fn fenced_for(&self, ms: u64) -> Vec<BrokerId> {
-        let fenced = self.fenced.lock();
-        let are_long = fenced.iter().filter(|(_, fenced)| u64::try_from(fenced.for_ms).is_ok_and(|long| long >= ms));
-        are_long.map(|(id, _)| *id).collect()
+        self.fenced.lock().iter().filter(|(_, fenced)| fenced.is_at_least(ms)).map(|(id, _)| *id).collect()
+    }
+
+    /// The brokers that a controller has seen losing no log directory for at least `ms` milliseconds.
+    #[must_use]
+    pub fn directories_kept_for(&self, ms: u64) -> Vec<BrokerId> {
+        self.directories.lock().iter().filter(|(_, (_, kept))| kept.is_at_least(ms)).map(|(id, _)| *id).collect()
     }
 
     /// Makes `image` the current one for the whole node.
     pub fn publish(&self, mark: Mark, image: Image) {
-        self.note_fenced(&image, mark.appended_at, mark);
+        self.note_brokers(&image, mark.appended_at, mark);
         let mut at = self.mark.lock();
         self.image.store(Arc::new(image));
         self.offset.store(mark.end.0, Ordering::Release);
@@ -272,5 +293,20 @@ mod tests {
         published.note_time(at(2, 3_640_000));
         assert_eq!(published.fenced_for(40_000), [BrokerId(4)]);
         assert_eq!(published.fenced_at(BrokerId(4)), Some(Timestamp(1_000)));
+    }
+
+    #[test]
+    fn a_broker_has_kept_its_directories_since_it_last_lost_one() {
+        let published = Published::new(1, Uuid::ZERO, Overrides::default());
+        let publish = |ms, dirs: &[u8]| {
+            let log_dirs = dirs.iter().map(|byte| Uuid([*byte; 16])).collect();
+            let record = RegisterBrokerRecord { broker_id: BrokerId(4), log_dirs, ..RegisterBrokerRecord::default() };
+            let mut image = Image::default();
+            image.replay(MetadataRecord::RegisterBroker(record), &mut Delta::default()).unwrap();
+            published.publish(Mark { end: Offset(1), appended_at: Timestamp(ms), epoch: LeaderEpoch(1) }, image);
+            !published.directories_kept_for(40_000).is_empty()
+        };
+        assert!(!publish(0, &[1]) && publish(40_000, &[1, 2]));
+        assert!(!publish(50_000, &[1]) && !publish(89_999, &[1]) && publish(90_000, &[1]));
     }
 }

@@ -183,6 +183,7 @@ impl Controller {
             self.doubted.remove(&broker);
             self.vacated.remove(&broker);
         }
+        self.recovery.doubt_changed();
     }
 
     /// Notes that the address of a broker does not answer, while another process wants its place. No other broker leads

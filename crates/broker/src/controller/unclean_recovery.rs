@@ -10,13 +10,13 @@ use std::{
 
 use metadata::{
     Controller,
-    controller::unclean_recovery::{LogEnd, PartitionKey},
+    controller::unclean_recovery::{LogEnd, PartitionKey, Question},
 };
 use protocol::{
     ErrorCode,
     messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic},
     sorted::SortedMap,
-    types::{BrokerId, LeaderEpoch, Monotonic, Now, Timestamp},
+    types::{BrokerId, Monotonic, Now, Timestamp},
 };
 
 use super::QuorumController;
@@ -37,8 +37,8 @@ const DEBUGGING: BrokerId = BrokerId(-2);
 /// The timestamp that asks for the end of a log.
 const LATEST: Timestamp = Timestamp(-1);
 
-/// Partitions, with the names of their topics.
-type Named = Vec<(PartitionKey, Arc<str>)>;
+/// Questions, with the names of their topics.
+type Named = Vec<(Question, Arc<str>)>;
 
 /// The progress of the questions to one broker.
 #[derive(Debug, Default)]
@@ -85,7 +85,7 @@ impl Inquiries {
             }
             controller.note_log_ends(id, *epoch, &ends);
             controller.note_unknown_logs(id, *epoch, &unknown);
-            known.extend(ends.into_iter().map(|(key, _)| key).chain(unknown));
+            known.extend(ends.into_iter().map(|(question, _)| question).chain(unknown).map(|question| question.key));
             inquiry.asked = None;
             inquiry.end_page(now);
         }
@@ -113,7 +113,7 @@ impl Inquiries {
                 inquiry.end_page(now);
                 continue;
             };
-            inquiry.after = Some(*last);
+            inquiry.after = Some(last.key);
             let destination = Destination::Broker { id: broker.id, purpose: Purpose::LogEnds };
             let mut asked = outbox.ask(destination, question(&partitions), now.plus_ms(ANSWER_MS));
             // Poll once, so that the response wakes the caller.
@@ -132,11 +132,11 @@ impl Inquiries {
     }
 }
 
-fn question(partitions: &[(PartitionKey, Arc<str>)]) -> ListOffsetsRequest<'static> {
-    let topics = partitions.chunk_by(|(one, _), (next, _)| one.0 == next.0).map(|of_topic| {
-        let partitions = of_topic.iter().map(|&((_, partition_index), _)| ListOffsetsPartition {
-            partition_index,
-            current_leader_epoch: LeaderEpoch::NONE,
+fn question(partitions: &Named) -> ListOffsetsRequest<'static> {
+    let topics = partitions.chunk_by(|(one, _), (next, _)| one.key.0 == next.key.0).map(|of_topic| {
+        let partitions = of_topic.iter().map(|(question, _)| ListOffsetsPartition {
+            partition_index: question.key.1,
+            current_leader_epoch: question.leader_epoch,
             timestamp: LATEST,
         });
         ListOffsetsTopic { name: of_topic[0].1.to_string().into(), partitions: partitions.collect() }
@@ -145,25 +145,25 @@ fn question(partitions: &[(PartitionKey, Arc<str>)]) -> ListOffsetsRequest<'stat
 }
 
 /// Where logs end; `None` for one that has failed.
-type Ends = Vec<(PartitionKey, Option<LogEnd>)>;
+type Ends = Vec<(Question, Option<LogEnd>)>;
 
 /// The ends of the logs in a response, as far as the broker has them, and the partitions that it does not know.
-fn ends(answer: &RawResponse, partitions: &Named) -> Result<(Ends, Vec<PartitionKey>), NoResponse> {
+fn ends(answer: &RawResponse, partitions: &Named) -> Result<(Ends, Vec<Question>), NoResponse> {
     let response = answer.read::<ListOffsetsRequest<'_>>()?;
-    let asked: SortedMap<(&str, i32), PartitionKey> =
-        partitions.iter().map(|(key, name)| ((&**name, key.1), *key)).collect();
+    let asked: SortedMap<(&str, i32), Question> =
+        partitions.iter().map(|(question, name)| ((&**name, question.key.1), *question)).collect();
     let (mut ends, mut unknown) = (Vec::with_capacity(partitions.len()), Vec::new());
     for topic in &response.topics {
         let name = topic.name.to_text();
         for partition in &topic.partitions {
-            let Some(&key) = asked.get(&(&*name, partition.partition_index)) else { continue };
+            let Some(&question) = asked.get(&(&*name, partition.partition_index)) else { continue };
             match partition.error_code {
                 ErrorCode::NONE => {
-                    ends.push((key, Some(LogEnd { epoch: partition.leader_epoch, offset: partition.offset })));
+                    ends.push((question, Some(LogEnd { epoch: partition.leader_epoch, offset: partition.offset })));
                 }
-                ErrorCode::KAFKA_STORAGE_ERROR => ends.push((key, None)),
-                ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => unknown.push(key),
-                // It cannot open its log yet.
+                ErrorCode::KAFKA_STORAGE_ERROR => ends.push((question, None)),
+                ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => unknown.push(question),
+                // It cannot open its log yet, or does not know the epoch.
                 _ => {}
             }
         }

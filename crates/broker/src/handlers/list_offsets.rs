@@ -251,9 +251,11 @@ fn find(
     if timestamp < 0 && special_since(timestamp).is_none_or(|since| version < since) {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
-    if replica_id != DEBUGGING {
-        partition.check_leader(asked.current_leader_epoch).map_err(|error| error.code())?;
-    }
+    let checked = match replica_id {
+        DEBUGGING => partition.check_epoch(asked.current_leader_epoch),
+        _ => partition.check_leader(asked.current_leader_epoch),
+    };
+    checked.map_err(|error| error.code())?;
     // A client that got a higher offset before must not get a lower one now.
     let not_yet = if version >= 5 { ErrorCode::OFFSET_NOT_AVAILABLE } else { ErrorCode::LEADER_NOT_AVAILABLE };
     let end = |(offset, leader_epoch)| ListOffsetsPartitionResponse {

@@ -407,7 +407,7 @@ impl Quorum {
             let old = std::mem::take(&mut image);
             (mark, image) = load_snapshot(&*self.disk, &self.dir, |_, _| Ok(()))?;
             delta = Delta::between(&old, &image);
-            published.note_fenced(&image, Timestamp::NONE, mark);
+            published.note_brokers(&image, Timestamp::NONE, mark);
         }
         let (mut loader, covered) = (Loader::resume(image), mark.end);
         self.replay(covered, high_watermark, |batch| {
@@ -428,7 +428,7 @@ impl Quorum {
             let epoch = header.partition_leader_epoch;
             mark = Mark { end: header.next_offset(), appended_at: header.max_timestamp, epoch };
             match is_about_brokers {
-                true => published.note_fenced(loader.image(), mark.appended_at, mark),
+                true => published.note_brokers(loader.image(), mark.appended_at, mark),
                 false => published.note_time(mark),
             }
             Ok(())

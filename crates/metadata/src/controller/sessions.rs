@@ -172,6 +172,7 @@ impl Controller {
             if self.doubted.remove(&id).is_none() {
                 self.doubted.insert(id, Doubt::Deaf);
             }
+            self.recovery.doubt_changed();
         }
         changed
     }

@@ -23,7 +23,7 @@ pub enum Due {
     Balance,
     /// Partitions without a leader get one that may lack records.
     Unclean,
-    /// The log notes that some brokers have been fenced for a while; see [`unclean_recovery`](super::unclean_recovery).
+    /// The log notes how long brokers or directories have been away; see [`unclean_recovery`](super::unclean_recovery).
     Time,
 }
 
@@ -40,7 +40,7 @@ impl fmt::Display for Due {
             }
             Self::Balance => f.write_str("partitions go back to their preferred leaders"),
             Self::Unclean => f.write_str("partitions without a leader get one that may lack records"),
-            Self::Time => f.write_str("the metadata log notes how long brokers have been down"),
+            Self::Time => f.write_str("the metadata log notes how long brokers or log directories have been away"),
         }
     }
 }
@@ -57,7 +57,7 @@ pub struct Timetable {
     recovered: Option<u64>,
     /// The fenced brokers when somebody last looked.
     fenced: Vec<BrokerId>,
-    /// When to note in the log that they are still fenced.
+    /// When to note the time in the log, if a broker or a log directory is away then.
     note_time_at: Option<Monotonic>,
 }
 
@@ -79,13 +79,20 @@ impl Timetable {
         }
     }
 
-    /// Returns whether the log has to note the time now, because a broker was fenced [`UNWRITTEN_MS`] ago.
-    fn is_time_to_note(&mut self, fenced: Vec<BrokerId>, now: Monotonic) -> bool {
+    /// Returns whether the log has to note the time now. It does so every [`UNWRITTEN_MS`] while something is away,
+    /// because a snapshot does not say since when it has been.
+    fn is_time_to_note(&mut self, fenced: Vec<BrokerId>, is_directory_away: impl Fn() -> bool, now: Monotonic) -> bool {
+        let next = Some(now.plus_ms(UNWRITTEN_MS));
         if fenced.iter().any(|id| !self.fenced.contains(id)) {
-            self.note_time_at = Some(now.plus_ms(UNWRITTEN_MS));
+            self.note_time_at = next;
         }
         self.fenced = fenced;
-        self.note_time_at.take_if(|at| *at <= now).is_some() && !self.fenced.is_empty()
+        let is_due = self.note_time_at.take_if(|at| *at <= now).is_some();
+        let is_time = is_due && (!self.fenced.is_empty() || is_directory_away());
+        if is_time {
+            self.note_time_at = next;
+        }
+        is_time
     }
 }
 
@@ -99,13 +106,15 @@ impl Controller {
         }
         let version = self.unclean_recovery_version();
         if timetable.recovered.replace(version) != Some(version) {
+            // A broker may have lost a directory.
+            timetable.note_time_at.get_or_insert(now.plus_ms(UNWRITTEN_MS));
             let outcome = self.elect_all_longest_logs(sessions);
             if !outcome.records.is_empty() {
                 return Some(outcome.map(Due::Recover));
             }
         }
         let fenced = self.image().cluster.brokers.values().filter(|broker| broker.fenced);
-        if timetable.is_time_to_note(fenced.map(|broker| broker.id).collect(), now) {
+        if timetable.is_time_to_note(fenced.map(|broker| broker.id).collect(), || self.is_directory_away(), now) {
             return Some(Outcome::atomic(vec![MetadataRecord::NoOp(NoOpRecord)], Due::Time));
         }
         if timetable.balance_at.is_some_and(|at| at <= now) {

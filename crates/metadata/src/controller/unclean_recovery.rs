@@ -21,14 +21,18 @@
 //!
 //! In a power cut, an in-sync replica loses records that were not on its disk yet. A replica that had fallen behind
 //! may still have them. An operating system writes records to the disk after half a minute. So the partition also waits
-//! for a replica whose broker was heard from less than [`UNWRITTEN_MS`] before the partition lost its leader.
+//! for a replica whose broker was heard from less than [`UNWRITTEN_MS`] before the partition lost its leader, and
+//! for one whose broker has lost a log directory in that time.
 //!
 //! After a power cut, the controller is new and has heard from nobody. It reads in the log which brokers had been
-//! fenced for that long. An idle cluster writes nothing, so the controller [notes the time](super::Timetable) in the
-//! log `UNWRITTEN_MS` after a broker was fenced.
+//! fenced for that long, or had kept their directories. An idle cluster writes nothing, so the controller
+//! [notes the time](super::Timetable) in the log every `UNWRITTEN_MS` while a broker or a directory is away.
 //!
 //! Without eligible leader replicas, an ISR cannot become empty. The last members stay in it, and
 //! [`LeaderRecoveryState::Recovering`] says that their logs have to be compared.
+//!
+//! An answer counts only if the broker knew that the partition has no leader. One that lags may still lead later, in an
+//! epoch that is over for the controller, and acknowledge more records.
 //!
 //! The answers of the replicas are not in the log. A new controller asks again.
 //!
@@ -59,6 +63,14 @@ pub const UNWRITTEN_MS: u64 = 40_000;
 /// A partition, by the id of its topic.
 pub type PartitionKey = (Uuid, i32);
 
+/// The question where the log of a replica ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Question {
+    pub key: PartitionKey,
+    /// An epoch in which the partition has no leader. A broker must not answer before it knows this epoch.
+    pub leader_epoch: LeaderEpoch,
+}
+
 /// Where the log of a replica ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogEnd {
@@ -84,7 +96,17 @@ type Answers = SortedMap<BrokerId, Answer>;
 struct Leaderless {
     /// When it lost its leader, or an earlier time.
     since: Monotonic,
+    /// Its leader epoch at that time.
+    leader_epoch: LeaderEpoch,
     answers: Answers,
+}
+
+/// The log directories of a broker.
+#[derive(Clone, Debug)]
+struct Directories {
+    online: Vec<Uuid>,
+    /// When it last lost one; `None` if that was long before this controller became active, or never.
+    lost_at: Option<Monotonic>,
 }
 
 /// What is known of partitions that have several replicas, but no leader.
@@ -93,15 +115,16 @@ pub(super) struct UncleanRecovery {
     leaderless: SortedMap<PartitionKey, Leaderless>,
     /// Fenced brokers that were fenced [`UNWRITTEN_MS`] before this controller became active, or earlier.
     long_gone: SortedSet<BrokerId>,
-    /// How often a broker or one of these partitions has changed.
+    directories: SortedMap<BrokerId, Directories>,
+    /// How often a broker, a doubt about it, or one of these partitions has changed.
     version: u64,
     /// The last time that the controller was given.
     now: Monotonic,
 }
 
 impl Leaderless {
-    fn since(since: Monotonic) -> Self {
-        Self { since, answers: Answers::new() }
+    fn since(since: Monotonic, partition: &PartitionImage) -> Self {
+        Self { since, leader_epoch: partition.leader_epoch, answers: Answers::new() }
     }
 }
 
@@ -110,9 +133,29 @@ impl UncleanRecovery {
     pub(super) fn resume(image: &Image) -> Self {
         let partitions = image.topics.iter().flat_map(|topic| {
             let leaderless = topic.partitions.iter().filter(|(_, partition)| is_leaderless(partition));
-            leaderless.map(|(&index, _)| ((topic.id, index), Leaderless::since(Monotonic::default())))
+            leaderless
+                .map(|(&index, partition)| ((topic.id, index), Leaderless::since(Monotonic::default(), partition)))
         });
-        Self { leaderless: partitions.collect(), ..Self::default() }
+        let mut recovery = Self { leaderless: partitions.collect(), ..Self::default() };
+        recovery.compare_directories(image);
+        recovery
+    }
+
+    /// Notes which brokers have lost a log directory.
+    fn compare_directories(&mut self, image: &Image) {
+        self.directories.retain(|id, _| image.cluster.broker(*id).is_some());
+        for broker in image.cluster.brokers.values() {
+            let known = self.directories.entry(broker.id).or_insert(Directories { online: Vec::new(), lost_at: None });
+            if known.online.iter().any(|directory| !broker.log_dirs.contains(directory)) {
+                known.lost_at = Some(self.now);
+            }
+            known.online.clone_from(&broker.log_dirs);
+        }
+    }
+
+    /// Notes that a broker is doubted now, or no longer. A doubted broker is not elected, even with the longest log.
+    pub(super) fn doubt_changed(&mut self) {
+        self.version += 1;
     }
 
     /// Takes note of a record that was replayed.
@@ -120,8 +163,8 @@ impl UncleanRecovery {
         match *changed {
             Changed::Partition(key) => {
                 let partition = image.topics.by_id(key.0).and_then(|topic| topic.partitions.get(&key.1));
-                if partition.is_some_and(is_leaderless) {
-                    self.leaderless.entry(key).or_insert_with(|| Leaderless::since(self.now));
+                if let Some(partition) = partition.filter(|partition| is_leaderless(partition)) {
+                    self.leaderless.entry(key).or_insert_with(|| Leaderless::since(self.now, partition));
                 } else if self.leaderless.remove(&key).is_none() {
                     return;
                 }
@@ -129,6 +172,7 @@ impl UncleanRecovery {
             Changed::TopicRemoved(id) => self.leaderless.retain(|key, _| key.0 != id),
             Changed::Broker => {
                 self.long_gone.retain(|id| image.cluster.broker(*id).is_some_and(|broker| broker.fenced));
+                self.compare_directories(image);
             }
             Changed::Nothing => return,
         }
@@ -196,7 +240,7 @@ impl Controller {
         broker: BrokerId,
         after: Option<PartitionKey>,
         max: usize,
-    ) -> Vec<(PartitionKey, Arc<str>)> {
+    ) -> Vec<(Question, Arc<str>)> {
         let Some(registration) = self.image().cluster.broker(broker).filter(|broker| broker.is_active()) else {
             return Vec::new();
         };
@@ -207,7 +251,7 @@ impl Controller {
             let is_wanted = partition.replicas.contains(&broker)
                 && may_have_log(registration, partition)
                 && log_end(&leaderless.answers, registration).is_none();
-            is_wanted.then(|| (*key, Arc::clone(&topic.name)))
+            is_wanted.then(|| (Question { key: *key, leader_epoch: partition.leader_epoch }, Arc::clone(&topic.name)))
         });
         unknown.take(max).collect()
     }
@@ -222,13 +266,34 @@ impl Controller {
         self.recovery.long_gone.extend(brokers);
     }
 
+    /// Notes which brokers may have lost a log directory less than [`UNWRITTEN_MS`] before this controller became
+    /// active, which is `now`.
+    pub fn note_lost_directories(&mut self, has_lost: impl Fn(BrokerId) -> bool, now: Monotonic) {
+        for (id, directories) in &mut self.recovery.directories {
+            directories.lost_at = has_lost(*id).then_some(now);
+        }
+    }
+
+    /// Whether a replica is in a log directory that its broker no longer has.
+    pub(super) fn is_directory_away(&self) -> bool {
+        let image = self.image();
+        let is_away = |partition: &PartitionImage| {
+            let mut brokers = partition.replicas.iter().filter_map(|id| image.cluster.broker(*id));
+            brokers.any(|broker| !may_have_log(broker, partition))
+        };
+        image.topics.iter().any(|topic| topic.partitions.values().any(is_away))
+    }
+
     /// Notes where the logs of a broker end; `None` for one that it cannot open.
     ///
     /// # Arguments
     /// - `epoch`: the broker epoch in which it was asked.
-    pub fn note_log_ends(&mut self, broker: BrokerId, epoch: i64, ends: &[(PartitionKey, Option<LogEnd>)]) {
-        for &(key, end) in ends {
-            if let Some(leaderless) = self.recovery.leaderless.get_mut(&key) {
+    pub fn note_log_ends(&mut self, broker: BrokerId, epoch: i64, ends: &[(Question, Option<LogEnd>)]) {
+        for &(question, end) in ends {
+            // The partition may have had a leader since the question.
+            if let Some(leaderless) = self.recovery.leaderless.get_mut(&question.key)
+                && leaderless.leader_epoch <= question.leader_epoch
+            {
                 leaderless.answers.insert(broker, Answer { epoch, end });
             }
         }
@@ -236,12 +301,12 @@ impl Controller {
 
     /// Notes that a broker has answered without knowing these partitions. It may only be behind, so that counts only
     /// for replicas that it has called lost.
-    pub fn note_unknown_logs(&mut self, broker: BrokerId, epoch: i64, keys: &[PartitionKey]) {
-        let is_lost = |key: &&PartitionKey| {
+    pub fn note_unknown_logs(&mut self, broker: BrokerId, epoch: i64, questions: &[Question]) {
+        let is_lost = |Question { key, .. }: &&Question| {
             let partition = self.image().topics.by_id(key.0).and_then(|topic| topic.partitions.get(&key.1));
             partition.is_some_and(|partition| partition.directory(broker) == Some(directory::LOST))
         };
-        let ends: Vec<_> = keys.iter().filter(is_lost).map(|key| (*key, None)).collect();
+        let ends: Vec<_> = questions.iter().filter(is_lost).map(|question| (*question, None)).collect();
         self.note_log_ends(broker, epoch, &ends);
     }
 
@@ -283,7 +348,7 @@ impl Controller {
     /// Whether the logs of a leaderless partition have to be compared, and all logs that matter are known.
     fn are_comparable(
         &self,
-        Leaderless { since, answers }: &Leaderless,
+        Leaderless { since, answers, .. }: &Leaderless,
         partition: &PartitionImage,
         sessions: &Sessions,
     ) -> bool {
@@ -304,8 +369,13 @@ impl Controller {
         if needed.is_empty() || needed.iter().any(|broker| log_end(answers, broker).is_none()) {
             return false;
         }
-        let is_silent =
-            |broker: &&BrokerRegistration| may_have_log(broker, partition) && answer(answers, broker).is_none();
+        let is_silent = |broker: &&BrokerRegistration| match may_have_log(broker, partition) {
+            true => answer(answers, broker).is_none(),
+            false => {
+                let lost_at = self.recovery.directories.get(&broker.id).and_then(|known| known.lost_at);
+                lost_at.is_some_and(|at| *since < at.plus_ms(UNWRITTEN_MS))
+            }
+        };
         let may_have_more = |broker: &BrokerRegistration| {
             let is_at_work = broker.is_active() && !self.doubted.contains_key(&broker.id);
             let was_here = *since < sessions.last_heard(broker.id).plus_ms(UNWRITTEN_MS);

@@ -248,4 +248,12 @@ impl Partition {
     pub fn check_leader(&self, epoch: LeaderEpoch) -> Result<(), ReadError> {
         self.inner().check_leader(epoch)
     }
+
+    /// Checks only the epoch.
+    ///
+    /// # Errors
+    /// [`ReadError::FencedEpoch`], [`ReadError::UnknownEpoch`].
+    pub fn check_epoch(&self, epoch: LeaderEpoch) -> Result<(), ReadError> {
+        self.inner().check_epoch(epoch)
+    }
 }

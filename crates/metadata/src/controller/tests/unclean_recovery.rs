@@ -9,7 +9,7 @@ use protocol::{
 
 use super::*;
 use crate::{
-    controller::unclean_recovery::{LogEnd, PartitionKey, UNWRITTEN_MS},
+    controller::unclean_recovery::{LogEnd, PartitionKey, Question, UNWRITTEN_MS},
     image::{LeaderRecoveryState, directory},
 };
 
@@ -54,11 +54,11 @@ fn assign(world: &mut World, id: i32, directory: Uuid) {
 /// A broker that is asked says where its log ends, and the controller decides.
 fn answer(world: &mut World, id: i32, epoch: i32, offset: i64) {
     let wanted = world.controller.logs_to_compare(BrokerId(id), None, 10);
-    let [(key, name)] = &wanted[..] else { panic!("broker {id} is not asked: {wanted:?}") };
+    let [(question, name)] = &wanted[..] else { panic!("broker {id} is not asked: {wanted:?}") };
     assert_eq!(&**name, "t");
     let end = LogEnd { epoch: LeaderEpoch(epoch), offset: Offset(offset) };
-    world.controller.note_log_ends(BrokerId(id), world.epoch(id), &[(*key, Some(end))]);
-    decide(world, *key);
+    world.controller.note_log_ends(BrokerId(id), world.epoch(id), &[(*question, Some(end))]);
+    decide(world, question.key);
 }
 
 fn decide(world: &mut World, key: PartitionKey) {
@@ -111,7 +111,11 @@ fn a_replica_that_has_left_its_place_on_a_full_disk_is_compared_too() {
     assert_eq!(leader(&world), Some(2));
 
     let (mut world, key, _) = waiting();
-    world.controller.note_unknown_logs(BrokerId(2), world.epoch(2), &[key]);
+    world.controller.note_unknown_logs(
+        BrokerId(2),
+        world.epoch(2),
+        &[Question { key, leader_epoch: world.partition("t", 0).leader_epoch }],
+    );
     decide(&mut world, key);
     assert_eq!(leader(&world), Some(1), "a replica that is really lost holds up nothing");
 }
@@ -197,14 +201,87 @@ fn a_new_controller_waits_for_a_broker_unless_the_log_says_that_it_was_long_gone
 }
 
 #[test]
-fn the_log_notes_the_time_once_after_a_broker_was_fenced() {
+fn the_log_notes_the_time_while_a_broker_is_fenced() {
     let mut world = last_of_two(0);
     let mut timetable = Timetable::begin(world.controller.layers(), world.now);
     assert_eq!(pass(&mut world, &mut timetable, 0), []);
     assert_eq!(pass(&mut world, &mut timetable, UNWRITTEN_MS - 1), []);
     assert_eq!(world.controller.next_due(&world.sessions, &timetable), world.now.plus_ms(1));
     assert_eq!(pass(&mut world, &mut timetable, 1), [Due::Time]);
-    assert_eq!(pass(&mut world, &mut timetable, 2 * UNWRITTEN_MS), []);
+    assert_eq!(pass(&mut world, &mut timetable, UNWRITTEN_MS), [Due::Time]);
+    restart(&mut world, 2);
+    for _ in 0..2 {
+        assert_eq!(pass(&mut world, &mut timetable, UNWRITTEN_MS), []);
+    }
+}
+
+/// Broker 2 returns without the directory of its replica.
+fn lose_directory(world: &mut World) {
+    let request = BrokerRegistrationRequest { log_dirs: vec![Uuid([0xee; 16])], ..registration_of(2, 0xee) };
+    let outcome = world.controller.register_broker(&request, Former::Gone, Offset(world.log_end)).unwrap();
+    world.apply(outcome);
+    world.beat(2, false);
+}
+
+#[test]
+fn a_replica_whose_directory_failed_shortly_before_the_last_one_in_sync_may_have_more() {
+    for (ms, leads) in [(UNWRITTEN_MS, Some(1)), (UNWRITTEN_MS - 1, None)] {
+        let mut world = World::of(2);
+        world.create_on("t", &[&[1, 2]]);
+        lose_directory(&mut world);
+        world.now = world.now.plus_ms(ms);
+        restart(&mut world, 1);
+        answer(&mut world, 1, 0, 100);
+        assert_eq!(leader(&world), leads);
+        if leads.is_none() {
+            restart(&mut world, 2);
+            answer(&mut world, 2, 0, 110);
+            assert_eq!(leader(&world), Some(2));
+        }
+    }
+}
+
+#[test]
+fn the_log_notes_the_time_while_a_directory_is_away() {
+    let mut world = World::of(2);
+    world.create_on("t", &[&[1, 2]]);
+    let mut timetable = Timetable::begin(world.controller.layers(), world.now);
+    for ms in [0, UNWRITTEN_MS] {
+        assert_eq!(pass(&mut world, &mut timetable, ms), []);
+    }
+    lose_directory(&mut world);
+    assert_eq!(pass(&mut world, &mut timetable, 0), []);
+    for _ in 0..2 {
+        assert_eq!(pass(&mut world, &mut timetable, UNWRITTEN_MS), [Due::Time]);
+    }
+}
+
+#[test]
+fn an_answer_from_before_the_last_leader_does_not_count() {
+    let mut world = last_of_two(0);
+    restart(&mut world, 2);
+    let early = world.controller.logs_to_compare(BrokerId(2), None, 1)[0].0;
+    assert_eq!(early.leader_epoch, world.partition("t", 0).leader_epoch);
+    answer(&mut world, 2, 0, 90);
+    assert_eq!(leader(&world), Some(1));
+    restart(&mut world, 1);
+    let end = LogEnd { epoch: LeaderEpoch(0), offset: Offset(90) };
+    world.controller.note_log_ends(BrokerId(2), world.epoch(2), &[(early, Some(end))]);
+    answer(&mut world, 1, 0, 95);
+    assert_eq!(leader(&world), None, "broker 2 may have fetched more since");
+}
+
+#[test]
+fn the_longest_log_leads_once_its_broker_is_no_longer_doubted() {
+    let mut world = last_of_two(0);
+    let mut timetable = Timetable::begin(world.controller.layers(), world.now);
+    restart(&mut world, 2);
+    world.controller.note_refusing(BrokerId(2), true);
+    answer(&mut world, 2, 0, 110);
+    assert_eq!(pass(&mut world, &mut timetable, 0), []);
+    world.controller.note_refusing(BrokerId(2), false);
+    assert_eq!(pass(&mut world, &mut timetable, 0), [Due::Recover(1)]);
+    assert_eq!(leader(&world), Some(2));
 }
 
 #[test]
@@ -273,8 +350,8 @@ fn a_log_that_cannot_be_opened_holds_up_only_what_may_need_it() {
         let fenced = BrokerHeartbeatRequest { want_fence: true, ..world.heartbeat_of(down) };
         world.ask(&fenced);
         (1..=3).for_each(|id| restart(&mut world, id));
-        let key = world.controller.logs_to_compare(NODE, None, 1)[0].0;
-        world.controller.note_log_ends(NODE, world.epoch(1), &[(key, None)]);
+        let question = world.controller.logs_to_compare(NODE, None, 1)[0].0;
+        world.controller.note_log_ends(NODE, world.epoch(1), &[(question, None)]);
         answer(&mut world, 2, 0, 300);
         answer(&mut world, 3, 0, 300);
         assert_eq!(leader(&world), leads, "broker {down} was not in sync");
