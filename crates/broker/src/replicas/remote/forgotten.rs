@@ -11,11 +11,16 @@ use replication::remote_log::PartitionKey;
 use super::{RemoteLogManager, store::RemoteStore};
 use crate::replicas::partition::Partition;
 
+/// How long to wait after the store has denied a listing. Credentials that have expired cause that, too.
+const DENIED_MS: u64 = 600_000;
+
 /// What the last listing of a partition has shown.
 #[derive(Clone, Debug)]
 pub(super) enum Listed {
-    /// The metadata know all its copies, or this node may not list them.
+    /// The metadata know all its copies.
     Known,
+    /// This node may not list them, and tries again at this time.
+    Denied(Monotonic),
     /// They did not know some, but this node may not have read the latest records.
     Doubted,
     /// They do not know so many copies of this topic.
@@ -31,7 +36,7 @@ impl RemoteLogManager {
     pub fn forgotten(&self, count: usize) -> Vec<(Arc<str>, i32, usize)> {
         let of = |((_, index), listed): (&PartitionKey, &Listed)| match listed {
             Listed::Forgotten(topic, copies) => Some((Arc::clone(topic), *index, *copies)),
-            Listed::Known | Listed::Doubted => None,
+            Listed::Known | Listed::Denied(_) | Listed::Doubted => None,
         };
         self.inspector.lock().listings.iter().filter_map(of).take(count).collect()
     }
@@ -40,7 +45,7 @@ impl RemoteLogManager {
     pub(super) fn find_forgotten(&self, store: &RemoteStore, partition: &Partition, now: Monotonic) {
         let key = partition.key();
         let before = self.inspector.lock().listings.get(&key).cloned();
-        if matches!(before, Some(Listed::Known)) {
+        if matches!(before, Some(Listed::Known)) || matches!(before, Some(Listed::Denied(until)) if now < until) {
             return;
         }
         if !partition.is_led() {
@@ -53,7 +58,12 @@ impl RemoteLogManager {
         let in_store = match store.complete_copies(partition.topic(), key) {
             Ok(copies) => copies,
             // The right to list a bucket is optional.
-            Err(error) if error.source.kind() == std::io::ErrorKind::PermissionDenied => Vec::new(),
+            Err(error) if error.source.kind() == std::io::ErrorKind::PermissionDenied => {
+                if !matches!(before, Some(Listed::Forgotten(..))) {
+                    self.inspector.lock().listings.insert(key, Listed::Denied(now.plus_ms(DENIED_MS)));
+                }
+                return;
+            }
             Err(error) => return tracing::debug!(?partition, %error, "cannot list the copies yet"),
         };
         let view = partition.view();
@@ -67,7 +77,7 @@ impl RemoteLogManager {
         };
         let listed = match before {
             _ if count == 0 => Listed::Known,
-            None => Listed::Doubted,
+            None | Some(Listed::Denied(_)) => Listed::Doubted,
             Some(_) => Listed::Forgotten(partition.topic().into(), count),
         };
         if let (Some(Listed::Doubted), Listed::Forgotten(..)) = (&before, &listed) {
