@@ -35,6 +35,7 @@ use storage::{
 
 use crate::{answer::Promise, notify::Notify, outbox::Outbox};
 
+mod addresses;
 mod commits;
 mod configured;
 pub mod contacts;
@@ -50,6 +51,7 @@ use commits::Commits;
 use exchange::Exchange;
 use messages::Here;
 
+pub use configured::check_voters;
 pub use exchange::Told;
 
 pub(crate) use load::replay_batch;
@@ -118,6 +120,7 @@ pub struct Quorum {
     outbox: Arc<Outbox>,
     /// Nodes that are being asked whether they can become voters, with their addresses.
     greeted: Mutex<SortedMap<BrokerId, (String, u16)>>,
+    fallback: addresses::Fallback,
     here: Here,
     request_timeout_ms: u64,
     work: Arc<Notify>,
@@ -368,22 +371,6 @@ impl Quorum {
     #[must_use]
     pub fn leader(&self) -> Option<BrokerId> {
         self.replica.lock().raft.leader()
-    }
-
-    /// The host and port where the controller of a node listens for other controllers and for brokers, if that is
-    /// known. It may have other listeners, too.
-    #[must_use]
-    pub fn address_of(&self, id: BrokerId) -> Option<(String, u16)> {
-        let replica = self.replica.lock();
-        let endpoint = replica.raft.endpoints_of(id).iter().find(|endpoint| endpoint.name == self.here.listener)?;
-        Some((endpoint.host.clone(), endpoint.port))
-    }
-
-    /// Where to send a node requests about the voters. Includes nodes that are [about to become voters](Self::greet).
-    #[must_use]
-    pub(crate) fn address_of_voter(&self, id: BrokerId) -> Option<(String, u16)> {
-        let greeted = self.greeted.lock().get(&id).cloned();
-        greeted.or_else(|| self.address_of(id))
     }
 
     /// What this node needs to read the messages of other replicas.

@@ -11,8 +11,7 @@
 //!     "votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}                       kraft.version 1
 //! ```
 //!
-//! `-1` means "none". In version 0, the cluster id, the applied offset and the voters are written as in Kafka, but
-//! never read.
+//! `-1` means "none". In version 0, the cluster id and the applied offset are written as in Kafka, but never read.
 //!
 //! Source: Kafka `FileQuorumStateStore`, `ElectionState`.
 
@@ -63,6 +62,16 @@ impl ElectionState {
             }
         };
         Ok(Self { epoch: LeaderEpoch(epoch), leader: id(&value, "leaderId")?, voted })
+    }
+
+    /// The ids of the voters in a `quorum-state` of version 0, in ascending order; `None` if it does not list them.
+    #[must_use]
+    pub fn static_voters(text: &str) -> Option<Vec<i32>> {
+        let value: Value = serde_json::from_str(text.lines().next()?).ok()?;
+        let voters = value.get("currentVoters")?.as_array()?.iter();
+        let mut ids: Vec<i32> = voters.map(|voter| Some(id(voter, "voterId").ok()??.0)).collect::<Option<_>>()?;
+        ids.sort_unstable();
+        Some(ids)
     }
 
     /// Formats `quorum-state` without a newline, as Kafka does at this level of `kraft.version`.
@@ -153,6 +162,8 @@ mod tests {
         assert_eq!(ElectionState::parse(OBSERVED), Ok(state));
         assert_eq!(state.to_text(1, &VoterSet::default()), OBSERVED);
         let voters = VoterSet::from_static("1@a:1,2@b:2", "C").unwrap();
+        assert_eq!(ElectionState::static_voters(OBSERVED), None);
+        assert_eq!(ElectionState::static_voters(&state.to_text(0, &voters)), Some(vec![1, 2]));
         assert_eq!(
             state.to_text(0, &voters),
             r#"{"clusterId":"","leaderId":1,"leaderEpoch":1,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":1},{"voterId":2}],"data_version":0}"#

@@ -7,7 +7,10 @@ use protocol::{
 };
 
 use super::Node;
-use crate::{outbox::Destination, quorum::contacts::Contact};
+use crate::{
+    outbox::{Destination, NoResponse},
+    quorum::contacts::Contact,
+};
 
 fn nodes(ids: &[BrokerId]) -> String {
     ids.iter().map(|id| format!("node {id}")).collect::<Vec<_>>().join(" and ")
@@ -71,6 +74,7 @@ impl Node {
         };
         let awaited = self.quorum.awaited_voters();
         let is_recovering = awaited.is_some();
+        let mut may_run = false;
         let (mut told, mut may_pass) = (Vec::<(String, String)>::new(), true);
         for (destination, contact) in contacts {
             // Bootstrap servers are often voters as well: list each address once.
@@ -83,13 +87,19 @@ impl Node {
             let is_own = own.any(|own| Address { host: own.host.clone(), port: own.port }.to_string() == address);
             // The earlier disk of this node may have led.
             may_pass &= contact.may_pass() || is_recovering && matches!(contact, Contact::NamesThis(_));
+            // A node that closes the connection may well run, and refuse this one.
+            may_run |= contact == Contact::Silent(NoResponse::Disconnected);
             told.push((address, if is_own { "is this node itself".to_owned() } else { contact.to_string() }));
         }
         let told = told.into_iter().map(|(address, what)| format!("{address} {what}")).collect::<Vec<_>>().join("; ");
         let advice = match awaited {
             Some(awaited) if !awaited.is_empty() && may_pass => {
                 let ids = nodes(&awaited);
-                format!("This controller began with an empty disk, so it votes only once all voters run: start {ids}")
+                let until = if may_run { "answer: it waits for" } else { "run: start" };
+                format!(
+                    "This controller began with an empty disk or new voters, so it votes only once all voters \
+                     {until} {ids}"
+                )
             }
             _ if !may_pass => "Correct that".to_owned(),
             Some(_) if self.quorum.voters().is_empty() => {

@@ -2,67 +2,104 @@
 //!
 //! Each node has its own list of static voters. While the lists differ, a majority of one and a majority of another may
 //! have no voter in common. Both then elect a leader, and commit different metadata. A node cannot see the lists of the
-//! others. So it keeps the ids of its own in `milena.voters`, and does not start as a controller with other ids until
-//! someone deletes that file.
+//! others. But `quorum-state` has its own last list, also if Apache Kafka wrote it. A controller does not start with
+//! other ids until someone writes them into `milena.voters`.
 //!
-//! On a node that is only a broker, the file is empty. Its log may lack committed records, so as a new voter it has to
+//! After such a change, a majority of the new voters may lack committed records. So each has to
 //! [recover](raft::Config::must_recover), like one with an empty disk.
 
 use std::path::{Path, PathBuf};
 
-use storage::{
-    DiskError,
-    disk::{Disk, read_file, replace_file},
-};
+use metadata::{config::ServerConfig, topic_name::CLUSTER_METADATA};
+use protocol::types::LeaderEpoch;
+use raft::{ElectionState, QUORUM_STATE_FILE, VoterSet};
+use storage::disk::{Disk, read_file, replace_file};
 
-use super::LoadError;
+use super::{LoadError, load::QUORUM_STATE_BYTES_MAX, marks};
 
-const VOTERS_FILE: &str = "milena.voters";
+const CONFIRMATION_FILE: &str = "milena.voters";
 
 /// Far more than the ids of all voters take.
-const BYTES_MAX: u64 = 4096;
+const CONFIRMATION_BYTES_MAX: u64 = 4096;
 
-/// The voters among which a node was one at its last start, and is one now.
+/// Checks `controller.quorum.voters` against the last start, as a start does. Opens no log, and writes nothing.
+///
+/// # Errors
+/// [`LoadError::OtherVoters`], or a file cannot be read.
+pub fn check_voters(disk: &dyn Disk, config: &ServerConfig) -> Result<(), LoadError> {
+    let dir = Path::new(&config.metadata_log_dir).join(format!("{CLUSTER_METADATA}-0"));
+    Configured::check(disk, &dir, config).map(drop)
+}
+
+/// How the static voters compare with those of the last start.
 pub(super) struct Configured {
-    path: PathBuf,
-    before: Option<Vec<i32>>,
-    now: Vec<i32>,
+    dir: PathBuf,
+    /// The content of `quorum-state`, if that names other voters.
+    outdated: Option<ElectionState>,
 }
 
 impl Configured {
-    pub(super) fn read(disk: &dyn Disk, dir: &Path, now: Vec<i32>) -> Result<Self, DiskError> {
-        let path = dir.join(VOTERS_FILE);
-        let ids = |text: &str| text.split_whitespace().filter_map(|id| id.parse().ok()).collect();
-        let before = match read_file(disk, &path, BYTES_MAX) {
-            Ok(bytes) => Some(ids(&String::from_utf8_lossy(&bytes))),
-            Err(error) if error.is_missing() => None,
-            Err(error) => return Err(error),
+    /// Refuses other voters on a controller, unless they are confirmed. A voter may become a broker: the others then
+    /// have to confirm that.
+    pub(super) fn check(disk: &dyn Disk, dir: &Path, config: &ServerConfig) -> Result<Self, LoadError> {
+        let mut now: Vec<i32> = config.quorum_voters.iter().map(|voter| voter.id).collect();
+        now.sort_unstable();
+        let text = read(disk, &dir.join(QUORUM_STATE_FILE), QUORUM_STATE_BYTES_MAX)?;
+        // Before the first election, there is nothing to lose.
+        let election = ElectionState::parse(&text).ok().filter(|election| election.epoch > LeaderEpoch(0));
+        let before = election.and(ElectionState::static_voters(&text));
+        let Some(before) = before.filter(|before| !now.is_empty() && *before != now) else {
+            return Ok(Self { dir: dir.to_owned(), outdated: None });
         };
-        Ok(Self { path, before, now })
+        // This node has not counted in any quorum, and will ask all others before it does.
+        let is_newcomer = before.is_empty() && now.len() > 1 && marks::is_recovering(disk, dir);
+        let file = dir.join(CONFIRMATION_FILE);
+        if config.roles.controller && !is_newcomer && ids(&read(disk, &file, CONFIRMATION_BYTES_MAX)?) != now {
+            return Err(LoadError::OtherVoters { file, lists: [before, now] });
+        }
+        Ok(Self { dir: dir.to_owned(), outdated: election })
     }
 
-    /// Refuses another list than the last one. A voter may become a broker: the others then have to confirm that.
-    pub(super) fn check(&self) -> Result<(), LoadError> {
-        match &self.before {
-            Some(before) if !before.is_empty() && !self.now.is_empty() && *before != self.now => {
-                Err(LoadError::OtherVoters { file: self.path.clone(), lists: [before.clone(), self.now.clone()] })
-            }
-            _ => Ok(()),
+    pub(super) fn has_changed(&self) -> bool {
+        self.outdated.is_some()
+    }
+
+    /// Writes down the voters of this start, and removes the confirmation, so that it permits no later change.
+    pub(super) fn write(&self, disk: &dyn Disk, voters: &VoterSet) {
+        let written = self.outdated.map_or(Ok(()), |election| {
+            replace_file(disk, &self.dir.join(QUORUM_STATE_FILE), election.to_text(0, voters).as_bytes())
+        });
+        let file = self.dir.join(CONFIRMATION_FILE);
+        if let Err(error) = written.and_then(|()| if disk.size(&file).is_ok() { disk.unlink(&file) } else { Ok(()) }) {
+            tracing::warn!(%error, "cannot write down the voters of this start");
         }
     }
+}
 
-    /// Whether this node was only a broker, and is a voter now.
-    pub(super) fn is_new_voter(&self) -> bool {
-        self.before.as_ref().is_some_and(Vec::is_empty) && !self.now.is_empty()
+/// The text of a file; empty if there is none.
+fn read(disk: &dyn Disk, path: &Path, bytes_max: u64) -> Result<String, LoadError> {
+    match read_file(disk, path, bytes_max) {
+        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+        Err(error) if error.is_missing() => Ok(String::new()),
+        Err(error) => Err(error.into()),
     }
+}
 
-    /// Writes down the list of this start.
-    pub(super) fn write(&self, disk: &dyn Disk) {
-        let text = self.now.iter().map(|id| format!("{id}\n")).collect::<String>();
-        if self.before.as_ref() != Some(&self.now)
-            && let Err(error) = replace_file(disk, &self.path, text.as_bytes())
-        {
-            tracing::warn!(%error, "cannot write down the voters, so the next start cannot compare them");
+/// The numbers in a text, in ascending order. PowerShell writes UTF-16, which has a NUL beside each digit.
+fn ids(text: &str) -> Vec<i32> {
+    let text = text.replace('\0', "");
+    let mut ids: Vec<i32> = text.split(|c: char| !c.is_ascii_digit()).flat_map(str::parse).collect();
+    ids.sort_unstable();
+    ids
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_confirmation_is_read_however_it_was_saved() {
+        let utf16 = "\u{feff}1, 12\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
+        for bytes in [&b"1 12\n"[..], b"[12,1]", b"\xef\xbb\xbf1\r\n12\r\n", &utf16] {
+            assert_eq!(super::ids(&String::from_utf8_lossy(bytes)), [1, 12]);
         }
     }
 }

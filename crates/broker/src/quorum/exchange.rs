@@ -44,7 +44,8 @@ pub struct Told {
 /// The requests of this replica to others. Lock this to give raft an input.
 #[derive(Debug, Default)]
 pub(super) struct Exchange {
-    asked: Vec<(RequestId, Request, PendingResponse)>,
+    /// Each with whether it went to the address in `controller.quorum.voters`.
+    asked: Vec<(RequestId, Request, PendingResponse, bool)>,
     last_token: u64,
     /// When another replica last answered, whatever it said.
     heard_at: Monotonic,
@@ -89,7 +90,7 @@ impl Quorum {
     pub(super) fn hear_answers(&self, exchange: &mut Exchange, now: Now) {
         let waker = self.waker();
         let mut at = 0;
-        while let Some((id, request, asked)) = exchange.asked.get_mut(at) {
+        while let Some((id, request, asked, is_fallback)) = exchange.asked.get_mut(at) {
             let Poll::Ready(answer) = asked.poll(now.mono, &waker) else {
                 at += 1;
                 continue;
@@ -100,6 +101,9 @@ impl Quorum {
                 Ok(response) => Contact::of(response, &self.here),
                 Err(why) => Contact::Silent(*why),
             };
+            if let (Contact::Silent(_), Destination::Quorum(voter)) = (contact, destination) {
+                self.fallback.note_silent(voter, *is_fallback);
+            }
             exchange.contacts.insert(destination, contact);
             let input = match answer {
                 Ok(response) => Input::Answered { id, response: self.with_room(response, now) },
@@ -163,7 +167,8 @@ impl Quorum {
                     };
                     let deadline = now.mono.plus_ms(self.request_timeout_ms);
                     let asked = self.here.ask(&self.outbox, destination, &request, deadline);
-                    exchange.asked.push((id, request, asked));
+                    let is_fallback = matches!(to, Peer::Replica(voter) if self.fallback.is_in_use(voter));
+                    exchange.asked.push((id, request, asked, is_fallback));
                     Ok(())
                 }
                 Effect::SnapshotPart { id, position, bytes } => {

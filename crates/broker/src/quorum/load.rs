@@ -31,7 +31,7 @@ use storage::{
     disk::{Disk, read_file},
 };
 
-use super::{AppendFailed, Quorum, Replica, configured::Configured, marks, messages::Here};
+use super::{AppendFailed, Quorum, Replica, addresses::Fallback, configured::Configured, marks, messages::Here};
 use crate::{
     notify::Notify,
     outbox::Outbox,
@@ -40,6 +40,8 @@ use crate::{
 
 /// The largest snapshot that is read.
 pub(super) const SNAPSHOT_BYTES_MAX: u64 = 4 << 30;
+
+pub(super) const QUORUM_STATE_BYTES_MAX: u64 = 1 << 20;
 
 /// The largest batch that is decompressed.
 const DECOMPRESSED_MAX: usize = 64 << 20;
@@ -76,11 +78,18 @@ pub enum LoadError {
         /// The id of the directory, and the one that the metadata log names.
         directories: [Uuid; 2],
     },
+    /// This node is the only voter and has had metadata, but its metadata log is empty.
+    Gone {
+        /// The directory of the metadata log.
+        dir: PathBuf,
+        /// What shows that there were metadata.
+        trace: PathBuf,
+    },
     /// `controller.quorum.voters` names other nodes than at the last start.
     OtherVoters {
-        /// The file that names the voters of the last start.
+        /// The file that would confirm the change.
         file: PathBuf,
-        /// Their ids, and those of today.
+        /// The ids of the last start, and those of today.
         lists: [Vec<i32>; 2],
     },
     /// The log could not be written.
@@ -102,16 +111,25 @@ impl fmt::Display for LoadError {
             ),
             Self::OtherDirectory { dir, directories: [own, voter] } => write!(
                 f,
-                "{}: meta.properties says directory.id={own}, but the only voter of the metadata quorum is this node with \
-                 the directory {voter}",
+                "{}: meta.properties says directory.id={own}, but the only voter of the metadata quorum is this node \
+                 with the directory {voter}",
                 dir.display()
+            ),
+            Self::Gone { dir, trace } => write!(
+                f,
+                "the metadata log {} is missing or empty, but {} shows that this node has had one. It knows no other \
+                 controller, so it would forget all topics, users and ACLs. Put the metadata log back, correct \
+                 metadata.log.dir, or name the other controllers. To begin a new cluster, format empty directories",
+                dir.display(),
+                trace.display()
             ),
             Self::OtherVoters { file, lists: [before, now] } => write!(
                 f,
                 "controller.quorum.voters had the nodes {before:?} at the last start, and has {now:?} now. Nodes with \
                  different lists can elect two leaders, and lose records. Restore the list: `milena controller add` and \
                  `remove` change the voters safely. To change it anyway, stop all controllers, give all nodes the new \
-                 list, and delete this file on each controller: {}",
+                 list, and write \"{}\" into this file on each controller: {}",
+                now.iter().map(i32::to_string).collect::<Vec<_>>().join(" "),
                 file.display()
             ),
             Self::Append(error) => write!(f, "the metadata log cannot be written: {error}"),
@@ -141,9 +159,18 @@ pub struct Loaded {
 
 /// Opens the metadata log of `dir`, and lets this node take part in the quorum. A sole voter is elected at once.
 ///
+/// # Arguments
+/// - `trace`: a file that shows that this node has had metadata.
+///
 /// # Errors
 /// Nothing was written, except if a write failed.
-pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) -> Result<Loaded, LoadError> {
+pub fn load(
+    dir: &LogDir,
+    trace: Option<PathBuf>,
+    config: &ServerConfig,
+    outbox: Arc<Outbox>,
+    now: Now,
+) -> Result<Loaded, LoadError> {
     let disk = Arc::clone(dir.disk());
     let path = dir.path().join(format!("{CLUSTER_METADATA}-0"));
     let node_id = BrokerId(config.node_id);
@@ -193,6 +220,11 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
     let election = load_election(&*disk, &path)?;
     let has_run = election.is_some() || log.end() > snapshot_end;
     let (local, was_recovering) = (raft_config.local, marks::was_recovering(&*disk, &path, &mut control)?);
+    let is_alone = control.voters().iter().all(|voter| voter.key.id == node_id)
+        && (!control.voters().is_empty() || config.quorum_bootstrap_servers.is_empty());
+    if let Some(trace) = trace.filter(|_| config.roles.controller && is_alone && log.end() == Offset::ZERO) {
+        return Err(LoadError::Gone { dir: path, trace });
+    }
     if control.voters().is_empty() && config.quorum_bootstrap_servers.is_empty() {
         return Err(LoadError::NoVoters { dir: dir.path().to_owned() });
     }
@@ -208,11 +240,9 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
     storage::log_dir::make_dirs(&*disk, &path)?;
     let ids = |voters: &VoterSet| voters.iter().map(|voter| voter.key.id.0).collect::<Vec<_>>();
     let (configured, named) = (ids(&static_voters(config)), ids(control.voters()));
-    let own_list = if config.roles.controller { configured.clone() } else { Vec::new() };
-    let list = (control.kraft_version() == 0).then(|| Configured::read(&*disk, &path, own_list)).transpose()?;
-    list.as_ref().map_or(Ok(()), Configured::check)?;
-    let is_new_voter = list.as_ref().is_some_and(Configured::is_new_voter);
-    raft_config.is_recovering = raft_config.must_recover(&control, election.as_ref(), was_recovering || is_new_voter);
+    let list = (control.kraft_version() == 0).then(|| Configured::check(&*disk, &path, config)).transpose()?;
+    let has_changed = list.as_ref().is_some_and(Configured::has_changed);
+    raft_config.is_recovering = raft_config.must_recover(&control, election.as_ref(), was_recovering || has_changed);
     if raft_config.is_recovering {
         // Also if the file is there: the last start may have ended before it was synced.
         let begin = || marks::begin_recovery(&*disk, &path, &control, now.wall);
@@ -223,12 +253,12 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
             }
             begun => begun,
         }?;
-        let reason = if is_new_voter { "was no voter before" } else { "began with an empty disk" };
+        let reason = if has_changed { "has a new list of voters" } else { "began with an empty disk" };
         tracing::info!("this controller {reason}, and counts once it has heard from all other voters");
     } else if was_recovering {
         marks::end_recovery(&*disk, &path)?;
     }
-    list.inspect(|list| list.write(&*disk));
+    list.inspect(|list| list.write(&*disk, control.voters()));
     if !configured.is_empty() && configured != named && !raft_config.is_recovering {
         tracing::warn!(
             ?configured,
@@ -262,6 +292,7 @@ pub fn load(dir: &LogDir, config: &ServerConfig, outbox: Arc<Outbox>, now: Now) 
         exchange: Mutex::default(),
         outbox,
         greeted: Mutex::default(),
+        fallback: Fallback::new(static_voters(config)),
         here,
         request_timeout_ms,
         work: Arc::default(),
@@ -317,7 +348,7 @@ fn epoch_at(log: &Log, offset: Offset) -> Result<Option<LeaderEpoch>, LoadError>
 
 fn load_election(disk: &dyn Disk, dir: &Path) -> Result<Option<ElectionState>, LoadError> {
     let path = dir.join(QUORUM_STATE_FILE);
-    let bytes = match read_file(disk, &path, 1 << 20) {
+    let bytes = match read_file(disk, &path, QUORUM_STATE_BYTES_MAX) {
         Ok(bytes) => bytes,
         Err(error) if error.is_missing() => return Ok(None),
         Err(error) => return Err(error.into()),

@@ -36,7 +36,7 @@ const RECOVERING_BYTES_MAX: u64 = 1 << 20;
 /// An offset and an epoch. The file has them twice, the second time inverted, which reveals a torn write.
 const MARK_BYTES: usize = 12;
 
-/// Whether the last start had to recover, and did not complete that. Tells `log` if it may be only partly read.
+/// The same as [`is_recovering`], but also tells `log` if it may be only partly read.
 pub(super) fn was_recovering(disk: &dyn Disk, dir: &Path, log: &mut ControlState) -> Result<bool, DiskError> {
     let bytes = match read_file(disk, &dir.join(RECOVERING_FILE), RECOVERING_BYTES_MAX) {
         Ok(bytes) => bytes,
@@ -47,6 +47,11 @@ pub(super) fn was_recovering(disk: &dyn Disk, dir: &Path, log: &mut ControlState
         log.on_partly_read(Snapshot::read(&bytes).ok().and_then(|snapshot| snapshot.voters));
     }
     Ok(true)
+}
+
+/// Whether the last start had to recover, and did not complete that.
+pub(super) fn is_recovering(disk: &dyn Disk, dir: &Path) -> bool {
+    disk.size(&dir.join(RECOVERING_FILE)).is_ok()
 }
 
 /// Says durably that this replica is recovering.

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | is not formatted or is another node's, or two have the same id | the node does not start |
 //! | cannot be read or written at the start | it is offline, and the node starts with the others |
+//! | is full at the start, and the metadata log is elsewhere | it is online, and its logs open once there is room |
 //! | fails to write or sync while the node runs | it is offline until the node starts again |
 //! | is offline, and was the last, or the metadata log is in it | the node stops |
 //!
@@ -261,6 +262,18 @@ impl LogDirs {
     /// The directories that can hold partitions.
     pub fn online(&self) -> impl Iterator<Item = &Arc<DataDir>> {
         self.data.iter().filter(|dir| !dir.is_offline())
+    }
+
+    /// A file or directory that only a node with metadata can have made.
+    #[must_use]
+    pub fn trace_of_metadata(&self) -> Option<PathBuf> {
+        let partition = self.data.iter().find_map(|dir| {
+            let mut partitions = dir.log_dir.partitions().into_iter();
+            let partition = partitions.find(|partition| &*partition.topic != CLUSTER_METADATA)?;
+            Some(Path::new(&dir.name).join(partition.to_string()))
+        });
+        let manifest = || Path::new(&self.metadata.name).join(storage::manifest::FILE_NAME);
+        partition.or_else(|| self.metadata.log_dir.has_manifest().then(manifest))
     }
 
     /// Whether none of `log.dirs` is offline.

@@ -210,8 +210,8 @@ impl Responder {
 
     /// Why the node is not healthy, in the words of its user.
     fn explained(&self, mut reason: String) -> String {
-        // A node that closes the connection may well run, and refuse this one.
-        if reason.contains("closed without an answer") || reason.contains("super.users lacks") {
+        // A voter that this node refuses is running.
+        if reason.contains("super.users lacks") {
             reason = reason.replace("all voters run: start ", "all voters answer: it waits for ");
         }
         let is_of_id = reason.contains("another cluster.id");

@@ -41,7 +41,7 @@ file, as most have another name there (see \"Falls back to\"). Such a line stops
 | how long records or offsets stay, `log.cleanup.policy`, `default.replication.factor`, `min.insync.replicas` or `delete.topic.enable` | the same |
 | one of Milena's own configs | always |
 
-`milena server --check --config server.properties` shows all errors and warnings of a start without starting.
+`milena server --check --config server.properties` shows the errors and warnings of a start without starting. It opens no log.
 
 Put a comment on a line of its own: in `log.retention.hours=24  # a day` it is part of the value. The file can be saved in
 UTF-8 (with or without a byte-order mark), UTF-16 or a Windows code page. Apache Kafka reads every file as Latin-1, so a

@@ -290,8 +290,8 @@ fn lost(committed: Offset, what: &str) -> Effect {
     let reason = format!(
         "{what}, but everything below {committed} was committed: committed metadata is lost in one of the logs. This \
          happens if a controller starts from an old copy of its disk, was formatted with --standalone again, or ran \
-         with other controller.quorum.voters than the rest. This node keeps its log: \"Lost disks\" in docs/clusters.md \
-         says how to go on with it, or without"
+         with other controller.quorum.voters than the rest. This node keeps its log: \"Lost disks\" in \
+         docs/clusters.md says how to go on with it, or without"
     );
     Effect::Halt { reason }
 }

@@ -107,11 +107,65 @@ fn a_voter_with_a_new_disk_is_replaced_and_one_that_is_gone_is_removed() {
     site.until(|| voters(&site).filter(|count| *count == 2));
 }
 
-/// Tries to start a controller with other voters, and deletes the file that the refusal names.
+/// Tries to start a controller with other voters, and writes the file that the refusal names.
 fn confirm_voters(site: &Site, id: i32, lists: &str) {
     let said = String::from_utf8(run(&format!("timeout 60 {}", site.server_command(id)), "").stderr).unwrap();
     assert!(said.contains(lists), "{said}");
-    fs::remove_file(said.split_once("on each controller: ").unwrap().1.lines().next().unwrap()).unwrap();
+    let (ids, file) =
+        said.split_once("and write \"").unwrap().1.split_once("\" into this file on each controller: ").unwrap();
+    fs::write(file.lines().next().unwrap(), ids).unwrap();
+}
+
+fn static_voters(site: &Site, ids: &[i32]) -> String {
+    let voters = ids.iter().map(|id| format!("{id}@{}", site.controller_address(*id))).collect::<Vec<_>>();
+    format!("controller.quorum.voters={}", voters.join(","))
+}
+
+/// Waits until no controller would wait for all others at its next start.
+fn wait_until_recovered(site: &Site, ids: &[i32]) {
+    let recovers = |id| site.path(id, "metadata/__cluster_metadata-0/milena.recovering").exists();
+    site.until(|| ids.iter().all(|id| site.log(*id).contains("started node=") && !recovers(*id)).then_some(()));
+}
+
+#[test]
+fn voters_that_stay_wait_for_the_one_of_them_that_has_all_metadata() {
+    let mut site = Site::new(&[1, 2, 3, 4, 5]);
+    (1..=5).for_each(|id| site.add(id, if id == 1 { COMBINED } else { CONTROLLER }, ""));
+    wait_until_recovered(&site, &[1, 2, 3, 4, 5]);
+    [2, 3].into_iter().for_each(|id| site.stop(id));
+    site.wait_for_brokers(1);
+    site.create("late", "");
+    site.produce("late", "a\n");
+    [1, 4, 5].into_iter().for_each(|id| site.kill(id));
+    for id in [2, 3, 1] {
+        site.configure(id, if id == 1 { COMBINED } else { CONTROLLER }, &static_voters(&site, &[1, 2, 3]));
+        confirm_voters(&site, id, "[1, 2, 3, 4, 5] at the last start, and has [1, 2, 3] now");
+        site.start(id);
+        site.until(|| site.log(id).contains("has a new list of voters").then_some(()));
+    }
+    site.wait_for_brokers(1);
+    assert_eq!(site.ok("consume late"), "a\n");
+}
+
+#[test]
+fn voters_find_each_other_if_the_log_has_only_their_old_addresses() {
+    let mut site = Site::new(&[1, 2, 3]);
+    let roles = |id| if id == 1 { COMBINED } else { CONTROLLER };
+    (1..=3).for_each(|id| site.add(id, roles(id), ""));
+    wait_until_recovered(&site, &[1, 2, 3]);
+    site.until(|| site.run("feature upgrade kraft.version=1 --yes", "").status.success().then_some(()));
+    site.create("orders", "");
+    site.produce("orders", "a\n");
+    (1..=3).for_each(|id| site.kill(id));
+    (1..=3).for_each(|id| site.move_controller(id));
+    (1..=3).for_each(|id| site.configure(id, roles(id), &static_voters(&site, &[1, 2, 3])));
+    (1..=3).for_each(|id| site.start(id));
+    site.wait_for_brokers(1);
+    assert_eq!(site.ok("consume orders"), "a\n");
+    let is_corrected = |list: String| (1..=3).all(|id| list.contains(&site.controller_address(id)));
+    site.until(|| {
+        is_corrected(String::from_utf8(site.run("controller list --output json", "").stdout).unwrap()).then_some(())
+    });
 }
 
 #[test]
@@ -119,7 +173,7 @@ fn a_voter_that_drops_others_from_its_list_begins_no_second_quorum_until_that_is
     let mut site = Site::of(&[1, 2, 3], &[]);
     site.create("orders", "--replica-assignment 1");
     (1..=3).for_each(|id| site.kill(id));
-    site.configure(1, COMBINED, &format!("controller.quorum.voters=1@{}", site.controller_address(1)));
+    site.configure(1, COMBINED, &static_voters(&site, &[1]));
     confirm_voters(&site, 1, "[1, 2, 3] at the last start, and has [1] now");
     site.start(1);
     site.wait_for_brokers(1);
@@ -133,12 +187,15 @@ fn brokers_that_become_voters_wait_for_the_one_that_has_all_metadata() {
     site.create("late", "--replica-assignment 1");
     site.produce("late", "a\n");
     site.stop(1);
-    let voters = (1..=3).map(|id| format!("{id}@{}", site.controller_address(id))).collect::<Vec<_>>().join(",");
-    (1..=3).for_each(|id| site.configure(id, COMBINED, &format!("controller.quorum.voters={voters}")));
-    [2, 3].into_iter().for_each(|id| site.start(id));
-    site.until(|| [2, 3].into_iter().all(|id| site.log(id).contains("was no voter before")).then_some(()));
-    confirm_voters(&site, 1, "[1] at the last start, and has [1, 2, 3] now");
-    site.start(1);
+    site.configure(2, COMBINED, &static_voters(&site, &[2]));
+    confirm_voters(&site, 2, "[1] at the last start, and has [2] now");
+    // That has confirmed another list than this one.
+    for id in [2, 3, 1] {
+        site.configure(id, COMBINED, &static_voters(&site, &[1, 2, 3]));
+        confirm_voters(&site, id, "[1] at the last start, and has [1, 2, 3] now");
+        site.start(id);
+        site.until(|| site.log(id).contains("has a new list of voters").then_some(()));
+    }
     site.wait_for_brokers(3);
     assert_eq!(site.ok("consume late"), "a\n");
 }
@@ -147,9 +204,7 @@ fn brokers_that_become_voters_wait_for_the_one_that_has_all_metadata() {
 fn the_log_gets_no_address_of_a_voter_that_the_others_cannot_reach() {
     let mut site = Site::new(&[1, 2, 3]);
     [(1, COMBINED), (2, CONTROLLER), (3, CONTROLLER)].into_iter().for_each(|(id, roles)| site.add(id, roles, ""));
-    // With an empty log, or with this file, a node would wait for all others at its next start.
-    let recovers = |id| site.path(id, "metadata/__cluster_metadata-0/milena.recovering").exists();
-    site.until(|| (1..=3).all(|id| site.log(id).contains("started node=") && !recovers(id)).then_some(()));
+    wait_until_recovered(&site, &[1, 2, 3]);
     // The next leader is one that has not heard the right address of node 2.
     (1..=3).for_each(|id| site.kill(id));
     [1, 3].into_iter().for_each(|id| site.start(id));
@@ -173,4 +228,34 @@ fn the_log_gets_no_address_of_a_voter_that_the_others_cannot_reach() {
         site.restart(id);
     }
     site.until(|| upgrade(&site).status.success().then_some(()));
+}
+
+#[test]
+fn the_only_controller_does_not_start_without_its_metadata_log() {
+    let mut site = Site::of(&[1], &[]);
+    site.create("orders", "");
+    site.produce("orders", "a\n");
+    site.kill(1);
+    let [log, away] = ["metadata/__cluster_metadata-0", "away"].map(|name| site.path(1, name));
+    let refusal = |site: &Site| {
+        let output = run(&format!("timeout 60 {}", site.server_command(1)), "");
+        let said = String::from_utf8(output.stderr).unwrap();
+        let words = said.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(!output.status.success() && words.contains("Put the metadata log back"), "{said}");
+    };
+    fs::rename(&log, &away).unwrap();
+    refusal(&site);
+
+    // A new disk for the metadata has no trace of its own, but the partitions are one.
+    let [home, old] = ["metadata", "old"].map(|name| site.path(1, name));
+    fs::rename(&home, &old).unwrap();
+    site.format(1, "--ignore-formatted");
+    refusal(&site);
+
+    fs::remove_dir_all(&home).unwrap();
+    fs::rename(&old, &home).unwrap();
+    fs::rename(&away, &log).unwrap();
+    site.start(1);
+    site.wait_for_brokers(1);
+    assert_eq!(site.ok("consume orders"), "a\n");
 }

@@ -116,6 +116,11 @@ impl Site {
         format!("127.0.0.1:{}", self.ports[&id][1])
     }
 
+    /// Gives the controller of a node another port, from its next [configuration](Self::configure) on.
+    pub(crate) fn move_controller(&mut self, id: i32) {
+        self.ports.get_mut(&id).unwrap()[1] = free_port();
+    }
+
     /// A file of a node: `server.properties`, `log`, `metadata`, or the log directory `data`.
     pub(crate) fn path(&self, id: i32, name: &str) -> PathBuf {
         self.home.path().join(format!("node-{id}")).join(name)
