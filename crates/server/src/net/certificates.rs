@@ -31,12 +31,11 @@ use metadata::config::{
 };
 use parking_lot::Mutex;
 use protocol::{sorted::SortedMap, types::Timestamp};
-use security::ssl::{CRL, ClientAuth, SslConfig, SslConfigError};
+use security::ssl::{ClientAuth, SslConfig, SslConfigError};
 use tls::{
     Acceptor, Connector, ListFile, ServerConfigs, Stamps, TlsError,
     expiry::{DAY_MS, Report},
     rustls::pki_types::CertificateDer,
-    stores::{Flaw, Look},
 };
 
 use super::{
@@ -143,28 +142,28 @@ pub(super) struct ListsSeen(u64);
 
 /// What one listener uses.
 #[derive(Clone, Debug)]
-struct Kept {
-    config: SslConfig,
+pub(super) struct Kept {
+    pub(super) config: SslConfig,
     stamps: Stamps,
     /// When its certificates end.
-    reports: Arc<[Report]>,
+    pub(super) reports: Arc<[Report]>,
     /// `None` if the listener is one of other nodes.
-    acceptor: Option<Acceptor>,
+    pub(super) acceptor: Option<Acceptor>,
     connector: Connector,
     /// Why newer stores cannot be used, as the log has said.
-    refused: Option<String>,
+    pub(super) refused: Option<String>,
     /// Why the node would not work after a restart with them.
-    flaw: Option<Verdict>,
+    pub(super) flaw: Option<Verdict>,
     /// The same as `refused` for its file of revoked certificates.
-    refused_lists: Option<String>,
+    pub(super) refused_lists: Option<String>,
     /// Whether newer lists make other nodes refuse this one.
-    is_revoked: bool,
+    pub(super) is_revoked: bool,
     /// The last identity with which the node has lost nothing.
-    proven: Identity,
+    pub(super) proven: Identity,
     /// What the stores in use lack of that.
-    loss: Option<Verdict>,
+    pub(super) loss: Option<Verdict>,
     /// What to replace to give it another key store.
-    place: String,
+    pub(super) place: String,
     /// Whether these stores must not be used either.
     is_closed: bool,
 }
@@ -172,11 +171,11 @@ struct Kept {
 /// The certificates of this node, by the names of the listeners.
 #[derive(Debug, Default)]
 pub struct Certificates {
-    of: SortedMap<Box<str>, Mutex<Kept>>,
+    pub(super) of: SortedMap<Box<str>, Mutex<Kept>>,
     /// How often a listener has got other lists of revoked certificates. It grows after they are in use.
     lists_changed: AtomicU64,
     /// A clock that began with the last complete look at the files, and the flaw of stores that only a start reads.
-    looked: Mutex<Option<(Clock, Option<Verdict>)>>,
+    pub(super) looked: Mutex<Option<(Clock, Option<Verdict>)>>,
     file: OnceLock<ConfigFile>,
 }
 
@@ -284,19 +283,6 @@ impl Certificates {
         self.of.values().find_map(|kept| kept.lock().why_closed())
     }
 
-    /// What the last look at the files says about a restart of this node; `None` if that is not known.
-    pub(super) fn look(&self, node: i32) -> Option<Look> {
-        // First, so that the flaw is not older than this says.
-        let (began, of_file) = self.looked.lock().clone()?;
-        let verdicts = self.of.iter().filter_map(|(listener, kept)| kept.lock().flaw_at_restart(listener));
-        let flaw = match verdicts.chain(of_file).min_by_key(|verdict| matches!(verdict, Verdict::Unknown)) {
-            Some(Verdict::Flaw(flaw)) => Some(flaw),
-            Some(Verdict::Unknown) => return None,
-            None => None,
-        };
-        Some(Look { node, age_ms: began.mono().0.div_ceil(1_000_000), flaw })
-    }
-
     /// The same as [`why_closed`](Self::why_closed) for those who have not logged in, without the reason.
     #[must_use]
     pub fn closed_listeners(&self) -> Option<String> {
@@ -398,28 +384,6 @@ impl Certificates {
         *self.looked.lock() = is_current.then_some((began, of_file));
     }
 
-    /// A start reads the stores that the file names, even where dynamic configs replace them.
-    fn flaw_of_file(&self, node: &ServerConfig) -> Option<Verdict> {
-        // A start would resolve references again, so a failure with their old values proves nothing.
-        let is_resolved = |listener: &str| {
-            let mut names = node.references.written.keys();
-            names.any(|name| is_for(name, listener) && table::find_broker(name).is_some_and(is_of_tls))
-        };
-        self.of.iter().find_map(|(listener, kept)| {
-            let Kept { config, acceptor, .. } = kept.lock().clone();
-            let ssl = node.ssl(BrokerLayers::of_file(&node.file), listener).ok().filter(|ssl| *ssl != config)?;
-            let reason = Kept::read(node, &Overrides::new(), ssl, listener, acceptor.is_some()).err()?;
-            if is_resolved(listener) {
-                return Some(Verdict::Unknown);
-            }
-            let error = CertificateError { listener: listener.to_string(), reason };
-            Some(Verdict::Flaw(Flaw {
-                why: format!("a start first reads the stores that server.properties names, and with these, {error}"),
-                helps: "put stores that work in their place, such as a copy of those in use".to_owned(),
-            }))
-        })
-    }
-
     /// Reads the revoked certificates of a listener again, if their file has changed.
     fn renew_lists(&self, node: &ServerConfig, listener: &str, kept: &Mutex<Kept>) {
         let old = kept.lock().clone();
@@ -478,7 +442,7 @@ fn ssl(node: &ServerConfig, configs: &Resolved, listener: &str) -> Result<SslCon
 
 impl Kept {
     /// Reads the stores that `configs` name, to replace these.
-    fn next(
+    pub(super) fn next(
         &self,
         node: &ServerConfig,
         configs: &Resolved,
@@ -496,66 +460,11 @@ impl Kept {
         })
     }
 
-    /// Itself, with what it lacks of `old`.
-    fn compared_with(self, old: &Self, node: &ServerConfig, listener: &str) -> Self {
-        match self.proven.loss(&old.proven, node, listener, &self.place) {
-            None => self,
-            loss => Self { loss, proven: old.proven.clone(), ..self },
-        }
-    }
-
-    /// What would go wrong after a restart with the stores that may not replace these now.
-    fn flaw_of_refused(
-        &self,
-        node: &ServerConfig,
-        configs: &Resolved,
-        listener: &str,
-        error: &CertificateError,
-    ) -> Option<Verdict> {
-        let (why, helps) = match &error.reason {
-            Reason::Changed { .. } => {
-                let new = self.next(node, configs, listener, Renew::Starting).ok()?.compared_with(self, node, listener);
-                let now = Clock::start().now().wall;
-                let Some(over) = new.reports.iter().find(|one| one.expiry.is_checked && one.is_over(now.0)) else {
-                    return new.loss;
-                };
-                (
-                    format!("{} for {} {}", over.name(), over.users(), over.ends(now.0)),
-                    format!("replace {}", over.place),
-                )
-            }
-            Reason::Apart(_) => (
-                format!("the new stores of listener {listener} and the old ones of other nodes refuse each other"),
-                "put the old stores back. Then let the trust stores of all nodes have both the old and the new CA, \
-                 before you replace a certificate"
-                    .to_owned(),
-            ),
-            _ => (error.to_string(), "correct that, or put the old stores back".to_owned()),
-        };
-        Some(Verdict::Flaw(Flaw { why, helps }))
-    }
-
-    fn flaw_at_restart(&self, listener: &str) -> Option<Verdict> {
-        // The path of the lists may come from a reference, which messages do not show.
-        let lists = self.refused_lists.as_ref().map(|_| Flaw {
-            why: format!("listener {listener} cannot use its file of revoked certificates; the log says why"),
-            helps: format!("correct the file that {CRL} names"),
-        });
-        // Newer stores would replace those in use, and have passed the lists.
-        let is_last = self.refused.is_none();
-        let revoked = (is_last && self.is_revoked).then(|| Flaw {
-            why: format!("the lists of revoked certificates refuse that of listener {listener}"),
-            helps: format!("replace {}, or correct the file that {CRL} names", self.place),
-        });
-        let (lists, revoked) = (lists.map(Verdict::Flaw), revoked.map(Verdict::Flaw));
-        lists.or_else(|| self.flaw.clone()).or(revoked).or_else(|| self.loss.clone().filter(|_| is_last))
-    }
-
     fn why_closed(&self) -> Option<String> {
         self.is_closed.then(|| self.refused.clone().unwrap_or_default())
     }
 
-    fn read(
+    pub(super) fn read(
         config: &ServerConfig,
         dynamic: &Overrides,
         ssl: SslConfig,
@@ -644,7 +553,7 @@ impl Kept {
 }
 
 /// The listener whose configs count for a connection to another node.
-fn listener_of(destination: Destination, config: &ServerConfig) -> &str {
+pub(super) fn listener_of(destination: Destination, config: &ServerConfig) -> &str {
     match destination {
         Destination::Broker { .. } => &config.inter_broker_listener_name,
         _ => &config.controller_listener_name,

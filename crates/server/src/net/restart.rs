@@ -1,15 +1,29 @@
-//! What a node would lose with a new certificate, although it starts with it.
+//! Whether a node would work after a restart with the stores that it has now.
 //!
-//! Only a loss counts. If the node has run without a name or a right so far, it does not need them.
+//! It may not start with them, or lose something with a new certificate. Only a loss counts: if the node has run
+//! without a name or a right so far, it does not need them.
 
 use std::{
     fs,
     path::{Path, PathBuf},
 };
 
-use metadata::config::{ServerConfig, properties::Properties, server::SecurityProtocol};
-use security::ssl::{ClientAuth, SslConfig};
-use tls::{Acceptor, Connector, stores::Flaw};
+use metadata::config::{
+    BrokerLayers, Overrides, ServerConfig,
+    properties::Properties,
+    providers::is_of_tls,
+    resolved::{Resolved, is_for},
+    server::SecurityProtocol,
+    table,
+};
+use security::ssl::{CRL, ClientAuth, SslConfig};
+use tls::{
+    Acceptor, Connector,
+    stores::{Flaw, Look},
+};
+
+use super::certificates::{CertificateError, Certificates, Kept, Reason, Renew};
+use crate::runtime::Clock;
 
 /// Why a node may not work after a restart.
 #[derive(Clone, Debug)]
@@ -17,6 +31,100 @@ pub(super) enum Verdict {
     Flaw(Flaw),
     /// It depends on something that the running node cannot see.
     Unknown,
+}
+
+impl Certificates {
+    /// What the last look at the files says about a restart of this node; `None` if that is not known.
+    pub(super) fn look(&self, node: i32) -> Option<Look> {
+        // First, so that the flaw is not older than this says.
+        let (began, of_file) = self.looked.lock().clone()?;
+        let verdicts = self.of.iter().filter_map(|(listener, kept)| kept.lock().flaw_at_restart(listener));
+        let flaw = match verdicts.chain(of_file).min_by_key(|verdict| matches!(verdict, Verdict::Unknown)) {
+            Some(Verdict::Flaw(flaw)) => Some(flaw),
+            Some(Verdict::Unknown) => return None,
+            None => None,
+        };
+        Some(Look { node, age_ms: began.mono().0.div_ceil(1_000_000), flaw })
+    }
+
+    /// A start reads the stores that the file names, even where dynamic configs replace them.
+    pub(super) fn flaw_of_file(&self, node: &ServerConfig) -> Option<Verdict> {
+        // A start would resolve references again, so a failure with their old values proves nothing.
+        let is_resolved = |listener: &str| {
+            let mut names = node.references.written.keys();
+            names.any(|name| is_for(name, listener) && table::find_broker(name).is_some_and(is_of_tls))
+        };
+        self.of.iter().find_map(|(listener, kept)| {
+            let Kept { config, acceptor, .. } = kept.lock().clone();
+            let ssl = node.ssl(BrokerLayers::of_file(&node.file), listener).ok().filter(|ssl| *ssl != config)?;
+            let reason = Kept::read(node, &Overrides::new(), ssl, listener, acceptor.is_some()).err()?;
+            if is_resolved(listener) {
+                return Some(Verdict::Unknown);
+            }
+            let error = CertificateError { listener: listener.to_string(), reason };
+            Some(Verdict::Flaw(Flaw {
+                why: format!("a start first reads the stores that server.properties names, and with these, {error}"),
+                helps: "put stores that work in their place, such as a copy of those in use".to_owned(),
+            }))
+        })
+    }
+}
+
+impl Kept {
+    /// Itself, with what it lacks of `old`.
+    pub(super) fn compared_with(mut self, old: &Self, node: &ServerConfig, listener: &str) -> Self {
+        if let Some(loss) = self.proven.loss(&old.proven, node, listener, &self.place) {
+            (self.loss, self.proven) = (Some(loss), old.proven.clone());
+        }
+        self
+    }
+
+    /// What would go wrong after a restart with the stores that may not replace these now.
+    pub(super) fn flaw_of_refused(
+        &self,
+        node: &ServerConfig,
+        configs: &Resolved,
+        listener: &str,
+        error: &CertificateError,
+    ) -> Option<Verdict> {
+        let (why, helps) = match &error.reason {
+            Reason::Changed { .. } => {
+                let new = self.next(node, configs, listener, Renew::Starting).ok()?.compared_with(self, node, listener);
+                let now = Clock::start().now().wall;
+                let Some(over) = new.reports.iter().find(|one| one.expiry.is_checked && one.is_over(now.0)) else {
+                    return new.loss;
+                };
+                (
+                    format!("{} for {} {}", over.name(), over.users(), over.ends(now.0)),
+                    format!("replace {}", over.place),
+                )
+            }
+            Reason::Apart(_) => (
+                format!("the new stores of listener {listener} and the old ones of other nodes refuse each other"),
+                "put the old stores back. Then let the trust stores of all nodes have both the old and the new CA, \
+                 before you replace a certificate"
+                    .to_owned(),
+            ),
+            _ => (error.to_string(), "correct that, or put the old stores back".to_owned()),
+        };
+        Some(Verdict::Flaw(Flaw { why, helps }))
+    }
+
+    fn flaw_at_restart(&self, listener: &str) -> Option<Verdict> {
+        // The path of the lists may come from a reference, which messages do not show.
+        let lists = self.refused_lists.as_ref().map(|_| Flaw {
+            why: format!("listener {listener} cannot use its file of revoked certificates; the log says why"),
+            helps: format!("correct the file that {CRL} names"),
+        });
+        // Newer stores would replace those in use, and have passed the lists.
+        let is_last = self.refused.is_none();
+        let revoked = (is_last && self.is_revoked).then(|| Flaw {
+            why: format!("the lists of revoked certificates refuse that of listener {listener}"),
+            helps: format!("replace {}, or correct the file that {CRL} names", self.place),
+        });
+        let (lists, revoked) = (lists.map(Verdict::Flaw), revoked.map(Verdict::Flaw));
+        lists.or_else(|| self.flaw.clone()).or(revoked).or_else(|| self.loss.clone().filter(|_| is_last))
+    }
 }
 
 /// As whom a listener appears to others.
