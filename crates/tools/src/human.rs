@@ -60,6 +60,19 @@ pub fn ranges(numbers: &[i32]) -> String {
     runs.map(run).collect::<Vec<_>>().join(",")
 }
 
+/// The same in about `len` characters, such as `0-4,7 and 9 more`. No number or range is cut.
+#[must_use]
+pub fn first_ranges(numbers: &[i32], len: usize) -> String {
+    let mut shown = 0;
+    for run in numbers.chunk_by(|a, b| a + 1 == *b) {
+        if shown > 0 && ranges(&numbers[..shown + run.len()]).len() > len {
+            return format!("{} and {} more", ranges(&numbers[..shown]), count((numbers.len() - shown) as i64));
+        }
+        shown += run.len();
+    }
+    ranges(numbers)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -76,5 +89,9 @@ mod tests {
         assert_eq!([0, 999, 1000, -1_234_567].map(count), ["0", "999", "1,000", "-1,234,567"]);
         assert_eq!([1, 2000].map(|n| counted(n, "record")), ["1 record", "2,000 records"]);
         assert_eq!(ranges(&[0, 1, 2, 5, 7, 8]), "0-2,5,7-8");
+        assert_eq!(
+            [1, 5, 9].map(|len| first_ranges(&[0, 1, 2, 5, 7, 8], len)),
+            ["0-2 and 3 more", "0-2,5 and 2 more", "0-2,5,7-8"]
+        );
     }
 }

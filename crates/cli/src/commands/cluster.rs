@@ -286,7 +286,7 @@ fn print_report(
         let mut table = Table::new(&["TOPIC", "PARTITIONS", "STATE", "BECAUSE"]);
         let groups = alike(unhealthy);
         for (topic, health, partitions) in groups.iter().take(UNHEALTHY_SHOWN) {
-            let partitions = text::shortened(&text::ranges(partitions), PARTITIONS_LEN);
+            let partitions = tools::human::first_ranges(partitions, PARTITIONS_LEN);
             table.row([(*topic).to_owned(), partitions, health.state.to_string(), health.reasons()]);
         }
         out.table(&table, 2)?;
