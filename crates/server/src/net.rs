@@ -14,6 +14,7 @@
 //! - [`tls`]: decrypts and encrypts, on listeners with TLS.
 //! - [`certificates`]: what this node shows and trusts, and when it reads that again.
 //! - [`peers`]: connections to other nodes.
+//! - [`findings`]: tries new connections to other nodes, and looks whether the directories are still there.
 //! - [`dns`]: looks up the addresses of other nodes.
 //! - [`buffers`]: the memory for incoming requests, and its budget.
 //! - [`host`]: the name of this machine.
@@ -34,6 +35,7 @@ pub mod connection;
 pub mod connection_quotas;
 pub mod dns;
 pub(crate) mod expiry;
+mod findings;
 pub mod host;
 pub mod listener;
 mod output;

@@ -405,11 +405,19 @@ impl Server {
             runtimes.nodes.spawn(controller.run(Arc::clone(&shared)));
         }
         let followers = Arc::clone(&runtimes.pools.followers);
-        runtimes.nodes.spawn(peers::run(Arc::clone(&shared.node), Arc::clone(&shared.certificates), followers, clock));
+        let failures = Arc::<peers::Failures>::default();
+        runtimes.nodes.spawn(peers::run(
+            Arc::clone(&shared.node),
+            Arc::clone(&shared.certificates),
+            Arc::clone(&failures),
+            followers,
+            clock,
+        ));
         runtimes.nodes.spawn(Arc::clone(&reconfiguration).run(clock));
         runtimes.nodes.spawn(crate::net::expiry::run(
             Arc::clone(&shared.node),
             Arc::clone(&shared.certificates),
+            failures,
             clock,
         ));
         if let Some(socket) = http {

@@ -43,6 +43,7 @@ mod encrypted;
 pub mod expiry;
 mod explain;
 mod extension;
+pub mod findings;
 mod groups;
 mod host;
 mod jks;

@@ -2,7 +2,7 @@
 //!
 //! Tools reach only brokers, and not a broker whose certificate has expired. So each broker also keeps the last report
 //! of the next [`NEIGHBOURS`] brokers, and of the controllers that are no brokers. Of these controllers, it also passes
-//! on what they have found in their stores.
+//! on what they have found in their stores, and their [findings](super::findings).
 
 use std::{future::poll_fn, path::Path, sync::Arc, task::Poll, time::Duration};
 
@@ -19,10 +19,11 @@ use protocol::{
 use security::ssl::{KeyStore, SslConfig, TrustStore};
 use tls::{
     expiry::{CONFIG, DAY_MS, Report},
+    findings::Findings,
     stores::Look,
 };
 
-use super::certificates::Certificates;
+use super::{certificates::Certificates, findings::Watch, peers::Failures};
 use crate::runtime::Clock;
 
 /// How many days before a certificate expires the log warns.
@@ -119,13 +120,31 @@ pub(crate) fn warnings(reports: &[Report], now: Timestamp) -> String {
     reports.iter().filter(|report| report.is_due(now.0)).map(line).collect()
 }
 
+/// What a node has last said about itself, each with the time at which it had the age that it names.
+#[derive(Default)]
+struct Said {
+    look: Option<(Look, Monotonic)>,
+    findings: Option<(Findings, Monotonic)>,
+}
+
+impl Said {
+    /// Its lines, with the ages that they have at `now`.
+    fn lines(&self, now: Monotonic) -> impl Iterator<Item = String> + use<> {
+        let aged = |ms: u64, at| ms.saturating_add(u64::try_from(now.since(at).as_millis()).unwrap_or(u64::MAX));
+        let look = self.look.clone().map(|(it, at)| format!("{}\n", Look { age_ms: aged(it.age_ms, at), ..it }));
+        let findings =
+            self.findings.clone().map(|(it, at)| format!("{}\n", Findings { age_ms: aged(it.age_ms, at), ..it }));
+        look.into_iter().chain(findings)
+    }
+}
+
 /// What a broker knows of another node.
 #[derive(Default)]
 struct Neighbour {
     /// `None` until it has answered.
     reports: Option<Vec<Report>>,
-    /// The last look of a controller that answers, and when the question for it was sent.
-    look: Option<(Look, Monotonic)>,
+    /// Empty, unless it is a controller that answers.
+    said: Said,
     asked: Option<(PendingResponse, Monotonic)>,
     due: Monotonic,
 }
@@ -139,7 +158,8 @@ impl Neighbour {
             let lines = || text.iter().flat_map(|text| text.lines());
             let is_controller = matches!(destination, Destination::Voters(_));
             let look = lines().filter_map(Look::parse).find(|look| is_controller && look.node == id.0);
-            self.look = look.map(|look| (look, *at));
+            let findings = lines().filter_map(Findings::parse).find(|found| is_controller && found.node == id.0);
+            self.said = Said { look: look.map(|look| (look, *at)), findings: findings.map(|found| (found, *at)) };
             self.asked = None;
             let reports = lines().filter_map(Report::parse).filter(|report| report.node == id.0);
             let reports = text.is_some().then(|| reports.collect::<Vec<_>>());
@@ -158,13 +178,6 @@ impl Neighbour {
             let request = DescribeConfigsRequest { resources: vec![resource], ..DescribeConfigsRequest::default() };
             self.asked = Some((node.outbox.ask(destination, request, now.mono.plus_ms(ANSWER_MS)), now.mono));
         }
-    }
-
-    /// Its last look, with the age that it has now.
-    fn look(&self, now: Monotonic) -> Option<Look> {
-        let (look, asked_at) = self.look.clone()?;
-        let since_ms = u64::try_from(now.since(asked_at).as_millis()).unwrap_or(u64::MAX);
-        Some(Look { age_ms: look.age_ms.saturating_add(since_ms), ..look })
     }
 }
 
@@ -193,29 +206,43 @@ fn neighbours(node: &Node) -> SortedMap<BrokerId, Destination> {
     next.chain(controllers.map(|id| (id, Destination::Voters(id)))).collect()
 }
 
-/// Lets the node answer with the reports of its own certificates, and with those of its neighbours.
-fn publish(node: &Node, certificates: &Certificates, known: &SortedMap<BrokerId, Neighbour>, now: Monotonic) {
-    let others = known.values().flat_map(|neighbour| neighbour.reports.iter().flatten());
-    let own = certificates.reports().into_iter().map(|report| format!("{report}\n"));
-    let looks =
-        certificates.look(node.config.node_id).into_iter().chain(known.values().filter_map(|one| one.look(now)));
+/// Lets the node answer with what it knows of itself, and of its neighbours.
+fn publish(
+    node: &Node,
+    certificates: &Certificates,
+    own: &Said,
+    known: &SortedMap<BrokerId, Neighbour>,
+    now: Monotonic,
+) {
+    let said = [own].into_iter().chain(known.values().map(|neighbour| &neighbour.said));
     // The lines stay until the next round.
-    let looks = looks.map(|look| format!("{}\n", Look { age_ms: look.age_ms.saturating_add(ROUND_MS), ..look }));
-    *node.certificates.lock() = own.chain(others.map(|report| format!("{report}\n"))).chain(looks).collect();
+    let said = said.flat_map(|said| said.lines(now.plus_ms(ROUND_MS)));
+    let others = known.values().flat_map(|neighbour| neighbour.reports.iter().flatten());
+    let reports = certificates.reports();
+    *node.certificates.lock() = said.chain(reports.iter().chain(others).map(|report| format!("{report}\n"))).collect();
 }
 
 /// Keeps the reports up to date, until the future is dropped.
-pub(crate) async fn run(node: Arc<Node>, certificates: Arc<Certificates>, clock: Clock) {
-    let mut known = SortedMap::<BrokerId, Neighbour>::new();
-    while !certificates.is_empty() {
-        if node.config.roles.broker && node.is_up() {
+pub(crate) async fn run(node: Arc<Node>, certificates: Arc<Certificates>, failures: Arc<Failures>, clock: Clock) {
+    let (mut own, mut known) = (Said::default(), SortedMap::<BrokerId, Neighbour>::new());
+    let mut watch = Watch::new(Arc::clone(&node), Arc::clone(&certificates), failures, clock);
+    loop {
+        if !certificates.is_empty() && node.config.roles.broker && node.is_up() {
             let neighbours = neighbours(&node);
             known.retain(|id, _| neighbours.contains_key(id));
             for (id, destination) in neighbours {
                 known.entry(id).or_default().ask(&node, id, destination, clock.now()).await;
             }
         }
-        publish(&node, &certificates, &known, clock.mono());
+        watch.round().await;
+        let now = clock.mono();
+        let look = certificates.look(node.config.node_id).filter(|_| !certificates.is_empty());
+        // A look that has found new stores counts only together with what other nodes say to them.
+        if look.is_none() || own.look.is_none() || watch.has_tried_stores() {
+            own.look = look.map(|look| (look, now));
+        }
+        own.findings = Some((watch.findings(), now));
+        publish(&node, &certificates, &own, &known, clock.mono());
         tokio::time::sleep(Duration::from_millis(ROUND_MS)).await;
     }
 }

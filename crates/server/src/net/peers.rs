@@ -33,6 +33,7 @@ use protocol::{
     types::Monotonic,
 };
 use security::login::{Login, Next};
+use tls::findings::Step;
 use tokio::{
     io::AsyncWriteExt,
     net::TcpStream,
@@ -49,8 +50,11 @@ use crate::{
     runtime::Clock,
 };
 
+mod failures;
 mod transport;
 
+use failures::Attempt;
+pub use failures::Failures;
 use transport::{Stream, Transport, receive};
 
 /// How long connecting may take: Kafka's `socket.connection.setup.timeout.ms`.
@@ -82,14 +86,21 @@ const RENEWED_PERCENT: u64 = 85;
 const API_VERSIONS_VERSION: i16 = 3;
 
 /// Sends everything that `node` asks of other nodes, until the future is dropped.
-pub async fn run(node: Arc<Node>, certificates: Arc<Certificates>, followers: Arc<Pool>, clock: Clock) {
+pub async fn run(
+    node: Arc<Node>,
+    certificates: Arc<Certificates>,
+    failures: Arc<Failures>,
+    followers: Arc<Pool>,
+    clock: Clock,
+) {
     let (mut links, resolver) = (JoinSet::new(), Arc::<Resolver>::default());
     loop {
         let destination = poll_fn(|cx| node.outbox.poll_uncarried(cx.waker())).await;
         let (node, resolver, certificates) = (Arc::clone(&node), Arc::clone(&resolver), Arc::clone(&certificates));
         let fetches = matches!(destination, Destination::Broker { purpose: Purpose::Fetch(_), .. });
         let pool = fetches.then(|| Arc::clone(&followers));
-        let link = Link { destination, node, clock, resolver, certificates, pool }.run();
+        let link =
+            Link { destination, node, clock, resolver, certificates, failures: Arc::clone(&failures), pool }.run();
         if fetches {
             let task = followers.spawn(link).fallible();
             links.spawn(async { _ = task.await });
@@ -112,13 +123,18 @@ pub struct Link {
     pub resolver: Arc<Resolver>,
     /// What this node shows and trusts.
     pub certificates: Arc<Certificates>,
+    /// Where it notes why it cannot connect.
+    pub failures: Arc<Failures>,
     /// The pool in which it runs, if a follower fetches on it.
     pub pool: Option<Arc<Pool>>,
 }
 
-impl Drop for Link {
+/// While this exists, the outbox leaves the requests for a destination to its link.
+struct Carried(Arc<Node>, Destination);
+
+impl Drop for Carried {
     fn drop(&mut self) {
-        self.node.outbox.carries_no_more(self.destination);
+        self.0.outbox.carries_no_more(self.1);
     }
 }
 
@@ -182,7 +198,20 @@ impl From<io::Error> for Unconnected {
 
 impl Link {
     /// Sends requests until the future is dropped.
-    pub async fn run(self) {
+    pub fn run(self) -> impl Future<Output = ()> {
+        let carried = Carried(Arc::clone(&self.node), self.destination);
+        async move {
+            let _carried = carried;
+            self.carry().await;
+        }
+    }
+
+    /// Only finds out whether a new connection works.
+    pub(super) async fn try_once(self) {
+        _ = self.connect().await;
+    }
+
+    async fn carry(&self) {
         let (mut backoff, mut quiet_until) = (BACKOFF.0, Monotonic::default());
         loop {
             let outgoing = self.next().await;
@@ -212,8 +241,36 @@ impl Link {
         }
     }
 
-    /// Connects, and asks which versions the other node supports.
+    /// Connects, and notes how that went.
     async fn connect(&self) -> Result<Connected, Unconnected> {
+        let connected = self.open().await;
+        match &connected {
+            Ok(_) => self.failures.connected(self.destination),
+            Err(failure) => {
+                self.failures.failed(&self.node, self.destination, self.attempt(failure), self.clock.mono())
+            }
+        }
+        connected
+    }
+
+    fn attempt(&self, Unconnected(unanswered, error): &Unconnected) -> Attempt {
+        let (is_guard, is_closed) = (matches!(unanswered, NoResponse::NotLoggedIn), is_closed(error));
+        // With TLS 1.3, a client learns only at its first read that its certificate is refused.
+        let alert = error.get_ref().and_then(|inner| inner.downcast_ref()).map(tls::explain);
+        let (step, reason) = match (error.kind(), alert) {
+            (_, Some(alert)) => (Step::Tls, alert),
+            (io::ErrorKind::PermissionDenied, _) if is_guard => (Step::Login, error.to_string()),
+            (io::ErrorKind::InvalidData | io::ErrorKind::Other, _) if is_guard => (Step::Tls, error.to_string()),
+            _ => {
+                let address = self.node.address_of(self.destination).map(|(host, port)| format!("{host}:{port}: "));
+                (Step::Network, address.unwrap_or_default() + &in_words(error))
+            }
+        };
+        Attempt { step, reason, is_closed, has_ended_handshake: is_guard && is_closed && !self.has_left() }
+    }
+
+    /// Connects, asks which versions the other node supports, and logs in.
+    async fn open(&self) -> Result<Connected, Unconnected> {
         let Some((host, port)) = self.node.address_of(self.destination) else {
             return Err(io::Error::new(io::ErrorKind::NotFound, "its address is not known").into());
         };
@@ -227,13 +284,8 @@ impl Link {
             stream.set_nodelay(true)?;
             let noted = Noted::new(&self.node, stream.local_addr()?);
             let stream = Transport::new(stream, self.pool.as_ref())?;
-            let mut stream = Stream::begin(stream, connector.as_ref(), &host).await.map_err(|error| {
-                if !(is_closed(&error) && self.has_left()) {
-                    let error = in_words(&error);
-                    tracing::warn!(to = %self.destination, %host, "this node cannot use TLS with another one: {error}");
-                }
-                Unconnected(NoResponse::NotLoggedIn, error)
-            })?;
+            let stream = Stream::begin(stream, connector.as_ref(), &host).await;
+            let mut stream = stream.map_err(|error| Unconnected(NoResponse::NotLoggedIn, error))?;
             let versions = ask_versions(&mut stream).await?;
             if !matches!(self.destination, Destination::Broker { .. }) && !versions.are_of_controller() {
                 let error = io::Error::new(io::ErrorKind::Unsupported, "it is not the listener of a controller");
@@ -248,7 +300,6 @@ impl Link {
     /// Logs in, if the other node wants that. Returns when to do it again.
     async fn log_in(&self, stream: &mut Stream, versions: &Versions) -> Result<Option<Monotonic>, Unconnected> {
         let refused = |error: &dyn std::error::Error| {
-            tracing::warn!(to = %self.destination, "this node cannot log in to another one: {error}");
             Unconnected(NoResponse::NotLoggedIn, io::Error::new(io::ErrorKind::PermissionDenied, error.to_string()))
         };
         let logins = &self.node.logins;
@@ -294,13 +345,7 @@ impl Link {
 
     /// Whether the metadata say that the other node stops or is down. Then the controller has logged that already.
     fn has_left(&self) -> bool {
-        let (Destination::Quorum(id)
-        | Destination::Controller(id)
-        | Destination::Voters(id)
-        | Destination::Broker { id, .. }) = self.destination
-        else {
-            return false;
-        };
+        let Some(id) = failures::id_of(self.destination) else { return false };
         self.node.image().cluster.broker(id).is_some_and(|broker| !broker.is_active())
     }
 

@@ -31,6 +31,7 @@ fn what_a_node_asks_of_itself_can_go_over_a_connection() {
         clock: Clock::start(),
         resolver: Arc::default(),
         certificates: Arc::default(),
+        failures: Arc::default(),
         pool: None,
     };
     let runtime =

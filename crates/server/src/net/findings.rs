@@ -1,0 +1,194 @@
+//! Tries what open connections and open files hide: new connections to other nodes, and the paths of the directories.
+
+use std::{
+    fs,
+    io::ErrorKind,
+    path::{self, Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use broker::{
+    node::Node,
+    outbox::{Destination, Purpose},
+};
+use protocol::{
+    sorted::{SortedMap, SortedSet},
+    types::Monotonic,
+};
+use tls::findings::Findings;
+use tokio::{task::JoinHandle, time::timeout};
+
+use super::{
+    certificates::{Certificates, ListsSeen},
+    dns::Resolver,
+    peers::{Failures, Link},
+};
+use crate::runtime::Clock;
+
+/// The shortest pause between two trials of a listener, and what each listener adds in a large cluster.
+const PAUSE_MS: u64 = 5_000;
+const PAUSE_EACH_MS: u64 = 500;
+
+/// How long a round waits for the disks.
+const DISKS_WAIT: Duration = Duration::from_millis(200);
+
+/// With fewer free inodes than this, `storage` may count each as so many bytes of free space.
+const FEW_INODES: u64 = 256;
+const BYTES_PER_INODE: u64 = 4096;
+
+/// The trials of one listener of another node.
+#[derive(Default)]
+struct Trial {
+    /// When the last one has ended, and with which stores it began.
+    last: Option<(Monotonic, ListsSeen)>,
+    running: Option<(JoinHandle<()>, ListsSeen)>,
+}
+
+/// What a look has found in a directory.
+struct Seen {
+    dir: PathBuf,
+    is_lost: bool,
+    few_inodes: Option<u64>,
+}
+
+impl Seen {
+    fn of(dir: PathBuf) -> Self {
+        let error = fs::metadata(dir.join("meta.properties")).err().map(|error| error.kind());
+        let few_inodes = rustix::fs::statvfs(&dir).ok().and_then(|stat| {
+            let is_few = stat.f_favail < FEW_INODES.min(stat.f_files / 4);
+            let bytes = stat.f_bavail.saturating_mul(stat.f_frsize);
+            (is_few && stat.f_favail * BYTES_PER_INODE < bytes).then_some(stat.f_favail)
+        });
+        Self { dir, is_lost: matches!(error, Some(ErrorKind::NotFound | ErrorKind::NotADirectory)), few_inodes }
+    }
+}
+
+/// See the [module](self).
+pub(super) struct Watch {
+    node: Arc<Node>,
+    certificates: Arc<Certificates>,
+    failures: Arc<Failures>,
+    clock: Clock,
+    resolver: Arc<Resolver>,
+    trials: SortedMap<Destination, Trial>,
+    /// The look at the directories that has not ended, and when it began. A disk may hang.
+    looking: Option<(JoinHandle<Vec<Seen>>, Monotonic)>,
+    /// The last one that has ended.
+    looked: (Vec<Seen>, Monotonic),
+    /// The directories that have had their `meta.properties`. A simulated disk has none in the file system.
+    real: SortedSet<PathBuf>,
+}
+
+impl Watch {
+    pub(super) fn new(node: Arc<Node>, certificates: Arc<Certificates>, failures: Arc<Failures>, clock: Clock) -> Self {
+        let (resolver, trials, real) = (Arc::default(), SortedMap::new(), SortedSet::new());
+        Self { node, certificates, failures, clock, resolver, trials, looking: None, looked: Default::default(), real }
+    }
+
+    /// Takes the results of what has ended, and begins what is due.
+    pub(super) async fn round(&mut self) {
+        self.try_peers();
+        self.look_at_dirs().await;
+    }
+
+    /// Whether it has tried all other nodes with the stores that are in use now.
+    pub(super) fn has_tried_stores(&self) -> bool {
+        let stores = self.certificates.lists_seen();
+        let mut guarded = self.trials.iter().filter(|(to, _)| self.is_guarded(**to));
+        guarded.all(|(_, trial)| trial.last.is_some_and(|(_, with)| with == stores))
+    }
+
+    pub(super) fn findings(&self) -> Findings {
+        let ((seen, began), now) = (&self.looked, self.clock.mono());
+        let name = |one: &Seen| one.dir.display().to_string();
+        Findings {
+            node: self.node.config.node_id,
+            age_ms: u64::try_from(now.since(*began).as_millis()).unwrap_or(u64::MAX),
+            lost_dirs: seen.iter().filter(|one| one.is_lost).map(name).collect(),
+            few_inodes: seen.iter().filter_map(|one| Some((name(one), one.few_inodes?))).collect(),
+            failures: self.failures.among(&self.node, &self.trials.keys().copied().collect(), now),
+        }
+    }
+
+    /// Whether a listener has TLS or logins, and so may refuse a new connection while the old ones work.
+    fn is_guarded(&self, to: Destination) -> bool {
+        let protocol = match to {
+            Destination::Broker { .. } => self.node.config.inter_broker_protocol(),
+            _ => self.node.config.controller_protocol,
+        };
+        protocol.has_tls() || protocol.has_logins()
+    }
+
+    /// The listeners of other nodes that this one needs, now or after the next election.
+    fn peers(&self) -> SortedSet<Destination> {
+        let (image, own, is_broker) = (self.node.image(), self.node.broker_id, self.node.config.roles.broker);
+        let brokers = image.cluster.brokers.values().filter(|one| is_broker && one.id != own && one.is_active());
+        let brokers = brokers.map(|one| Destination::Broker { id: one.id, purpose: Purpose::Certificates });
+        let voters = self.node.quorum.voters().into_iter().filter(|(id, _)| *id != own);
+        brokers.chain(voters.map(|(id, _)| Destination::Voters(id))).collect()
+    }
+
+    fn try_peers(&mut self) {
+        let (peers, now, stores) = (self.peers(), self.clock.mono(), self.certificates.lists_seen());
+        self.trials.retain(|to, _| peers.contains(to));
+        if self.node.config.roles.broker && !self.node.is_up() {
+            return;
+        }
+        let pause_ms = PAUSE_MS.max(PAUSE_EACH_MS * peers.len() as u64);
+        for &destination in peers.iter() {
+            let (retry_at, is_guarded) = (self.failures.retry_at(destination), self.is_guarded(destination));
+            let trial = self.trials.entry(destination).or_default();
+            if let Some((_, with)) = trial.running.take_if(|(task, _)| task.is_finished()) {
+                trial.last = Some((now, with));
+            }
+            let is_untried = is_guarded && trial.last.is_none_or(|(_, with)| with != stores);
+            let due = retry_at.or(trial.last.filter(|_| is_guarded).map(|(at, _)| at.plus_ms(pause_ms)));
+            if trial.running.is_none() && (is_untried || due.is_some_and(|at| at <= now)) {
+                let link = Link {
+                    destination,
+                    node: Arc::clone(&self.node),
+                    clock: self.clock,
+                    resolver: Arc::clone(&self.resolver),
+                    certificates: Arc::clone(&self.certificates),
+                    failures: Arc::clone(&self.failures),
+                    pool: None,
+                };
+                trial.running = Some((tokio::spawn(link.try_once()), stores));
+            }
+        }
+    }
+
+    /// The directories in use. Those that have failed are known to all.
+    fn dirs(&self) -> Vec<PathBuf> {
+        let described = || self.node.replicas.dirs.described();
+        let metadata = path::absolute(&self.node.config.metadata_log_dir).ok();
+        let metadata = metadata.filter(|own| described().all(|(name, _)| Path::new(name) != own));
+        described().filter(|(_, dir)| dir.is_some()).map(|(name, _)| PathBuf::from(name)).chain(metadata).collect()
+    }
+
+    async fn look_at_dirs(&mut self) {
+        let (mut task, began) = self.looking.take().unwrap_or_else(|| {
+            let (dirs, began) = (self.dirs(), self.clock.mono());
+            (tokio::task::spawn_blocking(|| dirs.into_iter().map(Seen::of).collect()), began)
+        });
+        let Ok(ended) = timeout(DISKS_WAIT, &mut task).await else {
+            self.looking = Some((task, began));
+            return;
+        };
+        let Ok(mut seen) = ended else { return };
+        self.real.extend(seen.iter().filter(|one| !one.is_lost).map(|one| one.dir.clone()));
+        seen.retain(|one| self.real.contains(&one.dir));
+        for Seen { dir, is_lost, .. } in &seen {
+            let was_lost = self.looked.0.iter().any(|old| old.is_lost && old.dir == *dir);
+            match (was_lost, is_lost) {
+                (false, true) => {
+                    tracing::error!(dir = %dir.display(), "a directory in use has lost its meta.properties")
+                }
+                (true, false) => tracing::info!(dir = %dir.display(), "a directory has its meta.properties again"),
+                _ => {}
+            }
+        }
+        self.looked = (seen, began);
+    }
+}

@@ -1,0 +1,105 @@
+//! What only a node itself can find out: which other nodes it cannot connect to, and what its directories lack.
+//!
+//! Open connections and open files go on working, so the metadata show none of this. The line travels with the reports
+//! on certificates, in [`CONFIG`](crate::expiry::CONFIG).
+
+use std::fmt;
+
+/// The first field of its line.
+const TAG: &str = "findings";
+
+/// Where a new connection fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Step {
+    /// One of the nodes refuses the other in the handshake.
+    Tls,
+    Login,
+    /// The other node does not answer, although the metadata call it up.
+    Network,
+}
+
+impl Step {
+    fn key(self) -> &'static str {
+        match self {
+            Self::Tls => "tls",
+            Self::Login => "login",
+            Self::Network => "network",
+        }
+    }
+}
+
+/// The last attempt to connect to another node, which has failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Failure {
+    /// The `node.id` of the other node.
+    pub to: i32,
+    /// Whether it was meant as a controller, and not as a broker.
+    pub is_to_controller: bool,
+    pub listener: String,
+    pub step: Step,
+    pub reason: String,
+}
+
+/// What a node has found in its last round.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Findings {
+    /// `node.id`.
+    pub node: i32,
+    /// How long ago the look at its directories began, at most.
+    pub age_ms: u64,
+    /// The directories in use whose `meta.properties` is gone.
+    pub lost_dirs: Vec<String>,
+    /// The directories whose disks have more space than their free inodes let it use, with the number of these.
+    pub few_inodes: Vec<(String, u64)>,
+    pub failures: Vec<Failure>,
+}
+
+impl Findings {
+    /// Reads a line as [`Display`](fmt::Display) writes it. Later releases may add kinds of fields.
+    #[must_use]
+    pub fn parse(line: &str) -> Option<Self> {
+        let mut fields = line.strip_prefix(TAG)?.strip_prefix('\t')?.split('\t');
+        let (node, age_ms) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
+        let mut found = Self { node, age_ms, ..Self::default() };
+        fields.for_each(|field| _ = found.add(field));
+        Some(found)
+    }
+
+    fn add(&mut self, field: &str) -> Option<()> {
+        match field.split_once(' ')? {
+            ("lost", dir) => self.lost_dirs.push(dir.to_owned()),
+            ("inodes", rest) => {
+                let (count, dir) = rest.split_once(' ')?;
+                self.few_inodes.push((dir.to_owned(), count.parse().ok()?));
+            }
+            (role @ ("broker" | "controller"), rest) => {
+                let mut words = rest.splitn(4, ' ');
+                let (to, step) = (words.next()?.parse().ok()?, words.next()?);
+                let step = [Step::Tls, Step::Login, Step::Network].into_iter().find(|one| one.key() == step)?;
+                let (listener, reason) = (words.next()?.to_owned(), words.next()?.to_owned());
+                self.failures.push(Failure { to, is_to_controller: role == "controller", listener, step, reason });
+            }
+            _ => {}
+        }
+        Some(())
+    }
+}
+
+/// One line, with tabs between its fields.
+impl fmt::Display for Findings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let plain = |text: &str| text.replace(char::is_control, "\u{fffd}");
+        write!(f, "{TAG}\t{}\t{}", self.node, self.age_ms)?;
+        for dir in &self.lost_dirs {
+            write!(f, "\tlost {}", plain(dir))?;
+        }
+        for (dir, count) in &self.few_inodes {
+            write!(f, "\tinodes {count} {}", plain(dir))?;
+        }
+        for Failure { to, is_to_controller, listener, step, reason } in &self.failures {
+            let role = if *is_to_controller { "controller" } else { "broker" };
+            write!(f, "\t{role} {to} {} {} {}", step.key(), plain(listener), plain(reason))?;
+        }
+        Ok(())
+    }
+}
