@@ -37,6 +37,9 @@ use crate::{terminal::note, text};
 const PAUSE: Duration = Duration::from_millis(200);
 /// A look at a large cluster takes a while. Then the pause is this many times as long.
 const PAUSE_PER_LOOK: u32 = 4;
+
+/// A look that has only waited for a frozen broker must not hold up all moves for a minute.
+const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// How long to go on without answers, for example while the cluster elects a controller.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// Brokers hear of a change a little later than the controller. Only after this time, a partition that is not where it
@@ -445,7 +448,7 @@ pub(super) async fn until_done(mut look: impl AsyncFnMut() -> Result<usize>) -> 
                     }
                 }
             }
-            sleep(PAUSE.max(began.elapsed() * PAUSE_PER_LOOK)).await;
+            sleep((began.elapsed() * PAUSE_PER_LOOK).clamp(PAUSE, PAUSE_MAX)).await;
             Ok(false)
         };
         tokio::select! {
