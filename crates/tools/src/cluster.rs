@@ -14,6 +14,7 @@ use client::{
 
 mod brokers;
 mod certificates;
+mod findings;
 mod groups;
 mod groups_ahead;
 mod groups_behind;
@@ -34,9 +35,10 @@ mod verdict;
 
 pub use brokers::Brokers;
 pub use certificates::{Handshakes, Unconnected};
+pub use findings::{cannot, failures};
 pub use groups::{Group, Offsets, Place};
 pub use groups_behind::{Groups, MissedRecords, SlowGroup, Uncommitted};
-pub use problems::{Kind, Problem, Severity};
+pub use problems::{IF_RUNNING, Kind, Problem, Severity};
 pub(crate) use record_ages::ages_ms;
 pub use remote_storage::{StoreFailure, Unreadable};
 pub use replica_lag::{Lag, Limits};

@@ -103,7 +103,7 @@ enum Action {
     /// Check whether the cluster can spare a node, for example to restart it
     ///
     /// It can if all partitions keep min.insync.replicas, and the controllers a majority. Replicas and controllers on a
-    /// full or failed disk do not count.
+    /// full or failed disk do not count. The nodes that it needs must be able to make new connections to each other.
     ///
     /// No waiting helps a partition with too few replicas, or a quorum of one or two controllers. The command only
     /// names what these lose, and succeeds. Two checks at once do not know of each other, so restart one node at a
@@ -273,7 +273,10 @@ fn print_report(
             text::or_dash(Some(load.leaders).filter(|_| !snapshot.may_lack_topics())),
             text::or_dash(Some(load.replicas).filter(|_| !snapshot.may_lack_topics())),
             text::or_dash(load.used_bytes.map(text::size)),
-            text::or_dash(load.usable_bytes.map(text::size)),
+            match snapshot.brokers.lacks_inodes(node.id) {
+                true => "few inodes".to_owned(),
+                false => text::or_dash(load.usable_bytes.map(text::size)),
+            },
         ]);
     }
     out.table(&table, 2)?;

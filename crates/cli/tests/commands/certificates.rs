@@ -380,6 +380,37 @@ fn a_controller_may_not_stop_with_the_stores_of_another_authority() {
 }
 
 #[test]
+fn no_node_may_stop_while_a_trust_store_lacks_the_authority_of_others() {
+    let (mut site, new) = (Site::new(in_days(900)), Ca::new("New", in_days(900), None));
+    let both = format!("{}{}", new.pem, site.root.pem);
+    ["ca.pem", "own.pem"].into_iter().for_each(|name| site.write(name, &both));
+    site.write("1.pem", &new.certify("node-1", in_days(400)));
+    [2, 3, CONTROLLER].into_iter().for_each(|id| site.certify(id, in_days(400)));
+    for id in [CONTROLLER, 1, 2, 3] {
+        let trusted = site.path(if id == 1 { "own.pem" } else { "ca.pem" });
+        let own = format!("listener.name.ssl.ssl.truststore.location={}", trusted.display());
+        site.prepare(id, &format!("ssl.keystore.location={}\n{own}", site.store(id)));
+        site.start(id);
+    }
+    eventually(|| [1, 2, 3].iter().all(|id| site.health(*id).starts_with("HTTP/1.1 200")).then_some(()));
+    let create = "topic create orders --replica-assignment 2:3:1 -c min.insync.replicas=2 --if-not-exists";
+    eventually(|| site.run(create).status.success().then_some(()));
+    site.problems(<[Value]>::is_empty);
+
+    // The open connections go on, and all replicas stay in sync.
+    site.write("own.pem", &new.pem);
+    let output = site.run("cluster can-stop 2");
+    let refusal = said(&output);
+    assert!(output.status.code() == Some(1) && refusal.contains("node 1 cannot use TLS with node"), "{refusal}");
+    site.problem("connections_fail", &["Broker 1 cannot use TLS with brokers 2 and 3", "An old CA has to stay"]);
+    site.write("own.pem", &both);
+    site.problems(<[Value]>::is_empty);
+    let log = fs::read_to_string(site.path("1.log")).unwrap();
+    let counts = ["cannot use TLS with another one: no CA", "can connect to another one again"];
+    assert_eq!(counts.map(|words| log.matches(words).count()), [2, 2], "{log}");
+}
+
+#[test]
 fn the_stores_of_the_file_count_while_dynamic_configs_replace_them() {
     let mut site = Site::new(in_days(900));
     site.start_two();

@@ -13,6 +13,8 @@ mod clients;
 mod controllers;
 #[path = "remedies/disks.rs"]
 mod disks;
+#[path = "remedies/findings.rs"]
+mod findings;
 #[path = "remedies/layout.rs"]
 mod layout;
 #[path = "remedies/site.rs"]
@@ -33,6 +35,7 @@ fn tests_of(kind: Kind) -> &'static str {
         | Kind::RecordsMissed
         | Kind::OffsetsBeyondEnd
         | Kind::TransactionOpen => "remedies/clients.rs",
+        Kind::ConnectionsFail => "remedies/findings.rs",
         Kind::RemoteStorageFails => "store_failures.rs",
         Kind::CertificateExpires | Kind::CertificateExpired | Kind::StoresUnusable => "certificates.rs",
     }

@@ -10,13 +10,17 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, Timestamp, TopicPartition},
 };
+use tls::findings::Findings;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{ANSWER_TIMEOUT, Limits, join_all, replica_lag::holder, snapshot::late};
+use super::{ANSWER_TIMEOUT, Limits, join_all, remote_storage::Troubles, replica_lag::holder, snapshot::late};
 use crate::human;
 
 /// From this part of a disk on, it is about to be full.
 pub(super) const CROWDED_PERCENT: i64 = 85;
+
+/// A broker that lacks inodes reports less free space than this.
+const INODES_AS_BYTES_MAX: i64 = 1 << 20;
 
 /// Whether the volume of a log directory is about to be full.
 pub(super) fn is_crowded(dir: &LogDir) -> bool {
@@ -45,6 +49,8 @@ pub struct Brokers {
     pub(super) limits: SortedMap<BrokerId, Limits>,
     /// The brokers that cannot open their log of a partition, although its directory works.
     pub(super) offline_logs: SortedMap<TopicPartition, Vec<BrokerId>>,
+    /// What the nodes that were asked have found out by themselves.
+    pub(super) findings: SortedMap<BrokerId, Findings>,
     /// The brokers that partitions are being moved to.
     pub(super) moves: SortedMap<TopicPartition, Vec<BrokerId>>,
 }
@@ -93,6 +99,36 @@ impl Brokers {
                 Ok(Err(_)) => {}
             }
         }
+    }
+
+    /// Asks brokers for their findings, unless these are known.
+    pub(super) async fn ask_for_findings(&mut self, admin: &Admin, ids: &SortedSet<BrokerId>, by: Instant) {
+        let ids = ids.iter().filter(|id| self.state(**id) == "up" && !self.findings.contains_key(id));
+        let asked = ids.map(async |id| Some(timeout_at(by, Troubles::of(admin, *id)).await.ok()?.ok()?.findings));
+        let told = join_all(asked).await.into_iter().flatten().flatten();
+        self.findings.extend(told.map(|found| (BrokerId(found.node), found)));
+    }
+
+    /// Whether a broker has said that it can make no new connection to another one.
+    pub(super) fn is_cut_off(&self, id: BrokerId, other: BrokerId) -> bool {
+        let mut failures = self.findings.get(&id).into_iter().flat_map(|found| &found.failures);
+        failures.any(|failure| failure.to == other.0 && !failure.is_to_controller)
+    }
+
+    /// Whether a broker has said that a log directory is gone, although it has not failed yet.
+    pub fn has_lost(&self, id: BrokerId, dir: &LogDir) -> bool {
+        self.findings.get(&id).is_some_and(|found| found.lost_dirs.contains(&dir.path))
+    }
+
+    /// The free inodes of a log directory, if they are so few that the broker reports them in place of its free space.
+    pub fn few_inodes(&self, id: BrokerId, dir: &LogDir) -> Option<u64> {
+        let (_, count) = self.findings.get(&id)?.few_inodes.iter().find(|(path, _)| *path == dir.path)?;
+        dir.usable_bytes.is_some_and(|free| free < INODES_AS_BYTES_MAX).then_some(*count)
+    }
+
+    /// Whether that holds for any of its log directories, so that its free space is not known.
+    pub fn lacks_inodes(&self, id: BrokerId) -> bool {
+        self.dirs(id).iter().any(|dir| self.few_inodes(id, dir).is_some())
     }
 
     /// Finds out which brokers cannot be reached from here. Unlike [`Self::look_at`], it costs them next to nothing.

@@ -12,12 +12,13 @@ use protocol::{
 };
 use tls::{
     expiry::{self, Report},
+    findings::Findings,
     stores::Look,
 };
 use tokio::time::timeout;
 
 use super::{
-    ANSWER_TIMEOUT, Brokers, ClusterSnapshot, Kind, Part, Problem, Sentence, Severity, join_all,
+    ANSWER_TIMEOUT, Brokers, ClusterSnapshot, Kind, Part, Problem, Sentence, Severity, findings, join_all,
     remote_storage::Troubles, sentence::say, stores,
 };
 use crate::human;
@@ -44,6 +45,8 @@ pub struct Handshakes {
     pub unconnected: SortedMap<BrokerId, Unconnected>,
     /// What the nodes have found in their key stores and trust stores.
     pub looks: SortedMap<BrokerId, Look>,
+    /// Which other nodes they cannot connect to, and what their directories lack.
+    pub findings: SortedMap<BrokerId, Findings>,
     /// Whether the cluster uses TLS, and a broker has not said what it knows of certificates.
     pub is_incomplete: bool,
 }
@@ -58,10 +61,11 @@ impl Handshakes {
         });
         let (told, unconnected) = tokio::join!(join_all(asked), connect(admin, up(), ANSWER_TIMEOUT));
         let looks = stores::newest(told.iter().flatten().flat_map(|(_, of)| of.looks.iter().cloned()));
+        let findings = findings::newest(told.iter().flatten().flat_map(|(_, of)| of.findings.iter().cloned()));
         let has_tls = admin.cluster().options().connect.tls.is_some();
         let is_incomplete = has_tls && (told.is_empty() || told.iter().any(Option::is_none));
         let reports = told.into_iter().flatten().map(|(id, of)| (id, of.certificates));
-        Self { certificates: newest(&reports.collect()), unconnected, looks, is_incomplete }
+        Self { certificates: newest(&reports.collect()), unconnected, looks, findings, is_incomplete }
     }
 
     /// Finds out whether the brokers that are down or silent in a snapshot only have a certificate that has expired.
@@ -73,6 +77,7 @@ impl Handshakes {
             certificates: newest(&snapshot.certificates),
             unconnected,
             looks: SortedMap::new(),
+            findings: SortedMap::new(),
             is_incomplete: false,
         }
     }

@@ -68,23 +68,26 @@ pub enum Why {
     /// The broker cannot open its log.
     LogOffline,
     DiskFull,
+    /// Its broker can make no new connection to the leader.
+    CutOff,
     /// The configs of its topic name it as throttled, and a broker has a limit.
     Throttled,
     Behind,
     /// It is not in sync, and has no leader to copy from.
     Stuck,
-    /// It has all records, and will be in sync in a moment.
+    /// It has all records, and is in sync once its leader hears that.
     CaughtUp,
 }
 
 /// All reasons, the worst first.
-const WHY: [Why; 10] = [
+const WHY: [Why; 11] = [
     Why::Down,
     Why::Unreachable,
     Why::DiskFailed,
     Why::DiskUnusable,
     Why::LogOffline,
     Why::DiskFull,
+    Why::CutOff,
     Why::Throttled,
     Why::Behind,
     Why::Stuck,
@@ -112,6 +115,7 @@ impl Why {
             Self::DiskUnusable => "disk_unusable",
             Self::LogOffline => "log_offline",
             Self::DiskFull => "disk_full",
+            Self::CutOff => "cut_off",
             Self::Throttled => "throttled",
             Self::Behind | Self::Stuck => "behind",
             Self::CaughtUp => "caught_up",
@@ -172,9 +176,14 @@ impl Health {
         Self { state, replicas, missing, slow: SortedMap::new(), lags: SortedMap::new(), awaited: Vec::new() }
     }
 
-    /// Whether all missing replicas will be in sync in a moment.
+    /// Whether all missing replicas have all records, and nothing is known to keep them out of sync.
     pub(super) fn has_caught_up(&self) -> bool {
         self.missing.values().all(|why| *why == Why::CaughtUp)
+    }
+
+    /// Whether the cluster has given up a broker with a replica.
+    pub fn has_broker_down(&self) -> bool {
+        self.missing.values().any(|why| *why == Why::Down)
     }
 
     /// Whether a replica that works could lead after an unclean election.
@@ -232,11 +241,12 @@ pub(super) fn reason(why: Why, ids: &[BrokerId], lag: Option<&Lag>) -> Sentence 
         Why::LogOffline => say![brokers, " cannot open the log"],
         Why::DiskFull if by.is_empty() => say![disks, brokers, is, " full"],
         Why::DiskFull => say!["a disk of ", brokers, " is full, and it lags behind", by],
+        Why::CutOff => say![brokers, " cannot connect or log in to the leader"],
         Why::Throttled => say![brokers, is, " throttled and", lags, " behind", by],
         Why::Behind => say![brokers, lags, " behind", by],
         Why::Stuck => say![brokers, " may lack its last records"],
-        Why::CaughtUp if one => say![brokers, " has just caught up"],
-        Why::CaughtUp => say![brokers, " have just caught up"],
+        Why::CaughtUp if one => say![brokers, " has all records, but is not in sync"],
+        Why::CaughtUp => say![brokers, " have all records, but are not in sync"],
     }
 }
 

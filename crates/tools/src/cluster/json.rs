@@ -23,6 +23,7 @@ impl ToJson for ClusterReport {
                     "used_bytes": dir.error.is_none().then(|| dir.used_bytes()),
                     "total_bytes": dir.total_bytes,
                     "usable_bytes": dir.usable_bytes,
+                    "few_inodes": brokers.few_inodes(node.id, dir),
                 })
             });
             let has_dirs = !brokers.dirs(node.id).is_empty();

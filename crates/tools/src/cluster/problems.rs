@@ -9,7 +9,7 @@ use protocol::{
 };
 
 use super::{
-    ClusterSnapshot, Part, Sentence,
+    ClusterSnapshot, Part, Sentence, findings,
     health::{State, UnhealthyPartition, Why, reason},
     remote_storage,
     replica_lag::Lag,
@@ -86,6 +86,7 @@ kinds! {
     PartitionsOffline => "partitions_offline",
     ProducersRefused => "producers_refused",
     BrokerDown => "broker_down",
+    ConnectionsFail => "connections_fail",
     ReplicasMissing => "replicas_missing",
     DiskFailed => "disk_failed",
     DiskFull => "disk_full",
@@ -131,6 +132,8 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
         problem
     }));
     all.extend(shared_addresses(snapshot));
+    all.extend(findings::of_connections(snapshot));
+    all.extend(findings::of_dirs(snapshot));
     let mut reported = SortedSet::new();
     let (full, others) = causes(&snapshot.unhealthy).into_iter().partition::<Vec<_>, _>(|one| one.why == Why::DiskFull);
     for cause in others {
@@ -311,6 +314,9 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
         Why::DiskFailed => disks::replace(brokers),
         Why::DiskFull | Why::DiskUnusable => in_log("errors and warnings", brokers),
         Why::LogOffline => in_log("\"open a log\"", brokers),
+        Why::CutOff => {
+            say!["correct that: the reason follows \"this node cannot\" in the server log of ", brokers]
+        }
         Why::Throttled => unthrottle(cause),
         Why::Behind | Why::Stuck | Why::CaughtUp => {
             let (have, its) = if brokers.len() == 1 { ("has", "its log") } else { ("have", "their logs") };
@@ -350,6 +356,10 @@ fn if_running(nodes: &[BrokerId]) -> Sentence {
     let which = verb(nodes, "its process", "the process of one");
     say![format!("if {which} still runs, read its log; if it is frozen, kill it, and start it again")]
 }
+
+/// The same for any advice to start a broker that is down.
+pub const IF_RUNNING: &str =
+    "If the process of a broker that is down still runs, read its log; if it is frozen, kill it, and start it again.";
 
 /// How many topics a suggested command names.
 const NAMED_MAX: usize = 5;

@@ -12,6 +12,7 @@ use protocol::{
 };
 use tls::{
     expiry::{self, Report},
+    findings::Findings,
     stores::Look,
 };
 
@@ -69,6 +70,8 @@ pub(super) struct Troubles {
     pub(super) certificates: Vec<Report>,
     /// What it has found in its key stores and trust stores, and the controllers that are no brokers in theirs.
     pub(super) looks: Vec<Look>,
+    /// What else it and these controllers have found.
+    pub(super) findings: Vec<Findings>,
 }
 
 impl Troubles {
@@ -91,6 +94,7 @@ impl Troubles {
             store: reason.map(|reason| StoreFailure { reason, lasted_ms, left_ms, unreadable }),
             certificates: lines.lines().filter_map(Report::parse).collect(),
             looks: lines.lines().filter_map(Look::parse).collect(),
+            findings: lines.lines().filter_map(Findings::parse).collect(),
         })
     }
 }

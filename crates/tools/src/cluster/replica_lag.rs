@@ -74,6 +74,16 @@ impl LagQuery<'_> {
 /// Finds out how far replicas are behind, and whether a full disk or a throttle is the reason; and which brokers
 /// partitions without a leader wait for. Details that are still unknown at `by` are omitted.
 pub(crate) async fn explain(admin: &Admin, brokers: &mut Brokers, mut queries: Vec<LagQuery<'_>>, by: Instant) {
+    let behind = queries.iter().flat_map(|query| &query.health.missing).filter(|(_, why)| **why == Why::Behind);
+    let behind = behind.map(|(id, _)| *id).collect();
+    brokers.ask_for_findings(admin, &behind, by).await;
+    for LagQuery { leader, health, .. } in &mut queries {
+        for (id, why) in health.missing.iter_mut().filter(|(_, why)| **why == Why::Behind) {
+            if leader.is_some_and(|leader| brokers.is_cut_off(*id, leader)) {
+                *why = Why::CutOff;
+            }
+        }
+    }
     let can_tell = |query: &LagQuery<'_>| query.leader.is_some() && !query.followers().is_empty();
     // The logs to look at, by broker.
     let mut logs = SortedMap::<BrokerId, SortedSet<TopicPartition>>::new();

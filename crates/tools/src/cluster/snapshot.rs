@@ -170,13 +170,14 @@ impl ClusterSnapshot {
             quorum => keep(&mut missing, None, QUORUM, quorum).flatten(),
         };
         let (last_heard, stirring) = find_silence(&mut cluster, quorum.as_ref());
+        quorum.iter_mut().for_each(|quorum| drop_gone_observers(quorum, &cluster));
         let mut brokers = Brokers { last_heard, stirring, ..Brokers::of(&cluster.nodes, taken_at) };
         if has_controller(&cluster, quorum.as_ref()) {
             brokers.moves = keep(&mut missing, None, MOVES, moves).unwrap_or_default();
         }
         let (mut groups, mut transactions, mut ends) = (Vec::new(), Vec::new(), Offsets::none(&topics));
         let (mut stores, mut certificates, mut looks) = (SortedMap::new(), SortedMap::new(), Vec::new());
-        let mut forgotten = Vec::new();
+        let (mut forgotten, mut findings) = (Vec::new(), Vec::new());
         for (id, answers) in answers {
             let answers = match answers {
                 Ok(answers) => answers,
@@ -195,11 +196,13 @@ impl ClusterSnapshot {
                 stores.extend(troubles.store.map(|failure| (id, failure)));
                 certificates.insert(id, troubles.certificates);
                 looks.extend(troubles.looks);
+                findings.extend(troubles.findings);
             }
             if let Some(dirs) = keep(&mut missing, Some(id), LOG_DIRS, answers.dirs) {
                 brokers.dirs.insert(id, dirs);
             }
         }
+        brokers.findings = super::findings::newest(findings);
         missing.extend(unmeasured(&brokers));
         if let Some(quorum) = quorum.as_mut().filter(|quorum| has_lost_majority(quorum, &cluster, &brokers)) {
             (quorum.leader, cluster.controller) = (None, None);
@@ -489,8 +492,15 @@ fn has_lost_majority(quorum: &Quorum, cluster: &ClusterDescription, brokers: &Br
     active(quorum).is_some() && lost.count() * 2 >= quorum.voters.len().max(1)
 }
 
+/// The leader remembers an observer for minutes, also one that has stopped and was removed from the cluster.
+fn drop_gone_observers(quorum: &mut Quorum, cluster: &ClusterDescription) {
+    let now = quorum.voters.iter().map(|voter| voter.last_fetch.0).max().unwrap_or(0);
+    let is_member = |id| cluster.nodes.iter().any(|node| node.id == id) || quorum.voters.iter().any(|one| one.id == id);
+    quorum.observers.retain(|one| is_member(one.id) || now - one.last_fetch.0 < 2 * SILENT_MS);
+}
+
 /// The log directories whose disks a broker cannot look at. Old releases of Apache Kafka measure none.
-fn unmeasured(brokers: &Brokers) -> Vec<Missing> {
+pub(super) fn unmeasured(brokers: &Brokers) -> Vec<Missing> {
     let all = || brokers.dirs.iter().flat_map(|(id, dirs)| dirs.iter().map(move |dir| (*id, dir)));
     let is_known = all().any(|(_, dir)| dir.total_bytes.is_some());
     let unknown = all().filter(|(_, dir)| is_known && dir.error.is_none() && dir.total_bytes.is_none());

@@ -18,16 +18,18 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
     for node in &cached.report.snapshot.cluster.nodes {
         dirs.extend(cached.report.snapshot.brokers.dirs(node.id).iter().map(|dir| (node.id, dir)));
     }
+    let brokers = &cached.report.snapshot.brokers;
     let rows = dirs.into_iter().map(|(id, dir)| {
         [
             html!("broker {}", id.0),
             match &dir.error {
                 Some(error) => state_of("stopped", &format!("■ {error}")),
+                None if brokers.has_lost(id, dir) => state_of("risk", "▲ meta.properties is gone"),
                 None => state_of("well", "● works"),
             },
             html!("{}", dir.path),
             size(dir.error.is_none().then(|| dir.used_bytes())),
-            size(dir.usable_bytes),
+            free(dir.usable_bytes, brokers.few_inodes(id, dir).is_some()),
             size(dir.total_bytes),
         ]
     });
@@ -49,6 +51,10 @@ fn size(bytes: Option<i64>) -> Html {
     bytes.map_or_else(|| html!("?"), |bytes| html!("{}", human::size(bytes)))
 }
 
+fn free(bytes: Option<i64>, lacks_inodes: bool) -> Html {
+    if lacks_inodes { html!("few inodes") } else { size(bytes) }
+}
+
 /// All brokers, each with its state.
 pub(super) fn table(snapshot: &ClusterSnapshot) -> Html {
     let ClusterSnapshot { cluster, brokers, .. } = snapshot;
@@ -66,7 +72,7 @@ pub(super) fn table(snapshot: &ClusterSnapshot) -> Html {
             html!("{}", human::count(load.leaders as i64)),
             html!("{}", human::count(load.replicas as i64)),
             size(load.used_bytes),
-            size(load.usable_bytes),
+            free(load.usable_bytes, brokers.lacks_inodes(node.id)),
         ]
     });
     let columns = [

@@ -5,7 +5,8 @@
 //!
 //! The metadata show a death only seconds later, and an expired certificate not at all. So another node counts only if
 //! a new connection to it works now. Nor do they show a full disk under an idle replica, so the command looks at disks.
-//! A node reads its stores only every few seconds, so the command waits for a look that began after its own start.
+//! Nodes read their stores and look at their directories only every few seconds, so the command waits for looks that
+//! began after its own start.
 
 use std::time::{Duration, Instant};
 
@@ -29,13 +30,15 @@ use tools::{
 
 use crate::{context::Context, terminal::note, text};
 
+mod findings;
+
 /// How long voters have to ask for metadata, which they do twice a second. One that has died a moment ago does not.
 const VOTER_SILENCE: Duration = Duration::from_secs(3);
 /// How often to look whether they have asked.
 const VOTER_PAUSE: Duration = Duration::from_millis(100);
 /// How often to look at the cluster while waiting.
 const PAUSE: Duration = Duration::from_millis(500);
-/// A node whose last look at its stores is older than this may never finish another one.
+/// A node whose last look at its files is older than this may never finish another one.
 const LOOK_OVERDUE: Duration = Duration::from_secs(30);
 /// How many partitions to name.
 const NAMED: usize = 3;
@@ -62,7 +65,9 @@ struct Losses {
     obstacle: Option<String>,
     /// The nodes that count, although their disks cannot be seen.
     unseen: Vec<BrokerId>,
-    /// How long ago the node has looked at its key stores and trust stores, if it has any and says so.
+    /// What may go wrong with the node itself, and is no reason to wait.
+    warnings: Vec<String>,
+    /// The age of the oldest look at files among the node and those that it needs, as far as they say it.
     looked: Option<Duration>,
     /// Whether it has stores, and has not looked at them lately.
     has_unknown_stores: bool,
@@ -126,6 +131,7 @@ fn tell(context: &mut Context, id: BrokerId, losses: &Losses) -> Result<()> {
             "loses_quorum": losses.quorum.is_some(),
             "nodes_with_unknown_disks": losses.unseen.iter().map(|id| id.0).collect::<Vec<_>>(),
             "has_unknown_stores": losses.has_unknown_stores,
+            "warnings": losses.warnings,
         }))?);
     }
     out.line(format!("Node {id} can stop."))?;
@@ -156,7 +162,7 @@ fn tell(context: &mut Context, id: BrokerId, losses: &Losses) -> Result<()> {
     if losses.has_unknown_stores {
         out.line("It is not known whether it starts with its certificates: run `milena server --check` on it.")?;
     }
-    Ok(())
+    Ok(losses.warnings.iter().try_for_each(|warning| out.line(format!("{warning}.")))?)
 }
 
 async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
@@ -204,21 +210,32 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
     let may_have_stores =
         handshakes.is_incomplete || handshakes.certificates.iter().any(|report| report.node == id.0 || !is_broker);
     let has_unknown_stores = looked.is_none() && may_have_stores;
+    // Brokers pass on what controllers say only every few seconds, and a broker that stops changes little for those.
+    let awaited = || needed.iter().filter(|other| is_voter || is_up(other)).chain([&id]);
+    let of_dirs = |other: &BrokerId| Some(Duration::from_millis(handshakes.findings.get(other)?.age_ms));
+    let of_stores = |other: &BrokerId| Some(Duration::from_millis(handshakes.looks.get(other)?.age_ms));
+    let ages = awaited().flat_map(|other| [of_dirs(other), of_stores(other)]).flatten();
+    let looked = ages.filter(|ago| *ago < LOOK_OVERDUE).max();
+    let lost = findings::with_lost_dirs(&handshakes);
     let leader = quorum.as_ref().and_then(|quorum| quorum.leader);
     let mut brokers = Brokers::of(&cluster.nodes, now());
     let asked = needed.iter().copied().filter(|other| !silent.contains(other)).collect::<Vec<_>>();
     brokers.look_at_disks(admin, &asked, &topics).await;
     let mut unseen = SortedSet::new();
+    let is_unseen =
+        |other: &BrokerId| brokers.dirs(*other).is_empty() || of_dirs(other).is_some_and(|ago| ago >= LOOK_OVERDUE);
     for Topic { name, partitions, .. } in &mut topics {
         for Partition { index, isr, .. } in partitions.iter_mut().filter(|partition| partition.replicas.contains(&id)) {
+            isr.retain(|other| !lost.contains(other));
             isr.retain(|other| !silent.contains(other) && brokers.trouble_of_replica(*other, name, *index).is_none());
-            unseen.extend(isr.iter().copied().filter(|other| *other != id && brokers.dirs(*other).is_empty()));
+            unseen.extend(isr.iter().copied().filter(|other| *other != id && is_unseen(other)));
         }
     }
     let voters = quorum.iter().flat_map(|quorum| &quorum.voters).map(|voter| voter.id).filter(|other| *other != id);
     let (unfit, fit) = voters.partition::<Vec<_>, _>(|other| brokers.trouble_of_voter(*other).is_some());
+    let uncounted = silent.iter().chain(&unfit).chain(lost.iter()).copied().collect::<Vec<_>>();
     let quorum = match quorum {
-        Some(quorum) => losses_of_quorum(admin, quorum, id, &[&silent[..], &unfit].concat()).await?,
+        Some(quorum) => losses_of_quorum(admin, quorum, id, &uncounted).await?,
         None => None,
     };
     if is_voter && quorum.is_none() {
@@ -232,8 +249,16 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
         let matters = !losses.can_stop() || why.has_expired || leader == Some(*other);
         matters.then(|| format!("it needs node {other}, which takes no new connection: {}", why.reason))
     });
+    let gone = needed
+        .iter()
+        .filter(|_| !losses.can_stop())
+        .find_map(|other| Some(format!("it needs node {other}, whose {}", findings::lost_dir(&handshakes, *other)?)));
+    let (apart, own) = findings::of_connections(&handshakes, &topics, id, is_voter);
+    let own_dir =
+        findings::lost_dir(&handshakes, id).map(|words| format!("It may not come back with its records: its {words}"));
     Ok(Losses {
-        obstacle: expired.or(shown).or(unusable).or(unconnected).or(disk),
+        obstacle: expired.or(shown).or(unusable).or(unconnected).or(apart).or(gone).or(disk),
+        warnings: own.into_iter().chain(own_dir).collect(),
         looked,
         has_unknown_stores,
         ..losses

@@ -122,5 +122,5 @@ pub(super) const IF_IT_LASTS: &str = "If that lasts, their brokers cannot fetch 
 
 pub(super) fn catching_up(partitions: usize) -> String {
     let partitions = text::counted(partitions as i64, "partition");
-    format!("Replicas of {partitions} have caught up, but do not count as in sync yet")
+    format!("Replicas of {partitions} have all records, but are not in sync")
 }

@@ -75,7 +75,9 @@ pub(super) fn problems(
     let crowded = fullest(&crowded).map(|dir| {
         // Not "85 % full": a file system may keep blocks from the broker that no file uses.
         let has = verb(&crowded, " has", " have");
-        let what = disks(&crowded, &format!("{has} less than {} % free", 100 - CROWDED_PERCENT));
+        let lacks_inodes = crowded.iter().any(|(id, dir)| snapshot.brokers.few_inodes(*id, dir).is_some());
+        let or = if lacks_inodes { ", or few inodes" } else { "" };
+        let what = disks(&crowded, &format!("{has} less than {} % free{or}", 100 - CROWDED_PERCENT));
         let (why, helps) = explain(snapshot, dir, "");
         Problem { severity: Severity::AtRisk, kind: Kind::DiskFull, what, why, helps, since: None }
     });
@@ -146,6 +148,14 @@ fn full_disks(snapshot: &ClusterSnapshot, dirs: &[Dir<'_>], causes: &[Cause<'_>]
 /// What fills a disk, and what frees it. `remark` follows the free space, if there is any.
 fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sentence, Sentence) {
     const SHOWN: usize = 3;
+    if let Some(count) = snapshot.brokers.few_inodes(id, dir) {
+        let left = if count == 0 { "no free inodes".to_owned() } else { human::counted(count as i64, "free inode") };
+        let mut why = say![Part::Name(dir.path.clone()), " on ", id, format!(" has {left} left")];
+        why.add(say!["each file takes one, so the broker cannot use the free space of that disk"]);
+        let helps = "delete other files on that disk, however small, or topics that you do not need. Or give the disk \
+                     more inodes: see `df -i`";
+        return (why, say![helps]);
+    }
     let (total, free) = dir.total_bytes.zip(dir.usable_bytes).expect("the size of a crowded disk is known");
     let left = if free == 0 { "no space left".to_owned() } else { format!("{} left{remark}", human::size(free)) };
     let mut why = say![Part::Name(dir.path.clone()), " on ", id, format!(" has {left}")];
@@ -177,7 +187,7 @@ fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sen
         ways = format!("move its partitions to another disk with `milena cluster drain {id} --dir={path}`, or {ways}");
     }
     let can_delete = |name: &str| snapshot.topic_settings.get(name).is_some_and(|settings| settings.can_delete);
-    // Nobody should give up the records of a topic for next to no space.
+    // Next to no space is not worth the records of a topic.
     let size =
         |name: &str| dir.replicas.iter().filter(|one| one.partition.topic == name).map(|one| one.size).sum::<i64>();
     let topics = largest.iter().take_while(|name| size(name) >= size(largest[0]) / 10).filter(|name| can_delete(name));

@@ -243,3 +243,55 @@ fn directories_on_one_disk_count_once() {
     snapshot.brokers.dirs.insert(BrokerId(1), vec![dir(500), dir(400), dir(500)]);
     assert_eq!([1, 2].map(|id| snapshot.load(BrokerId(id)).usable_bytes), [Some(900), None]);
 }
+
+/// A log directory of 1 GB with so much free space, and a replica of each topic with its size.
+fn dir_with(free: Option<i64>, sizes: &[(&str, i64)]) -> LogDir {
+    let replica = |(topic, size): &(&str, i64)| ReplicaSize {
+        partition: TopicPartition::new(*topic, 0),
+        size: *size,
+        offset_lag: 0,
+        is_future: false,
+    };
+    LogDir {
+        path: "/data".to_owned(),
+        error: None,
+        is_cordoned: false,
+        total_bytes: free.map(|_| 1_000_000_000),
+        usable_bytes: free,
+        replicas: sizes.iter().map(replica).collect(),
+    }
+}
+
+#[test]
+fn a_topic_is_trimmed_only_if_that_frees_space() {
+    let helps = |size| {
+        let mut snapshot = snapshot(&[], &[("compacted", &[(1, &[1, 2, 3])]), ("events", &[(1, &[1, 2, 3])])]);
+        snapshot.topic_settings.insert("compacted".to_owned(), TopicSettings { min_isr: 2, can_delete: false });
+        let dir = dir_with(Some(100_000_000), &[("compacted", 600_000_000), ("events", size)]);
+        snapshot.brokers.dirs.insert(BrokerId(1), vec![dir]);
+        problems(&snapshot)[0].helps.to_string()
+    };
+    assert!(helps(200_000_000).contains("topic trim"), "{}", helps(200_000_000));
+    assert!(!helps(1000).contains("events"), "{}", helps(1000));
+}
+
+#[test]
+fn a_disk_that_cannot_be_measured_is_missing_unless_no_broker_measures_any() {
+    let missing = |frees: [Option<i64>; 2]| {
+        let dirs = (1..).zip(frees).map(|(id, free)| (BrokerId(id), vec![dir_with(free, &[])])).collect();
+        let missing = crate::cluster::snapshot::unmeasured(&Brokers { dirs, ..Brokers::default() });
+        missing.iter().map(|one| one.broker).collect::<Vec<_>>()
+    };
+    assert_eq!(missing([Some(1), None]), [Some(BrokerId(2))]);
+    assert_eq!(missing([None, None]), []);
+}
+
+#[test]
+fn inodes_are_not_shown_as_bytes() {
+    let mut snapshot = snapshot(&[], &[]);
+    snapshot.brokers.dirs.insert(BrokerId(1), vec![dir_with(Some(3 * 4096), &[])]);
+    let found = tls::findings::Findings::parse("findings\t1\t0\tinodes 3 /data\tlater kind").unwrap();
+    snapshot.brokers.findings.insert(BrokerId(1), found);
+    let why = problems(&snapshot)[0].why.to_string();
+    assert!(why.starts_with("/data on broker 1 has 3 free inodes left") && !why.contains("KiB"), "{why}");
+}

@@ -1,0 +1,82 @@
+//! What only a node itself can find out: new connections that fail, and directories that were deleted.
+
+use std::fs;
+
+use super::site::{BROKER, COMBINED, Site, free_port, run, succeeds};
+
+/// The lines for a broker that replicates over a listener of its own, at which users log in.
+fn with_logins(site: &Site, id: i32, port: u16, user: &str, password: &str) -> String {
+    let controller = if id == 1 { format!(",CONTROLLER://{}", site.controller_address(id)) } else { String::new() };
+    format!(
+        "listeners=PLAINTEXT://{},NODES://127.0.0.1:{port}{controller}\ninter.broker.listener.name=NODES\n\
+         listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,NODES:SASL_PLAINTEXT\n\
+         sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN\n\
+         listener.name.nodes.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
+         username=\"{user}\" password=\"{password}\" user_node=\"sesame\" user_guest=\"sesame\";\n\
+         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
+         super.users=User:ANONYMOUS;User:node\nreplica.lag.time.max.ms=2000",
+        site.address(id)
+    )
+}
+
+#[test]
+fn a_follower_that_cannot_log_in_says_so_once_and_is_never_called_well() {
+    let (mut site, port) = (Site::new(&[1]), free_port());
+    site.add(1, COMBINED, &with_logins(&site, 1, free_port(), "node", "sesame"));
+    site.add(2, BROKER, &with_logins(&site, 2, port, "node", "barley"));
+    site.wait_for_brokers(2);
+    site.create("orders", "--replica-assignment 1:2");
+    let problem = site.problem("connections_fail", "Broker 2 cannot log in to broker 1");
+    assert!(problem.text.contains("listener NODES") && problem.text.contains("sasl.jaas.config"), "{}", problem.text);
+    assert!(!problem.page.contains("barley") && !problem.page.contains("sesame"), "{}", problem.page);
+    site.problem("replicas_missing", "Broker 2 cannot connect or log in to the leader");
+    site.until(|| site.ok("topic describe orders").find("broker 2 cannot connect or log in to the leader"));
+    assert_eq!(site.log(2).matches("this node cannot log in").count(), 1, "{}", site.log(2));
+    // It takes a restart to correct the password.
+    let said = site.ok("cluster can-stop 2 --wait");
+    assert!(said.contains("node 2 cannot log in to node 1"), "{said}");
+
+    // This user logs in, and may not fetch. No node reports that.
+    site.configure(2, BROKER, &with_logins(&site, 2, port, "guest", "sesame"));
+    site.restart(2);
+    let page = site.until(|| Some(site.ok("cluster describe")).filter(|page| page.contains("has all records, but")));
+    // The disk of this machine may be a problem, which is shown instead.
+    assert!(!page.contains("● well") && (page.contains("? not well yet") || page.contains("▲ at risk")), "{page}");
+    site.until(|| {
+        let output = site.run("cluster wait --timeout 1 --ignore disk_full", "");
+        assert!(!output.status.success());
+        String::from_utf8([output.stdout, output.stderr].concat())
+            .unwrap()
+            .find("have all records, but are not in sync")
+    });
+
+    site.configure(2, BROKER, &with_logins(&site, 2, port, "node", "sesame"));
+    site.restart(2);
+    site.recovers_from("connections_fail");
+}
+
+#[test]
+fn a_broker_whose_directory_was_deleted_holds_no_replicas_until_it_has_a_new_one() {
+    let mut site = Site::of(&[1], &[]);
+    site.add(2, BROKER, &format!("metadata.log.dir={}", site.path(2, "data").display()));
+    site.wait_for_brokers(2);
+    site.create("orders", "--replica-assignment 1:2");
+    site.produce("orders", "a\n");
+    site.ok("cluster can-stop 1 --wait");
+    succeeds(&format!("rm -rf {}/*", site.path(2, "data").display()), "");
+    let output = site.run("cluster can-stop 1", "");
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.code() == Some(1) && said.contains("node 2"), "{said}");
+
+    let problem = site.problem("disk_failed", "has lost its meta.properties");
+    assert!(problem.follow("can-stop").contains("Node 2 can stop."));
+    site.stop(2);
+    fs::remove_dir_all(site.path(2, "data")).unwrap();
+    fs::create_dir(site.path(2, "data")).unwrap();
+    let said = String::from_utf8(run(&site.server_command(2), "").stderr).unwrap();
+    let cluster = site.until(|| Some(site.describe()?["cluster_id"].as_str()?.to_owned()));
+    succeeds(&said.split('`').nth(1).expect(&said).replace(" ID ", &format!(" {cluster} ")), "");
+    site.start(2);
+    site.recovers_from("disk_failed");
+    site.ok("cluster can-stop 1 --wait");
+}
