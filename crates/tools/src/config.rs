@@ -101,7 +101,9 @@ async fn explained(admin: &Admin, resource: &ConfigResource, error: AdminError) 
         && let Ok(cluster) = admin.describe_cluster().await
         && cluster.nodes.iter().any(|node| node.id == *id)
     {
-        return OperationError::Rejected(format!("broker {id} is down, and only it knows its configs; start it first"));
+        return OperationError::Rejected(format!(
+            "broker {id} is down, and only it knows its configs; start it first, or restart it if it is frozen"
+        ));
     }
     OperationError::request(label(resource), error)
 }

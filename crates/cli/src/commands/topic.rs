@@ -11,7 +11,7 @@ use client::{
 use protocol::types::BrokerId;
 use tools::{
     List,
-    cluster::{Part, Total, health::State},
+    cluster::{IF_RUNNING, Part, Total, health::State},
     deletion::DeletePlan,
     topic::{
         self, AlterPlan, Altered, CreatePlan, Creation, Outcome, PartitionDescription, TopicDescription, TopicListing,
@@ -348,8 +348,13 @@ fn print_description(out: &mut Out, described: &TopicDescription) -> Result<()> 
     for (id, why) in described.unreachable.iter() {
         problems.push(format!("  this command cannot reach broker {id}: {why}"));
     }
+    if partitions.iter().any(|one| one.health.has_broker_down()) {
+        problems.push(format!("  {IF_RUNNING}"));
+    }
     if !described.unreachable.is_empty() {
-        problems.push("  Other clients and brokers may still have connections that work.".to_owned());
+        problems.push(
+            "  Such a broker may be stopped or frozen. If not, others may still have connections that work.".to_owned(),
+        );
     }
     out.table(&table, 2)?;
     if !problems.is_empty() {

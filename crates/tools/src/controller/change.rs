@@ -62,7 +62,10 @@ impl VoterPlan {
             }
             if !retry.again().await {
                 return Err(OperationError::Rejected(match voter {
-                    Some(_) => format!("node {id} is a voter already, but does not fetch the metadata log; start it"),
+                    Some(_) => format!(
+                        "node {id} is a voter already, but does not fetch the metadata log; start it, or restart it if \
+                         it is frozen"
+                    ),
                     None => format!(
                         "node {id} does not fetch the metadata log; format it with --no-initial-controllers, and start \
                          it with the address of a voter in controller.quorum.bootstrap.servers"

@@ -309,7 +309,10 @@ fn election(
         }
         ElectionType::Unclean => {
             let ids = partition.replicas.iter().map(ToString::to_string).collect::<Vec<_>>();
-            Err(format!("none of its replicas is online; start broker {}", ids.join(" or ")))
+            Err(format!(
+                "none of its replicas is online; start broker {}, or restart it if it is frozen",
+                ids.join(" or ")
+            ))
         }
     };
     let (candidates, outcome) = match candidates {

@@ -24,7 +24,7 @@ pub(super) struct BrokersDown {
 impl fmt::Display for BrokersDown {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (s, is) = if self.down.len() == 1 { ("", "is") } else { ("s", "are") };
-        write!(f, "{}; start broker{s} {}, which {is} down", self.refusal, text::list(&self.down))?;
+        write!(f, "{}; start broker{s} {}, which {is} down or frozen", self.refusal, text::list(&self.down))?;
         match self.missing {
             0 => Ok(()),
             missing => write!(f, ", and {}", text::counted(missing as i64, "new broker")),

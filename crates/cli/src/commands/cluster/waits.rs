@@ -8,6 +8,7 @@ use protocol::{
     types::{BrokerId, TopicPartition},
 };
 use tokio::time::Instant;
+use tools::cluster::IF_RUNNING;
 
 use super::{progress::STANDS_STILL, survey::Survey};
 use crate::text;
@@ -61,6 +62,7 @@ impl Waits {
                 Some(id) => format!("Start broker {id}, or cancel all moves with {stop} and run this command again."),
                 None => format!("{stop} cancels all moves."),
             });
+            news.extend(cause.down.map(|_| IF_RUNNING.to_owned()));
             news.push(match cause.is_copy {
                 true => format!("The command gives up a copy that stands still for {}.", text::duration(STANDS_STILL)),
                 false => "The command waits until you interrupt it.".to_owned(),

@@ -266,7 +266,7 @@ fn a_drain_says_which_broker_it_needs_and_ends_once_that_one_runs() {
     let said = lines.take_while(|line| !line.contains("gives up a copy")).collect::<Vec<_>>().join("\n");
     kill(waiting);
     assert!(said.contains("the move of orders-0 waits for it") && said.contains("Start broker 2, or"), "{said}");
-    assert!(!said.contains("goes on without it"), "{said}");
+    assert!(!said.contains("goes on without it") && said.contains("if it is frozen, kill it"), "{said}");
 
     cluster.says(0, "cluster balance --stop --dry-run", &["1 move between brokers (orders-0)"]);
     cluster.says(0, "cluster balance --stop --yes", &["Cancelled the move of 1 partition"]);

@@ -39,9 +39,15 @@ fn a_frozen_broker_that_the_controller_has_given_up_is_killed_and_started() {
     succeeds(&format!("kill -STOP {}", site.pid(2)), "");
     let problem = site.problem("broker_down", "Broker 2 has been down for");
     assert!(problem.text.contains("if it is frozen, kill it, and start it again"), "{}", problem.text);
+    site.until(|| site.ok("topic describe orders").find("if it is frozen, kill it, and start it again"));
     site.kill(2);
     site.start_as_advised(&problem);
     site.recovers_from("broker_down");
+
+    site.ok("topic delete orders");
+    site.stop(2);
+    site.until(|| site.run("cluster remove 2", "").status.success().then_some(()));
+    site.until(|| site.describe()?["quorum"]["observers"].as_array()?.is_empty().then_some(()));
 }
 
 #[test]
