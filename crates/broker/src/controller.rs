@@ -308,13 +308,12 @@ impl QuorumController {
         self.quorum.replay(mark.end, self.quorum.status().log_end, replay).map_err(BeginError::Load)?;
         let mut long_gone = published.fenced_for(UNWRITTEN_MS);
         long_gone.retain(|id| !active.delta.brokers_changed.contains(id));
-        active.controller.note_long_gone(long_gone);
         let (mut kept, newest) = (published.directories_kept_for(UNWRITTEN_MS), &active.controller.image().cluster);
         kept.retain(|id| {
             let both = image.cluster.broker(*id).zip(newest.broker(*id));
             both.is_some_and(|(before, now)| before.log_dirs.iter().all(|dir| now.log_dirs.contains(dir)))
         });
-        active.controller.note_lost_directories(|id| !kept.contains(&id), now.mono);
+        active.controller.take_over(&long_gone, &kept, now.mono);
         if active.appended > mark.end {
             active.stage(now);
         }

@@ -262,6 +262,13 @@ impl Replicas {
         self.dir_assignments.add(topic_id, index, dir.id);
     }
 
+    /// Whether a directory has failed, and the metadata do not say so yet.
+    pub(crate) fn is_failure_unreported(&self, dir: &DataDir) -> bool {
+        let image = self.published.image();
+        let own = image.cluster.broker(self.published.broker_id());
+        dir.is_offline() && own.is_some_and(|own| own.log_dirs.contains(&dir.id))
+    }
+
     /// Takes the partitions in failed directories offline, and returns them.
     #[must_use]
     pub fn give_up_failed(&self) -> Vec<Arc<Partition>> {

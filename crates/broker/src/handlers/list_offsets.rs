@@ -208,9 +208,7 @@ impl Search {
                 ListOffsetsPartitionResponse { partition_index, leader_epoch, ..found }
             }
             Err(ErrorCode::KAFKA_STORAGE_ERROR)
-                if self.replica_id == DEBUGGING
-                    && asked.timestamp.0 == -1
-                    && self.is_online(topic, partition_index) =>
+                if self.replica_id == DEBUGGING && asked.timestamp.0 == -1 && self.may_open(topic, asked) =>
             {
                 failed(partition_index, ErrorCode::REPLICA_NOT_AVAILABLE)
             }
@@ -219,8 +217,13 @@ impl Search {
     }
 
     /// Whether this node has a replica that has not failed. Its log may be closed.
-    fn is_online(&self, topic: &TopicKey, index: i32) -> bool {
-        self.replicas.topics.held(topic, index).is_ok_and(|partition| !partition.is_offline())
+    ///
+    /// A controller, which asks with an epoch, must first learn of a failed directory: it waits for such a replica.
+    fn may_open(&self, topic: &TopicKey, asked: &ListOffsetsPartition) -> bool {
+        self.replicas.topics.held(topic, asked.partition_index).is_ok_and(|partition| {
+            let is_unreported = || partition.dir().is_some_and(|dir| self.replicas.is_failure_unreported(&dir));
+            !partition.is_offline() || asked.current_leader_epoch >= LeaderEpoch(0) && is_unreported()
+        })
     }
 }
 

@@ -26,7 +26,8 @@
 //!
 //! After a power cut, the controller is new and has heard from nobody. It reads in the log which brokers had been
 //! fenced for that long, or had kept their directories. An idle cluster writes nothing, so the controller
-//! [notes the time](super::Timetable) in the log every `UNWRITTEN_MS` while a broker or a directory is away.
+//! [notes the time](super::Timetable) in the log every `UNWRITTEN_MS` while a broker or a directory is away. That
+//! says nothing about a partition that had lost its leader before the new controller came, so that one waits for all.
 //!
 //! Without eligible leader replicas, an ISR cannot become empty. The last members stay in it, and
 //! [`LeaderRecoveryState::Recovering`] says that their logs have to be compared.
@@ -94,19 +95,21 @@ type Answers = SortedMap<BrokerId, Answer>;
 /// What is known of a partition without a leader.
 #[derive(Clone, Debug)]
 struct Leaderless {
-    /// When it lost its leader, or an earlier time.
-    since: Monotonic,
+    /// When it lost its leader, or an earlier time; `None` under an earlier controller.
+    since: Option<Monotonic>,
     /// Its leader epoch at that time.
     leader_epoch: LeaderEpoch,
     answers: Answers,
 }
 
 /// The log directories of a broker.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Directories {
     online: Vec<Uuid>,
     /// When it last lost one; `None` if that was long before this controller became active, or never.
     lost_at: Option<Monotonic>,
+    /// Since when the broker is fenced, or a later time. A directory that fails now has got no records since.
+    fenced_at: Option<Monotonic>,
 }
 
 /// What is known of partitions that have several replicas, but no leader.
@@ -123,7 +126,7 @@ pub(super) struct UncleanRecovery {
 }
 
 impl Leaderless {
-    fn since(since: Monotonic, partition: &PartitionImage) -> Self {
+    fn since(since: Option<Monotonic>, partition: &PartitionImage) -> Self {
         Self { since, leader_epoch: partition.leader_epoch, answers: Answers::new() }
     }
 }
@@ -133,8 +136,7 @@ impl UncleanRecovery {
     pub(super) fn resume(image: &Image) -> Self {
         let partitions = image.topics.iter().flat_map(|topic| {
             let leaderless = topic.partitions.iter().filter(|(_, partition)| is_leaderless(partition));
-            leaderless
-                .map(|(&index, partition)| ((topic.id, index), Leaderless::since(Monotonic::default(), partition)))
+            leaderless.map(|(&index, partition)| ((topic.id, index), Leaderless::since(None, partition)))
         });
         let mut recovery = Self { leaderless: partitions.collect(), ..Self::default() };
         recovery.compare_directories(image);
@@ -145,10 +147,12 @@ impl UncleanRecovery {
     fn compare_directories(&mut self, image: &Image) {
         self.directories.retain(|id, _| image.cluster.broker(*id).is_some());
         for broker in image.cluster.brokers.values() {
-            let known = self.directories.entry(broker.id).or_insert(Directories { online: Vec::new(), lost_at: None });
-            if known.online.iter().any(|directory| !broker.log_dirs.contains(directory)) {
-                known.lost_at = Some(self.now);
+            let known = self.directories.entry(broker.id).or_default();
+            let has_lost = known.online.iter().any(|directory| !broker.log_dirs.contains(directory));
+            if has_lost && !self.long_gone.contains(&broker.id) {
+                known.lost_at = known.fenced_at.or(Some(self.now));
             }
+            known.fenced_at = broker.fenced.then(|| known.fenced_at.unwrap_or(self.now));
             known.online.clone_from(&broker.log_dirs);
         }
     }
@@ -164,7 +168,7 @@ impl UncleanRecovery {
             Changed::Partition(key) => {
                 let partition = image.topics.by_id(key.0).and_then(|topic| topic.partitions.get(&key.1));
                 if let Some(partition) = partition.filter(|partition| is_leaderless(partition)) {
-                    self.leaderless.entry(key).or_insert_with(|| Leaderless::since(self.now, partition));
+                    self.leaderless.entry(key).or_insert_with(|| Leaderless::since(Some(self.now), partition));
                 } else if self.leaderless.remove(&key).is_none() {
                     return;
                 }
@@ -261,16 +265,17 @@ impl Controller {
         self.recovery.now = now;
     }
 
-    /// Notes which fenced brokers had been fenced for [`UNWRITTEN_MS`] or longer when this controller became active.
-    pub fn note_long_gone(&mut self, brokers: impl IntoIterator<Item = BrokerId>) {
-        self.recovery.long_gone.extend(brokers);
-    }
-
-    /// Notes which brokers may have lost a log directory less than [`UNWRITTEN_MS`] before this controller became
-    /// active, which is `now`.
-    pub fn note_lost_directories(&mut self, has_lost: impl Fn(BrokerId) -> bool, now: Monotonic) {
+    /// Notes what the log says about the [`UNWRITTEN_MS`] before this controller became active, which is `now`.
+    ///
+    /// # Arguments
+    /// - `long_gone`: the brokers that were fenced all that time.
+    /// - `kept`: the brokers that lost no log directory in it.
+    pub fn take_over(&mut self, long_gone: &[BrokerId], kept: &[BrokerId], now: Monotonic) {
+        self.recovery.long_gone.extend(long_gone);
+        self.recovery.leaderless.values_mut().for_each(|leaderless| leaderless.since = None);
         for (id, directories) in &mut self.recovery.directories {
-            directories.lost_at = has_lost(*id).then_some(now);
+            directories.lost_at = (!kept.contains(id) && !long_gone.contains(id)).then_some(now);
+            directories.fenced_at = directories.fenced_at.and(Some(now));
         }
     }
 
@@ -369,17 +374,16 @@ impl Controller {
         if needed.is_empty() || needed.iter().any(|broker| log_end(answers, broker).is_none()) {
             return false;
         }
+        let is_recent =
+            |at: Option<Monotonic>| since.is_none_or(|since| at.is_some_and(|at| since < at.plus_ms(UNWRITTEN_MS)));
         let is_silent = |broker: &&BrokerRegistration| match may_have_log(broker, partition) {
             true => answer(answers, broker).is_none(),
-            false => {
-                let lost_at = self.recovery.directories.get(&broker.id).and_then(|known| known.lost_at);
-                lost_at.is_some_and(|at| *since < at.plus_ms(UNWRITTEN_MS))
-            }
+            false => is_recent(self.recovery.directories.get(&broker.id).and_then(|known| known.lost_at)),
         };
         let may_have_more = |broker: &BrokerRegistration| {
             let is_at_work = broker.is_active() && !self.doubted.contains_key(&broker.id);
-            let was_here = *since < sessions.last_heard(broker.id).plus_ms(UNWRITTEN_MS);
-            is_at_work || was_here && !self.recovery.long_gone.contains(&broker.id)
+            is_at_work
+                || is_recent((!self.recovery.long_gone.contains(&broker.id)).then(|| sessions.last_heard(broker.id)))
         };
         !registered(&partition.replicas).into_iter().filter(is_silent).any(may_have_more)
     }

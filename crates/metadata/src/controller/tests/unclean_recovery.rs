@@ -154,10 +154,7 @@ fn a_partition_waits_for_every_replica_that_was_in_sync_but_not_for_others() {
 /// Of two replicas, broker 2 has fallen behind and is gone. After `ms` milliseconds, broker 1 stops uncleanly and
 /// returns at once. It has 100 records.
 fn last_of_two(ms: u64) -> World {
-    let mut world = World::of(2);
-    world.create_on("t", &[&[1, 2]]);
-    let fenced = BrokerHeartbeatRequest { want_fence: true, ..world.heartbeat_of(2) };
-    world.ask(&fenced);
+    let mut world = one_fenced();
     world.now = world.now.plus_ms(ms);
     restart(&mut world, 1);
     answer(&mut world, 1, 0, 100);
@@ -187,16 +184,57 @@ fn a_replica_that_vanished_shortly_before_the_last_one_in_sync_may_have_more() {
     assert_eq!(leader(&world), Some(2));
 }
 
+/// A new controller takes over an hour later. The log says that broker 2 has been away for long, or does not.
+fn take_over(world: &mut World, is_long: bool) {
+    world.now = world.now.plus_ms(3_600_000);
+    world.controller = Controller::resume(1, Overrides::new(), world.controller.image().clone());
+    let long = if is_long { ids(&[2]) } else { Vec::new() };
+    let is_fenced = !world.controller.image().cluster.is_active(BrokerId(2));
+    world.controller.take_over(if is_fenced { &long } else { &[] }, &long, world.now);
+    world.sessions = Sessions::begin(SESSION_MS, world.controller.image(), world.now);
+}
+
+/// Of two replicas, broker 2 has fallen behind and is fenced.
+fn one_fenced() -> World {
+    let mut world = World::of(2);
+    world.create_on("t", &[&[1, 2]]);
+    let fenced = BrokerHeartbeatRequest { want_fence: true, ..world.heartbeat_of(2) };
+    world.ask(&fenced);
+    world
+}
+
 #[test]
-fn a_new_controller_waits_for_a_broker_unless_the_log_says_that_it_was_long_gone() {
-    for is_long_gone in [false, true] {
-        let mut world = last_of_two(0);
-        world.now = world.now.plus_ms(3_600_000);
-        world.controller = Controller::resume(1, Overrides::new(), world.controller.image().clone());
-        world.controller.note_long_gone(is_long_gone.then_some(BrokerId(2)));
-        world.sessions = Sessions::begin(SESSION_MS, world.controller.image(), world.now);
+fn a_new_controller_waits_for_a_replica_unless_it_was_long_gone_when_the_leader_went() {
+    for has_lost_directory in [false, true] {
+        for (is_long, was_leaderless) in [(false, false), (true, false), (true, true)] {
+            let mut world = one_fenced();
+            if has_lost_directory {
+                lose_directory(&mut world);
+            }
+            if was_leaderless {
+                restart(&mut world, 1);
+            }
+            take_over(&mut world, is_long);
+            restart(&mut world, 1);
+            answer(&mut world, 1, 0, 100);
+            let leads = (is_long && !was_leaderless).then_some(1);
+            assert_eq!(leader(&world), leads, "{has_lost_directory} {is_long} {was_leaderless}");
+        }
+    }
+}
+
+#[test]
+fn a_broker_that_was_long_gone_holds_up_nothing_if_it_returns_without_its_directory() {
+    for is_controller_new in [false, true] {
+        let mut world = one_fenced();
+        world.now = world.now.plus_ms(UNWRITTEN_MS);
+        if is_controller_new {
+            take_over(&mut world, true);
+        }
+        restart(&mut world, 1);
+        lose_directory(&mut world);
         answer(&mut world, 1, 0, 100);
-        assert_eq!(leader(&world), is_long_gone.then_some(1));
+        assert_eq!(leader(&world), Some(1));
     }
 }
 
@@ -226,8 +264,7 @@ fn lose_directory(world: &mut World) {
 #[test]
 fn a_replica_whose_directory_failed_shortly_before_the_last_one_in_sync_may_have_more() {
     for (ms, leads) in [(UNWRITTEN_MS, Some(1)), (UNWRITTEN_MS - 1, None)] {
-        let mut world = World::of(2);
-        world.create_on("t", &[&[1, 2]]);
+        let mut world = one_fenced();
         lose_directory(&mut world);
         world.now = world.now.plus_ms(ms);
         restart(&mut world, 1);
