@@ -27,8 +27,9 @@ impl Fallback {
         self.in_use.lock().contains(&id)
     }
 
-    /// Notes that a voter has not answered. `was_in_use`: whether the request went to the configured address.
-    pub(super) fn note_silent(&self, id: BrokerId, was_in_use: bool) {
+    /// Notes that a voter has not answered, or another node has. `was_in_use`: whether the request went to the
+    /// configured address.
+    pub(super) fn note_missed(&self, id: BrokerId, was_in_use: bool) {
         let mut in_use = self.in_use.lock();
         _ = if was_in_use { in_use.remove(&id) } else { in_use.insert(id) };
     }

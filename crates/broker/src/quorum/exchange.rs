@@ -14,12 +14,12 @@ use protocol::{
     types::{Monotonic, Now},
 };
 use raft::{
-    Effect, Input, QUORUM_STATE_FILE, Snapshot, SnapshotId,
+    Effect, Input, Snapshot, SnapshotId,
     message::{Answer, Peer, Request, RequestId, Response, Token},
 };
 use storage::{
     DiskError,
-    disk::{FileRange, Open, read_exact, read_file, replace_file, wait_in_shortage},
+    disk::{FileRange, Open, read_exact, read_file, wait_in_shortage},
 };
 
 use super::{AppendFailed, News, Quorum, Replica, contacts::Contact, load::SNAPSHOT_BYTES_MAX, messages::refused};
@@ -101,8 +101,8 @@ impl Quorum {
                 Ok(response) => Contact::of(response, &self.here),
                 Err(why) => Contact::Silent(*why),
             };
-            if let (Contact::Silent(_), Destination::Quorum(voter)) = (contact, destination) {
-                self.fallback.note_silent(voter, *is_fallback);
+            if let (Contact::Silent(_) | Contact::Refuses(_), Destination::Quorum(voter)) = (contact, destination) {
+                self.fallback.note_missed(voter, *is_fallback);
             }
             exchange.contacts.insert(destination, contact);
             let input = match answer {
@@ -147,18 +147,7 @@ impl Quorum {
         while let Some(effect) = effects.pop_front() {
             let done = match effect {
                 Effect::PersistQuorumState(text) => {
-                    let path = self.dir.join(QUORUM_STATE_FILE);
-                    let replace = || replace_file(&*self.disk, &path, text.as_bytes());
-                    let replaced = self.with_reserve(replace).or_else(|error| match error.is_full() {
-                        true if self.give_up_spare(exchange) => {
-                            let replaced = replace();
-                            // Before other files take the rest of the space.
-                            exchange.has_spare = self.hold_spare();
-                            replaced
-                        }
-                        _ => Err(error),
-                    });
-                    replaced.map_err(|error| AppendFailed::broken(&error))
+                    self.persist(exchange, &text).map_err(|error| AppendFailed::broken(&error))
                 }
                 Effect::Send { id, to, request } => {
                     let destination = match to {

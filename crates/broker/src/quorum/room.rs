@@ -5,25 +5,33 @@
 //! | records from the leader | it asks again twice a second, and goes on as a broker with the metadata that it has |
 //! | a decision of its own controller | it gives up the leadership, and the others elect a node that has room |
 //! | the first records of an epoch | it does not stand for election, but still votes |
-//! | its vote | it removes a file that holds some space for this |
+//! | its vote | it removes a file that holds some space for this, or else overwrites its last vote |
 //!
 //! The only voter of a quorum refuses changes until there is room.
 //!
 //! Apache Kafka's nodes stop. That takes away partitions that clients could still have read, and disks often fill up on
 //! all nodes at the same time.
 
+use std::io::IoSlice;
+
 use protocol::types::Now;
 use raft::{
-    Input,
+    Input, QUORUM_STATE_FILE,
     message::{Answer, Response},
 };
-use storage::disk::Open;
+use storage::{
+    DiskError,
+    disk::{Open, replace_file},
+};
 
 use super::{Quorum, Replica, exchange::Exchange};
 
 /// Holds some space that `quorum-state` may need.
 const SPARE_FILE: &str = "milena.spare";
 const SPARE_BYTES: u64 = 64 << 10;
+
+/// A disk writes this much whole or not at all.
+const SECTOR_BYTES: usize = 512;
 
 /// The most that the first records of an epoch take, including those that name the voters.
 const START_BYTES: u64 = 16 << 10;
@@ -103,8 +111,46 @@ impl Quorum {
         spare.is_ok_and(|file| (0..4).any(|times| file.allocate(SPARE_BYTES >> times).is_ok()))
     }
 
+    /// Writes `quorum-state` durably, also on a full disk.
+    pub(super) fn persist(&self, exchange: &mut Exchange, text: &str) -> Result<(), DiskError> {
+        let path = self.dir.join(QUORUM_STATE_FILE);
+        let replace = || replace_file(&*self.disk, &path, text.as_bytes());
+        let mut replaced = self.with_reserve(replace);
+        if replaced.as_ref().is_err_and(DiskError::is_full) && self.give_up_spare(exchange) {
+            replaced = replace();
+            // Before other files take the rest of the space.
+            exchange.has_spare = self.hold_spare();
+        }
+        match replaced {
+            Err(error) if error.is_full() && self.overwrite_state(text) => Ok(()),
+            replaced => replaced,
+        }
+    }
+
+    /// Overwrites `quorum-state` in place, if it is a single sector. Returns whether that is durable.
+    ///
+    /// This needs no new file. XFS creates none unless some hundred KiB are free, and other programs may take whatever
+    /// this node frees.
+    fn overwrite_state(&self, text: &str) -> bool {
+        let overwrite = || -> Result<bool, DiskError> {
+            let file = self.disk.open(&self.dir.join(QUORUM_STATE_FILE), Open::Existing)?;
+            let size = file.size()? as usize;
+            if size.max(text.len()) > SECTOR_BYTES {
+                return Ok(false);
+            }
+            if size < text.len() {
+                // The size and the content do not reach the disk together. Readers ignore all but the first line.
+                file.write_at(size as u64, &mut [IoSlice::new(&vec![b'\n'; text.len() - size])])?;
+                file.sync()?;
+            }
+            file.write_at(0, &mut [IoSlice::new(format!("{text:\n<size$}").as_bytes())])?;
+            file.sync().map(|()| true)
+        };
+        overwrite().unwrap_or(false)
+    }
+
     /// Frees the space that is kept for votes. Returns whether there was any.
-    pub(super) fn give_up_spare(&self, exchange: &mut Exchange) -> bool {
+    fn give_up_spare(&self, exchange: &mut Exchange) -> bool {
         std::mem::take(&mut exchange.has_spare) && self.disk.unlink(&self.dir.join(SPARE_FILE)).is_ok()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{fs, io::Write as _, path::PathBuf};
 
-use super::site::{BROKER, COMBINED, Problem, Site, large_lines, run, succeeds};
+use super::site::{BROKER, COMBINED, CONTROLLER, Problem, Site, large_lines, run, succeeds};
 
 /// Puts a file in the place of the log directory of broker 2, which notices that when it creates the log of `topic`.
 fn break_disk(site: &Site, topic: &str, replicas: &str) {
@@ -250,6 +250,33 @@ fn with_mounts_a_disk_without_inodes_is_full_and_its_node_starts_again() {
     assert!(problem.text.contains("inodes"), "{}", problem.text);
     site.until(|| (site.log(1).matches("a broker has registered broker=2").count() == 2).then_some(()));
     site.until(|| (site.run("consume orders", "").stdout.len() >= 2 * written).then_some(()));
+}
+
+#[test]
+#[ignore = "needs the right to mount"]
+fn with_mounts_a_controller_that_cannot_create_a_file_still_votes() {
+    let mut site = Site::new(&[1, 2]);
+    site.add(1, COMBINED, "");
+    site.configure(2, CONTROLLER, "milena.disk.reserve.bytes=0");
+    let home = site.path(2, "metadata").display().to_string();
+    let mount = format!("mkdir {home}; mount -t tmpfs -o size=16m,nr_inodes=100 tmpfs {home}");
+    let steps = format!("{mount}; {}; exec {}", site.format_command(2), site.server_command(2));
+    site.start_by(2, &format!("unshare -Urm sh -ec '{steps}'"));
+    site.wait_for_brokers(1);
+    site.until(|| [1, 2].iter().all(|id| site.log(*id).contains("counts from now on")).then_some(()));
+    let root = PathBuf::from(format!("/proc/{}/root{home}", site.pid(2)));
+    // As if other programs had taken what it frees.
+    fs::remove_file(root.join("__cluster_metadata-0/milena.spare")).unwrap();
+    let fill = |round| (0..100).for_each(|at| _ = fs::write(root.join(format!("file{round}.{at}")), ""));
+    for round in 0..3 {
+        fill(round);
+        site.kill(1);
+        site.start(1);
+        site.until(|| {
+            assert!(!site.log(2).contains("the metadata log failed"), "{}", site.log(2));
+            site.run(&format!("topic create t{round} --if-not-exists --timeout 2"), "").status.success().then_some(())
+        });
+    }
 }
 
 /// The error of `cluster can-stop`, which has to refuse.
