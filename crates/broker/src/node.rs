@@ -202,8 +202,8 @@ impl Node {
         let (config, random) = (Arc::new(config), Arc::new(Random::from_seed(seed)));
         let (dirs, leftovers) = LogDirs::open(&disk, &config, &random)?;
         let outbox = Arc::new(Outbox::of(BrokerId(config.node_id)));
-        let loaded =
-            quorum::load(&dirs.metadata().log_dir, dirs.trace_of_metadata(), &config, Arc::clone(&outbox), now)?;
+        let trace = |is_restored| dirs.trace_of_metadata(is_restored);
+        let loaded = quorum::load(&dirs.metadata().log_dir, trace, &config, Arc::clone(&outbox), now)?;
         let incarnation = random.uuid();
         let runs_after_crash = dirs.all().any(|dir| dir.log_dir.clean_shutdown().is_none());
         last_stop::log(&dirs, loaded.has_run);

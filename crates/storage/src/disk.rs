@@ -36,7 +36,7 @@ pub use far::FarFiles;
 #[cfg(feature = "fault")]
 pub use fault::{FaultDisk, FaultRule};
 pub use mounted::MountedDisk;
-pub use os::OsDisk;
+pub use os::{BYTES_PER_INODE, INODES_KEPT, OsDisk};
 
 /// An operation on the disk failed.
 #[derive(Debug)]

@@ -160,13 +160,13 @@ pub struct Loaded {
 /// Opens the metadata log of `dir`, and lets this node take part in the quorum. A sole voter is elected at once.
 ///
 /// # Arguments
-/// - `trace`: a file that shows that this node has had metadata.
+/// - `trace`: finds a file that shows that this node has had metadata, given whether the formatter has restored topics.
 ///
 /// # Errors
 /// Nothing was written, except if a write failed.
 pub fn load(
     dir: &LogDir,
-    trace: Option<PathBuf>,
+    trace: impl FnOnce(bool) -> Option<PathBuf>,
     config: &ServerConfig,
     outbox: Arc<Outbox>,
     now: Now,
@@ -222,7 +222,12 @@ pub fn load(
     let (local, was_recovering) = (raft_config.local, marks::was_recovering(&*disk, &path, &mut control)?);
     let is_alone = control.voters().iter().all(|voter| voter.key.id == node_id)
         && (!control.voters().is_empty() || config.quorum_bootstrap_servers.is_empty());
-    if let Some(trace) = trace.filter(|_| config.roles.controller && is_alone && log.end() == Offset::ZERO) {
+    let bootstrap = load_bootstrap(&*disk, dir)?;
+    if config.roles.controller
+        && is_alone
+        && log.end() == Offset::ZERO
+        && let Some(trace) = trace(bootstrap.iter().any(|record| matches!(record, MetadataRecord::Topic(_))))
+    {
         return Err(LoadError::Gone { dir: path, trace });
     }
     if control.voters().is_empty() && config.quorum_bootstrap_servers.is_empty() {
@@ -270,7 +275,6 @@ pub fn load(
     let mut effects = Vec::new();
     let raft = Raft::start(raft_config, control, election, now, &mut effects);
     remove_leftovers(&*disk, &path)?;
-    let bootstrap = load_bootstrap(&*disk, dir)?;
     let retention = Retention { bytes: config.quorum.max_retention_bytes, ms: config.quorum.max_retention_ms };
     let here =
         Here { cluster_id: dir.meta().cluster_id.clone(), node_id, listener: config.controller_listener_name.clone() };

@@ -265,15 +265,18 @@ impl LogDirs {
     }
 
     /// A file or directory that only a node with metadata can have made.
+    ///
+    /// # Arguments
+    /// - `is_restored`: whether the formatter has made partitions.
     #[must_use]
-    pub fn trace_of_metadata(&self) -> Option<PathBuf> {
-        let partition = self.data.iter().find_map(|dir| {
+    pub fn trace_of_metadata(&self, is_restored: bool) -> Option<PathBuf> {
+        let partition = self.data.iter().filter(|_| !is_restored).find_map(|dir| {
             let mut partitions = dir.log_dir.partitions().into_iter();
             let partition = partitions.find(|partition| &*partition.topic != CLUSTER_METADATA)?;
             Some(Path::new(&dir.name).join(partition.to_string()))
         });
-        let manifest = || Path::new(&self.metadata.name).join(storage::manifest::FILE_NAME);
-        partition.or_else(|| self.metadata.log_dir.has_manifest().then(manifest))
+        let used = || self.all().find(|dir| dir.log_dir.has_manifest());
+        partition.or_else(|| Some(Path::new(&used()?.name).join(storage::manifest::FILE_NAME)))
     }
 
     /// Whether none of `log.dirs` is offline.

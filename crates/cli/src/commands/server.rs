@@ -77,7 +77,7 @@ fn format_hint(file: &Path, config: &ServerConfig) -> String {
         let meta = std::fs::read_to_string(Path::new(dir).join("meta.properties")).ok()?;
         Some(meta.lines().find_map(|line| line.strip_prefix("cluster.id="))?.trim().to_owned())
     };
-    if let Some(id) = config.log_dirs.iter().find_map(cluster_id) {
+    if let Some(id) = config.log_dirs.iter().chain([&config.metadata_log_dir]).find_map(cluster_id) {
         let is_dynamic = config.roles.controller && config.quorum_voters.is_empty();
         // Whatever was lost, this option cannot begin a second quorum.
         let voters = if is_dynamic { " --no-initial-controllers" } else { "" };

@@ -16,6 +16,7 @@ use protocol::{
     sorted::{SortedMap, SortedSet},
     types::Monotonic,
 };
+use storage::disk::{BYTES_PER_INODE, INODES_KEPT};
 use tls::findings::Findings;
 use tokio::{task::JoinHandle, time::timeout};
 
@@ -32,10 +33,6 @@ const PAUSE_EACH_MS: u64 = 500;
 
 /// How long a round waits for the disks.
 const DISKS_WAIT: Duration = Duration::from_millis(200);
-
-/// With fewer free inodes than this, `storage` may count each as so many bytes of free space.
-const FEW_INODES: u64 = 256;
-const BYTES_PER_INODE: u64 = 4096;
 
 /// The trials of one listener of another node.
 #[derive(Default)]
@@ -56,7 +53,7 @@ impl Seen {
     fn of(dir: PathBuf) -> Self {
         let error = fs::metadata(dir.join("meta.properties")).err().map(|error| error.kind());
         let few_inodes = rustix::fs::statvfs(&dir).ok().and_then(|stat| {
-            let is_few = stat.f_favail < FEW_INODES.min(stat.f_files / 4);
+            let is_few = stat.f_favail < INODES_KEPT.min(stat.f_files / 4);
             let bytes = stat.f_bavail.saturating_mul(stat.f_frsize);
             (is_few && stat.f_favail * BYTES_PER_INODE < bytes).then_some(stat.f_favail)
         });

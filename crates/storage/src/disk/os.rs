@@ -26,9 +26,9 @@ use super::{
 };
 
 /// With fewer free inodes, a file system counts as full.
-const INODES_KEPT: u64 = 256;
+pub const INODES_KEPT: u64 = 256;
 /// How much free space each of those stands for.
-const BYTES_PER_INODE: u64 = 4096;
+pub const BYTES_PER_INODE: u64 = 4096;
 
 /// The file system of this machine.
 #[derive(Clone, Copy, Debug, Default)]

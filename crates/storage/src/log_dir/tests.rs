@@ -193,6 +193,7 @@ fn a_further_directory_that_is_full_at_the_start_opens_its_logs_once_there_is_ro
             assert!(trusted);
             dir = again;
         }
+        dir.look_at_space(0).unwrap();
         assert_eq!(open_log(&dir, 0).unwrap().end(), Offset(1));
         let mut log = open_log(&dir, 2).unwrap();
         assert!(append(&mut log) && sync(&mut log));

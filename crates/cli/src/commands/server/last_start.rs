@@ -12,7 +12,8 @@ use super::check::Findings;
 /// Adds the error for a changed list of voters, in the words of `in_words`, and names what only a start checks.
 pub(super) fn check(config: &ServerConfig, in_words: &dyn Fn(&StartError) -> String, found: &mut Findings) {
     found.errors.extend(check_voters(&OsDisk, config).err().map(|error| in_words(&OpenError::Metadata(error).into())));
-    if Path::new(&config.metadata_log_dir).join("__cluster_metadata-0/quorum-state").exists() {
+    let dir = Path::new(&config.metadata_log_dir);
+    if ["__cluster_metadata-0/quorum-state", storage::manifest::FILE_NAME].iter().any(|name| dir.join(name).exists()) {
         found.notes.push("only a start reads the logs, and may refuse damaged files or dynamic configs".into());
     }
     if config.remote_storage.is_some() {
