@@ -20,8 +20,9 @@ use metadata::{
     Controller, Delta, Image, MetadataRecord, Outcome,
     config::ServerConfig,
     controller::{
-        Circumstances, Decide, Due, Refuse, Sessions, Timetable, bootstrap::ActivationError,
-        unclean_recovery::UNWRITTEN_MS,
+        Circumstances, Decide, Due, Refuse, Sessions, Timetable,
+        bootstrap::ActivationError,
+        unclean_recovery::{UNWRITTEN_MS, recent_ms},
     },
     image::ControllerRegistration,
 };
@@ -308,7 +309,8 @@ impl QuorumController {
         self.quorum.replay(mark.end, self.quorum.status().log_end, replay).map_err(BeginError::Load)?;
         let mut long_gone = published.fenced_for(UNWRITTEN_MS);
         long_gone.retain(|id| !active.delta.brokers_changed.contains(id));
-        let (mut kept, newest) = (published.directories_kept_for(UNWRITTEN_MS), &active.controller.image().cluster);
+        let (mut kept, newest) =
+            (published.directories_kept_for(recent_ms(self.session_timeout_ms)), &active.controller.image().cluster);
         kept.retain(|id| {
             let both = image.cluster.broker(*id).zip(newest.broker(*id));
             both.is_some_and(|(before, now)| before.log_dirs.iter().all(|dir| now.log_dirs.contains(dir)))

@@ -243,17 +243,24 @@ impl Quorum {
         })
     }
 
-    /// Takes the result of a sync. Returns whether it succeeded.
+    /// Takes the result of a sync. Returns whether all of it succeeded.
     pub(crate) fn end_commit(&self, job: &SyncJob, result: Result<(), DiskError>, now: Now) -> bool {
         let mut exchange = self.exchange.lock();
         // Before another thread can truncate the log.
-        let durable = self.replica.lock().log.sync_done(job, result);
+        let (durable, is_done) = {
+            let log = &mut self.replica.lock().log;
+            match log.sync_done(job, result) {
+                // A new epoch needs a new file, but a start finds the epochs in the records.
+                Err(storage::AppendError::DiskFull) => (log.sync_only_records(), false),
+                durable => (durable, true),
+            }
+        };
         match durable {
             Ok(next) => {
                 self.step(&mut exchange, Input::Synced { next }, now);
-                true
+                is_done
             }
-            // There was no room or no descriptor for the files beside the records. The thread tries again soon.
+            // There was no descriptor for the files beside the records. The thread tries again soon.
             Err(error) if error.may_pass() => false,
             Err(error) => {
                 self.failed(AppendFailed::broken(&error));

@@ -42,7 +42,7 @@ impl ElectionState {
     /// # Errors
     /// Anything that Kafka would not write. The node must not start then: without the file, it would forget its vote.
     pub fn parse(text: &str) -> Result<Self, QuorumStateError> {
-        let line = text.lines().next().unwrap_or_default();
+        let line = first_line(text);
         let value: Value = serde_json::from_str(line).map_err(|e| QuorumStateError::Json { column: e.column() })?;
         let version = number(&value, "data_version")?;
         if !(0..=1).contains(&version) {
@@ -67,7 +67,7 @@ impl ElectionState {
     /// The ids of the voters in a `quorum-state` of version 0, in ascending order; `None` if it does not list them.
     #[must_use]
     pub fn static_voters(text: &str) -> Option<Vec<i32>> {
-        let value: Value = serde_json::from_str(text.lines().next()?).ok()?;
+        let value: Value = serde_json::from_str(first_line(text)).ok()?;
         let voters = value.get("currentVoters")?.as_array()?.iter();
         let mut ids: Vec<i32> = voters.map(|voter| Some(id(voter, "voterId").ok()??.0)).collect::<Option<_>>()?;
         ids.sort_unstable();
@@ -99,6 +99,11 @@ impl ElectionState {
     pub fn voted_for(&self, key: ReplicaKey) -> bool {
         self.voted.is_some_and(|voted| voted.id == key.id && (voted.directory_id.is_none() || voted == key))
     }
+}
+
+/// A power cut may leave NULs behind the line, if the file was growing.
+fn first_line(text: &str) -> &str {
+    text.split(['\n', '\0']).next().unwrap_or_default()
 }
 
 fn number(value: &Value, name: &'static str) -> Result<i64, QuorumStateError> {
@@ -161,6 +166,9 @@ mod tests {
         let state = ElectionState { epoch: LeaderEpoch(1), leader: Some(BrokerId(1)), voted: None };
         assert_eq!(ElectionState::parse(OBSERVED), Ok(state));
         assert_eq!(state.to_text(1, &VoterSet::default()), OBSERVED);
+        for padding in ["\n\n", "\r\n", "\0\0"] {
+            assert_eq!(ElectionState::parse(&format!("{OBSERVED}{padding}")), Ok(state));
+        }
         let voters = VoterSet::from_static("1@a:1,2@b:2", "C").unwrap();
         assert_eq!(ElectionState::static_voters(OBSERVED), None);
         assert_eq!(ElectionState::static_voters(&state.to_text(0, &voters)), Some(vec![1, 2]));

@@ -34,6 +34,10 @@ use crate::{
 /// This file exists if writes may have been lost since the last clean stop: see [`Shared::note_lost_writes`].
 pub(crate) const LOST_WRITES: &str = "milena.lost-writes";
 
+/// The files of [`Shared::has_room_for_files`], and the free space above which it needs none.
+const TRIAL_FILES: [&str; 2] = ["milena.trial-1.tmp", "milena.trial-2.tmp"];
+const CLEARLY_ENOUGH: u64 = 1 << 20;
+
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) disk: Arc<dyn Disk>,
@@ -59,6 +63,8 @@ pub(crate) struct Shared {
     offline: OnceLock<Arc<str>>,
     /// Whether there is a file [`LOST_WRITES`].
     pub(crate) has_lost_writes: AtomicBool,
+    /// Locked while the [`TRIAL_FILES`] exist.
+    trial: Mutex<()>,
     /// Whether clients have waited for small syncs here, such as those of committed offsets.
     pub(crate) has_small_syncs: AtomicBool,
 }
@@ -155,6 +161,7 @@ impl Shared {
             recovered: Recovered::default(),
             offline: OnceLock::new(),
             has_lost_writes: AtomicBool::new(false),
+            trial: Mutex::new(()),
             has_small_syncs: AtomicBool::new(false),
         }
     }
@@ -217,6 +224,27 @@ impl Shared {
     /// About how much space it takes to write a checkpoint and its copy, and a few small files.
     pub(crate) fn checkpoint_bytes(&self) -> u64 {
         (16 << 10) + 256 * self.books.lock().dirs.len() as u64
+    }
+
+    /// Whether some new files with `bytes` in all fit. Releases the reserve if necessary.
+    ///
+    /// On a nearly full disk, only a trial shows that: XFS creates no file unless some hundred KiB are free.
+    pub(crate) fn has_room_for_files(&self, bytes: u64) -> bool {
+        if self.disk.space(&self.root).is_ok_and(|(free, _)| free >= bytes.saturating_add(CLEARLY_ENOUGH)) {
+            return true;
+        }
+        let _waiting = wait_in_shortage();
+        let _alone = self.trial.lock();
+        let paths = TRIAL_FILES.map(|name| self.root.join(name));
+        let tried = self.with_reserve(|| {
+            let [large, small] = &paths;
+            let made = self.disk.open(large, Open::Empty).and_then(|file| file.allocate(bytes));
+            let made = made.and_then(|()| self.disk.open(small, Open::Empty).map(drop));
+            paths.iter().for_each(|path| _ = self.disk.unlink(path));
+            made
+        });
+        // The work itself will meet any other error.
+        !tried.is_err_and(|error| error.is_full())
     }
 
     /// Tells the next start that the page cache may hold bytes that the disk lacks and that no sync will write: after a

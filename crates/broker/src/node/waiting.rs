@@ -45,7 +45,9 @@ impl Node {
                 format!("the active controller has another broker with node.id={}, and that one runs", self.broker_id)
             }
             Some(code) => format!("the active controller does not register this broker: {code}"),
-            None => "there is a controller, and this node has yet to read the metadata and to register".to_owned(),
+            None => self.quorum.why_no_room().unwrap_or_else(|| {
+                "there is a controller, and this node has yet to read the metadata and to register".to_owned()
+            }),
         }
     }
 

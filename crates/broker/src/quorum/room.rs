@@ -2,7 +2,7 @@
 //!
 //! | there is no room for | so |
 //! |---|---|
-//! | records from the leader | it asks again twice a second, and goes on as a broker with the metadata that it has |
+//! | records or a snapshot from the leader, or a truncation | it asks again twice a second, and goes on as a broker with the metadata that it has |
 //! | a decision of its own controller | it gives up the leadership, and the others elect a node that has room |
 //! | the first records of an epoch | it does not stand for election, but still votes |
 //! | its vote | it removes a file that holds some space for this, or else overwrites its last vote |
@@ -55,9 +55,15 @@ impl Replica {
 impl Quorum {
     /// Says so if the disk has too little space for a start.
     pub(crate) fn why_no_room(&self) -> Option<String> {
-        let is_full = self.disk.space(&self.dir).is_ok_and(|(free, _)| free < SPARE_BYTES);
+        let is_full =
+            self.disk.space(&self.dir).is_ok_and(|(free, _)| free < SPARE_BYTES) || !self.has_room_for_files();
         let dir = self.dir.display();
         is_full.then(|| format!("the disk of {dir} is full, and its reserve is gone; free at least 1 MiB"))
+    }
+
+    /// Whether the small files of a start fit on the disk.
+    pub(crate) fn has_room_for_files(&self) -> bool {
+        self.replica.lock().log.has_room_to_cut(0)
     }
 
     /// Drops the data of a response if there is no room for it.
@@ -67,13 +73,8 @@ impl Quorum {
                 let room = self.replica.lock().log.ensure_room(bytes.len() as u64, now.wall);
                 (!matches!(room, Err(storage::AppendError::DiskFull)), *high_watermark)
             }
-            Answer::Part { bytes, .. } => {
-                let is_free = || self.disk.space(&self.dir).is_ok_and(|(free, _)| free >= bytes.len() as u64);
-                if !is_free() {
-                    self.replica.lock().log.release_reserve();
-                }
-                (is_free(), None)
-            }
+            Answer::Part { bytes, .. } => (self.replica.lock().log.has_room_to_cut(bytes.len() as u64), None),
+            Answer::Diverging { .. } => (self.replica.lock().log.has_room_to_cut(0), None),
             _ => return response,
         };
         let lagged = std::mem::replace(&mut self.replica.lock().lags_for_room, !has_room);

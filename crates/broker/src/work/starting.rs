@@ -50,7 +50,8 @@ impl Node {
                     self.end_commit(&job, result, now)
                 });
             if let Some(error) = self.start.failed.lock().take() {
-                return Err(error);
+                let is_full = matches!(&error, OpenError::Disk(error) if error.is_full());
+                return Err(self.quorum.why_no_room().filter(|_| is_full).map_or(error, OpenError::Register));
             }
             if !goes_on {
                 let refusal = self.broker.membership.refusal().map(|code| format!("the controller says {code}"));
@@ -79,6 +80,10 @@ impl Node {
         let registered = image.cluster.broker(self.broker_id);
         if !self.may_join() {
             if !self.quorum.has_caught_up() || self.metadata_offset() < self.quorum.status().high_watermark {
+                return Ok(());
+            }
+            // The manifest needs new files. A node with others waits for room, and votes in the meantime.
+            if !self.quorum.is_alone() && !self.quorum.has_room_for_files() {
                 return Ok(());
             }
             let partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());

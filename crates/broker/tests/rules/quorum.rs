@@ -137,6 +137,49 @@ fn a_controller_without_room_has_another_one_decide() {
     assert_eq!(cluster.node(first).trouble(), None);
 }
 
+#[test]
+fn a_node_that_starts_without_room_waits_for_some() {
+    let mut cluster = Cluster::new(3, &NO_RESERVE);
+    cluster.until("a cluster of three", is_agreed);
+    let full = (cluster.controller().expect("there is one") + 1) % 3;
+    cluster.kill(full);
+    fill(&cluster, full);
+    cluster.start(full);
+    pass(&mut cluster, 2 * LONG_MS);
+    assert_eq!(cluster.node(full).trouble(), None);
+    assert!(cluster.node(full).still_missing().contains("is full"), "{}", cluster.node(full).still_missing());
+    cluster.members[full].disk.set_capacity(u64::MAX);
+    cluster.until("a cluster of three", is_agreed);
+}
+
+#[test]
+fn a_former_leader_without_room_keeps_its_uncommitted_records_until_there_is_some() {
+    let snapshots = [("metadata.log.max.record.bytes.between.snapshots", "1"), ("metadata.max.retention.bytes", "1")];
+    for more in [&[][..], &snapshots] {
+        let mut cluster = Cluster::new(3, &[&NO_RESERVE[..], more].concat());
+        cluster.until("a cluster of three", is_agreed);
+        let first = cluster.controller().expect("there is one");
+        let others = [(first + 1) % 3, (first + 2) % 3];
+        others.iter().for_each(|other| cluster.cut(first, *other, true));
+        begin_to_make(&mut cluster, first, "never");
+        pass(&mut cluster, 100);
+        let is_active = |cluster: &Cluster, at: &usize| cluster.node(*at).quorum.status().is_active;
+        cluster.until("another controller", |cluster| others.iter().any(|at| is_active(cluster, at)));
+        pass(&mut cluster, LONG_MS);
+        assert_eq!(make(&mut cluster, others[0], "later"), ErrorCode::NONE);
+        pass(&mut cluster, LONG_MS);
+        let dir = Path::new(DIR).join("__cluster_metadata-0");
+        cluster.members[first].disk.unlink(&dir.join("milena.spare")).expect("there is one");
+        cluster.members[first].disk.set_capacity(0);
+        others.iter().for_each(|other| cluster.cut(first, *other, false));
+        pass(&mut cluster, 4 * LONG_MS);
+        assert_eq!(cluster.node(first).trouble(), None);
+        assert!(!knows(&cluster, first, "later"));
+        cluster.members[first].disk.set_capacity(u64::MAX);
+        cluster.until("the same metadata", |cluster| is_agreed(cluster) && knows(cluster, first, "later"));
+    }
+}
+
 /// It led, and has more records than the others that were never committed: a snapshot of theirs ends in the middle of
 /// its log.
 #[test]

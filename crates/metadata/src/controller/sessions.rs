@@ -59,6 +59,11 @@ impl Sessions {
         sessions
     }
 
+    /// See [`recent_ms`](super::unclean_recovery::recent_ms).
+    pub(super) fn recent_ms(&self) -> u64 {
+        super::unclean_recovery::recent_ms(self.timeout_ms)
+    }
+
     /// Notes that a broker registered and got this epoch.
     pub fn registered(&mut self, broker: BrokerId, epoch: i64, now: Monotonic) {
         let session = Session { epoch, heard_at: now, applied: Offset(-1), followed_at: now, leaves_after: None };

@@ -9,7 +9,7 @@ use protocol::{
     types::{BrokerId, Monotonic},
 };
 
-use super::{Controller, Outcome, Sessions, unclean_recovery::UNWRITTEN_MS};
+use super::{Controller, Outcome, Sessions};
 use crate::{MetadataRecord, config::BrokerLayers};
 
 /// What was due.
@@ -79,10 +79,15 @@ impl Timetable {
         }
     }
 
-    /// Returns whether the log has to note the time now. It does so every [`UNWRITTEN_MS`] while something is away,
+    /// Returns whether the log has to note the time now. It does so again at `next` while something is away,
     /// because a snapshot does not say since when it has been.
-    fn is_time_to_note(&mut self, fenced: Vec<BrokerId>, is_directory_away: impl Fn() -> bool, now: Monotonic) -> bool {
-        let next = Some(now.plus_ms(UNWRITTEN_MS));
+    fn is_time_to_note(
+        &mut self,
+        fenced: Vec<BrokerId>,
+        is_directory_away: impl Fn() -> bool,
+        [now, next]: [Monotonic; 2],
+    ) -> bool {
+        let next = Some(next);
         if fenced.iter().any(|id| !self.fenced.contains(id)) {
             self.note_time_at = next;
         }
@@ -104,17 +109,18 @@ impl Controller {
         if let Some(outcome) = self.expire(sessions, now) {
             return Some(outcome.map(Due::Fence));
         }
-        let version = self.unclean_recovery_version();
+        let (version, next) = (self.unclean_recovery_version(), now.plus_ms(sessions.recent_ms()));
         if timetable.recovered.replace(version) != Some(version) {
             // A broker may have lost a directory.
-            timetable.note_time_at.get_or_insert(now.plus_ms(UNWRITTEN_MS));
+            timetable.note_time_at.get_or_insert(next);
             let outcome = self.elect_all_longest_logs(sessions);
             if !outcome.records.is_empty() {
                 return Some(outcome.map(Due::Recover));
             }
         }
         let fenced = self.image().cluster.brokers.values().filter(|broker| broker.fenced);
-        if timetable.is_time_to_note(fenced.map(|broker| broker.id).collect(), || self.is_directory_away(), now) {
+        if timetable.is_time_to_note(fenced.map(|broker| broker.id).collect(), || self.is_directory_away(), [now, next])
+        {
             return Some(Outcome::atomic(vec![MetadataRecord::NoOp(NoOpRecord)], Due::Time));
         }
         if timetable.balance_at.is_some_and(|at| at <= now) {

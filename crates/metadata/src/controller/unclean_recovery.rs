@@ -21,12 +21,12 @@
 //!
 //! In a power cut, an in-sync replica loses records that were not on its disk yet. A replica that had fallen behind
 //! may still have them. An operating system writes records to the disk after half a minute. So the partition also waits
-//! for a replica whose broker was heard from less than [`UNWRITTEN_MS`] before the partition lost its leader, and
+//! for a replica whose broker was heard from less than [`recent_ms`] before the partition lost its leader, and
 //! for one whose broker has lost a log directory in that time.
 //!
 //! After a power cut, the controller is new and has heard from nobody. It reads in the log which brokers had been
 //! fenced for that long, or had kept their directories. An idle cluster writes nothing, so the controller
-//! [notes the time](super::Timetable) in the log every `UNWRITTEN_MS` while a broker or a directory is away. That
+//! [notes the time](super::Timetable) in the log at that interval while a broker or a directory is away. That
 //! says nothing about a partition that had lost its leader before the new controller came, so that one waits for all.
 //!
 //! Without eligible leader replicas, an ISR cannot become empty. The last members stay in it, and
@@ -60,6 +60,13 @@ use crate::{
 /// After this time, even unsynced records are on the disk. Every 5 s, Linux writes what has been in memory for 30 s,
 /// and a broker may have got its last records after its last heartbeat.
 pub const UNWRITTEN_MS: u64 = 40_000;
+
+/// How long before a partition loses its leader a replica must have gone, to have nothing that the leader's disk lacks.
+/// The leader may have died a whole session earlier.
+#[must_use]
+pub const fn recent_ms(session_timeout_ms: u64) -> u64 {
+    UNWRITTEN_MS.saturating_add(session_timeout_ms)
+}
 
 /// A partition, by the id of its topic.
 pub type PartitionKey = (Uuid, i32);
@@ -116,7 +123,7 @@ struct Directories {
 #[derive(Clone, Debug, Default)]
 pub(super) struct UncleanRecovery {
     leaderless: SortedMap<PartitionKey, Leaderless>,
-    /// Fenced brokers that were fenced [`UNWRITTEN_MS`] before this controller became active, or earlier.
+    /// Fenced brokers that were fenced [`recent_ms`] before this controller became active, or earlier.
     long_gone: SortedSet<BrokerId>,
     directories: SortedMap<BrokerId, Directories>,
     /// How often a broker, a doubt about it, or one of these partitions has changed.
@@ -265,11 +272,11 @@ impl Controller {
         self.recovery.now = now;
     }
 
-    /// Notes what the log says about the [`UNWRITTEN_MS`] before this controller became active, which is `now`.
+    /// Notes what the log says about the [`recent_ms`] before this controller became active, which is `now`.
     ///
     /// # Arguments
-    /// - `long_gone`: the brokers that were fenced all that time.
-    /// - `kept`: the brokers that lost no log directory in it.
+    /// - `long_gone`: the brokers that were fenced for [`UNWRITTEN_MS`]. One that died was silent for a session before.
+    /// - `kept`: the brokers that lost no log directory in that time.
     pub fn take_over(&mut self, long_gone: &[BrokerId], kept: &[BrokerId], now: Monotonic) {
         self.recovery.long_gone.extend(long_gone);
         self.recovery.leaderless.values_mut().for_each(|leaderless| leaderless.since = None);
@@ -374,11 +381,19 @@ impl Controller {
         if needed.is_empty() || needed.iter().any(|broker| log_end(answers, broker).is_none()) {
             return false;
         }
-        let is_recent =
-            |at: Option<Monotonic>| since.is_none_or(|since| at.is_some_and(|at| since < at.plus_ms(UNWRITTEN_MS)));
-        let is_silent = |broker: &&BrokerRegistration| match may_have_log(broker, partition) {
-            true => answer(answers, broker).is_none(),
-            false => is_recent(self.recovery.directories.get(&broker.id).and_then(|known| known.lost_at)),
+        let is_recent = |at: Option<Monotonic>| {
+            since.is_none_or(|since| at.is_some_and(|at| since < at.plus_ms(sessions.recent_ms())))
+        };
+        let is_silent = |broker: &&BrokerRegistration| {
+            let lost_at = self.recovery.directories.get(&broker.id).and_then(|known| known.lost_at);
+            match answer(answers, broker) {
+                _ if !may_have_log(broker, partition) => is_recent(lost_at),
+                // It has left its place, so the metadata do not say in which directory it is.
+                Some(Answer { end: None, .. }) => {
+                    !broker.holds_online(partition) && lost_at.is_some() && is_recent(lost_at)
+                }
+                answer => answer.is_none(),
+            }
         };
         let may_have_more = |broker: &BrokerRegistration| {
             let is_at_work = broker.is_active() && !self.doubted.contains_key(&broker.id);

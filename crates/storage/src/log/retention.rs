@@ -366,10 +366,17 @@ impl Log {
         Ok(())
     }
 
+    /// Whether there is room for a new file of `bytes`, and for a truncation after that.
+    #[must_use]
+    pub fn has_room_to_cut(&self, bytes: u64) -> bool {
+        let bytes = bytes + self.shared.checkpoint_bytes();
+        self.shared.make_room(bytes) && self.shared.has_room_for_files(bytes)
+    }
+
     /// Checks that a truncation has the space and the descriptors that it needs, because it cannot stop halfway.
     pub(super) fn begin_cut(&self) -> Result<Waiting, TruncateError> {
-        // The quorum cannot take a refusal, so its log has to try.
-        if !is_metadata(&self.partition) && !self.shared.make_room(self.shared.checkpoint_bytes()) {
+        // The quorum cannot take a refusal, so it asks before it decides.
+        if !is_metadata(&self.partition) && !self.has_room_to_cut(0) {
             return Err(TruncateError::NotNow(AppendError::DiskFull));
         }
         self.shared.begin_steps().map_err(|error| TruncateError::NotNow(self.shared.refusal(&error)))

@@ -1,6 +1,6 @@
 //! Disks that fail or are full, and logs that cannot be opened.
 
-use std::{fs, io::Write as _, path::PathBuf};
+use std::{fs, io::Write as _, os::unix::fs::MetadataExt as _, path::PathBuf};
 
 use super::site::{BROKER, COMBINED, CONTROLLER, Problem, Site, large_lines, run, succeeds};
 
@@ -265,17 +265,24 @@ fn with_mounts_a_controller_that_cannot_create_a_file_still_votes() {
     site.wait_for_brokers(1);
     site.until(|| [1, 2].iter().all(|id| site.log(*id).contains("counts from now on")).then_some(()));
     let root = PathBuf::from(format!("/proc/{}/root{home}", site.pid(2)));
-    // As if other programs had taken what it frees.
-    fs::remove_file(root.join("__cluster_metadata-0/milena.spare")).unwrap();
-    let fill = |round| (0..100).for_each(|at| _ = fs::write(root.join(format!("file{round}.{at}")), ""));
+    // An open file keeps its inode, as if other programs took whatever the node frees.
+    let log = root.join("__cluster_metadata-0");
+    let files = [&root, &log].into_iter().flat_map(|dir| fs::read_dir(dir).unwrap());
+    let _kept = files.map(|entry| fs::File::open(entry.unwrap().path())).collect::<Vec<_>>();
+    let state = || (fs::metadata(log.join("quorum-state")).unwrap().ino(), fs::read(log.join("quorum-state")).unwrap());
     for round in 0..3 {
-        fill(round);
+        (0..100).for_each(|at| _ = fs::write(root.join(format!("file{round}.{at}")), ""));
+        let before = state();
         site.kill(1);
+        // A leader gives up without the other voter. A follower hears of a new epoch when that one is back.
+        site.until(|| (!String::from_utf8_lossy(&state().1).contains(r#""leaderId":2"#)).then_some(()));
         site.start(1);
         site.until(|| {
             assert!(!site.log(2).contains("the metadata log failed"), "{}", site.log(2));
             site.run(&format!("topic create t{round} --if-not-exists --timeout 2"), "").status.success().then_some(())
         });
+        let after = state();
+        assert!(after.1 != before.1 && (round == 0 || after.0 == before.0), "it has overwritten the file");
     }
 }
 

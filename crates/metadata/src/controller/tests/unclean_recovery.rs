@@ -9,9 +9,12 @@ use protocol::{
 
 use super::*;
 use crate::{
-    controller::unclean_recovery::{LogEnd, PartitionKey, Question, UNWRITTEN_MS},
+    controller::unclean_recovery::{LogEnd, PartitionKey, Question},
     image::{LeaderRecoveryState, directory},
 };
+
+/// Linux writes records within 40 s, and a dead leader is fenced a session later.
+const RECENT_MS: u64 = 40_000 + SESSION_MS;
 
 /// Three brokers that lead and follow a partition of the topic `t`, which needs `min_isr` replicas in sync.
 fn three(min_isr: &'static str) -> World {
@@ -142,7 +145,7 @@ fn a_partition_waits_for_every_replica_that_was_in_sync_but_not_for_others() {
     let fenced = BrokerHeartbeatRequest { want_fence: true, ..world.heartbeat_of(1) };
     world.ask(&fenced);
     assert_eq!(world.partition("t", 0).isr, ids(&[2, 3]));
-    world.now = world.now.plus_ms(UNWRITTEN_MS);
+    world.now = world.now.plus_ms(RECENT_MS);
     restart(&mut world, 2);
     restart(&mut world, 3);
     answer(&mut world, 2, 1, 300);
@@ -176,8 +179,8 @@ fn pass(world: &mut World, timetable: &mut Timetable, ms: u64) -> Vec<Due> {
 
 #[test]
 fn a_replica_that_vanished_shortly_before_the_last_one_in_sync_may_have_more() {
-    assert_eq!(leader(&last_of_two(UNWRITTEN_MS)), Some(1), "what broker 2 has is on the disk of broker 1");
-    let mut world = last_of_two(UNWRITTEN_MS - 1);
+    assert_eq!(leader(&last_of_two(RECENT_MS)), Some(1), "what broker 2 has is on the disk of broker 1");
+    let mut world = last_of_two(RECENT_MS - 1);
     assert_eq!(leader(&world), None);
     restart(&mut world, 2);
     answer(&mut world, 2, 0, 110);
@@ -227,7 +230,7 @@ fn a_new_controller_waits_for_a_replica_unless_it_was_long_gone_when_the_leader_
 fn a_broker_that_was_long_gone_holds_up_nothing_if_it_returns_without_its_directory() {
     for is_controller_new in [false, true] {
         let mut world = one_fenced();
-        world.now = world.now.plus_ms(UNWRITTEN_MS);
+        world.now = world.now.plus_ms(RECENT_MS);
         if is_controller_new {
             take_over(&mut world, true);
         }
@@ -243,13 +246,13 @@ fn the_log_notes_the_time_while_a_broker_is_fenced() {
     let mut world = last_of_two(0);
     let mut timetable = Timetable::begin(world.controller.layers(), world.now);
     assert_eq!(pass(&mut world, &mut timetable, 0), []);
-    assert_eq!(pass(&mut world, &mut timetable, UNWRITTEN_MS - 1), []);
+    assert_eq!(pass(&mut world, &mut timetable, RECENT_MS - 1), []);
     assert_eq!(world.controller.next_due(&world.sessions, &timetable), world.now.plus_ms(1));
     assert_eq!(pass(&mut world, &mut timetable, 1), [Due::Time]);
-    assert_eq!(pass(&mut world, &mut timetable, UNWRITTEN_MS), [Due::Time]);
+    assert_eq!(pass(&mut world, &mut timetable, RECENT_MS), [Due::Time]);
     restart(&mut world, 2);
     for _ in 0..2 {
-        assert_eq!(pass(&mut world, &mut timetable, UNWRITTEN_MS), []);
+        assert_eq!(pass(&mut world, &mut timetable, RECENT_MS), []);
     }
 }
 
@@ -263,7 +266,7 @@ fn lose_directory(world: &mut World) {
 
 #[test]
 fn a_replica_whose_directory_failed_shortly_before_the_last_one_in_sync_may_have_more() {
-    for (ms, leads) in [(UNWRITTEN_MS, Some(1)), (UNWRITTEN_MS - 1, None)] {
+    for (ms, leads) in [(RECENT_MS, Some(1)), (RECENT_MS - 1, None)] {
         let mut world = one_fenced();
         lose_directory(&mut world);
         world.now = world.now.plus_ms(ms);
@@ -279,17 +282,30 @@ fn a_replica_whose_directory_failed_shortly_before_the_last_one_in_sync_may_have
 }
 
 #[test]
+fn a_replica_that_left_its_place_and_then_lost_its_directory_may_have_more() {
+    let mut world = World::of(2);
+    world.create_on("t", &[&[1, 2]]);
+    assign(&mut world, 2, directory::LOST);
+    lose_directory(&mut world);
+    restart(&mut world, 1);
+    let question = world.controller.logs_to_compare(BrokerId(2), None, 1)[0].0;
+    world.controller.note_log_ends(BrokerId(2), world.epoch(2), &[(question, None)]);
+    answer(&mut world, 1, 0, 100);
+    assert_eq!(leader(&world), None);
+}
+
+#[test]
 fn the_log_notes_the_time_while_a_directory_is_away() {
     let mut world = World::of(2);
     world.create_on("t", &[&[1, 2]]);
     let mut timetable = Timetable::begin(world.controller.layers(), world.now);
-    for ms in [0, UNWRITTEN_MS] {
+    for ms in [0, RECENT_MS] {
         assert_eq!(pass(&mut world, &mut timetable, ms), []);
     }
     lose_directory(&mut world);
     assert_eq!(pass(&mut world, &mut timetable, 0), []);
     for _ in 0..2 {
-        assert_eq!(pass(&mut world, &mut timetable, UNWRITTEN_MS), [Due::Time]);
+        assert_eq!(pass(&mut world, &mut timetable, RECENT_MS), [Due::Time]);
     }
 }
 
