@@ -15,6 +15,7 @@
 //! - [`certificates`]: what this node shows and trusts, and when it reads that again.
 //! - [`peers`]: connections to other nodes.
 //! - [`findings`]: tries new connections to other nodes, and looks whether the directories are still there.
+//! - [`meta_file`]: writes a deleted `meta.properties` again.
 //! - [`dns`]: looks up the addresses of other nodes.
 //! - [`buffers`]: the memory for incoming requests, and its budget.
 //! - [`host`]: the name of this machine.
@@ -38,6 +39,7 @@ pub(crate) mod expiry;
 mod findings;
 pub mod host;
 pub mod listener;
+mod meta_file;
 mod output;
 pub mod peers;
 pub mod pool;

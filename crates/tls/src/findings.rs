@@ -3,10 +3,16 @@
 //! Open connections and open files go on working, so the metadata show none of this. The line travels with the reports
 //! on certificates, in [`CONFIG`](crate::expiry::CONFIG).
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 
 /// The first field of its line.
 const TAG: &str = "findings";
+
+/// How many failures of a node have their reason in the line. A config has room for 32 KiB, and for several nodes.
+const REASONS_MAX: usize = 10;
+
+/// What stands for the reason of the others.
+const IN_THE_LOG: &str = "the reason is in the log";
 
 /// Where a new connection fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,6 +25,10 @@ pub enum Step {
 }
 
 impl Step {
+    fn parse(key: &str) -> Option<Self> {
+        [Self::Tls, Self::Login, Self::Network].into_iter().find(|one| one.key() == key)
+    }
+
     fn key(self) -> &'static str {
         match self {
             Self::Tls => "tls",
@@ -38,6 +48,18 @@ pub struct Failure {
     pub listener: String,
     pub step: Step,
     pub reason: String,
+}
+
+impl Failure {
+    /// Whether the certificate of the other node is not for the host by which it is known.
+    #[must_use]
+    pub fn is_for_other_host(&self) -> bool {
+        self.step == Step::Tls && crate::explain::is_other_host(&self.reason)
+    }
+
+    fn role(&self) -> &'static str {
+        if self.is_to_controller { "controller" } else { "broker" }
+    }
 }
 
 /// What a node has found in its last round.
@@ -74,10 +96,18 @@ impl Findings {
             }
             (role @ ("broker" | "controller"), rest) => {
                 let mut words = rest.splitn(4, ' ');
-                let (to, step) = (words.next()?.parse().ok()?, words.next()?);
-                let step = [Step::Tls, Step::Login, Step::Network].into_iter().find(|one| one.key() == step)?;
+                let (to, step) = (words.next()?.parse().ok()?, Step::parse(words.next()?)?);
                 let (listener, reason) = (words.next()?.to_owned(), words.next()?.to_owned());
                 self.failures.push(Failure { to, is_to_controller: role == "controller", listener, step, reason });
+            }
+            ("more", rest) => {
+                let mut words = rest.splitn(4, ' ');
+                let (is_to_controller, step) = (words.next()? == "controller", Step::parse(words.next()?)?);
+                let (ids, listener) = (words.next()?, words.next()?);
+                for to in ids.split(',') {
+                    let (to, listener, reason) = (to.parse().ok()?, listener.to_owned(), IN_THE_LOG.to_owned());
+                    self.failures.push(Failure { to, is_to_controller, listener, step, reason });
+                }
             }
             _ => {}
         }
@@ -96,10 +126,43 @@ impl fmt::Display for Findings {
         for (dir, count) in &self.few_inodes {
             write!(f, "\tinodes {count} {}", plain(dir))?;
         }
-        for Failure { to, is_to_controller, listener, step, reason } in &self.failures {
-            let role = if *is_to_controller { "controller" } else { "broker" };
-            write!(f, "\t{role} {to} {} {} {}", step.key(), plain(listener), plain(reason))?;
+        let mut more = BTreeMap::<_, Vec<String>>::new();
+        for (index, failure) in self.failures.iter().enumerate() {
+            let (Failure { to, listener, step, reason, .. }, role) = (failure, failure.role());
+            if index < REASONS_MAX {
+                write!(f, "\t{role} {to} {} {} {}", step.key(), plain(listener), plain(reason))?;
+            } else {
+                more.entry((role, step.key(), listener)).or_default().push(to.to_string());
+            }
+        }
+        for ((role, step, listener), ids) in more {
+            write!(f, "\tmore {role} {step} {} {}", ids.join(","), plain(listener))?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Failure, Findings, Step};
+
+    #[test]
+    fn a_short_line_has_all_failures_of_a_large_cluster() {
+        let failure = |to| Failure {
+            to,
+            is_to_controller: to >= 995,
+            listener: "NODES".to_owned(),
+            step: if to % 2 == 0 { Step::Login } else { Step::Network },
+            reason: format!("{to:300}"),
+        };
+        let found = Findings { failures: (0..1000).map(failure).collect(), ..Findings::default() };
+        let line = found.to_string();
+        assert!(line.len() < 8 << 10, "{}", line.len());
+        // A broker passes on the line of a controller.
+        let mut read = Findings::parse(&Findings::parse(&line).unwrap().to_string()).unwrap().failures;
+        read.sort_by_key(|one| one.to);
+        assert_eq!(read[0], found.failures[0]);
+        let bare = |all: Vec<Failure>| all.into_iter().map(|one| Failure { reason: String::new(), ..one });
+        assert!(bare(read).eq(bare(found.failures)));
     }
 }

@@ -411,6 +411,31 @@ fn no_node_may_stop_while_a_trust_store_lacks_the_authority_of_others() {
 }
 
 #[test]
+fn a_node_may_stop_to_correct_a_host_that_its_certificate_lacks() {
+    let mut site = Site::new(in_days(900));
+    for (id, host) in [(CONTROLLER, None), (1, Some("127.0.0.1")), (2, Some("localhost"))] {
+        site.certify(id, in_days(400));
+        let listeners = host.map(|host| {
+            let [clients, nodes] = [id, id + 3].map(|at| site.ports[usize::from(at)][0]);
+            format!(
+                "listeners=SSL://127.0.0.1:{clients},NODES://127.0.0.1:{nodes}\ninter.broker.listener.name=NODES\n\
+                 advertised.listeners=SSL://127.0.0.1:{clients},NODES://{host}:{nodes}\n\
+                 listener.security.protocol.map=SSL:SSL,NODES:SSL,CONTROLLER:SSL"
+            )
+        });
+        site.prepare(id, &format!("ssl.keystore.location={}\n{}", site.store(id), listeners.unwrap_or_default()));
+        site.start(id);
+    }
+    eventually(|| {
+        site.run("topic create orders --replica-assignment 1:2 --if-not-exists").status.success().then_some(())
+    });
+    site.problem("connections_fail", &["Broker 1 cannot use TLS with broker 2", "and not for localhost"]);
+    let answer = eventually(|| Some(said(&site.run("cluster can-stop 2"))).filter(|it| it.contains("can stop.")));
+    assert!(answer.contains("because node 1 cannot use TLS with node 2"), "{answer}");
+    assert_eq!(site.run("cluster can-stop 1").status.code(), Some(1));
+}
+
+#[test]
 fn the_stores_of_the_file_count_while_dynamic_configs_replace_them() {
     let mut site = Site::new(in_days(900));
     site.start_two();

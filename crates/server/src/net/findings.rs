@@ -1,16 +1,15 @@
 //! Tries what open connections and open files hide: new connections to other nodes, and the paths of the directories.
 
 use std::{
-    fs,
-    io::ErrorKind,
-    path::{self, Path, PathBuf},
-    sync::Arc,
+    path::PathBuf,
+    sync::{Arc, Weak},
     time::Duration,
 };
 
 use broker::{
     node::Node,
     outbox::{Destination, Purpose},
+    replicas::log_dirs::DataDir,
 };
 use protocol::{
     sorted::{SortedMap, SortedSet},
@@ -23,6 +22,7 @@ use tokio::{task::JoinHandle, time::timeout};
 use super::{
     certificates::{Certificates, ListsSeen},
     dns::Resolver,
+    meta_file::MetaFile,
     peers::{Failures, Link},
 };
 use crate::runtime::Clock;
@@ -45,19 +45,19 @@ struct Trial {
 /// What a look has found in a directory.
 struct Seen {
     dir: PathBuf,
-    is_lost: bool,
+    meta: MetaFile,
     few_inodes: Option<u64>,
 }
 
 impl Seen {
-    fn of(dir: PathBuf) -> Self {
-        let error = fs::metadata(dir.join("meta.properties")).err().map(|error| error.kind());
+    fn of((dir, open, before): (PathBuf, Weak<DataDir>, MetaFile)) -> Self {
+        let meta = before.next(&dir, &open);
         let few_inodes = rustix::fs::statvfs(&dir).ok().and_then(|stat| {
             let is_few = stat.f_favail < INODES_KEPT.min(stat.f_files / 4);
             let bytes = stat.f_bavail.saturating_mul(stat.f_frsize);
             (is_few && stat.f_favail * BYTES_PER_INODE < bytes).then_some(stat.f_favail)
         });
-        Self { dir, is_lost: matches!(error, Some(ErrorKind::NotFound | ErrorKind::NotADirectory)), few_inodes }
+        Self { dir, meta, few_inodes }
     }
 }
 
@@ -73,14 +73,12 @@ pub(super) struct Watch {
     looking: Option<(JoinHandle<Vec<Seen>>, Monotonic)>,
     /// The last one that has ended.
     looked: (Vec<Seen>, Monotonic),
-    /// The directories that have had their `meta.properties`. A simulated disk has none in the file system.
-    real: SortedSet<PathBuf>,
 }
 
 impl Watch {
     pub(super) fn new(node: Arc<Node>, certificates: Arc<Certificates>, failures: Arc<Failures>, clock: Clock) -> Self {
-        let (resolver, trials, real) = (Arc::default(), SortedMap::new(), SortedSet::new());
-        Self { node, certificates, failures, clock, resolver, trials, looking: None, looked: Default::default(), real }
+        let (resolver, trials) = (Arc::default(), SortedMap::new());
+        Self { node, certificates, failures, clock, resolver, trials, looking: None, looked: Default::default() }
     }
 
     /// Takes the results of what has ended, and begins what is due.
@@ -102,7 +100,7 @@ impl Watch {
         Findings {
             node: self.node.config.node_id,
             age_ms: u64::try_from(now.since(*began).as_millis()).unwrap_or(u64::MAX),
-            lost_dirs: seen.iter().filter(|one| one.is_lost).map(name).collect(),
+            lost_dirs: seen.iter().filter(|one| one.meta.is_gone()).map(name).collect(),
             few_inodes: seen.iter().filter_map(|one| Some((name(one), one.few_inodes?))).collect(),
             failures: self.failures.among(&self.node, &self.trials.keys().copied().collect(), now),
         }
@@ -156,12 +154,14 @@ impl Watch {
         }
     }
 
-    /// The directories in use. Those that have failed are known to all.
-    fn dirs(&self) -> Vec<PathBuf> {
-        let described = || self.node.replicas.dirs.described();
-        let metadata = path::absolute(&self.node.config.metadata_log_dir).ok();
-        let metadata = metadata.filter(|own| described().all(|(name, _)| Path::new(name) != own));
-        described().filter(|(_, dir)| dir.is_some()).map(|(name, _)| PathBuf::from(name)).chain(metadata).collect()
+    /// The directories in use, with what the last look has found. Those that have failed are known to all.
+    fn dirs(&self) -> Vec<(PathBuf, Weak<DataDir>, MetaFile)> {
+        let in_use = self.node.replicas.dirs.all().filter(|dir| !dir.is_offline()).map(|dir| {
+            let path = PathBuf::from(&dir.name);
+            let before = self.looked.0.iter().find(|old| old.dir == path).map(|old| old.meta);
+            (path, Arc::downgrade(dir), before.unwrap_or_default())
+        });
+        in_use.collect()
     }
 
     async fn look_at_dirs(&mut self) {
@@ -174,18 +174,7 @@ impl Watch {
             return;
         };
         let Ok(mut seen) = ended else { return };
-        self.real.extend(seen.iter().filter(|one| !one.is_lost).map(|one| one.dir.clone()));
-        seen.retain(|one| self.real.contains(&one.dir));
-        for Seen { dir, is_lost, .. } in &seen {
-            let was_lost = self.looked.0.iter().any(|old| old.is_lost && old.dir == *dir);
-            match (was_lost, is_lost) {
-                (false, true) => {
-                    tracing::error!(dir = %dir.display(), "a directory in use has lost its meta.properties")
-                }
-                (true, false) => tracing::info!(dir = %dir.display(), "a directory has its meta.properties again"),
-                _ => {}
-            }
-        }
+        seen.retain(|one| one.meta != MetaFile::Unseen);
         self.looked = (seen, began);
     }
 }

@@ -96,7 +96,9 @@ fn problem(snapshot: &ClusterSnapshot, step: Step, failures: &[(BrokerId, &Failu
         }
         Step::Login => {
             "give the node that cannot log in a user, a password and a mechanism that the other one accepts: see \
-             sasl.jaas.config of that listener on both. Restart a node after you have changed its server.properties"
+             sasl.jaas.config of that listener on both. A broker takes a new one without a restart: `milena config \
+             alter broker ID --set 'listener.name.LISTENER.MECHANISM.sasl.jaas.config=…'`, with both names in lower \
+             case. A change of server.properties takes a restart"
         }
         Step::Network => {
             "check that this address is right and open between the two machines: see advertised.listeners of the \
@@ -116,9 +118,11 @@ pub(super) fn of_dirs(snapshot: &ClusterSnapshot) -> impl Iterator<Item = Proble
             why.add(say![Part::Name(dir.clone()), " is gone, or has lost its meta.properties"]);
         }
         let helps = say![format!(
-            "if the files were only moved, put them back. Otherwise, run `milena cluster can-stop {id}`: partitions \
-             there without another replica lose their records. Then stop the node, and start it with an empty \
-             directory in that place. It prints the command that formats the directory"
+            "if only meta.properties is gone, keep the directory and leave the node running: it writes that file \
+             again within seconds, if all partitions there still have segments. If the files were moved, put them \
+             back. Otherwise, run `milena cluster can-stop {id}`: partitions there without another replica lose their \
+             records. Then stop the node, move what is left aside, and start the node with an empty directory in that \
+             place. It prints the command that formats the directory"
         )];
         Problem { severity: Severity::AtRisk, kind: Kind::DiskFailed, what, why, helps, since: None }
     })

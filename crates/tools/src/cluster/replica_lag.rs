@@ -77,13 +77,19 @@ pub(crate) async fn explain(admin: &Admin, brokers: &mut Brokers, mut queries: V
     let behind = queries.iter().flat_map(|query| &query.health.missing).filter(|(_, why)| **why == Why::Behind);
     let behind = behind.map(|(id, _)| *id).collect();
     brokers.ask_for_findings(admin, &behind, by).await;
-    for LagQuery { leader, health, .. } in &mut queries {
-        for (id, why) in health.missing.iter_mut().filter(|(_, why)| **why == Why::Behind) {
-            if leader.is_some_and(|leader| brokers.is_cut_off(*id, leader)) {
+    measure(admin, brokers, &mut queries, by).await;
+    for LagQuery { leader, health, .. } in queries {
+        for (id, why) in health.missing.iter_mut() {
+            let is_vague = matches!(why, Why::Behind | Why::Throttled | Why::CaughtUp);
+            if is_vague && leader.is_some_and(|leader| brokers.is_cut_off(*id, leader)) {
                 *why = Why::CutOff;
             }
         }
     }
+}
+
+/// The part of [`explain`] that needs no findings of the brokers.
+async fn measure(admin: &Admin, brokers: &mut Brokers, queries: &mut [LagQuery<'_>], by: Instant) {
     let can_tell = |query: &LagQuery<'_>| query.leader.is_some() && !query.followers().is_empty();
     // The logs to look at, by broker.
     let mut logs = SortedMap::<BrokerId, SortedSet<TopicPartition>>::new();
@@ -98,14 +104,15 @@ pub(crate) async fn explain(admin: &Admin, brokers: &mut Brokers, mut queries: V
     let topics = logs.values().flat_map(SortedSet::iter).map(|partition| partition.topic.as_str());
     let topics = topics.collect::<SortedSet<_>>();
     let (awaited, ends, slowness) = tokio::join!(
-        awaited(admin, brokers, &queries, by),
-        log_ends(admin, &logs, &queries, by),
+        awaited(admin, brokers, queries, by),
+        log_ends(admin, &logs, queries, by),
         Slowness::find(admin, logs.keys().copied(), &topics, by),
     );
     for query in queries.iter_mut().filter(|query| query.leader.is_none()) {
         query.health.awaited = awaited.get(&query.partition).cloned().unwrap_or_default();
     }
-    queries.retain(|query| can_tell(query) && query.leader.is_some_and(|leader| brokers.is_reachable(leader)));
+    let is_led = |query: &LagQuery<'_>| query.leader.is_some_and(|leader| brokers.is_reachable(leader));
+    let mut queries = queries.iter_mut().filter(|query| can_tell(query) && is_led(query)).collect::<Vec<_>>();
     let mut next = SortedMap::<BrokerId, SortedMap<TopicPartition, Offset>>::new();
     for query in &mut queries {
         let Some(leader) = query.leader else { continue };
@@ -135,9 +142,10 @@ pub(crate) async fn explain(admin: &Admin, brokers: &mut Brokers, mut queries: V
     }
     let read = next.into_iter().map(async |(id, next)| (id, ages_ms(admin.cluster().clone(), next, by).await));
     let ages = join_all(read).await.into_iter().collect::<SortedMap<_, _>>();
-    for LagQuery { partition, health: Health { slow, lags, .. }, .. } in queries {
+    for LagQuery { partition, health, .. } in queries {
+        let Health { slow, lags, .. } = &mut **health;
         for (id, lag) in lags.iter_mut() {
-            lag.age_ms = ages.get(id).and_then(|ages| ages.get(&partition).copied());
+            lag.age_ms = ages.get(id).and_then(|ages| ages.get(&*partition).copied());
         }
         // A younger record is still on its way.
         slow.retain(|id, _| lags.get(id).is_some_and(|lag| lag.age_ms >= Some(SLOW_MS)));

@@ -233,6 +233,12 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
     }
     let voters = quorum.iter().flat_map(|quorum| &quorum.voters).map(|voter| voter.id).filter(|other| *other != id);
     let (unfit, fit) = voters.partition::<Vec<_>, _>(|other| brokers.trouble_of_voter(*other).is_some());
+    let is_running = |other: &BrokerId| is_up(other) && !silent.contains(other);
+    let is_no_broker = |other: &BrokerId| cluster.nodes.iter().all(|node| node.id != *other);
+    let running = findings::Running {
+        brokers: cluster.nodes.iter().map(|node| node.id).filter(is_running).collect(),
+        voters: fit.iter().chain(&unfit).copied().filter(|other| is_running(other) || is_no_broker(other)).collect(),
+    };
     let uncounted = silent.iter().chain(&unfit).chain(lost.iter()).copied().collect::<Vec<_>>();
     let quorum = match quorum {
         Some(quorum) => losses_of_quorum(admin, quorum, id, &uncounted).await?,
@@ -253,7 +259,7 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
         .iter()
         .filter(|_| !losses.can_stop())
         .find_map(|other| Some(format!("it needs node {other}, whose {}", findings::lost_dir(&handshakes, *other)?)));
-    let (apart, own) = findings::of_connections(&handshakes, &topics, id, is_voter);
+    let (apart, own) = findings::of_connections(&handshakes, &running, &topics, id, is_voter);
     let own_dir =
         findings::lost_dir(&handshakes, id).map(|words| format!("It may not come back with its records: its {words}"));
     Ok(Losses {

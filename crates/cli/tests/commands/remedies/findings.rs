@@ -31,12 +31,19 @@ fn a_follower_that_cannot_log_in_says_so_once_and_is_never_called_well() {
     assert!(!problem.page.contains("barley") && !problem.page.contains("sesame"), "{}", problem.page);
     site.problem("replicas_missing", "Broker 2 cannot connect or log in to the leader");
     site.until(|| site.ok("topic describe orders").find("broker 2 cannot connect or log in to the leader"));
+    site.produce("orders", "a\nb\n");
+    site.until(|| {
+        let json = site.ok("topic describe orders -o json").split_whitespace().collect::<String>();
+        (json.contains(r#""reason":"cut_off""#) && json.contains(r#""lag_records":2"#)).then_some(())
+    });
     assert_eq!(site.log(2).matches("this node cannot log in").count(), 1, "{}", site.log(2));
     // It takes a restart to correct the password.
     let said = site.ok("cluster can-stop 2 --wait");
     assert!(said.contains("node 2 cannot log in to node 1"), "{said}");
 
     // This user logs in, and may not fetch. No node reports that.
+    site.ok("topic delete orders --yes");
+    site.create("empty", "--replica-assignment 1:2");
     site.configure(2, BROKER, &with_logins(&site, 2, port, "guest", "sesame"));
     site.restart(2);
     let page = site.until(|| Some(site.ok("cluster describe")).filter(|page| page.contains("has all records, but")));
@@ -71,7 +78,8 @@ fn a_broker_whose_directory_was_deleted_holds_no_replicas_until_it_has_a_new_one
     let problem = site.problem("disk_failed", "has lost its meta.properties");
     assert!(problem.follow("can-stop").contains("Node 2 can stop."));
     site.stop(2);
-    fs::remove_dir_all(site.path(2, "data")).unwrap();
+    assert!(!site.path(2, "data/meta.properties").exists());
+    fs::rename(site.path(2, "data"), site.path(2, "aside")).unwrap();
     fs::create_dir(site.path(2, "data")).unwrap();
     let said = String::from_utf8(run(&site.server_command(2), "").stderr).unwrap();
     let cluster = site.until(|| Some(site.describe()?["cluster_id"].as_str()?.to_owned()));
@@ -79,4 +87,65 @@ fn a_broker_whose_directory_was_deleted_holds_no_replicas_until_it_has_a_new_one
     site.start(2);
     site.recovers_from("disk_failed");
     site.ok("cluster can-stop 1 --wait");
+}
+
+#[test]
+fn a_node_writes_its_meta_properties_again_unless_logs_are_gone_too() {
+    let mut site = Site::of(&[1], &[]);
+    site.create("orders", "");
+    site.produce("orders", "a\n");
+    let files = ["data", "metadata"].map(|dir| site.path(1, dir).join("meta.properties"));
+    let read = || files.each_ref().map(|file| fs::read_to_string(file).ok());
+    // This waits until the node has looked at its directories.
+    site.ok("cluster can-stop 1 --wait");
+    let before = read();
+    succeeds(&format!("cd {}; rm */meta.properties data/.lock", site.path(1, "").display()), "");
+    site.until(|| (read() == before).then_some(()));
+    site.recovers_from("disk_failed");
+    site.restart(1);
+    site.recovers_from("disk_failed");
+    assert_eq!(site.ok("consume orders --offset -1").trim(), "a");
+
+    site.ok("cluster can-stop 1 --wait");
+    succeeds(&format!("cd {}; rm orders-0/*.log meta.properties", site.path(1, "data").display()), "");
+    site.problem("disk_failed", "move what is left aside");
+    for _ in 0..2 {
+        assert!(site.ok("cluster can-stop 1 --wait").contains("may not come back with its records"));
+    }
+    assert!(!files[0].exists());
+}
+
+#[test]
+fn a_refused_login_counts_as_a_nodes_own_only_if_a_third_node_accepts_it() {
+    let mut site = Site::new(&[1]);
+    for (id, roles) in [(1, COMBINED), (2, BROKER), (3, BROKER)] {
+        site.add(id, roles, &with_logins(&site, id, free_port(), "node", "sesame"));
+    }
+    site.wait_for_brokers(3);
+    site.create("orders", "--replica-assignment 1:2");
+    site.produce("orders", "a\n");
+    let set = |site: &Site, id: i32, options: &str| {
+        let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+        let config = "listener.name.nodes.plain.sasl.jaas.config";
+        site.ok(&format!("config alter broker {id} --set '{config}={module} {options};'"));
+    };
+    let refuses = |site: &Site| {
+        let output = site.run("cluster can-stop 1", "");
+        let said = String::from_utf8(output.stderr).unwrap();
+        output.status.code() == Some(1) && said.contains("node 2 cannot log in to node 1")
+    };
+    let right = r#"username="node" password="sesame" user_node="sesame" user_guest="sesame""#;
+
+    set(&site, 2, r#"username="guest" password="barley" user_node="sesame" user_guest="barley""#);
+    site.problem("connections_fail", "Broker 2 cannot log in to brokers 1 and 3");
+    site.until(|| refuses(&site).then_some(()));
+    set(&site, 2, right);
+    site.recovers_from("connections_fail");
+
+    set(&site, 1, r#"username="guest" password="sesame" user_guest="sesame""#);
+    site.problem("connections_fail", "Broker 2 cannot log in to broker 1");
+    assert!(site.ok("cluster can-stop 1 --wait").contains("because node 2 cannot log in to node 1"));
+    // Of two nodes, either may be wrong.
+    site.stop(3);
+    site.until(|| refuses(&site).then_some(()));
 }

@@ -25,8 +25,7 @@ const KEPT_MS: u64 = 600_000;
 /// The most reasons that the log gives for one listener of another node, until a connection works again.
 const SAID_MAX: usize = 8;
 
-/// The most failures to report, and the most characters of a reason. A config has room for 32 KiB.
-const REPORTED_MAX: usize = 20;
+/// The most characters of a reason to report. A config has room for 32 KiB.
 const REASON_MAX: usize = 300;
 
 /// An attempt that has failed.
@@ -140,7 +139,6 @@ impl Failures {
             }));
             now < failing.tried_at.plus_ms(KEPT_MS)
         });
-        found.truncate(REPORTED_MAX);
         found
     }
 }

@@ -27,21 +27,50 @@ fn in_the_way<'a>(
     })
 }
 
+/// The nodes that run.
+pub(super) struct Running {
+    pub(super) brokers: Vec<BrokerId>,
+    pub(super) voters: Vec<BrokerId>,
+}
+
+/// Whether the cause of a failure is in node `id`, and may take a restart of it.
+fn is_own(handshakes: &Handshakes, running: &Running, id: BrokerId, (from, failure): (BrokerId, &Failure)) -> bool {
+    if failure.to != id.0 {
+        return from == id && failure.step != Step::Tls;
+    }
+    // How `from` fares with third nodes shows which end is wrong.
+    let thirds = if failure.is_to_controller { &running.voters } else { &running.brokers };
+    let is_third = |other: BrokerId| other != id && other != from && thirds.contains(&other);
+    let fails_elsewhere = handshakes.findings.get(&from).into_iter().flat_map(|found| &found.failures).any(|other| {
+        (other.step, other.is_to_controller) == (failure.step, failure.is_to_controller) && is_third(BrokerId(other.to))
+    });
+    match failure.step {
+        // A node reads other stores without a restart, and would not come back with those that others refuse.
+        Step::Tls => failure.is_for_other_host(),
+        Step::Login => !fails_elsewhere && thirds.iter().copied().any(is_third),
+        Step::Network => !fails_elsewhere,
+    }
+}
+
 /// Why node `id` has to wait, and what else an operator has to know before it stops.
 ///
 /// Its own logins and addresses do not hold it back, because it may take this restart to correct them.
 pub(super) fn of_connections(
     handshakes: &Handshakes,
+    running: &Running,
     topics: &[Topic],
     id: BrokerId,
     is_voter: bool,
 ) -> (Option<String>, Option<String>) {
-    let is_own = |from: BrokerId, failure: &Failure| failure.step != Step::Tls && (from == id || failure.to == id.0);
     let first = |own: bool| {
-        let mut all = in_the_way(handshakes, topics, id, is_voter);
-        all.find(|(from, failure)| is_own(*from, failure) == own).map(|(from, failure)| in_words(from, failure))
+        in_the_way(handshakes, topics, id, is_voter).find(|found| is_own(handshakes, running, id, *found) == own)
     };
-    (first(false), first(true).map(|words| format!("It may not work after a restart, because {words}")))
+    let obstacle = first(false).map(|(from, failure)| {
+        let helps = if failure.step == Step::Login { ". `milena cluster describe` says what helps" } else { "" };
+        in_words(from, failure) + helps
+    });
+    let warning = |(from, failure)| format!("It may not work after a restart, because {}", in_words(from, failure));
+    (obstacle, first(true).map(warning))
 }
 
 /// The nodes with a directory that is gone. They do not count.
