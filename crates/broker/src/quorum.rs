@@ -37,6 +37,7 @@ use crate::{answer::Promise, notify::Notify, outbox::Outbox};
 
 mod addresses;
 mod commits;
+mod comparison;
 mod configured;
 pub mod contacts;
 mod exchange;

@@ -42,7 +42,10 @@ impl Node {
         }
         match self.broker.membership.refusal() {
             Some(ErrorCode::DUPLICATE_BROKER_REGISTRATION) => {
-                format!("the active controller has another broker with node.id={}, and that one runs", self.broker_id)
+                format!(
+                    "the active controller has another broker with node.id={}: it runs, or its session has not ended yet",
+                    self.broker_id
+                )
             }
             Some(code) => format!("the active controller does not register this broker: {code}"),
             None => self.quorum.why_no_room().unwrap_or_else(|| {

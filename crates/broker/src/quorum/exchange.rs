@@ -22,7 +22,10 @@ use storage::{
     disk::{FileRange, Open, read_exact, read_file, wait_in_shortage},
 };
 
-use super::{AppendFailed, News, Quorum, Replica, contacts::Contact, load::SNAPSHOT_BYTES_MAX, messages::refused};
+use super::{
+    AppendFailed, News, Quorum, Replica, comparison::Comparison, contacts::Contact, load::SNAPSHOT_BYTES_MAX,
+    messages::refused,
+};
 use crate::{
     answer::{Ticket, promise},
     outbox::{Destination, NoResponse, PendingResponse},
@@ -41,11 +44,24 @@ pub struct Told {
     pub records: Option<FileRange>,
 }
 
+/// A request to another replica.
+#[derive(Debug)]
+struct Asked {
+    id: RequestId,
+    request: Request,
+    response: PendingResponse,
+    /// Whether it went to the address in `controller.quorum.voters`.
+    is_fallback: bool,
+    comparison: Option<Comparison>,
+}
+
 /// The requests of this replica to others. Lock this to give raft an input.
 #[derive(Debug, Default)]
 pub(super) struct Exchange {
-    /// Each with whether it went to the address in `controller.quorum.voters`.
-    asked: Vec<(RequestId, Request, PendingResponse, bool)>,
+    asked: Vec<Asked>,
+    /// Whether this node is only a broker, and whether its last batch is known to be the leader's.
+    pub(super) is_only_broker: bool,
+    is_compared: bool,
     last_token: u64,
     /// When another replica last answered, whatever it said.
     heard_at: Monotonic,
@@ -90,21 +106,37 @@ impl Quorum {
     pub(super) fn hear_answers(&self, exchange: &mut Exchange, now: Now) {
         let waker = self.waker();
         let mut at = 0;
-        while let Some((id, request, asked, is_fallback)) = exchange.asked.get_mut(at) {
-            let Poll::Ready(answer) = asked.poll(now.mono, &waker) else {
+        while let Some(asked) = exchange.asked.get_mut(at) {
+            let Poll::Ready(answer) = asked.response.poll(now.mono, &waker) else {
                 at += 1;
                 continue;
             };
-            let (id, destination) = (*id, asked.destination());
-            let answer = answer.and_then(|answer| self.here.read(request, &answer));
+            let Asked { id, request, response, is_fallback, comparison } = exchange.asked.swap_remove(at);
+            let destination = response.destination();
+            drop(response);
+            // Begin again: there may be new requests, and another one is at this place now.
+            at = 0;
+            let answer = answer.and_then(|answer| self.here.read(&request, &answer));
             let contact = match &answer {
                 Ok(response) => Contact::of(response, &self.here),
                 Err(why) => Contact::Silent(*why),
             };
             if let (Contact::Silent(_) | Contact::Refuses(_), Destination::Quorum(voter)) = (contact, destination) {
-                self.fallback.note_missed(voter, *is_fallback);
+                self.fallback.note_missed(voter, is_fallback);
             }
             exchange.contacts.insert(destination, contact);
+            exchange.is_compared &= answer.is_ok();
+            if let (Some(comparison), Ok(response)) = (comparison, &answer) {
+                match comparison.judge(response) {
+                    Ok(true) => {
+                        exchange.is_compared = true;
+                        self.send(exchange, id, destination, comparison.deferred, now);
+                        continue;
+                    }
+                    Ok(false) => {}
+                    Err(error) => return self.failed(error),
+                }
+            }
             let input = match answer {
                 Ok(response) => Input::Answered { id, response: self.with_room(response, now) },
                 Err(NoResponse::Unsupported) => {
@@ -116,14 +148,20 @@ impl Quorum {
                     Input::Unanswered { id }
                 }
             };
-            exchange.asked.swap_remove(at);
             if matches!(input, Input::Answered { .. }) {
                 exchange.heard_at = now.mono;
             }
             self.step(exchange, input, now);
-            // Begin again: there may be new requests, and another one is at this place now.
-            at = 0;
         }
+    }
+
+    fn send(&self, exchange: &mut Exchange, id: RequestId, to: Destination, request: Request, now: Now) {
+        let comparison =
+            (exchange.is_only_broker && !exchange.is_compared).then(|| self.comparison(&request)).flatten();
+        let (request, comparison) = comparison.map_or((request, None), |(again, comparison)| (again, Some(comparison)));
+        let response = self.here.ask(&self.outbox, to, &request, now.mono.plus_ms(self.request_timeout_ms));
+        let is_fallback = matches!(to, Destination::Quorum(voter) if self.fallback.is_in_use(voter));
+        exchange.asked.push(Asked { id, request, response, is_fallback, comparison });
     }
 
     /// Gives raft an input, and carries out the effects.
@@ -154,10 +192,7 @@ impl Quorum {
                         Peer::Replica(id) => Destination::Quorum(id),
                         Peer::Bootstrap(at) => Destination::Bootstrap(at),
                     };
-                    let deadline = now.mono.plus_ms(self.request_timeout_ms);
-                    let asked = self.here.ask(&self.outbox, destination, &request, deadline);
-                    let is_fallback = matches!(to, Peer::Replica(voter) if self.fallback.is_in_use(voter));
-                    exchange.asked.push((id, request, asked, is_fallback));
+                    self.send(exchange, id, destination, request, now);
                     Ok(())
                 }
                 Effect::SnapshotPart { id, position, bytes } => {

@@ -8,6 +8,6 @@ fn a_node_says_that_another_one_runs_with_its_id() {
     cluster.join(2);
     cluster.until("two nodes", is_agreed);
     cluster.join(2);
-    let told = "the active controller has another broker with node.id=2, and that one runs";
+    let told = "the active controller has another broker with node.id=2: it runs, or its session has not ended yet";
     cluster.until(told, |cluster| cluster.node(2).still_missing() == told);
 }

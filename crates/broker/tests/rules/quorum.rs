@@ -138,6 +138,39 @@ fn a_controller_without_room_has_another_one_decide() {
 }
 
 #[test]
+fn a_broker_does_not_continue_its_log_with_that_of_controllers_that_have_begun_again() {
+    for is_restarted in [true, false] {
+        let mut cluster = Cluster::of_single_roles();
+        cluster.until("controllers and brokers", is_agreed);
+        assert_eq!(make(&mut cluster, 3, "old"), ErrorCode::NONE);
+        cluster.until("everybody knows it", is_agreed);
+        let epoch = cluster.node(3).quorum.status().epoch;
+        (0..3).for_each(|at| cluster.cut(3, at, true));
+        [0, 1, 2, 4].into_iter().for_each(|at| cluster.kill(at));
+        cluster.pause(3, true);
+        for at in [0, 1, 2, 4] {
+            cluster.replace_disk(at);
+            cluster.start(at);
+        }
+        cluster.until("a new cluster", |cluster| cluster.node(4).is_up());
+        for name in ["a", "b"] {
+            assert_eq!(make(&mut cluster, 4, name), ErrorCode::NONE);
+        }
+        let new = cluster.node(4).quorum.status();
+        assert!(new.epoch == epoch && new.log_end > cluster.node(3).quorum.status().log_end, "raft sees no difference");
+        cluster.pause(3, false);
+        if is_restarted {
+            cluster.kill(3);
+            cluster.start(3);
+        }
+        pass(&mut cluster, LONG_MS);
+        (0..3).for_each(|at| cluster.cut(3, at, false));
+        let trouble = cluster.until_trouble(3);
+        assert!(trouble.contains("has other records at offset"), "{trouble}");
+    }
+}
+
+#[test]
 fn a_node_that_starts_without_room_waits_for_some() {
     let mut cluster = Cluster::new(3, &NO_RESERVE);
     cluster.until("a cluster of three", is_agreed);

@@ -1,0 +1,61 @@
+//! Keeps a broker from continuing its metadata log with that of another quorum.
+//!
+//! Raft compares two logs by offsets and epochs alone. If all controllers lose their disks and are formatted with the
+//! same cluster id, they count both from the beginning again. A broker with the old log would append the new records to
+//! it, and serve a mixture of topics, users and ACLs.
+//!
+//! So after a start, and after a request without an answer, a node that is only a broker first fetches its own last
+//! batch again. In the same epoch, that must be the same batch. Controllers need no such check: an empty one
+//! [recovers](raft::Config::must_recover) from all others.
+
+use protocol::{ErrorCode, records::BatchHeader};
+use raft::message::{Answer, Fetch, Request, Response};
+
+use super::{AppendFailed, Quorum};
+
+/// A fetch of this node's last batch, which goes before the fetch that raft has asked for.
+#[derive(Debug)]
+pub(super) struct Comparison {
+    own: BatchHeader,
+    pub(super) deferred: Request,
+}
+
+impl Quorum {
+    /// The request to send instead of `request`, if that is a fetch which continues a log.
+    pub(super) fn comparison(&self, request: &Request) -> Option<(Request, Comparison)> {
+        let Request::Fetch(fetch) = request else { return None };
+        let found = {
+            let log = &self.replica.lock().log;
+            let last = Some(log.end().plus(-1)).filter(|last| *last >= log.start())?;
+            log.read(last, 1, log.end(), true).ok()??
+        };
+        let own = BatchHeader::read(&found.range.read().ok()?).ok()?;
+        let again = Fetch { offset: own.base_offset, last_epoch: own.partition_leader_epoch, max_wait_ms: 0, ..*fetch };
+        Some((Request::Fetch(again), Comparison { own, deferred: request.clone() }))
+    }
+}
+
+impl Comparison {
+    /// Returns whether the response comes from a leader, and has thus ended the comparison. Raft deals with a log that
+    /// is shorter, or goes on in a later epoch.
+    ///
+    /// # Errors
+    /// The logs differ in a way that raft would not notice.
+    pub(super) fn judge(&self, response: &Response) -> Result<bool, AppendFailed> {
+        let own = &self.own;
+        if let Answer::Records { bytes, .. } = &response.answer
+            && let Ok(other) = BatchHeader::read(bytes)
+            && other.partition_leader_epoch <= own.partition_leader_epoch
+            && (other.base_offset, other.partition_leader_epoch, other.crc)
+                != (own.base_offset, own.partition_leader_epoch, own.crc)
+        {
+            return Err(AppendFailed::Broken(format!(
+                "the active controller has other records at offset {} than this node: committed metadata is lost in \
+                 one of the logs. This happens if all controllers begin again with empty disks. This node keeps its \
+                 log: \"Lost disks\" in docs/clusters.md says how to go on",
+                own.base_offset
+            )));
+        }
+        Ok(response.error == ErrorCode::NONE)
+    }
+}
