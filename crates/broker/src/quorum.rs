@@ -251,7 +251,7 @@ impl Quorum {
         let (durable, is_done) = {
             let log = &mut self.replica.lock().log;
             match log.sync_done(job, result) {
-                // A new epoch needs a new file, but a start finds the epochs in the records.
+                // A new epoch needs a new file, but a start of Milena finds the epochs in the records.
                 Err(storage::AppendError::DiskFull) => (log.sync_only_records(), false),
                 durable => (durable, true),
             }

@@ -393,8 +393,9 @@ impl Worker for Committer {
             Stage::Run(job, result) => {
                 tracing::debug!(end = %job.end(), ok = result.is_ok(), "the metadata log was synced");
                 if !node.end_commit(&job, result, now) {
-                    // There may have been no space for the files next to the log.
-                    return Step::Rest(now.mono.plus_ms(1000));
+                    // There may have been no space for the files next to the log. The timers of raft go on.
+                    let (soonest, latest) = (now.mono.plus_ms(100), now.mono.plus_ms(1000));
+                    return Step::Rest(node.quorum.poll_timeout().map_or(latest, |due| due.clamp(soonest, latest)));
                 }
             }
         }

@@ -5,10 +5,10 @@
 //! it, and serve a mixture of topics, users and ACLs.
 //!
 //! So after a start, and after a request without an answer, a node that is only a broker first fetches its own last
-//! batch again. In the same epoch, that must be the same batch. Controllers need no such check: an empty one
-//! [recovers](raft::Config::must_recover) from all others.
+//! batch again. In the same epoch, that must be the same batch. If a snapshot has replaced it on either node, nothing
+//! is compared. Controllers need no such check: an empty one [recovers](raft::Config::must_recover) from all others.
 
-use protocol::{ErrorCode, records::BatchHeader};
+use protocol::{ErrorCode, records::BatchHeader, types::Offset};
 use raft::message::{Answer, Fetch, Request, Response};
 
 use super::{AppendFailed, Quorum};
@@ -46,6 +46,8 @@ impl Comparison {
         if let Answer::Records { bytes, .. } = &response.answer
             && let Ok(other) = BatchHeader::read(bytes)
             && other.partition_leader_epoch <= own.partition_leader_epoch
+            // Apache Kafka checks no epoch at offset 0, so an earlier one means nothing there.
+            && (other.partition_leader_epoch == own.partition_leader_epoch || own.base_offset > Offset::ZERO)
             && (other.base_offset, other.partition_leader_epoch, other.crc)
                 != (own.base_offset, own.partition_leader_epoch, own.crc)
         {

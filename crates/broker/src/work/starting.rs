@@ -75,6 +75,13 @@ impl Node {
         }
     }
 
+    fn note_loaded(&self) {
+        if !self.published.is_loaded() {
+            self.logins.configs.caught_up();
+            self.published.note_loaded();
+        }
+    }
+
     fn try_to_go_on(&self, now: Now) -> Result<(), OpenError> {
         let image = self.image();
         let registered = image.cluster.broker(self.broker_id);
@@ -82,8 +89,10 @@ impl Node {
             if !self.quorum.has_caught_up() || self.metadata_offset() < self.quorum.status().high_watermark {
                 return Ok(());
             }
-            // The manifest needs new files. A node with others waits for room, and votes in the meantime.
+            // The manifest needs new files. A node with others waits for room. In the meantime it may become the active
+            // controller, so it has to know who may do what.
             if !self.quorum.is_alone() && !self.quorum.has_room_for_files() {
+                self.note_loaded();
                 return Ok(());
             }
             let partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
@@ -91,8 +100,7 @@ impl Node {
             let incarnation = self.broker.membership.incarnation();
             self.replicas.dirs.begin(registered.map(|last| &**last), &used, incarnation)?;
             self.cordon_dirs(now);
-            self.logins.configs.caught_up();
-            self.published.note_loaded();
+            self.note_loaded();
             self.start.has_begun.store(true, Ordering::Release);
             return Ok(());
         }

@@ -102,6 +102,11 @@ fn a_node_writes_its_meta_properties_again_unless_logs_are_gone_too() {
     succeeds(&format!("cd {}; rm */meta.properties data/.lock", site.path(1, "").display()), "");
     site.until(|| (read() == before).then_some(()));
     site.recovers_from("disk_failed");
+    let [manifest, aside] = ["data/milena.manifest", "aside"].map(|name| site.path(1, name));
+    fs::rename(&manifest, &aside).unwrap();
+    site.problem("disk_failed", "has lost its meta.properties");
+    fs::rename(&aside, &manifest).unwrap();
+    site.recovers_from("disk_failed");
     site.restart(1);
     site.recovers_from("disk_failed");
     assert_eq!(site.ok("consume orders --offset -1").trim(), "a");
