@@ -38,8 +38,8 @@ pub(crate) fn intercept(typed: &[OsString]) -> Option<ExitCode> {
     let words: Vec<&str> = words.iter().map(|word| &**word).collect();
     match words[..] {
         [_, "entrypoint"] if server::is_configured_by_image() => Some(milena(["server", "--from-env"])),
-        [_, "entrypoint"] => Some(match server::why_not_writable(Path::new(DATA), false) {
-            Some(reason) => failure::report_lines(Err(Error::msg(reason))),
+        [_, "entrypoint"] => Some(match server::why_not_writable(Path::new(DATA), true) {
+            Some(reason) => failure::report_lines(Err(server::Needs::of_dirs([DATA]).explain(Error::msg(reason)))),
             None => {
                 server::name_unused_volumes(DATA);
                 milena(["dev", "--host", "0.0.0.0", "--advertised", "localhost:9092", "--data-dir", DATA])

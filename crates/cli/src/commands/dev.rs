@@ -23,7 +23,7 @@ use server::runtime::{self, Server};
 use storage::{OsDisk, log_dir::read_meta_properties};
 use tracing_subscriber::filter::LevelFilter;
 
-use super::{config::Assignment, console, node, restore};
+use super::{config::Assignment, console, node, restore, server::Needs};
 use crate::{
     context::OutputKind,
     failure::{self, Usage},
@@ -252,15 +252,16 @@ fn run_one(command: &Dev, dir: &Dir, remote: Option<&Remote>, stop: &mut Stop, b
         None => plain,
     };
     overrides::warn(&notices);
+    let needs = Needs::of_dirs(config.all_log_dirs());
     if command.restore {
         let found = restore::find(&config, None)?;
         let brokers = [BrokerId(config.node_id)];
         restore::format(&config, &found, &brokers, Voters::Standalone, format::default_records())?;
         command.say(&restore::report(&found));
     } else {
-        format_if_new(&config)?;
+        format_if_new(&config).map_err(|error| needs.explain(error))?;
     }
-    let mut server = Server::start(config)?;
+    let mut server = Server::start(config).map_err(|error| needs.explain(error.into()))?;
     stop.apply_to(&mut server)?;
     let mut announced = Ok(());
     let ended = node::run(server, |server, is_ready| {

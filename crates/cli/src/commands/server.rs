@@ -9,6 +9,7 @@ use server::runtime::{Server as Running, StartError};
 use tracing_subscriber::filter::LevelFilter;
 
 use super::{console::OfNode, node};
+use crate::terminal::note;
 
 mod check;
 mod doubts;
@@ -16,13 +17,16 @@ mod env;
 mod file;
 mod last_start;
 mod machine;
+mod needs;
 mod old_data;
+mod rights;
 mod scram_users;
 mod translation;
 mod volumes;
 
 pub(crate) use env::{in_variables, is_configured_by_image, name_unused_volumes, variables};
 pub(crate) use file::read_config;
+pub(crate) use needs::Needs;
 pub(crate) use volumes::refusal as why_not_writable;
 
 /// Start a node with the configuration in a server.properties, or in KAFKA_* variables
@@ -103,14 +107,17 @@ pub(crate) fn run(command: &Server) -> Result<()> {
     if crate::image::is_this() {
         env::name_unread(path)?;
     }
-    if command.check {
-        return check::run(command, path);
-    }
+    let mut needs = Needs::default();
+    let ended = if command.check { check::run(command, path, &mut needs) } else { start(command, path, &mut needs) };
+    ended.map_err(|error| needs.explain(error))
+}
+
+fn start(command: &Server, path: &Path, needs: &mut Needs) -> Result<()> {
     command.log.start(LevelFilter::INFO);
-    let config = file::read_for_start(path, &command.overrides)?;
+    let config = file::settings(file::read_for_start(path, &command.overrides, needs)?, path)?;
     let hint = format_hint(path, &config);
     let in_words = |error: &StartError| format!("{error}{}", if error.is_not_formatted() { hint.as_str() } else { "" });
-    serve(command, config, &[], &in_words)
+    serve(command, config, &[], needs, &in_words)
 }
 
 /// Starts the node, and runs it until it is stopped. `users` are those that variables name, and `in_words` explains
@@ -119,6 +126,7 @@ fn serve(
     command: &Server,
     config: ServerConfig,
     users: &[translation::ScramUser],
+    needs: &Needs,
     in_words: &dyn Fn(&StartError) -> String,
 ) -> Result<()> {
     tracing::info!(version = env!("CARGO_PKG_VERSION"), node = config.node_id, pid = std::process::id(), "starting");
@@ -127,6 +135,12 @@ fn serve(
             "{dir} has the data of a cluster with ZooKeeper; migrate it to KRaft with Apache Kafka 3.9 first"
         );
     }
+    // The node starts without such a directory, so no error would have the advice.
+    let others = config.log_dirs.iter().filter(|dir| **dir != config.metadata_log_dir);
+    let doubt = |dir: &String| Some(format!("{dir} may go offline: {}", needs::obstacle(Path::new(dir))?));
+    let mut doubts: Vec<String> = others.filter_map(doubt).collect();
+    needs.advise(&mut doubts);
+    doubts.iter().for_each(|doubt| note!("warning: {doubt}"));
     let dirs = config.log_dirs.join(", ");
     let console = OfNode::bind(&config)?;
     let server = Running::start(config).map_err(|error| anyhow::anyhow!(in_words(&error)))?;

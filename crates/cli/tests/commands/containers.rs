@@ -16,6 +16,9 @@ use tempfile::TempDir;
 
 use super::{MILENA, console::eventually, remedies::site::free_port};
 
+#[path = "containers/rights.rs"]
+mod rights;
+
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/tests/stores");
 
 /// A container with a volume, as far as a process can tell.

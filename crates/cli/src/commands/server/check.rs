@@ -9,6 +9,7 @@ use super::{
     Server,
     file::{self, Reading},
     format_hint, last_start,
+    needs::{self, Needs},
 };
 use crate::context::Out;
 
@@ -21,8 +22,8 @@ pub(super) struct Findings {
 }
 
 /// Prints all errors and warnings. Fails if there are any.
-pub(super) fn run(command: &Server, path: &Path) -> Result<()> {
-    let Reading { config, notices, .. } = file::read(path, &command.overrides)?.for_start();
+pub(super) fn run(command: &Server, path: &Path, needs: &mut Needs) -> Result<()> {
+    let Reading { config, notices, .. } = file::read_for_start(path, &command.overrides, needs)?;
     let (notices, notes): (Vec<_>, Vec<_>) = notices.into_iter().partition(metadata::config::Notice::is_warning);
     let mut found = Findings { warnings: notices.iter().map(ToString::to_string).collect(), ..Findings::default() };
     match &config {
@@ -39,10 +40,12 @@ pub(super) fn run(command: &Server, path: &Path) -> Result<()> {
                 }
             }
             last_start::check(config, &|error| error.to_string(), &mut found);
+            needs::check(config, &|_, text| text.to_owned(), &mut found);
         }
         Err(wrong) => found.errors.extend(wrong.iter().map(ToString::to_string)),
     }
     found.notes.extend(notes.iter().map(ToString::to_string));
+    needs.advise(found.warnings.iter_mut().chain(&mut found.errors));
     report(&path.display().to_string(), "this file", &found)
 }
 

@@ -14,6 +14,7 @@ use super::{
     file::{self, Reading},
     last_start,
     machine::ThisMachine,
+    needs::{self, Needs},
     translation::{self, Machine as _, Mount, Names, Options, Translation, Variables},
     volumes,
 };
@@ -85,10 +86,26 @@ pub(super) fn name_unread(path: &Path) -> Result<()> {
 }
 
 pub(super) fn run(command: &Server) -> Result<()> {
+    let mut needs = Needs::default();
+    check_or_start(command, &mut needs).map_err(|error| needs.explain(error))
+}
+
+/// The files and directories that the variables name.
+fn needs_of(translation: &Translation, machine: &ThisMachine) -> Needs {
+    let file = translation.file.as_ref().map(|(_, bytes)| &bytes[..]).unwrap_or_default();
+    let mut needs = Needs::of(file, translation.configs.iter());
+    machine.asked.borrow().iter().for_each(|path| needs.add_file(path));
+    translation.jvm_files.values().chain([&translation.kafka_opts]).for_each(|options| needs.add_options(options));
+    needs
+}
+
+fn check_or_start(command: &Server, needs: &mut Needs) -> Result<()> {
     let (variables, garbled) = environment();
     let file = command.config.as_deref().map(Path::to_string_lossy);
     let options = Options { file: file.as_deref(), overrides: &command.overrides };
-    let mut translation = translation::translate(&variables, options, &ThisMachine::new());
+    let machine = ThisMachine::new();
+    let mut translation = translation::translate(&variables, options, &machine);
+    *needs = needs_of(&translation, &machine);
     let mut found = Findings {
         errors: std::mem::take(&mut translation.errors),
         warnings: std::mem::take(&mut translation.warnings),
@@ -97,6 +114,7 @@ pub(super) fn run(command: &Server) -> Result<()> {
     let garbled = garbled.iter().filter(|name| translation::counts(name, "?"));
     found.errors.extend(garbled.map(|name| format!("{name} is not text in UTF-8")));
     let config = if found.errors.is_empty() { read(&translation, &variables, &mut found)? } else { None };
+    config.iter().for_each(|config| needs.add_dirs(config));
     let Translation { names, formatting, .. } = &translation;
     let node = config.map(|config| (volumes::plan(&config, formatting, names, &mut found), config));
     found.errors.dedup();
@@ -109,8 +127,10 @@ pub(super) fn run(command: &Server) -> Result<()> {
             found.notes.extend(plan.empty.iter().map(|dir| format!("the start will format {dir}")));
             add_obstacles(&config, names, &mut found);
             last_start::check(&config, &|error| in_words(error, names, &config), &mut found);
+            needs::check(&config, &|dir, text| names.about_dir(dir, &config, text), &mut found);
         }
         found.errors = found.errors.iter().map(|error| names.for_refusal(error)).collect();
+        needs.advise(found.warnings.iter_mut().chain(&mut found.errors));
         return check::report("the environment", "these variables", &found);
     }
     command.log.start(LevelFilter::INFO);
@@ -127,7 +147,7 @@ pub(super) fn run(command: &Server) -> Result<()> {
     plan.apply(&config, formatting)?;
     _ = NAMES.set(names.clone());
     let explained = |error: &StartError| names.for_refusal(&in_words(error, names, &config));
-    super::serve(command, config.clone(), &formatting.scram_users, &explained)
+    super::serve(command, config.clone(), &formatting.scram_users, needs, &explained)
 }
 
 /// The settings of the node, unless they have errors.

@@ -17,7 +17,7 @@ use tools::{
     small_file,
 };
 
-use super::doubts;
+use super::{Needs, doubts};
 use crate::{commands::node, terminal::note};
 
 /// The result of reading a file.
@@ -32,7 +32,7 @@ pub(super) struct Reading {
 }
 
 /// Reads the file at `path`. `overrides` replace its settings.
-pub(super) fn read(path: &Path, overrides: &[(String, String)]) -> Result<Reading> {
+fn read(path: &Path, overrides: &[(String, String)]) -> Result<Reading> {
     read_bytes(path, &small_file::read(path).map_err(Error::msg)?, overrides)
 }
 
@@ -86,7 +86,7 @@ pub(super) fn read_bytes(path: &Path, bytes: &[u8], overrides: &[(String, String
 
 impl Reading {
     /// Adds what only a node that starts needs: logins, the options of the JVM, and a look at the files that it names.
-    pub(super) fn for_start(self) -> Self {
+    fn for_start(self) -> Self {
         self.for_start_with(&JvmOptions::of_node())
     }
 
@@ -165,12 +165,18 @@ pub(crate) fn read_config(path: &Path, overrides: &[(String, String)]) -> Result
     settings(read(path, overrides)?, path)
 }
 
-/// The same for a node that starts.
-pub(super) fn read_for_start(path: &Path, overrides: &[(String, String)]) -> Result<ServerConfig> {
-    settings(read(path, overrides)?.for_start(), path)
+/// Reads the file of a node that starts, and notes in `needs` what it names, also if it has errors.
+pub(super) fn read_for_start(path: &Path, overrides: &[(String, String)], needs: &mut Needs) -> Result<Reading> {
+    let bytes = small_file::read(path);
+    *needs = Needs::of(bytes.as_deref().unwrap_or_default(), overrides.iter().map(|(key, value)| (key, value)));
+    needs.add_file(path);
+    let reading = read_bytes(path, &bytes.map_err(Error::msg)?, overrides)?.for_start();
+    reading.config.iter().for_each(|config| needs.add_dirs(config));
+    Ok(reading)
 }
 
-fn settings(reading: Reading, path: &Path) -> Result<ServerConfig> {
+/// The settings that were read. Prints warnings to standard error.
+pub(super) fn settings(reading: Reading, path: &Path) -> Result<ServerConfig> {
     let Reading { config, notices, .. } = reading;
     // Print one line for all settings with the same warning.
     let mut alike = SortedMap::<String, Vec<&str>>::new();

@@ -1,12 +1,14 @@
 //! The files, mounts and names of the container or machine in which this process runs.
 
 use std::{
+    cell::RefCell,
     fs,
-    io::{self, ErrorKind, Read as _},
+    io::{ErrorKind, Read as _},
     net::{IpAddr, ToSocketAddrs as _, UdpSocket},
-    os::unix::fs::MetadataExt as _,
     path::{Component, Path, PathBuf},
 };
+
+use rustix::fs::StatVfsMountFlags;
 
 use super::translation::{Machine, Mount};
 
@@ -15,6 +17,8 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 pub(super) struct ThisMachine {
     /// The text of `/proc/self/mountinfo`.
     mounts: String,
+    /// The files that [`Machine::read`] was asked for.
+    pub(super) asked: RefCell<Vec<String>>,
 }
 
 impl ThisMachine {
@@ -22,7 +26,8 @@ impl ThisMachine {
         // Tests have no right to mount, so they name a file of their own. A release build lacks the variable.
         let of_test = if cfg!(debug_assertions) { std::env::var_os("MILENA_MOUNTINFO") } else { None };
         let path = of_test.unwrap_or_else(|| "/proc/self/mountinfo".into());
-        Self { mounts: String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned() }
+        let mounts = String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
+        Self { mounts, asked: RefCell::default() }
     }
 
     /// The line for what is mounted at a path. Later mounts cover earlier ones.
@@ -38,11 +43,11 @@ fn point_of(line: &str) -> String {
 
 impl Machine for ThisMachine {
     fn read(&self, path: &str) -> Result<Vec<u8>, String> {
+        self.asked.borrow_mut().push(path.to_owned());
         let mut bytes = Vec::new();
         match fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)) {
             Ok(len) if len as u64 > FILE_BYTES_MAX => Err("it is larger than 16 MiB".to_owned()),
             Ok(_) => Ok(bytes),
-            Err(error) if error.kind() == ErrorKind::PermissionDenied => Err(not_allowed(Path::new(path), &error)),
             Err(error) => Err(error.to_string()),
         }
     }
@@ -60,7 +65,7 @@ impl Machine for ThisMachine {
 
     fn why_closed(&self, dir: &str) -> Option<String> {
         let error = fs::metadata(format!("{dir}/.")).err()?;
-        (error.kind() == ErrorKind::PermissionDenied).then(|| not_allowed(Path::new(dir), &error))
+        (error.kind() == ErrorKind::PermissionDenied).then(|| error.to_string())
     }
 
     fn resolved(&self, dir: &str) -> String {
@@ -113,19 +118,19 @@ impl Machine for ThisMachine {
     }
 }
 
-/// Why this user may not use a file, and the line that would allow it. Each image has a user of its own.
-pub(super) fn not_allowed(path: &Path, error: &io::Error) -> String {
-    let me = rustix::process::geteuid().as_raw();
-    match path.ancestors().find_map(|path| fs::metadata(path).ok()).map(|found| (found.uid(), found.gid())) {
-        Some((0, _)) if me != 0 => format!(
-            "it belongs to root, and this node runs as user {me}; change its owner with chown, or in Kubernetes set \
-             fsGroup"
-        ),
-        Some((owner, group)) if owner != me => format!(
-            "it belongs to user {owner}, and this node runs as user {me}; add user: \"{owner}:{group}\" to the \
-             service, or in Kubernetes runAsUser: {owner}"
-        ),
-        _ => error.to_string(),
+pub(super) fn is_read_only(path: &Path) -> bool {
+    rustix::fs::statvfs(path).is_ok_and(|system| system.f_flag.contains(StatVfsMountFlags::RDONLY))
+}
+
+/// What to do about a directory on a read-only file system.
+pub(super) fn how_to_write(dir: &Path) -> String {
+    let machine = ThisMachine::new();
+    let dir = machine.resolved(&dir.to_string_lossy());
+    let point = Path::new(&dir).ancestors().filter_map(Path::to_str).find(|path| machine.line(path).is_some());
+    match (crate::image::is_this(), point.unwrap_or("/")) {
+        (true, "/") => format!("mount a volume at {dir}"),
+        (true, point) => format!("mount the volume at {point} without :ro, or in Kubernetes without readOnly"),
+        (false, point) => format!("mount the file system at {point} for writing"),
     }
 }
 
@@ -158,7 +163,7 @@ mod tests {
              3 0 0:5 / /c rw - tmpfs tmpfs rw\n",
             "0f".repeat(32)
         );
-        let machine = ThisMachine { mounts };
+        let machine = ThisMachine { mounts, asked: RefCell::default() };
         let found = ["/a", "/b", "/c", "/"].map(|path| machine.mount(path));
         assert_eq!(found, [Some(Mount::Anonymous), Some(Mount::Volume), Some(Mount::Memory), None]);
     }

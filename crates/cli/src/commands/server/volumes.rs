@@ -198,17 +198,19 @@ pub(super) fn is_of_zookeeper(dir: &Path, config: &ServerConfig) -> bool {
 }
 
 /// Why this user cannot write in a directory, or create it. Another image's user may own what is in it.
+///
+/// A read-only directory counts only if it is new, because a node can run without a disk that has failed.
 pub(crate) fn refusal(dir: &Path, is_new: bool) -> Option<String> {
     let existing = dir.ancestors().find(|path| path.exists())?;
     let inside = fs::read_dir(dir).into_iter().flatten().flatten();
     let inside = inside.filter(|entry| entry.file_name() == ".lock" || entry.file_name() == "__cluster_metadata-0");
     [existing.to_owned()].into_iter().chain(inside.map(|entry| entry.path())).find_map(|path| {
-        let reason = match rustix::fs::access(&path, Access::READ_OK | Access::WRITE_OK) {
-            Err(Errno::ACCESS) => machine::not_allowed(&path, &io::Error::from(Errno::ACCESS)),
-            Err(Errno::ROFS) if is_new => format!("it is read-only; mount a volume at {}", dir.display()),
+        let (path, error) = match rustix::fs::access(&path, Access::READ_OK | Access::WRITE_OK) {
+            Err(_) if is_new && machine::is_read_only(&path) => (dir, Errno::ROFS),
+            Err(Errno::ACCESS) => (path.as_path(), Errno::ACCESS),
             _ => return None,
         };
-        Some(format!("cannot write to {}: {reason}", path.display()))
+        Some(format!("cannot write to {}: {}", path.display(), io::Error::from(error)))
     })
 }
 
