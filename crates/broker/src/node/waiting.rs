@@ -31,7 +31,9 @@ impl Node {
         let knows_voters = !self.quorum.voters().is_empty();
         let is_of_use = |leader: &BrokerId| knows_voters || self.address(Destination::Quorum(*leader)).is_some();
         let Some(leader) = self.quorum.leader().filter(is_of_use) else {
-            return self.why_no_leader(contacts.iter().map(|(destination, contact)| (*destination, *contact)));
+            let why = self.why_no_leader(contacts.iter().map(|(destination, contact)| (*destination, *contact)));
+            // A controller without room does not stand for election.
+            return why + &self.quorum.why_no_room().map_or_else(String::new, |full| format!(". Also, {full}"));
         };
         let destination = Destination::Quorum(leader);
         if let Some(contact) = contacts.get(&destination).filter(|contact| !matches!(contact, Contact::Names(_))) {

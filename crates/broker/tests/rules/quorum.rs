@@ -187,6 +187,18 @@ fn a_node_that_starts_without_room_waits_for_some() {
 }
 
 #[test]
+fn a_node_without_room_says_so_while_it_finds_no_controller() {
+    let mut cluster = Cluster::new(3, &NO_RESERVE);
+    cluster.until("a cluster of three", is_agreed);
+    (0..3).for_each(|at| cluster.kill(at));
+    cluster.start(0);
+    pass(&mut cluster, 4 * LONG_MS);
+    fill(&cluster, 0);
+    let said = cluster.node(0).still_missing();
+    assert!(said.contains("finds no active controller") && said.contains("is full"), "{said}");
+}
+
+#[test]
 fn a_former_leader_without_room_keeps_its_uncommitted_records_until_there_is_some() {
     let snapshots = [("metadata.log.max.record.bytes.between.snapshots", "1"), ("metadata.max.retention.bytes", "1")];
     for more in [&[][..], &snapshots] {
