@@ -45,7 +45,8 @@ impl Node {
         match self.broker.membership.refusal() {
             Some(ErrorCode::DUPLICATE_BROKER_REGISTRATION) => {
                 format!(
-                    "the active controller has another broker with node.id={}: it runs, or its session has not ended yet",
+                    "the active controller has another broker with node.id={}: it runs, or its session has not \
+                     ended yet",
                     self.broker_id
                 )
             }

@@ -2,7 +2,7 @@
 //!
 //! | there is no room for | so |
 //! |---|---|
-//! | records or a snapshot from the leader, or a truncation | it asks again twice a second, and goes on as a broker with the metadata that it has |
+//! | records, a snapshot or a truncation | it asks again twice a second, and stays a broker with the metadata it has |
 //! | a decision of its own controller | it gives up the leadership, and the others elect a node that has room |
 //! | the first records of an epoch | it does not stand for election, but still votes |
 //! | its vote | it removes a file that holds some space for this, or else overwrites its last vote |
