@@ -22,7 +22,9 @@ impl Node {
     pub fn still_missing(&self) -> String {
         let authorizer = self.authorizer.as_ref().filter(|_| !self.published.is_loaded());
         let advice = authorizer.and_then(|authorizer| authorizer.advice());
-        self.why_not_up() + &advice.map_or_else(String::new, |advice| format!(". Also, {advice}"))
+        // A node without room neither stands for election nor joins.
+        let more = self.quorum.why_no_room().into_iter().chain(advice);
+        more.fold(self.why_not_up(), |said, more| format!("{said}. Also, {more}"))
     }
 
     fn why_not_up(&self) -> String {
@@ -31,9 +33,7 @@ impl Node {
         let knows_voters = !self.quorum.voters().is_empty();
         let is_of_use = |leader: &BrokerId| knows_voters || self.address(Destination::Quorum(*leader)).is_some();
         let Some(leader) = self.quorum.leader().filter(is_of_use) else {
-            let why = self.why_no_leader(contacts.iter().map(|(destination, contact)| (*destination, *contact)));
-            // A controller without room does not stand for election.
-            return why + &self.quorum.why_no_room().map_or_else(String::new, |full| format!(". Also, {full}"));
+            return self.why_no_leader(contacts.iter().map(|(destination, contact)| (*destination, *contact)));
         };
         let destination = Destination::Quorum(leader);
         if let Some(contact) = contacts.get(&destination).filter(|contact| !matches!(contact, Contact::Names(_))) {
@@ -51,9 +51,7 @@ impl Node {
                 )
             }
             Some(code) => format!("the active controller does not register this broker: {code}"),
-            None => self.quorum.why_no_room().unwrap_or_else(|| {
-                "there is a controller, and this node has yet to read the metadata and to register".to_owned()
-            }),
+            None => "there is a controller, and this node has yet to read the metadata and to register".to_owned(),
         }
     }
 

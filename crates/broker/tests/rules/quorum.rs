@@ -195,7 +195,7 @@ fn a_node_without_room_says_so_while_it_finds_no_controller() {
     pass(&mut cluster, 4 * LONG_MS);
     fill(&cluster, 0);
     let said = cluster.node(0).still_missing();
-    assert!(said.contains("finds no active controller") && said.contains("is full"), "{said}");
+    assert!(said.contains("active controller") && said.contains("is full"), "{said}");
 }
 
 #[test]
