@@ -59,8 +59,8 @@ struct Asked {
 #[derive(Debug, Default)]
 pub(super) struct Exchange {
     asked: Vec<Asked>,
-    /// Whether this node is only a broker, and whether its last batch is known to be the leader's.
     pub(super) is_only_broker: bool,
+    /// Whether the leader has been asked for this node's last batch since the last request without an answer.
     is_compared: bool,
     last_token: u64,
     /// When another replica last answered, whatever it said.

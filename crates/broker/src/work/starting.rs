@@ -90,7 +90,7 @@ impl Node {
                 return Ok(());
             }
             // The manifest needs new files. A node with others waits for room. In the meantime it may become the active
-            // controller, so it has to know who may do what.
+            // controller, so it needs the users and ACLs.
             if !self.quorum.is_alone() && !self.quorum.has_room_for_files() {
                 self.note_loaded();
                 return Ok(());

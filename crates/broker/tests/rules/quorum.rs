@@ -143,7 +143,7 @@ fn a_broker_does_not_continue_its_log_with_that_of_controllers_that_have_begun_a
         let mut cluster = Cluster::of_single_roles();
         cluster.until("controllers and brokers", is_agreed);
         assert_eq!(make(&mut cluster, 3, "old"), ErrorCode::NONE);
-        cluster.until("everybody knows it", is_agreed);
+        cluster.until("all nodes have the topic", is_agreed);
         let epoch = cluster.node(3).quorum.status().epoch;
         (0..3).for_each(|at| cluster.cut(3, at, true));
         [0, 1, 2, 4].into_iter().for_each(|at| cluster.kill(at));

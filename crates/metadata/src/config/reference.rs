@@ -41,9 +41,9 @@ file, as most have another name there (see \"Falls back to\"). Such a line stops
 | how long records or offsets stay, `log.cleanup.policy`, `default.replication.factor`, `min.insync.replicas` or `delete.topic.enable` | the same |
 | one of Milena's own configs | always |
 
-`milena server --check --config server.properties` shows the errors and warnings of a start without starting. It opens no log.
-Run it as the node's user. If that user may not read a file or write in a log directory, as after one start as root, both the check
-and the start name the owner and the `chown` command.
+`milena server --check --config server.properties` shows the errors and warnings of a start without starting.
+It opens no log. Run it as the node's user. If that user cannot read a file or write to a log directory, for example
+after a start as root, both the check and the start name the owner and the `chown` command.
 
 Put a comment on a line of its own: in `log.retention.hours=24  # a day` it is part of the value. The file can be saved in
 UTF-8 (with or without a byte-order mark), UTF-16 or a Windows code page. Apache Kafka reads every file as Latin-1, so a

@@ -182,7 +182,7 @@ fn voters(config: &ServerConfig, wanted: &Formatting, names: &Names) -> Result<V
         None if joins(config) => Ok(Voters::Elsewhere),
         // Formatted to join, the controllers of a new cluster would wait for each other for good.
         None => Err(names.in_text(
-            "controller.quorum.bootstrap.servers does not say who votes first. For a new cluster, add \
+            "controller.quorum.bootstrap.servers does not name the first voters. For a new cluster, add \
              controller.quorum.voters=ID@HOST:PORT,… or add KAFKA_INITIAL_CONTROLLERS. To join one that runs, set \
              controller.quorum.auto.join.enable=true",
         )),

@@ -97,7 +97,7 @@ impl Names {
         with_words(text, |word, _, _| self.spellings.get(word).filter(|_| !self.variables.contains(word)).cloned())
     }
 
-    /// The same for an error. It marks each variable that the user would look for in vain, unless it says to add it.
+    /// The same for an error. It marks each variable that is not set, unless the message says to add it.
     pub(in super::super) fn for_refusal(&self, error: &str) -> String {
         let mut seen = BTreeSet::new();
         with_words(&self.as_written(error), |word, before, after| {
