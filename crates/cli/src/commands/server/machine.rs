@@ -82,7 +82,12 @@ impl Machine for ThisMachine {
 
     fn mount(&self, path: &str) -> Option<Mount> {
         let line = self.line(path)?;
-        let volume = line.split(' ').nth(3)?.strip_suffix("/_data").and_then(|source| source.rsplit('/').next());
+        // Docker and Podman keep a volume in `NAME/_data`, and containerd keeps that of an image in `volumes/ID`.
+        let source = line.split(' ').nth(3)?;
+        let volume = match source.strip_suffix("/_data") {
+            Some(volume) => volume.rsplit('/').next(),
+            None => source.rsplit_once("/volumes/").map(|(_, id)| id),
+        };
         Some(match volume {
             Some(name) if name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit()) => Mount::Anonymous,
             _ if line.contains(" - tmpfs ") => Mount::Memory,
@@ -122,12 +127,24 @@ pub(super) fn is_read_only(path: &Path) -> bool {
     rustix::fs::statvfs(path).is_ok_and(|system| system.f_flag.contains(StatVfsMountFlags::RDONLY))
 }
 
-/// What to do about a directory on a read-only file system.
-pub(super) fn how_to_write(dir: &Path) -> String {
+/// The real path of a directory, and where its file system is mounted.
+fn with_mount_point(dir: &Path) -> (String, String) {
     let machine = ThisMachine::new();
     let dir = machine.resolved(&dir.to_string_lossy());
     let point = Path::new(&dir).ancestors().filter_map(Path::to_str).find(|path| machine.line(path).is_some());
-    match (crate::image::is_this(), point.unwrap_or("/")) {
+    let point = point.unwrap_or("/").to_owned();
+    (dir, point)
+}
+
+/// Whether a directory is outside all volumes.
+pub(super) fn is_on_root(dir: &Path) -> bool {
+    with_mount_point(dir).1 == "/"
+}
+
+/// What to do about a directory on a read-only file system.
+pub(super) fn how_to_write(dir: &Path) -> String {
+    let (dir, point) = with_mount_point(dir);
+    match (crate::image::is_this(), point.as_str()) {
         (true, "/") => format!("mount a volume at {dir}"),
         (true, point) => format!("mount the volume at {point} without :ro, or in Kubernetes without readOnly"),
         (false, point) => format!("mount the file system at {point} for writing"),
@@ -158,13 +175,16 @@ mod tests {
     #[test]
     fn a_volume_without_a_name_is_told_from_others() {
         let mounts = format!(
-            "1 0 8:1 /var/lib/docker/volumes/{}/_data /a rw - ext4 /dev/sda1 rw\n\
+            "1 0 8:1 /var/lib/docker/volumes/{0}/_data /a rw - ext4 /dev/sda1 rw\n\
              2 0 8:1 /var/lib/docker/volumes/shop_kafka/_data /b rw master:1 - ext4 /dev/sda1 rw\n\
-             3 0 0:5 / /c rw - tmpfs tmpfs rw\n",
+             3 0 0:5 / /c rw - tmpfs tmpfs rw\n\
+             4 0 8:1 /var/lib/containerd/io.containerd.grpc.v1.cri/containers/{0}/volumes/{0} /d rw - ext4 /dev/a rw\n\
+             5 0 8:1 /var/lib/kubelet/pods/{0}/volumes/kubernetes.io~empty-dir/data /e rw - ext4 /dev/a rw\n",
             "0f".repeat(32)
         );
         let machine = ThisMachine { mounts, asked: RefCell::default() };
         let found = ["/a", "/b", "/c", "/"].map(|path| machine.mount(path));
         assert_eq!(found, [Some(Mount::Anonymous), Some(Mount::Volume), Some(Mount::Memory), None]);
+        assert_eq!(["/d", "/e"].map(|path| machine.mount(path)), [Some(Mount::Anonymous), Some(Mount::Volume)]);
     }
 }

@@ -10,6 +10,8 @@ use std::{
 use client::escape::for_shell;
 use rustix::{fs::Access, io::Errno};
 
+use super::machine;
+
 /// What a node does with a file or directory.
 pub(super) struct Use {
     pub(super) path: PathBuf,
@@ -60,7 +62,7 @@ pub(super) fn advice(uses: &[Use]) -> Option<String> {
     let me = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
     let seen: Vec<(&Use, Metadata)> = uses.iter().filter_map(|it| Some((it, fs::metadata(&it.path).ok()?))).collect();
     let denied: Vec<_> = seen.iter().filter(|(it, _)| it.is_denied()).collect();
-    let (first, first_file) = denied.first()?;
+    let (first, _) = denied.first()?;
     let intro = format!("This node runs as {}", user(me.0));
     if denied.iter().all(|(it, file)| it.is_allowed(file, me)) {
         let path = first.path.display();
@@ -88,13 +90,24 @@ pub(super) fn advice(uses: &[Use]) -> Option<String> {
     let line = |(command, paths): (String, BTreeSet<String>)| format!("{command} {}", Vec::from_iter(paths).join(" "));
     let line = commands.into_iter().map(line).collect::<Vec<_>>().join(" && ");
     // Another user is a remedy only if it may use everything. Otherwise its start would send the reader back.
-    let (owner, group) = (first_file.uid(), first_file.gid());
-    let fits = owner != 0 && owner != me.0 && seen.iter().all(|(it, file)| it.is_allowed(file, (owner, group)));
-    let step = match (crate::image::is_this(), fits) {
-        (true, true) => format!("add user: \"{owner}:{group}\" to the service, or in Kubernetes runAsUser: {owner}"),
-        (true, false) => format!("run `{line}` as root, with the host's paths, or in Kubernetes set fsGroup"),
-        (false, true) => format!("start it as user {owner}, or run `{line}` as root"),
-        (false, false) => format!("run `{line}` as root"),
+    // In Bitnami's volumes, root owns the top directory, and the user that owns the rest is in its group.
+    let others: BTreeSet<_> = denied.iter().map(|(_, file)| (file.uid(), file.gid())).collect();
+    let mut others = others.into_iter().filter(|(owner, _)| ![0, me.0].contains(owner));
+    let other = others.find(|other| seen.iter().all(|(it, file)| it.is_allowed(file, *other)));
+    let mut new_dirs = denied.iter().filter_map(|(it, _)| it.tree.as_deref()).filter(|dir| !dir.exists());
+    let step = match (crate::image::is_this(), other) {
+        // No path of the host leads into the image.
+        (true, _) if let Some(dir) = new_dirs.find(|dir| machine::is_on_root(dir)) => {
+            format!("mount a volume at {}, or name a directory in /var/lib/kafka/data instead", dir.display())
+        }
+        (true, Some((owner, group))) => format!(
+            "add user: \"{owner}:{group}\" to the service, or in Kubernetes runAsUser: {owner} and runAsGroup: {group}"
+        ),
+        (true, None) => format!("run `{line}` as root, with the host's paths, or in Kubernetes set fsGroup"),
+        (false, Some((owner, group))) => {
+            format!("start it as user {owner} with group {group}, or run `{line}` as root")
+        }
+        (false, None) => format!("run `{line}` as root"),
     };
     Some(format!("{intro}, but {facts}; {step}"))
 }

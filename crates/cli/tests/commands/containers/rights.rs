@@ -104,6 +104,21 @@ fn each_file_of_the_old_images_user_gets_the_line_for_that_user() {
 }
 
 #[test]
+fn a_volume_of_bitnamis_image_gets_the_line_for_its_user() {
+    let Some(kafka) = container("KAFKA_NUM_PARTITIONS=1") else { return };
+    assert_starts(&kafka, 0, "--from-env");
+    let script = "chown -R 1001:0 data/* data/.[a-z]* && chmod 775 data";
+    assert!(Command::new("sh").args(["-c", script]).current_dir(kafka.path("")).status().unwrap().success());
+    refusal(&kafka, 9092, "--from-env", "add user: \"1001:0\"");
+}
+
+#[test]
+fn a_directory_that_cannot_be_created_outside_all_volumes_gets_a_volume() {
+    let Some(kafka) = container("KAFKA_LOG_DIRS=opt/data") else { return };
+    refusal(&kafka, 9092, "--from-env", "mount a volume at opt/data, or name a directory in /var/lib/kafka/data");
+}
+
+#[test]
 fn files_of_several_owners_get_one_command_that_helps() {
     let Some(kafka) = with_stores(1000, 1001) else { return };
     let said = refusal(&kafka, 9092, "--from-env", "run `chown 9092 keys trust`");

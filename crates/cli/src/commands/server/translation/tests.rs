@@ -215,6 +215,7 @@ fn what_cannot_be_followed_is_named() {
             "error KAFKA_CLIENT_PASSWORDS is missing",
         ),
         (BITNAMI, &["KAFKA_SSL_CLIENT_AUTH=none"], "error KAFKA_SSL_CLIENT_AUTH: the old image ignores it"),
+        (BITNAMI, &["KAFKA_CFG_TLS_CLIENT_AUTH=none"], "error KAFKA_CFG_TLS_CLIENT_AUTH: recent releases"),
         (BITNAMI, &["KAFKA_LOG_RETENTION_MS=1"], "error KAFKA_LOG_RETENTION_MS: the old image ignores it"),
         (
             BITNAMI,
