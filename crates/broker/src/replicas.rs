@@ -326,7 +326,7 @@ impl Replicas {
             let reserve = self.published.layers(&image).long("milena.disk.reserve.bytes");
             match dir.log_dir.look_at_space(u64::try_from(reserve).unwrap_or(0)) {
                 Ok(status) => dir.space.looked(before, status, dir.log_dir.path()),
-                Err(error) => tracing::warn!(%error, "cannot find out how much space the disk has"),
+                Err(error) => dir.space.could_not_look(&error),
             }
             if dir.space.status().level >= storage::SpaceLevel::Backpressure {
                 self.trash.hurry(now);

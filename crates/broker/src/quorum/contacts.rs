@@ -16,6 +16,8 @@ pub enum Contact {
     Names(Option<BrokerId>),
     /// It takes this node for the leader, but that must be another node.
     NamesThis(BrokerId),
+    /// It knows a leader, but of an earlier epoch than this node has seen.
+    Behind,
     /// It refuses every request, with this error.
     Refuses(ErrorCode),
     /// It does not answer.
@@ -29,6 +31,7 @@ impl Contact {
             error @ (ErrorCode::INCONSISTENT_CLUSTER_ID
             | ErrorCode::INVALID_VOTER_KEY
             | ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => Self::Refuses(error),
+            ErrorCode::UNKNOWN_LEADER_EPOCH if response.leader.is_some() => Self::Behind,
             _ if response.leader == Some(here.node_id) => Self::NamesThis(here.node_id),
             _ => Self::Names(response.leader),
         }
@@ -38,7 +41,7 @@ impl Contact {
     #[must_use]
     pub fn may_pass(&self) -> bool {
         match self {
-            Self::Names(_) => true,
+            Self::Names(_) | Self::Behind => true,
             Self::Silent(why) => matches!(why, NoResponse::Refused | NoResponse::TimedOut | NoResponse::Disconnected),
             Self::NamesThis(_) | Self::Refuses(_) => false,
         }
@@ -54,6 +57,10 @@ impl fmt::Display for Contact {
             Self::NamesThis(id) => write!(
                 f,
                 "takes this node for the active controller: another node runs with node.id={id}, or this one has lost its disk"
+            ),
+            Self::Behind => f.write_str(
+                "is in an earlier epoch than this node (if that lasts, the controllers have lost their metadata: see \
+                 \"Lost disks\" in docs/clusters.md)",
             ),
             Self::Refuses(ErrorCode::INCONSISTENT_CLUSTER_ID) => {
                 f.write_str("belongs to another cluster, with another cluster.id")

@@ -7,7 +7,7 @@ use std::{
 
 use parking_lot::Mutex;
 use protocol::types::{Monotonic, Now};
-use storage::{SpaceLevel, SpaceStatus};
+use storage::{DiskError, SpaceLevel, SpaceStatus};
 
 /// How often to check a disk.
 const LOOK_MS: u64 = 1000;
@@ -33,6 +33,8 @@ struct Watched {
     shut: Option<Shut>,
     /// Whether it was a descriptor that the last log lacked.
     lacks_descriptors: bool,
+    /// Whether the last check has failed.
+    is_unknown: bool,
 }
 
 /// When to try again to open a log.
@@ -120,9 +122,19 @@ impl SpaceWatch {
         Some(watched.status.level)
     }
 
+    /// Logs a failed check, unless the last one has failed too.
+    pub(crate) fn could_not_look(&self, error: &DiskError) {
+        if !std::mem::replace(&mut self.watched.lock().is_unknown, true) {
+            tracing::warn!(%error, "cannot find out how much space the disk has");
+        }
+    }
+
     /// Takes the result of a check, and logs it if the level has changed.
     pub(crate) fn looked(&self, before: SpaceLevel, status: SpaceStatus, dir: &Path) {
-        self.watched.lock().status = status;
+        {
+            let mut watched = self.watched.lock();
+            (watched.status, watched.is_unknown) = (status, false);
+        }
         self.throttle_ms.store(status.throttle_ms, Ordering::Relaxed);
         if status.level == before {
             return;

@@ -171,6 +171,24 @@ fn a_broker_does_not_continue_its_log_with_that_of_controllers_that_have_begun_a
 }
 
 #[test]
+fn a_broker_says_that_controllers_that_have_begun_again_are_in_an_earlier_epoch() {
+    let mut cluster = Cluster::of_single_roles();
+    for _ in 0..3 {
+        cluster.until("controllers and brokers", is_agreed);
+        let leader = cluster.controller().expect("there is one");
+        cluster.reconfigure(leader, |_| ());
+    }
+    cluster.until("controllers and brokers", is_agreed);
+    (0..5).for_each(|at| cluster.kill(at));
+    (0..3).for_each(|at| cluster.replace_disk(at));
+    (0..4).for_each(|at| cluster.start(at));
+    cluster.until("a new quorum", |cluster| cluster.controller().is_some());
+    cluster.pass(10_000);
+    let said = cluster.node(3).still_missing();
+    assert!(said.contains("is in an earlier epoch than this node"), "{said}");
+}
+
+#[test]
 fn a_node_that_starts_without_room_waits_for_some() {
     let mut cluster = Cluster::new(3, &NO_RESERVE);
     cluster.until("a cluster of three", is_agreed);

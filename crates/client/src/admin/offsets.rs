@@ -108,11 +108,27 @@ impl Admin {
         broker: BrokerId,
         partitions: &SortedSet<TopicPartition>,
     ) -> Result<Vec<TopicPartition>, AdminError> {
+        let closed = self.closed_logs(broker, partitions).await?.into_iter();
+        Ok(closed.filter(|(_, has_failed)| *has_failed).map(|(partition, _)| partition).collect())
+    }
+
+    /// Those of these partitions whose log on a broker is closed, and whether it has failed. The others wait, for
+    /// example for room on the disk.
+    ///
+    /// # Errors
+    /// There was no response.
+    pub async fn closed_logs(
+        &self,
+        broker: BrokerId,
+        partitions: &SortedSet<TopicPartition>,
+    ) -> Result<Vec<(TopicPartition, bool)>, AdminError> {
         let ends = self.ask_for_ends(broker, partitions).await?.into_iter();
-        Ok(ends
-            .filter(|(_, end)| *end == Err(ErrorCode::KAFKA_STORAGE_ERROR))
-            .map(|(partition, _)| partition)
-            .collect())
+        let closed = ends.filter_map(|(partition, end)| match end {
+            Err(ErrorCode::KAFKA_STORAGE_ERROR) => Some((partition, true)),
+            Err(ErrorCode::REPLICA_NOT_AVAILABLE) => Some((partition, false)),
+            _ => None,
+        });
+        Ok(closed.collect())
     }
 
     async fn ask_for_ends(

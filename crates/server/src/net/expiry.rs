@@ -227,8 +227,10 @@ pub(crate) async fn run(node: Arc<Node>, certificates: Arc<Certificates>, failur
     let (mut own, mut known) = (Said::default(), SortedMap::<BrokerId, Neighbour>::new());
     let mut watch = Watch::new(Arc::clone(&node), Arc::clone(&certificates), failures, clock);
     loop {
-        if !certificates.is_empty() && node.config.roles.broker && node.is_up() {
-            let neighbours = neighbours(&node);
+        if node.config.roles.broker && node.is_up() {
+            let mut neighbours = neighbours(&node);
+            // Without certificates, other brokers have nothing to pass on.
+            neighbours.retain(|_, to| !certificates.is_empty() || matches!(to, Destination::Voters(_)));
             known.retain(|id, _| neighbours.contains_key(id));
             for (id, destination) in neighbours {
                 known.entry(id).or_default().ask(&node, id, destination, clock.now()).await;

@@ -49,6 +49,8 @@ pub struct Brokers {
     pub(super) limits: SortedMap<BrokerId, Limits>,
     /// The brokers that cannot open their log of a partition, although its directory works.
     pub(super) offline_logs: SortedMap<TopicPartition, Vec<BrokerId>>,
+    /// Those of these logs that open once their disk has room.
+    pub(super) waiting_for_room: SortedSet<(BrokerId, TopicPartition)>,
     /// What the nodes that were asked have found out by themselves.
     pub(super) findings: SortedMap<BrokerId, Findings>,
     /// The brokers that partitions are being moved to.
@@ -175,16 +177,32 @@ impl Brokers {
             if unlisted.is_empty() {
                 return None;
             }
-            Some((*id, timeout_at(by, admin.offline_logs(*id, &unlisted)).await.unwrap_or_else(|_| Err(late()))))
+            Some((*id, timeout_at(by, admin.closed_logs(*id, &unlisted)).await.unwrap_or_else(|_| Err(late()))))
         });
         let (found, mut failures) = (join_all(asked).await, Vec::new());
         for (id, answer) in found.into_iter().flatten() {
             match answer {
-                Ok(offline) => offline.into_iter().for_each(|one| self.offline_logs.entry(one).or_default().push(id)),
+                Ok(closed) => self.note_closed_logs(id, closed),
                 Err(error) => failures.push((id, error)),
             }
         }
         failures
+    }
+
+    /// Notes the logs that have failed, and on a full disk those that wait.
+    fn note_closed_logs(&mut self, id: BrokerId, closed: Vec<(TopicPartition, bool)>) {
+        let is_full = self.dirs(id).iter().any(|dir| Limits::ASSUMED.is_full(dir));
+        for (partition, has_failed) in closed.into_iter().filter(|(_, has_failed)| *has_failed || is_full) {
+            if !has_failed {
+                self.waiting_for_room.insert((id, partition.clone()));
+            }
+            self.offline_logs.entry(partition).or_default().push(id);
+        }
+    }
+
+    /// Whether a broker lacks the space to open its log of a partition.
+    pub(super) fn waits_for_room(&self, id: BrokerId, topic: &str, partition: i32) -> bool {
+        self.waiting_for_room.contains(&(id, TopicPartition::new(topic, partition)))
     }
 
     /// The brokers whose log of a partition is offline.

@@ -150,6 +150,7 @@ impl Health {
             () if !brokers.up.contains(id) => Some(Why::Down),
             () if partition.offline.contains(id) && brokers.unreachable.contains(id) => Some(Why::Unreachable),
             () if partition.offline.contains(id) => Some(Why::of_offline(brokers.dirs.get(id))),
+            () if offline.contains(id) && brokers.waits_for_room(*id, topic, partition.index) => Some(Why::DiskFull),
             () if offline.contains(id) => Some(Why::LogOffline),
             () if partition.isr.contains(id) && partition.leader != Some(*id) => None,
             () if brokers.unreachable.contains(id) => Some(Why::Unreachable),

@@ -68,7 +68,7 @@ impl Brokers {
         let mut asked = Self { up: self.up.clone(), unreachable: self.unreachable.clone(), ..Self::default() };
         asked.look_at(admin, ids.iter().copied()).await;
         asked.look_for_offline_logs(admin, topics, Instant::now() + ANSWER_TIMEOUT).await;
-        self.offline_logs = asked.offline_logs;
+        (self.offline_logs, self.waiting_for_room) = (asked.offline_logs, asked.waiting_for_room);
     }
 
     async fn ask_for_limits(&mut self, admin: &Admin, ids: Vec<BrokerId>) {
@@ -88,7 +88,8 @@ impl Brokers {
     /// Why a broker cannot write to its replica of a partition, as far as we know.
     pub fn trouble_of_replica(&self, id: BrokerId, topic: &str, partition: i32) -> Option<DiskTrouble> {
         if self.offline_logs(topic, partition).contains(&id) {
-            return Some(DiskTrouble::Failed);
+            let is_full = self.waits_for_room(id, topic, partition);
+            return Some(if is_full { DiskTrouble::Full } else { DiskTrouble::Failed });
         }
         let dirs = self.dirs(id);
         let any = dirs.iter().find_map(|dir| self.trouble_of(id, dir))?;

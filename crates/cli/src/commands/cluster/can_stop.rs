@@ -349,6 +349,8 @@ fn of_partition(partition: &Partition, min_isr: usize, id: BrokerId) -> Option<L
     let (others, in_sync) = (without(&partition.replicas), without(&partition.isr));
     match () {
         () if others == partition.replicas.len() || in_sync >= min_isr => None,
+        // Its replica is of no use until the node has stopped, and its disk is repaired.
+        () if partition.offline.contains(&id) && !partition.isr.contains(&id) => None,
         () if others >= min_isr || in_sync < others => Some(Loss::Wait),
         () if others == 0 => Some(Loss::Everything),
         () => Some(Loss::Writes),
@@ -398,7 +400,11 @@ mod tests {
 
     /// What a partition loses without node 1.
     fn partition(replicas: &[i32], isr: &[i32], min_isr: usize) -> Option<Loss> {
-        let partition = Partition {
+        of_partition(&described(replicas, isr), min_isr, BrokerId(1))
+    }
+
+    fn described(replicas: &[i32], isr: &[i32]) -> Partition {
+        Partition {
             index: 0,
             leader: isr.first().copied().map(BrokerId),
             leader_epoch: LeaderEpoch(0),
@@ -406,8 +412,7 @@ mod tests {
             isr: ids(isr),
             offline: Vec::new(),
             error: ErrorCode::NONE,
-        };
-        of_partition(&partition, min_isr, BrokerId(1))
+        }
     }
 
     #[test]
@@ -419,6 +424,13 @@ mod tests {
         assert_eq!(partition(&[1], &[1], 1), Some(Loss::Everything));
         assert_eq!(partition(&[1, 2], &[1, 2], 2), Some(Loss::Writes));
         assert_eq!(partition(&[1, 2], &[1], 2), Some(Loss::Wait), "then only writes are refused");
+    }
+
+    #[test]
+    fn a_node_does_not_wait_for_partitions_in_which_its_replica_is_offline() {
+        let without = |offline| Partition { offline: ids(&[offline]), ..described(&[1, 2, 3], &[2]) };
+        assert_eq!(of_partition(&without(1), 2, BrokerId(1)), None);
+        assert_eq!(of_partition(&without(3), 2, BrokerId(1)), Some(Loss::Wait));
     }
 
     /// What the quorum loses without node 1, if the other voters were up to date so many milliseconds ago, and the

@@ -254,6 +254,30 @@ fn with_mounts_a_disk_without_inodes_is_full_and_its_node_starts_again() {
 
 #[test]
 #[ignore = "needs the right to mount"]
+fn with_mounts_a_log_that_has_no_room_to_open_is_offline_until_files_are_deleted() {
+    let mut site = with_large_disk();
+    site.configure(2, BROKER, "milena.disk.reserve.bytes=0");
+    let (data, format, server) = (site.path(2, "data"), site.format_command(2), site.server_command(2));
+    fs::create_dir(&data).unwrap();
+    let (data, pid) = (data.display(), site.path(2, "pid").display().to_string());
+    let first = format!("mount -t tmpfs -o size=16m tmpfs {data}; {format}; {server} & echo $! > {pid}; wait");
+    let steps = format!("{first}; cat /dev/zero > {data}/filler || exec {server}");
+    site.start_by(2, &format!("unshare -Urm sh -ec '{steps}'"));
+    site.wait_for_brokers(2);
+    site.create("single", "--replica-assignment 2");
+    site.produce("single", "a\n");
+    succeeds(&format!("kill $(cat {pid})"), "");
+    site.until(|| (site.log(1).matches("a broker has registered broker=2").count() == 2).then_some(()));
+    let problem = site.problem("disk_full", "needs space to open its logs");
+    assert!(problem.page.contains("stopped") && problem.text.contains("single"), "{}", problem.page);
+    assert!(site.ok("topic describe single").contains("a disk of broker 2 is full"));
+    fs::remove_file(format!("/proc/{}/root{data}/filler", site.pid(2))).unwrap();
+    has_room_again(&site);
+    assert_eq!(site.ok("consume single"), "a\n");
+}
+
+#[test]
+#[ignore = "needs the right to mount"]
 fn with_mounts_a_controller_that_cannot_create_a_file_still_votes() {
     let mut site = Site::new(&[1, 2]);
     site.add(1, COMBINED, "");

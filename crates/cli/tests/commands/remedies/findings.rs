@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::site::{BROKER, COMBINED, Site, free_port, run, succeeds};
+use super::site::{BROKER, COMBINED, CONTROLLER, Site, free_port, run, succeeds};
 
 /// The lines for a broker that replicates over a listener of its own, at which users log in.
 fn with_logins(site: &Site, id: i32, port: u16, user: &str, password: &str) -> String {
@@ -87,6 +87,22 @@ fn a_broker_whose_directory_was_deleted_holds_no_replicas_until_it_has_a_new_one
     site.start(2);
     site.recovers_from("disk_failed");
     site.ok("cluster can-stop 1 --wait");
+}
+
+#[test]
+fn a_deleted_directory_of_a_node_that_is_only_a_controller_is_found_without_tls() {
+    let mut site = Site::new(&[1, 2, 3]);
+    [(1, COMBINED), (2, COMBINED), (3, CONTROLLER)].into_iter().for_each(|(id, roles)| site.add(id, roles, ""));
+    site.wait_for_brokers(2);
+    site.ok("cluster can-stop 1 --wait");
+    let [home, aside] = ["metadata", "aside"].map(|name| site.path(3, name));
+    fs::rename(&home, &aside).unwrap();
+    site.problem("disk_failed", "put them back");
+    let said = String::from_utf8(site.run("cluster can-stop 1", "").stderr).unwrap();
+    assert!(said.contains("it needs node 3"), "{said}");
+    fs::rename(&aside, &home).unwrap();
+    site.recovers_from("disk_failed");
+    assert!(site.log(3).matches("cannot find out how much space").count() <= 1, "{}", site.log(3));
 }
 
 #[test]
