@@ -257,8 +257,8 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Truncates the file, or extends it with zeros, to `size`.
     fn truncate(&self, size: u64) -> Result<()>;
 
-    /// Reserves space up to `size` without changing the size of the file, because Apache Kafka's tools report zeros at
-    /// the end as corruption. Does nothing if the file system does not support it.
+    /// Reserves space from the end of the file up to `size`. It does not change the size of the file, because Apache
+    /// Kafka's tools report zeros at the end as corruption. Does nothing if the file system does not support it.
     fn allocate(&self, size: u64) -> Result<()>;
 
     /// The descriptor for `sendfile`; `None` if this is not a file of the system.

@@ -318,7 +318,12 @@ impl DiskFile for OsFile {
     }
 
     fn allocate(&self, size: u64) -> Result<()> {
-        match rustix::fs::fallocate(&self.fd, FallocateFlags::KEEP_SIZE, 0, size) {
+        // XFS needs free space for the whole range, even for the part that the file has already.
+        let from = self.size()?;
+        if size <= from {
+            return Ok(());
+        }
+        match rustix::fs::fallocate(&self.fd, FallocateFlags::KEEP_SIZE, from, size - from) {
             Ok(()) | Err(Errno::OPNOTSUPP) => Ok(()),
             Err(error) => Err(self.failed("allocate space for", error)),
         }

@@ -137,8 +137,19 @@ impl Log {
     pub fn ensure_room(&mut self, bytes: u64, now: Timestamp) -> Result<(), AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
         let is_full = |active: &Segment| active.size + bytes > u64::from(self.config.segment_bytes);
+        // By the times of its records, as in `must_roll`. By the clock, each fetch of old records would begin a segment.
+        let is_old = |active: &Segment| match (active.first_timestamp, active.largest(&self.shared, &self.dir)) {
+            (Some(first), Ok(Some((last, _)))) => first.0 >= 0 && self.is_old(first, last),
+            _ => false,
+        };
         if self.segments.last().is_none_or(|active| active.size > 0 && is_full(active)) {
             self.roll(self.end, now)?;
+        } else if self.segments.last().is_some_and(is_old) && self.shared.space.has_spare(bytes + ALLOCATE_AHEAD) {
+            // An old segment can wait for room.
+            match self.try_roll(self.end, now) {
+                Err(error) if !error.may_pass() => return Err(error),
+                _ => {}
+            }
         }
         let active = self.segments.last_mut().expect("one was begun");
         let shared = &self.shared;
@@ -379,14 +390,22 @@ impl Log {
         let (offsets, times) = active.index_entries();
         let entries_max = config.index_bytes_max as usize;
         let first = active.first_timestamp.or_else(|| group.batches.first().map(|first| first.header.max_timestamp));
-        let age = match first {
-            Some(first) if first.0 >= 0 => header.max_timestamp.0.saturating_sub(first.0),
-            _ => now.0.saturating_sub(active.created.0),
+        let is_old = match first {
+            Some(first) if first.0 >= 0 => self.is_old(first, header.max_timestamp),
+            _ => self.is_old(active.created, now),
         };
-        size + header.size() as u64 > u64::from(config.segment_bytes)
-            || age > config.segment_age_max_ms().saturating_sub(config.segment_jitter_ms)
+        let size = size + header.size() as u64;
+        // `ensure_room` has promised that this append succeeds, and a new segment may find no room.
+        let is_promised = size <= active.allocated;
+        size > u64::from(config.segment_bytes)
+            || is_old && !is_promised
             || offsets + group.batches.len() >= (entries_max / OFFSET_ENTRY_SIZE).max(1)
             || times + group.batches.len() + 1 >= (entries_max / TIME_ENTRY_SIZE).max(1)
+    }
+
+    /// Whether a segment that began at `first` is too old for a batch of the time `next`.
+    fn is_old(&self, first: Timestamp, next: Timestamp) -> bool {
+        next.0.saturating_sub(first.0) > self.config.segment_age_max_ms().saturating_sub(self.config.segment_jitter_ms)
     }
 
     /// Seals the active segment and starts a new one at `base`.

@@ -429,6 +429,25 @@ fn the_first_batch_of_an_internal_topic_gets_the_reserve() {
 }
 
 #[test]
+fn an_append_for_which_there_was_room_needs_no_new_segment() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(LogConfig { headroom: true, segment_ms: 1000, ..LogConfig::default() });
+    let append_at = |log: &mut Log, ms| {
+        let batch = batch_at(&[NOW.0 + ms]);
+        log.ensure_room(batch.len() as u64, Timestamp(NOW.0 + ms)).unwrap();
+        append(log, &batch).unwrap();
+        log.segment_bases().len()
+    };
+    assert_eq!(append_at(&mut log, 0), 1);
+    disk.set_capacity(0);
+    assert_eq!(append_at(&mut log, 2000), 1);
+    disk.set_capacity(u64::MAX);
+    node.dir.as_ref().unwrap().look_at_space(20_000).unwrap();
+    assert_eq!(append_at(&mut log, 3000), 2);
+}
+
+#[test]
 fn a_log_that_began_on_a_full_disk_names_its_topic() {
     let mut refused = 0;
     for full_at in 0.. {

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use protocol::sorted::SortedSet;
 
-use super::{CLEAN_SHUTDOWN, CleanShutdown, LOCK, LogDir, START_BYTES};
+use super::{CLEAN_SHUTDOWN, CleanShutdown, LogDir, START_BYTES};
 use crate::{
     checkpoint::Checkpoint,
     disk::{DiskError, Open, pass_missing, replace_file, temporary_path, wait_in_shortage},
@@ -24,8 +24,8 @@ impl LogDir {
         self.shared.make_room(START_BYTES);
     }
 
-    /// Ends the use of the directory after a clean stop: syncs what the logs left, writes the checkpoints and the
-    /// marker, and releases `.lock`.
+    /// Ends the use of the directory after a clean stop: syncs what the logs left, and writes the checkpoints and the
+    /// marker. Unlike Apache Kafka, it leaves `.lock`: on a full XFS, the next start could not create that file.
     ///
     /// # Arguments
     /// - `stopped`: the results of [`Log::stop`] for all logs that were opened.
@@ -71,8 +71,7 @@ impl LogDir {
         }
         self.close_manifest()?;
         self.forget_lost_writes(stopped)?;
-        replace_file(disk, &root.join(CLEAN_SHUTDOWN), CleanShutdown { broker_epoch }.to_text().as_bytes())?;
-        disk.unlink(&root.join(LOCK))
+        replace_file(disk, &root.join(CLEAN_SHUTDOWN), CleanShutdown { broker_epoch }.to_text().as_bytes())
     }
 
     /// Deletes [`LOST_WRITES`], unless there is a log that was not opened, and so not written again.

@@ -46,7 +46,7 @@ fn a_clean_stop_leaves_what_kafka_leaves() {
     }
     node.stop(log);
     let file = |name: &str| String::from_utf8(read_file(&disk, &node.root.join(name), 1000).unwrap()).unwrap();
-    assert!(node.disk.size(&node.root.join(".lock")).is_err());
+    assert!(node.disk.size(&node.root.join(".lock")).is_ok(), "a start on a full disk cannot create it");
     assert_eq!(file(".kafka_cleanshutdown"), r#"{"version":0,"brokerEpoch":13}"#);
     assert_eq!(file("recovery-point-offset-checkpoint"), "0\n1\norders 0 3\n");
     assert_eq!(file("log-start-offset-checkpoint"), "0\n0\n");
