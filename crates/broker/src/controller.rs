@@ -313,7 +313,7 @@ impl QuorumController {
             (published.directories_kept_for(recent_ms(self.session_timeout_ms)), &active.controller.image().cluster);
         kept.retain(|id| {
             let both = image.cluster.broker(*id).zip(newest.broker(*id));
-            both.is_some_and(|(before, now)| before.log_dirs.iter().all(|dir| now.log_dirs.contains(dir)))
+            both.is_some_and(|(before, now)| !now.has_lost_log_dir(&before.log_dirs))
         });
         active.controller.take_over(&long_gone, &kept, now.mono);
         if active.appended > mark.end {

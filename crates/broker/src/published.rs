@@ -155,9 +155,7 @@ impl Published {
             fenced.entry(broker.id).or_insert(new).see(mark);
         }
         let mut directories = self.directories.lock();
-        directories.retain(|id, (known, _)| {
-            image.cluster.broker(*id).is_some_and(|broker| known.iter().all(|dir| broker.log_dirs.contains(dir)))
-        });
+        directories.retain(|id, (known, _)| image.cluster.broker(*id).is_some_and(|now| !now.has_lost_log_dir(known)));
         for broker in image.cluster.brokers.values() {
             let (known, kept) = directories.entry(broker.id).or_insert((Vec::new(), new));
             known.clone_from(&broker.log_dirs);

@@ -58,9 +58,10 @@ impl Node {
     /// Why this node's controller does not count in the quorum yet, if it does not.
     #[must_use]
     pub fn why_not_counted(&self) -> Option<String> {
+        const BEGAN: &str = "this controller has lost metadata, or began with an empty disk or new voters";
         Some(match &self.quorum.awaited_voters()?[..] {
-            [] => "this controller began with an empty disk, and does not have all metadata yet".to_owned(),
-            ids => format!("this controller began with an empty disk, and waits to hear from {}", nodes(ids)),
+            [] => format!("{BEGAN}, and does not have all metadata yet"),
+            ids => format!("{BEGAN}, and waits to hear from {}", nodes(ids)),
         })
     }
 
@@ -103,8 +104,8 @@ impl Node {
                 let ids = nodes(&awaited);
                 let until = if may_run { "answer: it waits for" } else { "run: start" };
                 format!(
-                    "This controller began with an empty disk or new voters, so it votes only once all voters \
-                     {until} {ids}"
+                    "This controller has lost metadata, or began with an empty disk or new voters, so it votes only \
+                     once all voters {until} {ids}"
                 )
             }
             _ if !may_pass => "Correct that".to_owned(),

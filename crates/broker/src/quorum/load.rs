@@ -27,7 +27,7 @@ use raft::{
     Timers, VoterSet, format::BOOTSTRAP_FILE, snapshot::Retention,
 };
 use storage::{
-    DiskError, Log, LogConfig, LogDir, WalkError,
+    Checkpoint, DiskError, Log, LogConfig, LogDir, WalkError,
     disk::{Disk, read_file},
 };
 
@@ -85,6 +85,17 @@ pub enum LoadError {
         /// What shows that there were metadata.
         trace: PathBuf,
     },
+    /// This node is the only voter, and its metadata log lacks committed records.
+    Short {
+        /// The directory of the metadata log.
+        dir: PathBuf,
+        /// Where the log ends.
+        end: Offset,
+        /// The file that says how far the log was committed.
+        mark: PathBuf,
+        /// What that file says.
+        committed: Offset,
+    },
     /// `controller.quorum.voters` names other nodes than at the last start.
     OtherVoters {
         /// The file that would confirm the change.
@@ -122,6 +133,14 @@ impl fmt::Display for LoadError {
                  metadata.log.dir, or name the other controllers. To begin a new cluster, format empty directories",
                 dir.display(),
                 trace.display()
+            ),
+            Self::Short { dir, end, mark, committed } => write!(
+                f,
+                "the metadata log {} ends at offset {end}, but it was committed up to {committed}: files are missing or \
+                 cut short. This node knows no other controller, so it would forget the newer topics, users and ACLs. \
+                 Put the files back. To give these changes up instead, delete {}",
+                dir.display(),
+                mark.display()
             ),
             Self::OtherVoters { file, lists: [before, now] } => write!(
                 f,
@@ -179,20 +198,22 @@ pub fn load(
         control.on_snapshot(id, snapshot).map_err(|error| error.to_string())
     })?;
     let snapshot_end = snapshot.0.end;
-    let (log, warnings) = open_log(dir, config, now).map_err(LoadError::Log)?;
+    let synced = dir.checkpoint(Checkpoint::RecoveryPoint, &partition()).unwrap_or(Offset::ZERO);
+    let (mut log, warnings) = open_log(dir, config, snapshot_end, now).map_err(LoadError::Log)?;
     for warning in warnings {
         tracing::warn!(%warning, "opened the metadata log");
     }
-    let mut log = log;
-    if log.end() < snapshot_end || epoch_at(&log, snapshot_end)?.is_some_and(|epoch| epoch < control.last_epoch()) {
-        // The snapshot came from the leader, and this node stopped before it had truncated its own log.
-        log.truncate_fully(snapshot_end, now.wall)
-            .map_err(|error| LoadError::Append(AppendFailed::Broken(error.to_string())))?;
+    // The snapshot came from the leader, and this node stopped before it had truncated its own log.
+    let is_outdated =
+        log.end() < snapshot_end || epoch_at(&log, snapshot_end)?.is_some_and(|epoch| epoch < control.last_epoch());
+    if !is_outdated {
+        log.walk(log.start().max(snapshot_end), |batch| control.on_loaded(batch).map_err(|error| error.to_string()))?;
     }
-    log.walk(log.start().max(snapshot_end), |batch| control.on_loaded(batch).map_err(|error| error.to_string()))?;
-    if let Some((end, epoch)) = marks::read_committed(&*disk, &path) {
-        control.on_committed(end, epoch);
-    }
+    let (end, committed) = (control.next_offset(), marks::read_committed(&*disk, &path));
+    committed.inspect(|(end, epoch)| control.on_committed(*end, *epoch));
+    // A power cut may take committed records too, but only those that this node had not synced, and so not confirmed.
+    let committed = committed.map_or(Offset::ZERO, |(end, _)| end);
+    let has_lost_records = committed > end && (synced > end || log.has_no_segment());
 
     let endpoints = config.advertised_controller_listeners.iter().map(|listener| Endpoint {
         name: listener.name.clone(),
@@ -218,17 +239,20 @@ pub fn load(
         is_recovering: false,
     };
     let election = load_election(&*disk, &path)?;
-    let has_run = election.is_some() || log.end() > snapshot_end;
+    let has_run = election.is_some() || end > snapshot_end;
     let (local, was_recovering) = (raft_config.local, marks::was_recovering(&*disk, &path, &mut control)?);
     let is_alone = control.voters().iter().all(|voter| voter.key.id == node_id)
         && (!control.voters().is_empty() || config.quorum_bootstrap_servers.is_empty());
     let bootstrap = load_bootstrap(&*disk, dir)?;
     if config.roles.controller
         && is_alone
-        && log.end() == Offset::ZERO
+        && end == Offset::ZERO
         && let Some(trace) = trace(bootstrap.iter().any(|record| matches!(record, MetadataRecord::Topic(_))))
     {
         return Err(LoadError::Gone { dir: path, trace });
+    }
+    if config.roles.controller && is_alone && has_lost_records {
+        return Err(LoadError::Short { mark: path.join(marks::COMMITTED_FILE), dir: path, end, committed });
     }
     if control.voters().is_empty() && config.quorum_bootstrap_servers.is_empty() {
         return Err(LoadError::NoVoters { dir: dir.path().to_owned() });
@@ -247,7 +271,8 @@ pub fn load(
     let (configured, named) = (ids(&static_voters(config)), ids(control.voters()));
     let list = (control.kraft_version() == 0).then(|| Configured::check(&*disk, &path, config)).transpose()?;
     let has_changed = list.as_ref().is_some_and(Configured::has_changed);
-    raft_config.is_recovering = raft_config.must_recover(&control, election.as_ref(), was_recovering || has_changed);
+    let has_forgotten = was_recovering || has_changed || has_lost_records;
+    raft_config.is_recovering = raft_config.must_recover(&control, election.as_ref(), has_forgotten);
     if raft_config.is_recovering {
         // Also if the file is there: the last start may have ended before it was synced.
         let begin = || marks::begin_recovery(&*disk, &path, &control, now.wall);
@@ -258,10 +283,19 @@ pub fn load(
             }
             begun => begun,
         }?;
-        let reason = if has_changed { "has a new list of voters" } else { "began with an empty disk" };
+        let reason = match (has_changed, has_lost_records) {
+            (true, _) => "has a new list of voters",
+            (false, true) => "has lost records of its metadata log",
+            (false, false) => "began with an empty disk",
+        };
         tracing::info!("this controller {reason}, and counts once it has heard from all other voters");
     } else if was_recovering {
         marks::end_recovery(&*disk, &path)?;
+    }
+    // Only now: afterwards, nothing shows that records were lost.
+    if is_outdated {
+        log.truncate_fully(snapshot_end, now.wall)
+            .map_err(|error| LoadError::Append(AppendFailed::Broken(error.to_string())))?;
     }
     list.inspect(|list| list.write(&*disk, control.voters()));
     if !configured.is_empty() && configured != named && !raft_config.is_recovering {
@@ -323,11 +357,20 @@ fn static_voters(config: &ServerConfig) -> VoterSet {
     VoterSet::from_static(&text.collect::<Vec<_>>().join(","), &config.controller_listener_name).unwrap_or_default()
 }
 
+fn partition() -> TopicPartition {
+    TopicPartition::new(CLUSTER_METADATA, 0)
+}
+
 fn open_log(
     dir: &LogDir,
     config: &ServerConfig,
+    snapshot_end: Offset,
     now: Now,
 ) -> Result<(Log, Vec<storage::OpenWarning>), storage::OpenError> {
+    // The checkpoint is outside the log's directory. If that comes from a backup, its records must not count as deleted.
+    if dir.checkpoint(Checkpoint::LogStart, &partition()).is_some_and(|start| start > snapshot_end) {
+        dir.set_checkpoint(Checkpoint::LogStart, &partition(), snapshot_end);
+    }
     let log_config = LogConfig {
         segment_bytes: config.quorum.log_segment_bytes,
         segment_ms: config.quorum.log_segment_ms,
@@ -337,7 +380,7 @@ fn open_log(
         headroom: true,
         ..LogConfig::default()
     };
-    dir.open_log(&TopicPartition::new(CLUSTER_METADATA, 0), Quorum::TOPIC_ID, log_config, now.wall)
+    dir.open_log(&partition(), Quorum::TOPIC_ID, log_config, now.wall)
 }
 
 /// The epoch of the record at `offset`, if there is one. Read from the record, because the file of epochs may be older.

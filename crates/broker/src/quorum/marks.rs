@@ -28,7 +28,7 @@ use storage::{
 use super::{Quorum, Replica};
 
 const RECOVERING_FILE: &str = "milena.recovering";
-const COMMITTED_FILE: &str = "milena.committed";
+pub(super) const COMMITTED_FILE: &str = "milena.committed";
 
 /// Far more than the addresses of all voters take.
 const RECOVERING_BYTES_MAX: u64 = 1 << 20;

@@ -32,6 +32,7 @@ use std::{
 
 use metadata::{
     config::{ServerConfig, normalized_dir},
+    controller::brokers::EMPTY_DISK_EPOCH,
     image::{BrokerRegistration, directory},
     topic_name::CLUSTER_METADATA,
 };
@@ -75,6 +76,11 @@ pub struct DataDir {
 pub(super) type Stall = Arc<()>;
 
 impl DataDir {
+    /// Whether it has the files of any partition, apart from the metadata log.
+    fn has_logs(&self) -> bool {
+        self.log_dir.partitions().iter().any(|partition| &*partition.topic != CLUSTER_METADATA)
+    }
+
     fn new(log_dir: LogDir) -> Self {
         Self {
             name: absolute(log_dir.path()),
@@ -236,10 +242,7 @@ impl LogDirs {
     ) -> Result<(), DiskError> {
         // The node may have died after it registered a new directory, but before it put anything there. Since then, the
         // controller may have assigned replicas of new topics to that directory.
-        let is_used = |dir: &DataDir| {
-            let partitions = dir.log_dir.partitions();
-            used.contains(&dir.id) && partitions.iter().any(|partition| &*partition.topic != CLUSTER_METADATA)
-        };
+        let is_used = |dir: &DataDir| used.contains(&dir.id) && dir.has_logs();
         let is_new = |dir: &Arc<DataDir>| last.is_some_and(|last| !last.log_dirs.contains(&dir.id) || !is_used(dir));
         self.has_newcomer.store(self.data.iter().any(is_new), Ordering::Relaxed);
         self.metadata.log_dir.begin(last.map(|last| last.incarnation_id), incarnation)?;
@@ -349,7 +352,9 @@ impl LogDirs {
         }
     }
 
-    /// The broker epoch of the last run, if that run stopped cleanly in all of `log.dirs`; else -1.
+    /// The broker epoch of the last run, if that run stopped cleanly in all of `log.dirs`. Otherwise it is -1, or
+    /// [`EMPTY_DISK_EPOCH`] if the directories do not show that they are the old ones: a voter may format a new disk
+    /// with its old id, and an old `metadata.version` has no ids.
     ///
     /// Source: Kafka `LogManager.readBrokerEpochFromCleanShutdownFiles`.
     #[must_use]
@@ -357,8 +362,11 @@ impl LogDirs {
         let epochs = self.data.iter().map(|dir| dir.log_dir.clean_shutdown().map_or(-1, |clean| clean.broker_epoch));
         let mut epochs = epochs.collect::<Vec<_>>();
         epochs.dedup();
+        let is_empty = |dir: &Arc<DataDir>| !dir.has_logs();
+        let is_voters_and_empty = |dir| Arc::ptr_eq(dir, &self.metadata) && is_empty(dir);
         match epochs[..] {
-            [epoch] if self.unusable.is_empty() => epoch,
+            [epoch] if self.unusable.is_empty() && epoch >= 0 => epoch,
+            _ if self.data.iter().all(is_empty) || self.data.iter().any(is_voters_and_empty) => EMPTY_DISK_EPOCH,
             _ => -1,
         }
     }

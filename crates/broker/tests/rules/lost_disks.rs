@@ -1,6 +1,6 @@
 //! Disks of a cluster that are lost, replaced or given up: a replica that has less never empties one that has more.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use protocol::{
     ErrorCode,
@@ -10,12 +10,13 @@ use protocol::{
     },
     types::{BrokerId, LeaderEpoch},
 };
-use storage::disk::{Disk, Open};
+use storage::disk::{Disk, FaultDisk, Open, read_file, write_file};
 
 use crate::{
     batches::batch,
     cluster::{Cluster, is_agreed},
-    requests::{fetch_partition, fetch_request, only_fetched, only_produced, produce_request},
+    node::TestNode,
+    requests::{DIR, fetch_partition, fetch_request, only_fetched, only_produced, produce_request},
 };
 
 const PARTITIONS: i32 = 3;
@@ -49,8 +50,9 @@ fn create(cluster: &mut Cluster, name: &'static str, partitions: &[&[i32]]) {
         ..CreatableTopic::default()
     };
     let controller = cluster.controller().expect("there is one");
+    let asked = if cluster.node(controller).config.roles.broker { controller } else { cluster.members.len() - 1 };
     let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-    assert_eq!(cluster.ask(controller, 7, &request).topics[0].error_code, ErrorCode::NONE);
+    assert_eq!(cluster.ask(asked, 7, &request).topics[0].error_code, ErrorCode::NONE);
 }
 
 fn are_all_in_sync(cluster: &Cluster) -> bool {
@@ -135,6 +137,104 @@ fn voters_with_new_disks_wait_for_the_one_that_has_the_metadata() {
         (1..3).for_each(|at| cluster.start(at));
         cluster.until("a controller without node 1", |cluster| cluster.controller().is_some());
     }
+}
+
+/// Deletes the segments of a metadata log, as `find -name '*.log' -delete` does.
+fn delete_metadata_segments(disk: &FaultDisk) {
+    let dir = metadata_dir();
+    let segments = disk.list(&dir).unwrap().into_iter().filter(|entry| entry.name.ends_with(".log"));
+    segments.for_each(|entry| disk.unlink(&dir.join(entry.name)).unwrap());
+}
+
+fn metadata_dir() -> PathBuf {
+    Path::new(DIR).join("__cluster_metadata-0")
+}
+
+/// A snapshot follows each large record, and replaces all older ones.
+const SNAPSHOTS: &[(&str, &str)] =
+    &[("metadata.log.max.record.bytes.between.snapshots", "1000"), ("metadata.max.retention.bytes", "1")];
+
+#[test]
+fn a_voter_that_has_kept_only_its_snapshot_waits_for_the_one_that_has_the_rest() {
+    let mut cluster = cluster(SNAPSHOTS);
+    cluster.stop(2);
+    cluster.until("a cluster of two", is_agreed);
+    create(&mut cluster, "large", &[&[1, 2][..]; 50]);
+    cluster.pass(1000);
+    create(&mut cluster, "late", &[&[1, 2]]);
+    cluster.until("both know it", knows_late);
+    (0..2).for_each(|at| cluster.kill(at));
+    delete_metadata_segments(&cluster.members[1].disk);
+    for _ in 0..2 {
+        (1..3).for_each(|at| cluster.start(at));
+        cluster.pass(5000);
+        assert_eq!(cluster.controller(), None);
+        (1..3).for_each(|at| cluster.lose_power(at));
+    }
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.until("all replicas are in sync again", are_all_in_sync);
+    assert!(knows_late(&cluster));
+}
+
+#[test]
+fn the_only_controller_does_not_start_with_only_its_snapshot_until_told_to() {
+    let node = TestNode::with(SNAPSHOTS);
+    node.topic("early", 50, &[]);
+    node.pass_ms(1000);
+    node.topic("late", 1, &[]);
+    let (disk, settings, now) = node.die();
+    delete_metadata_segments(&disk);
+    let open = || TestNode::open(disk.clone(), settings.clone(), now);
+    for _ in 0..2 {
+        let error = open().err().expect("a refusal").to_string();
+        assert!(error.contains("was committed up to") && error.ends_with("milena.committed"), "{error}");
+        disk.kill();
+    }
+    disk.unlink(&metadata_dir().join("milena.committed")).unwrap();
+    assert!(open().unwrap().node.image().topics.by_name("early").is_some());
+}
+
+#[test]
+fn the_only_controller_starts_from_a_backup_that_is_older_than_the_start_of_its_log() {
+    let node = TestNode::with(SNAPSHOTS);
+    node.topic("early", 1, &[]);
+    let (dir, backup) = (metadata_dir(), node.disk.fork());
+    node.topic("late", 50, &[]);
+    node.pass_ms(61_000);
+    let (disk, settings, now) = node.restart().die();
+    let starts = read_file(&disk, &Path::new(DIR).join("log-start-offset-checkpoint"), 1000).unwrap();
+    assert!(String::from_utf8_lossy(&starts).contains("__cluster_metadata"));
+    disk.list(&dir).unwrap().iter().for_each(|entry| disk.unlink(&dir.join(&entry.name)).unwrap());
+    for path in backup.list(&dir).unwrap().iter().map(|entry| dir.join(&entry.name)) {
+        write_file(&disk, &path, &read_file(&backup, &path, 1 << 20).unwrap()).unwrap();
+    }
+    let node = TestNode::open(disk, settings, now).unwrap();
+    node.topic("again", 1, &[]);
+    let image = node.kill().node.image();
+    assert_eq!(["early", "late", "again"].map(|name| image.topics.by_name(name).is_some()), [true, false, true]);
+}
+
+#[test]
+fn a_new_disk_with_the_id_of_the_old_one_does_not_empty_a_replica_that_is_long_gone() {
+    let mut cluster = Cluster::of_single_roles();
+    cluster.until("both brokers run", |cluster| (3..5).all(|at| cluster.node(at).is_up()));
+    create(&mut cluster, "t", &[&[4, 5]]);
+    cluster.pass(1000);
+    let request = ProduceRequest { timeout_ms: 20_000, ..produce_request(-1, &[("t", 0, batch(&["acknowledged"]))]) };
+    assert_eq!(only_produced(cluster.ask(3, 11, &request)).error_code, ErrorCode::NONE);
+    cluster.stop(4);
+    cluster.pass(60_000);
+    cluster.kill(3);
+    let file = Path::new(DIR).join("meta.properties");
+    let ids = read_file(&cluster.members[3].disk, &file, 1000).unwrap();
+    cluster.replace_disk(3);
+    write_file(&cluster.members[3].disk, &file, &ids).unwrap();
+    cluster.start(3);
+    cluster.pass(20_000);
+    let leader = |cluster: &Cluster| cluster.node(0).image().topics.by_name("t").unwrap().partitions[&0].leader;
+    assert_eq!(leader(&cluster), None);
+    cluster.start(4);
+    cluster.until("the broker with the record leads", |cluster| leader(cluster) == Some(BrokerId(5)));
 }
 
 /// It had lost only `quorum-state`. Apache Kafka has made it the only voter since, and has left the file.

@@ -32,6 +32,10 @@ use crate::{
 /// Directory ids below this are reserved.
 const RESERVED_DIRECTORIES: u128 = 100;
 
+/// The previous epoch of a broker that has not stopped cleanly, and whose disk may be a new one with the id of the old.
+/// To Apache Kafka, this is an unclean stop like any other.
+pub const EMPTY_DISK_EPOCH: i64 = -2;
+
 /// What a broker sends when it starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerRegistrationRequest {
@@ -47,7 +51,8 @@ pub struct BrokerRegistrationRequest {
     pub rack: Option<String>,
     /// The ids of its log directories that are online, ascending.
     pub log_dirs: Vec<Uuid>,
-    /// The epoch of the last incarnation that stopped cleanly, from `.kafka_cleanshutdown`; -1 after an unclean stop.
+    /// The epoch of the last incarnation that stopped cleanly, from `.kafka_cleanshutdown`; -1 or
+    /// [`EMPTY_DISK_EPOCH`] after an unclean stop.
     pub previous_epoch: i64,
 }
 
@@ -201,7 +206,12 @@ impl Controller {
             // A broker that was unregistered may still be an eligible leader. It is unknown how it stopped.
             let clean = existing.is_some_and(|existing| existing.epoch == request.previous_epoch);
             let is_clean = clean || bugs::on("unclean-stop-is-clean");
-            self.partition_changes(if is_clean { Event::Leaves(id) } else { Event::Died(id) }, &mut records);
+            let event = match request.previous_epoch {
+                _ if is_clean => Event::Leaves(id),
+                EMPTY_DISK_EPOCH => Event::ReturnsEmpty(id),
+                _ => Event::Died(id),
+            };
+            self.partition_changes(event, &mut records);
         }
         let amended = existing.filter(|_| amends);
         let registration = BrokerRegistration {

@@ -20,7 +20,9 @@ pub(super) enum Event {
     Leaves(BrokerId),
     /// It stopped uncleanly and may have lost the end of its logs. It is no longer in sync or eligible.
     Died(BrokerId),
-    /// It is removed from the cluster. Partitions that only waited for it may get another leader.
+    /// The same, and its disk may be a new one.
+    ReturnsEmpty(BrokerId),
+    /// It is removed from the cluster. Partitions that only waited for the end of its log may get another leader.
     Unregisters(BrokerId),
     /// It is doubted. Where another replica can lead, it leaves the ISR and no longer leads.
     Doubted(BrokerId),
@@ -70,7 +72,7 @@ impl Controller {
                 };
                 partition.isr.contains(&broker) && partition.isr.iter().any(can_lead)
             }
-            Event::Empties(broker) => partition.replicas.contains(&broker),
+            Event::Empties(broker) | Event::ReturnsEmpty(broker) => partition.replicas.contains(&broker),
             Event::LosesDirectory(broker, directory) => partition.directory(broker) == Some(directory),
         };
         for topic in self.image().topics.iter() {
@@ -99,7 +101,11 @@ impl Controller {
         change.longest = self.longest_log((topic_id, index), partition);
         match event {
             Event::Joins(broker) => change.joins = Some(broker),
-            Event::Empties(broker) => {
+            Event::ReturnsEmpty(broker) if partition.replicas.len() == 1 => {
+                return self.partition_change(topic_id, index, partition, configs, Event::Died(broker));
+            }
+            Event::Empties(broker) | Event::ReturnsEmpty(broker) => {
+                change.leaves = (event == Event::ReturnsEmpty(broker)).then_some(broker);
                 change.emptied = Some(broker);
                 change.isr.retain(|member| *member != broker);
                 // The ISR cannot be empty without eligible replicas. Any of the others may have the most records.

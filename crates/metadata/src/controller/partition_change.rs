@@ -120,6 +120,7 @@ impl<'a> PartitionChange<'a> {
             record.leader = self.partition.leader.unwrap_or(NO_LEADER);
         }
         let elr: Vec<BrokerId> = elr.into_iter().collect();
+        let is_nobody_eligible = elr.is_empty() && self.isr.is_empty();
         if elr != self.partition.eligible_leader_replicas {
             record.eligible_leader_replicas = Some(elr);
         }
@@ -133,7 +134,7 @@ impl<'a> PartitionChange<'a> {
             record.leader = self.partition.leader.unwrap_or(NO_LEADER);
         }
         if self.has_elr() {
-            record.last_known_elr = self.last_known(record.leader);
+            record.last_known_elr = self.last_known(record.leader, is_nobody_eligible);
         } else if self.leaves_doubt(&record) {
             self.recovery = LeaderRecoveryState::Recovering;
         }
@@ -228,7 +229,8 @@ impl<'a> PartitionChange<'a> {
         let preferred = self.replicas.first().filter(|_| self.election == Election::Preferred);
         let mut candidates = preferred.into_iter().chain(&self.partition.leader).chain(&self.replicas);
         let clean = candidates.find(|&&broker| in_sync(broker) && self.can_lead(broker));
-        let is_emptied = !self.has_elr() && self.emptied.is_some() && self.partition.leader.is_none();
+        let was_last = |broker| self.partition.leader.is_none() || self.partition.isr == [broker];
+        let is_emptied = !self.has_elr() && self.emptied.is_some_and(was_last);
         if let Some(leader) = clean.filter(|_| !is_emptied && !is_isr_in_doubt(self.partition)) {
             return Elected::Clean(*leader);
         }
@@ -259,7 +261,7 @@ impl<'a> PartitionChange<'a> {
 
     /// The brokers whose logs have to be compared if no replica certainly has everything: those that stopped uncleanly,
     /// and the last leader. Empty once a leader has shown that it is alive.
-    fn last_known(&self, leader: BrokerId) -> Option<Vec<BrokerId>> {
+    fn last_known(&self, leader: BrokerId, is_nobody_eligible: bool) -> Option<Vec<BrokerId>> {
         let before = &self.partition.last_known_elr;
         let held = |broker: &BrokerId| {
             self.partition.isr.contains(broker) || self.partition.eligible_leader_replicas.contains(broker)
@@ -271,9 +273,14 @@ impl<'a> PartitionChange<'a> {
             known.retain(|&other| other != broker);
             known.push(broker);
         }
+        // The others in the list may have stopped long before the leader, which has had no reason to change the ISR
+        // since. If there are enough replicas, one outside the list may then have more than they.
+        let may_be_outdated = is_nobody_eligible
+            && self.emptied.is_some_and(|broker| known.contains(&broker))
+            && self.replicas.len() >= self.min_isr + 2;
         known.retain(|&broker| self.replicas.contains(&broker) && self.emptied != Some(broker));
         let is_led_again = leader >= BrokerId(0) && self.partition.leader.is_none();
-        if is_led_again || self.is_leaders_wish {
+        if is_led_again || self.is_leaders_wish || may_be_outdated {
             known.clear();
         }
         (known != *before).then_some(known)

@@ -14,10 +14,12 @@
 //!
 //! The partition waits for each replica that was in sync ([`PartitionImage::last_known_elr`]), because only that one
 //! may have the last acknowledged records. It does not wait for a replica whose disk was replaced, or whose broker was
-//! unregistered. If all that were in sync are gone like that, any other replica may have the most records, so it waits
-//! for all of them. Replicas on active brokers are always asked, because an in-sync replica may have come back from an
-//! old copy of its disk. That includes a replica that has left its place because its disk is full. If it has the
-//! longest log, the partition waits until it has returned.
+//! unregistered. (One that is unregistered while it is eligible stays so, as in Apache Kafka.) If all that were in sync
+//! are gone like that, any other replica may have the most records, so it waits for all of them.
+//!
+//! Replicas on active brokers are always asked, because an in-sync replica may have come back from an old copy of its
+//! disk. That includes a replica that has left its place because its disk is full. If it has the longest log, the
+//! partition waits until it has returned.
 //!
 //! In a power cut, an in-sync replica loses records that were not on its disk yet. A replica that had fallen behind
 //! may still have them. An operating system writes records to the disk after half a minute. So the partition also waits
@@ -123,7 +125,7 @@ struct Directories {
 #[derive(Clone, Debug, Default)]
 pub(super) struct UncleanRecovery {
     leaderless: SortedMap<PartitionKey, Leaderless>,
-    /// Fenced brokers that were fenced [`recent_ms`] before this controller became active, or earlier.
+    /// Fenced brokers that fell silent [`recent_ms`] before this controller became active, or earlier.
     long_gone: SortedSet<BrokerId>,
     directories: SortedMap<BrokerId, Directories>,
     /// How often a broker, a doubt about it, or one of these partitions has changed.
@@ -155,8 +157,7 @@ impl UncleanRecovery {
         self.directories.retain(|id, _| image.cluster.broker(*id).is_some());
         for broker in image.cluster.brokers.values() {
             let known = self.directories.entry(broker.id).or_default();
-            let has_lost = known.online.iter().any(|directory| !broker.log_dirs.contains(directory));
-            if has_lost && !self.long_gone.contains(&broker.id) {
+            if broker.has_lost_log_dir(&known.online) && !self.long_gone.contains(&broker.id) {
                 known.lost_at = known.fenced_at.or(Some(self.now));
             }
             known.fenced_at = broker.fenced.then(|| known.fenced_at.unwrap_or(self.now));
@@ -374,7 +375,7 @@ impl Controller {
             brokers.iter().filter_map(|id| cluster.broker(*id)).map(|broker| &**broker).collect()
         };
         // An unregistered broker will not return.
-        let mut needed = registered(if has_elr { &partition.last_known_elr } else { &partition.isr });
+        let mut needed = registered(were_in_sync(self.image(), partition));
         if needed.is_empty() {
             needed = registered(&partition.replicas);
         }
@@ -389,9 +390,7 @@ impl Controller {
             match answer(answers, broker) {
                 _ if !may_have_log(broker, partition) => is_recent(lost_at),
                 // It has left its place, so the metadata do not say in which directory it is.
-                Some(Answer { end: None, .. }) => {
-                    !broker.holds_online(partition) && lost_at.is_some() && is_recent(lost_at)
-                }
+                Some(Answer { end: None, .. }) => !broker.holds_online(partition) && is_recent(lost_at),
                 answer => answer.is_none(),
             }
         };
@@ -420,12 +419,23 @@ impl Controller {
             offset => (latest.or(Some(LeaderEpoch(0))), offset),
         };
         let position = |broker| partition.replicas.iter().position(|replica| *replica == broker);
+        // Without the epochs, a replica that had fallen behind may seem longer, with records of an earlier leader.
+        let has_kafka = ends.iter().any(|(_, end)| end.epoch >= partition.leader_epoch);
+        let was_in_sync = |broker, end: &LogEnd| {
+            has_kafka && end.offset > Offset::ZERO && were_in_sync(self.image(), partition).contains(&broker)
+        };
         // Among equals, prefer one that can lead now.
-        let rank = |(broker, end): &&(BrokerId, LogEnd)| {
-            (length(end), !self.doubted.contains_key(broker), Reverse(position(*broker)))
+        let rank = |entry: &&(BrokerId, LogEnd)| {
+            let (broker, end) = *entry;
+            (was_in_sync(*broker, end), length(end), !self.doubted.contains_key(broker), Reverse(position(*broker)))
         };
         ends.iter().max_by_key(rank).map(|(broker, _)| *broker)
     }
+}
+
+/// The replicas that were in sync when they stopped.
+fn were_in_sync<'a>(image: &Image, partition: &'a PartitionImage) -> &'a [BrokerId] {
+    if has_elr(image, partition) { &partition.last_known_elr } else { &partition.isr }
 }
 
 /// Whether a broker may be able to read its replica. It also calls a replica lost that only lacks space.

@@ -84,6 +84,12 @@ impl BrokerRegistration {
         }
     }
 
+    /// Whether it lacks one of the log directories that it had `before`.
+    #[must_use]
+    pub fn has_lost_log_dir(&self, before: &[Uuid]) -> bool {
+        before.iter().any(|dir| !self.log_dirs.contains(dir))
+    }
+
     /// Whether it has one of these log directories.
     #[must_use]
     pub fn shares_log_dir(&self, log_dirs: &[Uuid]) -> bool {

@@ -9,7 +9,10 @@ use protocol::{
 
 use super::*;
 use crate::{
-    controller::unclean_recovery::{LogEnd, PartitionKey, Question},
+    controller::{
+        brokers::EMPTY_DISK_EPOCH,
+        unclean_recovery::{LogEnd, PartitionKey, Question},
+    },
     image::{LeaderRecoveryState, directory},
 };
 
@@ -292,6 +295,10 @@ fn a_replica_that_left_its_place_and_then_lost_its_directory_may_have_more() {
     world.controller.note_log_ends(BrokerId(2), world.epoch(2), &[(question, None)]);
     answer(&mut world, 1, 0, 100);
     assert_eq!(leader(&world), None);
+    take_over(&mut world, true);
+    world.controller.note_log_ends(BrokerId(2), world.epoch(2), &[(question, None)]);
+    answer(&mut world, 1, 0, 100);
+    assert_eq!(leader(&world), None, "a new controller waits too");
 }
 
 #[test]
@@ -349,6 +356,56 @@ fn a_partition_whose_last_leader_lost_its_disk_waits_for_the_replicas_with_the_r
     restart(&mut world, 1);
     answer(&mut world, 1, 0, 100);
     assert_eq!(leader(&world), Some(1));
+}
+
+#[test]
+fn a_new_disk_with_the_id_of_the_old_one_empties_nobody() {
+    for has_elr in [true, false] {
+        let mut world = World::of(2);
+        switch(&mut world, has_elr);
+        world.create_on("t", &[&[1, 2]]);
+        set_fenced(&mut world, 1, true);
+        world.now = world.now.plus_ms(RECENT_MS);
+        let request = BrokerRegistrationRequest { previous_epoch: EMPTY_DISK_EPOCH, ..registration_of(2, 0xee) };
+        let outcome = world.controller.register_broker(&request, Former::Gone, Offset(world.log_end)).unwrap();
+        world.apply(outcome);
+        world.beat(2, false);
+        answer(&mut world, 2, -1, 0);
+        assert_eq!(leader(&world), None);
+        restart(&mut world, 1);
+        answer(&mut world, 1, 0, 100);
+        assert_eq!(leader(&world), Some(1));
+    }
+}
+
+#[test]
+fn a_replica_that_crashed_long_ago_does_not_stand_for_a_lost_disk() {
+    let mut world = three("1");
+    restart(&mut world, 3);
+    [3, 2].into_iter().for_each(|id| set_fenced(&mut world, id, true));
+    world.now = world.now.plus_ms(RECENT_MS);
+    restart_with_new_disk(&mut world, 1);
+    restart(&mut world, 3);
+    answer(&mut world, 1, -1, 0);
+    answer(&mut world, 3, 0, 100);
+    assert_eq!(leader(&world), None);
+    restart(&mut world, 2);
+    answer(&mut world, 2, 0, 300);
+    assert_eq!(leader(&world), Some(2));
+}
+
+#[test]
+fn beside_apache_kafka_the_tail_of_an_earlier_leader_does_not_win() {
+    for is_kafka in [[true, false, false], [false, true, true]] {
+        let mut world = three("2");
+        set_fenced(&mut world, 1, true);
+        [2, 3, 1].into_iter().for_each(|id| restart(&mut world, id));
+        let now = world.partition("t", 0).leader_epoch.0;
+        for ((id, epoch, offset), is_kafka) in [(1, 0, 400), (2, 1, 350), (3, 1, 350)].into_iter().zip(is_kafka) {
+            answer(&mut world, id, if is_kafka { now } else { epoch }, offset);
+        }
+        assert_eq!(leader(&world), Some(2));
+    }
 }
 
 #[test]
