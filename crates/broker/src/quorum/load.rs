@@ -251,7 +251,8 @@ pub fn load(
     {
         return Err(LoadError::Gone { dir: path, trace });
     }
-    if config.roles.controller && is_alone && has_lost_records {
+    // The only voter commits nothing that it has not synced.
+    if config.roles.controller && is_alone && committed > end {
         return Err(LoadError::Short { mark: path.join(marks::COMMITTED_FILE), dir: path, end, committed });
     }
     if control.voters().is_empty() && config.quorum_bootstrap_servers.is_empty() {

@@ -68,6 +68,8 @@ pub struct DataDir {
     is_given_up: AtomicBool,
     /// Whether it gets no new partitions (KIP-1066).
     is_cordoned: AtomicBool,
+    /// Whether its manifest shows that the broker has used it when it last registered.
+    is_familiar: AtomicBool,
     /// Each partition in it that is stalled has a clone.
     stalls: Stall,
 }
@@ -85,6 +87,7 @@ impl DataDir {
         Self {
             name: absolute(log_dir.path()),
             id: log_dir.directory_id(),
+            is_familiar: AtomicBool::new(false),
             log_dir,
             space: SpaceWatch::default(),
             partitions: AtomicUsize::new(0),
@@ -245,9 +248,11 @@ impl LogDirs {
         let is_used = |dir: &DataDir| used.contains(&dir.id) && dir.has_logs();
         let is_new = |dir: &Arc<DataDir>| last.is_some_and(|last| !last.log_dirs.contains(&dir.id) || !is_used(dir));
         self.has_newcomer.store(self.data.iter().any(is_new), Ordering::Relaxed);
-        self.metadata.log_dir.begin(last.map(|last| last.incarnation_id), incarnation)?;
+        let is_ours = self.metadata.log_dir.begin(last.map(|last| last.incarnation_id), incarnation)?;
+        let note = |dir: &DataDir, is_ours: bool| dir.is_familiar.store(is_ours && last.is_some(), Ordering::Relaxed);
+        note(&self.metadata, is_ours);
         for dir in self.data.iter().filter(|dir| !Arc::ptr_eq(dir, &self.metadata)) {
-            if let Err(error) = dir.log_dir.begin_beside(&self.metadata.log_dir) {
+            if let Err(error) = dir.log_dir.begin_beside(&self.metadata.log_dir).map(|is_ours| note(dir, is_ours)) {
                 let reason = dir.log_dir.fail(&error);
                 tracing::error!(dir = dir.name, %reason, "cannot use a log directory; its partitions are offline");
             }
@@ -362,7 +367,7 @@ impl LogDirs {
         let epochs = self.data.iter().map(|dir| dir.log_dir.clean_shutdown().map_or(-1, |clean| clean.broker_epoch));
         let mut epochs = epochs.collect::<Vec<_>>();
         epochs.dedup();
-        let is_empty = |dir: &Arc<DataDir>| !dir.has_logs();
+        let is_empty = |dir: &Arc<DataDir>| !dir.has_logs() && !dir.is_familiar.load(Ordering::Relaxed);
         let is_voters_and_empty = |dir| Arc::ptr_eq(dir, &self.metadata) && is_empty(dir);
         match epochs[..] {
             [epoch] if self.unusable.is_empty() && epoch >= 0 => epoch,

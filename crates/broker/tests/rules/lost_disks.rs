@@ -237,6 +237,31 @@ fn a_new_disk_with_the_id_of_the_old_one_does_not_empty_a_replica_that_is_long_g
     cluster.until("the broker with the record leads", |cluster| leader(cluster) == Some(BrokerId(5)));
 }
 
+#[test]
+fn a_killed_broker_without_records_leads_again_while_its_follower_is_long_gone() {
+    let mut cluster = Cluster::of_single_roles();
+    cluster.until("both brokers run", |cluster| (3..5).all(|at| cluster.node(at).is_up()));
+    create(&mut cluster, "t", &[&[4, 5]]);
+    cluster.stop(4);
+    cluster.pass(60_000);
+    cluster.kill(3);
+    cluster.start(3);
+    cluster.pass(20_000);
+    assert_eq!(cluster.node(0).image().topics.by_name("t").unwrap().partitions[&0].leader, Some(BrokerId(4)));
+}
+
+#[test]
+fn the_only_controller_does_not_start_without_the_end_of_its_log() {
+    let node = TestNode::new();
+    let segment = node.disk.open(&metadata_dir().join("00000000000000000000.log"), Open::Existing).unwrap();
+    let size = segment.size().unwrap();
+    node.topic("late", 1, &[]);
+    segment.truncate(size).unwrap();
+    let (disk, settings, now) = node.die();
+    let error = TestNode::open(disk, settings, now).err().expect("a refusal").to_string();
+    assert!(error.contains("was committed up to"), "{error}");
+}
+
 /// It had lost only `quorum-state`. Apache Kafka has made it the only voter since, and has left the file.
 #[test]
 fn the_only_voter_with_a_whole_log_waits_for_nobody() {

@@ -15,7 +15,8 @@
 //! The partition waits for each replica that was in sync ([`PartitionImage::last_known_elr`]), because only that one
 //! may have the last acknowledged records. It does not wait for a replica whose disk was replaced, or whose broker was
 //! unregistered. (One that is unregistered while it is eligible stays so, as in Apache Kafka.) If all that were in sync
-//! are gone like that, any other replica may have the most records, so it waits for all of them.
+//! are gone like that, any other replica may have the most records, so it waits for all of them. It also does so if one
+//! is gone, and there are two more replicas than `min.insync.replicas`: the others in the list may be long outdated.
 //!
 //! Replicas on active brokers are always asked, because an in-sync replica may have come back from an old copy of its
 //! disk. That includes a replica that has left its place because its disk is full. If it has the longest log, the
@@ -375,7 +376,7 @@ impl Controller {
             brokers.iter().filter_map(|id| cluster.broker(*id)).map(|broker| &**broker).collect()
         };
         // An unregistered broker will not return.
-        let mut needed = registered(were_in_sync(self.image(), partition));
+        let mut needed = registered(if has_elr { &partition.last_known_elr } else { &partition.isr });
         if needed.is_empty() {
             needed = registered(&partition.replicas);
         }
@@ -420,10 +421,10 @@ impl Controller {
         };
         let position = |broker| partition.replicas.iter().position(|replica| *replica == broker);
         // Without the epochs, a replica that had fallen behind may seem longer, with records of an earlier leader.
+        // Without eligible replicas, the ISR may only stand in for a replica whose disk is gone, so it does not count.
         let has_kafka = ends.iter().any(|(_, end)| end.epoch >= partition.leader_epoch);
-        let was_in_sync = |broker, end: &LogEnd| {
-            has_kafka && end.offset > Offset::ZERO && were_in_sync(self.image(), partition).contains(&broker)
-        };
+        let was_in_sync =
+            |broker, end: &LogEnd| has_kafka && end.offset > Offset::ZERO && partition.last_known_elr.contains(&broker);
         // Among equals, prefer one that can lead now.
         let rank = |entry: &&(BrokerId, LogEnd)| {
             let (broker, end) = *entry;
@@ -431,11 +432,6 @@ impl Controller {
         };
         ends.iter().max_by_key(rank).map(|(broker, _)| *broker)
     }
-}
-
-/// The replicas that were in sync when they stopped.
-fn were_in_sync<'a>(image: &Image, partition: &'a PartitionImage) -> &'a [BrokerId] {
-    if has_elr(image, partition) { &partition.last_known_elr } else { &partition.isr }
 }
 
 /// Whether a broker may be able to read its replica. It also calls a replica lost that only lacks space.

@@ -189,11 +189,11 @@ impl Brokers {
         failures
     }
 
-    /// Notes the logs that have failed, and on a full disk those that wait.
+    /// Notes the logs that have failed, and those that wait for space, a quota or open files.
     fn note_closed_logs(&mut self, id: BrokerId, closed: Vec<(TopicPartition, bool)>) {
         let is_full = self.dirs(id).iter().any(|dir| Limits::ASSUMED.is_full(dir));
-        for (partition, has_failed) in closed.into_iter().filter(|(_, has_failed)| *has_failed || is_full) {
-            if !has_failed {
+        for (partition, has_failed) in closed {
+            if !has_failed && is_full {
                 self.waiting_for_room.insert((id, partition.clone()));
             }
             self.offline_logs.entry(partition).or_default().push(id);

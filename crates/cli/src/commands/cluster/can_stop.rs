@@ -349,8 +349,8 @@ fn of_partition(partition: &Partition, min_isr: usize, id: BrokerId) -> Option<L
     let (others, in_sync) = (without(&partition.replicas), without(&partition.isr));
     match () {
         () if others == partition.replicas.len() || in_sync >= min_isr => None,
-        // Its replica is of no use until the node has stopped, and its disk is repaired.
-        () if partition.offline.contains(&id) && !partition.isr.contains(&id) => None,
+        // Another replica has all records, and this one is of no use until its disk is repaired.
+        () if in_sync > 0 && partition.offline.contains(&id) && !partition.isr.contains(&id) => None,
         () if others >= min_isr || in_sync < others => Some(Loss::Wait),
         () if others == 0 => Some(Loss::Everything),
         () => Some(Loss::Writes),
@@ -431,6 +431,8 @@ mod tests {
         let without = |offline| Partition { offline: ids(&[offline]), ..described(&[1, 2, 3], &[2]) };
         assert_eq!(of_partition(&without(1), 2, BrokerId(1)), None);
         assert_eq!(of_partition(&without(3), 2, BrokerId(1)), Some(Loss::Wait));
+        let last = Partition { isr: Vec::new(), ..without(1) };
+        assert_eq!(of_partition(&last, 2, BrokerId(1)), Some(Loss::Wait), "it may have the only records");
     }
 
     /// What the quorum loses without node 1, if the other voters were up to date so many milliseconds ago, and the

@@ -98,7 +98,7 @@ pub(super) fn advice(uses: &[Use]) -> Option<String> {
     let step = match (crate::image::is_this(), other) {
         // No path of the host leads into the image.
         (true, _) if let Some(dir) = new_dirs.find(|dir| machine::is_on_root(dir)) => {
-            format!("mount a volume at {}, or name a directory in /var/lib/kafka/data instead", dir.display())
+            format!("{} is in no volume: name a directory of a volume in which that user may write", dir.display())
         }
         (true, Some((owner, group))) => format!(
             "add user: \"{owner}:{group}\" to the service, or in Kubernetes runAsUser: {owner} and runAsGroup: {group}"

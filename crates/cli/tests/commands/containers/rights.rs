@@ -115,7 +115,7 @@ fn a_volume_of_bitnamis_image_gets_the_line_for_its_user() {
 #[test]
 fn a_directory_that_cannot_be_created_outside_all_volumes_gets_a_volume() {
     let Some(kafka) = container("KAFKA_LOG_DIRS=opt/data") else { return };
-    refusal(&kafka, 9092, "--from-env", "mount a volume at opt/data, or name a directory in /var/lib/kafka/data");
+    refusal(&kafka, 9092, "--from-env", "opt/data is in no volume: name a directory of a volume");
 }
 
 #[test]

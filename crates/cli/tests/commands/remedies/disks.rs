@@ -268,7 +268,7 @@ fn with_mounts_a_log_that_has_no_room_to_open_is_offline_until_files_are_deleted
     site.produce("single", "a\n");
     succeeds(&format!("kill $(cat {pid})"), "");
     site.until(|| (site.log(1).matches("a broker has registered broker=2").count() == 2).then_some(()));
-    let problem = site.problem("disk_full", "needs space to open its logs");
+    let problem = site.problem("disk_full", "needs space to open logs");
     assert!(problem.page.contains("stopped") && problem.text.contains("single"), "{}", problem.page);
     assert!(site.ok("topic describe single").contains("a disk of broker 2 is full"));
     fs::remove_file(format!("/proc/{}/root{data}/filler", site.pid(2))).unwrap();

@@ -159,13 +159,17 @@ fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sen
     let (total, free) = dir.total_bytes.zip(dir.usable_bytes).expect("the size of a crowded disk is known");
     let left = if free == 0 { "no space left".to_owned() } else { format!("{} left{remark}", human::size(free)) };
     let mut why = say![Part::Name(dir.path.clone()), " on ", id, format!(" has {left}")];
-    if snapshot.brokers.waiting_for_room.iter().any(|(broker, _)| *broker == id) {
-        why.add(say!["the broker needs space to open its logs, so their sizes are not known"]);
+    let has_closed_logs = snapshot.brokers.waiting_for_room.iter().any(|(broker, _)| *broker == id);
+    let takes_little = dir.used_bytes() < (total - free) / 10;
+    if has_closed_logs {
+        why.add(say!["the broker needs space to open logs, whose sizes are not known"]);
+    }
+    if has_closed_logs && takes_little {
         let helps = "delete other files on that disk, or topics that you do not need, or add space. The broker then \
                      opens its logs without a restart";
         return (why, say![helps]);
     }
-    if dir.used_bytes() < (total - free) / 10 {
+    if takes_little {
         let (used, total) = (human::size(dir.used_bytes()), human::size(total));
         why.add(match dir.used_bytes() {
             0 => say![format!("its topics take none of the {total}")],

@@ -29,6 +29,16 @@ pub(super) fn configure(draft: &mut Draft<'_>) {
         }
     }
     if let Some(given) = draft.take("KAFKA_TLS_CLIENT_AUTH") {
+        // The config is only for listeners without logins, and without one of their own.
+        let is_affected = listeners.iter().any(|(name, protocol)| {
+            let own = format!("listener.name.{}.ssl.client.auth", name.to_lowercase());
+            protocol.has_tls() && !protocol.has_logins() && draft.get(&own).is_none()
+        });
+        let is_old_name = given.variable.starts_with("KAFKA_CFG_") && draft.get("ssl.client.auth").is_none();
+        if is_old_name && given.value.trim() != "required" && is_affected {
+            let text = "recent releases of the old image ignore it, and ask clients for certificates";
+            draft.out.errors.push(format!("{}: {text}; remove it, or write KAFKA_TLS_CLIENT_AUTH", given.variable));
+        }
         client_auth(draft, "ssl.client.auth", &given);
     }
     let own = ["KAFKA_TLS_TYPE", "KAFKA_TLS_TRUSTSTORE_FILE", "KAFKA_CERTIFICATE_PASSWORD"];

@@ -125,6 +125,8 @@ fn stores_are_found_where_the_images_have_them() {
     let pem = ["keystore.key=k", "keystore.pem=c", "truststore.pem=t"];
     let pem = pem.map(|file| format!("/opt/bitnami/kafka/config/certs/kafka.{file}"));
     let pem = [BITNAMI, &[TLS, "KAFKA_TLS_TYPE=PEM", &pem[0], &pem[1], &pem[2]]].concat();
+    let errors = translated(&jks, &["KAFKA_CFG_TLS_CLIENT_AUTH=none"]).errors;
+    assert!(errors[0].starts_with("KAFKA_CFG_TLS_CLIENT_AUTH: recent releases"), "{errors:?}");
     let copy = "KAFKA_CFG_SSL_TRUSTSTORE_LOCATION=/opt/bitnami/kafka/config/t";
     check_configs(&[
         (&ssl, &["KAFKA_SSL_KEYSTORE_FILENAME=k.jks"], "ssl.keystore.location=/etc/kafka/secrets/k.jks"),
@@ -132,6 +134,8 @@ fn stores_are_found_where_the_images_have_them() {
         (&ssl, &["KAFKA_SSL_TRUSTSTORE_FILENAME=a", "KAFKA_SSL_TRUSTSTORE_LOCATION=/b"], "ssl.truststore.location=/b"),
         (&jks, &[], "ssl.keystore.location=/bitnami/kafka/config/certs/kafka.keystore.jks"),
         (&jks, &[], "ssl.client.auth=required"),
+        (&jks, &["KAFKA_CFG_TLS_CLIENT_AUTH=none", "KAFKA_TLS_CLIENT_AUTH=none"], "ssl.client.auth=none"),
+        (BITNAMI, &["KAFKA_CFG_TLS_CLIENT_AUTH=none"], "ssl.client.auth"),
         (&jks, &["KAFKA_TLS_CLIENT_CLIENT_AUTH=none"], "listener.name.client.ssl.client.auth=none"),
         (&jks, &["KAFKA_CERTIFICATE_PASSWORD=p"], "ssl.truststore.password=p"),
         (&jks, &[copy, "/bitnami/kafka/config/t="], "ssl.truststore.location=/bitnami/kafka/config/t"),
@@ -215,7 +219,6 @@ fn what_cannot_be_followed_is_named() {
             "error KAFKA_CLIENT_PASSWORDS is missing",
         ),
         (BITNAMI, &["KAFKA_SSL_CLIENT_AUTH=none"], "error KAFKA_SSL_CLIENT_AUTH: the old image ignores it"),
-        (BITNAMI, &["KAFKA_CFG_TLS_CLIENT_AUTH=none"], "error KAFKA_CFG_TLS_CLIENT_AUTH: recent releases"),
         (BITNAMI, &["KAFKA_LOG_RETENTION_MS=1"], "error KAFKA_LOG_RETENTION_MS: the old image ignores it"),
         (
             BITNAMI,

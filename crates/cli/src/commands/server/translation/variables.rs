@@ -294,10 +294,6 @@ pub(super) fn sort(draft: &mut Draft<'_>, variables: &Variables) {
 fn sort_one(draft: &mut Draft<'_>, variable: &str, value: &str) {
     let alias = ALIASES.iter().find(|(old, _)| draft.is_bitnami && *old == variable);
     let mut name = alias.map_or(variable, |(_, new)| new);
-    if alias.is_some() && name == "KAFKA_TLS_CLIENT_AUTH" && !["", "required"].contains(&value.trim()) {
-        let text = "recent releases of the old image ignore it, and ask clients for certificates";
-        return draft.out.errors.push(format!("{variable}: {text}; remove it, or write {name}"));
-    }
     let mut value = value.to_owned();
     if let Some(stem) = name.strip_suffix("_FILE").filter(|stem| !is_known(name) && is_known(stem)) {
         let Some(text) = (!value.is_empty()).then(|| draft.text_in(variable, &value, "")).flatten() else { return };
