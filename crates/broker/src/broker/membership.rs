@@ -11,6 +11,8 @@
 //!
 //! Source: Kafka `BrokerLifecycleManager`.
 
+use std::sync::atomic::{AtomicI64, Ordering};
+
 use metadata::{
     config::{ServerConfig, server::Listener},
     controller::features,
@@ -108,6 +110,8 @@ struct State {
 #[derive(Debug)]
 pub struct Membership {
     introduction: BrokerRegistrationRequest<'static>,
+    /// What the log directories say about the last stop. That is known only once the metadata are read.
+    previous_epoch: AtomicI64,
     interval_ms: u64,
     session_ms: u64,
     state: Mutex<State>,
@@ -142,13 +146,19 @@ impl Membership {
             heard_at: begun,
             session: Session { ends: begun, is_over: true, in_doubt_until: begun, in_touch_from: begun },
         };
-        Self { introduction, interval_ms: interval_ms.max(1), session_ms, state: Mutex::new(state) }
+        let previous_epoch = AtomicI64::new(introduction.previous_broker_epoch);
+        Self { introduction, previous_epoch, interval_ms: interval_ms.max(1), session_ms, state: Mutex::new(state) }
     }
 
     /// The id of this process, sent with its registration.
     #[must_use]
     pub fn incarnation(&self) -> Uuid {
         self.introduction.incarnation_id
+    }
+
+    /// Sets what the broker says about its last stop when it registers.
+    pub(crate) fn set_previous_epoch(&self, epoch: i64) {
+        self.previous_epoch.store(epoch, Ordering::Release);
     }
 
     /// The epoch of the registration; -1 before the broker has registered.
@@ -267,7 +277,10 @@ impl Membership {
         if state.asked.is_none() && (state.due <= speaker.now || has_news) {
             state.told = speaker.applied;
             state.asked = match state.stage {
-                Stage::Joining => speaker.ask(self.introduction.clone()),
+                Stage::Joining => speaker.ask(BrokerRegistrationRequest {
+                    previous_broker_epoch: self.previous_epoch.load(Ordering::Acquire),
+                    ..self.introduction.clone()
+                }),
                 Stage::Member | Stage::Leaving => speaker.ask(BrokerHeartbeatRequest {
                     broker_id: speaker.id,
                     broker_epoch: state.epoch,
@@ -381,6 +394,6 @@ pub(crate) fn introduction(
         rack: config.rack.clone().map(Into::into),
         is_migrating_zk_broker: false,
         log_dirs: dirs.online().map(|dir| dir.id).collect(),
-        previous_broker_epoch: dirs.previous_epoch(),
+        previous_broker_epoch: -1,
     }
 }

@@ -359,7 +359,7 @@ impl LogDirs {
 
     /// The broker epoch of the last run, if that run stopped cleanly in all of `log.dirs`. Otherwise it is -1, or
     /// [`EMPTY_DISK_EPOCH`] if the directories do not show that they are the old ones: a voter may format a new disk
-    /// with its old id, and an old `metadata.version` has no ids.
+    /// with its old id, and an old `metadata.version` has no ids. Call this after [`begin`](Self::begin).
     ///
     /// Source: Kafka `LogManager.readBrokerEpochFromCleanShutdownFiles`.
     #[must_use]

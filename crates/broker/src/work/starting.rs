@@ -99,6 +99,7 @@ impl Node {
             let used = partitions.filter_map(|partition| partition.directory(self.broker_id)).collect();
             let incarnation = self.broker.membership.incarnation();
             self.replicas.dirs.begin(registered.map(|last| &**last), &used, incarnation)?;
+            self.broker.membership.set_previous_epoch(self.replicas.dirs.previous_epoch());
             self.cordon_dirs(now);
             self.note_loaded();
             self.start.has_begun.store(true, Ordering::Release);

@@ -201,7 +201,7 @@ pub(super) fn is_of_zookeeper(dir: &Path, config: &ServerConfig) -> bool {
 ///
 /// A read-only directory counts only if it is new, because a node can run without a disk that has failed.
 pub(crate) fn refusal(dir: &Path, is_new: bool) -> Option<String> {
-    let existing = dir.ancestors().find(|path| path.exists())?;
+    let existing = dir.ancestors().chain([Path::new(".")]).find(|path| path.exists())?;
     let inside = fs::read_dir(dir).into_iter().flatten().flatten();
     let inside = inside.filter(|entry| entry.file_name() == ".lock" || entry.file_name() == "__cluster_metadata-0");
     [existing.to_owned()].into_iter().chain(inside.map(|entry| entry.path())).find_map(|path| {

@@ -114,7 +114,9 @@ fn a_volume_of_bitnamis_image_gets_the_line_for_its_user() {
 
 #[test]
 fn a_directory_that_cannot_be_created_outside_all_volumes_gets_a_volume() {
-    let Some(kafka) = container("KAFKA_LOG_DIRS=opt/data") else { return };
+    let Some(mut kafka) = container("KAFKA_LOG_DIRS=opt/data") else { return };
+    refusal(&kafka, 9092, "--from-env", "Permission denied");
+    kafka.set(&format!("KAFKA_LOG_DIRS={}", kafka.path("opt/data").display()));
     refusal(&kafka, 9092, "--from-env", "opt/data is in no volume: name a directory of a volume");
 }
 
