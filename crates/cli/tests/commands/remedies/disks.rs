@@ -266,7 +266,8 @@ fn with_mounts_a_log_that_has_no_room_to_open_is_offline_until_files_are_deleted
     site.wait_for_brokers(2);
     site.create("single", "--replica-assignment 2");
     site.produce("single", "a\n");
-    succeeds(&format!("kill $(cat {pid})"), "");
+    // A clean stop would leave a file whose space the start can use.
+    succeeds(&format!("kill -9 $(cat {pid})"), "");
     site.until(|| (site.log(1).matches("a broker has registered broker=2").count() == 2).then_some(()));
     let problem = site.problem("disk_full", "needs space to open logs");
     assert!(problem.page.contains("stopped") && problem.text.contains("single"), "{}", problem.page);
