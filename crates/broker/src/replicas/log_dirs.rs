@@ -249,7 +249,8 @@ impl LogDirs {
         let is_new = |dir: &Arc<DataDir>| last.is_some_and(|last| !last.log_dirs.contains(&dir.id) || !is_used(dir));
         self.has_newcomer.store(self.data.iter().any(is_new), Ordering::Relaxed);
         let is_ours = self.metadata.log_dir.begin(last.map(|last| last.incarnation_id), incarnation)?;
-        let note = |dir: &DataDir, is_ours: bool| dir.is_familiar.store(is_ours && last.is_some(), Ordering::Relaxed);
+        let has_registered = self.metadata.log_dir.has_registered_before();
+        let note = |dir: &DataDir, is_ours: bool| dir.is_familiar.store(is_ours && has_registered, Ordering::Relaxed);
         note(&self.metadata, is_ours);
         for dir in self.data.iter().filter(|dir| !Arc::ptr_eq(dir, &self.metadata)) {
             if let Err(error) = dir.log_dir.begin_beside(&self.metadata.log_dir).map(|is_ours| note(dir, is_ours)) {

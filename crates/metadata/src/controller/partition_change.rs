@@ -276,7 +276,7 @@ impl<'a> PartitionChange<'a> {
         // The others in the list may have stopped long before the leader, which has had no reason to change the ISR
         // since. If there are enough replicas, one outside the list may then have more than they.
         let may_be_outdated = is_nobody_eligible
-            && self.emptied.is_some_and(|broker| known.contains(&broker))
+            && self.emptied.is_some_and(|broker| known.contains(&broker) || held(&broker))
             && self.replicas.len() >= self.min_isr + 2;
         known.retain(|&broker| self.replicas.contains(&broker) && self.emptied != Some(broker));
         let is_led_again = leader >= BrokerId(0) && self.partition.leader.is_none();

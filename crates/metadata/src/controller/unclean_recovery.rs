@@ -15,8 +15,8 @@
 //! The partition waits for each replica that was in sync ([`PartitionImage::last_known_elr`]), because only that one
 //! may have the last acknowledged records. It does not wait for a replica whose disk was replaced, or whose broker was
 //! unregistered. (One that is unregistered while it is eligible stays so, as in Apache Kafka.) If all that were in sync
-//! are gone like that, any other replica may have the most records, so it waits for all of them. It also does so if one
-//! is gone, and there are two more replicas than `min.insync.replicas`: the others in the list may be long outdated.
+//! are gone like that, any other replica may have the most records, so it waits for all of them. It also does so if the
+//! last one is gone, and there are two more replicas than `min.insync.replicas`: the others may be long outdated.
 //!
 //! Replicas on active brokers are always asked, because an in-sync replica may have come back from an old copy of its
 //! disk. That includes a replica that has left its place because its disk is full. If it has the longest log, the

@@ -58,6 +58,13 @@ impl LogDir {
         }
     }
 
+    /// Whether an earlier incarnation in this one's series has registered. Call this after [`begin`](Self::begin).
+    #[must_use]
+    pub fn has_registered_before(&self) -> bool {
+        let Manifest { incarnation, lineage, registered, .. } = &self.shared.books.lock().manifest;
+        lineage != incarnation && !registered.iter().skip(1).any(|aborted| aborted == lineage)
+    }
+
     /// Writes the manifest of this incarnation and the checkpoints, if that is still to do. No log may change before.
     pub(super) fn finish_beginning(&self) -> Result<(), DiskError> {
         let mut is_unfinished = self.is_unfinished.lock();

@@ -160,6 +160,18 @@ fn our_files_count_too_where_the_disk_was_away_for_some_starts() {
 }
 
 #[test]
+fn a_new_disk_stays_new_until_one_of_its_incarnations_has_registered() {
+    let disk = formatted(1);
+    // Incarnation 9 ran on the old disk. 1, 2, 4 and 5 end before they register.
+    for (last, next, expected) in [(9, 1, false), (9, 2, false), (9, 3, false), (3, 4, true), (3, 5, true)] {
+        let dir = open(&disk);
+        dir.begin(Some(Uuid([last; 16])), Uuid([next; 16])).unwrap();
+        assert_eq!(dir.has_registered_before(), expected, "incarnation {next}");
+        disk.kill();
+    }
+}
+
+#[test]
 fn a_further_directory_that_is_full_at_the_start_opens_its_logs_once_there_is_room() {
     for crashes in [false, true] {
         let (home, disk) = (formatted(1), formatted(2));

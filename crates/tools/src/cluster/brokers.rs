@@ -13,7 +13,9 @@ use protocol::{
 use tls::findings::Findings;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{ANSWER_TIMEOUT, Limits, join_all, remote_storage::Troubles, replica_lag::holder, snapshot::late};
+use super::{
+    ANSWER_TIMEOUT, DiskTrouble, Limits, join_all, remote_storage::Troubles, replica_lag::holder, snapshot::late,
+};
 use crate::human;
 
 /// From this part of a disk on, it is about to be full.
@@ -49,8 +51,8 @@ pub struct Brokers {
     pub(super) limits: SortedMap<BrokerId, Limits>,
     /// The brokers that cannot open their log of a partition, although its directory works.
     pub(super) offline_logs: SortedMap<TopicPartition, Vec<BrokerId>>,
-    /// Those of these logs that open once their disk has room.
-    pub(super) waiting_for_room: SortedSet<(BrokerId, TopicPartition)>,
+    /// Those of these logs that have not failed, and what they wait for.
+    pub(super) waiting_logs: SortedMap<(BrokerId, TopicPartition), DiskTrouble>,
     /// What the nodes that were asked have found out by themselves.
     pub(super) findings: SortedMap<BrokerId, Findings>,
     /// The brokers that partitions are being moved to.
@@ -193,16 +195,17 @@ impl Brokers {
     fn note_closed_logs(&mut self, id: BrokerId, closed: Vec<(TopicPartition, bool)>) {
         let is_full = self.dirs(id).iter().any(|dir| Limits::ASSUMED.is_full(dir));
         for (partition, has_failed) in closed {
-            if !has_failed && is_full {
-                self.waiting_for_room.insert((id, partition.clone()));
+            if !has_failed {
+                let trouble = if is_full { DiskTrouble::Full } else { DiskTrouble::Shortage };
+                self.waiting_logs.insert((id, partition.clone()), trouble);
             }
             self.offline_logs.entry(partition).or_default().push(id);
         }
     }
 
-    /// Whether a broker lacks the space to open its log of a partition.
-    pub(super) fn waits_for_room(&self, id: BrokerId, topic: &str, partition: i32) -> bool {
-        self.waiting_for_room.contains(&(id, TopicPartition::new(topic, partition)))
+    /// Why a broker cannot open its log of a partition, which is one of the [offline](Self::offline_logs) ones.
+    pub(super) fn why_closed(&self, id: BrokerId, topic: &str, partition: i32) -> DiskTrouble {
+        self.waiting_logs.get(&(id, TopicPartition::new(topic, partition))).copied().unwrap_or(DiskTrouble::Failed)
     }
 
     /// The brokers whose log of a partition is offline.

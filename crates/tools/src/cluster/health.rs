@@ -11,7 +11,7 @@ use protocol::{
     types::{BrokerId, TopicPartition},
 };
 
-use super::{Brokers, Sentence, TopicSettings, brokers::is_crowded, replica_lag::Lag, sentence::say};
+use super::{Brokers, DiskTrouble, Sentence, TopicSettings, brokers::is_crowded, replica_lag::Lag, sentence::say};
 use crate::human;
 
 /// The state of a partition, from good to bad.
@@ -150,8 +150,10 @@ impl Health {
             () if !brokers.up.contains(id) => Some(Why::Down),
             () if partition.offline.contains(id) && brokers.unreachable.contains(id) => Some(Why::Unreachable),
             () if partition.offline.contains(id) => Some(Why::of_offline(brokers.dirs.get(id))),
-            () if offline.contains(id) && brokers.waits_for_room(*id, topic, partition.index) => Some(Why::DiskFull),
-            () if offline.contains(id) => Some(Why::LogOffline),
+            () if offline.contains(id) => Some(match brokers.why_closed(*id, topic, partition.index) {
+                DiskTrouble::Full => Why::DiskFull,
+                DiskTrouble::Failed | DiskTrouble::Shortage => Why::LogOffline,
+            }),
             () if partition.isr.contains(id) && partition.leader != Some(*id) => None,
             () if brokers.unreachable.contains(id) => Some(Why::Unreachable),
             () if partition.isr.contains(id) => None,

@@ -298,6 +298,10 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
         let then = verb(&brokers, ", remove the cause, and restart it", ", remove the cause, and restart them");
         say![format!("look for {what} in the server log of "), brokers, then]
     };
+    let is_waiting = |one: &&UnhealthyPartition| {
+        let mut closed = one.health.missing.iter().filter(|(_, why)| **why == Why::LogOffline);
+        closed.all(|(id, _)| snapshot.brokers.waiting_logs.contains_key(&(*id, one.partition.clone())))
+    };
     let mut helps = match cause.why {
         _ if !awaited.is_empty() => {
             let because = match offline().all(|one| one.health.replicas == 1) {
@@ -313,6 +317,13 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
         }
         Why::DiskFailed => disks::replace(brokers),
         Why::DiskFull | Why::DiskUnusable => in_log("errors and warnings", brokers),
+        Why::LogOffline if cause.unhealthy.iter().all(is_waiting) => {
+            say![
+                "look for \"open a log\" in the server log of ",
+                brokers,
+                ", and remove the cause: no restart is needed"
+            ]
+        }
         Why::LogOffline => in_log("\"open a log\"", brokers),
         Why::CutOff => {
             say!["correct that: the reason follows \"this node cannot\" in the server log of ", brokers]

@@ -27,6 +27,8 @@ use super::{
 pub enum DiskTrouble {
     Full,
     Failed,
+    /// The node lacks something else for the moment, such as open files.
+    Shortage,
 }
 
 impl fmt::Display for DiskTrouble {
@@ -34,6 +36,7 @@ impl fmt::Display for DiskTrouble {
         f.write_str(match self {
             Self::Full => "is full",
             Self::Failed => "has failed",
+            Self::Shortage => "has a log that the node cannot open at the moment; its server log says why",
         })
     }
 }
@@ -68,7 +71,7 @@ impl Brokers {
         let mut asked = Self { up: self.up.clone(), unreachable: self.unreachable.clone(), ..Self::default() };
         asked.look_at(admin, ids.iter().copied()).await;
         asked.look_for_offline_logs(admin, topics, Instant::now() + ANSWER_TIMEOUT).await;
-        (self.offline_logs, self.waiting_for_room) = (asked.offline_logs, asked.waiting_for_room);
+        (self.offline_logs, self.waiting_logs) = (asked.offline_logs, asked.waiting_logs);
     }
 
     async fn ask_for_limits(&mut self, admin: &Admin, ids: Vec<BrokerId>) {
@@ -88,8 +91,7 @@ impl Brokers {
     /// Why a broker cannot write to its replica of a partition, as far as we know.
     pub fn trouble_of_replica(&self, id: BrokerId, topic: &str, partition: i32) -> Option<DiskTrouble> {
         if self.offline_logs(topic, partition).contains(&id) {
-            let is_full = self.waits_for_room(id, topic, partition);
-            return Some(if is_full { DiskTrouble::Full } else { DiskTrouble::Failed });
+            return Some(self.why_closed(id, topic, partition));
         }
         let dirs = self.dirs(id);
         let any = dirs.iter().find_map(|dir| self.trouble_of(id, dir))?;

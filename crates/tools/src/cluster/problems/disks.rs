@@ -159,7 +159,7 @@ fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sen
     let (total, free) = dir.total_bytes.zip(dir.usable_bytes).expect("the size of a crowded disk is known");
     let left = if free == 0 { "no space left".to_owned() } else { format!("{} left{remark}", human::size(free)) };
     let mut why = say![Part::Name(dir.path.clone()), " on ", id, format!(" has {left}")];
-    let has_closed_logs = snapshot.brokers.waiting_for_room.iter().any(|(broker, _)| *broker == id);
+    let has_closed_logs = snapshot.brokers.waiting_logs.keys().any(|(broker, _)| *broker == id);
     let takes_little = dir.used_bytes() < (total - free) / 10;
     if has_closed_logs {
         why.add(say!["the broker needs space to open logs, whose sizes are not known"]);
