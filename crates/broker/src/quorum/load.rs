@@ -368,7 +368,7 @@ fn open_log(
     snapshot_end: Offset,
     now: Now,
 ) -> Result<(Log, Vec<storage::OpenWarning>), storage::OpenError> {
-    // The checkpoint is outside the log's directory. If that comes from a backup, its records must not count as deleted.
+    // The checkpoint is outside the log's directory. Records that come from a backup must not count as deleted.
     if dir.checkpoint(Checkpoint::LogStart, &partition()).is_some_and(|start| start > snapshot_end) {
         dir.set_checkpoint(Checkpoint::LogStart, &partition(), snapshot_end);
     }

@@ -137,14 +137,14 @@ impl Log {
     pub fn ensure_room(&mut self, bytes: u64, now: Timestamp) -> Result<(), AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
         let is_full = |active: &Segment| active.size + bytes > u64::from(self.config.segment_bytes);
-        // By the times of its records, as in `must_roll`. By the clock, each fetch of old records would begin a segment.
+        // By the times of its records. By the clock, each fetch of old records would begin a segment.
         let is_old = |active: &Segment| match (active.first_timestamp, active.largest(&self.shared, &self.dir)) {
             (Some(first), Ok(Some((last, _)))) => first.0 >= 0 && self.is_old(first, last),
             _ => false,
         };
         if self.segments.last().is_none_or(|active| active.size > 0 && is_full(active)) {
             self.roll(self.end, now)?;
-        } else if self.segments.last().is_some_and(is_old) && self.shared.space.has_spare(bytes + ALLOCATE_AHEAD) {
+        } else if self.segments.last().is_some_and(is_old) && !self.shared.is_in_reserve() {
             // An old segment can wait for room.
             match self.try_roll(self.end, now) {
                 Err(error) if !error.may_pass() => return Err(error),
