@@ -208,7 +208,7 @@ impl Controller {
             let is_clean = clean || bugs::on("unclean-stop-is-clean");
             let event = match request.previous_epoch {
                 _ if is_clean => Event::Leaves(id),
-                EMPTY_DISK_EPOCH => Event::ReturnsEmpty(id),
+                EMPTY_DISK_EPOCH if !bugs::on("last-leader-empties-others") => Event::ReturnsEmpty(id),
                 _ => Event::Died(id),
             };
             self.partition_changes(event, &mut records);
