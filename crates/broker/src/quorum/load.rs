@@ -136,9 +136,9 @@ impl fmt::Display for LoadError {
             ),
             Self::Short { dir, end, mark, committed } => write!(
                 f,
-                "the metadata log {} ends at offset {end}, but it was committed up to {committed}: files are missing or \
-                 cut short. This node knows no other controller, so it would forget the newer topics, users and ACLs. \
-                 Put the files back. To give these changes up instead, delete {}",
+                "the metadata log {} ends at offset {end}, but it was committed up to {committed}: files are missing \
+                 or cut short. This node knows no other controller, so it would forget the newer topics, users and \
+                 ACLs. Put the files back. To give these changes up instead, delete {}",
                 dir.display(),
                 mark.display()
             ),
