@@ -10,6 +10,8 @@ use super::{Node, OpenError};
 #[derive(Debug, Default)]
 pub(crate) struct Start {
     pub(crate) has_begun: AtomicBool,
+    /// When the start tries again to write its files, if the disk had no room for them.
+    pub(crate) retry_at: Mutex<Option<Monotonic>>,
     pub(crate) is_up: AtomicBool,
     pub(crate) failed: Mutex<Option<OpenError>>,
 }

@@ -23,7 +23,8 @@ impl Node {
         let authorizer = self.authorizer.as_ref().filter(|_| !self.published.is_loaded());
         let advice = authorizer.and_then(|authorizer| authorizer.advice());
         // A node without room neither stands for election nor joins.
-        let more = self.quorum.why_no_room().into_iter().chain(advice);
+        let waits = self.start.retry_at.lock().map(|_| self.quorum.advice_for_room());
+        let more = waits.or_else(|| self.quorum.why_no_room()).into_iter().chain(advice);
         more.fold(self.why_not_up(), |said, more| format!("{said}. Also, {more}"))
     }
 

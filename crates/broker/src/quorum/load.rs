@@ -66,6 +66,13 @@ pub enum LoadError {
         /// What is wrong with it.
         reason: String,
     },
+    /// The log or its snapshot cannot be read to its end.
+    Damaged {
+        /// The directory of the metadata log.
+        dir: PathBuf,
+        /// Where and how.
+        reason: String,
+    },
     /// Nothing names the voters of the quorum.
     NoVoters {
         /// The log directory.
@@ -114,6 +121,12 @@ impl fmt::Display for LoadError {
             Self::Disk(error) => error.fmt(f),
             Self::Content { path, reason } => write!(f, "{}: {reason}", path.display()),
             Self::Record { offset, reason } => write!(f, "the metadata log at offset {offset}: {reason}"),
+            Self::Damaged { dir, reason } => write!(
+                f,
+                "the metadata log is damaged or cut short: {reason}. If other controllers have the metadata, move {} \
+                 away on this node only, and start it again. Otherwise put that directory back from a backup",
+                dir.display()
+            ),
             Self::NoVoters { dir } => write!(
                 f,
                 "{}: there is no voter: format the directory with --standalone, or set controller.quorum.voters or \
@@ -204,10 +217,15 @@ pub fn load(
         tracing::warn!(%warning, "opened the metadata log");
     }
     // The snapshot came from the leader, and this node stopped before it had truncated its own log.
-    let is_outdated =
-        log.end() < snapshot_end || epoch_at(&log, snapshot_end)?.is_some_and(|epoch| epoch < control.last_epoch());
+    let damaged = |error: WalkError| match error {
+        WalkError::Disk(error) => LoadError::Disk(error),
+        WalkError::At { .. } => LoadError::Damaged { dir: path.clone(), reason: error.to_string() },
+    };
+    let is_outdated = log.end() < snapshot_end
+        || epoch_at(&log, snapshot_end).map_err(damaged)?.is_some_and(|epoch| epoch < control.last_epoch());
     if !is_outdated {
-        log.walk(log.start().max(snapshot_end), |batch| control.on_loaded(batch).map_err(|error| error.to_string()))?;
+        let each = |batch: &RecordBatch<'_>| control.on_loaded(batch).map_err(|error| error.to_string());
+        log.walk(log.start().max(snapshot_end), each).map_err(damaged)?;
     }
     let (end, committed) = (control.next_offset(), marks::read_committed(&*disk, &path));
     committed.inspect(|(end, epoch)| control.on_committed(*end, *epoch));
@@ -385,7 +403,7 @@ fn open_log(
 }
 
 /// The epoch of the record at `offset`, if there is one. Read from the record, because the file of epochs may be older.
-fn epoch_at(log: &Log, offset: Offset) -> Result<Option<LeaderEpoch>, LoadError> {
+fn epoch_at(log: &Log, offset: Offset) -> Result<Option<LeaderEpoch>, WalkError> {
     let mut epoch = None;
     let read = |at, bytes| Ok::<_, storage::ReadError>(log.read(at, bytes, log.end(), true)?.map(|found| found.range));
     storage::walk(log.start().max(offset), log.end().min(offset.plus(1)), read, |batch| {
@@ -433,7 +451,8 @@ fn load_snapshot(
     let path = dir.join(id.file_name());
     let bytes = read_file(disk, &path, SNAPSHOT_BYTES_MAX)?;
     let wrong = |reason: String| LoadError::Content { path: path.clone(), reason };
-    let snapshot = Snapshot::read(&bytes).map_err(|error| wrong(error.to_string()))?;
+    let damaged = |error| LoadError::Damaged { dir: dir.to_owned(), reason: format!("{}: {error}", id.file_name()) };
+    let snapshot = Snapshot::read(&bytes).map_err(damaged)?;
     each(id, &snapshot).map_err(wrong)?;
     let mut image = Image::default();
     for value in snapshot.records() {

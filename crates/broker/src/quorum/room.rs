@@ -55,15 +55,12 @@ impl Replica {
 impl Quorum {
     /// Says so if the disk has too little space for a start.
     pub(crate) fn why_no_room(&self) -> Option<String> {
-        let is_full =
-            self.disk.space(&self.dir).is_ok_and(|(free, _)| free < SPARE_BYTES) || !self.has_room_for_files();
-        let dir = self.dir.display();
-        is_full.then(|| format!("the disk of {dir} is full, and its reserve is gone; free at least 1 MiB"))
+        let is_short = self.disk.space(&self.dir).is_ok_and(|(free, _)| free < SPARE_BYTES);
+        (is_short || !self.replica.lock().log.has_room_to_cut(0)).then(|| self.advice_for_room())
     }
 
-    /// Whether the small files of a start fit on the disk.
-    pub(crate) fn has_room_for_files(&self) -> bool {
-        self.replica.lock().log.has_room_to_cut(0)
+    pub(crate) fn advice_for_room(&self) -> String {
+        format!("the disk of {} is full, and its reserve is gone; free at least 1 MiB", self.dir.display())
     }
 
     /// Drops the data of a response if there is no room for it.

@@ -236,7 +236,8 @@ impl LogDirs {
     /// - `used`: the directories with replicas of this node, according to the metadata.
     ///
     /// # Errors
-    /// The disk of the metadata log failed. Any other directory that fails goes offline.
+    /// The disk of the metadata log failed, or is full; then a later call may succeed. Any other directory that fails
+    /// goes offline.
     pub fn begin(
         &self,
         last: Option<&BrokerRegistration>,
@@ -364,12 +365,15 @@ impl LogDirs {
     ///
     /// Source: Kafka `LogManager.readBrokerEpochFromCleanShutdownFiles`.
     #[must_use]
-    pub fn previous_epoch(&self) -> i64 {
+    pub fn previous_epoch(&self, last: Option<&BrokerRegistration>) -> i64 {
         let epochs = self.data.iter().map(|dir| dir.log_dir.clean_shutdown().map_or(-1, |clean| clean.broker_epoch));
         let mut epochs = epochs.collect::<Vec<_>>();
         epochs.dedup();
         let is_empty = |dir: &Arc<DataDir>| !dir.has_logs() && !dir.is_familiar.load(Ordering::Relaxed);
-        let is_voters_and_empty = |dir| Arc::ptr_eq(dir, &self.metadata) && is_empty(dir);
+        // The controller tells by itself which partitions a directory with a new id has lost.
+        let may_be_known = |id| last.is_none_or(|last| last.log_dirs.is_empty() || last.log_dirs.contains(id));
+        let is_voters_and_empty =
+            |dir| Arc::ptr_eq(dir, &self.metadata) && is_empty(dir) && may_be_known(&self.metadata.id);
         match epochs[..] {
             [epoch] if self.unusable.is_empty() && epoch >= 0 => epoch,
             _ if self.data.iter().all(is_empty) || self.data.iter().any(is_voters_and_empty) => EMPTY_DISK_EPOCH,

@@ -54,6 +54,7 @@ impl Node {
             role,
             self.registrar.retry_at(now.mono),
             self.joiner.as_ref().and_then(|joiner| joiner.retry_at(now.mono)),
+            self.start.retry_at.lock().filter(|at| *at > now.mono),
             self.controller.due(),
             self.controller.failure_detector.due(),
             compare_at,

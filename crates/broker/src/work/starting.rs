@@ -22,6 +22,9 @@ use storage::{Disk, disk::wait_in_shortage};
 
 use crate::node::{Node, OpenError};
 
+/// How long a start waits before it tries a full disk again.
+const ROOM_RETRY_MS: u64 = 500;
+
 impl Node {
     /// Opens the node that `config` describes on `disk`, which must be formatted: locks its directories and opens the
     /// metadata log.
@@ -89,17 +92,25 @@ impl Node {
             if !self.quorum.has_caught_up() || self.metadata_offset() < self.quorum.status().high_watermark {
                 return Ok(());
             }
-            // The manifest needs new files. A node with others waits for room. In the meantime it may become the active
-            // controller, so it needs the users and ACLs.
-            if !self.quorum.is_alone() && !self.quorum.has_room_for_files() {
-                self.note_loaded();
+            if self.start.retry_at.lock().is_some_and(|at| now.mono < at) {
                 return Ok(());
             }
             let partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
             let used = partitions.filter_map(|partition| partition.directory(self.broker_id)).collect();
             let incarnation = self.broker.membership.incarnation();
-            self.replicas.dirs.begin(registered.map(|last| &**last), &used, incarnation)?;
-            self.broker.membership.set_previous_epoch(self.replicas.dirs.previous_epoch());
+            let last = registered.map(|last| &**last);
+            match self.replicas.dirs.begin(last, &used, incarnation) {
+                // No estimate comes first: a node frees nothing until it has started, so it must start if it can.
+                Err(error) if error.is_full() && !self.quorum.is_alone() => {
+                    *self.start.retry_at.lock() = Some(now.mono.plus_ms(ROOM_RETRY_MS));
+                    // In the meantime it may become the active controller, so it needs the users and ACLs.
+                    self.note_loaded();
+                    return Ok(());
+                }
+                begun => begun?,
+            }
+            *self.start.retry_at.lock() = None;
+            self.broker.membership.set_previous_epoch(self.replicas.dirs.previous_epoch(last));
             self.cordon_dirs(now);
             self.note_loaded();
             self.start.has_begun.store(true, Ordering::Release);

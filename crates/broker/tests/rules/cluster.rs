@@ -218,15 +218,19 @@ impl Cluster {
 
     /// Starts a node on what its disk has.
     pub(crate) fn start(&mut self, at: usize) {
+        self.try_to_start(at).expect("a node starts");
+    }
+
+    pub(crate) fn try_to_start(&mut self, at: usize) -> Result<(), broker::node::OpenError> {
         let member = &mut self.members[at];
         let seed = member.disk.changes() * 10 + at as u64;
         let archive = Arc::new(member.archive.as_ref().unwrap_or(&self.archive).clone());
         let own = Arc::new(member.disk.clone());
         let disk = Arc::new(MountedDisk::new(own, Path::new("/archive"), archive));
-        let node = Node::open(member.config.clone(), disk, seed, self.now);
-        let node = Arc::new(node.expect("a node starts"));
+        let node = Arc::new(Node::open(member.config.clone(), disk, seed, self.now)?);
         member.running =
             Some(Running { workers_changed: LIST.iter().map(|_| Vec::new()).collect(), counted: None, node });
+        Ok(())
     }
 
     /// Stops a node and starts it again with another configuration.

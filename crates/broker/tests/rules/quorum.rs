@@ -216,6 +216,31 @@ fn a_node_without_room_says_so_while_it_finds_no_controller() {
     assert!(said.contains("active controller") && said.contains("is full"), "{said}");
 }
 
+/// Only a node that is up deletes segments, so it must not wait for more room than its start takes.
+#[test]
+fn a_node_starts_as_soon_as_its_files_fit() {
+    let mut cluster = Cluster::new(3, &NO_RESERVE);
+    cluster.until("a cluster of three", is_agreed);
+    let full = (cluster.controller().expect("there is one") + 1) % 3;
+    assert_eq!(make(&mut cluster, (full + 1) % 3, "many"), ErrorCode::NONE);
+    pass(&mut cluster, LONG_MS);
+    cluster.kill(full);
+    pass(&mut cluster, LONG_MS);
+    fill(&cluster, full);
+    cluster.start(full);
+    let (_, capacity) = cluster.members[full].disk.space(Path::new(DIR)).expect("a disk");
+    // Each step lets another write of the start fail.
+    let started = (0..16_000).step_by(500).find(|more| {
+        cluster.members[full].disk.set_capacity(capacity + more);
+        pass(&mut cluster, 600);
+        assert_eq!(cluster.node(full).trouble(), None);
+        cluster.node(full).is_up()
+    });
+    assert!(started.is_some_and(|more| more > 0), "{started:?}: {}", cluster.node(full).still_missing());
+    cluster.members[full].disk.set_capacity(u64::MAX);
+    cluster.until("a cluster of three", is_agreed);
+}
+
 #[test]
 fn a_former_leader_without_room_keeps_its_uncommitted_records_until_there_is_some() {
     let snapshots = [("metadata.log.max.record.bytes.between.snapshots", "1"), ("metadata.max.retention.bytes", "1")];

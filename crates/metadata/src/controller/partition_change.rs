@@ -166,7 +166,9 @@ impl<'a> PartitionChange<'a> {
     /// Ends a reassignment if all new replicas are in sync. One that reduces the number of replicas also waits until
     /// all that stay are in sync, so that the ISR does not become smaller than it has to.
     fn complete_reassignment(&mut self) {
-        if self.removing.is_empty() && self.adding.is_empty() {
+        // An ISR that only names the logs to compare does not show who has all records.
+        let is_in_doubt = is_isr_in_doubt(self.partition) || self.emptied.is_some();
+        if self.removing.is_empty() && self.adding.is_empty() || is_in_doubt {
             return;
         }
         let staying = |brokers: &[BrokerId]| -> Vec<BrokerId> {

@@ -28,13 +28,17 @@ impl LogDir {
     /// records.
     ///
     /// # Errors
-    /// The disk failed.
+    /// The disk failed, or it is full. If it is full, call this again later: it goes on where it stopped.
     pub fn begin(&self, last: Option<Uuid>, incarnation: Uuid) -> Result<bool, DiskError> {
         let last = last.unwrap_or(Uuid::ZERO);
         let begun = Manifest { incarnation, lineage: incarnation, registered: vec![last], ..Manifest::default() };
-        let trusted = self.begin_manifest(begun, |found| found.since(last))?;
+        // A second reading could find the manifest of the first attempt, and trust it.
+        let is_unfinished = *self.is_unfinished.lock();
+        if !is_unfinished {
+            self.begin_manifest(begun, |found| found.since(last))?;
+        }
         self.finish_beginning()?;
-        Ok(trusted)
+        Ok(self.shared.books.lock().trusted)
     }
 
     /// Does the same in another directory of the node, after that of the metadata log. This directory may have been

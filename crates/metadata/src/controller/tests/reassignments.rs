@@ -10,7 +10,11 @@ use super::*;
 use crate::{controller::alter_partition_reassignments::list, image::PartitionImage};
 
 /// Asks for other brokers for partition 0 of `t`; `None` cancels.
-fn reassign(world: &mut World, replicas: Option<&[i32]>, allow_replication_factor_change: bool) -> ErrorCode {
+pub(super) fn reassign(
+    world: &mut World,
+    replicas: Option<&[i32]>,
+    allow_replication_factor_change: bool,
+) -> ErrorCode {
     let partitions = vec![ReassignablePartition { partition_index: 0, replicas: replicas.map(ids) }];
     let request = AlterPartitionReassignmentsRequest {
         timeout_ms: 1,
@@ -21,7 +25,7 @@ fn reassign(world: &mut World, replicas: Option<&[i32]>, allow_replication_facto
 }
 
 /// The leader reports this ISR.
-fn agree(world: &mut World, isr: &[i32]) -> PartitionImage {
+pub(super) fn agree(world: &mut World, isr: &[i32]) -> PartitionImage {
     let partition = world.partition("t", 0);
     let leader = partition.leader.unwrap();
     let wish = protocol::messages::alter_partition::RequestPartitionData {

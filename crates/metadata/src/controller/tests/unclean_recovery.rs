@@ -7,7 +7,10 @@ use protocol::{
     types::LeaderEpoch,
 };
 
-use super::*;
+use super::{
+    reassignments::{agree, reassign},
+    *,
+};
 use crate::{
     controller::{
         brokers::EMPTY_DISK_EPOCH,
@@ -375,6 +378,26 @@ fn a_new_disk_with_the_id_of_the_old_one_empties_nobody() {
         restart(&mut world, 1);
         answer(&mut world, 1, 0, 100);
         assert_eq!(leader(&world), Some(1));
+    }
+}
+
+#[test]
+fn a_move_does_not_end_before_the_logs_are_compared() {
+    // The disk that was replaced held the log of 1, or only other logs.
+    for (has_elr, own_end, leads) in [(true, 300, 1), (false, 300, 1), (true, 0, 2), (false, 0, 2)] {
+        let mut world = World::of(3);
+        switch(&mut world, has_elr);
+        world.create_on("t", &[&[1]]);
+        assert_eq!(reassign(&mut world, Some(&[2]), false), protocol::ErrorCode::NONE);
+        let request = BrokerRegistrationRequest { previous_epoch: EMPTY_DISK_EPOCH, ..registration_of(1, 0xee) };
+        let outcome = world.controller.register_broker(&request, Former::Gone, Offset(world.log_end)).unwrap();
+        world.apply(outcome);
+        world.beat(1, false);
+        assert_eq!((leader(&world), world.partition("t", 0).replicas), (None, ids(&[2, 1])), "{has_elr}");
+        answer(&mut world, 2, 0, 100);
+        answer(&mut world, 1, if own_end > 0 { 0 } else { -1 }, own_end);
+        assert_eq!(leader(&world), Some(leads), "{has_elr}");
+        assert_eq!(agree(&mut world, &[leads, 3 - leads][..3 - leads as usize]).replicas, ids(&[2]), "{has_elr}");
     }
 }
 
