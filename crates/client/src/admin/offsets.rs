@@ -99,19 +99,6 @@ impl Admin {
         Ok(ends.filter_map(|(partition, end)| Some((partition, end.ok()?))).collect())
     }
 
-    /// Those of these partitions whose log on a broker is offline.
-    ///
-    /// # Errors
-    /// There was no response.
-    pub async fn offline_logs(
-        &self,
-        broker: BrokerId,
-        partitions: &SortedSet<TopicPartition>,
-    ) -> Result<Vec<TopicPartition>, AdminError> {
-        let closed = self.closed_logs(broker, partitions).await?.into_iter();
-        Ok(closed.filter(|(_, has_failed)| *has_failed).map(|(partition, _)| partition).collect())
-    }
-
     /// Those of these partitions whose log on a broker is closed, and whether it has failed. The others wait, for
     /// example for room on the disk.
     ///

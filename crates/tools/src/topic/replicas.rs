@@ -63,7 +63,7 @@ impl ReplicasPlan {
             let Some(leader) = cluster.partitions.get(name).and_then(|partition| partition.leader) else { continue };
             if cluster.brokers.get(&leader).is_some_and(|broker| broker.role != Role::Down)
                 && admin
-                    .offline_logs(leader, &[name.clone()].into_iter().collect())
+                    .closed_logs(leader, &[name.clone()].into_iter().collect())
                     .await
                     .is_ok_and(|all| !all.is_empty())
             {

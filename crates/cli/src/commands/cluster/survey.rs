@@ -186,7 +186,7 @@ async fn unopened(
     }
     let mut found = SortedMap::new();
     for (id, names) in unlisted {
-        found.extend(admin.offline_logs(id, &names).await.unwrap_or_default().into_iter().map(|name| (name, id)));
+        found.extend(admin.closed_logs(id, &names).await.unwrap_or_default().into_iter().map(|(name, _)| (name, id)));
     }
     found
 }

@@ -272,6 +272,14 @@ fn with_mounts_a_log_that_has_no_room_to_open_is_offline_until_files_are_deleted
     let problem = site.problem("disk_full", "needs space to open logs");
     assert!(problem.page.contains("stopped") && problem.text.contains("single"), "{}", problem.page);
     assert!(site.ok("topic describe single").contains("a disk of broker 2 is full"));
+    // No plan may take it for empty.
+    for (line, words) in [
+        ("topic replicas single --partition 0 --brokers 1 --yes", "cannot open the log of single-0"),
+        ("cluster drain 2 --dry-run", "the log of single-0 cannot be opened"),
+    ] {
+        let said = String::from_utf8(site.run(line, "").stderr).unwrap();
+        assert!(said.contains(words), "{line}: {said}");
+    }
     fs::remove_file(format!("/proc/{}/root{data}/filler", site.pid(2))).unwrap();
     has_room_again(&site);
     assert_eq!(site.ok("consume single"), "a\n");
