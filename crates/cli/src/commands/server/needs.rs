@@ -131,16 +131,22 @@ pub(super) fn check(config: &ServerConfig, about: &dyn Fn(&str, &str) -> String,
         // The node that runs there has another user, and a `chown` would take its files away.
         if storage::log_dir::holder(Path::new(dir)).is_some() && Use::of_dir(Path::new(dir)).is_denied() {
             found.notes.push(format!("this user may not write to {dir}; run --check as the user of the node"));
-        } else if dir == config.metadata_log_dir {
+        } else if dir != config.metadata_log_dir {
+            found.warnings.push(about(dir, &format!("{dir} may go offline: {text}")));
+        } else if let Some(text) = first_obstacle(Path::new(dir), |path| !is_of_topic(Path::new(dir), path)) {
             found.errors.push(about(dir, &text));
         } else {
-            found.warnings.push(about(dir, &format!("{dir} may go offline: {text}")));
+            found.warnings.push(about(dir, &format!("a partition may go offline, or stop the node later: {text}")));
         }
     }
 }
 
 /// The first thing in a formatted directory that this user may not use.
 pub(super) fn obstacle(dir: &Path) -> Option<String> {
+    first_obstacle(dir, |_| true)
+}
+
+fn first_obstacle(dir: &Path, counts: impl Fn(&Path) -> bool) -> Option<String> {
     if is_unformatted(dir) {
         return None;
     }
@@ -148,7 +154,14 @@ pub(super) fn obstacle(dir: &Path) -> Option<String> {
     if machine::is_read_only(dir) {
         return Some(cannot(dir, Errno::ROFS));
     }
-    uses_of_dir(dir).into_iter().find(Use::is_denied).map(|denied| cannot(&denied.path, Errno::ACCESS))
+    let denied = uses_of_dir(dir).into_iter().find(|it| counts(&it.path) && it.is_denied())?;
+    Some(cannot(&denied.path, Errno::ACCESS))
+}
+
+/// Whether a path in a log directory belongs to a partition other than the metadata log.
+fn is_of_topic(dir: &Path, path: &Path) -> bool {
+    let top = path.strip_prefix(dir).ok().and_then(|inside| inside.iter().next());
+    top.is_some_and(|name| name != "__cluster_metadata-0" && dir.join(name).is_dir())
 }
 
 fn is_unformatted(dir: &Path) -> bool {

@@ -59,10 +59,11 @@ pub(super) fn plan(config: &ServerConfig, wanted: &Formatting, names: &Names, fo
                  to KRaft with Apache Kafka 3.9"
             ))),
             (None, Ok(Some(meta))) if meta.node_id.0 != config.node_id => found.errors.push(format!(
-                "{}: {dir} belongs to node {}, not to node {}; give each node its own id and volume",
+                "{}: {dir} belongs to node {owner}, not to node {}; if this is that node, set its id to {owner}. \
+                 Otherwise give each node its own id and volume",
                 names.of_id(),
-                meta.node_id,
-                config.node_id
+                config.node_id,
+                owner = meta.node_id
             )),
             (None, Ok(Some(meta))) => _ = formatted.get_or_insert((dir, meta.cluster_id)),
             // The node decides whether it can run without this disk.
@@ -93,10 +94,13 @@ pub(super) fn plan(config: &ServerConfig, wanted: &Formatting, names: &Names, fo
     }
     match formatted {
         Some((other, _)) if is_new && config.roles.controller && is_alone(config) => {
-            let text = format!(
-                "{other} has data, but {first} has no metadata, and there is no other controller; mount the volume \
-                 that has the metadata at {first}"
-            );
+            let has_log = |dir: &&str| Path::new(dir).join("__cluster_metadata-0").is_dir();
+            let remedy = match config.all_log_dirs().into_iter().find(has_log) {
+                Some(dir) => format!("they are in {dir}: set {} to that directory", names.of("metadata.log.dir")),
+                None => format!("mount the volume that has the metadata at {first}"),
+            };
+            let text =
+                format!("{other} has data, but {first} has no metadata, and there is no other controller; {remedy}");
             found.errors.push(names.about_dir(first, config, &text));
         }
         Some(_) => found.notes.extend(plan.empty.iter().map(|dir| format!("{dir} is empty, and counts as a new disk"))),

@@ -156,6 +156,18 @@ fn files_that_root_has_left_in_the_data_get_the_command_also_outside_the_image()
 }
 
 #[test]
+fn a_partition_of_another_owner_is_a_warning_because_the_node_starts() {
+    let Some(kafka) = container("KAFKA_NUM_PARTITIONS=1") else { return };
+    assert_starts(&kafka, 9092, "--from-env");
+    fs::create_dir(kafka.path("data/orders-0")).unwrap();
+    let said = server(&kafka, 9092, "--from-env --check");
+    assert!(said.contains("a partition may go offline") && said.contains("; a node starts"), "{said}");
+    assert!(!server(&kafka, 9092, "--from-env").contains("error: "));
+    follow(&kafka, &said);
+    assert!(!server(&kafka, 9092, "--from-env --check").contains("denied"));
+}
+
+#[test]
 fn a_read_only_volume_is_named_with_and_without_data() {
     let Some(kafka) = container("KAFKA_NUM_PARTITIONS=1") else { return };
     let read_only = |words: &[&str]| {

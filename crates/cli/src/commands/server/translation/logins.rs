@@ -170,6 +170,14 @@ impl Users<'_, '_> {
             let has_users = !clients.is_empty() || node.is_some();
             if !has_module && (has_users || !self.has_file) {
                 self.draft.fill(&key, &module(mechanism, node.as_ref(), &clients));
+                let differs = |(name, password): &User| clients.iter().any(|it| it.0 == *name && it.1 != *password);
+                if mechanism == Mechanism::Plain && node.as_ref().is_some_and(differs) {
+                    self.draft.out.warnings.push(format!(
+                        "a user of {} has the same name as that of the brokers, so on listener {listener} it needs \
+                         the password in {}; set {} to another name",
+                        CLIENTS.0, BROKERS.1, BROKERS.0
+                    ));
+                }
             }
         }
     }

@@ -240,6 +240,17 @@ fn what_cannot_be_followed_is_named() {
         (APACHE, &["KAFKA_LOG_DIR=/tmp/kafka-logs/a", "/tmp/kafka-logs/meta.properties="], "error KAFKA_LOG_DIR would"),
         (BITNAMI, &[LOGINS, "KAFKA_CLIENT_PASSWORDS=hunter2,b"], "error KAFKA_CLIENT_PASSWORDS needs one password"),
         (BITNAMI, &[LOGINS, "KAFKA_CLIENT_PASSWORDS_FILE=hunter2"], "error KAFKA_CLIENT_PASSWORDS_FILE must name"),
+        (
+            BITNAMI,
+            &[
+                LOGINS,
+                "KAFKA_CFG_INTER_BROKER_LISTENER_NAME=CLIENT",
+                "KAFKA_CFG_SASL_ENABLED_MECHANISMS=PLAIN",
+                "KAFKA_CLIENT_PASSWORDS=hunter2",
+                "KAFKA_INTER_BROKER_PASSWORD=hunter2b",
+            ],
+            "warning a user of KAFKA_CLIENT_USERS has the same name as that of the brokers",
+        ),
         (BITNAMI, &[TLS], "error a listener uses TLS, but there is no kafka.keystore.jks"),
         (BITNAMI, &["CLUSTER_ID=a", "KAFKA_KRAFT_CLUSTER_ID=b"], "warning CLUSTER_ID: KAFKA_KRAFT_CLUSTER_ID replaces"),
     ];
