@@ -37,7 +37,10 @@ use protocol::{
     types::BrokerId,
 };
 
-use super::{Controller, Outcome, create_partitions::AssignmentError, partition_change::PartitionChange};
+use super::{
+    Controller, Outcome, create_partitions::AssignmentError, partition_change::PartitionChange,
+    unclean_recovery::is_isr_in_doubt,
+};
 use crate::{
     Image, MetadataRecord,
     image::{PartitionImage, TopicImage},
@@ -209,8 +212,12 @@ impl Controller {
             brokers.iter().copied().filter(|broker| !partition.adding_replicas.contains(broker)).collect()
         };
         let (replicas, mut isr) = (without_new(&partition.replicas), without_new(&partition.isr));
+        let unclean = || ReassignmentError::UncleanRevert { name: topic.name.to_string(), partition: index };
+        // One of the new replicas may have the longest log.
+        if is_isr_in_doubt(partition) && isr != partition.isr && !configs.unclean {
+            return Err(unclean());
+        }
         if isr.is_empty() {
-            let unclean = || ReassignmentError::UncleanRevert { name: topic.name.to_string(), partition: index };
             isr.push(*replicas.first().filter(|_| configs.unclean).ok_or_else(unclean)?);
         }
         let (removing, adding) = (Vec::new(), Vec::new());

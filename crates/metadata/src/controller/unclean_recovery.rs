@@ -107,8 +107,9 @@ type Answers = SortedMap<BrokerId, Answer>;
 struct Leaderless {
     /// When it lost its leader, or an earlier time; `None` under an earlier controller.
     since: Option<Monotonic>,
-    /// Its leader epoch at that time.
+    /// Its leader epoch at that time, or when it last lost a replica.
     leader_epoch: LeaderEpoch,
+    replicas: Vec<BrokerId>,
     answers: Answers,
 }
 
@@ -137,7 +138,18 @@ pub(super) struct UncleanRecovery {
 
 impl Leaderless {
     fn since(since: Option<Monotonic>, partition: &PartitionImage) -> Self {
-        Self { since, leader_epoch: partition.leader_epoch, answers: Answers::new() }
+        let (leader_epoch, replicas) = (partition.leader_epoch, partition.replicas.clone());
+        Self { since, leader_epoch, replicas, answers: Answers::new() }
+    }
+
+    /// Forgets the answers of brokers that have given up their replica, also those that are on their way. Such a broker
+    /// deletes its log, and may get a replica again before the partition has a leader.
+    fn follow(&mut self, partition: &PartitionImage) {
+        if !self.replicas.iter().all(|id| partition.replicas.contains(id)) {
+            self.answers.retain(|id, _| partition.replicas.contains(id));
+            self.leader_epoch = partition.leader_epoch;
+        }
+        self.replicas.clone_from(&partition.replicas);
     }
 }
 
@@ -177,7 +189,8 @@ impl UncleanRecovery {
             Changed::Partition(key) => {
                 let partition = image.topics.by_id(key.0).and_then(|topic| topic.partitions.get(&key.1));
                 if let Some(partition) = partition.filter(|partition| is_leaderless(partition)) {
-                    self.leaderless.entry(key).or_insert_with(|| Leaderless::since(Some(self.now), partition));
+                    let known = self.leaderless.entry(key);
+                    known.or_insert_with(|| Leaderless::since(Some(self.now), partition)).follow(partition);
                 } else if self.leaderless.remove(&key).is_none() {
                     return;
                 }

@@ -401,6 +401,53 @@ fn a_move_does_not_end_before_the_logs_are_compared() {
     }
 }
 
+/// Without eligible replicas, broker 1 is the last in sync of a partition that moves, and is fenced.
+fn moving(from: &[i32], to: &[i32]) -> World {
+    let mut world = World::of(4);
+    switch(&mut world, false);
+    world.create_on("t", &[from]);
+    assert_eq!(reassign(&mut world, Some(to), false), protocol::ErrorCode::NONE);
+    agree(&mut world, &[1]);
+    set_fenced(&mut world, 1, true);
+    world
+}
+
+#[test]
+fn the_answer_of_a_replica_does_not_outlive_its_log() {
+    for is_late in [false, true] {
+        let mut world = moving(&[1, 2], &[3, 4]);
+        let question = world.controller.logs_to_compare(BrokerId(3), None, 10)[0].0;
+        let ends = [(question, Some(LogEnd { epoch: LeaderEpoch(0), offset: Offset(300) }))];
+        for wanted in [None, Some(&[3, 4][..])] {
+            if is_late == wanted.is_some() {
+                world.controller.note_log_ends(BrokerId(3), world.epoch(3), &ends);
+            }
+            assert_eq!(reassign(&mut world, wanted, false), protocol::ErrorCode::NONE);
+        }
+        restart(&mut world, 1);
+        for (id, epoch, offset) in [(1, 0, 300), (2, 0, 200), (4, -1, 0), (3, -1, 0)] {
+            answer(&mut world, id, epoch, offset);
+        }
+        assert_eq!(leader(&world), Some(1), "{is_late}");
+    }
+}
+
+#[test]
+fn the_replica_that_a_cancelled_move_leaves_alone_leads() {
+    let mut world = moving(&[1], &[2]);
+    restart(&mut world, 1);
+    assert_eq!(leader(&world), None);
+    assert_eq!(reassign(&mut world, None, false), protocol::ErrorCode::NONE);
+    assert_eq!(leader(&world), Some(1));
+}
+
+#[test]
+fn a_move_is_not_cancelled_while_a_new_replica_may_have_the_longest_log() {
+    let mut world = moving(&[1, 2], &[3, 2]);
+    restart_with_new_disk(&mut world, 1);
+    assert_eq!(reassign(&mut world, None, false), protocol::ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+}
+
 #[test]
 fn a_replica_that_crashed_long_ago_does_not_stand_for_a_lost_disk() {
     let mut world = three("1");
