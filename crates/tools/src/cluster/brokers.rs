@@ -231,6 +231,14 @@ impl Brokers {
         self.dirs.get(&id).map_or(&[], Vec::as_slice)
     }
 
+    /// The bytes of the logs in a directory of a broker. `None` if that is not known, because it has failed, or the
+    /// broker has a closed log, which no directory lists.
+    #[must_use]
+    pub fn used_bytes(&self, id: BrokerId, dir: &LogDir) -> Option<i64> {
+        let has_closed_logs = self.offline_logs.values().any(|brokers| brokers.contains(&id));
+        (dir.error.is_none() && !has_closed_logs).then(|| dir.used_bytes())
+    }
+
     /// The size of a replica, if its broker was asked and has answered.
     pub(crate) fn replica_size(&self, id: BrokerId, partition: &TopicPartition) -> Option<i64> {
         holder(self.dirs(id), partition).map(|(_, size)| size)

@@ -20,7 +20,7 @@ impl ToJson for ClusterReport {
                 json!({
                     "path": dir.path,
                     "error": dir.error.as_ref().map(ToString::to_string),
-                    "used_bytes": dir.error.is_none().then(|| dir.used_bytes()),
+                    "used_bytes": brokers.used_bytes(node.id, dir),
                     "total_bytes": dir.total_bytes,
                     "usable_bytes": dir.usable_bytes,
                     "few_inodes": brokers.few_inodes(node.id, dir),

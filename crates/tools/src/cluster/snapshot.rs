@@ -418,7 +418,7 @@ impl ClusterSnapshot {
     /// Adds up the partitions and the log directories of a broker.
     #[must_use]
     pub fn load(&self, id: BrokerId) -> BrokerLoad {
-        let used = self.brokers.dirs(id).iter().map(|dir| dir.error.is_none().then(|| dir.used_bytes()));
+        let used = self.brokers.dirs(id).iter().map(|dir| self.brokers.used_bytes(id, dir));
         BrokerLoad {
             leaders: self.partitions().filter(|partition| partition.leader == Some(id)).count(),
             replicas: self.partitions().filter(|partition| partition.replicas.contains(&id)).count(),

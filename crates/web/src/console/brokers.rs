@@ -28,7 +28,7 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
                 None => state_of("well", "● works"),
             },
             html!("{}", dir.path),
-            size(dir.error.is_none().then(|| dir.used_bytes())),
+            size(brokers.used_bytes(id, dir)),
             free(dir.usable_bytes, brokers.few_inodes(id, dir).is_some()),
             size(dir.total_bytes),
         ]

@@ -33,6 +33,7 @@ use super::{
     progress::{Progress, STANDS_STILL},
     show_only,
     survey::{Survey, disk},
+    waits::some_of,
 };
 use crate::{context::Context, terminal::note, text};
 
@@ -91,6 +92,9 @@ pub(super) async fn run(
         );
     }
     let plan = dirs.plan(broker)?;
+    if plan.copies() == 0 {
+        refuse_closed_logs(admin, broker, path).await?;
+    }
     let limit = Limit::of_dirs(admin, broker, options.max).await?.for_plan(&plan)?;
     if options.dry_run {
         let cost = cost_in_turns(&plan, &dirs.cluster, limit.rate, 1);
@@ -113,6 +117,7 @@ pub(super) async fn run(
     }
 
     let (replicas, bytes) = Moves::new(admin, broker, &dirs.found, Some(path), (0, 0)).finish().await?;
+    after_moving((replicas, bytes), refuse_closed_logs(admin, broker, path).await)?;
     if context.out.is_json() {
         return Ok(context.out.json(&json!({
             "broker": broker.0,
@@ -124,6 +129,29 @@ pub(super) async fn run(
     context.out.line(format!("{path} has no partitions of broker {broker} now."))?;
     let path = for_shell(path);
     context.out.advice(format!("To use it again, run `milena cluster drain {broker} --dir {path} --undo`."))?;
+    Ok(())
+}
+
+/// Fails if the broker has logs that it cannot open. No directory lists them, so they may be in this one.
+///
+/// Moves may free the space that they wait for, so the other logs move first.
+async fn refuse_closed_logs(admin: &Admin, broker: BrokerId, path: &str) -> Result<()> {
+    let dirs = admin.describe_log_dirs(broker).await?;
+    let listed = dirs.iter().flat_map(|dir| &dir.replicas).map(|replica| &replica.partition).collect::<SortedSet<_>>();
+    let topics = admin.topics(None).await?;
+    let held = topics.iter().flat_map(|topic| {
+        let own = topic.partitions.iter().filter(|partition| partition.replicas.contains(&broker));
+        own.map(|partition| TopicPartition::new(topic.name.as_str(), partition.index))
+    });
+    let unlisted = held.filter(|name| !listed.contains(name)).collect::<SortedSet<_>>();
+    let closed = if unlisted.is_empty() { Vec::new() } else { admin.closed_logs(broker, &unlisted).await? };
+    if !closed.is_empty() {
+        let names = some_of(&closed.iter().map(|(name, _)| name).collect::<Vec<_>>());
+        bail!(
+            "{path} may not be empty: broker {broker} cannot open {names}, and moves only open logs. Do what `milena \
+             cluster describe` says, and run this command again"
+        );
+    }
     Ok(())
 }
 

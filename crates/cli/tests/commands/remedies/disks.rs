@@ -85,6 +85,35 @@ fn a_disk_that_the_user_may_not_see_is_not_called_failed() {
 }
 
 #[test]
+fn a_directory_with_a_closed_log_is_neither_drained_nor_measured() {
+    let mut site = Site::of(&[1], &[]);
+    let [data, spare] = ["data", "spare"].map(|name| site.path(2, name).display().to_string());
+    site.add(2, BROKER, &format!("log.dirs={data},{spare}"));
+    site.wait_for_brokers(2);
+    site.ok(&format!("cluster drain 2 --dir {spare}"));
+    ["closed", "open"].into_iter().for_each(|name| site.create(name, "--replica-assignment 2"));
+    ["closed", "open"].into_iter().for_each(|name| site.produce(name, "a\n"));
+    site.ok(&format!("cluster drain 2 --dir {spare} --undo"));
+    site.stop(2);
+    let obstacle = site.path(2, "data/closed-0/00000000000000000005.log");
+    fs::create_dir(&obstacle).unwrap();
+    site.start(2);
+    site.until(|| site.ok("topic describe closed").contains("cannot open").then_some(()));
+    let described = site.until(|| site.describe());
+    assert!(described["brokers"][1]["log_dirs"][0].get("used_bytes").unwrap().is_null(), "{described}");
+    // The first run moves the open log.
+    for more in ["", "", "--dry-run"] {
+        let output = site.run(&format!("cluster drain 2 --dir {data} {more}"), "");
+        let said = String::from_utf8(output.stderr).unwrap();
+        assert!(!output.status.success() && said.contains("cannot open closed-0"), "{said}");
+    }
+    fs::remove_dir(obstacle).unwrap();
+    site.restart(2);
+    site.until(|| site.run(&format!("cluster drain 2 --dir {data}"), "").status.success().then_some(()));
+    assert!(site.path(2, "spare/closed-0").exists());
+}
+
+#[test]
 fn the_server_log_says_why_a_log_cannot_be_opened() {
     let mut site = Site::of(&[1], &[2]);
     site.create("orders", "--replica-assignment 1:2");

@@ -90,6 +90,30 @@ fn a_broker_whose_directory_was_deleted_holds_no_replicas_until_it_has_a_new_one
 }
 
 #[test]
+fn the_only_controller_keeps_its_metadata_when_its_partitions_were_deleted() {
+    let mut site = Site::new(&[1]);
+    let data = site.path(1, "data");
+    site.add(1, COMBINED, &format!("metadata.log.dir={}", data.display()));
+    site.add(2, BROKER, "");
+    site.wait_for_brokers(2);
+    site.create("orders", "--replica-assignment 1:2");
+    site.produce("orders", "a\n");
+    site.ok("cluster can-stop 1 --wait");
+    succeeds(&format!("cd {}; rm orders-0/*.log meta.properties milena.manifest", data.display()), "");
+    site.problem("disk_failed", "of the only controller, leave that in place").follow("can-stop");
+    site.stop(1);
+    let others = "find . -mindepth 1 -maxdepth 1 ! -name __cluster_metadata-0";
+    succeeds(&format!("cd {}; mkdir ../aside; {others} -exec mv {{}} ../aside ';'", data.display()), "");
+    let log = site.log(1);
+    let logged = |key| log.split_whitespace().find(|word| word.starts_with(key)).expect(&log).replace('"', "");
+    let ids = ["cluster.id=", "directory.id="].map(logged).join("\n");
+    fs::write(data.join("meta.properties"), format!("version=1\nnode.id=1\n{ids}\n")).unwrap();
+    site.start(1);
+    site.recovers_from("disk_failed");
+    assert_eq!(site.ok("consume orders"), "a\n");
+}
+
+#[test]
 fn a_deleted_directory_of_a_node_that_is_only_a_controller_is_found_without_tls() {
     let mut site = Site::new(&[1, 2, 3]);
     [(1, COMBINED), (2, COMBINED), (3, CONTROLLER)].into_iter().for_each(|(id, roles)| site.add(id, roles, ""));
