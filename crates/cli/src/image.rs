@@ -27,9 +27,12 @@ pub(crate) const HEALTH_CHECK: &str = r#"test: ["CMD", "milena", "health"]"#;
 /// The image's own volume.
 pub(crate) const DATA: &str = "/var/lib/milena";
 
+/// Only the image has this file.
+pub(crate) const MARK: &str = "/etc/milena/image";
+
 /// Whether this process runs in the image. Tests set the variable, which a release build lacks.
 pub(crate) fn is_this() -> bool {
-    Path::new("/etc/milena/image").exists() || cfg!(debug_assertions) && std::env::var_os("MILENA_IMAGE").is_some()
+    Path::new(MARK).exists() || cfg!(debug_assertions) && std::env::var_os("MILENA_IMAGE").is_some()
 }
 
 /// Runs a command line that is not for Milena's parser. Returns `None` for all others.

@@ -219,7 +219,7 @@ fn name_dirs_without_volume(draft: &mut Draft<'_>, named: Option<&str>) {
         } else if keeps_some {
             let advice = format!("mount a named volume there, or name a directory of a volume in {variable}");
             draft.out.warnings.push(format!("{lost}, unlike the node's other data; {advice}"));
-        } else if machine.mount(OWN_DATA).is_some() {
+        } else if machine.mount(OWN_DATA).is_some() || machine.has(crate::image::MARK) {
             draft.out.notes.push(format!("{lost}; to keep it, mount a named volume there"));
         }
     }

@@ -71,6 +71,13 @@ fn options(draft: &mut Draft<'_>, mounted_file: Option<&str>) -> bool {
     if !given.contains(JAAS_OPTION) {
         words.extend(mounted_file.map(|path| format!("{JAAS_OPTION}{path}")));
     }
+    // Bitnami's image would use the mounted one, whatever the options say.
+    let named = words.iter().rev().find_map(|word| word.strip_prefix(JAAS_OPTION));
+    if let Some((named, mounted)) = named.zip(mounted_file).filter(|(a, b)| draft.is_bitnami && a != b)
+        && draft.machine.read(named).ok() != draft.machine.read(mounted).ok()
+    {
+        draft.out.errors.push(format!("KAFKA_OPTS and {mounted} both say who may log in; remove one of them"));
+    }
     if given.contains("-javaagent:") {
         let text = "Milena runs no Java agent; KAFKA_MILENA_HTTP_LISTENER=:9404 serves metrics for Prometheus";
         draft.out.notes.push(format!("KAFKA_OPTS: {text}"));
@@ -173,8 +180,8 @@ impl Users<'_, '_> {
                 let differs = |(name, password): &User| clients.iter().any(|it| it.0 == *name && it.1 != *password);
                 if mechanism == Mechanism::Plain && node.as_ref().is_some_and(differs) {
                     self.draft.out.warnings.push(format!(
-                        "a user of {} has the same name as that of the brokers, so on listener {listener} it needs \
-                         the password in {}; set {} to another name",
+                        "a user of {} has the same name as that of the brokers, so with PLAIN on listener {listener} \
+                         it needs the password in {}; set {} to another name",
                         CLIENTS.0, BROKERS.1, BROKERS.0
                     ));
                 }

@@ -251,6 +251,13 @@ fn what_cannot_be_followed_is_named() {
             ],
             "warning a user of KAFKA_CLIENT_USERS has the same name as that of the brokers",
         ),
+        (APACHE, &["/etc/milena/image=", "KAFKA_LOG_DIRS=/a"], "note the data in /a is lost with the container"),
+        (
+            BITNAMI,
+            &[LOGINS, "KAFKA_BROKER_PASSWORD=hunter2", "KAFKA_CLIENT_PASSWORDS=hunter2b"],
+            "error KAFKA_BROKER_PASSWORD and KAFKA_CLIENT_PASSWORDS differ",
+        ),
+        (BITNAMI, &[LOGINS, jaas, "/j=a", "/bitnami/kafka/config/kafka_jaas.conf=b"], "error KAFKA_OPTS and /bitnami"),
         (BITNAMI, &[TLS], "error a listener uses TLS, but there is no kafka.keystore.jks"),
         (BITNAMI, &["CLUSTER_ID=a", "KAFKA_KRAFT_CLUSTER_ID=b"], "warning CLUSTER_ID: KAFKA_KRAFT_CLUSTER_ID replaces"),
     ];

@@ -308,8 +308,15 @@ fn sort_one(draft: &mut Draft<'_>, variable: &str, value: &str) {
         draft.out.names.spell(name, variable);
         // To the images' scripts, an empty variable is unset. A name with `_FILE` comes later, and wins.
         if !value.trim().is_empty() {
-            let earlier = draft.own.insert(name.to_owned(), Given { variable: variable.to_owned(), value });
-            draft.out.warnings.extend(earlier.map(|earlier| format!("{}: {variable} replaces it", earlier.variable)));
+            let given = Given { variable: variable.to_owned(), value: value.clone() };
+            match draft.own.insert(name.to_owned(), given) {
+                // An old name and its successor.
+                Some(earlier) if !is_from_a_file && guards(name) && earlier.value != value => {
+                    draft.out.errors.push(format!("{} and {variable} differ; remove one of them", earlier.variable));
+                }
+                Some(earlier) => draft.out.warnings.push(format!("{}: {variable} replaces it", earlier.variable)),
+                None => {}
+            }
         }
         return;
     }
