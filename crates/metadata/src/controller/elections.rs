@@ -165,7 +165,7 @@ impl Controller {
         }
         let change = PartitionChange {
             election,
-            longest: self.longest_log((topic.id, index), partition),
+            longest: self.longest_logs((topic.id, index), partition),
             ..PartitionChange::new(self.image(), partition, self.election_configs(topic))
         };
         change.record(topic.id, index).map(MetadataRecord::from).ok_or(match election {

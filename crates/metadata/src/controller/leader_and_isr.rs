@@ -4,7 +4,11 @@
 
 use protocol::types::{BrokerId, Uuid};
 
-use super::{Controller, Doubted, Outcome, partition_change::PartitionChange, unclean_recovery::has_elr};
+use super::{
+    Controller, Doubted, Outcome,
+    partition_change::PartitionChange,
+    unclean_recovery::{has_elr, is_isr_in_doubt},
+};
 use crate::{
     MetadataRecord,
     config::{Overrides, ResourceType, table, value::Value},
@@ -98,7 +102,7 @@ impl Controller {
         event: Event,
     ) -> Option<MetadataRecord> {
         let mut change = PartitionChange::new(self.image(), partition, configs);
-        change.longest = self.longest_log((topic_id, index), partition);
+        change.longest = self.longest_logs((topic_id, index), partition);
         match event {
             Event::Joins(broker) => change.joins = Some(broker),
             Event::ReturnsEmpty(broker) if partition.replicas.len() == 1 => {
@@ -112,6 +116,10 @@ impl Controller {
                 if change.isr.is_empty() && !has_elr(self.image(), partition) {
                     change.isr = partition.replicas.iter().copied().filter(|replica| *replica != broker).collect();
                 }
+            }
+            // Such an ISR names the logs to compare, and the broker still has its log.
+            Event::Leaves(broker) | Event::Died(broker) | Event::Doubted(broker) if is_isr_in_doubt(partition) => {
+                change.leaves = Some(broker);
             }
             Event::Leaves(broker)
             | Event::Died(broker)

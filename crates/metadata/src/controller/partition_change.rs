@@ -65,8 +65,8 @@ pub(super) struct PartitionChange<'a> {
     pub(super) is_unclean: bool,
     /// A broker whose log is gone. Its replica begins again without records.
     pub(super) emptied: Option<BrokerId>,
-    /// The replica with the longest log, as far as the replicas have answered.
-    pub(super) longest: Option<BrokerId>,
+    /// The replicas that have said where their logs end, the one with the longest log first.
+    pub(super) longest: Vec<BrokerId>,
     /// Whether the leader itself requests the change. Then it is alive, and has everything that was acknowledged.
     pub(super) is_leaders_wish: bool,
     /// Brokers that keep the partitions that they lead, but get no new ones.
@@ -98,7 +98,7 @@ impl<'a> PartitionChange<'a> {
             leaves: None,
             is_unclean: false,
             emptied: None,
-            longest: None,
+            longest: Vec::new(),
             is_leaders_wish: false,
             doubted: configs.doubted,
         }
@@ -251,11 +251,10 @@ impl<'a> PartitionChange<'a> {
         {
             return Elected::Unclean(last);
         }
-        let longest = self.longest.filter(|&broker| self.can_lead(broker));
-        let any = || self.replicas.iter().copied().find(|&broker| self.can_lead(broker));
+        let can_lead = |broker: &BrokerId| self.replicas.contains(broker) && self.can_lead(*broker);
         let unclean = match self.election {
-            Election::Unclean => longest.or_else(any),
-            Election::Longest => longest,
+            Election::Unclean => self.longest.iter().chain(&self.replicas).copied().find(can_lead),
+            Election::Longest => self.longest.first().copied().filter(can_lead),
             Election::Preferred | Election::Online => None,
         };
         unclean.map_or(Elected::Nobody, Elected::Unclean)

@@ -107,9 +107,8 @@ type Answers = SortedMap<BrokerId, Answer>;
 struct Leaderless {
     /// When it lost its leader, or an earlier time; `None` under an earlier controller.
     since: Option<Monotonic>,
-    /// Its leader epoch at that time, or when it last lost a replica.
+    /// The leader epoch for which the answers hold.
     leader_epoch: LeaderEpoch,
-    replicas: Vec<BrokerId>,
     answers: Answers,
 }
 
@@ -138,18 +137,15 @@ pub(super) struct UncleanRecovery {
 
 impl Leaderless {
     fn since(since: Option<Monotonic>, partition: &PartitionImage) -> Self {
-        let (leader_epoch, replicas) = (partition.leader_epoch, partition.replicas.clone());
-        Self { since, leader_epoch, replicas, answers: Answers::new() }
+        Self { since, leader_epoch: partition.leader_epoch, answers: Answers::new() }
     }
 
-    /// Forgets the answers of brokers that have given up their replica, also those that are on their way. Such a broker
-    /// deletes its log, and may get a replica again before the partition has a leader.
+    /// Forgets the answers of an earlier epoch, also those that are on their way. A broker may have given up its
+    /// replica and got an empty one, and the epoch in an answer of Apache Kafka would pass for that of a record.
     fn follow(&mut self, partition: &PartitionImage) {
-        if !self.replicas.iter().all(|id| partition.replicas.contains(id)) {
-            self.answers.retain(|id, _| partition.replicas.contains(id));
-            self.leader_epoch = partition.leader_epoch;
+        if self.leader_epoch != partition.leader_epoch {
+            *self = Self::since(self.since, partition);
         }
-        self.replicas.clone_from(&partition.replicas);
     }
 }
 
@@ -354,7 +350,7 @@ impl Controller {
             }
             let change = PartitionChange {
                 election: Election::Longest,
-                longest: self.longest_log(*key, partition),
+                longest: self.longest_logs(*key, partition),
                 ..PartitionChange::new(self.image(), partition, self.election_configs(topic))
             };
             records.extend(change.record(key.0, key.1).map(MetadataRecord::from));
@@ -402,10 +398,11 @@ impl Controller {
         let is_silent = |broker: &&BrokerRegistration| {
             let lost_at = self.recovery.directories.get(&broker.id).and_then(|known| known.lost_at);
             match answer(answers, broker) {
+                Some(Answer { end: Some(_), .. }) => false,
                 _ if !may_have_log(broker, partition) => is_recent(lost_at),
                 // It has left its place, so the metadata do not say in which directory it is.
                 Some(Answer { end: None, .. }) => !broker.holds_online(partition) && is_recent(lost_at),
-                answer => answer.is_none(),
+                None => true,
             }
         };
         let may_have_more = |broker: &BrokerRegistration| {
@@ -416,12 +413,12 @@ impl Controller {
         !registered(&partition.replicas).into_iter().filter(is_silent).any(may_have_more)
     }
 
-    /// The replica with the longest log among those that have answered; the first of several that are equal.
-    pub(super) fn longest_log(&self, key: PartitionKey, partition: &PartitionImage) -> Option<BrokerId> {
-        let answers = &self.recovery.leaderless.get(&key)?.answers;
+    /// The replicas that have answered, the one with the longest log first.
+    pub(super) fn longest_logs(&self, key: PartitionKey, partition: &PartitionImage) -> Vec<BrokerId> {
+        let Some(Leaderless { answers, .. }) = self.recovery.leaderless.get(&key) else { return Vec::new() };
         let brokers = partition.replicas.iter().filter_map(|id| self.image().cluster.broker(*id));
         let ends = brokers.filter_map(|broker| Some((broker.id, log_end(answers, broker)?)));
-        let ends: Vec<(BrokerId, LogEnd)> = ends.collect();
+        let mut ends: Vec<(BrokerId, LogEnd)> = ends.collect();
         // Apache Kafka answers with the partition's epoch, which is above that of any record. And if all records of a
         // log have been deleted, their epoch is unknown. Both replicas were most likely in sync with the others, so
         // only the offset counts.
@@ -432,18 +429,17 @@ impl Controller {
             offset if is_known(end) => (Some(end.epoch), offset),
             offset => (latest.or(Some(LeaderEpoch(0))), offset),
         };
-        let position = |broker| partition.replicas.iter().position(|replica| *replica == broker);
         // Without the epochs, a replica that had fallen behind may seem longer, with records of an earlier leader.
         // Without eligible replicas, the ISR may only stand in for a replica whose disk is gone, so it does not count.
         let has_kafka = ends.iter().any(|(_, end)| end.epoch >= partition.leader_epoch);
         let was_in_sync =
             |broker, end: &LogEnd| has_kafka && end.offset > Offset::ZERO && partition.last_known_elr.contains(&broker);
         // Among equals, prefer one that can lead now.
-        let rank = |entry: &&(BrokerId, LogEnd)| {
-            let (broker, end) = *entry;
-            (was_in_sync(*broker, end), length(end), !self.doubted.contains_key(broker), Reverse(position(*broker)))
-        };
-        ends.iter().max_by_key(rank).map(|(broker, _)| *broker)
+        let can_lead =
+            |broker| !self.doubted.contains_key(&broker) && self.image().cluster.is_online(broker, partition);
+        // The sort is stable, so the order of the replicas decides the rest.
+        ends.sort_by_key(|(broker, end)| Reverse((was_in_sync(*broker, end), length(end), can_lead(*broker))));
+        ends.into_iter().map(|(broker, _)| broker).collect()
     }
 }
 

@@ -433,6 +433,52 @@ fn the_answer_of_a_replica_does_not_outlive_its_log() {
 }
 
 #[test]
+fn an_answer_of_apache_kafka_does_not_outlive_its_epoch() {
+    let mut world = moving(&[1, 2], &[3, 2]);
+    let epoch = world.partition("t", 0).leader_epoch.0;
+    answer(&mut world, 2, epoch, 200);
+    assert_eq!(reassign(&mut world, None, false), protocol::ErrorCode::NONE);
+    restart(&mut world, 1);
+    answer(&mut world, 1, 0, 300);
+    answer(&mut world, 2, epoch + 1, 200);
+    assert_eq!(leader(&world), Some(1));
+}
+
+#[test]
+fn a_replica_that_stands_in_for_a_lost_disk_is_waited_for_while_it_returns() {
+    let mut world = three("1");
+    switch(&mut world, false);
+    [3, 2].into_iter().for_each(|id| set_fenced(&mut world, id, true));
+    restart_with_new_disk(&mut world, 1);
+    restart(&mut world, 3);
+    restart(&mut world, 2);
+    assert_eq!(world.partition("t", 0).isr, ids(&[2, 3]));
+}
+
+#[test]
+fn a_log_whose_directory_fails_after_its_answer_leaves_the_rest_in_their_order() {
+    for (end, leads) in [(300, Some(3)), (290, None)] {
+        let mut world = three("1");
+        [2, 1, 3].into_iter().for_each(|id| set_fenced(&mut world, id, true));
+        [3, 2].into_iter().for_each(|id| restart(&mut world, id));
+        let failed = world.partition("t", 0).directories[0];
+        let request =
+            BrokerRegistrationRequest { log_dirs: vec![failed, Uuid([0xee; 16])], ..registration_of(1, 0xee) };
+        let outcome = world.controller.register_broker(&request, Former::Gone, Offset(world.log_end)).unwrap();
+        world.apply(outcome);
+        world.beat(1, false);
+        answer(&mut world, 1, 0, 300);
+        world.ask(&BrokerHeartbeatRequest { offline_log_dirs: vec![failed], ..world.heartbeat_of(1) });
+        answer(&mut world, 2, 0, 100);
+        answer(&mut world, 3, 0, end);
+        assert_eq!(leader(&world), leads);
+        world.set("t", "unclean.leader.election.enable", "true");
+        world.join(4, 4);
+        assert_eq!(leader(&world), Some(3));
+    }
+}
+
+#[test]
 fn the_replica_that_a_cancelled_move_leaves_alone_leads() {
     let mut world = moving(&[1], &[2]);
     restart(&mut world, 1);
