@@ -117,25 +117,29 @@ pub(super) fn of_dirs(snapshot: &ClusterSnapshot) -> impl Iterator<Item = Proble
         for dir in &found.lost_dirs {
             why.add(say![Part::Name(dir.clone()), " is gone, or has lost its meta.properties"]);
         }
-        let has_others = |quorum: &client::admin::Quorum| {
-            quorum.voters.iter().any(|voter| voter.id != *id)
-        };
-        let keep = match snapshot.quorum.as_ref().is_some_and(has_others) {
-            true => "Move".to_owned(),
-            false => format!(
-                "If the directory has the `__cluster_metadata-0` of the only controller, leave that in place: it has the \
-                 only copy of the cluster's metadata. Move all else aside, write meta.properties with the lines \
-                 version=1, node.id={id}, and the cluster.id and directory.id from the server log, and start the node. \
-                 For any other directory, move"
-            ),
-        };
-        let helps = say![format!(
+        let mut helps = say![format!(
             "if only meta.properties is gone, keep the directory and leave the node running: it writes that file \
              again within seconds, if all partitions there still have segments. If the files were moved, put them \
              back. Otherwise, run `milena cluster can-stop {id}`: partitions there without another replica lose their \
-             records. Then stop the node. {keep} what is left aside, and start the node with an empty directory in \
-             that place. It prints the command that formats the directory"
+             records"
         )];
+        let others = snapshot.quorum.iter().flat_map(|quorum| &quorum.voters).filter(|voter| voter.id != *id);
+        let last = if others.count() == 0 {
+            helps.add(say![format!(
+                "the directory of the only controller's __cluster_metadata-0 needs more care. If that log is gone, a \
+                 stop loses all topics, users and ACLs of the cluster: copy what you need while the node runs, and \
+                 restore the log from a backup. If it is there, stop the node, leave that in place, and move all else \
+                 aside. Write meta.properties with the lines version=1, node.id={id}, and the cluster.id and \
+                 directory.id from the server log, and start the node"
+            )]);
+            "for any other directory,"
+        } else {
+            "then"
+        };
+        helps.add(say![format!(
+            "{last} stop the node, move what is left aside, and start the node with an empty directory in that place. \
+             It prints the command that formats the directory"
+        )]);
         Problem { severity: Severity::AtRisk, kind: Kind::DiskFailed, what, why, helps, since: None }
     })
 }

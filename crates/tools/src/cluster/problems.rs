@@ -312,10 +312,7 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
         }
         Why::Down => start(brokers, ""),
         Why::Unreachable => reconnect(brokers),
-        Why::DiskFailed if offline().next().is_some() => {
-            say!["repair the disk, and restart ", brokers, ": a new disk would lack records that no other broker has"]
-        }
-        Why::DiskFailed => disks::replace(brokers),
+        Why::DiskFailed => disks::mend(snapshot, brokers),
         Why::DiskFull | Why::DiskUnusable => in_log("errors and warnings", brokers),
         Why::LogOffline if cause.unhealthy.iter().all(is_waiting) => {
             say![

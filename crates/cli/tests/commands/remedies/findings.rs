@@ -100,7 +100,9 @@ fn the_only_controller_keeps_its_metadata_when_its_partitions_were_deleted() {
     site.produce("orders", "a\n");
     site.ok("cluster can-stop 1 --wait");
     succeeds(&format!("cd {}; rm orders-0/*.log meta.properties milena.manifest", data.display()), "");
-    site.problem("disk_failed", "of the only controller, leave that in place").follow("can-stop");
+    let problem = site.problem("disk_failed", "leave that in place");
+    assert!(problem.text.contains("If that log is gone, a stop loses all topics"), "{}", problem.text);
+    problem.follow("can-stop");
     site.stop(1);
     let others = "find . -mindepth 1 -maxdepth 1 ! -name __cluster_metadata-0";
     succeeds(&format!("cd {}; mkdir ../aside; {others} -exec mv {{}} ../aside ';'", data.display()), "");

@@ -16,7 +16,7 @@ use crate::{
         ClusterSnapshot, Part, Sentence,
         brokers::{CROWDED_PERCENT, is_crowded, is_crowded_volume},
         groups::place,
-        health::State,
+        health::{State, Why},
         sentence::say,
     },
     human,
@@ -33,8 +33,14 @@ pub(super) fn failure(dir: &LogDir) -> Option<Sentence> {
     Some(say![Part::Name(dir.path.clone()), format!(" is offline ({})", dir.error.as_ref()?.code)])
 }
 
-/// What helps against a failed disk whose records are on other brokers, too.
-pub(super) fn replace(brokers: Vec<BrokerId>) -> Sentence {
+/// What helps against a failed disk. A new one helps only if its records are on other brokers, too.
+pub(super) fn mend(snapshot: &ClusterSnapshot, brokers: Vec<BrokerId>) -> Sentence {
+    // A partition that also lacks a broker that is down belongs to the problem of that broker.
+    let offline = snapshot.unhealthy.iter().filter(|one| one.health.state == State::Offline);
+    let mut missing = offline.flat_map(|one| &one.health.missing);
+    if missing.any(|(id, why)| *why == Why::DiskFailed && brokers.contains(id)) || snapshot.may_lack_topics() {
+        return say!["repair the disk, and restart ", brokers, ": it may have records that no other broker has"];
+    }
     let first = verb(&brokers, "stop ", "one at a time, stop each of ");
     say![first, brokers, ", replace the disk, and start it again. It prints the command that formats the new disk"]
 }
@@ -53,7 +59,7 @@ pub(super) fn problems(
             kind: Kind::DiskFailed,
             what: say![id, " has lost a log directory"],
             why: failure(dir)?,
-            helps: replace(vec![id]),
+            helps: mend(snapshot, vec![id]),
             since: None,
         })
     });
@@ -159,14 +165,16 @@ fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sen
     let (total, free) = dir.total_bytes.zip(dir.usable_bytes).expect("the size of a crowded disk is known");
     let left = if free == 0 { "no space left".to_owned() } else { format!("{} left{remark}", human::size(free)) };
     let mut why = say![Part::Name(dir.path.clone()), " on ", id, format!(" has {left}")];
-    let has_closed_logs = snapshot.brokers.waiting_logs.keys().any(|(broker, _)| *broker == id);
+    let has_closed_logs = snapshot.brokers.used_bytes(id, dir).is_none();
+    let logs_wait = snapshot.brokers.waiting_logs.keys().any(|(broker, _)| *broker == id);
     let takes_little = dir.used_bytes() < (total - free) / 10;
     if has_closed_logs {
-        why.add(say!["the broker needs space to open logs, whose sizes are not known"]);
+        let does = if logs_wait { "needs space to open logs" } else { "cannot open some logs" };
+        why.add(say![format!("the broker {does}, whose sizes are not known")]);
     }
     if has_closed_logs && takes_little {
-        let helps = "delete other files on that disk, or topics that you do not need, or add space. The broker then \
-                     opens its logs without a restart";
+        let then = if logs_wait { ". The broker then opens its logs without a restart" } else { "" };
+        let helps = format!("delete other files on that disk, or topics that you do not need, or add space{then}");
         return (why, say![helps]);
     }
     if takes_little {
@@ -188,11 +196,11 @@ fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sen
     why.add(say![verb(&shown, "its largest topic is ", "its largest topics are "), Part::Topics(shown)]);
     let (mut ways, others) = ("add space".to_owned(), total - free - dir.used_bytes());
     // A file system keeps some space for itself.
-    if others > total / 4 {
+    if others > total / 4 && !has_closed_logs {
         why.add(say![format!("other files and reserved blocks take {}", human::size(others))]);
         ways = format!("delete other files on that disk, or {ways}");
     }
-    if has_room_elsewhere(snapshot, (id, dir)) {
+    if !has_closed_logs && has_room_elsewhere(snapshot, (id, dir)) {
         let path = for_shell(&dir.path);
         ways = format!("move its partitions to another disk with `milena cluster drain {id} --dir={path}`, or {ways}");
     }

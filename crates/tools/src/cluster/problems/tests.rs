@@ -263,6 +263,30 @@ fn dir_with(free: Option<i64>, sizes: &[(&str, i64)]) -> LogDir {
 }
 
 #[test]
+fn a_closed_log_counts_neither_as_empty_nor_as_other_files() {
+    for open in [0, 200_000_000] {
+        let mut snapshot = snapshot(&[], &[("closed", &[(1, &[1, 2, 3])]), ("open", &[(1, &[1, 2, 3])])]);
+        snapshot.brokers.dirs.insert(BrokerId(1), vec![dir_with(Some(100_000_000), &[("open", open)])]);
+        snapshot.brokers.offline_logs.insert(TopicPartition::new("closed", 0), ids(&[1]));
+        let why = problems(&snapshot)[0].why.to_string();
+        assert!(why.contains("sizes are not known") && !why.contains(" take "), "{why}");
+    }
+}
+
+#[test]
+fn a_disk_is_not_replaced_while_it_may_have_the_only_copy() {
+    for (leader, isr, advice) in [(1, &[1][..], "replace the disk"), (-1, &[], "epair the disk")] {
+        let mut snapshot = snapshot(&[3], &[("orders", &[(leader, isr)])]);
+        let error = client::admin::Refusal { code: ErrorCode::KAFKA_STORAGE_ERROR, message: String::new() };
+        snapshot.brokers.dirs.insert(BrokerId(2), vec![LogDir { error: Some(error), ..dir_with(None, &[]) }]);
+        snapshot.topics[0].partitions[0].offline = ids(&[2, 3]);
+        snapshot.unhealthy = unhealthy(&snapshot.topics, &snapshot.topic_settings, &snapshot.brokers);
+        let all = problems(&snapshot).iter().map(|one| one.helps.to_string()).collect::<Vec<_>>().join("\n");
+        assert!(all.contains(advice) && all.matches("the disk").count() == 1, "{all}");
+    }
+}
+
+#[test]
 fn a_topic_is_trimmed_only_if_that_frees_space() {
     let helps = |size| {
         let mut snapshot = snapshot(&[], &[("compacted", &[(1, &[1, 2, 3])]), ("events", &[(1, &[1, 2, 3])])]);
