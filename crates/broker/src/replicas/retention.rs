@@ -4,6 +4,7 @@
 //! |---|---|
 //! | the retention or the cleanup policy of a topic has changed | the operator expects the space |
 //! | the start of a log has moved, and its disk is nearly full | the same |
+//! | a tiered log is on a nearly full disk | its copies may just have been made, after an outage of the store |
 //! | a check has begun a new segment | the old one can only go after the next sync |
 //!
 //! This decides only when a log is looked at. [`storage::Log::retire_segments`] decides what goes.
@@ -41,7 +42,11 @@ struct Wanted {
 
 /// The logs that do not wait for the next check.
 #[derive(Debug, Default)]
-pub(super) struct Urgent(Mutex<SortedMap<PartitionKey, Wanted>>);
+pub(super) struct Urgent {
+    logs: Mutex<SortedMap<PartitionKey, Wanted>>,
+    /// When to add the tiered logs of nearly full disks again.
+    tiered_at: Mutex<Monotonic>,
+}
 
 impl Urgent {
     /// Notes that a partition gets another configuration.
@@ -53,12 +58,12 @@ impl Urgent {
             (retention, tiers, topic.cleanup_compact, lags, topic.min_cleanable_ratio.to_bits())
         };
         if rules(&partition.config().topic) != rules(new) {
-            self.0.lock().insert(partition.key(), Wanted { is_changed: true, is_fresh: true, ..Wanted::default() });
+            self.logs.lock().insert(partition.key(), Wanted { is_changed: true, is_fresh: true, ..Wanted::default() });
         }
     }
 
     fn add(&self, partition: &Partition) {
-        self.0.lock().entry(partition.key()).or_default().due = Monotonic::default();
+        self.logs.lock().entry(partition.key()).or_default().due = Monotonic::default();
     }
 }
 
@@ -107,18 +112,32 @@ impl Replicas {
         if !self.published.image().cluster.is_active(self.published.broker_id()) {
             return;
         }
-        let keys: Vec<_> = self.urgent.0.lock().keys().copied().collect();
+        self.add_tiered_logs(now.mono);
+        let keys: Vec<_> = self.urgent.logs.lock().keys().copied().collect();
         for key in keys {
             let partition = self.held(key);
             if partition.as_ref().is_some_and(|partition| partition.is_stalled(LockTimeout::Long)) {
                 continue;
             }
             // Taken out before the look, so that news from meanwhile stay.
-            let Some(mut wanted) = self.urgent.0.lock().remove(&key) else { continue };
+            let Some(mut wanted) = self.urgent.logs.lock().remove(&key) else { continue };
             let Some(partition) = partition else { continue };
             if std::mem::take(&mut wanted.is_fresh) || now.mono < wanted.due || self.look(&partition, &mut wanted, now)
             {
-                self.urgent.0.lock().entry(key).or_insert(wanted);
+                self.urgent.logs.lock().entry(key).or_insert(wanted);
+            }
+        }
+    }
+
+    fn add_tiered_logs(&self, now: Monotonic) {
+        let mut due = self.urgent.tiered_at.lock();
+        if now < *due || !self.dirs.online().any(|dir| dir.space.is_crowded()) {
+            return;
+        }
+        *due = now.plus_ms(REST_MS);
+        for partition in self.topics.responsive() {
+            if partition.config().remote.is_some() && partition.dir().is_some_and(|dir| dir.space.is_crowded()) {
+                self.urgent.add(&partition);
             }
         }
     }

@@ -41,6 +41,21 @@ fn retention_needs_no_copy() {
 }
 
 #[test]
+fn copied_segments_leave_a_crowded_disk_before_the_next_check() {
+    let node = TestNode::with(&SETTINGS[..2]);
+    node.topic("t", 1, &TIERED);
+    write(&node, "t", 0..4);
+    settle(&node);
+    assert_eq!((copies(&node), node.segments("t").len()), (3, 4));
+    let (free, total) = node.disk.space(&node.path("")).expect("a disk");
+    node.disk.set_capacity(total - free + (100 << 30));
+    let other = node.disk.open(Path::new("/other"), storage::disk::Open::OrCreate).expect("a file");
+    other.allocate(90 << 30).expect("there is room");
+    settle(&node);
+    assert_eq!((node.segments("t"), read(&node, 0, 0)), (vec![3], numbers(0..4)));
+}
+
+#[test]
 fn retention_goes_on_while_copies_cannot_be_deleted() {
     let node = moved(4);
     node.topic("u", 1, &TIERED);

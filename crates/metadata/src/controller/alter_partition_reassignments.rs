@@ -214,7 +214,7 @@ impl Controller {
         let (replicas, mut isr) = (without_new(&partition.replicas), without_new(&partition.isr));
         let unclean = || ReassignmentError::UncleanRevert { name: topic.name.to_string(), partition: index };
         // One of the new replicas may have the longest log.
-        if is_isr_in_doubt(partition) && isr != partition.isr && !configs.unclean {
+        if is_isr_in_doubt(partition) && !partition.adding_replicas.is_empty() && !configs.unclean {
             return Err(unclean());
         }
         if isr.is_empty() {

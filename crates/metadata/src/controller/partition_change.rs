@@ -239,7 +239,7 @@ impl<'a> PartitionChange<'a> {
         let is_nobody_eligible = self.has_elr() && elr.is_empty() && self.isr.is_empty();
         // No other replica can have more records than the only one.
         if let [only] = self.replicas[..]
-            && (is_nobody_eligible || is_isr_in_doubt(self.partition))
+            && is_nobody_eligible
             && (self.can_lead(only) || bugs::on("fenced-last-leader-leads"))
         {
             return Elected::Unclean(only);

@@ -479,19 +479,16 @@ fn a_log_whose_directory_fails_after_its_answer_leaves_the_rest_in_their_order()
 }
 
 #[test]
-fn the_replica_that_a_cancelled_move_leaves_alone_leads() {
-    let mut world = moving(&[1], &[2]);
-    restart(&mut world, 1);
-    assert_eq!(leader(&world), None);
-    assert_eq!(reassign(&mut world, None, false), protocol::ErrorCode::NONE);
-    assert_eq!(leader(&world), Some(1));
-}
-
-#[test]
 fn a_move_is_not_cancelled_while_a_new_replica_may_have_the_longest_log() {
-    let mut world = moving(&[1, 2], &[3, 2]);
-    restart_with_new_disk(&mut world, 1);
-    assert_eq!(reassign(&mut world, None, false), protocol::ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+    for comes_back in [restart, restart_with_new_disk] {
+        let mut world = moving(&[1], &[2]);
+        comes_back(&mut world, 1);
+        assert_eq!(reassign(&mut world, None, false), protocol::ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+        answer(&mut world, 1, 0, 100);
+        answer(&mut world, 2, 0, 300);
+        agree(&mut world, &[2]);
+        assert_eq!((leader(&world), world.partition("t", 0).replicas), (Some(2), ids(&[2])));
+    }
 }
 
 #[test]
