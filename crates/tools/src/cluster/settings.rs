@@ -35,13 +35,17 @@ pub(crate) struct TopicSettings {
     pub(crate) min_isr: usize,
     /// Whether `cleanup.policy` lets records be deleted by their age or offset.
     pub(super) can_delete: bool,
+    /// Whether its segments are copied to a remote store.
+    pub(super) is_copied: bool,
 }
 
 impl TopicSettings {
     pub(crate) async fn of(admin: &Admin, topics: &[&str]) -> Result<SortedMap<String, Self>, AdminError> {
-        let found = admin.describe_topic_configs(topics, ["min.insync.replicas", "cleanup.policy"]).await?;
-        let settings = found.into_iter().filter_map(|(topic, [min_isr, policy])| {
-            Some((topic, Self { min_isr: min_isr.parse().ok()?, can_delete: policy.contains("delete") }))
+        let names = ["min.insync.replicas", "cleanup.policy", "remote.storage.enable", "remote.log.copy.disable"];
+        let found = admin.describe_topic_configs(topics, names).await?;
+        let settings = found.into_iter().filter_map(|(topic, [min_isr, policy, is_tiered, is_disabled])| {
+            let is_copied = is_tiered.eq_ignore_ascii_case("true") && !is_disabled.eq_ignore_ascii_case("true");
+            Some((topic, Self { min_isr: min_isr.parse().ok()?, can_delete: policy.contains("delete"), is_copied }))
         });
         Ok(settings.collect())
     }

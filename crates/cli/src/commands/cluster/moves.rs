@@ -483,17 +483,27 @@ pub(super) fn name_unmoved(unmoved: &SortedMap<TopicPartition, String>) -> Resul
 
 /// Stops moving these partitions. Returns how many had not ended by themselves.
 pub(super) async fn cancel(admin: &Admin, names: impl Iterator<Item = &TopicPartition>) -> Result<usize> {
+    let (cancelled, refused) = try_to_cancel(admin, names).await?;
+    match refused.into_iter().next() {
+        Some((name, refusal)) => Err(anyhow::Error::from(refusal).context(format!("{name} is still being moved"))),
+        None => Ok(cancelled),
+    }
+}
+
+/// The same, and returns the moves that the controller does not cancel.
+pub(super) async fn try_to_cancel(
+    admin: &Admin,
+    names: impl Iterator<Item = &TopicPartition>,
+) -> Result<(usize, Vec<(TopicPartition, client::admin::Refusal)>)> {
     let request = names.map(|name| (name.clone(), None)).collect::<SortedMap<_, _>>();
     if request.is_empty() {
-        return Ok(0);
+        return Ok((0, Vec::new()));
     }
     let refused = admin.reassign(&request, false).await?;
     let has_ended =
         |code| matches!(code, ErrorCode::NO_REASSIGNMENT_IN_PROGRESS | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-    if let Some((name, refusal)) = refused.iter().find(|(_, refusal)| !has_ended(refusal.code)) {
-        return Err(anyhow::Error::from(refusal.clone()).context(format!("{name} is still being moved")));
-    }
-    Ok(request.len() - refused.len())
+    let cancelled = request.len() - refused.len();
+    Ok((cancelled, refused.into_iter().filter(|(_, refusal)| !has_ended(refusal.code)).collect()))
 }
 
 /// How many partitions of coordinators get a copy. Between brokers, they move one by one.

@@ -31,9 +31,15 @@ pub(super) async fn run(out: &mut Out, admin: &Admin) -> Result<()> {
     // Only where the lists are needed can a run of this command have made them.
     let needs_lists = !moving.is_empty() && limit::needs_lists(admin, &up).await?;
     let lists = if needs_lists { Lists::of_moves(admin).await? } else { Lists::default() };
-    let cancelled = moves::cancel(admin, moving.keys()).await?;
-    lists.clear(admin).await?;
-    let (mut copies, mut problems, mut unasked) = (0, SortedSet::new(), Vec::new());
+    let (cancelled, refused) = moves::try_to_cancel(admin, moving.keys()).await?;
+    // The moves that go on need their limit.
+    if refused.is_empty() {
+        lists.clear(admin).await?;
+    }
+    let names = some_of(&refused.iter().map(|(name, _)| name).collect::<Vec<_>>());
+    let still_moving = refused.first().map(|(_, refusal)| format!("still being moved: {names}. {refusal}"));
+    let mut problems = still_moving.into_iter().collect::<SortedSet<_>>();
+    let (mut copies, mut unasked) = (0, Vec::new());
     for id in &up {
         match cancel_copies(admin, *id, &mut problems).await {
             Ok(count) => copies += count,
@@ -54,6 +60,7 @@ pub(super) async fn run(out: &mut Out, admin: &Admin) -> Result<()> {
         match cancelled {
             0 if copies > 0 => {}
             0 if problems.is_empty() && unasked.is_empty() => out.line("Nothing is being moved.")?,
+            0 if !moving.is_empty() => {}
             0 => out.line("Nothing is being moved between brokers.")?,
             1 => out.line("Cancelled the move of 1 partition. It stays where it was.")?,
             _ => {
@@ -66,7 +73,7 @@ pub(super) async fn run(out: &mut Out, admin: &Admin) -> Result<()> {
         }
     }
     if !problems.is_empty() {
-        let title = "not all moves between log directories are cancelled:".to_owned();
+        let title = "not all moves are cancelled:".to_owned();
         bail!(Listed { title, items: problems.into_iter().collect() });
     }
     Ok(())

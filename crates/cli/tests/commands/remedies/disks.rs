@@ -259,6 +259,23 @@ fn with_mounts_a_full_disk_is_drained_into_another_once_that_has_room() {
 
 #[test]
 #[ignore = "needs the right to mount"]
+fn with_mounts_a_tiered_topic_frees_a_full_disk_and_keeps_its_records() {
+    let (mut site, store) = (Site::new(&[1]), tempfile::tempdir().unwrap());
+    let tiers = format!("milena.remote.storage={}\nlog.segment.bytes=1048576", store.path().display());
+    add_with_disk(&mut site, 1, COMBINED, "8g", &tiers);
+    add_with_disk(&mut site, 2, BROKER, "16m", &tiers);
+    site.wait_for_brokers(2);
+    site.create("orders", "--replica-assignment 2 -c remote.storage.enable=true");
+    site.produce("orders", "first\n");
+    let problem = overflow(&site, "orders", "only in the remote store");
+    assert!(!problem.text.contains("topic trim"), "{}", problem.text);
+    succeeds(&problem.command("topic alter").replace("=MS", "=1"), "");
+    has_room_again(&site);
+    assert!(site.ok("consume orders").starts_with("first\n"));
+}
+
+#[test]
+#[ignore = "needs the right to mount"]
 fn with_mounts_a_disk_without_inodes_is_full_and_its_node_starts_again() {
     let mut site = with_large_disk();
     site.configure(2, BROKER, "");

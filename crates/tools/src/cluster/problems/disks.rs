@@ -212,6 +212,12 @@ fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sen
     let topic =
         topics.filter_map(|name| snapshot.topics.iter().find(|one| one.name == *name)).find(|one| !one.internal);
     let Some(topic) = topic else { return (why, say![ways]) };
+    // To trim such a topic would first delete its whole history in the store.
+    if snapshot.topic_settings.get(&topic.name).is_some_and(|settings| settings.is_copied) {
+        let command = format!("milena topic alter --set local.retention.ms=MS {}", operands(&[&topic.name]));
+        let then = "A segment leaves the disk only once the remote store has it";
+        return (why, say![format!("{ways}, or keep old records only in the remote store: `{command}`. {then}")]);
+    }
     // A replica that has left its place does not fetch, so it would not learn that its leader has deleted records.
     let follows = topic.partitions.iter().all(|one| one.isr.contains(&id) || !one.replicas.contains(&id));
     let command = if follows { "trim --before TIME" } else { "alter --set retention.ms=MS" };
