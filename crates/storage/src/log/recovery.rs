@@ -343,7 +343,7 @@ impl Log {
             let path = Kind::Log.path(&self.dir, base);
             let size = disk.size(&path)?;
             // Compaction leaves gaps between segments too, but ours only once they are on disk.
-            let is_gap_a_loss = input.lineage.is_some() || is_metadata(&self.partition);
+            let is_gap_a_loss = input.lineage.is_some() || is_metadata(&self.partition) || self.is_gap_ours();
             let hole = base > self.end && at > scan_from && self.end >= recovery_point && is_gap_a_loss;
             let misplaced = base < self.end || hole;
             let scanned = if misplaced {
@@ -374,6 +374,13 @@ impl Log {
             self.sync.sealed.push(Sealed { base, next, producers: None });
         }
         Ok(())
+    }
+
+    /// Whether a gap at the end is from a power cut under Milena, although the directory is not trusted. The snapshot
+    /// of a disk is such a directory.
+    fn is_gap_ours(&self) -> bool {
+        let is_as_left = self.shared.books.lock().is_as_left;
+        is_as_left && self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).is_none_or(|clean| clean <= self.end)
     }
 
     /// Deletes the segments that begin at `bases`, newest first, so that the rest is a valid log at any moment. Of the

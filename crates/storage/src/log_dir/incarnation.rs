@@ -138,11 +138,16 @@ impl LogDir {
             }
         }
         // The offsets of a deleted partition mean nothing for the next one with its name.
-        let Books { dirs, futures, promised, checkpoints, unsaved, .. } = &mut *books;
+        let Books { dirs, futures, promised, checkpoints, unsaved, is_as_left, .. } = &mut *books;
         for (kind, offsets) in checkpoints {
             let before = offsets.len();
-            if self.believe_copy(*kind, trusted, offsets)? {
-                unsaved.insert(*kind);
+            match self.read_copy(*kind, trusted, offsets)? {
+                Some(copy) if trusted && copy != *offsets => {
+                    *offsets = copy;
+                    unsaved.insert(*kind);
+                }
+                Some(copy) if *kind == Checkpoint::RecoveryPoint => *is_as_left = copy == *offsets,
+                _ => {}
             }
             offsets.retain(|partition, _| {
                 dirs.contains(partition) || futures.contains_key(partition) || promised.contains_key(partition)
@@ -160,37 +165,33 @@ impl LogDir {
         Ok(trusted)
     }
 
-    /// Uses the offsets in our own copy of a checkpoint, if that is valid and no other program has used the directory
-    /// since. Returns whether Kafka's file differs.
-    fn believe_copy(
+    /// The offsets in our own copy of a checkpoint, if that is valid. `offsets` are those of Kafka's file. The copy is
+    /// deleted if another program may have used the directory since.
+    fn read_copy(
         &self,
         kind: Checkpoint,
         trusted: bool,
-        offsets: &mut SortedMap<TopicPartition, Offset>,
-    ) -> Result<bool, DiskError> {
-        let Some(name) = kind.copy_name() else { return Ok(false) };
+        offsets: &SortedMap<TopicPartition, Offset>,
+    ) -> Result<Option<SortedMap<TopicPartition, Offset>>, DiskError> {
+        let Some(name) = kind.copy_name() else { return Ok(None) };
         let path = self.shared.root.join(name);
         let copy = match read_file(&*self.shared.disk, &path, 256 << 20) {
             Ok(bytes) => parse_copy(&bytes),
-            Err(error) if error.is_missing() => return Ok(false),
+            Err(error) if error.is_missing() => return Ok(None),
             Err(error) => return Err(error),
         };
         if !trusted {
             self.shared.disk.unlink(&path)?;
             self.shared.disk.sync_dir(&self.shared.root)?;
-            return Ok(false);
         }
         // If the file of recovery points was deleted, the operator wants a check of everything. But if it cannot be
         // read, damage must not be treated as a torn tail.
-        let Some(copy) = copy.filter(|_| kind != Checkpoint::RecoveryPoint || !self.removed.contains(&kind)) else {
-            return Ok(false);
+        let Some(mut copy) = copy.filter(|_| kind != Checkpoint::RecoveryPoint || !self.removed.contains(&kind)) else {
+            return Ok(None);
         };
         // The metadata log is already open, and has set its own offsets.
-        let mut believed = copy;
-        believed.retain(|partition, _| !is_metadata(partition));
-        believed.extend(offsets.iter().filter(|(partition, _)| is_metadata(partition)).map(|(p, o)| (p.clone(), *o)));
-        let differs = believed != *offsets;
-        *offsets = believed;
-        Ok(differs)
+        copy.retain(|partition, _| !is_metadata(partition));
+        copy.extend(offsets.iter().filter(|(partition, _)| is_metadata(partition)).map(|(p, o)| (p.clone(), *o)));
+        Ok(Some(copy))
     }
 }

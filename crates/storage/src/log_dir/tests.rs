@@ -61,6 +61,28 @@ fn sync(log: &mut Log) -> bool {
 }
 
 #[test]
+fn a_log_in_an_old_copy_ends_at_a_gap_unless_another_program_may_have_made_it() {
+    let (points, cleaner) = (Checkpoint::RecoveryPoint.file_name(), Checkpoint::Cleaner.file_name());
+    for (written, end) in [(None, 2), (Some((points, "0\n1\nt 0 2\n")), 4), (Some((cleaner, "0\n1\nt 0 3\n")), 4)] {
+        let disk = formatted(1);
+        let dir = open(&disk);
+        dir.begin(None, Uuid([1; 16])).unwrap();
+        let config = LogConfig { segment_bytes: 1, compact: true, ..LogConfig::default() };
+        let open_log = |dir: &LogDir| dir.open_log(&partition(0), Uuid([5; 16]), config, NOW).unwrap().0;
+        let mut log = open_log(&dir);
+        assert!((0..4).all(|_| append(&mut log)));
+        dir.write_checkpoint(Checkpoint::RecoveryPoint).unwrap();
+        drop((log, dir));
+        disk.kill();
+        write_file(&disk, &Path::new(ROOT).join("t-0/00000000000000000002.log"), b"").unwrap();
+        written.inspect(|(name, text)| _ = write_file(&disk, &Path::new(ROOT).join(name), text.as_bytes()).unwrap());
+        let dir = open(&disk);
+        assert!(!dir.begin(Some(Uuid([9; 16])), Uuid([2; 16])).unwrap());
+        assert_eq!(open_log(&dir).end(), Offset(end), "{written:?}");
+    }
+}
+
+#[test]
 fn a_directory_that_cannot_be_used_says_why() {
     let error = |result: Result<LogDir, LogDirError>| result.unwrap_err().to_string();
     let empty = FaultDisk::new(1);
