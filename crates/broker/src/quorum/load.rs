@@ -66,7 +66,13 @@ pub enum LoadError {
         /// What is wrong with it.
         reason: String,
     },
-    /// The log or its snapshot cannot be read to its end.
+    /// The latest snapshot cannot be read.
+    DamagedSnapshot {
+        path: PathBuf,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// The log cannot be read to its end.
     Damaged {
         /// The directory of the metadata log.
         dir: PathBuf,
@@ -121,10 +127,17 @@ impl fmt::Display for LoadError {
             Self::Disk(error) => error.fmt(f),
             Self::Content { path, reason } => write!(f, "{}: {reason}", path.display()),
             Self::Record { offset, reason } => write!(f, "the metadata log at offset {offset}: {reason}"),
+            Self::DamagedSnapshot { path, reason } => write!(
+                f,
+                "the metadata snapshot {} is damaged or cut short: {reason}. Move that file away, and start this node \
+                 again: an earlier snapshot and the log may have everything",
+                path.display()
+            ),
             Self::Damaged { dir, reason } => write!(
                 f,
-                "the metadata log is damaged or cut short: {reason}. If other controllers have the metadata, move {} \
-                 away on this node only, and start it again. Otherwise put that directory back from a backup",
+                "the metadata log cannot be read {reason}. If it is damaged or cut short, and other controllers have the \
+                 metadata, move {} away on this node only, and start it again. Otherwise put that directory back from \
+                 a backup",
                 dir.display()
             ),
             Self::NoVoters { dir } => write!(
@@ -451,8 +464,8 @@ fn load_snapshot(
     let path = dir.join(id.file_name());
     let bytes = read_file(disk, &path, SNAPSHOT_BYTES_MAX)?;
     let wrong = |reason: String| LoadError::Content { path: path.clone(), reason };
-    let damaged = |error| LoadError::Damaged { dir: dir.to_owned(), reason: format!("{}: {error}", id.file_name()) };
-    let snapshot = Snapshot::read(&bytes).map_err(damaged)?;
+    let damaged = |reason| LoadError::DamagedSnapshot { path: path.clone(), reason };
+    let snapshot = Snapshot::read(&bytes).map_err(|error| damaged(error.to_string()))?;
     each(id, &snapshot).map_err(wrong)?;
     let mut image = Image::default();
     for value in snapshot.records() {

@@ -263,23 +263,38 @@ fn the_only_controller_does_not_start_without_the_end_of_its_log() {
 }
 
 #[test]
-fn a_voter_whose_log_or_snapshot_is_cut_at_any_byte_says_what_helps() {
-    for (settings, end) in [(&[][..], ".log"), (SNAPSHOTS, ".checkpoint")] {
-        let mut cluster = cluster(settings);
-        create(&mut cluster, "late", &[&[1, 2][..]; 50]);
-        cluster.pass(1000);
-        cluster.stop(2);
-        let (disk, dir) = (cluster.members[2].disk.clone(), metadata_dir());
-        let names = disk.list(&dir).unwrap().into_iter().map(|entry| entry.name);
-        let file = disk.open(&dir.join(names.filter(|name| name.ends_with(end)).max().unwrap()), Open::Existing);
-        file.and_then(|file| file.truncate(file.size()? - 7)).unwrap();
-        let error = cluster.try_to_start(2).expect_err("a refusal").to_string();
-        assert!(error.contains(&format!("move {} away on this node only", dir.display())), "{error}");
-        disk.kill();
-        disk.list(&dir).unwrap().iter().for_each(|entry| disk.unlink(&dir.join(&entry.name)).unwrap());
-        cluster.start(2);
-        cluster.until("it has all metadata again", |cluster| are_all_in_sync(cluster) && knows_late(cluster));
+fn a_voter_whose_log_is_cut_inside_a_batch_says_what_helps() {
+    let mut cluster = cluster(&[]);
+    create(&mut cluster, "late", &[&[1, 2]]);
+    cluster.pass(1000);
+    cluster.stop(2);
+    let (disk, dir) = (cluster.members[2].disk.clone(), metadata_dir());
+    let file = disk.open(&dir.join("00000000000000000000.log"), Open::Existing);
+    file.and_then(|file| file.truncate(file.size()? - 7)).unwrap();
+    let error = cluster.try_to_start(2).expect_err("a refusal").to_string();
+    assert!(error.contains(&format!("move {} away on this node only", dir.display())), "{error}");
+    disk.kill();
+    disk.list(&dir).unwrap().iter().for_each(|entry| disk.unlink(&dir.join(&entry.name)).unwrap());
+    cluster.start(2);
+    cluster.until("it has all metadata again", |cluster| are_all_in_sync(cluster) && knows_late(cluster));
+}
+
+#[test]
+fn the_only_controller_keeps_all_metadata_without_a_damaged_snapshot() {
+    let node = TestNode::with(&SNAPSHOTS[..1]);
+    for name in ["early", "late"] {
+        node.topic(name, 50, &[]);
+        node.pass_ms(1000);
     }
+    let (disk, settings, now) = node.die();
+    let names = disk.list(&metadata_dir()).unwrap().into_iter().map(|entry| entry.name);
+    let path = metadata_dir().join(names.filter(|name| name.ends_with(".checkpoint")).max().unwrap());
+    disk.open(&path, Open::Existing).and_then(|file| file.truncate(file.size()? - 7)).unwrap();
+    let error = TestNode::open(disk.clone(), settings.clone(), now).err().expect("a refusal").to_string();
+    assert!(error.contains(path.to_str().unwrap()) && error.contains("Move that file away"), "{error}");
+    disk.kill();
+    disk.unlink(&path).unwrap();
+    assert!(TestNode::open(disk, settings, now).unwrap().node.image().topics.by_name("late").is_some());
 }
 
 /// It had lost only `quorum-state`. Apache Kafka has made it the only voter since, and has left the file.
