@@ -117,7 +117,7 @@ pub(super) async fn run(
     }
 
     let (replicas, bytes) = Moves::new(admin, broker, &dirs.found, Some(path), (0, 0)).finish().await?;
-    after_moving((replicas, bytes), refuse_closed_logs(admin, broker, path).await)?;
+    after_moving((replicas, bytes), confirm_empty(admin, broker, path).await)?;
     if context.out.is_json() {
         return Ok(context.out.json(&json!({
             "broker": broker.0,
@@ -129,6 +129,16 @@ pub(super) async fn run(
     context.out.line(format!("{path} has no partitions of broker {broker} now."))?;
     let path = for_shell(path);
     context.out.advice(format!("To use it again, run `milena cluster drain {broker} --dir {path} --undo`."))?;
+    Ok(())
+}
+
+/// Fails unless the directory has neither closed nor open logs. In this order, because the moves may have freed the
+/// space for a log to open.
+async fn confirm_empty(admin: &Admin, broker: BrokerId, path: &str) -> Result<()> {
+    refuse_closed_logs(admin, broker, path).await?;
+    if !Dirs::of(admin.describe_log_dirs(broker).await?, Some(path)).left.is_empty() {
+        bail!("{path} is not empty yet: broker {broker} has just opened a log there. Run this command again");
+    }
     Ok(())
 }
 

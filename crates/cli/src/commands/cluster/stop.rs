@@ -32,10 +32,7 @@ pub(super) async fn run(out: &mut Out, admin: &Admin) -> Result<()> {
     let needs_lists = !moving.is_empty() && limit::needs_lists(admin, &up).await?;
     let lists = if needs_lists { Lists::of_moves(admin).await? } else { Lists::default() };
     let (cancelled, refused) = moves::try_to_cancel(admin, moving.keys()).await?;
-    // The moves that go on need their limit.
-    if refused.is_empty() {
-        lists.clear(admin).await?;
-    }
+    lists.clear(admin).await?;
     let names = some_of(&refused.iter().map(|(name, _)| name).collect::<Vec<_>>());
     let still_moving = refused.first().map(|(_, refusal)| format!("still being moved: {names}. {refusal}"));
     let mut problems = still_moving.into_iter().collect::<SortedSet<_>>();

@@ -76,7 +76,8 @@ fn options(draft: &mut Draft<'_>, mounted_file: Option<&str>) -> bool {
     if let Some((named, mounted)) = named.zip(mounted_file).filter(|(a, b)| draft.is_bitnami && a != b)
         && draft.machine.read(named).ok() != draft.machine.read(mounted).ok()
     {
-        draft.out.errors.push(format!("KAFKA_OPTS and {mounted} both say who may log in; remove one of them"));
+        let advice = "Bitnami's image uses that file, so remove the option";
+        draft.out.errors.push(format!("KAFKA_OPTS and {mounted} both say who may log in; {advice}"));
     }
     if given.contains("-javaagent:") {
         let text = "Milena runs no Java agent; KAFKA_MILENA_HTTP_LISTENER=:9404 serves metrics for Prometheus";
@@ -181,7 +182,7 @@ impl Users<'_, '_> {
                 if mechanism == Mechanism::Plain && node.as_ref().is_some_and(differs) {
                     self.draft.out.warnings.push(format!(
                         "a user of {} has the same name as that of the brokers, so with PLAIN on listener {listener} \
-                         it needs the password in {}; set {} to another name",
+                         it needs the password in {}; set {} to another name, on all brokers at once",
                         CLIENTS.0, BROKERS.1, BROKERS.0
                     ));
                 }
