@@ -29,7 +29,9 @@ use protocol::{
         produce::ProduceRequest,
         txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},
     },
-    types::{BrokerId, Monotonic, Offset},
+    records::next_batch,
+    sorted::SortedMap,
+    types::{BrokerId, LeaderEpoch, Monotonic, Offset},
 };
 
 use super::{
@@ -111,6 +113,9 @@ pub(crate) struct Copier {
     has_epoch: bool,
     /// The partition that it reads, and the next offset there.
     position: Option<(usize, i64)>,
+    /// The latest leader epoch of the records that its group has read in each partition (KIP-320). A deposed leader
+    /// that does not know this epoch refuses a fetch. Otherwise it would call the position out of range.
+    epochs: SortedMap<usize, LeaderEpoch>,
     job: Option<Job>,
     silent_until: Monotonic,
     /// When it sent its last heartbeat, if that was after the faults.
@@ -134,6 +139,7 @@ impl Copier {
             transactions: None,
             has_epoch: false,
             position: None,
+            epochs: SortedMap::new(),
             job: None,
             silent_until: Monotonic::default(),
             last_beat: None,
@@ -304,7 +310,8 @@ impl Copier {
                 self.links.send(cx, node, &request, OFFSETS, step);
             }
             (Step::Read(partition, offset), _) => {
-                let epoch = self.links.epoch(cx.history, self.from, partition);
+                let seen = self.epochs.get(&partition).copied().unwrap_or(LeaderEpoch::NONE);
+                let epoch = self.links.epoch(cx.history, self.from, partition).max(seen);
                 self.links.send(cx, node, &fetch_committed(&name, partition, epoch, offset), FETCH, step);
             }
             (_, None) => {}
@@ -325,6 +332,7 @@ impl Copier {
                 let partition = TxnOffsetCommitRequestPartition {
                     partition_index: job.partition as i32,
                     committed_offset: Offset(job.next),
+                    committed_leader_epoch: self.epochs.get(&job.partition).copied().unwrap_or(LeaderEpoch::NONE),
                     ..Default::default()
                 };
                 let topic = TxnOffsetCommitRequestTopic {
@@ -389,6 +397,7 @@ impl Copier {
             Step::Offsets(partition, floor) => {
                 let mut group = read::<OffsetFetchRequest<'_>>(body, OFFSETS)?.groups.remove(0);
                 let found = group.topics.pop().and_then(|mut topic| topic.partitions.pop());
+                found.iter().for_each(|found| self.note_epoch(partition, found.committed_leader_epoch));
                 let (code, offset) = found.map_or((group.error_code, -1), |found| {
                     (
                         if group.error_code == ErrorCode::NONE { found.error_code } else { group.error_code },
@@ -453,6 +462,11 @@ impl Copier {
         self.has_epoch = is_commit || self.producer.is_second;
     }
 
+    fn note_epoch(&mut self, partition: usize, epoch: LeaderEpoch) {
+        let known = self.epochs.entry(partition).or_insert(epoch);
+        *known = epoch.max(*known);
+    }
+
     /// Takes fetched records, and begins a transaction that copies them.
     fn take(&mut self, partition: usize, offset: i64, body: &[u8], cx: &mut Cx<'_>) -> Result<ErrorCode, String> {
         let answer = read::<FetchRequest<'_>>(body, FETCH)?;
@@ -460,6 +474,11 @@ impl Copier {
         if data.error_code != ErrorCode::NONE {
             self.links.doubt(cx);
             return Ok(data.error_code);
+        }
+        let mut rest = data.records.as_ref().map_or(&[][..], |records| records.as_bytes());
+        while let Ok(Some((batch, behind))) = next_batch(rest) {
+            self.note_epoch(partition, batch.partition_leader_epoch);
+            rest = behind;
         }
         let (mut next, mut copies) = (offset, Vec::new());
         read_committed(&mut next, data, |at, value| {
