@@ -142,7 +142,12 @@ impl Users<'_, '_> {
                  separate them"
             ));
         }
-        names.into_iter().zip(passwords).collect()
+        let users: Vec<User> = names.into_iter().zip(passwords).collect();
+        if users.iter().any(|(name, password)| users.iter().any(|other| other.0 == *name && other.1 != *password)) {
+            self.draft.out.errors.push(format!("{of_names} names a user twice, with different passwords; remove one"));
+            return Vec::new();
+        }
+        users
     }
 
     fn of_listener(&mut self, listener: &str) {
@@ -171,7 +176,15 @@ impl Users<'_, '_> {
             let clients = if is_of_controllers { Vec::new() } else { self.of(CLIENTS) };
             let node = kind.and_then(|kind| self.of(kind).pop());
             if let Mechanism::Scram(_) = mechanism {
-                self.add_scram(mechanism, &clients);
+                // Bitnami's image does not look at the mechanisms of a listener.
+                let is_general = |name: &String| Mechanism::from_name(name) == Some(mechanism);
+                if self.draft.list("sasl.enabled.mechanisms").iter().any(is_general) {
+                    self.add_scram(mechanism, &clients);
+                } else if !clients.is_empty() {
+                    let (name, general) = (mechanism.name(), self.draft.name("sasl.enabled.mechanisms"));
+                    let text = format!("{} cannot log in with {name} on listener {listener}", CLIENTS.0);
+                    self.draft.out.warnings.push(format!("the users of {text}, because {general} lacks it"));
+                }
                 self.add_scram(mechanism, node.as_ref().filter(|_| own_mechanism == Some(mechanism)));
             }
             // A module in a config would hide those of the JAAS file.

@@ -258,6 +258,17 @@ fn what_cannot_be_followed_is_named() {
             "error KAFKA_BROKER_PASSWORD and KAFKA_CLIENT_PASSWORDS differ",
         ),
         (BITNAMI, &[LOGINS, jaas, "/j=a", "/bitnami/kafka/config/kafka_jaas.conf=b"], "error KAFKA_OPTS and /bitnami"),
+        (BITNAMI, &[LOGINS, "KAFKA_CLIENT_USERS=a,a", "KAFKA_CLIENT_PASSWORDS=hunter2,b"], "names a user twice"),
+        (
+            BITNAMI,
+            &[
+                LOGINS,
+                "KAFKA_CLIENT_PASSWORDS=hunter2",
+                "KAFKA_CFG_SASL_ENABLED_MECHANISMS=PLAIN",
+                "KAFKA_CFG_LISTENER_NAME_CLIENT_SASL_ENABLED_MECHANISMS=SCRAM-SHA-512",
+            ],
+            "warning the users of KAFKA_CLIENT_USERS cannot log in with SCRAM-SHA-512",
+        ),
         (BITNAMI, &[TLS], "error a listener uses TLS, but there is no kafka.keystore.jks"),
         (BITNAMI, &["CLUSTER_ID=a", "KAFKA_KRAFT_CLUSTER_ID=b"], "warning CLUSTER_ID: KAFKA_KRAFT_CLUSTER_ID replaces"),
     ];

@@ -348,7 +348,7 @@ fn sort_one(draft: &mut Draft<'_>, variable: &str, value: &str) {
 /// Names the variables that no step has taken. They have no effect in their own image either.
 pub(super) fn name_unused(draft: &mut Draft<'_>) {
     let is_of_tls = |name: &str| ["KAFKA_SSL_", "KAFKA_TLS_", "KAFKA_CERT"].iter().any(|start| name.starts_with(start));
-    for (of_tls, why) in [(true, "no listener uses it for TLS"), (false, "no listener asks for this login")] {
+    for (of_tls, why) in [(true, "no listener uses it for TLS"), (false, "no listener takes its users from there")] {
         let unused = draft.own.iter().filter(|(name, _)| is_of_tls(name) == of_tls);
         let unused: Vec<&str> = unused.map(|(_, given)| given.variable.as_str()).collect();
         if !unused.is_empty() {
