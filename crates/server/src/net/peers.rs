@@ -18,6 +18,7 @@ use std::{
     io,
     net::SocketAddr,
     sync::Arc,
+    task::{Poll, Waker},
     time::Duration,
 };
 
@@ -223,11 +224,24 @@ impl Link {
                 Err(Unconnected(unanswered, error)) => {
                     tracing::debug!(to = %self.destination, %error, "another node cannot be reached");
                     self.node.outbox.answered(outgoing.correlation_id, Err(unanswered));
+                    if unanswered == NoResponse::NotLoggedIn {
+                        self.refuse_waiting();
+                    }
                     sleep(backoff).await;
                     backoff = (backoff * 2).min(BACKOFF.1);
                 }
             }
         }
+    }
+
+    /// Fails the requests that wait. Each refusal of a login is delayed, so they would time out, and hide the reason.
+    fn refuse_waiting(&self) {
+        let outbox = &self.node.outbox;
+        let mut waiting = Vec::new();
+        while let Poll::Ready(outgoing) = outbox.poll_take(self.destination, Waker::noop()) {
+            waiting.push(outgoing.correlation_id);
+        }
+        waiting.into_iter().for_each(|id| outbox.answered(id, Err(NoResponse::NotLoggedIn)));
     }
 
     /// The next request whose deadline has not passed.
