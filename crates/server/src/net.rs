@@ -37,6 +37,7 @@ pub mod connection_quotas;
 pub mod dns;
 pub(crate) mod expiry;
 mod findings;
+mod flawed_logs;
 pub mod host;
 pub mod listener;
 mod meta_file;

@@ -1,4 +1,5 @@
-//! What only a node itself can find out: which other nodes it cannot connect to, and what its directories lack.
+//! What only a node itself can find out: which other nodes it cannot connect to, and what its directories and logs
+//! lack.
 //!
 //! Open connections and open files go on working, so the metadata show none of this. The line travels with the reports
 //! on certificates, in [`CONFIG`](crate::expiry::CONFIG).
@@ -10,6 +11,9 @@ const TAG: &str = "findings";
 
 /// How many failures of a node have their reason in the line. A config has room for 32 KiB, and for several nodes.
 const REASONS_MAX: usize = 10;
+
+/// How much of the line the flawed logs may take.
+const LOGS_BYTES_MAX: usize = 4 << 10;
 
 /// What stands for the reason of the others.
 const IN_THE_LOG: &str = "the reason is in the log";
@@ -62,6 +66,15 @@ impl Failure {
     }
 }
 
+/// A log that is open, but lacks records.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FlawedLog {
+    pub topic: String,
+    pub partition: i32,
+    /// The first damaged offset, and the one after the last. `None` if its files were deleted.
+    pub damaged: Option<(i64, i64)>,
+}
+
 /// What a node has found in its last round.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
@@ -74,6 +87,9 @@ pub struct Findings {
     /// The directories whose disks have more space than their free inodes let it use, with the number of these.
     pub few_inodes: Vec<(String, u64)>,
     pub failures: Vec<Failure>,
+    pub flawed_logs: Vec<FlawedLog>,
+    /// How many others did not fit into the line.
+    pub more_flawed_logs: usize,
 }
 
 impl Findings {
@@ -94,6 +110,14 @@ impl Findings {
                 let (count, dir) = rest.split_once(' ')?;
                 self.few_inodes.push((dir.to_owned(), count.parse().ok()?));
             }
+            (kind @ ("damaged" | "deleted"), rest) => {
+                let mut words = rest.split(' ');
+                let (topic, partition) = (words.next()?.to_owned(), words.next()?.parse().ok()?);
+                let mut offset = || words.next()?.parse().ok();
+                let damaged = if kind == "damaged" { Some((offset()?, offset()?)) } else { None };
+                self.flawed_logs.push(FlawedLog { topic, partition, damaged });
+            }
+            ("flawed", count) => self.more_flawed_logs = count.parse().ok()?,
             (role @ ("broker" | "controller"), rest) => {
                 let mut words = rest.splitn(4, ' ');
                 let (to, step) = (words.next()?.parse().ok()?, Step::parse(words.next()?)?);
@@ -126,6 +150,22 @@ impl fmt::Display for Findings {
         for (dir, count) in &self.few_inodes {
             write!(f, "\tinodes {count} {}", plain(dir))?;
         }
+        let (mut bytes, mut left_out) = (0, self.more_flawed_logs);
+        for FlawedLog { topic, partition, damaged } in &self.flawed_logs {
+            let field = match damaged {
+                Some((first, end)) => format!("\tdamaged {} {partition} {first} {end}", plain(topic)),
+                None => format!("\tdeleted {} {partition}", plain(topic)),
+            };
+            bytes += field.len();
+            if bytes <= LOGS_BYTES_MAX {
+                f.write_str(&field)?;
+            } else {
+                left_out += 1;
+            }
+        }
+        if left_out > 0 {
+            write!(f, "\tflawed {left_out}")?;
+        }
         let mut more = BTreeMap::<_, Vec<String>>::new();
         for (index, failure) in self.failures.iter().enumerate() {
             let (Failure { to, listener, step, reason, .. }, role) = (failure, failure.role());
@@ -144,7 +184,18 @@ impl fmt::Display for Findings {
 
 #[cfg(test)]
 mod tests {
-    use super::{Failure, Findings, Step};
+    use super::{Failure, Findings, FlawedLog, Step};
+
+    #[test]
+    fn a_short_line_counts_the_flawed_logs_that_it_cannot_name() {
+        let log = |at| FlawedLog { topic: "t".to_owned(), partition: at, damaged: (at % 2 == 0).then_some((5, 9)) };
+        let found = Findings { flawed_logs: (0..10_000).map(log).collect(), ..Findings::default() };
+        let line = found.to_string();
+        assert!(line.len() < 8 << 10, "{}", line.len());
+        let read = Findings::parse(&Findings::parse(&line).unwrap().to_string()).unwrap();
+        assert_eq!(read.flawed_logs[..100], found.flawed_logs[..100]);
+        assert_eq!(read.flawed_logs.len() + read.more_flawed_logs, 10_000);
+    }
 
     #[test]
     fn a_short_line_has_all_failures_of_a_large_cluster() {

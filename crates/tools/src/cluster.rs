@@ -15,6 +15,7 @@ use client::{
 mod brokers;
 mod certificates;
 mod findings;
+pub(crate) mod flawed_logs;
 mod groups;
 mod groups_ahead;
 mod groups_behind;

@@ -35,7 +35,7 @@ fn tests_of(kind: Kind) -> &'static str {
         | Kind::RecordsMissed
         | Kind::OffsetsBeyondEnd
         | Kind::TransactionOpen => "remedies/clients.rs",
-        Kind::ConnectionsFail => "remedies/findings.rs",
+        Kind::ConnectionsFail | Kind::RecordsDamaged => "remedies/findings.rs",
         Kind::RemoteStorageFails => "store_failures.rs",
         Kind::CertificateExpires | Kind::CertificateExpired | Kind::StoresUnusable => "certificates.rs",
     }

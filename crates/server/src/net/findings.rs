@@ -22,6 +22,7 @@ use tokio::{task::JoinHandle, time::timeout};
 use super::{
     certificates::{Certificates, ListsSeen},
     dns::Resolver,
+    flawed_logs::FlawedLogs,
     meta_file::MetaFile,
     peers::{Failures, Link},
 };
@@ -73,18 +74,34 @@ pub(super) struct Watch {
     looking: Option<(JoinHandle<Vec<Seen>>, Monotonic)>,
     /// The last one that has ended.
     looked: (Vec<Seen>, Monotonic),
+    /// The same for the logs, which take longer.
+    looking_at_logs: Option<JoinHandle<FlawedLogs>>,
+    logs: FlawedLogs,
 }
 
 impl Watch {
     pub(super) fn new(node: Arc<Node>, certificates: Arc<Certificates>, failures: Arc<Failures>, clock: Clock) -> Self {
         let (resolver, trials) = (Arc::default(), SortedMap::new());
-        Self { node, certificates, failures, clock, resolver, trials, looking: None, looked: Default::default() }
+        let (looked, logs) = Default::default();
+        Self {
+            node,
+            certificates,
+            failures,
+            clock,
+            resolver,
+            trials,
+            looking: None,
+            looked,
+            looking_at_logs: None,
+            logs,
+        }
     }
 
     /// Takes the results of what has ended, and begins what is due.
     pub(super) async fn round(&mut self) {
         self.try_peers();
         self.look_at_dirs().await;
+        self.look_at_logs().await;
     }
 
     /// Whether it has tried all other nodes with the stores that are in use now.
@@ -102,6 +119,8 @@ impl Watch {
             age_ms: u64::try_from(now.since(*began).as_millis()).unwrap_or(u64::MAX),
             lost_dirs: seen.iter().filter(|one| one.meta.is_gone()).map(name).collect(),
             few_inodes: seen.iter().filter_map(|one| Some((name(one), one.few_inodes?))).collect(),
+            flawed_logs: self.logs.found.clone(),
+            more_flawed_logs: 0,
             failures: self.failures.among(&self.node, &self.trials.keys().copied().collect(), now),
         }
     }
@@ -162,6 +181,21 @@ impl Watch {
             (path, Arc::downgrade(dir), before.unwrap_or_default())
         });
         in_use.collect()
+    }
+
+    async fn look_at_logs(&mut self) {
+        // A simulated disk has no files in the file system.
+        if self.looked.0.is_empty() || !self.node.is_up() {
+            return;
+        }
+        let mut task = self.looking_at_logs.take().unwrap_or_else(|| {
+            let (logs, node, now) = (self.logs.clone(), Arc::clone(&self.node), self.clock.mono());
+            tokio::task::spawn_blocking(move || logs.next(&node, now))
+        });
+        match timeout(DISKS_WAIT, &mut task).await {
+            Ok(ended) => self.logs = ended.unwrap_or_default(),
+            Err(_) => self.looking_at_logs = Some(task),
+        }
     }
 
     async fn look_at_dirs(&mut self) {

@@ -67,6 +67,8 @@ pub enum Why {
     DiskUnusable,
     /// The broker cannot open its log.
     LogOffline,
+    /// It is in a log directory that its broker no longer has, and there is no leader to copy it from.
+    LogMissing,
     DiskFull,
     /// Its broker can make no new connection to the leader.
     CutOff,
@@ -80,12 +82,13 @@ pub enum Why {
 }
 
 /// All reasons, the worst first.
-const WHY: [Why; 11] = [
+const WHY: [Why; 12] = [
     Why::Down,
     Why::Unreachable,
     Why::DiskFailed,
     Why::DiskUnusable,
     Why::LogOffline,
+    Why::LogMissing,
     Why::DiskFull,
     Why::CutOff,
     Why::Throttled,
@@ -114,6 +117,7 @@ impl Why {
             Self::DiskFailed => "disk_failed",
             Self::DiskUnusable => "disk_unusable",
             Self::LogOffline => "log_offline",
+            Self::LogMissing => "log_missing",
             Self::DiskFull => "disk_full",
             Self::CutOff => "cut_off",
             Self::Throttled => "throttled",
@@ -149,7 +153,10 @@ impl Health {
         let why = |id: &BrokerId| match () {
             () if !brokers.up.contains(id) => Some(Why::Down),
             () if partition.offline.contains(id) && brokers.unreachable.contains(id) => Some(Why::Unreachable),
-            () if partition.offline.contains(id) => Some(Why::of_offline(brokers.dirs.get(id))),
+            () if partition.offline.contains(id) => Some(match Why::of_offline(brokers.dirs.get(id)) {
+                Why::Behind if leader.is_none() => Why::LogMissing,
+                why => why,
+            }),
             () if offline.contains(id) => Some(match brokers.why_closed(*id, topic, partition.index) {
                 DiskTrouble::Full => Why::DiskFull,
                 DiskTrouble::Failed | DiskTrouble::Shortage => Why::LogOffline,
@@ -242,6 +249,7 @@ pub(super) fn reason(why: Why, ids: &[BrokerId], lag: Option<&Lag>) -> Sentence 
         Why::DiskFailed => say![disks, brokers, " failed"],
         Why::DiskUnusable => say![disks, brokers, is, " full or", if one { " has" } else { " have" }, " failed"],
         Why::LogOffline => say![brokers, " cannot open the log"],
+        Why::LogMissing => say![brokers, " cannot find the log in any log directory"],
         Why::DiskFull if by.is_empty() => say![disks, brokers, is, " full"],
         Why::DiskFull => say!["a disk of ", brokers, " is full, and it lags behind", by],
         Why::CutOff => say![brokers, " cannot connect or log in to the leader"],

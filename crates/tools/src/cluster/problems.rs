@@ -9,7 +9,7 @@ use protocol::{
 };
 
 use super::{
-    ClusterSnapshot, Part, Sentence, findings,
+    ClusterSnapshot, Part, Sentence, findings, flawed_logs,
     health::{State, UnhealthyPartition, Why, reason},
     remote_storage,
     replica_lag::Lag,
@@ -90,6 +90,7 @@ kinds! {
     ReplicasMissing => "replicas_missing",
     DiskFailed => "disk_failed",
     DiskFull => "disk_full",
+    RecordsDamaged => "records_damaged",
     RemoteStorageFails => "remote_storage_fails",
     CertificateExpires => "certificate_expires",
     CertificateExpired => "certificate_expired",
@@ -134,6 +135,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     all.extend(shared_addresses(snapshot));
     all.extend(findings::of_connections(snapshot));
     all.extend(findings::of_dirs(snapshot));
+    all.extend(flawed_logs::problems(snapshot));
     let mut reported = SortedSet::new();
     let (full, others) = causes(&snapshot.unhealthy).into_iter().partition::<Vec<_>, _>(|one| one.why == Why::DiskFull);
     for cause in others {
@@ -322,6 +324,9 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
             ]
         }
         Why::LogOffline => in_log("\"open a log\"", brokers),
+        Why::LogMissing => {
+            say!["if a directory was taken out of log.dirs, or its disk replaced, put it back, and restart ", brokers]
+        }
         Why::CutOff => {
             say!["correct that: the reason follows \"this node cannot\" in the server log of ", brokers]
         }

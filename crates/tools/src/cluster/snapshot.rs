@@ -92,7 +92,7 @@ pub struct ClusterSnapshot {
     /// How far behind a group has to be, and how long a transaction has to be open, to count as a problem.
     pub overdue_ms: i64,
     pub(super) settings: Settings,
-    /// Those of the topics that lack replicas, or are on a disk that is nearly full.
+    /// Those of the topics that lack replicas or records, or are on a disk that is nearly full.
     pub(super) topic_settings: SortedMap<String, TopicSettings>,
     /// The transactions that have been open for too long.
     pub transactions: Vec<TransactionDescription>,
@@ -533,10 +533,11 @@ async fn ask_for_settings(admin: &Admin, brokers: &Brokers, by: Instant) -> Resu
     }
 }
 
-/// The settings of the topics on disks that are nearly full.
+/// The settings of the topics on disks that are nearly full, and of those with flawed logs.
 async fn settings_of_crowded(admin: &Admin, brokers: &Brokers) -> Result<SortedMap<String, TopicSettings>, AdminError> {
     let replicas = brokers.dirs.values().flatten().filter(|dir| is_crowded(dir)).flat_map(|dir| &dir.replicas);
-    let topics = replicas.map(|replica| replica.partition.topic.as_str()).collect::<SortedSet<_>>();
+    let flawed = brokers.findings.values().flat_map(|found| &found.flawed_logs).map(|log| log.topic.as_str());
+    let topics = replicas.map(|replica| replica.partition.topic.as_str()).chain(flawed).collect::<SortedSet<_>>();
     TopicSettings::of(admin, &topics.iter().copied().collect::<Vec<_>>()).await
 }
 

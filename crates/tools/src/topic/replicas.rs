@@ -21,6 +21,7 @@ use serde_json::{Value, json};
 use super::select::select_one;
 use crate::{
     ToJson,
+    cluster::flawed_logs,
     error::{OperationError, about},
     human,
 };
@@ -70,6 +71,19 @@ impl ReplicasPlan {
                 let why =
                     format!("broker {leader} cannot open the log of {name}; `milena cluster describe` says what helps");
                 return Err(rejected(why));
+            }
+        }
+        let mut flawed = SortedMap::new();
+        for (name, change) in plan.changes.iter().filter(|(_, it)| it.to.len() < it.from.len()) {
+            for id in change.from.iter().filter(|id| cluster.brokers.get(id).is_some_and(|it| it.role != Role::Down)) {
+                if !flawed.contains_key(id) {
+                    flawed.insert(*id, flawed_logs::of_broker(admin, *id).await);
+                }
+            }
+            let is_flawed = |id: &BrokerId| flawed.get(id).is_some_and(|all| all.contains(name));
+            if change.to.iter().all(is_flawed) && !change.from.iter().all(is_flawed) {
+                let why = format!("only replicas of {name} that lack records would stay");
+                return Err(rejected(format!("{why}; `milena cluster describe` says what helps")));
             }
         }
         let mut warnings = warnings(cluster, name, &plan, min_isr);

@@ -264,7 +264,7 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
         findings::lost_dir(&handshakes, id).map(|words| format!("It may not come back with its records: its {words}"));
     Ok(Losses {
         obstacle: expired.or(shown).or(unusable).or(unconnected).or(apart).or(gone).or(disk),
-        warnings: own.into_iter().chain(own_dir).collect(),
+        warnings: own.into_iter().chain(own_dir.or_else(|| findings::deleted_logs(&handshakes, id))).collect(),
         looked,
         has_unknown_stores,
         ..losses

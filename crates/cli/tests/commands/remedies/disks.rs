@@ -114,6 +114,24 @@ fn a_directory_with_a_closed_log_is_neither_drained_nor_measured() {
 }
 
 #[test]
+fn a_directory_that_was_taken_out_of_the_list_is_put_back() {
+    let mut site = Site::new(&[1]);
+    let [data, other] = ["data", "other"].map(|name| site.path(1, name).display().to_string());
+    let both = format!("log.dirs={data},{other}");
+    site.add(1, COMBINED, &both);
+    site.wait_for_brokers(1);
+    site.create("orders", "--replica-assignment 1,1");
+    (0..2).for_each(|at| site.produce(&format!("orders -p {at}"), "a\n"));
+    site.configure(1, COMBINED, &format!("log.dirs={data}"));
+    site.restart(1);
+    site.problem("partitions_offline", "If a directory was taken out of log.dirs");
+    site.configure(1, COMBINED, &both);
+    site.restart(1);
+    site.recovers_from("partitions_offline");
+    assert_eq!(site.ok("consume orders"), "a\na\n");
+}
+
+#[test]
 fn the_server_log_says_why_a_log_cannot_be_opened() {
     let mut site = Site::of(&[1], &[2]);
     site.create("orders", "--replica-assignment 1:2");

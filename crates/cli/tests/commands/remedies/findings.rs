@@ -115,6 +115,60 @@ fn the_only_controller_keeps_its_metadata_when_its_partitions_were_deleted() {
     assert_eq!(site.ok("consume orders"), "a\n");
 }
 
+/// Follows the advice for a replica of `orders` on broker 2 whose records are on broker 1, too.
+fn copy_again(site: &mut Site, words: &str) {
+    site.until(|| {
+        site.find("records_damaged", "Other replicas have these records").filter(|it| it.text.contains(words))
+    });
+    site.ok("cluster can-stop 2 --wait");
+    site.stop(2);
+    _ = fs::rename(site.path(2, "data/orders-0"), site.path(2, "aside"));
+    site.start(2);
+    site.recovers_from("records_damaged");
+    site.until(|| site.run("topic replicas orders -p 0 --brokers 2 --yes", "").status.success().then_some(()));
+    assert_eq!(site.ok("consume orders"), "a\nb\nc\n");
+}
+
+/// A topic with three batches. `options` begin with its replicas.
+fn with_records(options: &str) -> Site {
+    let site = Site::of(&[1], &[2]);
+    site.create("orders", &format!("--replica-assignment {options}"));
+    ["a\n", "b\n", "c\n"].iter().for_each(|line| site.produce("orders", line));
+    site
+}
+
+#[test]
+fn a_replica_that_has_lost_a_segment_is_copied_again_or_trimmed() {
+    for replicas in ["2:1", "2"] {
+        let mut site = with_records(&format!("{replicas} -c internal.segment.bytes=1"));
+        site.stop(2);
+        fs::remove_file(site.path(2, "data/orders-0/00000000000000000001.log")).unwrap();
+        site.start(2);
+        let words = "orders-0 is damaged between the offsets 1 and 1";
+        let problem = site.problem("records_damaged", words);
+        if replicas == "2" {
+            site.problem("records_damaged", "Consumers cannot read past");
+            problem.follow_and_agree("topic trim");
+            site.recovers_from("records_damaged");
+            assert_eq!(site.ok("consume orders"), "c\n");
+        } else {
+            let said = site.run("topic replicas orders -p 0 --brokers 2 --yes", "").stderr;
+            assert!(String::from_utf8_lossy(&said).contains("that lack records would stay"));
+            copy_again(&mut site, words);
+        }
+    }
+}
+
+#[test]
+fn the_only_replica_is_copied_from_its_deleted_files() {
+    let mut site = with_records("2");
+    fs::remove_file(site.path(2, "data/orders-0/00000000000000000000.log")).unwrap();
+    let problem = site.problem("records_damaged", "Do not stop the broker");
+    assert!(site.ok("cluster can-stop 2 --wait").contains("does not come back with its records of orders-0"));
+    problem.follow_and_agree("topic replicas");
+    copy_again(&mut site, "files of orders-0 were deleted");
+}
+
 #[test]
 fn a_deleted_directory_of_a_node_that_is_only_a_controller_is_found_without_tls() {
     let mut site = Site::new(&[1, 2, 3]);
@@ -195,4 +249,20 @@ fn a_refused_login_counts_as_a_nodes_own_only_if_a_third_node_accepts_it() {
     // Of two nodes, either may be wrong.
     site.stop(3);
     site.until(|| refuses(&site).then_some(()));
+}
+
+#[test]
+fn a_new_controller_with_a_wrong_password_names_that_as_what_it_waits_for() {
+    let mut site = Site::new(&[1, 2]);
+    for id in [1, 2] {
+        let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+        let lines = format!(
+            "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT\nsasl.enabled.mechanisms=PLAIN\n\
+             sasl.mechanism.controller.protocol=PLAIN\n\
+             listener.name.controller.plain.sasl.jaas.config={module} username=c password=p{id} user_c=p{id};"
+        );
+        site.add(id, CONTROLLER, &lines);
+    }
+    let tells = |line: &str| line.contains("still waiting") && line.contains("does not let this one log in");
+    site.until(|| site.log(2).lines().any(tells).then_some(()));
 }

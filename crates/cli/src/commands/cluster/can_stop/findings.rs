@@ -83,3 +83,11 @@ pub(super) fn lost_dir(handshakes: &Handshakes, id: BrokerId) -> Option<String> 
     let dir = handshakes.findings.get(&id)?.lost_dirs.first()?;
     Some(format!("directory {dir} is gone, or has lost its meta.properties"))
 }
+
+/// Warns if a node reads logs from files that were deleted.
+pub(super) fn deleted_logs(handshakes: &Handshakes, id: BrokerId) -> Option<String> {
+    let deleted = handshakes.findings.get(&id)?.flawed_logs.iter().filter(|log| log.damaged.is_none());
+    let names = deleted.map(|log| format!("{}-{}", log.topic, log.partition)).collect::<Vec<_>>();
+    let names = (!names.is_empty()).then(|| crate::commands::cluster::waits::some_of(&names))?;
+    Some(format!("It does not come back with its records of {names}, because their files were deleted"))
+}
