@@ -129,7 +129,7 @@ pub(crate) struct Books {
     /// Whether no other program has used the directory since the files with the lineage were written.
     pub(crate) trusted: bool,
     /// Whether the recovery points are those that we left, although the directory is not trusted. It is then a copy
-    /// from an earlier incarnation, or Apache Kafka has only run for a moment.
+    /// from an earlier incarnation, or Apache Kafka has closed no segment since.
     pub(crate) is_as_left: bool,
     pub(crate) checkpoints: SortedMap<Checkpoint, SortedMap<TopicPartition, Offset>>,
     /// Checkpoints that have changed since they were saved.

@@ -236,6 +236,10 @@ pub fn load(
     };
     let is_outdated = log.end() < snapshot_end
         || epoch_at(&log, snapshot_end).map_err(damaged)?.is_some_and(|epoch| epoch < control.last_epoch());
+    if log.start() > snapshot_end {
+        let reason = format!("the log begins at offset {}, and no snapshot has what was before", log.start());
+        return Err(damaged(WalkError::At { offset: snapshot_end, reason }));
+    }
     if !is_outdated {
         let each = |batch: &RecordBatch<'_>| control.on_loaded(batch).map_err(|error| error.to_string());
         log.walk(log.start().max(snapshot_end), each).map_err(damaged)?;

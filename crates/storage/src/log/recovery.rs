@@ -343,8 +343,8 @@ impl Log {
             let path = Kind::Log.path(&self.dir, base);
             let size = disk.size(&path)?;
             // Compaction leaves gaps between segments too, but ours only once they are on disk.
-            let is_gap_a_loss = input.lineage.is_some() || is_metadata(&self.partition) || self.is_gap_ours();
-            let hole = base > self.end && at > scan_from && self.end >= recovery_point && is_gap_a_loss;
+            let is_gap_a_loss = || input.lineage.is_some() || is_metadata(&self.partition) || self.is_gap_ours(bases);
+            let hole = base > self.end && at > scan_from && self.end >= recovery_point && is_gap_a_loss();
             let misplaced = base < self.end || hole;
             let scanned = if misplaced {
                 let flaw = Some(Flaw::Offsets { base, expected: self.end });
@@ -378,9 +378,14 @@ impl Log {
 
     /// Whether a gap at the end is from a power cut under Milena, although the directory is not trusted. The snapshot
     /// of a disk is such a directory.
-    fn is_gap_ours(&self) -> bool {
+    fn is_gap_ours(&self, bases: &[Offset]) -> bool {
+        // Apache Kafka appends behind a gap, but creates this file as soon as it opens the log.
+        let lacks_index =
+            |last: &Offset| self.shared.disk.size(&Kind::Index.path(&self.dir, *last)).is_err_and(|it| it.is_missing());
         let is_as_left = self.shared.books.lock().is_as_left;
-        is_as_left && self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).is_none_or(|clean| clean <= self.end)
+        is_as_left
+            && self.shared.checkpoint(Checkpoint::Cleaner, &self.partition).is_none_or(|clean| clean <= self.end)
+            && bases.last().is_some_and(lacks_index)
     }
 
     /// Deletes the segments that begin at `bases`, newest first, so that the rest is a valid log at any moment. Of the

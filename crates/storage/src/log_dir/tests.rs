@@ -63,7 +63,8 @@ fn sync(log: &mut Log) -> bool {
 #[test]
 fn a_log_in_an_old_copy_ends_at_a_gap_unless_another_program_may_have_made_it() {
     let (points, cleaner) = (Checkpoint::RecoveryPoint.file_name(), Checkpoint::Cleaner.file_name());
-    for (written, end) in [(None, 2), (Some((points, "0\n1\nt 0 2\n")), 4), (Some((cleaner, "0\n1\nt 0 3\n")), 4)] {
+    let of_kafka = [(points, "0\n1\nt 0 2\n"), (cleaner, "0\n1\nt 0 3\n"), ("t-0/00000000000000000003.index", "")];
+    for (written, end) in of_kafka.map(|file| (Some(file), 4)).into_iter().chain([(None, 2)]) {
         let disk = formatted(1);
         let dir = open(&disk);
         dir.begin(None, Uuid([1; 16])).unwrap();
