@@ -71,8 +71,32 @@ impl Failure {
 pub struct FlawedLog {
     pub topic: String,
     pub partition: i32,
-    /// The first damaged offset, and the one after the last. `None` if its files were deleted.
-    pub damaged: Option<(i64, i64)>,
+    pub flaw: Flaw,
+}
+
+/// What is wrong with an open log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Flaw {
+    Damaged {
+        first: i64,
+        /// The offset after the last damaged one.
+        end: i64,
+        /// Whether the remote store has all of these offsets.
+        is_copied: bool,
+    },
+    /// Its segments are gone.
+    Deleted {
+        /// Where the active segment begins, if there were earlier ones. These are open only while somebody reads them.
+        open_from: Option<i64>,
+    },
+}
+
+impl FlawedLog {
+    /// Whether its segments are gone.
+    #[must_use]
+    pub fn is_deleted(&self) -> bool {
+        matches!(self.flaw, Flaw::Deleted { .. })
+    }
 }
 
 /// What a node has found in its last round.
@@ -110,12 +134,15 @@ impl Findings {
                 let (count, dir) = rest.split_once(' ')?;
                 self.few_inodes.push((dir.to_owned(), count.parse().ok()?));
             }
-            (kind @ ("damaged" | "deleted"), rest) => {
+            (kind @ ("damaged" | "copied" | "deleted"), rest) => {
                 let mut words = rest.split(' ');
                 let (topic, partition) = (words.next()?.to_owned(), words.next()?.parse().ok()?);
                 let mut offset = || words.next()?.parse().ok();
-                let damaged = if kind == "damaged" { Some((offset()?, offset()?)) } else { None };
-                self.flawed_logs.push(FlawedLog { topic, partition, damaged });
+                let flaw = match kind {
+                    "deleted" => Flaw::Deleted { open_from: offset() },
+                    _ => Flaw::Damaged { first: offset()?, end: offset()?, is_copied: kind == "copied" },
+                };
+                self.flawed_logs.push(FlawedLog { topic, partition, flaw });
             }
             ("flawed", count) => self.more_flawed_logs = count.parse().ok()?,
             (role @ ("broker" | "controller"), rest) => {
@@ -151,11 +178,13 @@ impl fmt::Display for Findings {
             write!(f, "\tinodes {count} {}", plain(dir))?;
         }
         let (mut bytes, mut left_out) = (0, self.more_flawed_logs);
-        for FlawedLog { topic, partition, damaged } in &self.flawed_logs {
-            let field = match damaged {
-                Some((first, end)) => format!("\tdamaged {} {partition} {first} {end}", plain(topic)),
-                None => format!("\tdeleted {} {partition}", plain(topic)),
+        for FlawedLog { topic, partition, flaw } in &self.flawed_logs {
+            let (kind, offsets) = match flaw {
+                Flaw::Damaged { first, end, is_copied: true } => ("copied", format!(" {first} {end}")),
+                Flaw::Damaged { first, end, .. } => ("damaged", format!(" {first} {end}")),
+                Flaw::Deleted { open_from } => ("deleted", open_from.map(|at| format!(" {at}")).unwrap_or_default()),
             };
+            let field = format!("\t{kind} {} {partition}{offsets}", plain(topic));
             bytes += field.len();
             if bytes <= LOGS_BYTES_MAX {
                 f.write_str(&field)?;
@@ -184,11 +213,13 @@ impl fmt::Display for Findings {
 
 #[cfg(test)]
 mod tests {
-    use super::{Failure, Findings, FlawedLog, Step};
+    use super::{Failure, Findings, Flaw, FlawedLog, Step};
 
     #[test]
     fn a_short_line_counts_the_flawed_logs_that_it_cannot_name() {
-        let log = |at| FlawedLog { topic: "t".to_owned(), partition: at, damaged: (at % 2 == 0).then_some((5, 9)) };
+        let damaged = [true, false].map(|is_copied| Flaw::Damaged { first: 5, end: 9, is_copied });
+        let flaws = [damaged, [None, Some(7)].map(|open_from| Flaw::Deleted { open_from })].concat();
+        let log = |at| FlawedLog { topic: "t".to_owned(), partition: at, flaw: flaws[at as usize % 4] };
         let found = Findings { flawed_logs: (0..10_000).map(log).collect(), ..Findings::default() };
         let line = found.to_string();
         assert!(line.len() < 8 << 10, "{}", line.len());

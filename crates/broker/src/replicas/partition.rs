@@ -504,6 +504,12 @@ impl Partition {
         self.inner().log.damage()
     }
 
+    /// The first offset of the active segment, if the log has others before it.
+    #[must_use]
+    pub fn active_base(&self) -> Option<Offset> {
+        self.inner().log.segment_bases().skip(1).last()
+    }
+
     /// Saves the list of damaged parts for the next start.
     pub fn remember_damage(&self) {
         let file = self.inner().log.quarantine_file();

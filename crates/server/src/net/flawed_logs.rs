@@ -6,7 +6,7 @@ use std::{fs, io::ErrorKind, path::Path};
 
 use broker::{node::Node, replicas::partition::Partition};
 use protocol::types::Monotonic;
-use tls::findings::FlawedLog;
+use tls::findings::{Flaw, FlawedLog};
 
 /// The shortest pause between two looks, and what each partition adds to it.
 const PAUSE_MS: u64 = 1000;
@@ -31,9 +31,9 @@ impl FlawedLogs {
         let partitions = node.replicas.topics.responsive().inspect(|_| pause_ms += PAUSE_EACH_MS);
         let mut seen = partitions.filter_map(|partition| flaw(&partition)).collect::<Vec<_>>();
         seen.sort_unstable();
-        let is_sure = |log: &&FlawedLog| log.damaged.is_some() || self.seen.binary_search(log).is_ok();
+        let is_sure = |log: &&FlawedLog| !log.is_deleted() || self.seen.binary_search(log).is_ok();
         let found = seen.iter().filter(is_sure).cloned().collect::<Vec<_>>();
-        for log in found.iter().filter(|log| log.damaged.is_none() && self.found.binary_search(log).is_err()) {
+        for log in found.iter().filter(|log| log.is_deleted() && self.found.binary_search(log).is_err()) {
             let partition = format_args!("{}-{}", log.topic, log.partition);
             tracing::error!(%partition, "the files of an open log were deleted; see `milena cluster describe`");
         }
@@ -45,13 +45,14 @@ impl FlawedLogs {
 fn flaw(partition: &Partition) -> Option<FlawedLog> {
     let dir = partition.dir().filter(|dir| partition.is_open() && !dir.is_offline())?;
     let (topic, index) = (partition.topic(), partition.index());
-    let damaged = if partition.size() > 0 && has_no_segment(&dir.log_dir.path().join(format!("{topic}-{index}"))) {
-        None
+    let flaw = if partition.size() > 0 && has_no_segment(&dir.log_dir.path().join(format!("{topic}-{index}"))) {
+        Flaw::Deleted { open_from: partition.active_base().map(|base| base.0) }
     } else {
         let damage = partition.damage();
-        Some((damage.first()?.offsets.start.0, damage.last()?.offsets.end.0))
+        let (first, end) = (damage.first()?.offsets.start, damage.last()?.offsets.end);
+        Flaw::Damaged { first: first.0, end: end.0, is_copied: end <= partition.copied() }
     };
-    Some(FlawedLog { topic: topic.to_owned(), partition: index, damaged })
+    Some(FlawedLog { topic: topic.to_owned(), partition: index, flaw })
 }
 
 fn has_no_segment(dir: &Path) -> bool {

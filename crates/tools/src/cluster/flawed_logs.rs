@@ -5,7 +5,7 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, TopicPartition},
 };
-use tls::findings::{Findings, FlawedLog};
+use tls::findings::{Findings, Flaw, FlawedLog};
 use tokio::time::timeout;
 
 use super::{
@@ -44,7 +44,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     let findings = &snapshot.brokers.findings;
     let mut cases = SortedMap::<_, Vec<_>>::new();
     for (id, found) in findings {
-        for log in found.flawed_logs.iter().filter(|log| log.damaged.is_some() || found.lost_dirs.is_empty()) {
+        for log in found.flawed_logs.iter().filter(|log| !log.is_deleted() || found.lost_dirs.is_empty()) {
             let Some((topic, index)) = place(&snapshot.topics, &log.topic.as_str().into(), log.partition) else {
                 continue;
             };
@@ -55,18 +55,26 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             };
             let case = match partition.isr.iter().any(|other| findings.get(other).is_some_and(is_whole)) {
                 true => Case::Copied,
-                false if log.damaged.is_some() => Case::OnlyDamaged,
-                false => Case::OnlyDeleted,
+                false if log.is_deleted() => Case::OnlyDeleted,
+                false => Case::OnlyDamaged,
             };
             cases.entry((case, *id)).or_default().push((log, partition));
         }
     }
-    cases.iter().map(|((case, id), logs)| problem(snapshot, *case, *id, logs)).collect()
+    let problem = |(&(case, id), logs): (_, &Vec<_>)| {
+        let has_only_ones = [Case::OnlyDeleted, Case::OnlyDamaged].iter().any(|only| cases.contains_key(&(*only, id)));
+        let is_cut = findings.get(&id).is_some_and(|found| found.more_flawed_logs > 0);
+        let helps = match case {
+            Case::Copied => copy_again(id, has_only_ones || is_cut),
+            Case::OnlyDeleted | Case::OnlyDamaged => without_copy(snapshot, logs[0]),
+        };
+        problem(id, logs, is_cut, helps)
+    };
+    cases.iter().map(problem).collect()
 }
 
-fn problem(snapshot: &ClusterSnapshot, case: Case, id: BrokerId, logs: &[(&FlawedLog, &Partition)]) -> Problem {
-    let is_read = logs.iter().any(|(log, partition)| log.damaged.is_some() && partition.leader == Some(id));
-    let is_cut = snapshot.brokers.findings.get(&id).is_some_and(|found| found.more_flawed_logs > 0);
+fn problem(id: BrokerId, logs: &[(&FlawedLog, &Partition)], is_cut: bool, helps: String) -> Problem {
+    let is_read = logs.iter().any(|(log, partition)| !log.is_deleted() && partition.leader == Some(id));
     let count = human::counted(logs.len() as i64, "partition");
     let mut what = say![id, format!(" lacks records of {}{count}", if is_cut { "at least " } else { "" })];
     if is_read {
@@ -75,37 +83,70 @@ fn problem(snapshot: &ClusterSnapshot, case: Case, id: BrokerId, logs: &[(&Flawe
     let mut why = Sentence::default();
     for (log, _) in logs.iter().take(NAMED_MAX) {
         let shown = Part::Name(name(log).to_string());
-        why.add(match log.damaged {
-            Some((first, end)) => say![shown, format!(" is damaged between the offsets {first} and {}", end - 1)],
-            None => say!["the files of ", shown, " were deleted"],
+        why.add(match log.flaw {
+            Flaw::Damaged { first, end, .. } => {
+                say![shown, format!(" is damaged between the offsets {first} and {}", end - 1)]
+            }
+            Flaw::Deleted { .. } => say!["the files of ", shown, " were deleted"],
         });
     }
     if logs.len() > NAMED_MAX {
         why.add(say!["the server log names the others"]);
     }
-    let (log, partition) = logs[0];
-    let (index, topic) = (log.partition, operands(&[&log.topic]));
-    let can_delete = snapshot.topic_settings.get(&log.topic).is_some_and(|settings| settings.can_delete);
-    let others =
-        if partition.replicas.len() > 1 { "If other replicas are missing, bring them back first. " } else { "" };
-    let helps = match (case, log.damaged) {
-        (Case::Copied, _) => format!(
-            "other replicas have these records. Run `milena cluster can-stop {id}`, stop the broker, move what is left \
-             of these partitions out of its log directories, and start it: it copies them again"
-        ),
-        (_, None) => format!(
-            "do not stop the broker: only its open files may still have these records. {others}Copy them to another \
-             broker with `milena topic replicas --replication-factor {} {topic}`, or save them with `milena consume`",
-            partition.replicas.len() + 1
-        ),
-        (_, Some((_, end))) => {
-            let skip = match can_delete {
-                true => format!("delete all up to there: `milena topic trim -p {index} --before-offset {end} {topic}`"),
-                false => format!("move the consumers of {} to offset {end}", name(log)),
-            };
-            format!("no other replica in sync is known to have these records. {others}To give them up, {skip}")
-        }
-    };
     let severity = if is_read { Severity::Stopped } else { Severity::AtRisk };
     Problem { severity, kind: Kind::RecordsDamaged, what, why, helps: say![helps], since: None }
+}
+
+/// `has_more`: whether the broker may also have flawed logs without an intact replica.
+fn copy_again(id: BrokerId, has_more: bool) -> String {
+    let first = match has_more {
+        true => {
+            " But first save this broker's flawed partitions that have no intact replica in sync: a stop may lose \
+             their records, and they have to stay in place."
+        }
+        false => "",
+    };
+    format!(
+        "other replicas have these records.{first} Run `milena cluster can-stop {id}`, stop the broker, move what is \
+         left of these partitions out of its log directories, and start it: it copies them again"
+    )
+}
+
+/// What helps if no replica in sync is intact.
+fn without_copy(snapshot: &ClusterSnapshot, (log, partition): (&FlawedLog, &Partition)) -> String {
+    const ONLY_OPEN: &str = "do not stop the broker: only its open files may still have";
+    let (index, topic) = (log.partition, operands(&[&log.topic]));
+    let settings = snapshot.topic_settings.get(&log.topic);
+    let others = match (partition.replicas.len(), partition.isr.len()) {
+        (1, _) => "",
+        (_, 0 | 1) => "Bring the other replicas back first. ",
+        _ => "Another one may lack other records than these: let it lead to read them. ",
+    };
+    match log.flaw {
+        Flaw::Deleted { open_from: None } => format!(
+            "{ONLY_OPEN} these records. {others}Copy them to another broker with `milena topic replicas \
+             --replication-factor {} {topic}`, or save them with `milena consume`. If the broker has closed the file, \
+             a read takes the whole log directory offline, and may stop the broker",
+            partition.replicas.len() + 1
+        ),
+        Flaw::Deleted { open_from: Some(from) } => format!(
+            "{ONLY_OPEN} the records from offset {from} on. {others}Save them with `milena consume -p {index} --offset \
+             {from} {topic}`. A read of earlier offsets takes the whole log directory offline, and may stop the \
+             broker. Afterwards, restore the files from a backup, or delete the topic"
+        ),
+        Flaw::Damaged { is_copied: true, .. } => format!(
+            "the remote store has these records, and serves them once their segment has left the disk: `milena topic \
+             alter --set local.retention.ms=MS {topic}`"
+        ),
+        Flaw::Damaged { end, .. } => {
+            let also = if settings.is_some_and(|it| it.is_copied) { ", also in the remote store" } else { "" };
+            let skip = match settings.is_some_and(|it| it.can_delete) {
+                true => format!(
+                    "delete all up to there{also}: `milena topic trim -p {index} --before-offset {end} {topic}`"
+                ),
+                false => format!("move the consumers of {} to offset {end}; the damage stays", name(log)),
+            };
+            format!("no replica in sync is known to be intact. {others}To give these records up, {skip}")
+        }
+    }
 }

@@ -160,6 +160,38 @@ fn a_replica_that_has_lost_a_segment_is_copied_again_or_trimmed() {
 }
 
 #[test]
+fn of_several_deleted_segments_only_the_open_one_is_read() {
+    let mut site = with_records("2 -c internal.segment.bytes=1");
+    site.restart(2);
+    site.produce("orders", "d\n");
+    site.until(|| site.path(2, "data/orders-0/00000000000000000002.index").exists().then_some(()));
+    succeeds(&format!("rm {}/*.log", site.path(2, "data/orders-0").display()), "");
+    assert_eq!(site.problem("records_damaged", "from offset 3 on").follow("consume"), "d\n");
+    site.ok("topic delete orders --yes");
+    site.recovers_from("records_damaged");
+}
+
+#[test]
+fn damaged_records_that_the_remote_store_has_are_not_given_up() {
+    let (mut site, store) = (Site::new(&[1]), tempfile::tempdir().unwrap());
+    let tiers = format!("milena.remote.storage={}\nremote.log.manager.task.interval.ms=200", store.path().display());
+    site.add(1, COMBINED, &tiers);
+    site.wait_for_brokers(1);
+    site.create("orders", "-c remote.storage.enable=true -c internal.segment.bytes=1");
+    ["a\n", "b\n", "c\n"].iter().for_each(|line| site.produce("orders", line));
+    site.until(|| site.ok("topic describe orders -o json").replace(' ', "").find("\"next_copy_offset\":2"));
+    site.stop(1);
+    fs::remove_file(site.path(1, "data/orders-0/00000000000000000001.log")).unwrap();
+    site.start(1);
+    site.wait_for_brokers(1);
+    site.run("consume orders --max-time 2s", "");
+    let problem = site.problem("records_damaged", "The remote store has these records");
+    succeeds(&problem.command("topic alter").replace("=MS", "=1"), "");
+    site.recovers_from("records_damaged");
+    assert_eq!(site.ok("consume orders"), "a\nb\nc\n");
+}
+
+#[test]
 fn the_only_replica_is_copied_from_its_deleted_files() {
     let mut site = with_records("2");
     fs::remove_file(site.path(2, "data/orders-0/00000000000000000000.log")).unwrap();

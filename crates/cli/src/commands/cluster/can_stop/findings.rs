@@ -86,8 +86,10 @@ pub(super) fn lost_dir(handshakes: &Handshakes, id: BrokerId) -> Option<String> 
 
 /// Warns if a node reads logs from files that were deleted.
 pub(super) fn deleted_logs(handshakes: &Handshakes, id: BrokerId) -> Option<String> {
-    let deleted = handshakes.findings.get(&id)?.flawed_logs.iter().filter(|log| log.damaged.is_none());
+    let found = handshakes.findings.get(&id)?;
+    let deleted = found.flawed_logs.iter().filter(|log| log.is_deleted());
     let names = deleted.map(|log| format!("{}-{}", log.topic, log.partition)).collect::<Vec<_>>();
+    let more = if found.more_flawed_logs > 0 { ". Its log names more such partitions" } else { "" };
     let names = (!names.is_empty()).then(|| crate::commands::cluster::waits::some_of(&names))?;
-    Some(format!("It does not come back with its records of {names}, because their files were deleted"))
+    Some(format!("It does not come back with its records of {names}, because their files were deleted{more}"))
 }
