@@ -174,7 +174,7 @@ impl Log {
             }
             return Ok(());
         };
-        self.load_segments(input, &listing.bases, warnings)?;
+        let keeps_gap = self.load_segments(input, &listing.bases, warnings)?;
         if self.end < recovery_point && input.lineage.is_some() {
             self.note_missing(recovery_point);
         }
@@ -230,6 +230,10 @@ impl Log {
                 Err(error) if error.is_full() => pass_missing(self.shared.disk.unlink(&path))?,
                 written => drop(written?),
             }
+        }
+        if keeps_gap && self.future.is_none() {
+            // The next start trusts the directory, and would end the log at that gap.
+            self.sync_at_once()?;
         }
         Ok(())
     }
@@ -307,14 +311,15 @@ impl Log {
         Ok(LeaderEpochs::default())
     }
 
+    /// Returns whether it keeps a gap of another program above the recovery point.
     fn load_segments(
         &mut self,
         input: &OpenInput,
         bases: &[Offset],
         warnings: &mut Vec<OpenWarning>,
-    ) -> Result<(), OpenError> {
+    ) -> Result<bool, OpenError> {
         let disk = self.shared.disk.clone();
-        let recovery_point = input.recovery_point;
+        let (recovery_point, mut keeps_gap) = (input.recovery_point, false);
         // If the start of the log was not saved, it moves back, but the epochs were already truncated.
         let first = self.epochs.entries().first().map(|first| first.start);
         let is_moved = first.is_some_and(|first| !input.clean && first > bases[0].max(self.start));
@@ -344,7 +349,9 @@ impl Log {
             let size = disk.size(&path)?;
             // Compaction leaves gaps between segments too, but ours only once they are on disk.
             let is_gap_a_loss = || input.lineage.is_some() || is_metadata(&self.partition) || self.is_gap_ours(bases);
-            let hole = base > self.end && at > scan_from && self.end >= recovery_point && is_gap_a_loss();
+            let is_gap = base > self.end && at > scan_from && self.end >= recovery_point;
+            let hole = is_gap && is_gap_a_loss();
+            keeps_gap |= is_gap && !hole;
             let misplaced = base < self.end || hole;
             let scanned = if misplaced {
                 let flaw = Some(Flaw::Offsets { base, expected: self.end });
@@ -373,7 +380,7 @@ impl Log {
             let (base, next) = (self.segments[pair].base, self.segments[pair + 1].base);
             self.sync.sealed.push(Sealed { base, next, producers: None });
         }
-        Ok(())
+        Ok(keeps_gap)
     }
 
     /// Whether a gap at the end is from a power cut under Milena, although the directory is not trusted. The snapshot

@@ -80,6 +80,11 @@ fn a_log_in_an_old_copy_ends_at_a_gap_unless_another_program_may_have_made_it() 
         let dir = open(&disk);
         assert!(!dir.begin(Some(Uuid([9; 16])), Uuid([2; 16])).unwrap());
         assert_eq!(open_log(&dir).end(), Offset(end), "{written:?}");
+        drop(dir);
+        disk.kill();
+        let dir = open(&disk);
+        assert!(dir.begin(Some(Uuid([2; 16])), Uuid([3; 16])).unwrap());
+        assert_eq!(open_log(&dir).end(), Offset(end), "the next start, {written:?}");
     }
 }
 
