@@ -32,10 +32,11 @@ fn name(log: &FlawedLog) -> TopicPartition {
 /// What can be done about a flawed log.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Case {
-    /// No other replica in sync has the records, and the files are open but deleted.
-    OnlyDeleted,
-    OnlyDamaged,
-    /// Another replica in sync has them.
+    /// No replica in sync is intact. The advice has the offsets of this log, so each is a problem of its own.
+    Only(usize),
+    /// The same, for all logs after the first few.
+    MoreOnly,
+    /// Another replica in sync has the records.
     Copied,
 }
 
@@ -44,6 +45,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     let findings = &snapshot.brokers.findings;
     let mut cases = SortedMap::<_, Vec<_>>::new();
     for (id, found) in findings {
+        let mut only = (0..NAMED_MAX).map(Case::Only);
         for log in found.flawed_logs.iter().filter(|log| !log.is_deleted() || found.lost_dirs.is_empty()) {
             let Some((topic, index)) = place(&snapshot.topics, &log.topic.as_str().into(), log.partition) else {
                 continue;
@@ -55,18 +57,20 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             };
             let case = match partition.isr.iter().any(|other| findings.get(other).is_some_and(is_whole)) {
                 true => Case::Copied,
-                false if log.is_deleted() => Case::OnlyDeleted,
-                false => Case::OnlyDamaged,
+                false => only.next().unwrap_or(Case::MoreOnly),
             };
             cases.entry((case, *id)).or_default().push((log, partition));
         }
     }
     let problem = |(&(case, id), logs): (_, &Vec<_>)| {
-        let has_only_ones = [Case::OnlyDeleted, Case::OnlyDamaged].iter().any(|only| cases.contains_key(&(*only, id)));
+        let has_only_ones = cases.keys().any(|(case, other)| *other == id && *case != Case::Copied);
         let is_cut = findings.get(&id).is_some_and(|found| found.more_flawed_logs > 0);
         let helps = match case {
             Case::Copied => copy_again(id, has_only_ones || is_cut),
-            Case::OnlyDeleted | Case::OnlyDamaged => without_copy(snapshot, logs[0]),
+            Case::MoreOnly => "no replica in sync is known to be intact, so do not stop the broker. This command \
+                               shows what helps once the first such partitions are mended"
+                .to_owned(),
+            Case::Only(_) => without_copy(snapshot, logs[0]),
         };
         problem(id, logs, is_cut, helps)
     };
@@ -119,31 +123,30 @@ fn without_copy(snapshot: &ClusterSnapshot, (log, partition): (&FlawedLog, &Part
     let settings = snapshot.topic_settings.get(&log.topic);
     let others = match (partition.replicas.len(), partition.isr.len()) {
         (1, _) => "",
+        _ if log.is_deleted() => "Save them before you start another replica, which would read earlier offsets. ",
         (_, 0 | 1) => "Bring the other replicas back first. ",
         _ => "Another one may lack other records than these: let it lead to read them. ",
     };
     match log.flaw {
         Flaw::Deleted { open_from: None } => format!(
-            "{ONLY_OPEN} these records. {others}Copy them to another broker with `milena topic replicas \
-             --replication-factor {} {topic}`, or save them with `milena consume`. If the broker has closed the file, \
-             a read takes the whole log directory offline, and may stop the broker",
-            partition.replicas.len() + 1
+            "{ONLY_OPEN} these records. Save them with `milena consume -p {index} {topic}`, and let another replica \
+             copy them; `milena topic replicas -p {index} --brokers IDS {topic}` adds one. If the broker has closed \
+             the file, a read takes the whole log directory offline, and may stop the broker"
         ),
         Flaw::Deleted { open_from: Some(from) } => format!(
-            "{ONLY_OPEN} the records from offset {from} on. {others}Save them with `milena consume -p {index} --offset \
-             {from} {topic}`. A read of earlier offsets takes the whole log directory offline, and may stop the \
-             broker. Afterwards, restore the files from a backup, or delete the topic"
+            "{ONLY_OPEN} the records from offset {from} on. {others}To save them, run `milena consume -p {index} \
+             --offset {from} {topic}`. A read of earlier offsets takes the whole log directory offline, and may stop \
+             the broker. Afterwards, restore the files from a backup. Deleting the topic also ends this, but takes \
+             its other partitions and its remote copies with it"
         ),
         Flaw::Damaged { is_copied: true, .. } => format!(
             "the remote store has these records, and serves them once their segment has left the disk: `milena topic \
              alter --set local.retention.ms=MS {topic}`"
         ),
         Flaw::Damaged { end, .. } => {
-            let also = if settings.is_some_and(|it| it.is_copied) { ", also in the remote store" } else { "" };
+            let trim = format!("milena topic trim -p {index} --before-offset {end} {topic}");
             let skip = match settings.is_some_and(|it| it.can_delete) {
-                true => format!(
-                    "delete all up to there{also}: `milena topic trim -p {index} --before-offset {end} {topic}`"
-                ),
+                true => format!("delete all up to there, also any remote copies: `{trim}`"),
                 false => format!("move the consumers of {} to offset {end}; the damage stays", name(log)),
             };
             format!("no replica in sync is known to be intact. {others}To give these records up, {skip}")

@@ -197,7 +197,8 @@ fn the_only_replica_is_copied_from_its_deleted_files() {
     fs::remove_file(site.path(2, "data/orders-0/00000000000000000000.log")).unwrap();
     let problem = site.problem("records_damaged", "Do not stop the broker");
     assert!(site.ok("cluster can-stop 2 --wait").contains("does not come back with its records of orders-0"));
-    problem.follow_and_agree("topic replicas");
+    assert_eq!(problem.follow("consume"), "a\nb\nc\n");
+    succeeds(&(problem.command("topic replicas").replace("IDS", "2,1") + " --yes"), "");
     copy_again(&mut site, "files of orders-0 were deleted");
 }
 
