@@ -34,8 +34,6 @@ fn name(log: &FlawedLog) -> TopicPartition {
 enum Case {
     /// No replica in sync is intact. The advice has the offsets of this log, so each is a problem of its own.
     Only(usize),
-    /// The same, for all logs after the first few.
-    MoreOnly,
     /// Another replica in sync has the records.
     Copied,
 }
@@ -45,8 +43,8 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     let findings = &snapshot.brokers.findings;
     let mut cases = SortedMap::<_, Vec<_>>::new();
     for (id, found) in findings {
-        let mut only = (0..NAMED_MAX).map(Case::Only);
-        for log in found.flawed_logs.iter().filter(|log| !log.is_deleted() || found.lost_dirs.is_empty()) {
+        let logs = found.flawed_logs.iter().filter(|log| !log.is_deleted() || found.lost_dirs.is_empty());
+        for (at, log) in logs.enumerate() {
             let Some((topic, index)) = place(&snapshot.topics, &log.topic.as_str().into(), log.partition) else {
                 continue;
             };
@@ -57,7 +55,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             };
             let case = match partition.isr.iter().any(|other| findings.get(other).is_some_and(is_whole)) {
                 true => Case::Copied,
-                false => only.next().unwrap_or(Case::MoreOnly),
+                false => Case::Only(at),
             };
             cases.entry((case, *id)).or_default().push((log, partition));
         }
@@ -67,9 +65,6 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
         let is_cut = findings.get(&id).is_some_and(|found| found.more_flawed_logs > 0);
         let helps = match case {
             Case::Copied => copy_again(id, has_only_ones || is_cut),
-            Case::MoreOnly => "no replica in sync is known to be intact, so do not stop the broker. This command \
-                               shows what helps once the first such partitions are mended"
-                .to_owned(),
             Case::Only(_) => without_copy(snapshot, logs[0]),
         };
         problem(id, logs, is_cut, helps)
@@ -123,21 +118,27 @@ fn without_copy(snapshot: &ClusterSnapshot, (log, partition): (&FlawedLog, &Part
     let settings = snapshot.topic_settings.get(&log.topic);
     let others = match (partition.replicas.len(), partition.isr.len()) {
         (1, _) => "",
-        _ if log.is_deleted() => "Save them before you start another replica, which would read earlier offsets. ",
+        _ if log.is_deleted() => "Do that before you start another replica, which would read earlier offsets. ",
         (_, 0 | 1) => "Bring the other replicas back first. ",
         _ => "Another one may lack other records than these: let it lead to read them. ",
     };
+    let save = |from: &str| {
+        let command = format!("milena consume -p {index}{from} --isolation read_committed --output json {topic}");
+        format!("Stop the producers, and save the output of `{command}`")
+    };
     match log.flaw {
         Flaw::Deleted { open_from: None } => format!(
-            "{ONLY_OPEN} these records. Save them with `milena consume -p {index} {topic}`, and let another replica \
-             copy them; `milena topic replicas -p {index} --brokers IDS {topic}` adds one. If the broker has closed \
-             the file, a read takes the whole log directory offline, and may stop the broker"
+            "{ONLY_OPEN} these records. {}, and let another replica copy them; `milena topic replicas -p {index} \
+             --brokers IDS {topic}` adds one. If the broker has closed the file, a read takes the whole log directory \
+             offline, and may stop the broker",
+            save("")
         ),
         Flaw::Deleted { open_from: Some(from) } => format!(
-            "{ONLY_OPEN} the records from offset {from} on. {others}To save them, run `milena consume -p {index} \
-             --offset {from} {topic}`. A read of earlier offsets takes the whole log directory offline, and may stop \
-             the broker. Afterwards, restore the files from a backup. Deleting the topic also ends this, but takes \
-             its other partitions and its remote copies with it"
+            "{ONLY_OPEN} the records from offset {from} on. {}. {others}A read of earlier offsets takes the whole log \
+             directory offline, and may stop the broker. Once all is saved, stop the broker, restore the files from a \
+             backup, and start it. Deleting the topic also ends this, but takes its other partitions and its remote \
+             copies with it",
+            save(&format!(" --offset {from}"))
         ),
         Flaw::Damaged { is_copied: true, .. } => format!(
             "the remote store has these records, and serves them once their segment has left the disk: `milena topic \

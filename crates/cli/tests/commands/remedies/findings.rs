@@ -166,9 +166,12 @@ fn of_several_deleted_segments_only_the_open_one_is_read() {
     site.produce("orders", "d\n");
     site.until(|| site.path(2, "data/orders-0/00000000000000000002.index").exists().then_some(()));
     succeeds(&format!("rm {}/*.log", site.path(2, "data/orders-0").display()), "");
-    assert_eq!(site.problem("records_damaged", "from offset 3 on").follow("consume"), "d\n");
+    let saved = site.problem("records_damaged", "from offset 3 on").follow("consume");
     site.ok("topic delete orders --yes");
     site.recovers_from("records_damaged");
+    site.create("again", "");
+    site.produce("again --input json", &saved);
+    assert_eq!(site.ok("consume again"), "d\n");
 }
 
 #[test]
@@ -197,7 +200,7 @@ fn the_only_replica_is_copied_from_its_deleted_files() {
     fs::remove_file(site.path(2, "data/orders-0/00000000000000000000.log")).unwrap();
     let problem = site.problem("records_damaged", "Do not stop the broker");
     assert!(site.ok("cluster can-stop 2 --wait").contains("does not come back with its records of orders-0"));
-    assert_eq!(problem.follow("consume"), "a\nb\nc\n");
+    assert_eq!(problem.follow("consume").lines().count(), 3);
     succeeds(&(problem.command("topic replicas").replace("IDS", "2,1") + " --yes"), "");
     copy_again(&mut site, "files of orders-0 were deleted");
 }
