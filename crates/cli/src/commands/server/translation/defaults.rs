@@ -157,8 +157,8 @@ pub(super) fn log_dirs(draft: &mut Draft<'_>) {
         ([dir, OWN_DATA], _) if machine.mount(OWN_DATA) == Some(Mount::Anonymous) => dir,
         ([dir], _) => dir,
         ([], Some((dir, _))) => dir,
+        ([], None) if is_image(machine) && machine.mount("/tmp") == Some(Mount::Volume) => APACHE_DATA,
         ([], None) if machine.mount(OWN_DATA).is_none() => places[0].0,
-        ([], None) if machine.mount("/tmp") == Some(Mount::Volume) => APACHE_DATA,
         ([], None) => OWN_DATA,
         (several, _) => {
             let several = several.join(" and in ");
@@ -173,6 +173,11 @@ pub(super) fn log_dirs(draft: &mut Draft<'_>) {
         }
         None => name_dirs_without_volume(draft, None),
     }
+}
+
+/// CRI-O mounts nothing for the image's own volume.
+fn is_image(machine: &dyn Machine) -> bool {
+    machine.mount(OWN_DATA).is_some() || machine.has(crate::image::MARK)
 }
 
 fn key_of_logs(draft: &Draft<'_>) -> &'static str {
@@ -219,7 +224,7 @@ fn name_dirs_without_volume(draft: &mut Draft<'_>, named: Option<&str>) {
         } else if keeps_some {
             let advice = format!("mount a named volume there, or name a directory of a volume in {variable}");
             draft.out.warnings.push(format!("{lost}, unlike the node's other data; {advice}"));
-        } else if machine.mount(OWN_DATA).is_some() || machine.has(crate::image::MARK) {
+        } else if is_image(machine) {
             draft.out.notes.push(format!("{lost}; to keep it, mount a named volume there"));
         }
     }

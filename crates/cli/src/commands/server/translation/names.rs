@@ -123,7 +123,9 @@ impl Names {
     fn is_a_config(&self, word: &str, before: &str) -> bool {
         let is_set = self.origins.contains_key(word);
         match word {
-            "listeners" => !["the ", "all ", "advertised ", "' ", "its "].iter().any(|end| before.ends_with(end)),
+            "listeners" => {
+                !["the ", "all ", "advertised ", "' ", "its ", "for "].iter().any(|end| before.ends_with(end))
+            }
             _ if word.contains('.') => is_set || table::find_broker(word).is_some() || OF_AUTHORIZER.contains(&word),
             _ => is_set && before.ends_with("unknown config "),
         }

@@ -108,6 +108,7 @@ fn the_data_goes_to_the_volume_or_stays_where_it_is() {
         (APACHE, &["KAFKA_LOG_DIR=/data"], "log.dirs"),
         (APACHE, &[OWN_VOLUME, "/tmp tmpfs"], "log.dirs=/var/lib/milena"),
         (APACHE, &[OWN_VOLUME, "/tmp"], "log.dirs=/tmp/kafka-logs"),
+        (APACHE, &["/etc/milena/image=", "/tmp"], "log.dirs=/tmp/kafka-logs"),
         (APACHE, &["/var/lib/milena", "/tmp"], "log.dirs=/var/lib/milena"),
         (APACHE, &[OWN_VOLUME, "/var/lib/kafka"], "log.dirs=/var/lib/kafka/data"),
         (APACHE, &[OWN_VOLUME, "/tmp/kraft-combined-logs"], "log.dirs=/tmp/kraft-combined-logs"),
