@@ -6,7 +6,10 @@ use crate::{logging::STATE, replicas::log_dirs::LogDirs};
 pub(super) fn log(dirs: &LogDirs, has_run: bool) {
     let unclean = dirs.all().filter(|dir| dir.log_dir.clean_shutdown().is_none());
     let unclean = unclean.map(|dir| dir.name.as_str()).collect::<Vec<_>>();
-    if unclean.is_empty() {
+    let epochs = dirs.online().filter_map(|dir| Some(dir.log_dir.clean_shutdown()?.broker_epoch)).collect::<Vec<_>>();
+    if unclean.is_empty() && epochs.windows(2).any(|pair| pair[0] != pair[1]) {
+        tracing::warn!(target: STATE, "some log directories were not in use at the last stop, so it counts as unclean");
+    } else if unclean.is_empty() {
         tracing::info!(target: STATE, "the last stop was clean");
     } else if unclean.len() < dirs.all().count() {
         let dirs = unclean.join(", ");

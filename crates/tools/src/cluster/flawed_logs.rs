@@ -65,7 +65,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
         let is_cut = findings.get(&id).is_some_and(|found| found.more_flawed_logs > 0);
         let helps = match case {
             Case::Copied => copy_again(id, has_only_ones || is_cut),
-            Case::Only(_) => without_copy(snapshot, logs[0]),
+            Case::Only(_) => without_copy(snapshot, id, logs[0]),
         };
         problem(id, logs, is_cut, helps)
     };
@@ -112,7 +112,7 @@ fn copy_again(id: BrokerId, has_more: bool) -> String {
 }
 
 /// What helps if no replica in sync is intact.
-fn without_copy(snapshot: &ClusterSnapshot, (log, partition): (&FlawedLog, &Partition)) -> String {
+fn without_copy(snapshot: &ClusterSnapshot, id: BrokerId, (log, partition): (&FlawedLog, &Partition)) -> String {
     const ONLY_OPEN: &str = "do not stop the broker: only its open files may still have";
     let (index, topic) = (log.partition, operands(&[&log.topic]));
     let settings = snapshot.topic_settings.get(&log.topic);
@@ -123,12 +123,17 @@ fn without_copy(snapshot: &ClusterSnapshot, (log, partition): (&FlawedLog, &Part
         _ => "Another one may lack other records than these: let it lead to read them. ",
     };
     let save = |from: &str| {
-        let command = format!("milena consume -p {index}{from} --isolation read_committed --output json {topic}");
-        format!("Stop the producers, and save the output of `{command}`")
+        // With read_committed, the command would end at an open transaction.
+        let command = format!("milena consume -p {index}{from} --output json {topic}");
+        format!("Stop the producers, and save the output of `{command}`, which includes aborted records")
     };
     match log.flaw {
+        // Consumers read from the leader, whose segments may begin elsewhere.
+        Flaw::Deleted { .. } if partition.leader != Some(id) => {
+            format!("{ONLY_OPEN} these records, and no replica in sync is known to be intact. See to the leader first")
+        }
         Flaw::Deleted { open_from: None } => format!(
-            "{ONLY_OPEN} these records. {}, and let another replica copy them; `milena topic replicas -p {index} \
+            "{ONLY_OPEN} these records. {}. Then let another replica copy them; `milena topic replicas -p {index} \
              --brokers IDS {topic}` adds one. If the broker has closed the file, a read takes the whole log directory \
              offline, and may stop the broker",
             save("")

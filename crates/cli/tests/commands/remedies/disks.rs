@@ -129,6 +129,7 @@ fn a_directory_that_was_taken_out_of_the_list_is_put_back() {
     site.restart(1);
     site.recovers_from("partitions_offline");
     assert_eq!(site.ok("consume orders"), "a\na\n");
+    assert!(site.log(1).contains("were not in use at the last stop"), "{}", site.log(1));
 }
 
 #[test]
