@@ -73,6 +73,13 @@ pub enum ReassignmentError {
         /// The partition.
         partition: i32,
     },
+    /// Without the new replicas, fewer than `min.insync.replicas` would have the acknowledged records.
+    TooFewCopies {
+        /// The topic.
+        name: String,
+        /// The partition.
+        partition: i32,
+    },
     /// The partition cannot have these brokers.
     Assignment(AssignmentError),
     /// The number of replicas would change.
@@ -93,7 +100,9 @@ impl ReassignmentError {
             Self::Duplicate => ErrorCode::INVALID_REQUEST,
             Self::NotInProgress => ErrorCode::NO_REASSIGNMENT_IN_PROGRESS,
             Self::Factor { .. } => ErrorCode::INVALID_REPLICATION_FACTOR,
-            Self::Assignment(_) | Self::UncleanRevert { .. } => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
+            Self::Assignment(_) | Self::UncleanRevert { .. } | Self::TooFewCopies { .. } => {
+                ErrorCode::INVALID_REPLICA_ASSIGNMENT
+            }
         }
     }
 }
@@ -109,6 +118,11 @@ impl fmt::Display for ReassignmentError {
                 f,
                 "Unable to revert partition assignment for {name}:{partition} because it would require an unclean \
                  leader election."
+            ),
+            Self::TooFewCopies { name, partition } => write!(
+                f,
+                "Without its new replicas, fewer than min.insync.replicas brokers would have the records of \
+                 {name}-{partition}. Wait until the old replicas are in sync, or move it to the brokers that are."
             ),
             Self::Assignment(error) => error.fmt(f),
             Self::Factor { from, to } => write!(f, "The replication factor is changed from {from} to {to}"),
@@ -219,6 +233,10 @@ impl Controller {
         }
         if isr.is_empty() {
             isr.push(*replicas.first().filter(|_| configs.unclean).ok_or_else(unclean)?);
+        }
+        let whole = [&partition.isr[..], &partition.eligible_leader_replicas].concat();
+        if without_new(&whole).len() < whole.len().min(configs.min_isr).min(replicas.len()) && !configs.unclean {
+            return Err(ReassignmentError::TooFewCopies { name: topic.name.to_string(), partition: index });
         }
         let (removing, adding) = (Vec::new(), Vec::new());
         Ok(PartitionChange {
