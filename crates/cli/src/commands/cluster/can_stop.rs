@@ -280,7 +280,9 @@ fn disk_in_the_way(
 ) -> Option<String> {
     let of_voter = voters.iter().find_map(|other| {
         let trouble = brokers.trouble_of_voter(*other)?;
-        Some(format!("the controllers would lose their majority, because a disk of node {other} {trouble}"))
+        // A metadata directory of its own may be on another disk.
+        let would = if brokers.metadata_dir(*other).is_some() { "would" } else { "may" };
+        Some(format!("the controllers {would} lose their majority, because a disk of node {other} {trouble}"))
     });
     of_voter.or_else(|| {
         waits.iter().find_map(|waiting| {
