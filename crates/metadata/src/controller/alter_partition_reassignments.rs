@@ -122,7 +122,7 @@ impl fmt::Display for ReassignmentError {
             Self::TooFewCopies { name, partition } => write!(
                 f,
                 "Without its new replicas, fewer than min.insync.replicas brokers would have the records of \
-                 {name}-{partition}. Wait until the old replicas are in sync, or move it to the brokers that are."
+                 {name}-{partition}. Wait until the old replicas are in sync, or lower that config for a moment."
             ),
             Self::Assignment(error) => error.fmt(f),
             Self::Factor { from, to } => write!(f, "The replication factor is changed from {from} to {to}"),

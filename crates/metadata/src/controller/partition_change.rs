@@ -164,8 +164,7 @@ impl<'a> PartitionChange<'a> {
     }
 
     /// Ends a reassignment if all new replicas are in sync. One that reduces the number of replicas also waits until
-    /// all that stay are in sync, so that the ISR does not become smaller than it has to. None takes the ISR below
-    /// `min.insync.replicas`.
+    /// all that stay are in sync, so that the ISR does not become smaller than it has to.
     fn complete_reassignment(&mut self) {
         // An ISR that only names the logs to compare does not show who has all records.
         let is_in_doubt = is_isr_in_doubt(self.partition) || self.emptied.is_some();
@@ -179,9 +178,7 @@ impl<'a> PartitionChange<'a> {
         let reduces = self.adding.len() < self.removing.len();
         // A later request may have given up a replica that an earlier one was adding.
         let is_any_missing = !contains_all(&isr, &staying(&self.adding)) && !bugs::on("reassignment-ends-early");
-        // The replicas that go may have acknowledged records that one which stays has missed.
-        let needed = self.min_isr.min(replicas.len()).min(self.isr.len());
-        if isr.len() < needed.max(1) || is_any_missing || reduces && !contains_all(&isr, &replicas) {
+        if isr.is_empty() || is_any_missing || reduces && !contains_all(&isr, &replicas) {
             return;
         }
         (self.isr, self.replicas) = (isr, replicas);

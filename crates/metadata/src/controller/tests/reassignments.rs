@@ -106,16 +106,22 @@ fn another_number_of_replicas_must_be_allowed() {
 }
 
 #[test]
-fn neither_the_end_of_a_move_nor_its_cancellation_takes_records_below_the_minimum() {
-    let mut world = world(&[1, 2]);
-    world.set("t", "min.insync.replicas", "2");
-    assert_eq!(reassign(&mut world, Some(&[2, 3]), false), ErrorCode::NONE);
-    assert_eq!(lists(&agree(&mut world, &[1, 3])), [vec![2, 3, 1], vec![3], vec![1]]);
-    assert_eq!(reassign(&mut world, None, false), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
-    assert_eq!(agree(&mut world, &[1]).eligible_leader_replicas, ids(&[3]));
-    assert_eq!(reassign(&mut world, None, false), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
-    agree(&mut world, &[1, 2]);
-    assert_eq!(reassign(&mut world, None, false), ErrorCode::NONE);
+fn no_cancellation_leaves_fewer_copies_than_the_minimum() {
+    for lowers in [false, true] {
+        let mut world = world(&[1, 2]);
+        world.set("t", "min.insync.replicas", "2");
+        assert_eq!(reassign(&mut world, Some(&[3, 4]), false), ErrorCode::NONE);
+        agree(&mut world, &[1, 3]);
+        assert_eq!(reassign(&mut world, None, false), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+        assert_eq!(agree(&mut world, &[1]).eligible_leader_replicas, ids(&[3]));
+        assert_eq!(reassign(&mut world, None, false), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+        if lowers {
+            world.set("t", "min.insync.replicas", "1");
+        } else {
+            agree(&mut world, &[1, 2]);
+        }
+        assert_eq!(reassign(&mut world, None, false), ErrorCode::NONE);
+    }
 }
 
 #[test]
