@@ -182,7 +182,7 @@ impl Users<'_, '_> {
                     self.add_scram(mechanism, &clients);
                 } else if !clients.is_empty() {
                     let (name, general) = (mechanism.name(), self.draft.name("sasl.enabled.mechanisms"));
-                    let text = format!("{} cannot log in with {name} on listener {listener}", CLIENTS.0);
+                    let text = format!("{} are not created for {name} on listener {listener}", CLIENTS.0);
                     self.draft.out.warnings.push(format!("the users of {text}, because {general} lacks it"));
                 }
                 self.add_scram(mechanism, node.as_ref().filter(|_| own_mechanism == Some(mechanism)));

@@ -268,7 +268,7 @@ fn what_cannot_be_followed_is_named() {
                 "KAFKA_CFG_SASL_ENABLED_MECHANISMS=PLAIN",
                 "KAFKA_CFG_LISTENER_NAME_CLIENT_SASL_ENABLED_MECHANISMS=SCRAM-SHA-512",
             ],
-            "warning the users of KAFKA_CLIENT_USERS cannot log in with SCRAM-SHA-512",
+            "warning the users of KAFKA_CLIENT_USERS are not created for SCRAM-SHA-512",
         ),
         (BITNAMI, &[TLS], "error a listener uses TLS, but there is no kafka.keystore.jks"),
         (BITNAMI, &["CLUSTER_ID=a", "KAFKA_KRAFT_CLUSTER_ID=b"], "warning CLUSTER_ID: KAFKA_KRAFT_CLUSTER_ID replaces"),
