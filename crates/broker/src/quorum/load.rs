@@ -135,9 +135,9 @@ impl fmt::Display for LoadError {
             ),
             Self::Damaged { dir, reason } => write!(
                 f,
-                "the metadata log cannot be read {reason}. If it is damaged or cut short, and other controllers have the \
-                 metadata, move {} away on this node only, and start it again. Otherwise put that directory back from \
-                 a backup",
+                "the metadata log cannot be read {reason}. If it is damaged or cut short, and other controllers have \
+                 the metadata, move {} away on this node only, and start it again. Otherwise put that directory back \
+                 from a backup",
                 dir.display()
             ),
             Self::NoVoters { dir } => write!(

@@ -193,7 +193,9 @@ impl Watch {
             tokio::task::spawn_blocking(move || logs.next(&node, now))
         });
         match timeout(DISKS_WAIT, &mut task).await {
-            Ok(ended) => self.logs = ended.unwrap_or_default(),
+            Ok(Ok(logs)) => self.logs = logs,
+            // A look that has failed does not show that the flaws are gone.
+            Ok(Err(_)) => {}
             Err(_) => self.looking_at_logs = Some(task),
         }
     }
