@@ -114,7 +114,7 @@ pub(crate) struct Copier {
     /// The partition that it reads, and the next offset there.
     position: Option<(usize, i64)>,
     /// The latest leader epoch of the records that its group has read in each partition (KIP-320). A deposed leader
-    /// that does not know this epoch refuses a fetch. Otherwise it would call the position out of range.
+    /// would call the position out of range.
     epochs: SortedMap<usize, LeaderEpoch>,
     job: Option<Job>,
     silent_until: Monotonic,
@@ -254,13 +254,25 @@ impl Copier {
         let to = match step {
             Step::FindGroup | Step::FindTransactions | Step::RaiseTimeout => self.links.anybody(cx),
             Step::Beat | Step::Leave | Step::Offsets(..) | Step::Commit => self.group,
-            Step::Read(partition, _) => self.links.leader(cx, self.from, partition),
+            Step::Read(partition, _) => self.leader_to_read(cx, partition),
             Step::Write => self.job.as_ref().and_then(|job| self.links.leader(cx, self.to, job.partition)),
             Step::Init | Step::AddPartition | Step::AddOffsets | Step::End { .. } => self.transactions,
         };
         if let Some(to) = to.filter(|to| self.links.reach(cx, *to)) {
             self.ask(step, to, cx);
         }
+    }
+
+    /// The leader of a partition, unless its group has read records of a later one. Like Kafka's consumer, it then
+    /// waits for newer metadata: the old leader may be a follower that lags.
+    fn leader_to_read(&mut self, cx: &mut Cx<'_>, partition: usize) -> Option<BrokerId> {
+        let known = self.links.epoch(cx.history, self.from, partition);
+        if self.epochs.get(&partition).is_some_and(|seen| known < *seen) {
+            self.links.doubt(cx);
+            self.links.pause(cx, BACKOFF_US);
+            return None;
+        }
+        self.links.leader(cx, self.from, partition)
     }
 
     fn ask(&mut self, step: Step, node: BrokerId, cx: &mut Cx<'_>) {
@@ -310,8 +322,7 @@ impl Copier {
                 self.links.send(cx, node, &request, OFFSETS, step);
             }
             (Step::Read(partition, offset), _) => {
-                let seen = self.epochs.get(&partition).copied().unwrap_or(LeaderEpoch::NONE);
-                let epoch = self.links.epoch(cx.history, self.from, partition).max(seen);
+                let epoch = self.links.epoch(cx.history, self.from, partition);
                 self.links.send(cx, node, &fetch_committed(&name, partition, epoch, offset), FETCH, step);
             }
             (_, None) => {}
