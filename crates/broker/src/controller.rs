@@ -167,6 +167,11 @@ impl Active {
         Ok(response)
     }
 
+    /// Whether the last registration of a broker, committed or not, has this epoch.
+    fn is_registered(&self, id: BrokerId, epoch: i64) -> bool {
+        self.controller.image().cluster.broker(id).is_some_and(|broker| broker.epoch == epoch)
+    }
+
     /// Appends the changes for a broker that is doubted from now on, or no longer. `doubt` says why, for the log.
     /// Returns the number of records.
     fn doubt_changed(&mut self, quorum: &Quorum, id: BrokerId, doubt: &str, now: Now) -> Result<usize, AppendFailed> {
@@ -472,10 +477,10 @@ impl QuorumController {
     }
 
     /// Notes that the process of a broker seems to be dead, or turned out to be alive, and moves leadership
-    /// accordingly. This does not affect its session.
-    fn note_refusing(&self, id: BrokerId, refuses: bool, now: Now) {
+    /// accordingly. This does not affect its session, nor a process that has registered since `epoch`.
+    fn note_refusing(&self, id: BrokerId, epoch: i64, refuses: bool, now: Now) {
         let mut locked = self.active.lock();
-        let Some(active) = &mut *locked else { return };
+        let Some(active) = locked.as_mut().filter(|active| active.is_registered(id, epoch)) else { return };
         active.controller.note_refusing(id, refuses);
         match active.doubt_changed(&self.quorum, id, "refuses connections", now) {
             Ok(changes) if refuses => {
@@ -491,8 +496,8 @@ impl QuorumController {
     }
 
     /// Notes that no process answers at the address of a broker whose place another process wants.
-    fn note_vacated(&self, id: BrokerId) {
-        if let Some(active) = &mut *self.active.lock() {
+    fn note_vacated(&self, id: BrokerId, epoch: i64) {
+        if let Some(active) = self.active.lock().as_mut().filter(|active| active.is_registered(id, epoch)) {
             active.controller.note_vacated(id);
         }
     }
@@ -500,14 +505,16 @@ impl QuorumController {
     /// Notes a heartbeat of a broker, and the address it came from. Returns whether that broker was thought dead.
     pub(crate) fn heard(&self, id: BrokerId, epoch: i64, from: SocketAddr, now: Now) -> bool {
         // Release `active` before `failure_detector` is locked: `notice_deaths` locks them in the other order.
-        let is_registered = self.active.lock().as_ref().is_some_and(|active| {
-            active.controller.image().cluster.broker(id).is_some_and(|broker| broker.epoch == epoch)
-        });
-        if !is_registered || !self.failure_detector.heard(id, from) {
-            return false;
+        let was_dead = match &*self.active.lock() {
+            // The detector forgets a broker that is fenced, and so cannot say.
+            Some(active) if active.is_registered(id, epoch) => active.controller.is_thought_dead(id),
+            _ => return false,
+        };
+        let was_dead = self.failure_detector.heard(id, from) || was_dead;
+        if was_dead {
+            self.note_refusing(id, epoch, false, now);
         }
-        self.note_refusing(id, false, now);
-        true
+        was_dead
     }
 
     /// When to call [`tick`](Self::tick) next, if no heartbeat arrives earlier. `None` while another node leads.

@@ -193,6 +193,12 @@ impl Controller {
         self.vacated.insert(broker);
     }
 
+    /// Whether no process answered at the address of a broker, and it has sent no heartbeat since.
+    #[must_use]
+    pub fn is_thought_dead(&self, broker: BrokerId) -> bool {
+        self.vacated.contains(&broker) || self.doubted.get(&broker) == Some(&Doubt::Refuses)
+    }
+
     /// Whether a broker gets nothing new to lead, although it is not fenced: it refuses connections, or receives no
     /// metadata changes.
     #[must_use]

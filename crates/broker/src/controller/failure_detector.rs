@@ -264,8 +264,10 @@ impl QuorumController {
                 known.asked = None;
                 known.hear(answer.map(drop), now.mono);
                 match known.opinion {
-                    Opinion::Dead if is_connected && known.has_answered => self.note_refusing(id, true, now),
-                    Opinion::Dead if known.is_claimed => self.note_vacated(id),
+                    Opinion::Dead if is_connected && known.has_answered => {
+                        self.note_refusing(id, known.epoch, true, now)
+                    }
+                    Opinion::Dead if known.is_claimed => self.note_vacated(id, known.epoch),
                     Opinion::Dead => known.opinion = Opinion::Lives,
                     _ => {}
                 }

@@ -69,6 +69,8 @@ pub(crate) struct Cluster {
     cut: SortedSet<(usize, usize)>,
     /// Nodes whose processes do not run.
     paused: SortedSet<usize>,
+    /// The node whose machine refuses connections, although its process lives.
+    behind_firewall: Option<usize>,
     /// The node that a test expects to stop by itself.
     may_stop: Option<BrokerId>,
     unread: Vec<Unread>,
@@ -133,6 +135,7 @@ impl Cluster {
             now: START,
             cut: SortedSet::new(),
             paused: SortedSet::new(),
+            behind_firewall: None,
             may_stop: None,
             unread: Vec::new(),
             calls: Vec::new(),

@@ -121,6 +121,20 @@ fn a_silent_broker_leads_until_its_session_is_over() {
 }
 
 #[test]
+fn a_broker_that_was_thought_dead_and_then_fenced_leads_again() {
+    let mut cluster = cluster();
+    let controller = cluster.controller().expect("there is one");
+    let away = (controller + 1) % 3;
+    cluster.firewall(away, true);
+    assert!(without_leader(&mut cluster, away) < 100);
+    let id = BrokerId(away as i32 + 1);
+    cluster.until("its session is over", |cluster| !cluster.node(controller).image().cluster.is_active(id));
+    cluster.firewall(away, false);
+    cluster.until("it leads again", |cluster| leaders_as_seen_by(cluster.node(controller)) == [1, 2, 3]);
+    assert_eq!(cluster.controller(), Some(controller));
+}
+
+#[test]
 fn a_broker_that_stops_gives_up_its_partitions_before_it_goes() {
     let mut cluster = cluster();
     let left_after = cluster.stop(0);

@@ -23,7 +23,7 @@ use protocol::{
     types::{BrokerId, Offset, Uuid},
 };
 
-use super::{Controller, Doubt, Outcome, Sessions, leader_and_isr::Event};
+use super::{Controller, Outcome, Sessions, leader_and_isr::Event};
 use crate::{
     MetadataRecord, MetadataVersion,
     image::{BrokerRegistration, ControllerRegistration, Listener, SupportedFeatures},
@@ -194,7 +194,7 @@ impl Controller {
         let amends = existing.is_some_and(|existing| existing.incarnation_id == request.incarnation_id);
         // If it has a directory of the former incarnation, either that process is dead, or the directory is a copy.
         // Whether the old address still answers shows which.
-        let is_dead = self.vacated.contains(&id) || self.doubted.get(&id) == Some(&Doubt::Refuses);
+        let is_dead = self.is_thought_dead(id);
         let took_over = |existing: &BrokerRegistration| is_dead && existing.shares_log_dir(&request.log_dirs);
         if existing.is_some_and(|existing| !took_over(existing)) && !amends && former == Former::Unknown {
             return Err(RegisterBrokerError::Duplicate { id });

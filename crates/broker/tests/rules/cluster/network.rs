@@ -60,6 +60,15 @@ impl Cluster {
         }
     }
 
+    /// Cuts a node off, so that its connections end and new ones are refused, or lets everything pass again.
+    pub(crate) fn firewall(&mut self, at: usize, rejects: bool) {
+        (0..self.members.len()).filter(|other| *other != at).for_each(|other| self.cut(at, other, rejects));
+        self.behind_firewall = rejects.then_some(at);
+        if rejects {
+            self.running().for_each(|(_, node)| node.controller.connection_ended(address_of(at), self.now.mono));
+        }
+    }
+
     /// Closes all connections of a node that has ended.
     pub(super) fn forget(&mut self, at: usize) {
         // Nobody gets the answers to its own requests. Nodes that wait for its answer see the connection close.
@@ -103,7 +112,7 @@ impl Cluster {
                     self.deliver(to, is_controller, from, &frame);
                 } else {
                     // A machine refuses where its process is dead. Nothing comes from one that is cut off.
-                    let is_dead = self.members[to].running.is_none();
+                    let is_dead = self.members[to].running.is_none() || self.behind_firewall == Some(to);
                     self.answer(from, 0, Err(if is_dead { NoResponse::Refused } else { NoResponse::Disconnected }));
                 }
             }
