@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use metadata::{Image, image::PartitionImage};
 use protocol::{
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{BrokerId, LeaderEpoch, Uuid},
 };
 
@@ -28,6 +28,9 @@ pub(crate) struct Leaders {
     known: SortedMap<(Uuid, usize), (LeaderEpoch, usize, u64)>,
     /// The metadata that the trace has shown.
     noted: Option<Arc<Image>>,
+    /// Partitions whose only whole replica has lost its power, and which nobody has looked at since. They may move
+    /// elsewhere before that host is up again.
+    pub(super) without_power: SortedSet<(usize, usize)>,
 }
 
 impl World {
@@ -123,6 +126,15 @@ impl World {
         if self.is_cluster() && death == Death::PowerCut {
             for (i, p) in self.replicated() {
                 self.history.topics[i].partitions[p].lost_power(host);
+            }
+            let Some(image) = self.checks.quorum.newest().map(Arc::clone) else { return };
+            for (i, topic) in self.history.topics.iter().enumerate().filter(|(_, topic)| topic.min_isr.is_none()) {
+                for (p, one) in image.topics.by_id(topic.id).iter().flat_map(|topic| topic.partitions.iter()) {
+                    let whole = one.isr.iter().chain(&one.eligible_leader_replicas).map(|id| host_of(*id));
+                    if whole.eq([host]) {
+                        self.checks.leaders.without_power.insert((i, *p as usize));
+                    }
+                }
             }
         }
     }

@@ -28,6 +28,24 @@ impl World {
                 self.compare_logs(host)?;
             }
             self.compare_late(host)?;
+            self.compare_moved(host)?;
+        }
+        Ok(())
+    }
+
+    /// Compares the partitions that a host has taken over from one that lost its power.
+    fn compare_moved(&mut self, host: usize) -> Result<(), String> {
+        let one = &self.hosts[host];
+        let Some(node) = one.node.clone().filter(|_| one.is_compared && one.is_dead().is_none()) else { return Ok(()) };
+        for (i, p) in self.checks.leaders.without_power.iter().copied().collect::<Vec<_>>() {
+            let known = &self.history.topics[i];
+            let topic = node.replicas.topics.by_id(known.id).filter(|_| !known.is_going);
+            if let Some(partition) = topic.as_ref().and_then(|topic| topic.partition(p as i32))
+                && partition.is_open()
+                && partition.check_leader(LeaderEpoch::NONE).is_ok()
+            {
+                self.compare_log(host, (i, p), partition, true)?;
+            }
         }
         Ok(())
     }
@@ -153,7 +171,8 @@ impl World {
         }
         let Seen { start, end, high_watermark, .. } = seen;
         self.note(format_args!("{partition:?} has {start}..{end}, committed {high_watermark}"));
-        self.history.compare(i, p, &seen, power);
+        let lost_power = self.checks.leaders.without_power.remove(&(i, p));
+        self.history.compare(i, p, &seen, power || lost_power);
         Ok(())
     }
 }
