@@ -36,7 +36,7 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use protocol::types::{LeaderEpoch, Offset, Timestamp, TopicPartition, Uuid};
+use protocol::types::{LeaderEpoch, Offset, OffsetRange, Timestamp, TopicPartition, Uuid};
 
 use crate::{
     LogConfig,
@@ -51,6 +51,7 @@ mod append;
 mod cleaning;
 mod cold;
 mod future;
+mod lost_start;
 mod moving;
 mod quarantine;
 mod read;
@@ -92,6 +93,7 @@ pub struct Log {
     segments: Vec<Segment>,
     /// Not above `end`, and not below the base offset of the first segment, unless the log is tiered.
     start: Offset,
+    mark: lost_start::StartMark,
     /// All segments on the disk that end at or below this offset have copies in the remote store.
     copied: Offset,
     /// Up to here, this node has seen those copies in the store. Not above `copied`.
@@ -153,6 +155,16 @@ impl Log {
     /// The base offsets of the segments, oldest first.
     pub fn segment_bases(&self) -> impl ExactSizeIterator<Item = Offset> {
         self.segments.iter().map(|segment| segment.base)
+    }
+
+    /// The offsets of the active segment and of the others from the start on, oldest first. `None` while a compaction
+    /// renames their files.
+    #[must_use]
+    pub fn segment_offsets(&self) -> Option<Vec<OffsetRange>> {
+        let ends = self.segment_bases().skip(1).chain([self.end]);
+        let all = self.segment_bases().zip(ends).map(|(base, end)| base..end);
+        let from = self.segment_of(self.start).unwrap_or(0);
+        self.cleaning.swap.is_none().then(|| all.skip(from).collect())
     }
 
     /// The leader epochs, and where each began.

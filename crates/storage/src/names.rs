@@ -59,11 +59,24 @@ pub(crate) enum FileName {
     Cleaned(Offset),
     /// From a compaction that was decided, and will replace this file.
     Swap(Offset, Kind),
+    /// Says that Milena has removed no segment from this offset on.
+    Start(Offset),
     /// Anything else.
     Other,
 }
 
+const START_PREFIX: &str = "milena.start-";
+
+/// The name of a [`FileName::Start`].
+pub(crate) fn start_file_name(offset: Offset) -> String {
+    format!("{START_PREFIX}{offset}")
+}
+
 pub(crate) fn parse_file_name(name: &str) -> FileName {
+    let start = name.strip_prefix(START_PREFIX).and_then(|digits| digits.parse().ok()).map(Offset);
+    if let Some(start) = start.filter(|start| start_file_name(*start) == name) {
+        return FileName::Start(start);
+    }
     if matches!(
         name,
         "leader-epoch-checkpoint.tmp" | "partition.metadata.tmp" | "milena.producers.tmp" | "milena.quarantine.tmp"

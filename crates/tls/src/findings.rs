@@ -84,7 +84,17 @@ pub enum Flaw {
         /// Whether the remote store has all of these offsets.
         is_copied: bool,
     },
-    /// Its segments are gone.
+    /// Some of its older segments are gone.
+    Missing {
+        first: i64,
+        /// The offset after the last missing one.
+        end: i64,
+        /// Whether the log begins behind them, because they were gone when it was opened.
+        is_skipped: bool,
+        /// Whether the remote store has all of these offsets.
+        is_copied: bool,
+    },
+    /// Its active segment is gone, and perhaps the others.
     Deleted {
         /// Where the active segment begins, if there were earlier ones. These are open only while somebody reads them.
         open_from: Option<i64>,
@@ -134,12 +144,16 @@ impl Findings {
                 let (count, dir) = rest.split_once(' ')?;
                 self.few_inodes.push((dir.to_owned(), count.parse().ok()?));
             }
-            (kind @ ("damaged" | "copied" | "deleted"), rest) => {
+            (kind @ ("damaged" | "copied" | "missing" | "skipped" | "stored" | "deleted"), rest) => {
                 let mut words = rest.split(' ');
                 let (topic, partition) = (words.next()?.to_owned(), words.next()?.parse().ok()?);
                 let mut offset = || words.next()?.parse().ok();
                 let flaw = match kind {
                     "deleted" => Flaw::Deleted { open_from: offset() },
+                    "missing" | "skipped" | "stored" => {
+                        let (is_skipped, is_copied) = (kind == "skipped", kind == "stored");
+                        Flaw::Missing { first: offset()?, end: offset()?, is_skipped, is_copied }
+                    }
                     _ => Flaw::Damaged { first: offset()?, end: offset()?, is_copied: kind == "copied" },
                 };
                 self.flawed_logs.push(FlawedLog { topic, partition, flaw });
@@ -182,6 +196,9 @@ impl fmt::Display for Findings {
             let (kind, offsets) = match flaw {
                 Flaw::Damaged { first, end, is_copied: true } => ("copied", format!(" {first} {end}")),
                 Flaw::Damaged { first, end, .. } => ("damaged", format!(" {first} {end}")),
+                Flaw::Missing { first, end, is_skipped: true, .. } => ("skipped", format!(" {first} {end}")),
+                Flaw::Missing { first, end, is_copied: true, .. } => ("stored", format!(" {first} {end}")),
+                Flaw::Missing { first, end, .. } => ("missing", format!(" {first} {end}")),
                 Flaw::Deleted { open_from } => ("deleted", open_from.map(|at| format!(" {at}")).unwrap_or_default()),
             };
             let field = format!("\t{kind} {} {partition}{offsets}", plain(topic));
@@ -218,8 +235,15 @@ mod tests {
     #[test]
     fn a_short_line_counts_the_flawed_logs_that_it_cannot_name() {
         let damaged = [true, false].map(|is_copied| Flaw::Damaged { first: 5, end: 9, is_copied });
-        let flaws = [damaged, [None, Some(7)].map(|open_from| Flaw::Deleted { open_from })].concat();
-        let log = |at| FlawedLog { topic: "t".to_owned(), partition: at, flaw: flaws[at as usize % 4] };
+        let missing = [(true, false), (false, true), (false, false)].map(|(is_skipped, is_copied)| Flaw::Missing {
+            first: 5,
+            end: 9,
+            is_skipped,
+            is_copied,
+        });
+        let deleted = [None, Some(7)].map(|open_from| Flaw::Deleted { open_from });
+        let flaws = [&damaged[..], &missing, &deleted].concat();
+        let log = |at| FlawedLog { topic: "t".to_owned(), partition: at, flaw: flaws[at as usize % 7] };
         let found = Findings { flawed_logs: (0..10_000).map(log).collect(), ..Findings::default() };
         let line = found.to_string();
         assert!(line.len() < 8 << 10, "{}", line.len());

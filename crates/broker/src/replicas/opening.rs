@@ -79,6 +79,9 @@ impl LogOpener {
                         OpenWarning::Damaged(damage) => {
                             tracing::error!(partition = %id, %damage, "records are damaged; all others are served");
                         }
+                        OpenWarning::LostStart(_) => tracing::error!(
+                            partition = %id, %warning, "the oldest records are gone; see `milena cluster describe`"
+                        ),
                         warning => tracing::warn!(partition = %id, %warning, "opened a log"),
                     }
                 }

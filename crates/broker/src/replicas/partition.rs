@@ -27,7 +27,7 @@ use metadata::topic_name::has_state_of_brokers;
 use parking_lot::Mutex;
 use protocol::{
     ErrorCode, bugs,
-    types::{LeaderEpoch, Now, Offset, ProducerId, Timestamp, TopicPartition, Uuid},
+    types::{LeaderEpoch, Now, Offset, OffsetRange, ProducerId, Timestamp, TopicPartition, Uuid},
 };
 use storage::{
     Checkpoint, CleanJob, CleanLimits, Cleanable, Cleaned, Damage, DeletedDir, DiskError, Installed, Log, LogConfig,
@@ -504,10 +504,16 @@ impl Partition {
         self.inner().log.damage()
     }
 
-    /// The first offset of the active segment, if the log has others before it.
+    /// The offsets below the start whose segments somebody has deleted.
     #[must_use]
-    pub fn active_base(&self) -> Option<Offset> {
-        self.inner().log.segment_bases().skip(1).last()
+    pub fn lost_start(&self) -> Option<OffsetRange> {
+        self.inner().log.lost_start()
+    }
+
+    /// The offsets of each segment with records that may be read, oldest first. `None` while their files change names.
+    #[must_use]
+    pub fn segments(&self) -> Option<Vec<OffsetRange>> {
+        self.inner().log.segment_offsets()
     }
 
     /// Saves the list of damaged parts for the next start.

@@ -1,11 +1,11 @@
-//! Finds the logs of this node that are damaged, or whose files were deleted while it has them open.
+//! Finds the logs of this node that are damaged, or whose files were deleted.
 //!
 //! Such a replica stays in sync, because it has the newest records. So the metadata do not show it.
 
-use std::{fs, io::ErrorKind, path::Path};
+use std::{collections::BTreeSet, fs, io::ErrorKind, path::Path};
 
 use broker::{node::Node, replicas::partition::Partition};
-use protocol::types::Monotonic;
+use protocol::types::{Monotonic, OffsetRange};
 use tls::findings::{Flaw, FlawedLog};
 
 /// The shortest pause between two looks, and what each partition adds to it.
@@ -31,34 +31,55 @@ impl FlawedLogs {
         let partitions = node.replicas.topics.responsive().inspect(|_| pause_ms += PAUSE_EACH_MS);
         let mut seen = partitions.filter_map(|partition| flaw(&partition)).collect::<Vec<_>>();
         seen.sort_unstable();
-        let is_sure = |log: &&FlawedLog| !log.is_deleted() || self.seen.binary_search(log).is_ok();
+        let is_sure = |log: &&FlawedLog| !is_recent(log.flaw) || self.seen.binary_search(log).is_ok();
         let found = seen.iter().filter(is_sure).cloned().collect::<Vec<_>>();
-        for log in found.iter().filter(|log| log.is_deleted() && self.found.binary_search(log).is_err()) {
+        for log in found.iter().filter(|log| is_recent(log.flaw) && self.found.binary_search(log).is_err()) {
             let partition = format_args!("{}-{}", log.topic, log.partition);
-            tracing::error!(%partition, "the files of an open log were deleted; see `milena cluster describe`");
+            tracing::error!(%partition, "files of an open log were deleted; see `milena cluster describe`");
         }
         let due = now.plus_ms(if found.len() < seen.len() { PAUSE_MS } else { pause_ms });
         Self { found, seen, due }
     }
 }
 
+/// Whether the files were deleted while the log was open.
+fn is_recent(flaw: Flaw) -> bool {
+    matches!(flaw, Flaw::Deleted { .. } | Flaw::Missing { is_skipped: false, .. })
+}
+
 fn flaw(partition: &Partition) -> Option<FlawedLog> {
     let dir = partition.dir().filter(|dir| partition.is_open() && !dir.is_offline())?;
     let (topic, index) = (partition.topic(), partition.index());
-    let flaw = if partition.size() > 0 && has_no_segment(&dir.log_dir.path().join(format!("{topic}-{index}"))) {
-        Flaw::Deleted { open_from: partition.active_base().map(|base| base.0) }
-    } else {
+    let damaged = || {
         let damage = partition.damage();
         let (first, end) = (damage.first()?.offsets.start, damage.last()?.offsets.end);
-        Flaw::Damaged { first: first.0, end: end.0, is_copied: end <= partition.copied() }
+        Some(Flaw::Damaged { first: first.0, end: end.0, is_copied: end <= partition.copied() })
     };
+    let skipped =
+        |lost: OffsetRange| Flaw::Missing { first: lost.start.0, end: lost.end.0, is_skipped: true, is_copied: false };
+    let flaw = deleted(partition, &dir.log_dir.path().join(format!("{topic}-{index}")))
+        .or_else(damaged)
+        .or_else(|| partition.lost_start().map(skipped))?;
     Some(FlawedLog { topic: topic.to_owned(), partition: index, flaw })
 }
 
-fn has_no_segment(dir: &Path) -> bool {
-    let is_segment = |file: fs::DirEntry| file.path().extension().is_some_and(|it| it == "log");
+/// The segments of an open log that its directory lacks.
+fn deleted(partition: &Partition, dir: &Path) -> Option<Flaw> {
+    let segments = partition.segments().filter(|_| partition.size() > 0)?;
+    let (active, bases) = (segments.last()?, bases_in(dir)?);
+    if !bases.contains(&active.start.0) {
+        return Some(Flaw::Deleted { open_from: (segments.len() > 1).then_some(active.start.0) });
+    }
+    let gone = || segments.iter().filter(|segment| !bases.contains(&segment.start.0));
+    let (first, end) = (gone().next()?.start, gone().next_back()?.end);
+    Some(Flaw::Missing { first: first.0, end: end.0, is_skipped: false, is_copied: end <= partition.copied() })
+}
+
+/// The base offsets of the segments in a directory; `None` if it cannot be read.
+fn bases_in(dir: &Path) -> Option<BTreeSet<i64>> {
+    let base = |file: fs::DirEntry| file.file_name().to_str()?.strip_suffix(".log")?.parse().ok();
     match fs::read_dir(dir) {
-        Ok(mut files) => !files.any(|file| file.map_or(true, is_segment)),
-        Err(error) => error.kind() == ErrorKind::NotFound,
+        Ok(files) => files.filter_map(|file| file.map(base).transpose()).collect::<Result<_, _>>().ok(),
+        Err(error) => (error.kind() == ErrorKind::NotFound).then(BTreeSet::new),
     }
 }

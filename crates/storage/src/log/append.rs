@@ -433,6 +433,9 @@ impl Log {
         if self.segments.is_empty() {
             self.make_dir().map_err(|error| self.shared.refusal(&error))?;
         } else if is_replaced {
+            if self.segments.len() == 1 && self.segments[0].base != base {
+                self.remove_start_mark().map_err(|error| self.shared.refusal(&error))?;
+            }
             self.remove_active().map_err(|error| self.shared.refusal(&error))?;
         }
         let segment = Segment::create(&self.shared, &self.dir, base, now, reserve);
@@ -445,6 +448,7 @@ impl Log {
         }
         self.sync.names_changed = true;
         self.segments.push(segment);
+        self.mark_first_segment();
         Ok(())
     }
 

@@ -36,6 +36,7 @@ use protocol::{
 use super::{
     AppendError, DiskError, Log, TruncateError,
     cleaning::CleaningState,
+    lost_start::StartMark,
     moving::MoveState,
     sync::{Sealed, SyncState},
 };
@@ -102,6 +103,8 @@ struct Listing {
     bases: Vec<Offset>,
     /// The offsets of snapshots, oldest first.
     snapshots: Vec<Offset>,
+    /// The offsets of [`FileName::Start`].
+    starts: Vec<Offset>,
 }
 
 impl Log {
@@ -119,6 +122,7 @@ impl Log {
             config: input.config,
             segments: Vec::new(),
             start,
+            mark: StartMark::default(),
             copied: Offset::ZERO,
             found: Offset::ZERO,
             end: start,
@@ -159,6 +163,7 @@ impl Log {
             self.shared.note_owner(&self.partition, self.topic_id)?;
         }
         let listing = self.list_files()?;
+        self.load_start_mark(listing.starts)?;
         self.epochs = self.load_epochs(warnings)?;
         // After a kill, names may only be in the page cache, including that of the directory.
         (self.sync.names_changed, self.sync.dir_made) = (!input.clean, !input.clean);
@@ -172,12 +177,13 @@ impl Log {
                 self.shared.disk.unlink(&self.dir.join(epochs::FILE_NAME))?;
                 (self.epochs, self.sync.epochs_changed) = (LeaderEpochs::default(), true);
             }
-            return Ok(());
+            return Ok(self.remove_start_mark()?);
         };
         let keeps_gap = self.load_segments(input, &listing.bases, warnings)?;
         if self.end < recovery_point && input.lineage.is_some() {
             self.note_missing(recovery_point);
         }
+        warnings.extend(self.check_start(input)?);
         let first = self.segments[0].base;
         match (self.config.tiers, input.start) {
             // The first segments of a tiered log may be elsewhere.
@@ -186,7 +192,7 @@ impl Log {
             (Some(_), None) => self.start = self.epochs.entries().first().map_or(first, |epoch| epoch.start.min(first)),
             (None, saved) => {
                 self.start = self.start.max(first);
-                if saved.is_some_and(|saved| saved < first) && self.future.is_none() {
+                if saved.is_some_and(|saved| saved < first) && self.future.is_none() && self.lost_start().is_none() {
                     // If the topic is tiered later, the next start believes the checkpoint.
                     self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(first));
                 }
@@ -218,7 +224,7 @@ impl Log {
             }
         }
         self.sync.epochs_changed |= self.epochs.truncate_end(self.end);
-        self.sync.epochs_changed |= self.epochs.truncate_start(self.start);
+        self.sync.epochs_changed |= self.epochs.truncate_start(self.intended_start());
         let snapshots = self.tidy_snapshots(listing.snapshots, input.clean)?;
         self.load_producers(&snapshots, input.lineage, warnings)?;
         self.load_aborted(&snapshots)?;
@@ -282,6 +288,7 @@ impl Log {
                 FileName::Segment(base, Kind::Log) => listing.bases.push(base),
                 FileName::Segment(offset, Kind::Snapshot) => listing.snapshots.push(offset),
                 FileName::Segment(base, _) => indexes.push((base, path)),
+                FileName::Start(offset) => listing.starts.push(offset),
                 FileName::Leftover if bugs::on("leftovers-stay") => {}
                 FileName::Leftover => self.shared.disk.unlink(&path)?,
                 FileName::Cleaned(_) | FileName::Swap(..) | FileName::Other => {}

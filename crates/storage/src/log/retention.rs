@@ -49,11 +49,13 @@ pub struct RetiredSegments {
     /// Whether the log is tiered. Then its start is below the first segment that is left, and only a checkpoint knows
     /// it.
     is_tiered: bool,
+    /// Whether the log's [mark](super::lost_start) has to be on disk first.
+    is_marked: bool,
 }
 
 impl RetiredSegments {
     pub(crate) fn new(shared: Arc<Shared>, dir: PathBuf, bases: Vec<Offset>, delay_ms: u64) -> Self {
-        Self { shared, dir, bases, delay_ms, is_tiered: false }
+        Self { shared, dir, bases, delay_ms, is_tiered: false, is_marked: false }
     }
 
     /// The number of segments.
@@ -75,6 +77,9 @@ impl RetiredSegments {
                 Err(error) if error.is_full() => {}
                 saved => saved?,
             }
+        }
+        if self.is_marked {
+            pass_missing(self.shared.disk.sync_dir(&self.dir))?;
         }
         self.each(|disk, path, deleted| match self.shared.with_reserve(|| disk.rename(&path, &deleted)) {
             Err(error) if error.is_full() => disk.unlink(&path),
@@ -132,10 +137,12 @@ impl DeletedDir {
             renamed => return renamed.map(|()| Some(Self { shared: Arc::clone(shared), dir })),
         }
         let _waiting = wait_in_shortage();
-        for entry in disk.list(from)? {
+        let mut entries = disk.list(from)?;
+        // The mark of the start goes first, and then the oldest segment, so that a power cut leaves an intact log.
+        entries.sort_by_key(|entry| !matches!(parse_file_name(&entry.name), FileName::Start(_)));
+        for entry in entries {
             pass_missing(disk.unlink(&from.join(&entry.name)))?;
-            // The oldest segment goes first, so that a power cut leaves a log without gaps.
-            if matches!(parse_file_name(&entry.name), FileName::Segment(_, Kind::Log)) {
+            if matches!(parse_file_name(&entry.name), FileName::Segment(_, Kind::Log) | FileName::Start(_)) {
                 disk.sync_dir(from)?;
             }
         }
@@ -219,9 +226,8 @@ impl Log {
         if to > self.end {
             return Err(TruncateError::OutOfRange { end: self.end });
         }
-        if to > self.start {
-            self.start = to;
-            self.sync.epochs_changed |= self.epochs.truncate_start(to);
+        if to > self.intended_start() {
+            self.raise_start(to);
             self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(to));
         }
         Ok(())
@@ -258,17 +264,17 @@ impl Log {
         if count == 0 {
             return Ok(None);
         }
+        let (first, is_tiered) = (self.segments[count].base, self.config.tiers.is_some());
+        self.mark_start(first).map_err(|error| self.shared.refusal(&error))?;
         let bases = self.segments.drain(..count).map(|segment| segment.base).collect();
-        let (first, is_tiered) = (self.segments[0].base, self.config.tiers.is_some());
         if first > self.start && !is_tiered {
-            self.start = first;
-            self.sync.epochs_changed |= self.epochs.truncate_start(first);
+            self.raise_start(first);
         }
         // Until the renamed segments are durable, this says which records must not come back.
         self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(self.start));
         let delay_ms = self.config.file_delete_delay_ms;
         let retired = RetiredSegments::new(self.shared.clone(), self.dir.clone(), bases, delay_ms);
-        Ok(Some(RetiredSegments { is_tiered, ..retired }))
+        Ok(Some(RetiredSegments { is_tiered, is_marked: !is_metadata(&self.partition), ..retired }))
     }
 
     /// Whether [`retire_segments`](Self::retire_segments) has left segments that are due: they wait for a sync, or for
@@ -423,6 +429,7 @@ impl Log {
     }
 
     pub(super) fn restart(&mut self, at: Offset) -> Result<(), DiskError> {
+        self.remove_start_mark()?;
         self.forget_tail(Offset::ZERO)?;
         // Do this before deleting the segments. Afterwards nothing else shows that lower offsets were assigned.
         self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(at));

@@ -2,7 +2,7 @@
 
 use client::{Admin, cluster::Partition, escape::operands};
 use protocol::{
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{BrokerId, TopicPartition},
 };
 use tls::findings::{Findings, Flaw, FlawedLog};
@@ -73,12 +73,11 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
 }
 
 fn problem(id: BrokerId, logs: &[(&FlawedLog, &Partition)], is_cut: bool, helps: String) -> Problem {
-    let is_read = logs.iter().any(|(log, partition)| !log.is_deleted() && partition.leader == Some(id));
+    let led = logs.iter().filter(|(_, partition)| partition.leader == Some(id));
+    let effects = led.filter_map(|(log, _)| effect(log.flaw)).collect::<SortedSet<_>>();
     let count = human::counted(logs.len() as i64, "partition");
     let mut what = say![id, format!(" lacks records of {}{count}", if is_cut { "at least " } else { "" })];
-    if is_read {
-        what.add(say!["consumers cannot read past damaged records"]);
-    }
+    effects.iter().for_each(|effect| what.add(say![*effect]));
     let mut why = Sentence::default();
     for (log, _) in logs.iter().take(NAMED_MAX) {
         let shown = Part::Name(name(log).to_string());
@@ -86,14 +85,27 @@ fn problem(id: BrokerId, logs: &[(&FlawedLog, &Partition)], is_cut: bool, helps:
             Flaw::Damaged { first, end, .. } => {
                 say![shown, format!(" is damaged between the offsets {first} and {}", end - 1)]
             }
+            Flaw::Missing { first, end, .. } => {
+                say!["segments of ", shown, format!(" between the offsets {first} and {} were deleted", end - 1)]
+            }
             Flaw::Deleted { .. } => say!["the files of ", shown, " were deleted"],
         });
     }
     if logs.len() > NAMED_MAX {
         why.add(say!["the server log names the others"]);
     }
-    let severity = if is_read { Severity::Stopped } else { Severity::AtRisk };
+    let severity = if effects.is_empty() { Severity::AtRisk } else { Severity::Stopped };
     Problem { severity, kind: Kind::RecordsDamaged, what, why, helps: say![helps], since: None }
+}
+
+/// What a flaw of the leader's log does to consumers.
+fn effect(flaw: Flaw) -> Option<&'static str> {
+    match flaw {
+        Flaw::Damaged { .. } => Some("consumers cannot read past damaged records"),
+        Flaw::Missing { is_skipped: true, .. } => Some("consumers do not get the oldest records"),
+        Flaw::Missing { .. } => Some("a read of a deleted segment may take the whole log directory offline"),
+        Flaw::Deleted { .. } => None,
+    }
 }
 
 /// `has_more`: whether the broker may also have flawed logs without an intact replica.
@@ -114,6 +126,7 @@ fn copy_again(id: BrokerId, has_more: bool) -> String {
 /// What helps if no replica in sync is intact.
 fn without_copy(snapshot: &ClusterSnapshot, id: BrokerId, (log, partition): (&FlawedLog, &Partition)) -> String {
     const ONLY_OPEN: &str = "do not stop the broker: only its open files may still have";
+    const RESTORE: &str = "If a backup has the segments, stop the broker, restore them, and start it. ";
     let (index, topic) = (log.partition, operands(&[&log.topic]));
     let settings = snapshot.topic_settings.get(&log.topic);
     let others = match (partition.replicas.len(), partition.isr.len()) {
@@ -145,17 +158,27 @@ fn without_copy(snapshot: &ClusterSnapshot, id: BrokerId, (log, partition): (&Fl
              copies with it",
             save(&format!(" --offset {from}"))
         ),
-        Flaw::Damaged { is_copied: true, .. } => format!(
+        Flaw::Damaged { is_copied: true, .. } | Flaw::Missing { is_copied: true, .. } => format!(
             "the remote store has these records, and serves them once their segment has left the disk: `milena topic \
              alter --set local.retention.ms=MS {topic}`"
         ),
-        Flaw::Damaged { end, .. } => {
+        Flaw::Damaged { end, .. } | Flaw::Missing { end, .. } => {
             let trim = format!("milena topic trim -p {index} --before-offset {end} {topic}");
-            let skip = match settings.is_some_and(|it| it.can_delete) {
-                true => format!("delete all up to there, also any remote copies: `{trim}`"),
-                false => format!("move the consumers of {} to offset {end}; the damage stays", name(log)),
+            let restore = match log.flaw {
+                Flaw::Missing { .. } => RESTORE,
+                _ => "",
             };
-            format!("no replica in sync is known to be intact. {others}To give these records up, {skip}")
+            let skip = match log.flaw {
+                _ if settings.is_some_and(|it| it.can_delete) => {
+                    format!("delete all up to there, also any remote copies: `{trim}`")
+                }
+                Flaw::Missing { is_skipped: true, .. } => {
+                    format!("stop the broker, delete the file `{}/milena.start-*`, and start it", name(log))
+                }
+                Flaw::Missing { .. } => "restart the broker, and look again".to_owned(),
+                _ => format!("move the consumers of {} to offset {end}; the damage stays", name(log)),
+            };
+            format!("no replica in sync is known to be intact. {others}{restore}To give these records up, {skip}")
         }
     }
 }

@@ -328,7 +328,7 @@ impl Partition {
         let high_watermark = *high_watermark;
         // The new start is never above the log's end, so this fails only if the log is offline. The next append reports
         // that.
-        let (start, new_start) = (inner.log.start(), answer.log_start.min(high_watermark));
+        let (start, new_start) = (inner.log.intended_start(), answer.log_start.min(high_watermark));
         if new_start > start {
             _ = inner.log.advance_start(new_start);
             inner.saved_start.get_or_insert(start);

@@ -438,6 +438,8 @@ impl Inner {
         if request.offset < log_start {
             return Err(storage::ReadError::OutOfRange { start: log_start, end }.into());
         }
+        // A follower deletes what is below this start.
+        let log_start = if request.follower.is_some() { self.log.intended_start() } else { log_start };
         let is_awaited = self.awaits(request);
         if request.offset < self.log.local_start() && request.follower.is_some() {
             return Err(ReadError::Moved { log_start });

@@ -159,6 +159,68 @@ fn a_replica_that_has_lost_a_segment_is_copied_again_or_trimmed() {
     }
 }
 
+const OLDEST: &str = "data/orders-0/00000000000000000000.log";
+const OLDEST_IS_GONE: &str = "of orders-0 between the offsets 0 and 0 were deleted";
+
+#[test]
+fn the_other_replicas_keep_the_oldest_segment_that_the_leader_has_lost() {
+    let mut site = with_records("2:1 -c internal.segment.bytes=1");
+    site.ok("cluster can-stop 2 --wait");
+    site.stop(2);
+    fs::remove_file(site.path(2, OLDEST)).unwrap();
+    site.start(2);
+    site.restart(2);
+    site.ok("cluster can-stop 1 --wait");
+    site.restart(1);
+    site.ok("cluster can-stop 2 --wait");
+    site.problem("records_damaged", "Consumers do not get the oldest records");
+    assert_eq!(site.ok("consume orders"), "b\nc\n");
+    copy_again(&mut site, OLDEST_IS_GONE);
+}
+
+#[test]
+fn the_oldest_segment_of_the_only_replica_is_restored_or_given_up() {
+    for (policy, is_restarted, is_restored) in [
+        ("delete", false, false),
+        ("delete", true, false),
+        ("delete", false, true),
+        ("compact", true, true),
+        ("compact", false, false),
+    ] {
+        let mut site = with_records("2 -c internal.segment.bytes=1");
+        site.ok(&format!("topic alter orders --set min.compaction.lag.ms=1000000000 --set cleanup.policy={policy}"));
+        let [oldest, backup] = [OLDEST, "backup"].map(|name| site.path(2, name));
+        site.until(|| oldest.with_extension("index").exists().then_some(()));
+        fs::rename(&oldest, &backup).unwrap();
+        site.problem("records_damaged", OLDEST_IS_GONE);
+        if is_restarted {
+            site.restart(2);
+            site.problem("records_damaged", "Consumers do not get the oldest records");
+        }
+        if is_restored {
+            site.problem("records_damaged", "If a backup has the segments, stop the broker, restore them");
+            site.stop(2);
+            fs::rename(&backup, &oldest).unwrap();
+            site.start(2);
+        } else if policy == "delete" {
+            site.problem("records_damaged", OLDEST_IS_GONE).follow_and_agree("topic trim");
+        } else {
+            site.problem("records_damaged", "restart the broker, and look again");
+            site.restart(2);
+            let problem = site.problem("records_damaged", "stop the broker, delete the file");
+            site.stop(2);
+            let file = problem.text.split('`').nth(1).unwrap();
+            succeeds(&format!("rm {}/{file}", site.path(2, "data").display()), "");
+            site.start(2);
+        }
+        for _ in 0..2 {
+            site.recovers_from("records_damaged");
+            assert_eq!(site.ok("consume orders"), if is_restored { "a\nb\nc\n" } else { "b\nc\n" });
+            site.restart(2);
+        }
+    }
+}
+
 #[test]
 fn of_several_deleted_segments_only_the_open_one_is_read() {
     let mut site = with_records("2 -c internal.segment.bytes=1");

@@ -2,7 +2,7 @@
 
 use std::{fmt, path::PathBuf};
 
-use protocol::types::Uuid;
+use protocol::types::{OffsetRange, Uuid};
 
 use crate::{disk::DiskError, log::Damage, scan::Flaw};
 
@@ -73,6 +73,8 @@ pub enum OpenWarning {
     },
     /// Something that was on disk is damaged or missing. Everything else can be read.
     Damaged(Damage),
+    /// The oldest segments, with these offsets, are gone. The log begins behind them.
+    LostStart(OffsetRange),
     /// A file was ignored.
     Ignored {
         /// The file.
@@ -89,6 +91,9 @@ impl fmt::Display for OpenWarning {
                 write!(f, "removed {bytes} bytes from position {position} of {}: {flaw}", path.display())
             }
             Self::Damaged(damage) => damage.fmt(f),
+            Self::LostStart(lost) => {
+                write!(f, "the segments with the offsets {} to {} are missing", lost.start, lost.end.0 - 1)
+            }
             Self::Ignored { path, reason } => write!(f, "ignored {}: {reason}", path.display()),
         }
     }

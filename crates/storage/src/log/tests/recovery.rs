@@ -240,6 +240,52 @@ fn a_directory_that_went_missing_is_never_an_empty_log() {
 }
 
 #[test]
+fn the_loss_of_the_oldest_segments_is_known_until_they_are_given_up() {
+    for clean in [true, false] {
+        let mut node = filled(&FaultDisk::new(1), clean);
+        for name in ["00000000000000000000.log", "00000000000000000003.log"] {
+            node.disk.unlink(&node.path(name)).unwrap();
+        }
+        for (from, trimmed) in [(0, 0), (0, 4), (4, 6)] {
+            let (mut log, warnings) = node.try_open(small()).unwrap();
+            assert_eq!(warnings, [OpenWarning::LostStart(Offset(from)..Offset(6))]);
+            assert_eq!((log.intended_start(), log.start(), read_all(&log).len()), (Offset(from), Offset(6), 4));
+            log.advance_start(Offset(trimmed)).unwrap();
+            assert_eq!(log.intended_start(), Offset(trimmed));
+            node.stop(log);
+        }
+        assert_eq!(node.open(small()).lost_start(), None);
+    }
+}
+
+#[test]
+fn segments_that_retention_has_removed_are_no_loss() {
+    for seed in 0..20 {
+        let disk = FaultDisk::new(seed);
+        let mut node = filled(&disk, true);
+        let mut log = node.open(LogConfig { retention_bytes: 1, ..small() });
+        log.retire_segments(NOW, Offset(6)).unwrap().unwrap().rename().unwrap();
+        drop(log);
+        disk.crash();
+        let log = node.open(small());
+        assert_eq!((log.start(), log.lost_start()), (Offset(6), None), "seed {seed}");
+        node.stop(log);
+        node.disk.unlink(&node.path("00000000000000000006.log")).unwrap();
+        assert_eq!(node.open(small()).lost_start(), Some(Offset(6)..Offset(9)), "seed {seed}");
+    }
+}
+
+#[test]
+fn segments_that_an_earlier_release_has_removed_are_no_loss() {
+    let mut node = filled(&FaultDisk::new(1), true);
+    let mut log = node.open(LogConfig { retention_bytes: 1, ..small() });
+    log.retire_segments(NOW, Offset(6)).unwrap().unwrap().rename().unwrap();
+    node.stop(log);
+    node.disk.rename(&node.path("milena.start-6"), &node.path("milena.start-0")).unwrap();
+    assert_eq!(node.open(small()).lost_start(), None);
+}
+
+#[test]
 fn a_directory_of_another_topic_is_not_touched() {
     let mut node = filled(&FaultDisk::new(1), true);
     let dir = node.start();
