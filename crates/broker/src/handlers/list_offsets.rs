@@ -81,7 +81,9 @@ pub fn handle(
     let is_in_a_hurry = replica_id == DEBUGGING || (1..=HURRY_MS).contains(&request.timeout_ms);
     let lock_timeout = if is_in_a_hurry { LockTimeout::Long } else { LockTimeout::Request };
     let (replicas, version) = (Arc::clone(&node.replicas), cx.version());
-    let search = Search { replicas, rights, version, isolation, replica_id, lock_timeout };
+    // For others than consumers, the isolation level has no meaning in Apache Kafka.
+    let wants_intended_start = isolation == Some(Isolation::Everything) && request.isolation_level == 1;
+    let search = Search { replicas, rights, version, isolation, replica_id, wants_intended_start, lock_timeout };
     let response = search.answer(&request);
     if !is_incomplete(&response) {
         return response.into();
@@ -112,6 +114,8 @@ struct Search {
     version: i16,
     isolation: Option<Isolation>,
     replica_id: BrokerId,
+    /// Whether a log that has lost its oldest segments names the start that it should have.
+    wants_intended_start: bool,
 }
 
 impl Search {
@@ -200,7 +204,7 @@ impl Search {
             super::find_within(&self.replicas, self.rights.as_ref(), (topic, partition_index), self.lock_timeout);
         let found = found.and_then(|partition| {
             waiter.into_iter().for_each(|waiter| partition.register(waiter, 0, false));
-            find(&partition, self.version, (self.isolation, self.replica_id), asked)
+            find(&partition, self, asked)
         });
         match found {
             Ok(found) => {
@@ -245,8 +249,7 @@ fn special_since(timestamp: i64) -> Option<i16> {
 
 fn find(
     partition: &Partition,
-    version: i16,
-    (isolation, replica_id): (Option<Isolation>, BrokerId),
+    &Search { version, isolation, replica_id, wants_intended_start, .. }: &Search,
     asked: &ListOffsetsPartition,
 ) -> Result<ListOffsetsPartitionResponse, ErrorCode> {
     let isolation = isolation.ok_or(ErrorCode::UNKNOWN_SERVER_ERROR)?;
@@ -272,6 +275,7 @@ fn find(
             (last, true) => end((last, partition.leader_epoch())),
             (_, false) => return Err(not_yet),
         },
+        -2 if wants_intended_start => end(partition.intended_start()),
         -2 => end(partition.start()),
         -4 => end(partition.local_start()),
         -5 => end(partition.last_remote().unwrap_or((Offset::NONE, LeaderEpoch::NONE))),

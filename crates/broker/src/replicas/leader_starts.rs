@@ -70,7 +70,9 @@ impl LeaderStarts {
                 });
                 ListOffsetsTopic { name: of_topic[0].0.topic().to_owned().into(), partitions: partitions.collect() }
             });
-            let request = ListOffsetsRequest { replica_id: broker, topics: topics.collect(), ..Default::default() };
+            // With this isolation level, a leader that has lost its oldest segments names its old start.
+            let request =
+                ListOffsetsRequest { replica_id: broker, isolation_level: 1, topics: topics.collect(), timeout_ms: 0 };
             let destination = Destination::Broker { id, purpose: Purpose::LogEnds };
             self.0.insert(id, (outbox.ask(destination, request, now.mono.plus_ms(ANSWER_MS)), followers));
         }

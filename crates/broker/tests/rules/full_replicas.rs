@@ -9,8 +9,8 @@ use protocol::{
 use storage::disk::{Disk, Open};
 
 use crate::{
-    cluster::Cluster,
-    following::{TOPIC, are_equal, leader, produce, replica, replicated},
+    cluster::{Cluster, is_agreed},
+    following::{TOPIC, are_equal, create, leader, produce, replica, replicated},
     requests::DIR,
 };
 
@@ -103,4 +103,26 @@ fn a_replica_that_has_left_its_place_deletes_what_its_leader_has_deleted_and_no_
     cluster.members[2].disk.set_capacity(u64::MAX);
     cluster.until("it is in sync again", |cluster| in_sync(cluster, 0).len() == 3);
     assert_eq!((away.log_start(), away.log_end()), (Offset(2), Offset(3)));
+}
+
+#[test]
+fn a_replica_that_has_left_its_place_keeps_the_segment_that_its_leader_has_lost() {
+    let mut cluster = Cluster::new(3, &[]);
+    cluster.until("a cluster of three", is_agreed);
+    create(&mut cluster, 1, &[("internal.segment.bytes", "1")]);
+    for value in ["a", "b"] {
+        assert_eq!(produce(&mut cluster, 0, -1, &[value]), ErrorCode::NONE);
+    }
+    fill(&mut cluster, 2);
+    produce_patiently(&mut cluster, "meanwhile");
+    for at in [0, 1] {
+        cluster.stop(at);
+        let oldest = Path::new(DIR).join(format!("{TOPIC}-0/{:020}.log", 0));
+        cluster.members[at].disk.unlink(&oldest).expect("a segment");
+        cluster.start(at);
+        cluster.pass(15_000);
+    }
+    let (leads, away) = (replica(&cluster, leader(&cluster).expect("a leader")), replica(&cluster, 2));
+    assert_eq!(leads.lost_start(), Some(Offset(0)..Offset(1)));
+    assert_eq!((away.gives_way(), away.log_start()), (true, Offset(0)));
 }

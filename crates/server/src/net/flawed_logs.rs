@@ -67,10 +67,10 @@ fn flaw(partition: &Partition) -> Option<FlawedLog> {
 fn deleted(partition: &Partition, dir: &Path) -> Option<Flaw> {
     let segments = partition.segments().filter(|_| partition.size() > 0)?;
     let (active, bases) = (segments.last()?, bases_in(dir)?);
-    if !bases.contains(&active.start.0) {
-        return Some(Flaw::Deleted { open_from: (segments.len() > 1).then_some(active.start.0) });
-    }
     let gone = || segments.iter().filter(|segment| !bases.contains(&segment.start.0));
+    if !bases.contains(&active.start.0) {
+        return Some(Flaw::Deleted { open_from: (gone().count() > 1).then_some(active.start.0) });
+    }
     let (first, end) = (gone().next()?.start, gone().next_back()?.end);
     Some(Flaw::Missing { first: first.0, end: end.0, is_skipped: false, is_copied: end <= partition.copied() })
 }

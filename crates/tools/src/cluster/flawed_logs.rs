@@ -132,6 +132,10 @@ fn without_copy(snapshot: &ClusterSnapshot, id: BrokerId, (log, partition): (&Fl
     let others = match (partition.replicas.len(), partition.isr.len()) {
         (1, _) => "",
         _ if log.is_deleted() => "Do that before you start another replica, which would read earlier offsets. ",
+        (all, in_sync) if in_sync < all && matches!(log.flaw, Flaw::Missing { .. }) => {
+            "A replica that is down may have these records, but deletes them if its log ends among them. Copy the \
+             partition's directory there before you start it. "
+        }
         (_, 0 | 1) => "Bring the other replicas back first. ",
         _ => "Another one may lack other records than these: let it lead to read them. ",
     };

@@ -10,7 +10,7 @@ use client::{
 use metadata::topic_name::has_state_of_brokers;
 use protocol::{
     ErrorCode,
-    sorted::SortedMap,
+    sorted::{SortedMap, SortedSet},
     types::{Offset, Timestamp, TopicPartition, Uuid},
 };
 use serde_json::{Value, json};
@@ -84,7 +84,11 @@ impl TrimPlan {
             return rejected(&format!("there is no leader for partition {list}; name the others with --partition"));
         }
         let names = topic.partitions.iter().map(|one| TopicPartition::new(name, one.index)).collect::<Vec<_>>();
-        let starts = offsets(admin, &names, OffsetSpec::Earliest).await?;
+        let mut starts = offsets(admin, &names, OffsetSpec::Earliest).await?;
+        // Other replicas may have records that the leader has lost. Their times are not known.
+        if !matches!(before, Before::Time(_)) {
+            lower_to_intended(admin, &names, &mut starts).await?;
+        }
         // The ends come before the times: if no record is late enough, all before this end are older.
         let ends = offsets(admin, &names, OffsetSpec::Latest).await?;
         let wanted = match before {
@@ -177,6 +181,21 @@ async fn offsets(admin: &Admin, names: &[TopicPartition], spec: OffsetSpec) -> R
         Err(code) => Err(OperationError::request(format!("cannot get the offsets of {name}"), code)),
     };
     names.iter().map(offset).collect()
+}
+
+/// Lowers the starts of partitions whose leaders have lost their oldest segments.
+async fn lower_to_intended(admin: &Admin, names: &[TopicPartition], starts: &mut [Offset]) -> Result<(), AdminError> {
+    let mut by_leader = SortedMap::<_, SortedSet<_>>::new();
+    for (name, _) in names.iter().zip(&*starts).filter(|(_, start)| **start > Offset::ZERO) {
+        by_leader.entry(admin.cluster().leader(name).await?).or_default().insert(name.clone());
+    }
+    for (leader, led) in by_leader {
+        let intended = admin.intended_starts(leader, &led).await?;
+        for (name, start) in names.iter().zip(&mut *starts) {
+            *start = intended.get(name).map_or(*start, |intended| *intended.min(start));
+        }
+    }
+    Ok(())
 }
 
 /// One of these partitions that may have a record from `time` on, although a search finds none. Apache Kafka looks only

@@ -349,7 +349,7 @@ impl Partition {
         if leader_start >= inner.log.end() && inner.log.size() > 0 {
             return self.truncate_fetched(inner, Next::StartAt(leader_start), ErrorCode::NONE, now).1;
         }
-        let (start, new_start) = (inner.log.start(), leader_start.min(high_watermark));
+        let (start, new_start) = (inner.log.intended_start(), leader_start.min(high_watermark));
         if new_start <= start || inner.log.advance_start(new_start).is_err() {
             return Follows::default();
         }

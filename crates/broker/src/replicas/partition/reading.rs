@@ -231,6 +231,13 @@ impl Partition {
         self.with_epoch(self.log_start())
     }
 
+    /// The offset below which records were deleted on purpose, and its leader epoch.
+    #[must_use]
+    pub fn intended_start(&self) -> (Offset, LeaderEpoch) {
+        let start = self.inner().log.intended_start();
+        self.with_epoch(start)
+    }
+
     /// The first offset on the disk, and its leader epoch.
     #[must_use]
     pub fn local_start(&self) -> (Offset, LeaderEpoch) {
