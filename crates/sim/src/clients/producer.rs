@@ -299,9 +299,10 @@ impl Producer {
                 // request.
                 if target.is_oldest(&batch) {
                     target.losses = batch.losses;
-                } else if batch.losses > target.losses {
+                } else if losses > target.losses {
                     // A log that has forgotten the producer accepts whichever batch comes first. If an earlier batch
                     // was refused, it is out of order now, and will be written after this one with a new producer id.
+                    // The loss may have come to light only while this batch was in flight.
                     cx.history.lanes[target.lane].is_ordered = false;
                 }
                 target.is_known = true;
