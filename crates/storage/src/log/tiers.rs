@@ -50,6 +50,8 @@ pub struct SealedSegment {
     pub file: Arc<dyn DiskFile>,
     /// Where to [scrub](Log::scrub) to find damage in it.
     pub cursor: ScrubCursor,
+    /// What `.txnindex` should have, if that file is lost or invalid.
+    rebuilt_txn_index: Option<Vec<u8>>,
 }
 
 /// Why a sealed segment cannot be copied. The later ones wait behind it.
@@ -131,7 +133,11 @@ impl SealedSegment {
     /// # Errors
     /// The disk failed.
     pub fn txn_index(&self) -> Result<Option<Vec<u8>>, DiskError> {
-        Ok(self.read(Kind::TxnIndex, self.info.offsets.start)?.filter(|bytes| !bytes.is_empty()))
+        let bytes = match &self.rebuilt_txn_index {
+            Some(rebuilt) => Some(rebuilt.clone()),
+            None => self.read(Kind::TxnIndex, self.info.offsets.start)?,
+        };
+        Ok(bytes.filter(|bytes| !bytes.is_empty()))
     }
 
     /// The producers at the end of the segment, as a `.snapshot` file. Logs from before Kafka 2.8 lack some of these
@@ -353,6 +359,10 @@ impl Log {
         epochs.truncate_end(info.offsets.end);
         let file = self.on_disk(segment.file(&self.shared, &self.dir))?;
         let (shared, dir, cursor) = (Arc::clone(&self.shared), self.dir.clone(), self.cursor_at(segment.base));
-        Ok(Some(SealedSegment { shared, dir, info, epochs, file, cursor }))
+        let rebuilt_txn_index = match self.on_disk(self.stored_aborted(at))? {
+            Some(_) => None,
+            None => Some(crate::txn_index::to_bytes(&self.on_disk(self.aborted_in(at))?)),
+        };
+        Ok(Some(SealedSegment { shared, dir, info, epochs, file, cursor, rebuilt_txn_index }))
     }
 }

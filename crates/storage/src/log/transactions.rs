@@ -1,8 +1,8 @@
 //! Transactions: how one begins, and which were aborted, for `read_committed` consumers.
 //!
-//! While a segment grows, its list is kept in memory; after that it is in `.txnindex`. If a list is missing although
-//! there are markers, or is invalid, it is rebuilt: the transactions in the producer snapshot at or before the segment
-//! are followed to its end.
+//! While a segment grows, its list is kept in memory; after that it is in `.txnindex`. If a list is missing together
+//! with `.index`, or is invalid, it is rebuilt: the transactions in the producer snapshot at or before the segment are
+//! followed to its end.
 //!
 //! Source: Kafka `LogSegment.updateTxnIndex`, `LocalLog.addAbortedTransactions`.
 
@@ -127,7 +127,7 @@ impl Log {
     pub(super) fn aborted_in(&self, at: usize) -> Result<Arc<[AbortedTxn]>, DiskError> {
         match &self.segments[at].aborted {
             Aborted::Held(aborted) => Ok(aborted.as_slice().into()),
-            Aborted::Stored(slot) => self.shared.aborted.get(slot, || match self.read_txn_index(at)? {
+            Aborted::Stored(slot) => self.shared.aborted.get(slot, || match self.stored_aborted(at)? {
                 Some(aborted) => Ok(aborted.into()),
                 None => {
                     let followed = self.follow_transactions(at, at + 1, &self.list_snapshots()?)?;
@@ -136,6 +136,19 @@ impl Log {
             }),
             Aborted::Unknown => Ok([].into()),
         }
+    }
+
+    /// The list in the files of a sealed segment; `None` if it has to be rebuilt.
+    pub(super) fn stored_aborted(&self, at: usize) -> Result<Option<Vec<AbortedTxn>>, DiskError> {
+        let aborted = self.read_txn_index(at)?;
+        if aborted.as_ref().is_some_and(Vec::is_empty) {
+            // A segment that somebody has restored without its indexes may have had a list.
+            match self.shared.disk.size(&Kind::Index.path(&self.dir, self.segments[at].base)) {
+                Err(error) if error.is_missing() => return Ok(None),
+                size => size?,
+            };
+        }
+        Ok(aborted)
     }
 
     /// The content of a segment's `.txnindex`: empty if it is missing, `None` if it is invalid.

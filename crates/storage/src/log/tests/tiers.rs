@@ -4,7 +4,7 @@ use super::*;
 use crate::{Checkpoint, CopyEnd, LocalRetention, RemoteSegment};
 
 /// A segment for each batch. Nothing stays on the disk that is also in the store.
-fn tiered() -> LogConfig {
+pub(super) fn tiered() -> LogConfig {
     let tiers = Some(LocalRetention { ms: -1, bytes: 0 });
     LogConfig { segment_bytes: 1, retention_ms: -1, tiers, ..LogConfig::default() }
 }

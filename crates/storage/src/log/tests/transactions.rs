@@ -100,3 +100,26 @@ fn a_transaction_index_that_cannot_be_right_is_made_anew_from_the_log() {
     }
     assert_eq!(listed(&node.open(small())), ABORTED);
 }
+
+#[test]
+fn segments_that_are_restored_without_their_indexes_still_name_their_aborted_transactions() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = filled(&mut node);
+    (0..40).for_each(|_| _ = append(&mut log, &batch(8)).unwrap());
+    node.stop(log);
+    let files = node.files();
+    let lists = files.iter().filter(|name| name.ends_with(".txnindex")).map(|name| node.file(name)).collect::<Vec<_>>();
+    assert!(!lists.is_empty());
+    for name in files.iter().filter(|name| name.ends_with("index") || name.ends_with(".snapshot")) {
+        disk.unlink(&node.path(name)).unwrap();
+    }
+    let mut log = node.open(super::tiers::tiered());
+    assert_eq!(listed(&log), ABORTED);
+    let mut copied = Vec::new();
+    while let Some(sealed) = log.next_to_copy(log.end(), NOW).unwrap() {
+        copied.extend(sealed.txn_index().unwrap());
+        log.set_copied(sealed.info.offsets.end);
+    }
+    assert_eq!(copied, lists);
+}
