@@ -126,3 +126,28 @@ fn a_replica_that_has_left_its_place_keeps_the_segment_that_its_leader_has_lost(
     assert_eq!(leads.lost_start(), Some(Offset(0)..Offset(1)));
     assert_eq!((away.gives_way(), away.log_start()), (true, Offset(0)));
 }
+
+#[test]
+fn a_replica_that_is_behind_does_not_begin_again_behind_the_segments_that_its_leader_has_lost() {
+    let mut cluster = Cluster::new(3, &[]);
+    cluster.until("a cluster of three", is_agreed);
+    create(&mut cluster, 1, &[("internal.segment.bytes", "1")]);
+    produce_patiently(&mut cluster, "a");
+    fill(&mut cluster, 2);
+    ["b", "c"].into_iter().for_each(|value| _ = produce_patiently(&mut cluster, value));
+    for at in [0, 1] {
+        cluster.stop(at);
+        for base in 0..2 {
+            let oldest = Path::new(DIR).join(format!("{TOPIC}-0/{base:020}.log"));
+            cluster.members[at].disk.unlink(&oldest).expect("a segment");
+        }
+        cluster.start(at);
+        cluster.pass(15_000);
+    }
+    cluster.members[2].disk.set_capacity(u64::MAX);
+    cluster.pass(30_000);
+    let (leads, behind) = (replica(&cluster, leader(&cluster).expect("a leader")), replica(&cluster, 2));
+    assert_eq!((behind.gives_way(), behind.log_start(), behind.log_end()), (false, Offset(0), Offset(1)));
+    assert!(leads.delete_records(Offset(2)).is_ok());
+    cluster.until("it is in sync again", |cluster| in_sync(cluster, 0).len() == 3);
+}

@@ -34,6 +34,8 @@ fn name(log: &FlawedLog) -> TopicPartition {
 enum Case {
     /// No replica in sync is intact. The advice has the offsets of this log, so each is a problem of its own.
     Only(usize),
+    /// This broker has the records, but a new copy could come from another flawed replica. Also a problem for each log.
+    Misled(usize, BrokerId),
     /// Another replica in sync has the records.
     Copied,
 }
@@ -53,18 +55,23 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
                 let is_listed = found.flawed_logs.iter().any(|other| name(other) == name(log));
                 !is_listed && found.more_flawed_logs == 0 && found.lost_dirs.is_empty()
             };
-            let case = match partition.isr.iter().any(|other| findings.get(other).is_some_and(is_whole)) {
-                true => Case::Copied,
-                false => Case::Only(at),
+            let is_intact = |other: &BrokerId| findings.get(other).is_some_and(is_whole);
+            let is_led_well = partition.leader.iter().chain(partition.replicas.first()).all(is_intact);
+            let is_alone = partition.isr.iter().all(|other| other == id || is_intact(other));
+            let case = match partition.isr.iter().copied().find(is_intact) {
+                Some(_) if is_alone || is_led_well => Case::Copied,
+                Some(intact) => Case::Misled(at, intact),
+                None => Case::Only(at),
             };
             cases.entry((case, *id)).or_default().push((log, partition));
         }
     }
     let problem = |(&(case, id), logs): (_, &Vec<_>)| {
-        let has_only_ones = cases.keys().any(|(case, other)| *other == id && *case != Case::Copied);
+        let has_only_ones = cases.keys().any(|(case, other)| *other == id && matches!(case, Case::Only(_)));
         let is_cut = findings.get(&id).is_some_and(|found| found.more_flawed_logs > 0);
         let helps = match case {
             Case::Copied => copy_again(id, has_only_ones || is_cut),
+            Case::Misled(_, intact) => let_lead(intact, logs[0]),
             Case::Only(_) => without_copy(snapshot, id, logs[0]),
         };
         problem(id, logs, is_cut, helps)
@@ -108,6 +115,17 @@ fn effect(flaw: Flaw) -> Option<&'static str> {
     }
 }
 
+/// What helps first if several replicas are flawed: a replica copies only from its leader.
+fn let_lead(intact: BrokerId, (log, partition): (&FlawedLog, &Partition)) -> String {
+    let (index, topic) = (log.partition, operands(&[&log.topic]));
+    let order = [&intact].into_iter().chain(partition.replicas.iter().filter(|other| **other != intact));
+    let order = order.map(ToString::to_string).collect::<Vec<_>>().join(",");
+    format!(
+        "broker {intact} has these records, but not all other replicas are known to. Let it lead, and look again: \
+         `milena topic replicas -p {index} --brokers {order} {topic}`, then `milena topic elect -p {index} {topic}`"
+    )
+}
+
 /// `has_more`: whether the broker may also have flawed logs without an intact replica.
 fn copy_again(id: BrokerId, has_more: bool) -> String {
     let first = match has_more {
@@ -132,9 +150,9 @@ fn without_copy(snapshot: &ClusterSnapshot, id: BrokerId, (log, partition): (&Fl
     let others = match (partition.replicas.len(), partition.isr.len()) {
         (1, _) => "",
         _ if log.is_deleted() => "Do that before you start another replica, which would read earlier offsets. ",
-        (all, in_sync) if in_sync < all && matches!(log.flaw, Flaw::Missing { .. }) => {
-            "A replica that is down may have these records, but deletes them if its log ends among them. Copy the \
-             partition's directory there before you start it. "
+        (all, in_sync) if in_sync < all && matches!(log.flaw, Flaw::Missing { is_skipped: true, .. }) => {
+            "A replica that is down may have them: start it, and look again. If its log ends before this one begins, \
+             or it is new, it cannot catch up until this problem has ended. "
         }
         (_, 0 | 1) => "Bring the other replicas back first. ",
         _ => "Another one may lack other records than these: let it lead to read them. ",

@@ -84,11 +84,10 @@ impl TrimPlan {
             return rejected(&format!("there is no leader for partition {list}; name the others with --partition"));
         }
         let names = topic.partitions.iter().map(|one| TopicPartition::new(name, one.index)).collect::<Vec<_>>();
-        let mut starts = offsets(admin, &names, OffsetSpec::Earliest).await?;
-        // Other replicas may have records that the leader has lost. Their times are not known.
-        if !matches!(before, Before::Time(_)) {
-            lower_to_intended(admin, &names, &mut starts).await?;
-        }
+        let starts = offsets(admin, &names, OffsetSpec::Earliest).await?;
+        // Other replicas may have records that the leader has lost.
+        let mut intended = starts.clone();
+        lower_to_intended(admin, &names, &mut intended).await?;
         // The ends come before the times: if no record is late enough, all before this end are older.
         let ends = offsets(admin, &names, OffsetSpec::Latest).await?;
         let wanted = match before {
@@ -108,7 +107,9 @@ impl TrimPlan {
         }
         let mut cuts = Vec::new();
         for (i, partition) in names.into_iter().enumerate() {
-            let (start, end, index) = (starts[i], ends[i], partition.partition);
+            // The times of those records are not known, so they go only together with later ones.
+            let are_kept = matches!(before, Before::Time(_)) && wanted[i] == starts[i];
+            let (start, end, index) = (if are_kept { starts[i] } else { intended[i] }, ends[i], partition.partition);
             if matches!(before, Before::Offset(offset) if offset > end) {
                 return rejected(&format!("partition {index} ends at offset {end}; --all deletes all records"));
             }

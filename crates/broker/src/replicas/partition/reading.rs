@@ -121,6 +121,9 @@ pub enum ReadError {
     EpochOutOfRange,
     /// The records are only in the remote store, which does not answer or has lost them.
     Remote,
+    /// Somebody has deleted segments that the follower needs. If it began behind them, it would delete its own records,
+    /// and count as intact.
+    Lost,
     /// The follower should begin behind what is only in the remote store.
     Moved {
         /// The start of the log.
@@ -143,6 +146,7 @@ impl ReadError {
                 storage::ReadError::Offline(_) | storage::ReadError::Shortage(_) | storage::ReadError::Damaged(_),
             )
             | Self::Remote
+            | Self::Lost
             | Self::Stalled => ErrorCode::KAFKA_STORAGE_ERROR,
             Self::Moved { .. } => ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE,
             Self::Opening => ErrorCode::REQUEST_TIMED_OUT,
@@ -425,6 +429,9 @@ impl Inner {
         let high_watermark = self.role.high_watermark();
         let last_stable = self.log.last_stable_offset(high_watermark);
         let end = self.log.end();
+        if request.follower.is_some() && self.log.lost_start().is_some_and(|lost| request.offset < lost.end) {
+            return Err(ReadError::Lost);
+        }
         if request.last_fetched_epoch >= LeaderEpoch(0) {
             let known = self.log.epochs().end_offset_for(request.last_fetched_epoch, end);
             let (epoch, end_offset) = known.ok_or(ReadError::EpochOutOfRange)?;

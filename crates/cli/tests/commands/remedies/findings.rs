@@ -179,6 +179,31 @@ fn the_other_replicas_keep_the_oldest_segment_that_the_leader_has_lost() {
 }
 
 #[test]
+fn of_two_replicas_without_the_oldest_segment_neither_is_copied_from_the_other() {
+    let mut site = Site::of(&[1], &[2, 3]);
+    site.create("orders", "--replica-assignment 2:3:1 -c internal.segment.bytes=1");
+    ["a\n", "b\n", "c\n"].iter().for_each(|line| site.produce("orders", line));
+    let restart_without = |site: &mut Site, id: i32, name: &str| {
+        site.ok(&format!("cluster can-stop {id} --wait"));
+        site.stop(id);
+        succeeds(&format!("rm -r {}", site.path(id, name).display()), "");
+        site.start(id);
+        site.until(|| site.run("cluster can-stop 2 --wait", "").status.success().then_some(()));
+    };
+    [2, 3].into_iter().for_each(|id| restart_without(&mut site, id, OLDEST));
+    let problem = site.problem("records_damaged", "Broker 1 has these records");
+    problem.follow_and_agree("topic replicas");
+    problem.follow("topic elect");
+    for id in [2, 3] {
+        site.problem("records_damaged", &format!("cluster can-stop {id}"));
+        restart_without(&mut site, id, "data/orders-0");
+    }
+    site.recovers_from("records_damaged");
+    site.until(|| site.run("topic replicas orders -p 0 --brokers 2 --yes", "").status.success().then_some(()));
+    assert_eq!(site.ok("consume orders"), "a\nb\nc\n");
+}
+
+#[test]
 fn the_oldest_segment_of_the_only_replica_is_restored_or_given_up() {
     for (policy, is_restarted, is_restored) in [
         ("delete", false, false),
