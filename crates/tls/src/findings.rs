@@ -96,7 +96,7 @@ pub enum Flaw {
     },
     /// Its active segment is gone, and perhaps the others.
     Deleted {
-        /// Where the active segment begins, if earlier ones are gone too. These are open only while somebody reads them.
+        /// Where the active segment begins, if earlier ones are gone too. These are open only during a read.
         open_from: Option<i64>,
     },
 }

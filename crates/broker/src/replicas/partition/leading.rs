@@ -183,7 +183,7 @@ impl Partition {
     ) -> Result<(Read, Follows), ReadError> {
         let lag_max = self.config.load().lag_max;
         let mut inner = self.warm(request)?;
-        let log = inner.log.start()..inner.log.end();
+        let log = inner.log.intended_start()..inner.log.end();
         if let Some(leader) = inner.role.leader().filter(|_| bugs::on("other-records-count")) {
             _ = leader.fetched(fetched, log.clone(), standing, lag_max);
         }
