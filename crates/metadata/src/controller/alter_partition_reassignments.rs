@@ -187,6 +187,9 @@ impl Controller {
                 if !allow_factor_change && from != to {
                     return Err(ReassignmentError::Factor { from, to });
                 }
+                if is_cancellation(partition, replicas) {
+                    self.check_copies(topic, index, partition)?;
+                }
                 self.begin(topic, partition, replicas)
             }
         };
@@ -223,10 +226,7 @@ impl Controller {
             return Err(ReassignmentError::NotInProgress);
         }
         let configs = self.election_configs(topic);
-        let without_new = |brokers: &[BrokerId]| -> Vec<BrokerId> {
-            brokers.iter().copied().filter(|broker| !partition.adding_replicas.contains(broker)).collect()
-        };
-        let (replicas, mut isr) = (without_new(&partition.replicas), without_new(&partition.isr));
+        let (replicas, mut isr) = (without_new(partition, &partition.replicas), without_new(partition, &partition.isr));
         let unclean = || ReassignmentError::UncleanRevert { name: topic.name.to_string(), partition: index };
         // One of the new replicas may have the longest log.
         if is_isr_in_doubt(partition) && !partition.adding_replicas.is_empty() && !configs.unclean {
@@ -235,10 +235,7 @@ impl Controller {
         if isr.is_empty() {
             isr.push(*replicas.first().filter(|_| configs.unclean).ok_or_else(unclean)?);
         }
-        let whole = [&partition.isr[..], &partition.eligible_leader_replicas].concat();
-        if without_new(&whole).len() < whole.len().min(configs.min_isr).min(replicas.len()) && !configs.unclean {
-            return Err(ReassignmentError::TooFewCopies { name: topic.name.to_string(), partition: index });
-        }
+        self.check_copies(topic, index, partition)?;
         let (removing, adding) = (Vec::new(), Vec::new());
         Ok(PartitionChange {
             isr,
@@ -248,6 +245,33 @@ impl Controller {
             ..PartitionChange::new(self.image(), partition, configs)
         })
     }
+
+    /// Checks that enough replicas have all records without those that a reassignment has added.
+    fn check_copies(
+        &self,
+        topic: &TopicImage,
+        index: i32,
+        partition: &PartitionImage,
+    ) -> Result<(), ReassignmentError> {
+        let configs = self.election_configs(topic);
+        let whole = [&partition.isr[..], &partition.eligible_leader_replicas].concat();
+        let needed = whole.len().min(configs.min_isr).min(without_new(partition, &partition.replicas).len());
+        if without_new(partition, &whole).len() < needed && !configs.unclean {
+            return Err(ReassignmentError::TooFewCopies { name: topic.name.to_string(), partition: index });
+        }
+        Ok(())
+    }
+}
+
+/// Those of `brokers` that a reassignment has not added.
+fn without_new(partition: &PartitionImage, brokers: &[BrokerId]) -> Vec<BrokerId> {
+    brokers.iter().copied().filter(|broker| !partition.adding_replicas.contains(broker)).collect()
+}
+
+/// Whether these are the brokers from before a reassignment, as in the file for a rollback.
+fn is_cancellation(partition: &PartitionImage, wanted: &[BrokerId]) -> bool {
+    let before = without_new(partition, &partition.replicas);
+    before.len() == wanted.len() && before.iter().all(|broker| wanted.contains(broker))
 }
 
 /// How many replicas a partition has after its reassignment, if there is one.

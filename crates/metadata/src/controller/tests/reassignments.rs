@@ -106,21 +106,21 @@ fn another_number_of_replicas_must_be_allowed() {
 }
 
 #[test]
-fn no_cancellation_leaves_fewer_copies_than_the_minimum() {
-    for lowers in [false, true] {
+fn no_cancellation_or_rollback_leaves_fewer_copies_than_the_minimum() {
+    for (lowers, back) in [(false, None), (true, None), (false, Some(&[2, 1][..])), (true, Some(&[1, 2]))] {
         let mut world = world(&[1, 2]);
         world.set("t", "min.insync.replicas", "2");
         assert_eq!(reassign(&mut world, Some(&[3, 4]), false), ErrorCode::NONE);
         agree(&mut world, &[1, 3]);
-        assert_eq!(reassign(&mut world, None, false), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+        assert_eq!(reassign(&mut world, back, false), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
         assert_eq!(agree(&mut world, &[1]).eligible_leader_replicas, ids(&[3]));
-        assert_eq!(reassign(&mut world, None, false), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+        assert_eq!(reassign(&mut world, back, false), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
         if lowers {
             world.set("t", "min.insync.replicas", "1");
         } else {
             agree(&mut world, &[1, 2]);
         }
-        assert_eq!(reassign(&mut world, None, false), ErrorCode::NONE);
+        assert_eq!(reassign(&mut world, back, false), ErrorCode::NONE);
     }
 }
 
