@@ -242,6 +242,20 @@ fn a_folder_that_apache_kafka_began_becomes_ours() {
 }
 
 #[test]
+fn a_store_whose_first_syncs_failed_is_still_used_after_a_power_cut() {
+    let node = TestNode::with(&SETTINGS);
+    node.topic("t", 1, &TIERED);
+    let path_contains = Some("/archive".to_owned());
+    node.disk.fail(FaultRule { operation: Some("sync"), path_contains, skip: 0, times: u64::MAX });
+    (0..3).for_each(|at| _ = node.produced("t", batch(&[&format!("{at}")])));
+    (0..7).for_each(|_| settle(&node));
+    assert_eq!(node.segments("t"), [0, 1, 2]);
+    let node = node.lose_all_but_synced();
+    (0..7).for_each(|_| settle(&node));
+    assert_eq!((read(&node, 0, 0), node.segments("t")), (numbers(0..3), vec![2]));
+}
+
+#[test]
 fn a_node_without_the_store_says_so_and_loses_nothing() {
     let (disk, settings, now) = moved(8).die();
     let mut without = settings.clone();

@@ -129,7 +129,11 @@ impl RemoteStore {
             (ExpectedContent::None, _) => Ok::<_, DiskError>(takes_empty),
         };
         if !is_ours()? {
-            return if matches!(expected, ExpectedContent::None) { Ok(()) } else { self.judge(&owner, expected) };
+            return match expected {
+                ExpectedContent::None if takes_empty => Ok(self.sync_owner()?),
+                ExpectedContent::None => Ok(()),
+                _ => self.judge(&owner, expected),
+            };
         }
         let copies = self.layout.copies(&self.root);
         // An object store has every directory, but none above its root.
@@ -151,6 +155,19 @@ impl RemoteStore {
             return Err(StoreError::Unmounted { root: self.root.clone() });
         }
         Ok(())
+    }
+
+    /// Syncs the name of the file before the first copy begins: its writer may have failed or died before it did so.
+    /// Once the remote log metadata know a copy, nobody takes an empty store.
+    fn sync_owner(&self) -> Result<(), DiskError> {
+        use std::io::ErrorKind::{InvalidInput, NotFound, PermissionDenied, ReadOnlyFilesystem, Unsupported};
+        self.disk.sync_dir(&self.root)?;
+        let Some(Err(error)) = self.root.parent().map(|parent| self.disk.sync_dir(parent)) else { return Ok(()) };
+        match error.source.kind() {
+            // We cannot have created the store in such a directory.
+            InvalidInput | NotFound | PermissionDenied | ReadOnlyFilesystem | Unsupported => Ok(()),
+            _ => Err(error),
+        }
     }
 
     /// Whether anything was ever copied here. Apache Kafka leaves the directories of partitions behind.
