@@ -41,7 +41,7 @@ pub enum Flaw {
         /// The lowest valid base offset.
         expected: Offset,
     },
-    /// The file is shorter than it was.
+    /// The file is shorter than it was, or the segments after it are gone.
     Missing,
     /// The disk cannot read them.
     Unreadable,
@@ -55,7 +55,7 @@ impl fmt::Display for Flaw {
             Self::Offsets { base, expected } => {
                 write!(f, "a batch begins at offset {base}, but {expected} was expected")
             }
-            Self::Missing => f.write_str("the file is shorter than it was"),
+            Self::Missing => f.write_str("the file is shorter than it was, or the segments after it are gone"),
             Self::Unreadable => f.write_str("the disk cannot read it"),
         }
     }

@@ -83,7 +83,17 @@ pub(crate) enum Aborted {
     /// Only in memory, or not written yet.
     Held(Vec<AbortedTxn>),
     /// In the file, if there are any.
-    Stored(Arc<Slot<Arc<[AbortedTxn]>>>),
+    Stored {
+        slot: Arc<Slot<Arc<[AbortedTxn]>>>,
+        /// What the lost or invalid file should have. No cache drops it: to find it again may take the whole log.
+        rebuilt: OnceLock<Arc<[AbortedTxn]>>,
+    },
+}
+
+impl Aborted {
+    fn stored() -> Self {
+        Self::Stored { slot: Slot::empty(), rebuilt: OnceLock::new() }
+    }
 }
 
 /// The content of a segment's index files.
@@ -220,7 +230,7 @@ impl Segment {
     /// A sealed segment with existing file and indexes, and with offsets below `next`.
     pub(crate) fn stored(base: Offset, next: Offset, size: u64, now: Timestamp) -> Self {
         let index = Index::Stored { slot: Slot::empty(), largest: OnceLock::new() };
-        Self { size, next, index, aborted: Aborted::Stored(Slot::empty()), ..Self::found(base, now) }
+        Self { size, next, index, aborted: Aborted::stored(), ..Self::found(base, now) }
     }
 
     /// Loads a saved index into the segment, to continue with [`note`](Self::note): the batch of the last entry ends
@@ -454,7 +464,7 @@ impl Segment {
         note_largest(index, *largest, self.base);
         let aborted = match &self.aborted {
             Aborted::Held(aborted) => txn_index::to_bytes(aborted),
-            Aborted::Unknown | Aborted::Stored(_) => Vec::new(),
+            Aborted::Unknown | Aborted::Stored { .. } => Vec::new(),
         };
         Some(IndexFiles { offsets: index.offset_bytes(), times: index.time_bytes(), aborted })
     }
@@ -468,7 +478,7 @@ impl Segment {
     pub(crate) fn index_stored(&mut self) {
         if let Index::Held { largest, .. } = &self.index {
             self.index = Index::Stored { slot: Slot::empty(), largest: OnceLock::from(*largest) };
-            self.aborted = Aborted::Stored(Slot::empty());
+            self.aborted = Aborted::stored();
             self.recent = VecDeque::new();
         }
     }

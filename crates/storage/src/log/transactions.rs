@@ -18,7 +18,7 @@ use crate::{
     disk::read_file,
     names::{FileName, Kind, parse_file_name},
     producer_state::{Marker, ProducerStates, SequenceError, VerificationGuard},
-    scan::{Step, Walk},
+    scan::chain::{Chain, Link},
     segment::{Aborted, Segment},
     txn_index::{self, AbortedTxn},
 };
@@ -127,15 +127,39 @@ impl Log {
     pub(super) fn aborted_in(&self, at: usize) -> Result<Arc<[AbortedTxn]>, DiskError> {
         match &self.segments[at].aborted {
             Aborted::Held(aborted) => Ok(aborted.as_slice().into()),
-            Aborted::Stored(slot) => self.shared.aborted.get(slot, || match self.stored_aborted(at)? {
-                Some(aborted) => Ok(aborted.into()),
-                None => {
-                    let followed = self.follow_transactions(at, at + 1, &self.list_snapshots()?)?;
-                    Ok(followed.into_iter().flatten().collect())
-                }
-            }),
+            Aborted::Stored { slot, rebuilt } => match rebuilt.get() {
+                Some(aborted) => Ok(Arc::clone(aborted)),
+                None => self.shared.aborted.get(slot, || match self.stored_aborted(at)? {
+                    Some(aborted) => Ok(aborted.into()),
+                    None => self.rebuild_aborted(at),
+                }),
+            },
             Aborted::Unknown => Ok([].into()),
         }
+    }
+
+    /// Rebuilds the list of a segment, and in the same pass those of its neighbours that lack theirs: without
+    /// snapshots, each pass begins at the start of the log.
+    fn rebuild_aborted(&self, at: usize) -> Result<Arc<[AbortedTxn]>, DiskError> {
+        let lacks_list = |at: usize| match self.segments.get(at).map(|segment| &segment.aborted) {
+            Some(Aborted::Stored { rebuilt, .. }) if rebuilt.get().is_none() => Ok(self.stored_aborted(at)?.is_none()),
+            _ => Ok::<_, DiskError>(false),
+        };
+        let (mut first, mut end) = (at, at + 1);
+        while first > 0 && lacks_list(first - 1)? {
+            first -= 1;
+        }
+        while lacks_list(end)? {
+            end += 1;
+        }
+        let lists = self.follow_transactions(first, end, &self.list_snapshots()?)?;
+        let lists = lists.into_iter().map(Arc::<[AbortedTxn]>::from).collect::<Vec<_>>();
+        for (segment, list) in self.segments[first..end].iter().zip(&lists) {
+            if let Aborted::Stored { rebuilt, .. } = &segment.aborted {
+                rebuilt.get_or_init(|| Arc::clone(list));
+            }
+        }
+        Ok(Arc::clone(&lists[at - first]))
     }
 
     /// The list in the files of a sealed segment; `None` if it has to be rebuilt.
@@ -213,14 +237,23 @@ impl Log {
         for (at, segment) in self.segments.iter().enumerate().take(end).skip(begin) {
             let mut aborted = Vec::new();
             let file = segment.file(&self.shared, &self.dir)?;
-            let mut walk = Walk::headers(&*file, 0, segment.size);
-            while let Step::Batch(found) = walk.step()? {
+            let known = segment.expected(Offset(i64::MAX));
+            let mut chain = Chain::new(&*file, 0..segment.size, segment.base, known, Vec::new());
+            loop {
+                let found = match chain.step()? {
+                    Link::Batch(found) => found,
+                    Link::Hole(_) => continue,
+                    Link::End | Link::Torn { .. } => break,
+                };
                 if found.header.base_offset < from || !found.header.has_producer_id() {
                     continue;
                 }
                 let is_control = found.header.attributes.is_control();
-                let marker =
-                    if is_control { RecordBatch::new(&walk.read(&found)?).as_ref().and_then(Marker::of) } else { None };
+                let marker = if is_control {
+                    RecordBatch::new(&chain.read(&found)?).as_ref().and_then(Marker::of)
+                } else {
+                    None
+                };
                 aborted.extend(producers.apply(&found.header, marker));
             }
             if at >= first {

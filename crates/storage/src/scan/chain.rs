@@ -134,6 +134,11 @@ impl<'a> Chain<'a> {
         }
     }
 
+    /// The bytes of a batch.
+    pub(crate) fn read(&self, found: &Found) -> Result<Vec<u8>, DiskError> {
+        self.walk.read(found)
+    }
+
     /// The next intact batch, or the damage in its place.
     pub(crate) fn step(&mut self) -> Result<Link, DiskError> {
         loop {

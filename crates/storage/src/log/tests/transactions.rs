@@ -123,3 +123,47 @@ fn segments_that_are_restored_without_their_indexes_still_name_their_aborted_tra
     }
     assert_eq!(copied, lists);
 }
+
+/// A stopped node whose log has many segments after those of `filled`, and only their `.log` files.
+fn restored_without_indexes(disk: &FaultDisk, batches: usize) -> Node {
+    let mut node = Node::new(disk);
+    let mut log = filled(&mut node);
+    (0..batches).for_each(|_| _ = append(&mut log, &batch(8)).unwrap());
+    node.stop(log);
+    for name in node.files().iter().filter(|name| name.ends_with("index") || name.ends_with(".snapshot")) {
+        disk.unlink(&node.path(name)).unwrap();
+    }
+    node
+}
+
+#[test]
+fn the_search_for_aborts_in_restored_segments_grows_with_their_number_and_no_faster() {
+    let bytes_read = |batches| {
+        let disk = FaultDisk::new(1);
+        let log = restored_without_indexes(&disk, batches).open(small());
+        let before = disk.bytes_read();
+        assert_eq!(listed(&log), ABORTED);
+        disk.bytes_read() - before
+    };
+    let (few, many) = (bytes_read(200), bytes_read(800));
+    assert!(many < 5 * few, "{few} and {many} bytes");
+}
+
+#[test]
+fn an_abort_behind_damage_in_a_restored_segment_is_found() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(small());
+    let before = [transactional(1, 0), batch(1)];
+    before.iter().chain([&batch(1), &batch(1)]).for_each(|bytes| _ = append(&mut log, bytes).unwrap());
+    append(&mut log, &marker(1, ControlRecordType::Abort)).unwrap();
+    (0..40).for_each(|_| _ = append(&mut log, &batch(8)).unwrap());
+    node.stop(log);
+    for name in node.files().iter().filter(|name| name.ends_with("index")) {
+        disk.unlink(&node.path(name)).unwrap();
+    }
+    let magic = before.iter().map(Vec::len).sum::<usize>() + protocol::records::batch::MAGIC_AT;
+    disk.flip_bit(&node.path("00000000000000000000.log"), magic, 6);
+    let aborted = node.open(small()).aborted_between(Offset(0), Offset(1)).unwrap();
+    assert_eq!(aborted.iter().map(|one| (one.first_offset.0, one.last_offset.0)).collect::<Vec<_>>(), [(0, 4)]);
+}
