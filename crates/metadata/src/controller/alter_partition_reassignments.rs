@@ -187,7 +187,8 @@ impl Controller {
                 if !allow_factor_change && from != to {
                     return Err(ReassignmentError::Factor { from, to });
                 }
-                if is_cancellation(partition, replicas) {
+                // Unlike a cancellation, it waits for one replica in sync anyway.
+                if is_cancellation(partition, replicas) && self.election_configs(topic).min_isr > 1 {
                     self.check_copies(topic, index, partition)?;
                 }
                 self.begin(topic, partition, replicas)

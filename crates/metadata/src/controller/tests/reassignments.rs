@@ -106,6 +106,18 @@ fn another_number_of_replicas_must_be_allowed() {
 }
 
 #[test]
+fn a_rollback_waits_for_an_old_replica_if_one_copy_is_enough() {
+    let mut world = world(&[1, 2]);
+    assert_eq!(reassign(&mut world, Some(&[3, 4]), false), ErrorCode::NONE);
+    agree(&mut world, &[1, 3]);
+    world.beat(1, true);
+    assert_eq!(world.partition("t", 0).isr, ids(&[3]));
+    assert_eq!(reassign(&mut world, Some(&[1, 2]), false), ErrorCode::NONE);
+    assert_eq!(world.partition("t", 0).leader, Some(BrokerId(3)));
+    assert_eq!(agree(&mut world, &[3, 2]).replicas, ids(&[1, 2]));
+}
+
+#[test]
 fn no_cancellation_or_rollback_leaves_fewer_copies_than_the_minimum() {
     for (lowers, back) in [(false, None), (true, None), (false, Some(&[2, 1][..])), (true, Some(&[1, 2]))] {
         let mut world = world(&[1, 2]);
