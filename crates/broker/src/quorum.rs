@@ -200,8 +200,10 @@ impl Quorum {
             AppendFailed::NotLeader => return,
             error => error.to_string(),
         };
-        tracing::error!(reason, "the metadata log failed");
-        self.trouble.lock().get_or_insert(format!("the metadata log failed: {reason}"));
+        self.trouble.lock().get_or_insert_with(|| {
+            tracing::error!(reason, "the metadata log failed");
+            format!("the metadata log failed: {reason}")
+        });
     }
 
     /// Appends metadata records as one batch. [`News::Committed`] reports when it is committed. The caller must call

@@ -57,8 +57,11 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             };
             let is_intact = |other: &BrokerId| findings.get(other).is_some_and(is_whole);
             let is_led_well = partition.leader.iter().chain(partition.replicas.first()).all(is_intact);
-            let is_alone = partition.isr.iter().all(|other| other == id || is_intact(other));
-            let case = match partition.isr.iter().copied().find(is_intact) {
+            // A replica that is behind may never catch up with this leader, and `can-stop` would wait for it.
+            let holds_up = partition.leader == Some(*id) && partition.isr.len() < partition.replicas.len();
+            let is_alone = !holds_up && partition.isr.iter().all(|other| other == id || is_intact(other));
+            let new = snapshot.brokers.moves_to(&log.topic, log.partition);
+            let case = match partition.isr.iter().copied().filter(is_intact).min_by_key(|id| new.contains(id)) {
                 Some(_) if is_alone || is_led_well => Case::Copied,
                 Some(intact) => Case::Misled(at, intact),
                 None => Case::Only(at),
@@ -67,11 +70,12 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
         }
     }
     let problem = |(&(case, id), logs): (_, &Vec<_>)| {
-        let has_only_ones = cases.keys().any(|(case, other)| *other == id && matches!(case, Case::Only(_)));
+        let only_ones = cases.iter().filter(|((case, other), _)| *other == id && matches!(case, Case::Only(_)));
+        let only_ones = only_ones.map(|(_, logs)| name(logs[0].0)).collect::<Vec<_>>();
         let is_cut = findings.get(&id).is_some_and(|found| found.more_flawed_logs > 0);
         let helps = match case {
-            Case::Copied => copy_again(id, has_only_ones || is_cut),
-            Case::Misled(_, intact) => let_lead(intact, logs[0]),
+            Case::Copied => copy_again(id, &only_ones, is_cut),
+            Case::Misled(_, intact) => let_lead(snapshot, intact, logs[0]),
             Case::Only(_) => without_copy(snapshot, id, logs[0]),
         };
         problem(id, logs, is_cut, helps)
@@ -116,35 +120,51 @@ fn effect(flaw: Flaw) -> Option<&'static str> {
 }
 
 /// What helps first if several replicas are flawed: a replica copies only from its leader.
-fn let_lead(intact: BrokerId, (log, partition): (&FlawedLog, &Partition)) -> String {
+fn let_lead(snapshot: &ClusterSnapshot, intact: BrokerId, (log, partition): (&FlawedLog, &Partition)) -> String {
+    let found = format!("broker {intact} has an intact replica, but others may copy from a flawed one");
+    let new = snapshot.brokers.moves_to(&log.topic, log.partition);
+    // A cancellation deletes the new replicas.
+    if !new.is_empty() && !new.contains(&intact) {
+        return format!("{found}. The partition is being moved: run `milena cluster balance --stop`, and look again");
+    }
     let (index, topic) = (log.partition, operands(&[&log.topic]));
     let order = [&intact].into_iter().chain(partition.replicas.iter().filter(|other| **other != intact));
     let order = order.map(ToString::to_string).collect::<Vec<_>>().join(",");
     format!(
-        "broker {intact} has these records, but not all other replicas are known to. Let it lead, and look again: \
-         `milena topic replicas -p {index} --brokers {order} {topic}`, then `milena topic elect -p {index} {topic}`"
+        "{found}. Let it lead, and look again: `milena topic replicas -p {index} --brokers {order} {topic}`, then \
+         `milena topic elect -p {index} {topic}`"
     )
 }
 
-/// `has_more`: whether the broker may also have flawed logs without an intact replica.
-fn copy_again(id: BrokerId, has_more: bool) -> String {
-    let first = match has_more {
-        true => {
-            " But first save this broker's flawed partitions that have no intact replica in sync: a stop may lose \
-             their records, and they have to stay in place."
-        }
-        false => "",
+/// What helps if another replica in sync is intact.
+///
+/// # Arguments
+/// - `only_ones`: the broker's flawed logs without such a replica.
+/// - `is_cut`: whether it has more flawed logs than it has named.
+fn copy_again(id: BrokerId, only_ones: &[TopicPartition], is_cut: bool) -> String {
+    let mut names = only_ones.iter().take(NAMED_MAX).map(ToString::to_string).collect::<Vec<_>>();
+    if is_cut || only_ones.len() > NAMED_MAX {
+        names.push("any other flawed partition that has no intact replica in sync".to_owned());
+    }
+    let first = match names.is_empty() {
+        true => String::new(),
+        false => format!(
+            " But a stop may lose records of this broker's {}: save them first, and leave their files in place.",
+            names.join(" and ")
+        ),
     };
     format!(
-        "other replicas have these records.{first} Run `milena cluster can-stop {id}`, stop the broker, move what is \
-         left of these partitions out of its log directories, and start it: it copies them again"
+        "other replicas are intact.{first} Run `milena cluster can-stop {id}`, stop the broker, move what is left of \
+         these partitions out of its log directories, and start it: it copies them again"
     )
 }
 
 /// What helps if no replica in sync is intact.
 fn without_copy(snapshot: &ClusterSnapshot, id: BrokerId, (log, partition): (&FlawedLog, &Partition)) -> String {
     const ONLY_OPEN: &str = "do not stop the broker: only its open files may still have";
-    const RESTORE: &str = "If a backup has the segments, stop the broker, restore them, and start it. ";
+    // A backup may have caught a segment while it grew, or before compaction merged later ones into it.
+    const RESTORE: &str = "If a backup has the segments, stop the broker, restore them, and start it. But replace no \
+                           file with a shorter one, and none of a compacted topic: that loses intact records. ";
     let (index, topic) = (log.partition, operands(&[&log.topic]));
     let settings = snapshot.topic_settings.get(&log.topic);
     let others = match (partition.replicas.len(), partition.isr.len()) {
@@ -154,7 +174,11 @@ fn without_copy(snapshot: &ClusterSnapshot, id: BrokerId, (log, partition): (&Fl
             "A replica that is down may have them: start it, and look again. If its log ends before this one begins, \
              or it is new, it cannot catch up until this problem has ended. "
         }
-        (_, 0 | 1) => "Bring the other replicas back first. ",
+        (all, in_sync) if in_sync < all && matches!(log.flaw, Flaw::Missing { .. }) => {
+            "A replica that is down may have them. Restart this broker before you start that one, which could read a \
+             deleted segment, and look again. "
+        }
+        (all, in_sync) if in_sync < all => "Bring the other replicas back first. ",
         _ => "Another one may lack other records than these: let it lead to read them. ",
     };
     let save = |from: &str| {
@@ -186,13 +210,9 @@ fn without_copy(snapshot: &ClusterSnapshot, id: BrokerId, (log, partition): (&Fl
         ),
         Flaw::Damaged { end, .. } | Flaw::Missing { end, .. } => {
             let trim = format!("milena topic trim -p {index} --before-offset {end} {topic}");
-            let restore = match log.flaw {
-                Flaw::Missing { .. } => RESTORE,
-                _ => "",
-            };
             let skip = match log.flaw {
                 _ if settings.is_some_and(|it| it.can_delete) => {
-                    format!("delete all up to there, also any remote copies: `{trim}`")
+                    format!("delete all up to there, also intact records and remote copies: `{trim}`")
                 }
                 Flaw::Missing { is_skipped: true, .. } => {
                     format!("stop the broker, delete the file `{}/milena.start-*`, and start it", name(log))
@@ -200,7 +220,7 @@ fn without_copy(snapshot: &ClusterSnapshot, id: BrokerId, (log, partition): (&Fl
                 Flaw::Missing { .. } => "restart the broker, and look again".to_owned(),
                 _ => format!("move the consumers of {} to offset {end}; the damage stays", name(log)),
             };
-            format!("no replica in sync is known to be intact. {others}{restore}To give these records up, {skip}")
+            format!("no replica in sync is known to be intact. {others}{RESTORE}To give these records up, {skip}")
         }
     }
 }

@@ -117,9 +117,7 @@ fn the_only_controller_keeps_its_metadata_when_its_partitions_were_deleted() {
 
 /// Follows the advice for a replica of `orders` on broker 2 whose records are on broker 1, too.
 fn copy_again(site: &mut Site, words: &str) {
-    site.until(|| {
-        site.find("records_damaged", "Other replicas have these records").filter(|it| it.text.contains(words))
-    });
+    site.until(|| site.find("records_damaged", "Other replicas are intact").filter(|it| it.text.contains(words)));
     site.ok("cluster can-stop 2 --wait");
     site.stop(2);
     _ = fs::rename(site.path(2, "data/orders-0"), site.path(2, "aside"));
@@ -138,15 +136,23 @@ fn with_records(options: &str) -> Site {
 }
 
 #[test]
-fn a_replica_that_has_lost_a_segment_is_copied_again_or_trimmed() {
-    for replicas in ["2:1", "2"] {
+fn a_replica_that_has_lost_a_segment_is_copied_again_restored_or_trimmed() {
+    for (replicas, is_restored) in [("2:1", false), ("2", true), ("2", false)] {
         let mut site = with_records(&format!("{replicas} -c internal.segment.bytes=1"));
         site.stop(2);
-        fs::remove_file(site.path(2, "data/orders-0/00000000000000000001.log")).unwrap();
+        let [segment, backup] = ["data/orders-0/00000000000000000001.log", "backup"].map(|name| site.path(2, name));
+        fs::rename(&segment, &backup).unwrap();
         site.start(2);
         let words = "orders-0 is damaged between the offsets 1 and 1";
         let problem = site.problem("records_damaged", words);
-        if replicas == "2" {
+        if is_restored {
+            site.problem("records_damaged", "If a backup has the segments, stop the broker, restore them");
+            site.stop(2);
+            fs::rename(&backup, &segment).unwrap();
+            site.start(2);
+            site.recovers_from("records_damaged");
+            assert_eq!(site.ok("consume orders"), "a\nb\nc\n");
+        } else if replicas == "2" {
             site.problem("records_damaged", "Consumers cannot read past");
             problem.follow_and_agree("topic trim");
             site.recovers_from("records_damaged");
@@ -180,7 +186,7 @@ fn the_other_replicas_keep_the_oldest_segment_that_the_leader_has_lost() {
 
 #[test]
 fn of_two_replicas_without_the_oldest_segment_neither_is_copied_from_the_other() {
-    let mut site = Site::of(&[1], &[2, 3]);
+    let mut site = Site::of(&[1], &[2, 3, 4]);
     site.create("orders", "--replica-assignment 2:3:1 -c internal.segment.bytes=1");
     ["a\n", "b\n", "c\n"].iter().for_each(|line| site.produce("orders", line));
     let restart_without = |site: &mut Site, id: i32, name: &str| {
@@ -191,7 +197,12 @@ fn of_two_replicas_without_the_oldest_segment_neither_is_copied_from_the_other()
         site.until(|| site.run("cluster can-stop 2 --wait", "").status.success().then_some(()));
     };
     [2, 3].into_iter().for_each(|id| restart_without(&mut site, id, OLDEST));
-    let problem = site.problem("records_damaged", "Broker 1 has these records");
+    site.until(|| site.run("topic elect orders", "").status.success().then_some(()));
+    let mover = site.ok("topic replicas orders -p 0 --brokers 2,3,4 --yes >/dev/null 2>&1 & echo $!");
+    let problem = site.problem("records_damaged", "The partition is being moved");
+    run(&format!("kill -9 {mover}"), "");
+    problem.follow_and_agree("cluster balance");
+    let problem = site.problem("records_damaged", "--brokers 1,");
     problem.follow_and_agree("topic replicas");
     problem.follow("topic elect");
     for id in [2, 3] {
@@ -201,6 +212,28 @@ fn of_two_replicas_without_the_oldest_segment_neither_is_copied_from_the_other()
     site.recovers_from("records_damaged");
     site.until(|| site.run("topic replicas orders -p 0 --brokers 2 --yes", "").status.success().then_some(()));
     assert_eq!(site.ok("consume orders"), "a\nb\nc\n");
+}
+
+#[test]
+fn a_flawed_leader_makes_way_before_it_stops_if_a_replica_cannot_catch_up() {
+    let mut site = Site::of(&[1], &[2, 3]);
+    site.create("orders", "--replica-assignment 2:1:3 -c internal.segment.bytes=1 -c min.insync.replicas=2");
+    ["a\n", "b\n", "c\n"].iter().for_each(|line| site.produce("orders", line));
+    site.ok("cluster can-stop 2 --wait");
+    site.stop(2);
+    fs::remove_file(site.path(2, OLDEST)).unwrap();
+    site.start(2);
+    site.until(|| site.run("topic elect orders", "").status.success().then_some(()));
+    site.stop(3);
+    fs::remove_dir_all(site.path(3, "data/orders-0")).unwrap();
+    site.start(3);
+    site.wait_for_brokers(3);
+    let problem = site.problem("records_damaged", "--brokers 1,2,3");
+    problem.follow_and_agree("topic replicas");
+    problem.follow("topic elect");
+    site.ok("cluster can-stop 2 --wait");
+    site.ok("topic alter orders --set min.insync.replicas=1");
+    copy_again(&mut site, OLDEST_IS_GONE);
 }
 
 #[test]
