@@ -119,7 +119,7 @@ fn effect(flaw: Flaw) -> Option<&'static str> {
     }
 }
 
-/// What helps first if several replicas are flawed: a replica copies only from its leader.
+/// What helps first if a flawed replica leads or may lead: a replica copies only from its leader.
 fn let_lead(snapshot: &ClusterSnapshot, intact: BrokerId, (log, partition): (&FlawedLog, &Partition)) -> String {
     let found = format!("broker {intact} has an intact replica, but others may copy from a flawed one");
     let new = snapshot.brokers.moves_to(&log.topic, log.partition);
@@ -144,12 +144,12 @@ fn let_lead(snapshot: &ClusterSnapshot, intact: BrokerId, (log, partition): (&Fl
 fn copy_again(id: BrokerId, only_ones: &[TopicPartition], is_cut: bool) -> String {
     let mut names = only_ones.iter().take(NAMED_MAX).map(ToString::to_string).collect::<Vec<_>>();
     if is_cut || only_ones.len() > NAMED_MAX {
-        names.push("any other flawed partition that has no intact replica in sync".to_owned());
+        names.push("any flawed partition without an intact replica in sync".to_owned());
     }
     let first = match names.is_empty() {
         true => String::new(),
         false => format!(
-            " But a stop may lose records of this broker's {}: save them first, and leave their files in place.",
+            " But a stop may lose this broker's records of {}: save them first, and leave their files in place.",
             names.join(" and ")
         ),
     };
