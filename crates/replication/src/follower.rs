@@ -58,7 +58,7 @@ pub enum Next {
     Append,
     /// Truncate the log to this offset, and fetch again.
     Truncate(Offset),
-    /// Delete all records, continue at this offset, and fetch again: the leader has deleted what would come next.
+    /// Delete all records, continue at this offset, and fetch again: the leader's log begins there.
     StartAt(Offset),
     /// Ask the leader where its log begins and ends, and pass that to [`out_of_range`].
     AskForOffsets,
@@ -124,6 +124,16 @@ pub fn out_of_range(position: Position, leader_start: Offset, leader_end: Offset
         // The offset is in range again. If the leader still refuses it, the follower must not ask all the time.
         Next::BackOff
     }
+}
+
+/// Where a follower that is not in sync begins again, if its log is empty and has no epoch; `None` if it need not.
+///
+/// Nothing shows that it has deleted the same records that the leader has before its `start`. After an unclean election
+/// those are new, and if this replica led later, the others would delete them too. Apache Kafka keeps the start.
+#[must_use]
+pub fn begin_again(position: Position, start: Offset, leader_start: Offset) -> Option<Next> {
+    let is_blank = position.last_epoch < LeaderEpoch(0) && start == position.offset;
+    (is_blank && (Offset::ZERO..start).contains(&leader_start)).then_some(Next::StartAt(leader_start))
 }
 
 /// The new high watermark of a follower whose log ends at `end`, after an answer with the high watermark of its leader.

@@ -57,11 +57,13 @@ mod quarantine;
 mod read;
 mod recovery;
 mod retention;
+mod snapshots;
 mod sync;
 #[cfg(test)]
 mod tests;
 mod tiers;
 mod transactions;
+mod undecided;
 mod walk;
 
 pub use append::{AppendError, Appended};

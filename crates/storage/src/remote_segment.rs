@@ -103,7 +103,10 @@ impl RemoteSegment {
         let offsets = SegmentIndex::from_bytes(index, &[], size).unwrap_or_default().offsets;
         let index = SegmentIndex { offsets, ..SegmentIndex::from_bytes(&[], times, size).unwrap_or_default() };
         // Without this list, readers would take aborted records for committed ones.
-        let aborted = txn_index::from_bytes(aborted).ok_or(RemoteSegmentError::Damaged)?.into();
+        let is_zeros = |entry: &AbortedTxn| entry.last_offset.max(entry.last_stable_offset) == Offset::ZERO;
+        let is_possible = |entry: &AbortedTxn| entry.last_offset >= base && !is_zeros(entry);
+        let aborted = txn_index::from_bytes(aborted).filter(|entries| entries.iter().all(is_possible));
+        let aborted = aborted.ok_or(RemoteSegmentError::Damaged)?.into();
         Ok(Self { base, size, file, index, aborted, passed: Mutex::default() })
     }
 

@@ -14,14 +14,18 @@ use std::{
 use parking_lot::Mutex;
 use protocol::{
     records::{BatchHeader, legacy},
+    sorted::SortedMap,
     types::{Offset, OffsetRange, Timestamp},
 };
 
 use crate::{
     cache::Slot,
     compaction::Source,
-    disk::{DiskError, DiskFile, Open, read_exact, read_file},
-    index::{OffsetEntry, SegmentIndex, TIME_ENTRY_SIZE, TimeEntry, read_time_index, relative},
+    disk::{DiskError, DiskFile, Open, pass_missing, read_exact, read_file},
+    index::{
+        OFFSET_ENTRY_SIZE, OffsetEntry, SegmentIndex, TIME_ENTRY_SIZE, TimeEntry, read_offset_index, read_time_index,
+        relative,
+    },
     names::Kind,
     scan::{
         Found, Step, Walk,
@@ -125,9 +129,20 @@ struct Examined {
     next: Offset,
     /// Damaged parts, by position.
     holes: Vec<Hole>,
+    /// Whether nothing can be missing at the end that is not in `holes`.
+    has_checked_end: bool,
+    /// Whether any checked batch belongs to a transaction.
+    has_transactions: bool,
+    /// By the first offset of a damaged part: the start of the oldest transaction that is open there.
+    oldest_open: SortedMap<Offset, Option<Offset>>,
 }
 
 impl Examined {
+    fn new(next: Offset, has_checked_end: bool) -> Self {
+        let (holes, oldest_open) = Default::default();
+        Self { whole: 0..0, next, holes, has_checked_end, has_transactions: false, oldest_open }
+    }
+
     fn ranges(&self) -> Vec<Range<u64>> {
         self.holes.iter().map(|hole| hole.positions.clone()).collect()
     }
@@ -223,14 +238,15 @@ impl Segment {
             aborted: Aborted::Unknown,
             has_markers: false,
             is_resumed: false,
-            examined: Mutex::new(Examined { whole: 0..0, next: base, holes: Vec::new() }),
+            examined: Mutex::new(Examined::new(base, true)),
         }
     }
 
     /// A sealed segment with existing file and indexes, and with offsets below `next`.
     pub(crate) fn stored(base: Offset, next: Offset, size: u64, now: Timestamp) -> Self {
         let index = Index::Stored { slot: Slot::empty(), largest: OnceLock::new() };
-        Self { size, next, index, aborted: Aborted::stored(), ..Self::found(base, now) }
+        let examined = Mutex::new(Examined::new(base, false));
+        Self { size, next, index, aborted: Aborted::stored(), examined, ..Self::found(base, now) }
     }
 
     /// Loads a saved index into the segment, to continue with [`note`](Self::note): the batch of the last entry ends
@@ -337,6 +353,7 @@ impl Segment {
         self.size += size;
         self.next = header.next_offset();
         let examined = self.examined.get_mut();
+        examined.has_transactions |= header.attributes.is_transactional();
         if examined.whole.end == position {
             (examined.whole.end, examined.next) = (self.size, self.next);
         }
@@ -417,6 +434,7 @@ impl Segment {
             loop {
                 match chain.step()? {
                     Link::Batch(batch) => {
+                        examined.has_transactions |= batch.header.attributes.is_transactional();
                         (examined.whole.end, examined.next) = (batch.end(), batch.header.next_offset());
                         if batch.end() >= to {
                             break;
@@ -436,6 +454,57 @@ impl Segment {
         drop(examined);
         found.iter().for_each(|hole| shared.report(dir, self.base, hole));
         Ok(end.map_or(to, |end| end.min(to)))
+    }
+
+    /// Notes where the next segment begins, after all batches were [added](Self::note).
+    pub(crate) fn end_at(&mut self, next: Offset) {
+        self.examined.get_mut().has_checked_end = next <= self.next;
+        self.next = next;
+    }
+
+    /// Whether any batch that was appended or [examined](Self::examine) belongs to a transaction.
+    pub(crate) fn has_transactions(&self) -> bool {
+        self.examined.lock().has_transactions
+    }
+
+    /// Looks once whether the batches reach as far as the next segment. If not, the rest is added as damage: the file
+    /// was cut, or somebody has deleted the segments in between.
+    pub(crate) fn check_end(&self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
+        if self.gaps || self.examined.lock().has_checked_end {
+            return Ok(());
+        }
+        // A file that was deleted while the log is open is found by those who read it.
+        let entry = self.last_entry(shared, dir);
+        pass_missing(entry.and_then(|entry| self.first_batch(shared, dir, entry, |_| false)).map(drop))?;
+        self.examined.lock().has_checked_end = true;
+        Ok(())
+    }
+
+    /// The last entry of `.index`, without reading all of it.
+    fn last_entry(&self, shared: &Shared, dir: &Path) -> Result<Option<OffsetEntry>, DiskError> {
+        let file = match shared.disk.open(&Kind::Index.path(dir, self.base), Open::Existing) {
+            Err(error) if error.is_missing() => return Ok(None),
+            opened => opened?,
+        };
+        let mut entry = [0; OFFSET_ENTRY_SIZE];
+        let Some(at) = file.size()?.checked_sub(entry.len() as u64) else { return Ok(None) };
+        read_exact(&*file, at, &mut entry)?;
+        let Some(&[entry]) = read_offset_index(&entry).as_deref() else { return Ok(None) };
+        // Followers of Apache Kafka 3.9.0 and earlier name the last offset of a later batch of the same append.
+        let (file, position) = (self.file(shared, dir)?, u64::from(entry.position).min(self.size));
+        let Step::Batch(found) = Walk::headers(&*file, position, self.size).step()? else { return Ok(None) };
+        let last = relative(self.base, found.header.last_offset()).filter(|last| *last <= entry.relative_offset);
+        Ok(last.map(|relative_offset| OffsetEntry { relative_offset, ..entry }))
+    }
+
+    /// What [`note_oldest_open`](Self::note_oldest_open) was told about the damage that begins at `offset`.
+    pub(crate) fn oldest_open(&self, offset: Offset) -> Option<Option<Offset>> {
+        self.examined.lock().oldest_open.get(&offset).copied()
+    }
+
+    /// Remembers the start of the oldest transaction that is open where damage begins.
+    pub(crate) fn note_oldest_open(&self, offset: Offset, start: Option<Offset>) {
+        self.examined.lock().oldest_open.insert(offset, start);
     }
 
     /// Reads the batches from `position` on, and skips damage.

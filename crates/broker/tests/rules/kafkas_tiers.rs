@@ -1,5 +1,8 @@
 //! Copies that Apache Kafka 3.9 has listed. Its records do not say whether a copy has a list of aborted transactions.
 
+use std::path::Path;
+
+use broker::replicas::remote::store::check::Inventory;
 use protocol::{
     ErrorCode,
     messages::fetch::{FetchRequest, PartitionData},
@@ -7,7 +10,10 @@ use protocol::{
     types::{Offset, ProducerEpoch, ProducerId},
 };
 use replication::remote_log::{Record, State};
-use storage::Disk;
+use storage::{
+    Disk,
+    disk::{read_file, write_file},
+};
 
 use crate::{
     batches::{batch, parse},
@@ -118,6 +124,26 @@ fn a_copy_that_milena_has_listed_is_not_read_without_its_aborted_transactions() 
     clear_disk(&node);
     node.disk.unlink(&copy_at(&node, 2).with_extension("txnindex")).expect("the disk works");
     assert_eq!(committed(&node, 0).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+}
+
+#[test]
+fn the_check_of_the_store_names_a_copy_whose_list_of_aborted_transactions_is_empty() {
+    let node = with_aborted();
+    let owner = read_file(&node.disk, Path::new("/archive/milena.cluster"), 1024).expect("the owner");
+    let owner = String::from_utf8(owner).expect("text");
+    let cluster = owner.lines().find_map(|line| line.strip_prefix("cluster.id=")).expect("its id");
+    let missing = || {
+        let mut inventory = Inventory::read(&node.disk, Path::new("/archive"), cluster).expect("a store");
+        for batch in parse(&node.records(REMOTE_LOG_METADATA, 0)) {
+            let values = batch.records(batch.body()).filter_map(|record| record.expect("a record").value);
+            values.for_each(|value| inventory.replay(value, batch.producer_id));
+        }
+        let found = inventory.compare(|_| true, |_, _| {}).expect("the disk works");
+        found.missing.iter().map(|copy| copy.base.0).collect::<Vec<_>>()
+    };
+    assert!(missing().is_empty());
+    write_file(&node.disk, &copy_at(&node, 2).with_extension("txnindex"), b"").expect("the disk works");
+    assert_eq!(missing(), [2]);
 }
 
 #[test]

@@ -311,12 +311,24 @@ fn plain(error: ReadError) -> Error {
 }
 
 impl Run<'_> {
+    /// Brokers leave out of their lists what a user may not see, and do not say so.
+    async fn warn_of_hidden<T>(&self, found: &Result<T, ReadError>) {
+        if self.command.regex
+            && matches!(found, Ok(_) | Err(ReadError::NoMatch(_)))
+            && tools::hidden::may_hide_topics(&client::Admin::new(self.cluster.clone())).await
+        {
+            note!("warning: ACLs may hide topics from this user; the pattern covers only those that it may see");
+        }
+    }
+
     async fn alone(&mut self, span: Span) -> Result<()> {
         let command = self.command;
         let (topics, partitions) = (self.topics.clone(), command.partitions.clone());
         let selection = Selection { topics, partitions, span, filter: command.filter(), follows: command.follow };
         let options = command.consumer_options(&self.cluster);
-        let mut reader = Reader::new(self.cluster.clone(), options, selection).await.map_err(plain)?;
+        let reader = Reader::new(self.cluster.clone(), options, selection).await;
+        self.warn_of_hidden(&reader).await;
+        let mut reader = reader.map_err(plain)?;
         while !self.printer.is_done() {
             self.is_reading = reader.is_reading();
             let records = reader.next().await;
@@ -330,7 +342,9 @@ impl Run<'_> {
     async fn in_group(&mut self, group: &str, mut stop: Stop<'_>) -> Result<Ending> {
         let command = self.command;
         let find = async {
-            match self.topics.find(&self.cluster).await {
+            let found = self.topics.find(&self.cluster).await;
+            self.warn_of_hidden(&found).await;
+            match found {
                 Err(ReadError::NoMatch(_)) if command.follow => {
                     note!("warning: {}", self.topics.no_match_yet());
                     self.topics.wait_for_match(&self.cluster).await.map(|topics| (topics, true))

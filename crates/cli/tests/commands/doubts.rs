@@ -68,4 +68,9 @@ fn only_a_user_from_whom_acls_can_hide_something_reads_about_that() {
     eventually(|| (run("app", "acl list").0 && run("app", "topic elect orders").0).then_some(()));
     let (is_done, said) = run("app", "topic elect --unclean");
     assert!(!is_done && said.contains("ACLs may hide topics") && !said.contains("No election"), "{said}");
+    admin("consume --regex ord.*");
+    for line in ["consume --regex ord.*", "consume --regex other", "consume --regex other --group billing"] {
+        let (_, said) = run("app", line);
+        assert!(said.contains("ACLs may hide topics"), "{line}: {said}");
+    }
 }

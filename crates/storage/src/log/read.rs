@@ -241,11 +241,26 @@ impl Log {
     /// Finds the first record with `timestamp` or a later one, also within batches.
     ///
     /// # Errors
-    /// [`ReadError::Corrupt`] if the batch that should have it cannot be read.
+    /// [`ReadError::Corrupt`] if the batch that should have it cannot be read. [`ReadError::Damaged`] if the record
+    /// before the answer is lost: it may be the right one, and callers skip or delete all before the answer.
     ///
     /// Source: Kafka `LogSegment.findOffsetByTimestamp`; KIP-79.
     pub fn offset_for_timestamp(&self, timestamp: Timestamp) -> Result<Option<TimestampOffset>, ReadError> {
         self.check_open().map_err(ReadError::Offline)?;
+        let found = self.first_intact_since(timestamp)?;
+        let behind = found.map_or(self.end, |found| found.offset);
+        let Some(at) = self.segment_of(behind.plus(-1)).filter(|_| behind > self.start) else { return Ok(found) };
+        let segment = &self.segments[at];
+        if segment.next == behind {
+            self.on_disk(segment.check_end(&self.shared, &self.dir))?;
+        }
+        match segment.hole_in(&(behind.plus(-1)..behind)) {
+            Some(hole) => Err(ReadError::Damaged(Box::new(Damage::of(&self.dir, segment.base, &hole)))),
+            None => Ok(found),
+        }
+    }
+
+    fn first_intact_since(&self, timestamp: Timestamp) -> Result<Option<TimestampOffset>, ReadError> {
         for segment in &self.segments {
             let largest = self.on_disk(segment.largest(&self.shared, &self.dir))?;
             if largest.is_none_or(|(largest, _)| largest < timestamp) {

@@ -379,7 +379,9 @@ impl Log {
             }
             self.end = next;
             let mut segment = scanned.segment;
-            segment.next = bases.get(at + 1).copied().unwrap_or(segment.next);
+            if let Some(&next) = bases.get(at + 1) {
+                segment.end_at(next);
+            }
             self.segments.push(segment);
         }
         // Segments above the recovery point may only be in the page cache.

@@ -21,7 +21,7 @@ use protocol::{
     types::{Offset, Timestamp, Uuid},
 };
 
-use super::{AppendError, DiskError, Log};
+use super::{AppendError, DiskError, Log, snapshots};
 use crate::{
     active_index,
     checkpoint::Checkpoint,
@@ -46,16 +46,15 @@ pub struct RetiredSegments {
     bases: Vec<Offset>,
     /// How long to wait between [`rename`](Self::rename) and [`remove`](Self::remove): `file.delete.delay.ms`.
     pub delay_ms: u64,
-    /// Whether the log is tiered. Then its start is below the first segment that is left, and only a checkpoint knows
-    /// it.
-    is_tiered: bool,
+    /// The first segment that is left, if the log is tiered. Its start is below that, and only a checkpoint knows it.
+    tiered_from: Option<Offset>,
     /// Whether the log's [mark](super::lost_start) has to be on disk first.
     is_marked: bool,
 }
 
 impl RetiredSegments {
     pub(crate) fn new(shared: Arc<Shared>, dir: PathBuf, bases: Vec<Offset>, delay_ms: u64) -> Self {
-        Self { shared, dir, bases, delay_ms, is_tiered: false, is_marked: false }
+        Self { shared, dir, bases, delay_ms, tiered_from: None, is_marked: false }
     }
 
     /// The number of segments.
@@ -71,7 +70,14 @@ impl RetiredSegments {
     pub fn rename(&self) -> Result<(), DiskError> {
         // The log has forgotten these segments, so nobody would try again.
         let _waiting = wait_in_shortage();
-        if self.is_tiered {
+        if let Some(first) = self.tiered_from {
+            let path = Kind::Snapshot.path(&self.dir, first);
+            // Segments that cannot be read have to go, too.
+            if self.shared.disk.size(&path).is_err_and(|error| error.is_missing())
+                && let Ok(snapshot) = snapshots::rebuild(&self.shared, &self.dir, first)
+            {
+                snapshots::save(&self.shared, &self.dir, first, &snapshot)?;
+            }
             match self.shared.save(Checkpoint::LogStart) {
                 // A restart then finds an earlier start, in the old file or in the leader epochs.
                 Err(error) if error.is_full() => {}
@@ -274,7 +280,8 @@ impl Log {
         self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(self.start));
         let delay_ms = self.config.file_delete_delay_ms;
         let retired = RetiredSegments::new(self.shared.clone(), self.dir.clone(), bases, delay_ms);
-        Ok(Some(RetiredSegments { is_tiered, is_marked: !is_metadata(&self.partition), ..retired }))
+        let tiered_from = is_tiered.then_some(first);
+        Ok(Some(RetiredSegments { tiered_from, is_marked: !is_metadata(&self.partition), ..retired }))
     }
 
     /// Whether [`retire_segments`](Self::retire_segments) has left segments that are due: they wait for a sync, or for
@@ -505,6 +512,11 @@ impl Log {
 
     fn cut(&mut self, to: Offset) -> Result<(), DiskError> {
         self.forget_tail(to)?;
+        if to < self.start {
+            // After an unclean election. With the old start, a restart would take the new records for deleted.
+            self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(to.min(self.intended_start())));
+            self.shared.save(Checkpoint::LogStart)?;
+        }
         while self.segments.len() > 1 && self.segments.last().is_some_and(|active| active.base >= to) {
             self.remove_active()?;
         }

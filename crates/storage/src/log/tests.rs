@@ -328,6 +328,35 @@ fn a_record_is_found_by_its_timestamp_inside_of_compressed_batches_too() {
 }
 
 #[test]
+fn a_search_by_time_does_not_step_over_lost_records() {
+    for (lost, is_deleted) in [(0, false), (1, false), (1, true), (3, false), (3, true)] {
+        let disk = FaultDisk::new(1);
+        let mut node = Node::new(&disk);
+        let config = LogConfig { segment_bytes: 1, ..LogConfig::default() };
+        let mut log = node.open(config);
+        for time in 0..5 {
+            let mut builder = BatchBuilder::new(Compression::default());
+            builder.append(Timestamp(time), None, Some(b"v"), &[]);
+            append(&mut log, &builder.build()).unwrap();
+        }
+        node.stop(log);
+        let path = node.path(&format!("{lost:020}.log"));
+        match is_deleted {
+            true => disk.unlink(&path).unwrap(),
+            false => disk.flip_bit(&path, protocol::records::batch::MAGIC_AT, 6),
+        }
+        let log = node.open(config);
+        for time in 0..5 {
+            match log.offset_for_timestamp(Timestamp(time)) {
+                Ok(found) => assert_eq!(found.unwrap().offset, Offset(time), "without {lost}"),
+                Err(ReadError::Damaged(_)) if time == lost || time == lost + 1 => {}
+                Err(error) => panic!("without {lost}, at {time}: {error}"),
+            }
+        }
+    }
+}
+
+#[test]
 fn repeats_in_one_call_and_later_get_the_first_offset() {
     let mut node = Node::new(&FaultDisk::new(1));
     let mut log = node.open(small());

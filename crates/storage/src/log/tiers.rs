@@ -13,18 +13,15 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use protocol::{
-    records::RecordBatch,
-    types::{Offset, OffsetRange, ProducerId, Timestamp},
-};
+use protocol::types::{Offset, OffsetRange, ProducerId, Timestamp};
 
-use super::{AppendError, DiskError, Log, ReadError, ScrubCursor, recovery::SMALL_FILE_MAX};
+use super::{AppendError, DiskError, Log, ReadError, ScrubCursor, recovery::SMALL_FILE_MAX, snapshots};
 use crate::{
     checkpoint::Checkpoint,
     disk::{DiskFile, Open, read_file, write_file},
     epochs::{self, LeaderEpochs},
     names::Kind,
-    producer_state::{Marker, Producer, ProducerStates},
+    producer_state::{Producer, ProducerStates},
     scan::{Step, Walk},
     shared::Shared,
 };
@@ -146,20 +143,14 @@ impl SealedSegment {
     /// # Errors
     /// The disk failed.
     pub fn producers(&self) -> Result<Vec<u8>, DiskError> {
-        let OffsetRange { start, end } = self.info.offsets;
+        let end = self.info.offsets.end;
         if let Some(snapshot) = self.read(Kind::Snapshot, end)? {
             return Ok(snapshot);
         }
-        let before = self.read(Kind::Snapshot, start)?;
-        let mut producers = before.and_then(|bytes| ProducerStates::from_snapshot(&bytes).ok()).unwrap_or_default();
-        let mut walk = Walk::headers(&*self.file, 0, self.info.size);
-        while let Step::Batch(found) = walk.step()? {
-            let is_control = found.header.attributes.is_control();
-            let marker =
-                if is_control { RecordBatch::new(&walk.read(&found)?).as_ref().and_then(Marker::of) } else { None };
-            producers.apply(&found.header, marker);
-        }
-        Ok(producers.to_snapshot())
+        let snapshot = snapshots::rebuild(&self.shared, &self.dir, end)?;
+        // The next copy begins with it.
+        snapshots::save(&self.shared, &self.dir, end, &snapshot)?;
+        Ok(snapshot)
     }
 }
 
@@ -355,14 +346,19 @@ impl Log {
         if !segment.is_stored() || info.offsets.end > until || self.obstacle().is_some() {
             return Ok(None);
         }
-        let mut epochs = self.epochs.clone();
-        epochs.truncate_end(info.offsets.end);
-        let file = self.on_disk(segment.file(&self.shared, &self.dir))?;
-        let (shared, dir, cursor) = (Arc::clone(&self.shared), self.dir.clone(), self.cursor_at(segment.base));
+        self.on_disk(segment.check_end(&self.shared, &self.dir))?;
         let rebuilt_txn_index = match self.on_disk(self.stored_aborted(at))? {
             Some(_) => None,
             None => Some(crate::txn_index::to_bytes(&self.on_disk(self.aborted_in(at))?)),
         };
+        // Both may have found damage.
+        if segment.is_damaged() {
+            return Ok(None);
+        }
+        let mut epochs = self.epochs.clone();
+        epochs.truncate_end(info.offsets.end);
+        let file = self.on_disk(segment.file(&self.shared, &self.dir))?;
+        let (shared, dir, cursor) = (Arc::clone(&self.shared), self.dir.clone(), self.cursor_at(segment.base));
         Ok(Some(SealedSegment { shared, dir, info, epochs, file, cursor, rebuilt_txn_index }))
     }
 }

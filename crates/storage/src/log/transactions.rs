@@ -8,17 +8,14 @@
 
 use std::sync::Arc;
 
-use protocol::{
-    records::RecordBatch,
-    types::{Offset, ProducerEpoch, ProducerId, Timestamp},
-};
+use protocol::types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
-use super::{DiskError, Log, LogRead, ReadError};
+use super::{DiskError, Log, LogRead, ReadError, snapshots::replay};
 use crate::{
     disk::read_file,
     names::{FileName, Kind, parse_file_name},
-    producer_state::{Marker, ProducerStates, SequenceError, VerificationGuard},
-    scan::chain::{Chain, Link},
+    producer_state::{ProducerStates, SequenceError, VerificationGuard},
+    scan::chain::Chain,
     segment::{Aborted, Segment},
     txn_index::{self, AbortedTxn},
 };
@@ -70,52 +67,62 @@ impl Log {
         self.verifications.give_up(producer_id, guard);
     }
 
-    /// The aborted transactions that a consumer needs to know, so that it skips their records in `read`.
+    /// Like [`Log::read`] for a `read_committed` consumer, with the aborted transactions whose records it has to skip.
     ///
     /// # Arguments
-    /// - `until`: the last stable offset that limited the read.
+    /// - `until`: the last stable offset.
     ///
     /// # Errors
-    /// [`ReadError::Offline`].
-    pub fn aborted_transactions(&self, read: &LogRead, until: Offset) -> Result<Vec<AbortedTxn>, ReadError> {
-        let mut found = Vec::new();
-        let Some(first) = self.segment_of(read.base) else { return Ok(found) };
+    /// The same as [`Log::read`]. [`ReadError::Damaged`] also for records [whose commit is unknown](super::undecided).
+    pub fn read_committed(
+        &self,
+        offset: Offset,
+        max_bytes: u32,
+        until: Offset,
+        at_least_one: bool,
+    ) -> Result<Option<(LogRead, Vec<AbortedTxn>)>, ReadError> {
+        let Some(read) = self.read(offset, max_bytes, until, at_least_one)? else { return Ok(None) };
+        let Some(first) = self.segment_of(read.base).filter(|first| self.segments[*first].has_transactions()) else {
+            return Ok(Some((read, Vec::new())));
+        };
         let behind = read.range.position + read.range.len;
         let bound = self.on_disk(self.segments[first].offset_behind(&self.shared, &self.dir, behind))?;
         let bound = bound.unwrap_or_else(|| self.next_base(first)).min(until);
-        self.collect_aborted(first, read.base, bound, &mut found)?;
-        Ok(found)
+        let (aborted, reach) = self.on_disk(self.collect_aborted(read.base, bound))?;
+        match self.on_disk(self.first_undecided(&(read.base..reach)))? {
+            Some((start, damage)) if start <= read.base => Err(ReadError::Damaged(Box::new(damage))),
+            Some((start, _)) if start < bound => self.read_committed(offset, max_bytes, start, at_least_one),
+            _ => Ok(Some((read, aborted))),
+        }
     }
 
     /// The aborted transactions with a marker on the disk that overlap with the records from `base` to `bound`.
     ///
     /// # Errors
-    /// [`ReadError::Offline`].
+    /// [`ReadError::Offline`], or [`ReadError::Damaged`] if [the commit of some is unknown](super::undecided).
     pub fn aborted_between(&self, base: Offset, bound: Offset) -> Result<Vec<AbortedTxn>, ReadError> {
-        let mut found = Vec::new();
-        self.collect_aborted(self.segment_of(base).unwrap_or(0), base, bound, &mut found)?;
-        Ok(found)
+        let (aborted, reach) = self.on_disk(self.collect_aborted(base, bound))?;
+        match self.on_disk(self.first_undecided(&(base..reach)))? {
+            Some((start, damage)) if start < bound => Err(ReadError::Damaged(Box::new(damage))),
+            _ => Ok(aborted),
+        }
     }
 
-    fn collect_aborted(
-        &self,
-        first: usize,
-        base: Offset,
-        bound: Offset,
-        found: &mut Vec<AbortedTxn>,
-    ) -> Result<(), ReadError> {
-        for at in first..self.segments.len() {
-            let aborted = self.on_disk(self.aborted_in(at))?;
-            for entry in aborted.iter() {
+    /// The aborted transactions that overlap with the records from `base` to `bound`, and an offset below which all
+    /// transactions of these records have ended.
+    fn collect_aborted(&self, base: Offset, bound: Offset) -> Result<(Vec<AbortedTxn>, Offset), DiskError> {
+        let mut found = Vec::new();
+        for at in self.segment_of(base).unwrap_or(0)..self.segments.len() {
+            for entry in self.aborted_in(at)?.iter() {
                 if entry.last_offset >= base && entry.first_offset < bound {
                     found.push(*entry);
                 }
                 if entry.last_stable_offset >= bound {
-                    return Ok(());
+                    return Ok((found, entry.last_offset.plus(1)));
                 }
             }
         }
-        Ok(())
+        Ok((found, self.end))
     }
 
     /// Where the next segment begins, or would begin.
@@ -179,6 +186,8 @@ impl Log {
     pub(super) fn read_txn_index(&self, at: usize) -> Result<Option<Vec<AbortedTxn>>, DiskError> {
         let base = self.segments[at].base;
         match read_file(&*self.shared.disk, &Kind::TxnIndex.path(&self.dir, base), FILE_MAX) {
+            // A segment without aborts needs no file, so a restore may have been interrupted.
+            Ok(bytes) if bytes.is_empty() => Ok(None),
             Ok(bytes) => {
                 Ok(txn_index::from_bytes(&bytes).filter(|list| txn_index::fits(list, &(base..self.next_base(at)))))
             }
@@ -188,7 +197,7 @@ impl Log {
         }
     }
 
-    fn list_snapshots(&self) -> Result<Vec<Offset>, DiskError> {
+    pub(super) fn list_snapshots(&self) -> Result<Vec<Offset>, DiskError> {
         let names = self.shared.disk.list(&self.dir)?;
         let snapshots = names.iter().filter_map(|entry| match parse_file_name(&entry.name) {
             FileName::Segment(offset, Kind::Snapshot) => Some(offset),
@@ -235,27 +244,11 @@ impl Log {
         let begin = self.segment_of(from).unwrap_or(0);
         let mut followed = Vec::new();
         for (at, segment) in self.segments.iter().enumerate().take(end).skip(begin) {
-            let mut aborted = Vec::new();
             let file = segment.file(&self.shared, &self.dir)?;
             let known = segment.expected(Offset(i64::MAX));
-            let mut chain = Chain::new(&*file, 0..segment.size, segment.base, known, Vec::new());
-            loop {
-                let found = match chain.step()? {
-                    Link::Batch(found) => found,
-                    Link::Hole(_) => continue,
-                    Link::End | Link::Torn { .. } => break,
-                };
-                if found.header.base_offset < from || !found.header.has_producer_id() {
-                    continue;
-                }
-                let is_control = found.header.attributes.is_control();
-                let marker = if is_control {
-                    RecordBatch::new(&chain.read(&found)?).as_ref().and_then(Marker::of)
-                } else {
-                    None
-                };
-                aborted.extend(producers.apply(&found.header, marker));
-            }
+            let chain = Chain::new(&*file, 0..segment.size, segment.base, known, Vec::new());
+            let aborted =
+                replay(chain, from, &mut producers, |hole| _ = segment.add_hole(&self.shared, &self.dir, hole))?;
             if at >= first {
                 followed.push(aborted);
             }

@@ -1,6 +1,7 @@
 //! Replicas that are in sync, but have damaged records or have lost their files.
 
 use client::{Admin, cluster::Partition, escape::operands};
+use metadata::topic_name::has_state_of_brokers;
 use protocol::{
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, TopicPartition},
@@ -17,12 +18,14 @@ use crate::human;
 /// How many logs a problem names.
 const NAMED_MAX: usize = 3;
 
-/// The partitions whose logs on a broker are flawed, as far as it says.
-pub(crate) async fn of_broker(admin: &Admin, id: BrokerId) -> Vec<TopicPartition> {
+/// The partitions whose logs on a broker are flawed, as far as it says, and whether there may be more.
+pub(crate) async fn of_broker(admin: &Admin, id: BrokerId) -> (Vec<TopicPartition>, bool) {
     let Ok(Ok(Troubles { findings, .. })) = timeout(ANSWER_TIMEOUT, Troubles::of(admin, id)).await else {
-        return Vec::new();
+        return (Vec::new(), true);
     };
-    findings.iter().filter(|found| found.node == id.0).flat_map(|found| &found.flawed_logs).map(name).collect()
+    let own = || findings.iter().filter(|found| found.node == id.0);
+    let is_cut = own().any(|found| found.more_flawed_logs > 0 || !found.lost_dirs.is_empty());
+    (own().flat_map(|found| &found.flawed_logs).map(name).collect(), is_cut)
 }
 
 fn name(log: &FlawedLog) -> TopicPartition {
@@ -176,9 +179,13 @@ fn without_copy(snapshot: &ClusterSnapshot, id: BrokerId, (log, partition): (&Fl
         }
         (all, in_sync) if in_sync < all && matches!(log.flaw, Flaw::Missing { .. }) => {
             "A replica that is down may have them. Restart this broker before you start that one, which could read a \
-             deleted segment, and look again. "
+             deleted segment. In a compacted or tiered topic the problem may then no longer show: let that replica \
+             lead as soon as it is in sync, and copy this one again. "
         }
-        (all, in_sync) if in_sync < all => "Bring the other replicas back first. ",
+        (all, in_sync) if in_sync < all => {
+            "Bring the other replicas back first. One that is new, or whose log ends before the damage does, cannot \
+             catch up until this problem has ended. "
+        }
         _ => "Another one may lack other records than these: let it lead to read them. ",
     };
     let save = |from: &str| {
@@ -200,18 +207,22 @@ fn without_copy(snapshot: &ClusterSnapshot, id: BrokerId, (log, partition): (&Fl
         Flaw::Deleted { open_from: Some(from) } => format!(
             "{ONLY_OPEN} the records from offset {from} on. {}. {others}A read of earlier offsets takes the whole log \
              directory offline, and may stop the broker. Once all is saved, stop the broker, restore the files from a \
-             backup, and start it. Deleting the topic also ends this, but takes its other partitions and its remote \
-             copies with it",
+             backup, and start it. Deleting the topic also ends this, but takes with it all earlier records that any \
+             replica still has, its other partitions and its remote copies",
             save(&format!(" --offset {from}"))
         ),
         Flaw::Damaged { is_copied: true, .. } | Flaw::Missing { is_copied: true, .. } => format!(
             "the remote store has these records, and serves them once their segment has left the disk: `milena topic \
              alter --set local.retention.ms=MS {topic}`"
         ),
+        Flaw::Damaged { .. } if has_state_of_brokers(&log.topic) => format!(
+            "no replica in sync is known to be intact. {others}{RESTORE}No command gives these records up: the brokers \
+             keep their own state in this topic, and cannot load it from a damaged partition"
+        ),
         Flaw::Damaged { end, .. } | Flaw::Missing { end, .. } => {
             let trim = format!("milena topic trim -p {index} --before-offset {end} {topic}");
             let skip = match log.flaw {
-                _ if settings.is_some_and(|it| it.can_delete) => {
+                _ if settings.is_none_or(|it| it.can_delete) && !has_state_of_brokers(&log.topic) => {
                     format!("delete all up to there, also intact records and remote copies: `{trim}`")
                 }
                 Flaw::Missing { is_skipped: true, .. } => {

@@ -73,20 +73,30 @@ impl ReplicasPlan {
                 return Err(rejected(why));
             }
         }
-        let mut flawed = SortedMap::new();
+        let (mut flawed, mut at_risk) = (SortedMap::new(), Vec::new());
         for (name, change) in plan.changes.iter().filter(|(_, it)| it.to.len() < it.from.len()) {
             for id in change.from.iter().filter(|id| cluster.brokers.get(id).is_some_and(|it| it.role != Role::Down)) {
                 if !flawed.contains_key(id) {
                     flawed.insert(*id, flawed_logs::of_broker(admin, *id).await);
                 }
             }
-            let is_flawed = |id: &BrokerId| flawed.get(id).is_some_and(|all| all.contains(name));
+            let is_flawed = |id: &BrokerId| flawed.get(id).is_some_and(|(all, _)| all.contains(name));
             if change.to.iter().all(is_flawed) && !change.from.iter().all(is_flawed) {
                 let why = format!("only replicas of {name} that lack records would stay");
                 return Err(rejected(format!("{why}; `milena cluster describe` says what helps")));
             }
+            if change.to.iter().all(|id| is_flawed(id) || flawed.get(id).is_some_and(|(_, is_cut)| *is_cut)) {
+                at_risk.push(name.partition);
+            }
         }
         let mut warnings = warnings(cluster, name, &plan, min_isr);
+        if !at_risk.is_empty() {
+            warnings.push(format!(
+                "in partition {}, no replica that stays is known to be intact, so those that go may have the only copy \
+                 of some records; `milena cluster describe` says more",
+                human::ranges(&at_risk)
+            ));
+        }
         let election = match election(cluster, name, wanted) {
             Ok(election) => election,
             Err(why) if plan.changes.is_empty() => return Err(rejected(why)),

@@ -105,15 +105,27 @@ impl TrimPlan {
                 ));
             }
         }
+        // After a compaction, the first record may be behind the start.
+        let firsts = match before {
+            Before::Time(_) if intended != starts => {
+                offsets(admin, &names, OffsetSpec::Timestamp(Timestamp(0))).await?
+            }
+            _ => starts.clone(),
+        };
         let mut cuts = Vec::new();
         for (i, partition) in names.into_iter().enumerate() {
             // The times of those records are not known, so they go only together with later ones.
-            let are_kept = matches!(before, Before::Time(_)) && wanted[i] == starts[i];
+            let is_none_older = [starts[i], firsts[i]].contains(&wanted[i]) || starts[i] == ends[i];
+            let are_kept = matches!(before, Before::Time(_)) && intended[i] < starts[i] && is_none_older;
             let (start, end, index) = (if are_kept { starts[i] } else { intended[i] }, ends[i], partition.partition);
             if matches!(before, Before::Offset(offset) if offset > end) {
                 return rejected(&format!("partition {index} ends at offset {end}; --all deletes all records"));
             }
-            let new_start = if wanted[i] == Offset::NONE { end } else { wanted[i].min(end) }.max(start);
+            let new_start = match wanted[i] {
+                _ if are_kept => start,
+                Offset::NONE => end.max(start),
+                wanted => wanted.min(end).max(start),
+            };
             cuts.push(Cut { partition, start, new_start, end, is_deleted: Some(false) });
         }
         let is_any = cuts.iter().any(|cut| cut.records() > 0);

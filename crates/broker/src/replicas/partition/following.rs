@@ -232,7 +232,14 @@ impl Partition {
             let known = inner.log.epochs().end_offset_for(epoch, inner.log.end());
             known.map(|(epoch, end)| EpochEnd { epoch, end })
         };
-        match follower::fetched(asked, answer.error, answer.diverging, own) {
+        let next = match follower::fetched(asked, answer.error, answer.diverging, own) {
+            // A replica that lacks committed records cannot be elected, so its end may go back.
+            Next::Append if answer.high_watermark > asked.offset => {
+                follower::begin_again(asked, inner.log.intended_start(), answer.log_start).unwrap_or(Next::Append)
+            }
+            next => next,
+        };
+        match next {
             Next::Append if size == 0 && flaw.is_some() => {
                 (Fetched::BackOff(Why::Damaged(flaw.unwrap_or_default())), Follows::default())
             }
@@ -248,7 +255,10 @@ impl Partition {
         if !inner.is_at(asked) {
             return (Fetched::Stale, Follows::default());
         }
-        let next = follower::out_of_range(asked, start, end);
+        let next = match follower::out_of_range(asked, start, end) {
+            cut @ Next::Truncate(_) => follower::begin_again(asked, inner.log.intended_start(), start).unwrap_or(cut),
+            next => next,
+        };
         self.truncate_fetched(&mut inner, next, ErrorCode::OFFSET_OUT_OF_RANGE, now)
     }
 
@@ -371,7 +381,13 @@ impl Partition {
             Next::Truncate(to) => {
                 if to < committed {
                     lost = committed.0.abs_diff(to.0);
-                    tracing::error!(partition = ?self, from = %to, to = %committed, "the leader does not have these records, which were committed: they are deleted here too");
+                    tracing::error!(
+                        partition = ?self,
+                        from = %to,
+                        to = %end,
+                        known_committed_to = %committed,
+                        "the leader does not have these records, of which some were committed: they are deleted here too"
+                    );
                 } else if to < end {
                     tracing::info!(
                         partition = ?self,
@@ -383,7 +399,8 @@ impl Partition {
                 inner.log.truncate_to(to)
             }
             Next::StartAt(at) => {
-                tracing::info!(partition = ?self, %end, leaders = %at, "the leader has deleted what comes next: the log begins again at its start");
+                let why = if at < end { "this log is empty" } else { "the leader has deleted what comes next" };
+                tracing::info!(partition = ?self, %end, leaders = %at, "{why}: the log begins again at the leader's start");
                 inner.log.truncate_fully(at, now.wall)
             }
         };

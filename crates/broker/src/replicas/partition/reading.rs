@@ -475,14 +475,13 @@ impl Inner {
         }
         let max_bytes = u32::try_from(request.max_bytes.clamp(0, i64::from(i32::MAX))).expect("it is in range");
         let read = if request.follower.is_some() { storage::Log::read_for_follower } else { storage::Log::read };
-        let found = read(&self.log, request.offset, max_bytes, until, request.at_least_one)?;
-        // Only the first batch of a response may exceed the limit. Part of a batch is useless to a reader.
-        let found = found.filter(|found| request.at_least_one || found.range.len >= found.first_len);
-        let aborted = match &found {
-            Some(found) if request.isolation == Isolation::Committed => self.log.aborted_transactions(found, until)?,
-            _ => Vec::new(),
+        let found = match request.isolation {
+            Isolation::Committed => self.log.read_committed(request.offset, max_bytes, until, request.at_least_one)?,
+            _ => read(&self.log, request.offset, max_bytes, until, request.at_least_one)?.map(|it| (it, Vec::new())),
         };
-        let range = found.map(|found| found.range);
+        // Only the first batch of a response may exceed the limit. Part of a batch is useless to a reader.
+        let found = found.filter(|(found, _)| request.at_least_one || found.range.len >= found.first_len);
+        let (range, aborted) = found.map_or((None, Vec::new()), |(found, aborted)| (Some(found.range), aborted));
         Ok(Read {
             high_watermark,
             last_stable,

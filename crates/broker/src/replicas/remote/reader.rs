@@ -232,7 +232,11 @@ impl RemoteLogManager {
                 };
             }
             // Otherwise retention has just taken a segment, whose markers are in a copy now.
-            if let Some(later) = partition.aborted_on_disk(on_disk.start, &records)? {
+            let later = match partition.aborted_on_disk(on_disk.start, &records) {
+                Err(ReadError::Log(storage::ReadError::Damaged(_))) if is_plain(bytes) => Some(Vec::new()),
+                later => later?,
+            };
+            if let Some(later) = later {
                 aborted.extend(later.into_iter().filter(|entry| entry.last_offset >= on_disk.start));
                 return Ok(Some(aborted));
             }

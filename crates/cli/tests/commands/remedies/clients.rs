@@ -165,6 +165,34 @@ fn groups_that_have_read_lost_records_do_not_skip_new_ones() {
 }
 
 #[test]
+fn a_trim_before_an_unclean_election_deletes_none_of_the_records_after_it() {
+    // The new log ends before or behind the old start, and the old leader still has its segment or not.
+    for (count, is_emptied) in [(6, false), (1, true), (6, true)] {
+        let mut site = Site::of(&[1], &[2, 3]);
+        site.create("orders", "--replica-assignment 3:2");
+        site.produce("orders", "a\n");
+        site.stop(2);
+        site.produce("orders", "b\nc\nd\n");
+        site.ok("topic trim orders --all --yes");
+        if is_emptied {
+            site.ok("topic alter orders --set retention.ms=100000000");
+            site.until(|| (!site.path(3, "data/orders-0/00000000000000000000.log").exists()).then_some(()));
+        }
+        site.stop(3);
+        site.start(2);
+        site.problem("partitions_offline", "topic elect").follow_and_agree("topic elect");
+        let new = "new\n".repeat(count);
+        site.produce("orders", &new);
+        site.start(3);
+        site.until(|| site.run("cluster can-stop 2 --wait", "").status.success().then_some(()));
+        site.kill(3);
+        site.start(3);
+        site.until(|| site.run("topic replicas orders -p 0 --brokers 3 --yes", "").status.success().then_some(()));
+        assert!(site.ok("consume orders").ends_with(&new), "{count} new records, emptied: {is_emptied}");
+    }
+}
+
+#[test]
 fn the_election_of_a_former_leader_with_records_of_its_own_lets_no_group_skip_them() {
     let mut site = Site::of(&[1], &[2, 3]);
     site.create("__consumer_offsets", "--replica-assignment 1");

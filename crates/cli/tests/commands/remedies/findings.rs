@@ -185,6 +185,19 @@ fn the_other_replicas_keep_the_oldest_segment_that_the_leader_has_lost() {
 }
 
 #[test]
+fn a_trim_by_time_keeps_new_records_that_only_the_followers_have() {
+    let mut site = with_records("2:1 -c internal.segment.bytes=1");
+    site.ok("cluster can-stop 2 --wait");
+    site.stop(2);
+    succeeds(&format!("cd {}; rm 0*; touch {:020}.log", site.path(2, "data/orders-0").display(), 3), "");
+    site.start(2);
+    site.until(|| site.run("topic elect orders", "").status.success().then_some(()));
+    site.problem("records_damaged", "Consumers do not get the oldest records");
+    site.ok("topic trim orders --before 2020-01-01T00:00:00Z --yes");
+    copy_again(&mut site, "of orders-0 between the offsets 0 and 2 were deleted");
+}
+
+#[test]
 fn of_two_replicas_without_the_oldest_segment_neither_is_copied_from_the_other() {
     let mut site = Site::of(&[1], &[2, 3, 4]);
     site.create("orders", "--replica-assignment 2:3:1 -c internal.segment.bytes=1");

@@ -239,8 +239,7 @@ impl Model {
     }
 
     fn is_listed(&self, log: &Log, offset: i64) -> bool {
-        let read = log.read(Offset(offset), 1, log.end(), true).unwrap().unwrap();
-        let listed = log.aborted_transactions(&read, log.end()).unwrap();
+        let (_, listed) = log.read_committed(Offset(offset), 1, log.end(), true).unwrap().unwrap();
         listed.iter().any(|entry| (entry.first_offset..entry.last_offset).contains(&Offset(offset)))
     }
 

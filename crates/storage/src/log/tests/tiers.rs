@@ -108,6 +108,8 @@ fn a_sealed_segment_can_be_read_from_its_copy() {
     assert_eq!((sealed.info.offsets.clone(), sealed.txn_index().unwrap()), (Offset(0)..first, None));
     assert_eq!(sealed.producers().unwrap(), node.file(&format!("{:020}.snapshot", first.0)));
     let (index, times) = (sealed.offset_index().unwrap(), sealed.time_index().unwrap());
+    let zeros = [0; crate::txn_index::ENTRY_SIZE];
+    assert!(RemoteSegment::open(Offset(0), Arc::clone(&sealed.file), &index, &times, &zeros).is_err());
     for (index, times) in [(&index[..], &times[..]), (&[], &[])] {
         let copy = RemoteSegment::open(Offset(0), Arc::clone(&sealed.file), index, times, &[]).unwrap();
         for offset in 0..first.0 {

@@ -23,8 +23,8 @@ fn marker(producer: i64, kind: ControlRecordType) -> Vec<u8> {
 /// The aborted transactions that a reader of the whole log gets: producer, first offset, last offset.
 fn listed(log: &Log) -> Vec<(i64, i64, i64)> {
     let (mut found, mut offset) = (Vec::new(), log.start());
-    while let Some(read) = log.read(offset, 500, log.end(), true).unwrap() {
-        for entry in log.aborted_transactions(&read, log.end()).unwrap() {
+    while let Some((read, aborted)) = log.read_committed(offset, 500, log.end(), true).unwrap() {
+        for entry in aborted {
             let entry = (entry.producer_id.0, entry.first_offset.0, entry.last_offset.0);
             if !found.contains(&entry) {
                 found.push(entry);
@@ -83,22 +83,26 @@ fn readers_of_committed_data_are_told_of_aborted_transactions_after_a_stop_and_a
 
 #[test]
 fn a_transaction_index_that_cannot_be_right_is_made_anew_from_the_log() {
-    let disk = FaultDisk::new(1);
-    let mut node = Node::new(&disk);
-    let mut log = filled(&mut node);
-    for sequence in 0..20 {
-        append(&mut log, &sequenced(9, 0, sequence, 1)).unwrap();
-        append(&mut log, &batch(8)).unwrap();
+    let damages: [fn(&mut Vec<u8>); 4] =
+        [|bytes| bytes[20] ^= 0x40, Vec::clear, |bytes| bytes.fill(0), |bytes| _ = bytes.pop()];
+    for (damage, later) in damages.into_iter().flat_map(|damage| [(damage, 0), (damage, 20)]) {
+        let disk = FaultDisk::new(1);
+        let mut node = Node::new(&disk);
+        let mut log = filled(&mut node);
+        for sequence in 0..later {
+            append(&mut log, &sequenced(9, 0, sequence, 1)).unwrap();
+            append(&mut log, &batch(8)).unwrap();
+        }
+        node.stop(log);
+        let indexes: Vec<_> = node.files().into_iter().filter(|name| name.ends_with(".txnindex")).collect();
+        assert!(!indexes.is_empty());
+        for name in indexes {
+            let mut bytes = node.file(&name);
+            damage(&mut bytes);
+            write_file(&disk, &node.path(&name), &bytes).unwrap();
+        }
+        assert_eq!(listed(&node.open(small())), ABORTED);
     }
-    node.stop(log);
-    let indexes: Vec<_> = node.files().into_iter().filter(|name| name.ends_with(".txnindex")).collect();
-    assert!(!indexes.is_empty());
-    for name in indexes {
-        let mut bytes = node.file(&name);
-        bytes[20] ^= 0x40;
-        write_file(&disk, &node.path(&name), &bytes).unwrap();
-    }
-    assert_eq!(listed(&node.open(small())), ABORTED);
 }
 
 #[test]
@@ -130,9 +134,7 @@ fn restored_without_indexes(disk: &FaultDisk, batches: usize) -> Node {
     let mut log = filled(&mut node);
     (0..batches).for_each(|_| _ = append(&mut log, &batch(8)).unwrap());
     node.stop(log);
-    for name in node.files().iter().filter(|name| name.ends_with("index") || name.ends_with(".snapshot")) {
-        disk.unlink(&node.path(name)).unwrap();
-    }
+    unlink(&node, |name| name.ends_with("index") || name.ends_with(".snapshot"));
     node
 }
 
@@ -155,15 +157,180 @@ fn an_abort_behind_damage_in_a_restored_segment_is_found() {
     let mut node = Node::new(&disk);
     let mut log = node.open(small());
     let before = [transactional(1, 0), batch(1)];
-    before.iter().chain([&batch(1), &batch(1)]).for_each(|bytes| _ = append(&mut log, bytes).unwrap());
-    append(&mut log, &marker(1, ControlRecordType::Abort)).unwrap();
+    let behind = [batch(1), transactional(1, 1), marker(1, ControlRecordType::Abort)];
+    before.iter().chain(&behind).for_each(|bytes| _ = append(&mut log, bytes).unwrap());
     (0..40).for_each(|_| _ = append(&mut log, &batch(8)).unwrap());
     node.stop(log);
-    for name in node.files().iter().filter(|name| name.ends_with("index")) {
-        disk.unlink(&node.path(name)).unwrap();
-    }
+    unlink(&node, |name| name.ends_with("index"));
     let magic = before.iter().map(Vec::len).sum::<usize>() + protocol::records::batch::MAGIC_AT;
     disk.flip_bit(&node.path("00000000000000000000.log"), magic, 6);
-    let aborted = node.open(small()).aborted_between(Offset(0), Offset(1)).unwrap();
+    let log = node.open(small());
+    let aborted = log.aborted_between(Offset(3), Offset(4)).unwrap();
     assert_eq!(aborted.iter().map(|one| (one.first_offset.0, one.last_offset.0)).collect::<Vec<_>>(), [(0, 4)]);
+    assert!(matches!(log.aborted_between(Offset(0), Offset(1)), Err(ReadError::Damaged(_))));
+}
+
+fn unlink(node: &Node, is_gone: impl Fn(&str) -> bool) {
+    node.files().iter().filter(|name| is_gone(name)).for_each(|name| node.disk.unlink(&node.path(name)).unwrap());
+}
+
+/// One batch for each offset: a producer's record (`r`), commit (`c`) or abort (`a`), or a plain record (`-`).
+const SCRIPT: [(char, i64); 16] = [
+    ('-', 0),
+    ('r', 1),
+    ('c', 1),
+    ('r', 1),
+    ('r', 2),
+    ('-', 0),
+    ('a', 1),
+    ('r', 1),
+    ('c', 2),
+    ('c', 1),
+    ('-', 0),
+    ('r', 2),
+    ('a', 2),
+    ('r', 2),
+    ('c', 2),
+    ('-', 0),
+];
+
+/// A stopped node with the log of [`SCRIPT`], in a segment for each batch.
+fn scripted(disk: &FaultDisk, config: LogConfig) -> Node {
+    let mut node = Node::new(disk);
+    let mut log = node.open(config);
+    let mut sequences = [0.., 0.., 0..];
+    for (kind, producer) in SCRIPT {
+        let bytes = match kind {
+            'r' => transactional(producer, sequences[producer as usize].next().unwrap()),
+            'c' => marker(producer, ControlRecordType::Commit),
+            'a' => marker(producer, ControlRecordType::Abort),
+            _ => batch(1),
+        };
+        append(&mut log, &bytes).unwrap();
+    }
+    node.stop(log);
+    node
+}
+
+fn one_batch_each() -> LogConfig {
+    LogConfig { segment_bytes: 1, ..LogConfig::default() }
+}
+
+/// The offset of the marker that ends the transaction of a record in [`SCRIPT`].
+fn marker_of(offset: usize) -> usize {
+    (offset..).find(|at| SCRIPT[*at].1 == SCRIPT[offset].1 && SCRIPT[*at].0 != 'r').unwrap()
+}
+
+/// Checks that each record of [`SCRIPT`] is served with its true fate, unless a transaction is open from there to `lost`.
+fn check_fates(log: &Log, lost: usize, case: &str) {
+    let open = (0..lost).find(|at| SCRIPT[*at].0 == 'r' && marker_of(*at) >= lost).unwrap_or(lost);
+    for at in (0..SCRIPT.len()).filter(|at| *at != lost && matches!(SCRIPT[*at].0, 'r' | '-')) {
+        let offset = Offset(at as i64);
+        let is_undecided = SCRIPT[at].0 == 'r' && (open..lost).contains(&at);
+        match log.read_committed(offset, 1, log.end(), true) {
+            Ok(read) => {
+                let names = |entry: &crate::txn_index::AbortedTxn| {
+                    entry.producer_id.0 == SCRIPT[at].1 && (entry.first_offset..entry.last_offset).contains(&offset)
+                };
+                let is_aborted = SCRIPT[at].0 == 'r' && SCRIPT[marker_of(at)].0 == 'a';
+                assert_eq!(read.unwrap().1.iter().any(names), is_aborted, "{case}: offset {at}");
+            }
+            Err(ReadError::Damaged(damage)) if is_undecided => assert_eq!(damage.offsets.start.0, lost as i64),
+            Err(error) => panic!("{case}: offset {at}: {error}"),
+        }
+        assert!(log.read(offset, 1, log.end(), true).is_ok(), "{case}: offset {at}");
+    }
+}
+
+#[test]
+fn no_record_is_served_as_committed_whose_marker_was_in_a_deleted_segment() {
+    for lost in 1..SCRIPT.len() - 1 {
+        for also in ["nothing", "index", ".snapshot"] {
+            let disk = FaultDisk::new(1);
+            let mut node = scripted(&disk, one_batch_each());
+            unlink(&node, |name| name.starts_with(&format!("{lost:020}")) || name.ends_with(also));
+            check_fates(&node.open(one_batch_each()), lost, &format!("without segment {lost} and {also}"));
+        }
+    }
+}
+
+#[test]
+fn no_record_is_served_as_committed_whose_marker_is_damaged_in_a_restored_segment() {
+    let abort = marker(1, ControlRecordType::Abort);
+    for byte in protocol::records::HEADER_SIZE..abort.len() {
+        let disk = FaultDisk::new(1);
+        let mut node = scripted(&disk, one_batch_each());
+        unlink(&node, |name| name.ends_with("index"));
+        disk.flip_bit(&node.path("00000000000000000006.log"), byte, 0);
+        check_fates(&node.open(one_batch_each()), 6, &format!("byte {byte}"));
+    }
+}
+
+#[test]
+fn a_read_ends_before_the_first_transaction_whose_marker_may_be_lost() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(LogConfig::default());
+    let before = [transactional(1, 0), marker(1, ControlRecordType::Commit), batch(1)];
+    before.iter().chain([&transactional(1, 1), &batch(1)]).for_each(|bytes| _ = append(&mut log, bytes).unwrap());
+    node.stop(log);
+    let mut log = node.open(one_batch_each());
+    [marker(1, ControlRecordType::Abort), batch(1)].iter().for_each(|bytes| _ = append(&mut log, bytes).unwrap());
+    node.stop(log);
+    unlink(&node, |name| name.starts_with("00000000000000000005"));
+    let log = node.open(one_batch_each());
+    let (read, _) = log.read_committed(Offset(0), 10_000, log.end(), true).unwrap().unwrap();
+    assert_eq!(read.range.len, before.iter().map(|bytes| bytes.len() as u64).sum::<u64>());
+    assert!(matches!(log.read_committed(Offset(3), 10_000, log.end(), true), Err(ReadError::Damaged(_))));
+}
+
+#[test]
+fn a_marker_is_missed_also_if_its_segment_was_the_last_with_records() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(one_batch_each());
+    let batches = [transactional(1, 0), marker(1, ControlRecordType::Abort)];
+    batches.iter().for_each(|bytes| _ = append(&mut log, bytes).unwrap());
+    log.roll(log.end(), NOW).unwrap();
+    node.stop(log);
+    unlink(&node, |name| name.starts_with("00000000000000000001"));
+    let log = node.open(one_batch_each());
+    assert!(matches!(log.read_committed(Offset(0), 1, log.end(), true), Err(ReadError::Damaged(_))));
+}
+
+#[test]
+fn the_segment_before_a_deleted_one_is_not_copied_as_if_it_had_its_records() {
+    let disk = FaultDisk::new(1);
+    let mut node = scripted(&disk, super::tiers::tiered());
+    unlink(&node, |name| name.starts_with("00000000000000000001"));
+    let mut log = node.open(super::tiers::tiered());
+    assert!(log.next_to_copy(log.end(), NOW).unwrap().is_none());
+    assert_eq!(log.obstacle(), Some((crate::Obstacle::Damaged, Offset(0)..Offset(2))));
+}
+
+#[test]
+fn restored_segments_know_their_open_transactions_in_their_copies_and_once_earlier_ones_have_left() {
+    for first in 1..SCRIPT.len() as i64 - 1 {
+        let disk = FaultDisk::new(1);
+        let mut node = scripted(&disk, super::tiers::tiered());
+        let snapshot = node.file(&format!("{first:020}.snapshot"));
+        let log = node.open(super::tiers::tiered());
+        let mut aborted = log.aborted_between(Offset(0), log.end()).unwrap();
+        aborted.retain(|entry| entry.last_offset.0 >= first);
+        node.stop(log);
+        unlink(&node, |name| name.ends_with("index") || name.ends_with(".snapshot"));
+
+        let mut log = node.open(super::tiers::tiered());
+        log.set_copied(Offset(first - 1));
+        assert_eq!(log.next_to_copy(log.end(), NOW).unwrap().unwrap().producers().unwrap(), snapshot, "at {first}");
+        // A follower makes no copies.
+        unlink(&node, |name| name == format!("{first:020}.snapshot"));
+        log.set_copied(Offset(first));
+        log.set_found(Offset(first));
+        log.retire_segments(NOW, log.end()).unwrap().unwrap().rename().unwrap();
+        node.stop(log);
+        let log = node.open(super::tiers::tiered());
+        assert_eq!(log.local_start(), Offset(first));
+        assert_eq!(log.aborted_between(Offset(0), log.end()).unwrap(), aborted, "from {first} on");
+    }
 }

@@ -18,6 +18,31 @@ fn after_a_cut_within_a_batch_nothing_is_durable_that_is_not_there() {
 }
 
 #[test]
+fn records_that_follow_a_cut_below_the_start_outlive_a_kill_and_a_power_cut() {
+    for (config, to) in [small(), LogConfig::default()].into_iter().flat_map(|it| [(it, 0), (it, 10), (it, 24)]) {
+        for is_power_cut in [false, true] {
+            let disk = FaultDisk::new(1);
+            let mut node = Node::new(&disk);
+            let mut log = node.open(config);
+            (0..25).for_each(|_| _ = append(&mut log, &batch(1)).unwrap());
+            log.advance_start(Offset(25)).unwrap();
+            node.dir.as_ref().unwrap().save_checkpoint(crate::Checkpoint::LogStart).unwrap();
+            log.truncate_to(Offset(to)).unwrap();
+            (0..30).for_each(|_| _ = append(&mut log, &batch(1)).unwrap());
+            sync(&mut log, SyncScope::Records);
+            drop(log);
+            if is_power_cut {
+                disk.crash()
+            } else {
+                disk.kill()
+            }
+            let log = node.open(config);
+            assert_eq!((log.start().0, log.end().0), (to, to + 30));
+        }
+    }
+}
+
+#[test]
 fn a_cut_log_goes_on_where_it_was_cut() {
     let mut node = Node::new(&FaultDisk::new(1));
     let mut log = node.open(LogConfig { segment_bytes: 600, index_interval_bytes: 1, ..small() });

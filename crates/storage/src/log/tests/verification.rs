@@ -131,8 +131,7 @@ fn a_marker_may_be_repeated_but_not_come_from_the_past() {
         }
         let fenced = refusal(end(&mut log, version, &abort(epoch, 4)));
         assert!(matches!(fenced, SequenceError::FencedCoordinator { found: 4, current: 5, .. }), "{fenced}");
-        let read = log.read(Offset(0), 10_000, log.end(), true).unwrap().unwrap();
-        let aborted = log.aborted_transactions(&read, log.end()).unwrap();
+        let (_, aborted) = log.read_committed(Offset(0), 10_000, log.end(), true).unwrap().unwrap();
         assert_eq!(aborted.len(), 1, "only the first marker has ended something: {aborted:?}");
     }
 }

@@ -215,7 +215,8 @@ fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sen
     // To trim such a topic would first delete its whole history in the store.
     if snapshot.topic_settings.get(&topic.name).is_some_and(|settings| settings.is_copied) {
         let command = format!("milena topic alter --set local.retention.ms=MS {}", operands(&[&topic.name]));
-        let then = "A segment leaves the disk only once the remote store has it";
+        let then = "A segment leaves the disk only once the remote store has it, and an open transaction holds up the \
+                    copies: see `milena transaction list`";
         return (why, say![format!("{ways}, or keep old records only in the remote store: `{command}`. {then}")]);
     }
     // A replica that has left its place does not fetch, so it would not learn that its leader has deleted records.

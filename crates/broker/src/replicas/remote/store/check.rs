@@ -12,7 +12,11 @@ use protocol::{
 use replication::remote_log::{Record, State};
 use storage::{Disk, DiskError};
 
-use super::{StoreError, layout::Layout, owner::Owner};
+use super::{
+    StoreError,
+    layout::{Layout, Part},
+    owner::Owner,
+};
 
 /// A copy of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,8 +125,10 @@ impl<'a> Inventory<'a> {
         };
         let is_whole = |copy: &StoredCopy| {
             let seen = self.files.get(&copy.id).map_or(&[][..], |(_, extensions)| extensions);
-            for extension in self.layout.needed(copy.has_aborted).filter(|extension| !seen.contains(extension)) {
-                if size(copy, extension)?.is_none() {
+            // Each size is a request. Of the small files, readers need only the aborted transactions.
+            let is_asked = |extension: &&str| !seen.contains(extension) || *extension == Part::Aborted.extension();
+            for extension in self.layout.needed(copy.has_aborted).filter(is_asked) {
+                if size(copy, extension)?.is_none_or(|size| size == 0) {
                     return Ok(false);
                 }
             }

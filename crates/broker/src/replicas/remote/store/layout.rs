@@ -55,7 +55,7 @@ pub(super) enum Part {
 impl Part {
     pub(super) const ALL: [Self; 5] = [Self::Offsets, Self::Times, Self::Aborted, Self::Epochs, Self::Producers];
 
-    fn extension(self) -> &'static str {
+    pub(super) fn extension(self) -> &'static str {
         ["index", "timeindex", "txnindex", "leader_epoch_checkpoint", "snapshot"][self as usize]
     }
 

@@ -1,0 +1,73 @@
+//! Transactions whose marker may be lost with damaged records or a deleted segment.
+//!
+//! Consumers take every transaction for committed that is not listed as aborted. So for `read_committed`, damage begins
+//! with the first batch of the oldest transaction that is open where the damaged records begin.
+
+use protocol::{
+    sorted::SortedMap,
+    types::{Offset, OffsetRange},
+};
+
+use super::{Damage, DiskError, Log};
+use crate::scan::chain::{Chain, Link};
+
+impl Log {
+    /// Where the records begin whose commit is unknown because of the first damage in `offsets`, and that damage.
+    pub(super) fn first_undecided(&self, offsets: &OffsetRange) -> Result<Option<(Offset, Damage)>, DiskError> {
+        let mut at = self.segment_of(offsets.start).unwrap_or(0);
+        while let Some(segment) = self.segments.get(at).filter(|segment| segment.base < offsets.end) {
+            if segment.next <= offsets.end {
+                segment.check_end(&self.shared, &self.dir)?;
+            }
+            let Some(hole) = segment.hole_in(offsets) else {
+                at += 1;
+                continue;
+            };
+            if let Some(oldest) = segment.oldest_open(hole.offsets.start) {
+                return Ok(oldest.map(|oldest| (oldest, Damage::of(&self.dir, segment.base, &hole))));
+            }
+            segment.note_oldest_open(hole.offsets.start, self.find_oldest_open(at, hole.offsets.start)?);
+            // The search may have found earlier damage.
+            at = self.segment_of(offsets.start).unwrap_or(0);
+        }
+        Ok(None)
+    }
+
+    /// The start of the oldest transaction that is open at `offset` in the segment `last`, as far as the batches behind
+    /// earlier damage show.
+    fn find_oldest_open(&self, last: usize, offset: Offset) -> Result<Option<Offset>, DiskError> {
+        let snapshot = self.load_snapshot(&self.list_snapshots()?, offset, &mut Vec::new())?;
+        let (mut from, producers) = snapshot.unwrap_or_default();
+        let mut open: SortedMap<_, _> = producers.open_transactions().map(|(start, id)| (id, start)).collect();
+        let ends = self.segments[..=last].iter().flat_map(|segment| segment.holes()).map(|hole| hole.offsets.end);
+        if let Some(behind) = ends.filter(|end| (from.plus(1)..=offset).contains(end)).max() {
+            from = behind;
+            open.clear();
+        }
+        for segment in self.segments[..=last].iter().filter(|segment| segment.next > from) {
+            let Some(place) = segment.locate(&self.shared, &self.dir, from)? else { continue };
+            let file = segment.file(&self.shared, &self.dir)?;
+            let holes = segment.holes().into_iter().map(|hole| hole.positions).collect();
+            let known = segment.expected(Offset(i64::MAX));
+            let mut chain = Chain::new(&*file, place.position..segment.size, place.base, known, holes);
+            loop {
+                match chain.step()? {
+                    Link::Batch(found) if found.header.base_offset >= offset => break,
+                    Link::Batch(found) if found.header.attributes.is_control() => {
+                        open.remove(&found.header.producer_id);
+                    }
+                    Link::Batch(found) if found.header.attributes.is_transactional() => {
+                        open.entry(found.header.producer_id).or_insert(found.header.base_offset);
+                    }
+                    Link::Batch(_) => {}
+                    Link::Hole(hole) if hole.offsets.end <= offset => {
+                        segment.add_hole(&self.shared, &self.dir, hole);
+                        open.clear();
+                    }
+                    Link::Hole(_) | Link::End | Link::Torn { .. } => break,
+                }
+            }
+        }
+        Ok(open.values().min().copied())
+    }
+}
