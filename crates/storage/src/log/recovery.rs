@@ -223,7 +223,9 @@ impl Log {
                 _ => self.sync.clean = false,
             }
         }
-        self.sync.epochs_changed |= self.epochs.truncate_end(self.end);
+        // A log whose records are all deleted keeps its last epoch, by which a leader sees whether they were its own.
+        let is_emptied = self.intended_start() == self.end && self.end > Offset::ZERO && !is_metadata(&self.partition);
+        self.sync.epochs_changed |= self.epochs.truncate_end(self.end.plus(i64::from(is_emptied)));
         self.sync.epochs_changed |= self.epochs.truncate_start(self.intended_start());
         let snapshots = self.tidy_snapshots(listing.snapshots, input.clean)?;
         self.load_producers(&snapshots, input.lineage, warnings)?;

@@ -67,8 +67,9 @@ impl VoterPlan {
                          it is frozen"
                     ),
                     None => format!(
-                        "node {id} does not fetch the metadata log; format it with --no-initial-controllers, and start \
-                         it with the address of a voter in controller.quorum.bootstrap.servers"
+                        "node {id} does not fetch the metadata log; start it, or restart it if it is frozen. If it is \
+                         new, format it with --no-initial-controllers, and give it the address of a voter in \
+                         controller.quorum.bootstrap.servers"
                     ),
                 }));
             }

@@ -175,8 +175,9 @@ fn a_trim_before_an_unclean_election_deletes_none_of_the_records_after_it() {
         site.produce("orders", "b\nc\nd\n");
         site.ok("topic trim orders --all --yes");
         if is_emptied {
-            site.ok("topic alter orders --set retention.ms=100000000");
+            site.ok("topic alter orders --set retention.ms=1");
             site.until(|| (!site.path(3, "data/orders-0/00000000000000000000.log").exists()).then_some(()));
+            site.ok("topic alter orders --set retention.ms=-1");
         }
         site.stop(3);
         site.start(2);

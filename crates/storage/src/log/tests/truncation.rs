@@ -43,6 +43,27 @@ fn records_that_follow_a_cut_below_the_start_outlive_a_kill_and_a_power_cut() {
 }
 
 #[test]
+fn a_log_whose_records_are_all_deleted_knows_its_last_epoch_after_a_restart() {
+    for is_clean in [true, false] {
+        let disk = FaultDisk::new(1);
+        let mut node = Node::new(&disk);
+        let mut log = node.open(small());
+        append(&mut log, &batch(3)).unwrap();
+        log.advance_start(Offset(3)).unwrap();
+        log.roll_if_deleted(NOW, log.end()).unwrap();
+        sync(&mut log, SyncScope::Checkpoint);
+        log.retire_segments(NOW, log.end()).unwrap().unwrap().rename().unwrap();
+        if is_clean {
+            node.stop(log);
+        } else {
+            disk.kill();
+        }
+        let log = node.open(small());
+        assert_eq!((log.start(), log.end(), log.epochs().latest()), (Offset(3), Offset(3), Some(EPOCH)));
+    }
+}
+
+#[test]
 fn a_cut_log_goes_on_where_it_was_cut() {
     let mut node = Node::new(&FaultDisk::new(1));
     let mut log = node.open(LogConfig { segment_bytes: 600, index_interval_bytes: 1, ..small() });
