@@ -792,5 +792,6 @@ pub(crate) fn load_index(
         Err(error) => Err(error),
     };
     let (Some(offsets), Some(times)) = (read(Kind::Index)?, read(Kind::TimeIndex)?) else { return Ok(None) };
-    Ok(SegmentIndex::from_bytes(&offsets, &times, size))
+    // The largest timestamp is always written, so a restore was interrupted, or no batch has one.
+    Ok(SegmentIndex::from_bytes(&offsets, &times, size).filter(|index| size == 0 || !index.times.is_empty()))
 }

@@ -328,6 +328,27 @@ fn a_record_is_found_by_its_timestamp_inside_of_compressed_batches_too() {
 }
 
 #[test]
+fn a_search_by_time_finds_records_whose_time_index_is_empty() {
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let config = LogConfig { segment_bytes: 400, index_interval_bytes: 1, ..LogConfig::default() };
+    let mut log = node.open(config);
+    for time in (0..20).chain([0, 0]) {
+        let mut builder = BatchBuilder::new(Compression::default());
+        builder.append(Timestamp(time), None, Some(b"v"), &[]);
+        append(&mut log, &builder.build()).unwrap();
+    }
+    node.stop(log);
+    for name in node.files().iter().filter(|name| name.ends_with(".timeindex")) {
+        write_file(&disk, &node.path(name), b"").unwrap();
+    }
+    let log = node.open(config);
+    for time in 0..20 {
+        assert_eq!(log.offset_for_timestamp(Timestamp(time)).unwrap().map(|found| found.offset.0), Some(time));
+    }
+}
+
+#[test]
 fn a_search_by_time_does_not_step_over_lost_records() {
     for (lost, is_deleted) in [(0, false), (1, false), (1, true), (3, false), (3, true)] {
         let disk = FaultDisk::new(1);

@@ -174,10 +174,14 @@ impl Log {
         let aborted = self.read_txn_index(at)?;
         if aborted.as_ref().is_some_and(Vec::is_empty) {
             // A segment that somebody has restored without its indexes may have had a list.
-            match self.shared.disk.size(&Kind::Index.path(&self.dir, self.segments[at].base)) {
-                Err(error) if error.is_missing() => return Ok(None),
-                size => size?,
-            };
+            let segment = &self.segments[at];
+            for (kind, least) in [(Kind::Index, 0), (Kind::TimeIndex, segment.size.min(1))] {
+                match self.shared.disk.size(&kind.path(&self.dir, segment.base)) {
+                    Err(error) if error.is_missing() => return Ok(None),
+                    Ok(size) if size < least => return Ok(None),
+                    size => size?,
+                };
+            }
         }
         Ok(aborted)
     }

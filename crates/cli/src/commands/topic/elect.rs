@@ -127,7 +127,10 @@ fn print_losses(out: &mut Out, plan: &ElectPlan) -> Result<()> {
     out.line("All records from these offsets on are lost, also acknowledged ones. Only the")?;
     out.line("brokers that are down know how many there are. If they return, they delete them.")?;
     out.line("If the new leader has led before, the loss may begin earlier.")?;
-    out.line("A committed transaction may keep only a part of its records.")?;
+    out.line("Records that were trimmed meanwhile may come back.")?;
+    out.line("A committed transaction may keep only a part of its records, and an aborted one")?;
+    out.line("may be committed with its producer's next. Stop transactional producers first,")?;
+    out.line("and run `milena transaction find-hanging` before you start them again.")?;
     for (Election { partition, .. }, Loss { groups, .. }) in losses() {
         for (group, offset) in groups {
             out.line(format!("Group {group} has read {partition} up to offset {offset}, and may skip new records."))?;

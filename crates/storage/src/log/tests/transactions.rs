@@ -128,6 +128,18 @@ fn segments_that_are_restored_without_their_indexes_still_name_their_aborted_tra
     assert_eq!(copied, lists);
 }
 
+#[test]
+fn empty_indexes_show_that_a_transaction_index_may_be_missing() {
+    let disk = FaultDisk::new(1);
+    let mut node = restored_without_indexes(&disk, 40);
+    for name in node.files().iter().filter_map(|name| name.strip_suffix(".log")) {
+        for extension in ["index", "timeindex"] {
+            write_file(&disk, &node.path(&format!("{name}.{extension}")), b"").unwrap();
+        }
+    }
+    assert_eq!(listed(&node.open(small())), ABORTED);
+}
+
 /// A stopped node whose log has many segments after those of `filled`, and only their `.log` files.
 fn restored_without_indexes(disk: &FaultDisk, batches: usize) -> Node {
     let mut node = Node::new(disk);
@@ -221,7 +233,7 @@ fn marker_of(offset: usize) -> usize {
     (offset..).find(|at| SCRIPT[*at].1 == SCRIPT[offset].1 && SCRIPT[*at].0 != 'r').unwrap()
 }
 
-/// Checks that each record of [`SCRIPT`] is served with its true fate, unless a transaction is open from there to `lost`.
+/// Checks that each record of [`SCRIPT`] is served with its true fate, unless a transaction is open at `lost`.
 fn check_fates(log: &Log, lost: usize, case: &str) {
     let open = (0..lost).find(|at| SCRIPT[*at].0 == 'r' && marker_of(*at) >= lost).unwrap_or(lost);
     for at in (0..SCRIPT.len()).filter(|at| *at != lost && matches!(SCRIPT[*at].0, 'r' | '-')) {
