@@ -217,7 +217,7 @@ fn without_copy(snapshot: &ClusterSnapshot, id: BrokerId, (log, partition): (&Fl
         ),
         Flaw::Damaged { .. } if has_state_of_brokers(&log.topic) => format!(
             "no replica in sync is known to be intact. {others}{RESTORE}No command gives these records up: the brokers \
-             keep their own state in this topic, and cannot load it from a damaged partition"
+             keep their own state in this topic, and may not be able to load it"
         ),
         Flaw::Damaged { end, .. } | Flaw::Missing { end, .. } => {
             let trim = format!("milena topic trim -p {index} --before-offset {end} {topic}");
