@@ -386,7 +386,8 @@ impl Partition {
                         from = %to,
                         to = %end,
                         known_committed_to = %committed,
-                        "the leader does not have these records, of which some were committed: they are deleted here too"
+                        "the leader does not have these records, of which some were committed: they are deleted here \
+                         too"
                     );
                 } else if to < end {
                     tracing::info!(
@@ -400,7 +401,12 @@ impl Partition {
             }
             Next::StartAt(at) => {
                 let why = if at < end { "this log is empty" } else { "the leader has deleted what comes next" };
-                tracing::info!(partition = ?self, %end, leaders = %at, "{why}: the log begins again at the leader's start");
+                tracing::info!(
+                    partition = ?self,
+                    %end,
+                    leaders = %at,
+                    "{why}: the log begins again at the leader's start"
+                );
                 inner.log.truncate_fully(at, now.wall)
             }
         };
