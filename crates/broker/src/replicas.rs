@@ -38,6 +38,7 @@ pub mod partition;
 pub mod remote;
 mod retention;
 pub mod scrubber;
+mod segment_ends;
 pub mod space;
 pub mod sync_queue;
 pub mod throttles;
@@ -59,6 +60,7 @@ use self::{
     remote::RemoteLogManager,
     retention::Urgent,
     scrubber::Scrubber,
+    segment_ends::EndChecks,
     sync_queue::SyncQueue,
     throttles::Throttles,
     topics::Topics,
@@ -91,6 +93,7 @@ pub struct Replicas {
     /// Moves partitions to other log directories.
     pub mover: Mover,
     pub scrubber: Scrubber,
+    end_checks: EndChecks,
     /// Old segments that are not on the disk any more.
     pub remote: Arc<RemoteLogManager>,
     /// Directories of partitions that the controller does not know yet.
@@ -144,6 +147,7 @@ impl Replicas {
             cleaner: Cleaner::default(),
             mover: Mover::default(),
             scrubber: Scrubber::default(),
+            end_checks: EndChecks::default(),
             dir_assignments: DirAssignments::default(),
             proposing: Mutex::default(),
             to_open: ToOpen::default(),

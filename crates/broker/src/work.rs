@@ -241,7 +241,7 @@ pub const LIST: &[Work] = &[
         new: |_| Box::new(Plain(|node, now| node.replicas.remote.open_next(&node.replicas, now))),
         notify: |node| &node.replicas.remote.opening,
     },
-    // Reads the logs slowly and verifies every checksum.
+    // Checks the ends of all segments soon after a start. Then reads the logs slowly, and verifies every checksum.
     Work { name: "scrubber", workers: |_| 1, new: |_| Box::new(Plain(scrub)), notify: |node| &node.stopping },
     // Opens the logs after a start. The first worker logs the progress.
     Work { name: "opener", workers: opener::workers, new: opener::worker, notify: |node| &node.stopping },
@@ -328,6 +328,9 @@ fn fetch(node: &Node, now: Now) -> Step {
 }
 
 fn scrub(node: &Node, now: Now) -> Step {
+    if node.replicas.check_next_end(now) {
+        return Step::Again;
+    }
     let due = node.replicas.scrub(now);
     if due <= now.mono { Step::Again } else { Step::Rest(due) }
 }

@@ -40,10 +40,10 @@ pub use compaction::{CleanError, CleanJob, CleanLimits, Cleanable, Cleaned};
 pub use config::{LocalRetention, LogConfig};
 pub use disk::{Disk, DiskError, FileRange, OsDisk};
 pub use log::{
-    AppendError, Appended, ColdLookup, CopyEnd, CopyError, CopyStep, Damage, DeletedDir, FutureLog, Installed, Log,
-    LogRead, Obstacle, OpenError, OpenWarning, QuarantineFile, ReadError, RetiredSegments, Scrub, ScrubCursor,
-    SealedSegment, SegmentInfo, SmallSync, StoppedLog, Switch, SwitchError, SyncJob, SyncScope, TimestampOffset,
-    TruncateError, WalkError, walk,
+    AppendError, Appended, ColdLookup, CopyEnd, CopyError, CopyStep, Damage, DeletedDir, EndCheck, FutureLog,
+    Installed, Log, LogRead, Obstacle, OpenError, OpenWarning, QuarantineFile, ReadError, RetiredSegments, Scrub,
+    ScrubCursor, SealedSegment, SegmentInfo, SmallSync, StoppedLog, Switch, SwitchError, SyncJob, SyncScope,
+    TimestampOffset, TruncateError, WalkError, walk,
 };
 pub use log_dir::{
     Assigned, Holding, LogDir, LogDirError, LogDirLimits, MetaProperties, SettledMoves, UnfinishedMove, settle_moves,

@@ -57,6 +57,8 @@ mod quarantine;
 mod read;
 mod recovery;
 mod retention;
+mod retired;
+mod segment_ends;
 mod snapshots;
 mod sync;
 #[cfg(test)]
@@ -74,7 +76,9 @@ pub use moving::{CopyStep, Switch, SwitchError};
 pub use quarantine::{Damage, QUARANTINE_FILE, QuarantineFile, Scrub, ScrubCursor};
 pub use read::{LogRead, ReadError, TimestampOffset};
 pub use recovery::{OpenError, OpenWarning};
-pub use retention::{DeletedDir, RetiredSegments, TruncateError};
+pub use retention::{DeletedDir, TruncateError};
+pub use retired::RetiredSegments;
+pub use segment_ends::EndCheck;
 pub use sync::{SmallSync, StoppedLog, SyncJob, SyncScope};
 pub use tiers::{CopyEnd, Obstacle, SealedSegment, SegmentInfo};
 pub use walk::{WalkError, walk};
@@ -109,6 +113,7 @@ pub struct Log {
     sync: sync::SyncState,
     cleaning: cleaning::CleaningState,
     moving: moving::MoveState,
+    retiring: retired::Retiring,
     /// How often records were removed from the end or replaced. File positions from before such a change are invalid.
     rewritten: u64,
     /// Set if this is a copy of a log in another log directory; the id makes the name of its directory unique.

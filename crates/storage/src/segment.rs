@@ -21,7 +21,7 @@ use protocol::{
 use crate::{
     cache::Slot,
     compaction::Source,
-    disk::{DiskError, DiskFile, Open, pass_missing, read_exact, read_file},
+    disk::{Disk, DiskError, DiskFile, Open, pass_missing, read_exact, read_file},
     index::{
         OFFSET_ENTRY_SIZE, OffsetEntry, SegmentIndex, TIME_ENTRY_SIZE, TimeEntry, read_offset_index, read_time_index,
         relative,
@@ -470,31 +470,30 @@ impl Segment {
     /// Looks once whether the batches reach as far as the next segment. If not, the rest is added as damage: the file
     /// was cut, or somebody has deleted the segments in between.
     pub(crate) fn check_end(&self, shared: &Shared, dir: &Path) -> Result<(), DiskError> {
-        if self.gaps || self.examined.lock().has_checked_end {
+        if !self.has_unchecked_end() {
             return Ok(());
         }
+        let check = |file: Arc<dyn DiskFile>| {
+            let entry = last_indexed(&*shared.disk, dir, self.base, &*file, self.size)?.and_then(|last| {
+                let relative_offset = relative(self.base, last.header.last_offset())?;
+                Some(OffsetEntry { relative_offset, position: u32::try_from(last.position).ok()? })
+            });
+            self.first_batch(shared, dir, entry, |_| false).map(drop)
+        };
         // A file that was deleted while the log is open is found by those who read it.
-        let entry = self.last_entry(shared, dir);
-        pass_missing(entry.and_then(|entry| self.first_batch(shared, dir, entry, |_| false)).map(drop))?;
-        self.examined.lock().has_checked_end = true;
+        pass_missing(self.file(shared, dir).and_then(check))?;
+        self.note_checked_end();
         Ok(())
     }
 
-    /// The last entry of `.index`, without reading all of it.
-    fn last_entry(&self, shared: &Shared, dir: &Path) -> Result<Option<OffsetEntry>, DiskError> {
-        let file = match shared.disk.open(&Kind::Index.path(dir, self.base), Open::Existing) {
-            Err(error) if error.is_missing() => return Ok(None),
-            opened => opened?,
-        };
-        let mut entry = [0; OFFSET_ENTRY_SIZE];
-        let Some(at) = file.size()?.checked_sub(entry.len() as u64) else { return Ok(None) };
-        read_exact(&*file, at, &mut entry)?;
-        let Some(&[entry]) = read_offset_index(&entry).as_deref() else { return Ok(None) };
-        // Followers of Apache Kafka 3.9.0 and earlier name the last offset of a later batch of the same append.
-        let (file, position) = (self.file(shared, dir)?, u64::from(entry.position).min(self.size));
-        let Step::Batch(found) = Walk::headers(&*file, position, self.size).step()? else { return Ok(None) };
-        let last = relative(self.base, found.header.last_offset()).filter(|last| *last <= entry.relative_offset);
-        Ok(last.map(|relative_offset| OffsetEntry { relative_offset, ..entry }))
+    /// Whether records may be missing at its end, without being known as damage. Compaction leaves gaps on purpose.
+    pub(crate) fn has_unchecked_end(&self) -> bool {
+        !self.gaps && !self.examined.lock().has_checked_end
+    }
+
+    /// Called when all that is missing at its end was added as damage.
+    pub(crate) fn note_checked_end(&self) {
+        self.examined.lock().has_checked_end = true;
     }
 
     /// What [`note_oldest_open`](Self::note_oldest_open) was told about the damage that begins at `offset`.
@@ -775,6 +774,29 @@ fn note_largest(index: &mut SegmentIndex, largest: Largest, base: Offset) {
     if let Some((timestamp, offset)) = largest {
         index.note_time(timestamp, relative(base, offset).expect("it is the offset of a batch of the segment"));
     }
+}
+
+/// The batch that the last entry of a segment's `.index` leads to, without reading all of that file.
+pub(crate) fn last_indexed(
+    disk: &dyn Disk,
+    dir: &Path,
+    base: Offset,
+    file: &dyn DiskFile,
+    size: u64,
+) -> Result<Option<Found>, DiskError> {
+    let index = match disk.open(&Kind::Index.path(dir, base), Open::Existing) {
+        Err(error) if error.is_missing() => return Ok(None),
+        opened => opened?,
+    };
+    let mut entry = [0; OFFSET_ENTRY_SIZE];
+    let Some(at) = index.size()?.checked_sub(entry.len() as u64) else { return Ok(None) };
+    read_exact(&*index, at, &mut entry)?;
+    let Some(&[entry]) = read_offset_index(&entry).as_deref() else { return Ok(None) };
+    let position = u64::from(entry.position).min(size);
+    let Step::Batch(found) = Walk::headers(file, position, size).step()? else { return Ok(None) };
+    // Followers of Apache Kafka 3.9.0 and earlier name the last offset of a later batch of the same append.
+    let last = relative(base, found.header.last_offset());
+    Ok(last.is_some_and(|last| last <= entry.relative_offset).then_some(found))
 }
 
 /// Loads the indexes from the files of a segment; `None` if one is missing or invalid.

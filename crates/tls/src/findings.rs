@@ -124,6 +124,8 @@ pub struct Findings {
     pub flawed_logs: Vec<FlawedLog>,
     /// How many others did not fit into the line.
     pub more_flawed_logs: usize,
+    /// Whether some logs may be flawed without its knowledge, because it has not checked them since its start.
+    pub has_unchecked_logs: bool,
 }
 
 impl Findings {
@@ -158,6 +160,7 @@ impl Findings {
                 };
                 self.flawed_logs.push(FlawedLog { topic, partition, flaw });
             }
+            ("unchecked", "logs") => self.has_unchecked_logs = true,
             ("flawed", count) => self.more_flawed_logs = count.parse().ok()?,
             (role @ ("broker" | "controller"), rest) => {
                 let mut words = rest.splitn(4, ' ');
@@ -212,6 +215,9 @@ impl fmt::Display for Findings {
         if left_out > 0 {
             write!(f, "\tflawed {left_out}")?;
         }
+        if self.has_unchecked_logs {
+            f.write_str("\tunchecked logs")?;
+        }
         let mut more = BTreeMap::<_, Vec<String>>::new();
         for (index, failure) in self.failures.iter().enumerate() {
             let (Failure { to, listener, step, reason, .. }, role) = (failure, failure.role());
@@ -244,12 +250,14 @@ mod tests {
         let deleted = [None, Some(7)].map(|open_from| Flaw::Deleted { open_from });
         let flaws = [&damaged[..], &missing, &deleted].concat();
         let log = |at| FlawedLog { topic: "t".to_owned(), partition: at, flaw: flaws[at as usize % 7] };
-        let found = Findings { flawed_logs: (0..10_000).map(log).collect(), ..Findings::default() };
+        let flawed_logs = (0..10_000).map(log).collect();
+        let found = Findings { flawed_logs, has_unchecked_logs: true, ..Findings::default() };
         let line = found.to_string();
         assert!(line.len() < 8 << 10, "{}", line.len());
         let read = Findings::parse(&Findings::parse(&line).unwrap().to_string()).unwrap();
         assert_eq!(read.flawed_logs[..100], found.flawed_logs[..100]);
         assert_eq!(read.flawed_logs.len() + read.more_flawed_logs, 10_000);
+        assert!(read.has_unchecked_logs);
     }
 
     #[test]

@@ -539,6 +539,20 @@ impl Partition {
         _ = self.inner().log.scrubbed(scrub);
     }
 
+    /// Whether records may be missing at the end of a segment, without showing in [`damage`](Self::damage).
+    #[must_use]
+    pub fn has_unchecked_ends(&self) -> bool {
+        self.inner().log.has_unchecked_ends()
+    }
+
+    /// Checks the end of the next segment that needs it, from the offset `from` on. Returns its base offset.
+    pub(super) fn check_next_end(&self, from: Offset) -> Result<Option<Offset>, storage::DiskError> {
+        let Some(mut check) = self.inner().log.end_check(from)? else { return Ok(None) };
+        check.run();
+        self.inner().log.end_checked(&check);
+        Ok(Some(check.base()))
+    }
+
     /// The producers that the log remembers. Those that have been silent for too long are forgotten first.
     #[must_use]
     pub fn producers(&self, now: Now) -> Vec<(ProducerId, Producer)> {

@@ -121,6 +121,7 @@ impl Watch {
             few_inodes: seen.iter().filter_map(|one| Some((name(one), one.few_inodes?))).collect(),
             flawed_logs: self.logs.found.clone(),
             more_flawed_logs: 0,
+            has_unchecked_logs: self.node.config.roles.broker && !self.logs.is_complete,
             failures: self.failures.among(&self.node, &self.trials.keys().copied().collect(), now),
         }
     }

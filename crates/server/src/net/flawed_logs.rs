@@ -16,6 +16,8 @@ const PAUSE_EACH_MS: u64 = 10;
 #[derive(Clone, Debug, Default)]
 pub(super) struct FlawedLogs {
     pub(super) found: Vec<FlawedLog>,
+    /// Whether all logs were open and checked. If not, there may be more.
+    pub(super) is_complete: bool,
     /// All that the last look has seen. A log that is being moved or truncated lacks its files for a moment.
     seen: Vec<FlawedLog>,
     due: Monotonic,
@@ -27,6 +29,8 @@ impl FlawedLogs {
         if now < self.due {
             return self;
         }
+        // Before the flaws, so that these include what the last check has found.
+        let is_complete = node.replicas.has_checked_ends();
         let mut pause_ms = PAUSE_MS;
         let partitions = node.replicas.topics.responsive().inspect(|_| pause_ms += PAUSE_EACH_MS);
         let mut seen = partitions.filter_map(|partition| flaw(&partition)).collect::<Vec<_>>();
@@ -38,7 +42,7 @@ impl FlawedLogs {
             tracing::error!(%partition, "files of an open log were deleted; see `milena cluster describe`");
         }
         let due = now.plus_ms(if found.len() < seen.len() { PAUSE_MS } else { pause_ms });
-        Self { found, seen, due }
+        Self { found, is_complete, seen, due }
     }
 }
 

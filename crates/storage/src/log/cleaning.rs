@@ -12,7 +12,7 @@ use protocol::{
     types::{Offset, Timestamp},
 };
 
-use super::{AppendError, DiskError, Log, retention::RetiredSegments};
+use super::{AppendError, DiskError, Log, RetiredSegments};
 use crate::{
     checkpoint::Checkpoint,
     compaction::{CleanJob, CleanLimits, Cleanable, Cleaned, CleanedGroup, JobInput, LastWrite, Swap},

@@ -2,8 +2,8 @@
 //!
 //! Damage below the durable offset is never truncated. The bytes stay where they are, reading their offsets returns an
 //! error, and everything before and after is served. Damage is found when a segment is read anyway (when the log is
-//! opened, or by a reader that goes through the headers), and by the scrubber ([`Scrub`]), which verifies the
-//! checksums.
+//! opened, or by a reader that goes through the headers), by a look at its end ([`EndCheck`](super::EndCheck)), and by
+//! the scrubber ([`Scrub`]), which verifies the checksums.
 //!
 //! `milena.quarantine` in the partition's directory lists the damage, so that a start does not have to look for it
 //! again:
@@ -249,18 +249,28 @@ impl Log {
             if position > segment.size || position == segment.size && next >= segment.next {
                 continue;
             }
-            return Ok(Some(Scrub {
-                file: segment.file(&self.shared, &self.dir)?,
-                known: segment.expected(Offset::ZERO),
-                size: segment.size,
-                position,
-                next,
-                found: Vec::new(),
-                holes: segment.holes().into_iter().map(|hole| hole.positions).collect(),
-                rewritten: self.rewritten,
-            }));
+            return self.scrub_of(segment, segment.expected(Offset::ZERO), (position, next)).map(Some);
         }
         Ok(None)
+    }
+
+    /// The scrub of `segment` from a position on, where the batch with the offset `next` should be.
+    pub(super) fn scrub_of(
+        &self,
+        segment: &Segment,
+        known: Expected,
+        (position, next): (u64, Offset),
+    ) -> Result<Scrub, DiskError> {
+        Ok(Scrub {
+            file: segment.file(&self.shared, &self.dir)?,
+            known,
+            size: segment.size,
+            position,
+            next,
+            found: Vec::new(),
+            holes: segment.holes().into_iter().map(|hole| hole.positions).collect(),
+            rewritten: self.rewritten,
+        })
     }
 
     /// Where to scrub the segment that begins at `base`.
@@ -271,12 +281,15 @@ impl Log {
     /// Takes the result of a scrub, unless the log was rewritten meanwhile: then the next pass finds any remaining
     /// damage. Returns whether anything was new.
     pub fn scrubbed(&self, scrub: &Scrub) -> bool {
-        if self.check_open().is_err() || scrub.rewritten != self.rewritten {
-            return false;
-        }
-        let Some(segment) = self.segments.iter().find(|segment| segment.base == scrub.known.base) else { return false };
+        let Some(segment) = self.scrubbed_segment(scrub) else { return false };
         let add = |hole: &Hole| segment.add_hole(&self.shared, &self.dir, hole.clone());
         scrub.found.iter().filter(|hole| add(hole)).count() > 0
+    }
+
+    /// The segment that a scrub has read, if the result still holds.
+    pub(super) fn scrubbed_segment(&self, scrub: &Scrub) -> Option<&Segment> {
+        let segment = &self.segments[self.segment_of(scrub.known.base)?];
+        (self.is_usable() && scrub.rewritten == self.rewritten && segment.base == scrub.known.base).then_some(segment)
     }
 }
 
@@ -292,11 +305,11 @@ pub struct ScrubCursor {
 /// A part of a segment whose bytes will all be checked, without the log's lock.
 #[derive(Debug)]
 pub struct Scrub {
-    file: Arc<dyn DiskFile>,
-    known: Expected,
-    size: u64,
-    position: u64,
-    next: Offset,
+    pub(super) file: Arc<dyn DiskFile>,
+    pub(super) known: Expected,
+    pub(super) size: u64,
+    pub(super) position: u64,
+    pub(super) next: Offset,
     found: Vec<Hole>,
     holes: Vec<Range<u64>>,
     rewritten: u64,

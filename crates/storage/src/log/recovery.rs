@@ -138,6 +138,7 @@ impl Log {
             },
             cleaning: CleaningState::default(),
             moving: MoveState::new(is_leaving),
+            retiring: super::retired::Retiring::default(),
             future: input.future,
             rewritten: 0,
             closed: None,

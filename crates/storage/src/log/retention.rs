@@ -2,11 +2,7 @@
 //! them with their partition.
 //!
 //! At the start, whole segments are removed, and only below the high watermark, because uncommitted records may still
-//! be truncated. Their files are first renamed to `*.deleted`, and deleted a while later, so that readers can finish.
-//! Both happen without the log's lock.
-//!
-//! A rename may need a block for the directory. If the disk has none, not even in the reserve, the files are deleted at
-//! once. Readers that have them open can still finish.
+//! be truncated. [`RetiredSegments`] removes their files.
 //!
 //! Source: Kafka `UnifiedLog.deleteOldSegments`, `UnifiedLog.truncateTo`, `LocalLog.deleteSegmentFiles`.
 
@@ -21,11 +17,11 @@ use protocol::{
     types::{Offset, Timestamp, Uuid},
 };
 
-use super::{AppendError, DiskError, Log, snapshots};
+use super::{AppendError, DiskError, Log, RetiredSegments};
 use crate::{
     active_index,
     checkpoint::Checkpoint,
-    disk::{Disk, Waiting, pass_missing, wait_in_shortage},
+    disk::{Waiting, pass_missing, wait_in_shortage},
     epochs,
     log_dir::is_metadata,
     names::{FileName, Kind, deleted_dir_name, parse_file_name},
@@ -36,95 +32,6 @@ use crate::{
 
 /// Why a deleted log cannot be used.
 const DELETED: &str = "it was deleted";
-
-/// Segments that no longer belong to the log, but whose files still exist.
-#[derive(Debug)]
-#[must_use = "the files stay until they are removed"]
-pub struct RetiredSegments {
-    shared: Arc<Shared>,
-    dir: PathBuf,
-    bases: Vec<Offset>,
-    /// How long to wait between [`rename`](Self::rename) and [`remove`](Self::remove): `file.delete.delay.ms`.
-    pub delay_ms: u64,
-    /// The first segment that is left, if the log is tiered. Its start is below that, and only a checkpoint knows it.
-    tiered_from: Option<Offset>,
-    /// Whether the log's [mark](super::lost_start) has to be on disk first.
-    is_marked: bool,
-}
-
-impl RetiredSegments {
-    pub(crate) fn new(shared: Arc<Shared>, dir: PathBuf, bases: Vec<Offset>, delay_ms: u64) -> Self {
-        Self { shared, dir, bases, delay_ms, tiered_from: None, is_marked: false }
-    }
-
-    /// The number of segments.
-    #[must_use]
-    pub fn count(&self) -> usize {
-        self.bases.len()
-    }
-
-    /// Renames the files to `*.deleted`. The new names survive a power cut, and a restart then deletes the files.
-    ///
-    /// # Errors
-    /// The disk failed. Missing files are ignored.
-    pub fn rename(&self) -> Result<(), DiskError> {
-        // The log has forgotten these segments, so nobody would try again.
-        let _waiting = wait_in_shortage();
-        if let Some(first) = self.tiered_from {
-            let path = Kind::Snapshot.path(&self.dir, first);
-            // Segments that cannot be read have to go, too.
-            if self.shared.disk.size(&path).is_err_and(|error| error.is_missing())
-                && let Ok(snapshot) = snapshots::rebuild(&self.shared, &self.dir, first)
-            {
-                snapshots::save(&self.shared, &self.dir, first, &snapshot)?;
-            }
-            match self.shared.save(Checkpoint::LogStart) {
-                // A restart then finds an earlier start, in the old file or in the leader epochs.
-                Err(error) if error.is_full() => {}
-                saved => saved?,
-            }
-        }
-        if self.is_marked {
-            pass_missing(self.shared.disk.sync_dir(&self.dir))?;
-        }
-        self.each(|disk, path, deleted| match self.shared.with_reserve(|| disk.rename(&path, &deleted)) {
-            Err(error) if error.is_full() => disk.unlink(&path),
-            renamed => renamed,
-        })?;
-        pass_missing(self.shared.disk.sync_dir(&self.dir))
-    }
-
-    /// Deletes the renamed files.
-    ///
-    /// # Errors
-    /// The disk failed. Missing files are ignored.
-    pub fn remove(self) -> Result<(), DiskError> {
-        self.remove_gently(&|| false)
-    }
-
-    /// Like [`remove`](Self::remove), but frees each file bit by bit as long as there is time for that.
-    ///
-    /// # Errors
-    /// The disk failed. Missing files are ignored.
-    pub fn remove_gently(self, has_time: &dyn Fn() -> bool) -> Result<(), DiskError> {
-        self.each(|disk, path, deleted| {
-            let path = if bugs::on("removes-reused-name") { &path } else { &deleted };
-            if has_time() { disk.unlink_large(path) } else { disk.unlink(path) }
-        })
-    }
-
-    fn each(&self, act: impl Fn(&dyn Disk, PathBuf, PathBuf) -> Result<(), DiskError>) -> Result<(), DiskError> {
-        for &base in &self.bases {
-            for kind in Kind::ALL {
-                let path = kind.path(&self.dir, base);
-                let mut deleted = path.clone().into_os_string();
-                deleted.push(".deleted");
-                pass_missing(act(&*self.shared.disk, path, deleted.into()))?;
-            }
-        }
-        Ok(())
-    }
-}
 
 /// The directory of a former partition, with its files.
 #[derive(Debug)]
@@ -271,17 +178,14 @@ impl Log {
             return Ok(None);
         }
         let (first, is_tiered) = (self.segments[count].base, self.config.tiers.is_some());
-        self.mark_start(first).map_err(|error| self.shared.refusal(&error))?;
+        self.retiring.finish().and_then(|()| self.mark_start(first)).map_err(|error| self.shared.refusal(&error))?;
         let bases = self.segments.drain(..count).map(|segment| segment.base).collect();
         if first > self.start && !is_tiered {
             self.raise_start(first);
         }
         // Until the renamed segments are durable, this says which records must not come back.
         self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(self.start));
-        let delay_ms = self.config.file_delete_delay_ms;
-        let retired = RetiredSegments::new(self.shared.clone(), self.dir.clone(), bases, delay_ms);
-        let tiered_from = is_tiered.then_some(first);
-        Ok(Some(RetiredSegments { tiered_from, is_marked: !is_metadata(&self.partition), ..retired }))
+        Ok(Some(self.retire_files(bases, is_tiered.then_some(first))))
     }
 
     /// Whether [`retire_segments`](Self::retire_segments) has left segments that are due: they wait for a sync, or for
@@ -436,6 +340,7 @@ impl Log {
     }
 
     pub(super) fn restart(&mut self, at: Offset) -> Result<(), DiskError> {
+        self.retiring.finish()?;
         self.remove_start_mark()?;
         self.forget_tail(Offset::ZERO)?;
         // Do this before deleting the segments. Afterwards nothing else shows that lower offsets were assigned.
@@ -456,6 +361,7 @@ impl Log {
 
     /// Makes sure that no file on disk refers to records from `to` on.
     fn forget_tail(&mut self, to: Offset) -> Result<(), DiskError> {
+        self.retiring.finish()?;
         self.rewritten += 1;
         self.moving.cut(to);
         // The copies have the records that are removed here, not those that will follow.
@@ -607,6 +513,7 @@ impl Log {
 
     fn close_for_deletion(&mut self) {
         self.cancel_cleaning();
+        self.retiring.cancel();
         self.closed = Some(DELETED.into());
         self.cancel_sync();
         for kind in Checkpoint::ALL {

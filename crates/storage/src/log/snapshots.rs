@@ -1,4 +1,4 @@
-//! Makes a producer snapshot again that was lost, without the log's lock.
+//! Makes a producer snapshot again that is lost or damaged, without the log's lock.
 //!
 //! Once the first records of a transaction are only in the remote store, the snapshot alone says where it began. So a
 //! tiered log needs one for each copy, and for its first segment on the disk.
@@ -52,6 +52,15 @@ pub(super) fn replay(
             marker = Marker::of(&batch);
         }
         aborted.extend(producers.apply(&found.header, marker));
+    }
+}
+
+/// The content of the snapshot for the segment that begins at `base`; `None` if it is lost or damaged.
+pub(super) fn read(shared: &Shared, dir: &Path, base: Offset) -> Result<Option<Vec<u8>>, DiskError> {
+    match read_file(&*shared.disk, &Kind::Snapshot.path(dir, base), SMALL_FILE_MAX) {
+        Ok(bytes) => Ok(ProducerStates::from_snapshot(&bytes).is_ok().then_some(bytes)),
+        Err(error) if error.is_missing() => Ok(None),
+        Err(error) => Err(error),
     }
 }
 

@@ -20,6 +20,7 @@ mod model;
 mod open_files;
 mod recovery;
 mod retention;
+mod segment_ends;
 mod tiers;
 mod transactions;
 mod truncation;
@@ -104,6 +105,10 @@ impl Node {
     fn files(&self) -> Vec<String> {
         self.disk.list(&self.root.join("orders-0")).unwrap().into_iter().map(|entry| entry.name).collect()
     }
+}
+
+fn unlink(node: &Node, is_gone: impl Fn(&str) -> bool) {
+    node.files().iter().filter(|name| is_gone(name)).for_each(|name| node.disk.unlink(&node.path(name)).unwrap());
 }
 
 fn batch_at(timestamps: &[i64]) -> Vec<u8> {

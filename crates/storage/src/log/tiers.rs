@@ -138,13 +138,14 @@ impl SealedSegment {
     }
 
     /// The producers at the end of the segment, as a `.snapshot` file. Logs from before Kafka 2.8 lack some of these
-    /// files. Then the state is built from the batches.
+    /// files, and one may be damaged. Then the state is built from the batches.
     ///
     /// # Errors
     /// The disk failed.
     pub fn producers(&self) -> Result<Vec<u8>, DiskError> {
         let end = self.info.offsets.end;
-        if let Some(snapshot) = self.read(Kind::Snapshot, end)? {
+        let is_whole = |bytes: &Vec<u8>| ProducerStates::from_snapshot(bytes).is_ok();
+        if let Some(snapshot) = self.read(Kind::Snapshot, end)?.filter(is_whole) {
             return Ok(snapshot);
         }
         let snapshot = snapshots::rebuild(&self.shared, &self.dir, end)?;

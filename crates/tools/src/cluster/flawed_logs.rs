@@ -24,8 +24,13 @@ pub(crate) async fn of_broker(admin: &Admin, id: BrokerId) -> (Vec<TopicPartitio
         return (Vec::new(), true);
     };
     let own = || findings.iter().filter(|found| found.node == id.0);
-    let is_cut = own().any(|found| found.more_flawed_logs > 0 || !found.lost_dirs.is_empty());
-    (own().flat_map(|found| &found.flawed_logs).map(name).collect(), is_cut)
+    let may_be_more = own().next().is_none() || own().any(|found| is_cut(found) || found.has_unchecked_logs);
+    (own().flat_map(|found| &found.flawed_logs).map(name).collect(), may_be_more)
+}
+
+/// Whether the node knows of more flawed logs than it names.
+fn is_cut(found: &Findings) -> bool {
+    found.more_flawed_logs > 0 || !found.lost_dirs.is_empty()
 }
 
 fn name(log: &FlawedLog) -> TopicPartition {
@@ -37,6 +42,8 @@ fn name(log: &FlawedLog) -> TopicPartition {
 enum Case {
     /// No replica in sync is intact. The advice has the offsets of this log, so each is a problem of its own.
     Only(usize),
+    /// This broker may have the records, but has not checked its logs yet.
+    Unchecked(BrokerId),
     /// This broker has the records, but a new copy could come from another flawed replica. Also a problem for each log.
     Misled(usize, BrokerId),
     /// Another replica in sync has the records.
@@ -54,11 +61,10 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
                 continue;
             };
             let partition = &snapshot.topics[topic].partitions[index];
-            let is_whole = |found: &Findings| {
-                let is_listed = found.flawed_logs.iter().any(|other| name(other) == name(log));
-                !is_listed && found.more_flawed_logs == 0 && found.lost_dirs.is_empty()
-            };
-            let is_intact = |other: &BrokerId| findings.get(other).is_some_and(is_whole);
+            let is_whole =
+                |found: &&Findings| !is_cut(found) && !found.flawed_logs.iter().any(|other| name(other) == name(log));
+            let is_unchecked = |id: &BrokerId| findings.get(id).filter(is_whole).map(|it| it.has_unchecked_logs);
+            let is_intact = |other: &BrokerId| is_unchecked(other) == Some(false);
             let is_led_well = partition.leader.iter().chain(partition.replicas.first()).all(is_intact);
             // A replica that is behind may never catch up with this leader, and `can-stop` would wait for it.
             let holds_up = partition.leader == Some(*id) && partition.isr.len() < partition.replicas.len();
@@ -67,18 +73,26 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             let case = match partition.isr.iter().copied().filter(is_intact).min_by_key(|id| new.contains(id)) {
                 Some(_) if is_alone || is_led_well => Case::Copied,
                 Some(intact) => Case::Misled(at, intact),
-                None => Case::Only(at),
+                None => match partition.isr.iter().find(|other| is_unchecked(other) == Some(true)) {
+                    Some(other) => Case::Unchecked(*other),
+                    None => Case::Only(at),
+                },
             };
             cases.entry((case, *id)).or_default().push((log, partition));
         }
     }
     let problem = |(&(case, id), logs): (_, &Vec<_>)| {
-        let only_ones = cases.iter().filter(|((case, other), _)| *other == id && matches!(case, Case::Only(_)));
-        let only_ones = only_ones.map(|(_, logs)| name(logs[0].0)).collect::<Vec<_>>();
+        let is_only = |case: &Case| matches!(case, Case::Only(_) | Case::Unchecked(_));
+        let only_ones = cases.iter().filter(|((case, other), _)| *other == id && is_only(case));
+        let only_ones = only_ones.flat_map(|(_, logs)| logs).map(|(log, _)| name(log)).collect::<Vec<_>>();
         let is_cut = findings.get(&id).is_some_and(|found| found.more_flawed_logs > 0);
         let helps = match case {
             Case::Copied => copy_again(id, &only_ones, is_cut),
             Case::Misled(_, intact) => let_lead(snapshot, intact, logs[0]),
+            Case::Unchecked(other) => format!(
+                "leave the broker running, and look again in a moment: broker {other} may have these records, but is \
+                 still checking its logs. If that lasts, its server log says why"
+            ),
             Case::Only(_) => without_copy(snapshot, id, logs[0]),
         };
         problem(id, logs, is_cut, helps)

@@ -131,7 +131,12 @@ impl Log {
     ) -> Result<Option<(Offset, ProducerStates)>, DiskError> {
         for &offset in snapshots.iter().rev().filter(|offset| **offset <= until) {
             let path = Kind::Snapshot.path(&self.dir, offset);
-            match ProducerStates::from_snapshot(&read_file(&*self.shared.disk, &path, SMALL_FILE_MAX)?) {
+            let bytes = match read_file(&*self.shared.disk, &path, SMALL_FILE_MAX) {
+                // Retention has renamed it since it was listed.
+                Err(error) if error.is_missing() => continue,
+                read => read?,
+            };
+            match ProducerStates::from_snapshot(&bytes) {
                 Ok(states) => return Ok(Some((offset, states))),
                 Err(error) if bugs::on("snapshot-must-be-good") => {
                     return Err(DiskError::new("read", &path, std::io::Error::other(error)));

@@ -32,6 +32,31 @@ fn old_segments_go_and_only_below_the_high_watermark() {
 }
 
 #[test]
+fn a_late_rename_spares_new_segments_with_the_old_names() {
+    for how in ["truncated", "begun again", "deleted"] {
+        let mut node = Node::new(&FaultDisk::new(1));
+        let config = LogConfig { segment_bytes: 1, ..LogConfig::default() };
+        let mut log = node.open(config);
+        (0..3).for_each(|_| _ = append(&mut log, &batch(1)).unwrap());
+        sync(&mut log, SyncScope::Records);
+        log.advance_start(Offset(2)).unwrap();
+        let retired = log.retire_segments(NOW, log.end()).unwrap().unwrap();
+        match how {
+            "truncated" => log.truncate_to(Offset::ZERO).unwrap(),
+            "begun again" => log.truncate_fully(Offset::ZERO, NOW).unwrap(),
+            _ => {
+                log.delete(Uuid::ONE).unwrap().unwrap().remove().unwrap();
+                log = node.dir.as_ref().unwrap().open_log(&partition(), Uuid([8; 16]), config, NOW).unwrap().0;
+            }
+        }
+        assert_eq!(offsets(append(&mut log, &batch(2))), (0, 2), "{how}");
+        retired.rename().unwrap();
+        retired.remove().unwrap();
+        assert_eq!(node.file("00000000000000000000.log").len(), batch(2).len(), "{how}");
+    }
+}
+
+#[test]
 fn segments_beyond_the_size_go_as_long_as_enough_is_left() {
     let mut node = Node::new(&FaultDisk::new(1));
     let size = batch(1).len() as i64;

@@ -182,10 +182,6 @@ fn an_abort_behind_damage_in_a_restored_segment_is_found() {
     assert!(matches!(log.aborted_between(Offset(0), Offset(1)), Err(ReadError::Damaged(_))));
 }
 
-fn unlink(node: &Node, is_gone: impl Fn(&str) -> bool) {
-    node.files().iter().filter(|name| is_gone(name)).for_each(|name| node.disk.unlink(&node.path(name)).unwrap());
-}
-
 /// One batch for each offset: a producer's record (`r`), commit (`c`) or abort (`a`), or a plain record (`-`).
 const SCRIPT: [(char, i64); 16] = [
     ('-', 0),
@@ -322,21 +318,25 @@ fn the_segment_before_a_deleted_one_is_not_copied_as_if_it_had_its_records() {
 
 #[test]
 fn restored_segments_know_their_open_transactions_in_their_copies_and_once_earlier_ones_have_left() {
-    for first in 1..SCRIPT.len() as i64 - 1 {
+    let left_of_snapshot = [None, Some(&b""[..]), Some(&[0; 10])];
+    for (first, left) in (1..SCRIPT.len() as i64 - 1).flat_map(|first| left_of_snapshot.map(|left| (first, left))) {
         let disk = FaultDisk::new(1);
         let mut node = scripted(&disk, super::tiers::tiered());
-        let snapshot = node.file(&format!("{first:020}.snapshot"));
+        let name = format!("{first:020}.snapshot");
+        let (snapshot, path) = (node.file(&name), node.path(&name));
+        let lose = || left.map_or_else(|| disk.unlink(&path), |left| write_file(&disk, &path, left).map(drop)).unwrap();
         let log = node.open(super::tiers::tiered());
         let mut aborted = log.aborted_between(Offset(0), log.end()).unwrap();
         aborted.retain(|entry| entry.last_offset.0 >= first);
         node.stop(log);
-        unlink(&node, |name| name.ends_with("index") || name.ends_with(".snapshot"));
+        unlink(&node, |other| other.ends_with("index") || other.ends_with(".snapshot") && other != name);
+        lose();
 
         let mut log = node.open(super::tiers::tiered());
         log.set_copied(Offset(first - 1));
         assert_eq!(log.next_to_copy(log.end(), NOW).unwrap().unwrap().producers().unwrap(), snapshot, "at {first}");
         // A follower makes no copies.
-        unlink(&node, |name| name == format!("{first:020}.snapshot"));
+        lose();
         log.set_copied(Offset(first));
         log.set_found(Offset(first));
         log.retire_segments(NOW, log.end()).unwrap().unwrap().rename().unwrap();

@@ -323,3 +323,21 @@ fn inodes_are_not_shown_as_bytes() {
     let why = problems(&snapshot)[0].why.to_string();
     assert!(why.starts_with("/data on broker 1 has 3 free inodes left") && !why.contains("KiB"), "{why}");
 }
+
+#[test]
+fn records_are_neither_given_up_nor_copied_again_while_their_other_replica_is_unchecked() {
+    let helps = |topic: &str, of_other: &str| {
+        let mut snapshot = snapshot(&[], &[(topic, &[(2, &[1, 2])])]);
+        for line in [format!("findings\t1\t0\tdamaged {topic} 0 5 9"), format!("findings\t2\t0{of_other}")] {
+            let found = tls::findings::Findings::parse(&line).unwrap();
+            snapshot.brokers.findings.insert(BrokerId(found.node), found);
+        }
+        problems(&snapshot).into_iter().find(|problem| problem.kind == Kind::RecordsDamaged).unwrap().helps.to_string()
+    };
+    assert!(helps("t", "").contains("replicas are intact"));
+    let unchecked = helps("t", "\tunchecked logs");
+    assert!(unchecked.contains("broker 2 may have these records") && !unchecked.contains('`'), "{unchecked}");
+    assert!(helps("t", "\tdamaged t 0 5 9\tunchecked logs").contains("topic trim"));
+    let internal = helps("__consumer_offsets", "\tdamaged __consumer_offsets 0 5 9");
+    assert!(internal.contains("No command gives these records up") && !internal.contains("topic trim"), "{internal}");
+}

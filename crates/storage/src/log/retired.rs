@@ -1,0 +1,166 @@
+//! Removes the files of segments that no longer belong to a log.
+//!
+//! They are first renamed to `*.deleted`, and deleted a while later, so that readers can finish. Both happen without
+//! the log's lock. A rename goes by name, so the log has to [finish](Retiring::finish) or [cancel](Retiring::cancel) it
+//! before these names can be used again: by a log that begins again at a lower offset, or by a new topic.
+//!
+//! A rename may need a block for the directory. If the disk has none, not even in the reserve, the files are deleted at
+//! once. Readers that have them open can still finish.
+//!
+//! Source: Kafka `LocalLog.deleteSegmentFiles`.
+
+use std::{
+    path::PathBuf,
+    sync::{Arc, Weak},
+};
+
+use parking_lot::Mutex;
+use protocol::{bugs, types::Offset};
+
+use super::{DiskError, Log, snapshots};
+use crate::{
+    checkpoint::Checkpoint,
+    disk::{Disk, pass_missing, wait_in_shortage},
+    log_dir::is_metadata,
+    names::Kind,
+    shared::Shared,
+};
+
+/// Segments that no longer belong to the log, but whose files still exist.
+#[derive(Debug)]
+#[must_use = "the files stay until they are removed"]
+pub struct RetiredSegments {
+    files: Arc<Files>,
+    /// How long to wait between [`rename`](Self::rename) and [`remove`](Self::remove): `file.delete.delay.ms`.
+    pub delay_ms: u64,
+}
+
+#[derive(Debug)]
+struct Files {
+    shared: Arc<Shared>,
+    dir: PathBuf,
+    bases: Vec<Offset>,
+    /// The first segment that is left, if the log is tiered. Its start is below that, and only a checkpoint knows it.
+    tiered_from: Option<Offset>,
+    /// Whether the log's [mark](super::lost_start) has to be on disk first.
+    is_marked: bool,
+    /// Whether they are renamed, or must not be any more. It is locked during the rename.
+    is_settled: Mutex<bool>,
+}
+
+/// The files that a log has retired last.
+#[derive(Debug, Default)]
+pub(super) struct Retiring(Weak<Files>);
+
+impl Retiring {
+    /// Renames them now, unless that is done.
+    pub(super) fn finish(&self) -> Result<(), DiskError> {
+        self.0.upgrade().map_or(Ok(()), |files| files.rename())
+    }
+
+    /// Makes sure that nothing is renamed from now on.
+    pub(super) fn cancel(&self) {
+        if let Some(files) = self.0.upgrade() {
+            *files.is_settled.lock() = true;
+        }
+    }
+}
+
+impl Log {
+    /// Hands over the files of its oldest segments.
+    pub(super) fn retire_files(&mut self, bases: Vec<Offset>, tiered_from: Option<Offset>) -> RetiredSegments {
+        let files = Files::new(self.shared.clone(), self.dir.clone(), bases);
+        let files = Arc::new(Files { tiered_from, is_marked: !is_metadata(&self.partition), ..files });
+        self.retiring = Retiring(Arc::downgrade(&files));
+        RetiredSegments { files, delay_ms: self.config.file_delete_delay_ms }
+    }
+}
+
+impl RetiredSegments {
+    pub(crate) fn new(shared: Arc<Shared>, dir: PathBuf, bases: Vec<Offset>, delay_ms: u64) -> Self {
+        Self { files: Arc::new(Files::new(shared, dir, bases)), delay_ms }
+    }
+
+    /// The number of segments.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.files.bases.len()
+    }
+
+    /// Renames the files to `*.deleted`. The new names survive a power cut, and a restart then deletes the files.
+    ///
+    /// # Errors
+    /// The disk failed. Missing files are ignored.
+    pub fn rename(&self) -> Result<(), DiskError> {
+        self.files.rename()
+    }
+
+    /// Deletes the renamed files.
+    ///
+    /// # Errors
+    /// The disk failed. Missing files are ignored.
+    pub fn remove(self) -> Result<(), DiskError> {
+        self.remove_gently(&|| false)
+    }
+
+    /// Like [`remove`](Self::remove), but frees each file bit by bit as long as there is time for that.
+    ///
+    /// # Errors
+    /// The disk failed. Missing files are ignored.
+    pub fn remove_gently(self, has_time: &dyn Fn() -> bool) -> Result<(), DiskError> {
+        self.files.each(|disk, path, deleted| {
+            let path = if bugs::on("removes-reused-name") { &path } else { &deleted };
+            if has_time() { disk.unlink_large(path) } else { disk.unlink(path) }
+        })
+    }
+}
+
+impl Files {
+    fn new(shared: Arc<Shared>, dir: PathBuf, bases: Vec<Offset>) -> Self {
+        Self { shared, dir, bases, tiered_from: None, is_marked: false, is_settled: Mutex::new(false) }
+    }
+
+    fn rename(&self) -> Result<(), DiskError> {
+        let mut is_settled = self.is_settled.lock();
+        if *is_settled {
+            return Ok(());
+        }
+        // The log has forgotten these segments, so nobody would try again.
+        let _waiting = wait_in_shortage();
+        if let Some(first) = self.tiered_from {
+            // Segments that cannot be read have to go, too.
+            if snapshots::read(&self.shared, &self.dir, first).is_ok_and(|snapshot| snapshot.is_none())
+                && let Ok(snapshot) = snapshots::rebuild(&self.shared, &self.dir, first)
+            {
+                snapshots::save(&self.shared, &self.dir, first, &snapshot)?;
+            }
+            match self.shared.save(Checkpoint::LogStart) {
+                // A restart then finds an earlier start, in the old file or in the leader epochs.
+                Err(error) if error.is_full() => {}
+                saved => saved?,
+            }
+        }
+        if self.is_marked {
+            pass_missing(self.shared.disk.sync_dir(&self.dir))?;
+        }
+        self.each(|disk, path, deleted| match self.shared.with_reserve(|| disk.rename(&path, &deleted)) {
+            Err(error) if error.is_full() => disk.unlink(&path),
+            renamed => renamed,
+        })?;
+        pass_missing(self.shared.disk.sync_dir(&self.dir))?;
+        *is_settled = true;
+        Ok(())
+    }
+
+    fn each(&self, act: impl Fn(&dyn Disk, PathBuf, PathBuf) -> Result<(), DiskError>) -> Result<(), DiskError> {
+        for &base in &self.bases {
+            for kind in Kind::ALL {
+                let path = kind.path(&self.dir, base);
+                let mut deleted = path.clone().into_os_string();
+                deleted.push(".deleted");
+                pass_missing(act(&*self.shared.disk, path, deleted.into()))?;
+            }
+        }
+        Ok(())
+    }
+}
