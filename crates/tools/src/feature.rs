@@ -101,8 +101,11 @@ impl FeaturePlan {
                 return rejected(format!("{name} is named twice"));
             }
             if to != from && (to < from) != is_downgrade {
-                let (at, command) = (show_level(name, from), if is_downgrade { "upgrade" } else { "downgrade" });
-                return rejected(format!("{name} is at level {at}; use `milena feature {command} {name}={to}`"));
+                let helps = match is_downgrade {
+                    true => format!("use `milena feature upgrade {name}={to}`"),
+                    false => format!("`milena feature downgrade {name}={to}` lowers it, unless that is unsafe"),
+                };
+                return rejected(format!("{name} is at level {}; {helps}", show_level(name, from)));
             }
             updates.push(Update { name: name.clone(), from, to });
         }

@@ -291,6 +291,9 @@ pub(crate) async fn run(context: &mut Context, command: &Consume) -> Result<()> 
         (_, Some(max)) => {
             time_is_up(&format!("after {} of {}", text::count(printed), text::counted(max as i64, "record")))
         }
+        _ if !run.is_reading && command.group.is_none() => {
+            time_is_up("while it waited for partitions; `milena cluster describe` shows whether their leaders answer")
+        }
         _ if !run.is_reading => time_is_up("while it waited for partitions"),
         _ if !command.follow => time_is_up(&format!("before the end, after {}", text::counted(printed, "record"))),
         _ => Ok(()),

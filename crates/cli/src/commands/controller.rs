@@ -133,7 +133,7 @@ fn tolerance(plan: &VoterPlan) -> String {
     match (plan.voters.len(), plan.voters.len().saturating_sub(1) / 2) {
         (1, _) => "The quorum stops whenever that node is down.".to_owned(),
         (_, 0) => "The quorum stops whenever one of them is down.".to_owned(),
-        (_, spare) => format!("The quorum can do without {spare} of them."),
+        (_, spare) => format!("The quorum can do without {spare} of them, including any that are down now."),
     }
 }
 

@@ -51,7 +51,8 @@ const LAST_FLUSH: Duration = Duration::from_secs(2);
   echo 'hello' | milena produce orders
   echo 'paid' | milena produce orders --key order-1
   milena produce orders --delete order-1
-  milena consume orders -o json | milena produce copy --input json
+  milena consume orders -o json --isolation read_committed > orders.json
+  milena produce copy orders.json --input json
   milena produce orders --key-separator '\\t' < orders.tsv
   milena produce orders lines.txt --compression zstd --header source=import
   milena produce orders lines.txt --transactional-id import
@@ -81,6 +82,9 @@ pub(crate) struct Produce {
     #[arg(short = 'Z', long)]
     tombstone: bool,
     /// Write a null value for this key, which deletes it from a compacted topic, and read no input; may be repeated
+    ///
+    /// The record goes to the partition that Java clients choose for the key. If kcat or another client of librdkafka
+    /// has written the key, name its partition with --partition.
     #[arg(long, value_name = "KEY", conflicts_with_all = ["file", "key", "key_separator", "tombstone"])]
     #[arg(conflicts_with_all = ["input", "keep_partitions", "skip", "as_is"])]
     delete: Vec<String>,
@@ -345,6 +349,12 @@ impl Produce {
     /// Whether its user may expect a tombstone for the key without any input.
     fn may_mean_delete(&self) -> bool {
         self.tombstone && self.key.is_some()
+    }
+
+    /// Whether another program writes its lines, which may come in another order next time.
+    fn reads_a_pipe(&self) -> bool {
+        let path = self.file.as_deref().filter(|path| path.as_os_str() != "-").unwrap_or("/dev/stdin".as_ref());
+        self.delete.is_empty() && !path.is_file()
     }
 }
 

@@ -64,6 +64,8 @@ fn of_drain(refusal: &Refusal) -> String {
         Refusal::NoRoom { .. } => {
             "Start another broker first, or delete old records with `milena topic trim TOPIC --before TIME`.".to_owned()
         }
+        // Another replica may have most of the records.
+        Refusal::Offline { only_on: None, .. } => "`milena cluster describe` says what helps.".to_owned(),
         Refusal::Offline { partition, .. } => format!(
             "Start that broker. If it is lost, `milena topic delete {}` gives up the whole topic.",
             operands(&[&partition.topic])

@@ -43,8 +43,8 @@ pub enum Refusal {
     Offline {
         /// The partition.
         partition: TopicPartition,
-        /// The brokers that have all its records.
-        only_on: Vec<BrokerId>,
+        /// Its broker, if it has only one replica.
+        only_on: Option<BrokerId>,
     },
     /// A partition has another replica on a cordoned broker, so Kafka would refuse to move it.
     AlsoCordoned {
@@ -77,13 +77,10 @@ impl fmt::Display for Refusal {
                 let (s, have) = if brokers.len() == 1 { ("", "has") } else { ("s", "have") };
                 write!(f, "broker{s} {} {have} room for {fits:.1} of {all:.1} {unit}", list(brokers))
             }
-            Self::Offline { partition, only_on } => {
-                write!(
-                    f,
-                    "{partition} has no leader to copy from: all its records are only on broker {}",
-                    list(only_on)
-                )
+            Self::Offline { partition, only_on: Some(id) } => {
+                write!(f, "{partition} has no leader to copy from: all its records are only on broker {id}")
             }
+            Self::Offline { partition, only_on: None } => write!(f, "{partition} has no leader to copy from"),
             Self::AlsoCordoned { partition, broker } => {
                 write!(f, "{partition} also has a replica on broker {broker}, which is cordoned, so it cannot be moved")
             }
@@ -174,8 +171,8 @@ pub fn drain(cluster: &Cluster) -> Result<Plan, Refusal> {
     let (mut topics, mut replicas, mut bytes) = (SortedSet::new(), 0, 0);
     for (name, partition) in cluster.leaving().filter(|(_, partition)| !partition.stays) {
         if partition.leader.is_none() {
-            let known = if partition.in_sync.is_empty() { &partition.replicas } else { &partition.in_sync };
-            return Err(Refusal::Offline { partition: name.clone(), only_on: known.clone() });
+            let only_on = partition.replicas.first().copied().filter(|_| partition.replicas.len() == 1);
+            return Err(Refusal::Offline { partition: name.clone(), only_on });
         }
         if let Some(&broker) = partition.replicas.iter().find(|id| cluster.role(**id) == Some(Role::Cordoned)) {
             return Err(Refusal::AlsoCordoned { partition: name.clone(), broker });

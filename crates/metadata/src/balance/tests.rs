@@ -321,6 +321,8 @@ fn what_cannot_be_emptied_is_refused_with_the_reason() {
     let mut offline = drained(3, vec![1, 2], 1);
     let partition = offline.partitions.values_mut().next().unwrap();
     (partition.leader, partition.in_sync) = (None, vec![BrokerId(1)]);
+    assert_eq!(refused(&offline), "t-0 has no leader to copy from");
+    offline.partitions.values_mut().next().unwrap().replicas.truncate(1);
     assert_eq!(refused(&offline), "t-0 has no leader to copy from: all its records are only on broker 1");
 
     let mut cordoned = drained(3, vec![1, 2], 1);

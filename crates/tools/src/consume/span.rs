@@ -86,6 +86,8 @@ fn range(start: &str, end: &str) -> Option<(Start, Option<End>)> {
         }
         // As in rpk, one `@` counts for both ends.
         _ if is_time && end != "end" => End(OffsetSpec::Timestamp(instant::parse(end).ok()?)),
+        // It would look like a length.
+        _ if end.starts_with('+') => return None,
         _ => end.parse().ok()?,
     };
     Some((start, Some(end)))
@@ -117,7 +119,7 @@ mod tests {
         assert_eq!("-10".parse(), Ok(Start::Last(10)));
         assert_eq!("@1604188800".parse(), at(OffsetSpec::Timestamp(Timestamp(1_604_188_800_000))));
         assert_eq!("@1970-01-01".parse(), at(OffsetSpec::Timestamp(Timestamp(0))));
-        for text in ["", "-", "-0", "@", "@soon", "@5", "1x", "9223372036854775808"] {
+        for text in ["", "-", "-0", "@", "@soon", "@5", "1x", "2:+5", "9223372036854775808"] {
             assert!(text.parse::<Span>().is_err(), "{text}");
         }
     }

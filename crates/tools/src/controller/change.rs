@@ -173,10 +173,13 @@ async fn check_majority(admin: &Admin, id: BrokerId) -> Result<(), OperationErro
         if !retry.again().await {
             let ids = silent.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
             let (nodes, are, them) = if silent.len() == 1 { ("node", "is", "it") } else { ("nodes", "are", "them") };
-            return Err(OperationError::Rejected(format!(
-                "without node {id}, the voters would have no majority, because {nodes} {ids} {are} down; start or \
-                 remove {them} first"
-            )));
+            let has_new_disk = |one: &&QuorumReplica| silent.contains(&one.id) && one.last_fetch.0 >= began;
+            let why = match now.observers.iter().find(has_new_disk) {
+                Some(one) => format!("node {} runs with a new disk; `milena cluster describe` says what helps", one.id),
+                None => format!("{nodes} {ids} {are} down; start or remove {them} first"),
+            };
+            let refusal = format!("without node {id}, the voters would have no majority, because {why}");
+            return Err(OperationError::Rejected(refusal));
         }
         now = quorum(admin).await?;
     }

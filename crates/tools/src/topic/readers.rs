@@ -37,6 +37,9 @@ impl Readers {
         for (done, listed) in all.items.iter().enumerate() {
             match offsets(admin, listed, topics).await {
                 Ok(Some(offsets)) => _ = readers.groups.insert(listed.id.clone(), offsets),
+                Ok(None) if is_rebalancing(listed) => {
+                    readers.unknown.push(format!("group '{}' is assigning its partitions", listed.id));
+                }
                 Ok(None) => {}
                 Err(AdminError::Refused(refusal)) => readers.unknown.push(format!("group '{}': {refusal}", listed.id)),
                 Err(error) if crate::failure::is_denied(&error) => readers.unknown.push(error.to_string()),
@@ -50,6 +53,12 @@ impl Readers {
         }
         readers
     }
+}
+
+/// Whether its members may get partitions that they do not have yet.
+fn is_rebalancing(group: &GroupListing) -> bool {
+    let is_settled = matches!(&*group.state, "" | "Empty" | "Stable" | "Dead");
+    !is_settled && matches!(&*group.protocol_type, "consumer" | "share" | "streams")
 }
 
 /// `None` if the group does not read these topics.

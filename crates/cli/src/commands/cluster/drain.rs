@@ -157,7 +157,8 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Drain) -
     let (have, it) = if ids.len() == 1 { ("has", "it") } else { ("have", "them") };
     context.out.line(format!("{brokers} {have} no partitions now."))?;
     let stop = if ids.iter().any(|id| survey.up.contains(id)) { format!("stop {it} and ") } else { String::new() };
-    context.out.advice(format!("To remove {it} for good, {stop}run `milena cluster remove {}`.", ids[0]))?;
+    let removals = ids.iter().map(|id| format!("`milena cluster remove {id}`")).collect::<Vec<_>>();
+    context.out.advice(format!("To remove {it} for good, {stop}run {}.", removals.join(" and ")))?;
     Ok(context
         .out
         .advice(format!("To use {it} again, run `milena cluster drain {} --undo`.", list.replace(',', " ")))?)

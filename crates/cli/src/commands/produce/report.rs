@@ -117,6 +117,10 @@ pub(super) fn failed(context: &mut Context, command: &Produce, import: &Import, 
     if command.file.is_none() && io::stdin().is_terminal() {
         return;
     }
+    if command.reads_a_pipe() && (bad_line.is_some() || !written.is_empty() || !unknown.is_empty()) {
+        lines.push("--skip needs the same lines in the same order. `milena consume` does not".to_owned());
+        lines.push("repeat its order if it reads several partitions.".to_owned());
+    }
     let again = "run the command again with the same input and --skip";
     match (unknown.is_empty(), written.is_empty()) {
         (true, true) => {}

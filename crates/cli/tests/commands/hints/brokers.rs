@@ -182,6 +182,17 @@ fn a_drain_that_cannot_copy_says_what_helps() {
 }
 
 #[test]
+fn a_drain_does_not_advise_to_delete_a_topic_that_has_another_replica() {
+    let (first, mut second) = two_nodes();
+    let (shell, mut third) = (&first.shell, broker(3, &first));
+    shell.soon("topic create orders --replica-assignment 2:3");
+    third.stop();
+    second.stop();
+    let said = shell.fails_with("cluster drain 2 --yes", "no leader to copy from");
+    assert!(!said.contains("topic delete") && said.contains("cluster describe"), "{said}");
+}
+
+#[test]
 fn a_drain_that_leaves_too_few_brokers_says_what_helps() {
     let (first, _second) = two_nodes();
     let shell = &first.shell;

@@ -95,8 +95,7 @@ fn a_voter_with_a_new_disk_is_replaced_and_one_that_is_gone_is_removed() {
     site.until(|| (1..=3).all(|id| site.log(id).contains("counts from now on")).then_some(()));
     lose_disk(&mut site, 3, "--no-initial-controllers");
     let problem = site.problem("controller_down", "Controller 3 does not count");
-    problem.follow_and_agree("controller remove");
-    problem.follow("controller add");
+    problem.follow_and_agree("controller add");
     site.recovers_from("controller_down");
     let voters = |site: &Site| Some(site.describe()?["quorum"]["voters"].as_array()?.len());
     site.until(|| voters(&site).filter(|count| *count == 3));

@@ -120,10 +120,7 @@ fn silent_voter(snapshot: &ClusterSnapshot, quorum: &Quorum, voter: &QuorumRepli
         (format!("controller {id} does not count in the quorum"), why, "free space on its disk".to_owned())
     } else if observes || is_broker(snapshot, id) {
         let helps = match observes && is_dynamic(snapshot) {
-            true => format!(
-                "replace the voter with its new disk: run `milena controller remove {id}`, and then `milena controller \
-                 add {id}`"
-            ),
+            true => format!("replace the voter with its new disk: `milena controller add {id}`"),
             false => "read its log. With a new disk, it counts once all other controllers run".to_owned(),
         };
         let why = "it runs, but the active controller does not see it fetch as a voter".to_owned();
