@@ -545,12 +545,17 @@ impl Partition {
         self.inner().log.has_unchecked_ends()
     }
 
-    /// Checks the end of the next segment that needs it, from the offset `from` on. Returns its base offset.
-    pub(super) fn check_next_end(&self, from: Offset) -> Result<Option<Offset>, storage::DiskError> {
-        let Some(mut check) = self.inner().log.end_check(from)? else { return Ok(None) };
-        check.run();
-        self.inner().log.end_checked(&check);
-        Ok(Some(check.base()))
+    /// Checks the end of the next segment that needs it, from the offset `from` on. Returns its base offset, and
+    /// whether it could be opened; `None` if there is none, or the partition is stalled.
+    pub(super) fn check_next_end(&self, from: Offset) -> Option<(Offset, Result<(), storage::DiskError>)> {
+        let (base, check) = self.try_inner(LockTimeout::Long)?.log.end_check(from)?;
+        let run = |mut check: storage::EndCheck| {
+            check.run();
+            if let Some(inner) = self.try_inner(LockTimeout::Long) {
+                inner.log.end_checked(&check);
+            }
+        };
+        Some((base, check.map(run)))
     }
 
     /// The producers that the log remembers. Those that have been silent for too long are forgotten first.
@@ -688,7 +693,7 @@ impl Partition {
             }
             State::Open(_) | State::Failed => return Some((Ok(None), Follows::default())),
         };
-        if !inner.log.try_cancel_sync() {
+        if !inner.log.try_cancel_renames() || !inner.log.try_cancel_sync() {
             return None;
         }
         let deleted = inner.log.delete(unique);

@@ -37,8 +37,11 @@ impl Replicas {
     /// Whether the logs were opened after the start, and the ends of all their segments are checked. This blocks.
     #[must_use]
     pub fn has_checked_ends(&self) -> bool {
-        let is_checked = |log: &Arc<Partition>| !log.is_stalled(LockTimeout::Long) && !log.has_unchecked_ends();
-        !self.is_opening() && self.topics.partitions().iter().all(is_checked)
+        let is_checked = |log: &Arc<Partition>| match log.is_open() {
+            true => !log.is_stalled(LockTimeout::Long) && !log.has_unchecked_ends(),
+            false => !log.needs_space(),
+        };
+        !self.is_opening() && self.topics.all_partitions().iter().all(is_checked)
     }
 
     fn is_opening(&self) -> bool {
@@ -58,13 +61,12 @@ impl Replicas {
         }
         let Some((weak, from)) = pass.left.pop() else { return false };
         let Some(partition) = weak.upgrade().filter(|partition| partition.is_open()) else { return true };
-        match partition.check_next_end(from) {
-            Ok(Some(base)) => pass.left.push((weak, base.plus(1))),
-            Ok(None) => {}
-            Err(error) if pass.told.insert(partition.key()) => {
-                tracing::warn!(?partition, %error, "cannot check a log at the moment; the node tries again");
-            }
-            Err(_) => {}
+        let Some((base, checked)) = partition.check_next_end(from) else { return true };
+        pass.left.push((weak, base.plus(1)));
+        if let Err(error) = checked
+            && pass.told.insert(partition.key())
+        {
+            tracing::warn!(?partition, %error, "cannot check a segment at the moment; the node tries again");
         }
         true
     }

@@ -67,6 +67,13 @@ impl Retiring {
 }
 
 impl Log {
+    /// Cancels the renames of retention, unless they are running. Returns whether the log can be
+    /// [deleted](Self::delete) without waiting for them. It must not be used for anything else then.
+    pub fn try_cancel_renames(&mut self) -> bool {
+        let cancel = |files: Arc<Files>| files.is_settled.try_lock().map(|mut is_settled| *is_settled = true).is_some();
+        self.retiring.0.upgrade().is_none_or(cancel)
+    }
+
     /// Hands over the files of its oldest segments.
     pub(super) fn retire_files(&mut self, bases: Vec<Offset>, tiered_from: Option<Offset>) -> RetiredSegments {
         let files = Files::new(self.shared.clone(), self.dir.clone(), bases);

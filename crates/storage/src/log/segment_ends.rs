@@ -23,12 +23,6 @@ pub struct EndCheck {
 }
 
 impl EndCheck {
-    /// The base offset of the segment.
-    #[must_use]
-    pub fn base(&self) -> Offset {
-        self.scrub.known.base
-    }
-
     /// Reads the end of the segment, or all its headers if the index cannot be used.
     pub fn run(&mut self) {
         let Scrub { file, known, size, .. } = &self.scrub;
@@ -52,23 +46,14 @@ impl Log {
         segments.iter().filter(|segment| segment.has_unchecked_end())
     }
 
-    /// The check of the next segment that needs one, among those that begin at `from` or later.
-    ///
-    /// # Errors
-    /// Its file cannot be opened.
-    pub fn end_check(&self, from: Offset) -> Result<Option<EndCheck>, DiskError> {
-        for segment in self.unchecked_ends(from) {
-            let headers_only = segment.expected(Offset(i64::MAX));
-            match self.scrub_of(segment, headers_only, (0, segment.base)) {
-                Ok(scrub) => {
-                    return Ok(Some(EndCheck { disk: self.shared.disk.clone(), dir: self.dir.clone(), scrub }));
-                }
-                // It was deleted while the log is open, which a look at the directory shows.
-                Err(error) if error.is_missing() => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(None)
+    /// The base offset of the next segment that needs a check, from `from` on. With it comes that check, or the reason
+    /// why its file cannot be opened.
+    #[must_use]
+    pub fn end_check(&self, from: Offset) -> Option<(Offset, Result<EndCheck, DiskError>)> {
+        let segment = self.unchecked_ends(from).next()?;
+        let headers_only = segment.expected(Offset(i64::MAX));
+        let check = |scrub| EndCheck { disk: self.shared.disk.clone(), dir: self.dir.clone(), scrub };
+        Some((segment.base, self.scrub_of(segment, headers_only, (0, segment.base)).map(check)))
     }
 
     /// Takes the result of a check, unless the log was rewritten meanwhile.

@@ -18,14 +18,22 @@ use crate::human;
 /// How many logs a problem names.
 const NAMED_MAX: usize = 3;
 
-/// The partitions whose logs on a broker are flawed, as far as it says, and whether there may be more.
-pub(crate) async fn of_broker(admin: &Admin, id: BrokerId) -> (Vec<TopicPartition>, bool) {
+pub(crate) const SEE_DESCRIBE: &str = "`milena cluster describe` says more";
+
+/// The partitions whose logs on a broker are flawed, as far as it says, and why there may be more.
+pub(crate) async fn of_broker(admin: &Admin, id: BrokerId) -> (Vec<TopicPartition>, Option<String>) {
     let Ok(Ok(Troubles { findings, .. })) = timeout(ANSWER_TIMEOUT, Troubles::of(admin, id)).await else {
-        return (Vec::new(), true);
+        return (Vec::new(), Some(format!("broker {id} has not said whether its logs are intact")));
     };
-    let own = || findings.iter().filter(|found| found.node == id.0);
-    let may_be_more = own().next().is_none() || own().any(|found| is_cut(found) || found.has_unchecked_logs);
-    (own().flat_map(|found| &found.flawed_logs).map(name).collect(), may_be_more)
+    let Some(found) = findings.iter().find(|found| found.node == id.0) else {
+        return (Vec::new(), Some(format!("broker {id} does not report whether its logs are intact")));
+    };
+    let doubt = match found.has_unchecked_logs {
+        _ if is_cut(found) => Some(SEE_DESCRIBE.to_owned()),
+        true => Some(format!("broker {id} is still checking its logs, so run this again in a moment")),
+        false => None,
+    };
+    (found.flawed_logs.iter().map(name).collect(), doubt)
 }
 
 /// Whether the node knows of more flawed logs than it names.
@@ -70,13 +78,12 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             let holds_up = partition.leader == Some(*id) && partition.isr.len() < partition.replicas.len();
             let is_alone = !holds_up && partition.isr.iter().all(|other| other == id || is_intact(other));
             let new = snapshot.brokers.moves_to(&log.topic, log.partition);
-            let case = match partition.isr.iter().copied().filter(is_intact).min_by_key(|id| new.contains(id)) {
-                Some(_) if is_alone || is_led_well => Case::Copied,
-                Some(intact) => Case::Misled(at, intact),
-                None => match partition.isr.iter().find(|other| is_unchecked(other) == Some(true)) {
-                    Some(other) => Case::Unchecked(*other),
-                    None => Case::Only(at),
-                },
+            let intact = partition.isr.iter().copied().filter(is_intact).min_by_key(|id| new.contains(id));
+            let case = match (intact, partition.isr.iter().find(|other| is_unchecked(other) == Some(true))) {
+                (Some(_), _) if is_alone || is_led_well => Case::Copied,
+                (_, Some(unchecked)) => Case::Unchecked(*unchecked),
+                (Some(intact), None) => Case::Misled(at, intact),
+                (None, None) => Case::Only(at),
             };
             cases.entry((case, *id)).or_default().push((log, partition));
         }

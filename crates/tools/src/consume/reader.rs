@@ -9,7 +9,7 @@ use client::{
     Cluster, Consumer,
     admin::OffsetSpec,
     cluster::Topic,
-    consumer::{ConsumeError, ConsumedRecord, ConsumerOptions, Filter},
+    consumer::{ConsumeError, ConsumedRecord, ConsumerOptions, Filter, Isolation},
 };
 use protocol::{
     sorted::{SortedMap, SortedSet},
@@ -19,7 +19,7 @@ use protocol::{
 use super::{
     End, LOOK_INTERVAL, POLL, ReadError, Span, Start, Topics, by_partition, has_reached, last, recreated, rewound,
 };
-use crate::{error::Usage, offsets::PartitionOffsets};
+use crate::{error::Usage, human, offsets::PartitionOffsets};
 
 /// What to read.
 #[derive(Debug)]
@@ -171,6 +171,8 @@ impl Reader {
             return Ok(());
         }
         let at = async |spec| self.consumer.locate(&all_at(&ready, spec)).await;
+        // First, or records that are written in between would seem to be held back.
+        let high_watermarks = self.high_watermarks(&ready).await?;
         let latest = at(OffsetSpec::Latest).await?;
         let mut ends = latest.clone();
         if let Some(End(spec)) = self.selection.span.end {
@@ -192,10 +194,31 @@ impl Reader {
             let holds = at(OffsetSpec::Earliest).await?[partition]..latest[partition];
             return Err(ConsumeError::OutOfRange { partition: partition.clone(), offset, holds }.into());
         }
+        let is_held = |(one, end): &(&TopicPartition, &Offset)| ends[*one] == latest[*one] && latest[*one] < **end;
+        let mut held = high_watermarks.iter().filter(is_held).map(|(partition, _)| partition);
+        if let Some(first) = held.next() {
+            let others = match held.count() {
+                0 => String::new(),
+                more => format!(", and those of {}", human::counted(more as i64, "other partition")),
+            };
+            self.warnings.push(format!(
+                "an open transaction holds back the records of {first} from offset {} on{others}",
+                latest[first]
+            ));
+        }
         starts.into_iter().for_each(|(partition, start)| self.consumer.seek(partition, start));
         self.ends.extend(ends);
         self.unplanned.retain(|partition| !ready.contains(partition));
         Ok(())
+    }
+
+    /// Where the partitions end, if an open transaction may end the reading earlier.
+    async fn high_watermarks(&self, partitions: &SortedSet<TopicPartition>) -> Result<PartitionOffsets, ConsumeError> {
+        if self.selection.follows || self.options.isolation == Isolation::ReadUncommitted {
+            return Ok(PartitionOffsets::new());
+        }
+        let options = ConsumerOptions { isolation: Isolation::ReadUncommitted, ..self.options.clone() };
+        Consumer::new(self.cluster.clone(), options).locate(&all_at(partitions, OffsetSpec::Latest)).await
     }
 
     /// Reads new topics and partitions from their first record on, and forgets those that were deleted.

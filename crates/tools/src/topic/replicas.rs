@@ -73,7 +73,7 @@ impl ReplicasPlan {
                 return Err(rejected(why));
             }
         }
-        let (mut flawed, mut at_risk) = (SortedMap::new(), Vec::new());
+        let (mut flawed, mut at_risk) = (SortedMap::new(), SortedMap::<_, Vec<_>>::new());
         for (name, change) in plan.changes.iter().filter(|(_, it)| it.to.len() < it.from.len()) {
             for id in change.from.iter().filter(|id| cluster.brokers.get(id).is_some_and(|it| it.role != Role::Down)) {
                 if !flawed.contains_key(id) {
@@ -85,16 +85,20 @@ impl ReplicasPlan {
                 let why = format!("only replicas of {name} that lack records would stay");
                 return Err(rejected(format!("{why}; `milena cluster describe` says what helps")));
             }
-            if change.to.iter().all(|id| is_flawed(id) || flawed.get(id).is_some_and(|(_, is_cut)| *is_cut)) {
-                at_risk.push(name.partition);
+            let doubt = |id: &BrokerId| match is_flawed(id) {
+                true => Some(flawed_logs::SEE_DESCRIBE.to_owned()),
+                false => flawed.get(id)?.1.clone(),
+            };
+            if let Some(why) = change.to.iter().map(doubt).collect::<Option<Vec<_>>>().and_then(|mut all| all.pop()) {
+                at_risk.entry(why).or_default().push(name.partition);
             }
         }
         let mut warnings = warnings(cluster, name, &plan, min_isr);
-        if !at_risk.is_empty() {
+        for (why, at_risk) in &at_risk {
             warnings.push(format!(
                 "in partition {}, no replica that stays is known to be intact, so those that go may have the only copy \
-                 of some records; `milena cluster describe` says more",
-                human::ranges(&at_risk)
+                 of some records; {why}",
+                human::ranges(at_risk)
             ));
         }
         let election = match election(cluster, name, wanted) {

@@ -244,9 +244,12 @@ fn the_transaction_of_a_producer_that_is_gone_is_terminated() {
     producer.kill().unwrap();
     producer.wait().unwrap();
     site.produce("orders", "behind\n");
+    let warnings = || String::from_utf8(site.run("consume orders --isolation read_committed", "").stderr).unwrap();
+    assert!(warnings().contains("holds back the records of orders-0 from offset 0 on"), "{}", warnings());
     site.problem("transaction_open", "import; touch oops").follow("transaction terminate");
     site.recovers_from("transaction_open");
     site.until(|| (site.ok("consume orders --isolation read_committed") == "behind\n").then_some(()));
+    assert_eq!(warnings(), "");
     // The third offset is the marker.
     let said = site.ok("topic describe orders");
     assert!(said.contains("at most 3 records") && !said.contains("RECORDS"), "{said}");

@@ -14,7 +14,7 @@ fn stopped_log(disk: &FaultDisk) -> (Node, Vec<Offset>) {
 /// The damaged offsets once all ends are checked.
 fn checked(log: &Log) -> Vec<OffsetRange> {
     assert!(log.has_unchecked_ends());
-    while let Some(mut check) = log.end_check(Offset::ZERO).unwrap() {
+    while let Some((_, Ok(mut check))) = log.end_check(Offset::ZERO) {
         check.run();
         log.end_checked(&check);
     }
@@ -52,7 +52,7 @@ fn a_segment_that_was_cut_short_is_found_wherever_it_ends() {
 fn a_check_says_nothing_about_a_log_that_was_cut_meanwhile() {
     let (mut node, bases) = stopped_log(&FaultDisk::new(1));
     let mut log = node.open(small());
-    let mut check = log.end_check(bases[1]).unwrap().unwrap();
+    let mut check = log.end_check(bases[1]).unwrap().1.unwrap();
     log.truncate_to(bases[1].plus(3)).unwrap();
     check.run();
     (0..60).for_each(|_| _ = append(&mut log, &batch(1)).unwrap());
