@@ -361,7 +361,7 @@ impl Quorum {
     #[must_use]
     pub fn is_alone(&self) -> bool {
         let replica = self.replica.lock();
-        replica.raft.voters().is_only_voter(replica.raft.local())
+        replica.raft.voters().is_only_voter(replica.raft.local()) && !replica.raft.is_founding()
     }
 
     /// Whether this node has everything that was committed when it began to follow, or to lead.

@@ -29,7 +29,8 @@
 //! | any | Unattached | another node has a later epoch without a leader | its epoch |
 //! | any but Leader | Follower | another node names a leader of this epoch or a later one | its epoch |
 //!
-//! A single voter passes through all of these at once, because its own vote is the majority. An observer only follows.
+//! A single voter passes through all of these at once, because its own vote is the majority. But before its first
+//! election, it [asks whether the cluster exists](founding). An observer only follows.
 //! A removed voter remains a candidate until it knows that [its removal is committed](changing). A voter with an empty
 //! disk neither votes nor becomes a candidate until it has [heard from all others](recovering).
 //!
@@ -66,6 +67,7 @@ mod describe;
 mod error;
 mod exchange;
 mod following;
+mod founding;
 mod leading;
 mod recovering;
 mod step;
@@ -152,6 +154,7 @@ pub struct Raft {
     high_watermark: Option<Offset>,
     role: Role,
     recovery: Option<recovering::Recovery>,
+    founding: Option<founding::Founding>,
     /// The content of `quorum-state`.
     persisted: Option<ElectionState>,
     lines: Lines,
@@ -190,6 +193,7 @@ impl Raft {
             high_watermark: None,
             role: Role::Unattached { until: now.mono },
             recovery: config.is_recovering.then(recovering::Recovery::new),
+            founding: None,
             persisted: election,
             lines: Lines::default(),
             chance,
@@ -222,7 +226,9 @@ impl Raft {
             };
             raft.role = Role::Unattached { until };
         }
-        if !matches!(raft.role, Role::Candidate(_) | Role::Leader(_)) && raft.is_sole_voter() {
+        raft.begin_founding(now, effects);
+        let is_standing = matches!(raft.role, Role::Candidate(_) | Role::Leader(_));
+        if !is_standing && raft.is_sole_voter() && !raft.is_founding() {
             raft.become_prospective(now, effects);
         }
         raft.go_on(now, effects);
@@ -256,6 +262,7 @@ impl Raft {
             Input::Cleaned { start } => self.log.on_cleaned(start),
             Input::Asked { token, request } => self.asked(now, token, request, effects),
             Input::Answered { id, response } => {
+                self.founding_answered(id, Some(response.epoch), effects);
                 if let Some(peer) = self.lines.answered(id) {
                     self.answered(now, peer, response, effects);
                 } else if let Some(peer) = self.end_probe(now, id) {
@@ -263,12 +270,14 @@ impl Raft {
                 }
             }
             Input::Unanswered { id } => {
+                self.founding_answered(id, None, effects);
                 self.end_probe(now, id);
                 if let Some(peer) = self.lines.answered(id) {
                     self.lines.pause(peer, now.mono.plus_ms(self.config.timers.retry_backoff_ms));
                 }
             }
             Input::Refused { id } => {
+                self.founding_answered(id, None, effects);
                 self.end_probe(now, id);
                 if let Some(peer) = self.lines.answered(id) {
                     self.lines.pause(peer, now.mono.plus_ms(self.config.timers.retry_backoff_ms));
@@ -287,6 +296,10 @@ impl Raft {
 
     /// Does what the time and the role require, such as starting an election or sending requests.
     fn go_on(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        self.end_founding(now);
+        if self.is_founding() {
+            return;
+        }
         self.end_recovery(effects);
         self.probe(now, effects);
         // Some roles end at once, for example all those of a single voter. Each iteration is one row of the table.
@@ -328,6 +341,9 @@ impl Raft {
     /// When to send [`Input::Timeout`] if nothing happens before.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Monotonic> {
+        if let Some(founding) = &self.founding {
+            return founding.timeout();
+        }
         let role = match &self.role {
             Role::Unattached { until } => self.may_stand().then_some(*until),
             Role::Prospective(nominee) => Some(nominee.until),

@@ -29,6 +29,9 @@ pub struct ReplicaKey {
 }
 
 impl ReplicaKey {
+    /// A leader answers its fetches, and keeps no record of them.
+    pub const ANONYMOUS: Self = Self { id: BrokerId(-1), directory_id: None };
+
     /// From protocol fields where the zero id means "no directory".
     #[must_use]
     pub fn new(id: BrokerId, directory_id: Uuid) -> Self {

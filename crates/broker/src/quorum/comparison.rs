@@ -1,15 +1,18 @@
-//! Keeps a broker from continuing its metadata log with that of another quorum.
+//! Keeps a node from continuing its metadata log with that of another quorum.
 //!
 //! Raft compares two logs by offsets and epochs alone. If all controllers lose their disks and are formatted with the
-//! same cluster id, they count both from the beginning again. A broker with the old log would append the new records to
-//! it, and serve a mixture of topics, users and ACLs.
+//! same cluster id, they count both from the beginning again. So does one that is formatted with `--standalone` while
+//! the others are down. A node with the old log would append the new records to it, and serve a mixture of topics,
+//! users and ACLs.
 //!
-//! So after a start, and after a request without an answer, a node that is only a broker first fetches its own last
-//! batch again. In the same epoch, that must be the same batch. If a snapshot has replaced it on either node, nothing
-//! is compared. Controllers need no such check: an empty one [recovers](raft::Config::must_recover) from all others.
+//! So after a start, and after a request without an answer, a node first fetches its own last batch again. In the same
+//! epoch, that must be the same batch. If a snapshot has replaced it on either node, nothing is compared.
 
 use protocol::{ErrorCode, records::BatchHeader, types::Offset};
-use raft::message::{Answer, Fetch, Request, Response};
+use raft::{
+    ReplicaKey,
+    message::{Answer, Fetch, Request, Response},
+};
 
 use super::{AppendFailed, Quorum};
 
@@ -30,7 +33,9 @@ impl Quorum {
             log.read(last, 1, log.end(), true).ok()??
         };
         let own = BatchHeader::read(&found.range.read().ok()?).ok()?;
-        let again = Fetch { offset: own.base_offset, last_epoch: own.partition_leader_epoch, max_wait_ms: 0, ..*fetch };
+        // Otherwise the leader would take the offset for the end of this log.
+        let (replica, last_epoch) = (ReplicaKey::ANONYMOUS, own.partition_leader_epoch);
+        let again = Fetch { replica, offset: own.base_offset, last_epoch, max_wait_ms: 0, ..*fetch };
         Some((Request::Fetch(again), Comparison { own, deferred: request.clone() }))
     }
 }
@@ -53,8 +58,9 @@ impl Comparison {
         {
             return Err(AppendFailed::Broken(format!(
                 "the active controller has other records at offset {} than this node: committed metadata is lost in \
-                 one of the logs. This happens if all controllers begin again with empty disks. This node keeps its \
-                 log: \"Lost disks\" in docs/clusters.md says how to go on",
+                 one of the logs. This happens if all controllers begin again with empty disks, or one was \
+                 formatted with --standalone again. This node keeps its log: \"Lost disks\" in docs/clusters.md says \
+                 how to go on",
                 own.base_offset
             )));
         }

@@ -59,7 +59,6 @@ struct Asked {
 #[derive(Debug, Default)]
 pub(super) struct Exchange {
     asked: Vec<Asked>,
-    pub(super) is_only_broker: bool,
     /// Whether the leader has been asked for this node's last batch since the last request without an answer.
     is_compared: bool,
     last_token: u64,
@@ -156,8 +155,7 @@ impl Quorum {
     }
 
     fn send(&self, exchange: &mut Exchange, id: RequestId, to: Destination, request: Request, now: Now) {
-        let comparison =
-            (exchange.is_only_broker && !exchange.is_compared).then(|| self.comparison(&request)).flatten();
+        let comparison = (!exchange.is_compared).then(|| self.comparison(&request)).flatten();
         let (request, comparison) = comparison.map_or((request, None), |(again, comparison)| (again, Some(comparison)));
         let response = self.here.ask(&self.outbox, to, &request, now.mono.plus_ms(self.request_timeout_ms));
         let is_fallback = matches!(to, Destination::Quorum(voter) if self.fallback.is_in_use(voter));

@@ -379,7 +379,6 @@ pub fn load(
     {
         let mut exchange = quorum.exchange.lock();
         exchange.has_spare = quorum.hold_spare();
-        exchange.is_only_broker = !config.roles.controller;
         quorum.follow_effects(&mut exchange, effects, now);
         // After a clean stop there is nothing to sync, so nothing else informs raft of what is durable.
         let durable = quorum.replica.lock().log.durable();

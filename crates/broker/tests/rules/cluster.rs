@@ -42,7 +42,7 @@ pub(crate) struct Member {
     pub(crate) archive: Option<FaultDisk>,
     /// How far the wall clock of its workers is ahead.
     pub(crate) ahead_ms: i64,
-    config: ServerConfig,
+    pub(crate) config: ServerConfig,
     running: Option<Running>,
 }
 

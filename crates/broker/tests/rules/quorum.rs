@@ -37,7 +37,7 @@ fn pass(cluster: &mut Cluster, ms: u64) {
 }
 
 /// Makes a topic of a hundred partitions: 10 KB of metadata.
-fn make(cluster: &mut Cluster, at: usize, name: &str) -> ErrorCode {
+pub(crate) fn make(cluster: &mut Cluster, at: usize, name: &str) -> ErrorCode {
     cluster.ask(at, 7, &topic_of_hundred(name)).topics[0].error_code
 }
 

@@ -192,6 +192,44 @@ fn the_first_voter_does_not_take_over_when_its_new_disk_is_formatted_as_standalo
     assert_eq!(cluster.node(0).quorum.status().epoch.0, 1, "it has not mixed their log with its own");
 }
 
+/// Gives the first of three voters a disk that is formatted with `--standalone`, and all of them as bootstrap servers.
+fn format_as_standalone_again(cluster: &mut Cluster) {
+    cluster.add(1, &[], &[], true);
+    cluster.members.swap_remove(0);
+    let address = |id| Address { host: "127.0.0.1".to_owned(), port: port(id) + 1 };
+    cluster.members[0].config.quorum_bootstrap_servers = [1, 2, 3].map(address).to_vec();
+}
+
+#[test]
+fn a_standalone_node_does_not_found_a_cluster_that_its_bootstrap_servers_have() {
+    let mut cluster = three_voters();
+    cluster.kill(0);
+    format_as_standalone_again(&mut cluster);
+    cluster.start(0);
+    let trouble = cluster.until_trouble(0);
+    assert!(trouble.contains("format them with --no-initial-controllers"), "{trouble}");
+}
+
+#[test]
+fn voters_do_not_continue_their_logs_with_that_of_a_standalone_node_that_began_while_they_were_down() {
+    let mut cluster = Cluster::of_one();
+    cluster.until("a cluster of one", is_agreed);
+    grow_to_three(&mut cluster);
+    cluster.pass(1000);
+    let old = cluster.node(1).quorum.status();
+    (0..3).for_each(|at| cluster.kill(at));
+    format_as_standalone_again(&mut cluster);
+    cluster.start(0);
+    cluster.until("a second cluster", |cluster| cluster.node(0).is_up());
+    for count in 0..old.log_end.0 {
+        assert_eq!(crate::quorum::make(&mut cluster, 0, &format!("t{count}")), ErrorCode::NONE);
+    }
+    assert_eq!(cluster.node(0).quorum.status().epoch, old.epoch, "raft sees no difference");
+    cluster.start(1);
+    let trouble = cluster.until_trouble(1);
+    assert!(trouble.contains("has other records at offset"), "{trouble}");
+}
+
 #[test]
 fn voters_that_have_lost_their_logs_but_not_their_directory_ids_wait_for_the_one_that_has_its_log() {
     let mut cluster = three_voters();

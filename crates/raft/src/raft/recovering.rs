@@ -37,9 +37,6 @@ use crate::{
     voters::ReplicaKey,
 };
 
-/// A leader answers its fetches, and keeps no record of them.
-const ANONYMOUS: ReplicaKey = ReplicaKey { id: BrokerId(-1), directory_id: None };
-
 /// The pause before a voter that has not answered is asked again.
 const PROBE_BACKOFF_MS: u64 = 250;
 
@@ -171,11 +168,11 @@ impl Raft {
     /// Changes a fetch for a replica that is recovering.
     pub(super) fn while_recovering(&self, fetch: Fetch) -> Fetch {
         match self.recovery.as_ref().map(|recovery| recovery.following) {
-            Some(Following::Reading) => Fetch { replica: ANONYMOUS, max_wait_ms: 0, ..fetch },
+            Some(Following::Reading) => Fetch { replica: ReplicaKey::ANONYMOUS, max_wait_ms: 0, ..fetch },
             Some(Following::Waiting) if self.awaited_voters().is_some_and(|awaited| awaited.is_empty()) => {
-                Fetch { replica: ANONYMOUS, max_wait_ms: 0, ..fetch }
+                Fetch { replica: ReplicaKey::ANONYMOUS, max_wait_ms: 0, ..fetch }
             }
-            Some(Following::Waiting) => Fetch { replica: ANONYMOUS, ..fetch },
+            Some(Following::Waiting) => Fetch { replica: ReplicaKey::ANONYMOUS, ..fetch },
             // A leader that has a high watermark then answers at once.
             Some(Following::Counted) => Fetch { high_watermark: Offset::NONE, ..fetch },
             Some(Following::Syncing(_)) | None => fetch,
@@ -199,24 +196,29 @@ impl Raft {
     /// Asks voters for their epochs. Only a follower has to: in other roles, a replica asks all voters anyway.
     pub(super) fn probe(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let Some(awaited) = self.awaited_voters() else { return };
+        let fetch = self.question_for_epoch();
         let (Some(recovery), role) = (&mut self.recovery, &self.role) else { return };
         recovery.probes.expire(now.mono);
         if !matches!(role, Role::Follower(_)) {
             return;
         }
-        let fetch = Fetch {
-            replica: ANONYMOUS,
-            epoch: self.election.epoch,
-            offset: self.log.next_offset(),
-            last_epoch: self.log.last_epoch(),
-            high_watermark: Offset::NONE,
-            max_wait_ms: 0,
-        };
         let until = now.mono.plus_ms(self.config.timers.request_timeout_ms);
         for to in awaited.into_iter().filter(|id| Some(*id) != self.election.leader).map(Peer::Replica) {
             if let Some(id) = recovery.probes.take(to, until) {
                 effects.push(Effect::Send { id, to, request: Request::Fetch(fetch) });
             }
+        }
+    }
+
+    /// A fetch that any replica answers at once, with its epoch.
+    pub(super) fn question_for_epoch(&self) -> Fetch {
+        Fetch {
+            replica: ReplicaKey::ANONYMOUS,
+            epoch: self.election.epoch,
+            offset: self.log.next_offset(),
+            last_epoch: self.log.last_epoch(),
+            high_watermark: Offset::NONE,
+            max_wait_ms: 0,
         }
     }
 
