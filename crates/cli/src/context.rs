@@ -193,6 +193,14 @@ pub(crate) async fn stopped() -> io::Result<()> {
     }
 }
 
+/// Carries out a plan until it ends or a signal comes. Either way, the caller can say what it has done.
+pub(crate) async fn until_stopped(apply: impl Future<Output = Result<(), tools::error::OperationError>>) -> Result<()> {
+    tokio::select! {
+        result = apply => Ok(result?),
+        Ok(()) = stopped() => anyhow::bail!("interrupted before the end of the plan"),
+    }
+}
+
 /// The output of a command. Only [`raw`](Self::raw) prints control characters as they are.
 pub(crate) struct Out {
     json: bool,

@@ -8,7 +8,7 @@ use tools::controller::{self, Controllers, Step, VoterPlan};
 
 use crate::{
     ask::Consent,
-    context::{Context, Out, Shared},
+    context::{Context, Out, Shared, until_stopped},
     text::{self, Table},
 };
 
@@ -81,7 +81,7 @@ async fn change(out: &mut Out, admin: &Admin, mut plan: VoterPlan, consent: &Con
     if !goes_on {
         return Ok(());
     }
-    let result = plan.apply(admin).await;
+    let result = until_stopped(plan.apply(admin)).await;
     out.print(&plan, print_steps)?;
     result?;
     // A plan that was shown has said this already.

@@ -218,6 +218,9 @@ fn a_certificate_is_named_before_and_after_its_end_and_a_new_file_is_enough() {
     site.logs(CONTROLLER, &["WARN", &of_controller, "CN=node-9", &date(later)]);
     site.certify(CONTROLLER, in_days(400));
 
+    site.certify(2, now() + 3000);
+    eventually(|| said(&site.run("cluster can-stop 1")).find("the certificate of node 2 expires, within an hour"));
+
     // A node takes no certificate that others would refuse, so this one has to be in use before it ends.
     let end = (0..).find_map(|attempt| {
         let end = now() + (7 << attempt);

@@ -187,19 +187,31 @@ impl Admin {
     /// # Errors
     /// There was no response, or the request was refused.
     pub async fn delete_records(&self, partition: &TopicPartition, offset: Offset) -> Result<Offset, AdminError> {
-        let request = DeleteRecordsRequest {
-            topics: vec![DeleteRecordsTopic {
-                name: (&partition.topic).into(),
-                partitions: vec![DeleteRecordsPartition { partition_index: partition.partition, offset }],
-            }],
-            timeout_ms: CHANGE_TIMEOUT_MS,
-        };
         let leader = self.cluster.leader(partition).await?;
+        let mut results = self.delete_records_on(leader, &partition.topic, &[(partition.partition, offset)]).await?;
+        Ok(results.remove(&partition.partition).ok_or_else(unmentioned)??)
+    }
+
+    /// The same for several partitions of a topic that have the same leader, in one request.
+    ///
+    /// # Errors
+    /// There was no response.
+    pub async fn delete_records_on(
+        &self,
+        leader: BrokerId,
+        topic: &str,
+        offsets: &[(i32, Offset)],
+    ) -> Result<SortedMap<i32, Result<Offset, Refusal>>, AdminError> {
+        let partitions =
+            offsets.iter().map(|&(partition_index, offset)| DeleteRecordsPartition { partition_index, offset });
+        let topics = vec![DeleteRecordsTopic { name: topic.into(), partitions: partitions.collect() }];
+        let request = DeleteRecordsRequest { topics, timeout_ms: CHANGE_TIMEOUT_MS };
         let answer = self.cluster.call(Node::Broker(leader), &request).await?;
         let response = answer.read::<DeleteRecordsRequest<'_>>().map_err(ClusterError::from)?;
-        let result = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or_else(unmentioned)?;
-        Refusal::check(result.error_code, None)?;
-        Ok(Offset(result.low_watermark))
+        let results = response.topics.iter().flat_map(|topic| &topic.partitions).map(|result| {
+            (result.partition_index, Refusal::check(result.error_code, None).map(|()| Offset(result.low_watermark)))
+        });
+        Ok(results.collect())
     }
 }
 

@@ -114,6 +114,7 @@ impl Watch {
     pub(super) fn findings(&self) -> Findings {
         let ((seen, began), now) = (&self.looked, self.clock.mono());
         let name = |one: &Seen| one.dir.display().to_string();
+        let has_files = !seen.is_empty() || self.looking.is_some();
         Findings {
             node: self.node.config.node_id,
             age_ms: u64::try_from(now.since(*began).as_millis()).unwrap_or(u64::MAX),
@@ -121,7 +122,7 @@ impl Watch {
             few_inodes: seen.iter().filter_map(|one| Some((name(one), one.few_inodes?))).collect(),
             flawed_logs: self.logs.found.clone(),
             more_flawed_logs: 0,
-            has_unchecked_logs: self.node.config.roles.broker && !self.logs.is_complete,
+            has_unchecked_logs: self.node.config.roles.broker && has_files && !self.logs.is_complete,
             failures: self.failures.among(&self.node, &self.trials.keys().copied().collect(), now),
         }
     }

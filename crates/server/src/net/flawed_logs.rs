@@ -26,11 +26,14 @@ pub(super) struct FlawedLogs {
 impl FlawedLogs {
     /// Looks again, if that is due. This blocks.
     pub(super) fn next(self, node: &Node, now: Monotonic) -> Self {
-        if now < self.due {
+        if now < self.due && self.is_complete {
             return self;
         }
         // Before the flaws, so that these include what the last check has found.
         let is_complete = node.replicas.has_checked_ends();
+        if now < self.due && !is_complete {
+            return self;
+        }
         let mut pause_ms = PAUSE_MS;
         let partitions = node.replicas.topics.responsive().inspect(|_| pause_ms += PAUSE_EACH_MS);
         let mut seen = partitions.filter_map(|partition| flaw(&partition)).collect::<Vec<_>>();

@@ -25,6 +25,19 @@ impl Verdict {
         }
     }
 
+    /// Also counts the brokers that are still checking their logs after a start, which is worth waiting for.
+    #[must_use]
+    pub fn once_logs_are_checked(mut self, report: &ClusterReport) -> Self {
+        let unchecked = report.snapshot.brokers.findings.iter().filter(|(_, found)| found.has_unchecked_logs);
+        self.missing.extend(unchecked.map(|(id, _)| Missing {
+            broker: Some(*id),
+            what: "gaps in the logs",
+            error: "it is still checking them. If that lasts, its server log says why".to_owned(),
+            is_denied: false,
+        }));
+        self
+    }
+
     #[must_use]
     pub fn is_healthy(&self) -> bool {
         self.problems.is_empty() && self.missing.is_empty() && self.catching_up == 0

@@ -113,6 +113,7 @@ impl VoterPlan {
         if let Some(step) = &mut self.removal {
             check_majority(admin, id).await?;
             let directory_id = step.directory_id;
+            step.is_done = None;
             let result = admin.repeating(async || admin.remove_voter(id, directory_id).await).await;
             step.is_done = if result.is_ok() { Some(true) } else { votes(admin, id, directory_id).await.map(|is| !is) };
             if let (Err(error), None | Some(false)) = (result, step.is_done) {
@@ -121,6 +122,7 @@ impl VoterPlan {
         }
         if let Some(step) = &mut self.addition {
             let directory_id = step.directory_id;
+            step.is_done = None;
             let result = admin.repeating(async || admin.add_voter(id, directory_id, endpoints).await).await;
             step.is_done = if result.is_ok() { Some(true) } else { votes(admin, id, directory_id).await };
             if let (Err(error), None | Some(false)) = (result, step.is_done) {

@@ -74,6 +74,7 @@ impl ReplicasPlan {
             }
         }
         let (mut flawed, mut at_risk) = (SortedMap::new(), SortedMap::<_, Vec<_>>::new());
+        let mut staying = SortedMap::<_, Vec<_>>::new();
         for (name, change) in plan.changes.iter().filter(|(_, it)| it.to.len() < it.from.len()) {
             for id in change.from.iter().filter(|id| cluster.brokers.get(id).is_some_and(|it| it.role != Role::Down)) {
                 if !flawed.contains_key(id) {
@@ -85,6 +86,9 @@ impl ReplicasPlan {
                 let why = format!("only replicas of {name} that lack records would stay");
                 return Err(rejected(format!("{why}; `milena cluster describe` says what helps")));
             }
+            if let Some(id) = change.to.iter().find(|id| is_flawed(id)).filter(|_| !change.to.iter().all(is_flawed)) {
+                staying.entry(*id).or_default().push(name.partition);
+            }
             let doubt = |id: &BrokerId| match is_flawed(id) {
                 true => Some(flawed_logs::SEE_DESCRIBE.to_owned()),
                 false => flawed.get(id)?.1.clone(),
@@ -94,6 +98,11 @@ impl ReplicasPlan {
             }
         }
         let mut warnings = warnings(cluster, name, &plan, min_isr);
+        for (id, indexes) in &staying {
+            let (indexes, more) = (human::ranges(indexes), flawed_logs::SEE_DESCRIBE);
+            warnings
+                .push(format!("in partition {indexes}, the replica on broker {id} stays, but lacks records; {more}"));
+        }
         for (why, at_risk) in &at_risk {
             warnings.push(format!(
                 "in partition {}, no replica that stays is known to be intact, so those that go may have the only copy \

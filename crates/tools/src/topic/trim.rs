@@ -11,7 +11,7 @@ use metadata::topic_name::has_state_of_brokers;
 use protocol::{
     ErrorCode,
     sorted::{SortedMap, SortedSet},
-    types::{Offset, Timestamp, TopicPartition, Uuid},
+    types::{BrokerId, Offset, Timestamp, TopicPartition, Uuid},
 };
 use serde_json::{Value, json};
 
@@ -21,6 +21,9 @@ use crate::{
     error::{OperationError, about},
     human,
 };
+
+/// How many partitions one request names.
+const CUTS_MAX: usize = 500;
 
 /// Which records go.
 #[derive(Clone, Copy, Debug)]
@@ -152,28 +155,58 @@ impl TrimPlan {
         self.cuts.iter().map(Cut::records).sum()
     }
 
-    /// Deletes the records, and ends at the first partition that fails. The cuts say what was done.
+    /// Deletes the records, and ends at the first partition that fails. The cuts say what was done, at any time.
     pub async fn apply(&mut self, admin: &Admin) -> Result<(), OperationError> {
         if select_one(admin, &self.topic, &[]).await?.id != self.id {
             let why = format!("topic '{}' was deleted and created again since the plan was made", self.topic);
             return Err(OperationError::Rejected(why));
         }
         self.is_applied = true;
+        let mut by_leader = SortedMap::<_, Vec<_>>::new();
         for cut in self.cuts.iter_mut().filter(|cut| cut.records() > 0) {
-            let delete = async || {
-                let deleted = admin.delete_records(&cut.partition, cut.new_start).await;
-                deleted.inspect_err(|_| admin.cluster().forget_topic(&cut.partition.topic))
-            };
-            let deleted = admin.repeating(delete).await;
-            cut.is_deleted = match &deleted {
-                Ok(_) => Some(true),
-                Err(AdminError::Refused(refusal)) if !refusal.code.is_retriable() => Some(false),
-                Err(_) => None,
-            };
-            deleted.map_err(about("partition", &cut.partition.to_string()))?;
+            let leader = admin.cluster().leader(&cut.partition).await.map_err(AdminError::from);
+            by_leader.entry(leader.map_err(about("partition", &cut.partition.to_string()))?).or_default().push(cut);
+        }
+        for (leader, mut cuts) in by_leader {
+            for cuts in cuts.chunks_mut(CUTS_MAX) {
+                delete_together(admin, leader, &self.topic, cuts).await;
+                for cut in cuts.iter_mut().filter(|cut| cut.is_deleted != Some(true)) {
+                    delete_alone(admin, cut).await?;
+                }
+            }
         }
         Ok(())
     }
+}
+
+/// Tries once. A request waits for the next fetches of the followers, so one for each partition would take long.
+async fn delete_together(admin: &Admin, leader: BrokerId, topic: &str, cuts: &mut [&mut Cut]) {
+    cuts.iter_mut().for_each(|cut| cut.is_deleted = None);
+    let offsets = cuts.iter().map(|cut| (cut.partition.partition, cut.new_start)).collect::<Vec<_>>();
+    let results = admin.delete_records_on(leader, topic, &offsets).await.unwrap_or_default();
+    for cut in cuts {
+        cut.is_deleted = match results.get(&cut.partition.partition) {
+            Some(Ok(_)) => Some(true),
+            Some(Err(refusal)) if !refusal.code.is_retriable() => Some(false),
+            Some(Err(_)) | None => None,
+        };
+    }
+}
+
+/// Tries again, also with another leader.
+async fn delete_alone(admin: &Admin, cut: &mut Cut) -> Result<(), OperationError> {
+    let before = cut.is_deleted.take();
+    let delete = async || {
+        let deleted = admin.delete_records(&cut.partition, cut.new_start).await;
+        deleted.inspect_err(|_| admin.cluster().forget_topic(&cut.partition.topic))
+    };
+    let deleted = admin.repeating(delete).await;
+    cut.is_deleted = match &deleted {
+        Ok(_) => Some(true),
+        Err(AdminError::Refused(refusal)) if !refusal.code.is_retriable() => before,
+        Err(_) => None,
+    };
+    deleted.map(drop).map_err(about("partition", &cut.partition.to_string()))
 }
 
 /// How many of the records that go a group has not read. Without an offset, it has read none.

@@ -196,6 +196,12 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
         let effect = if report.node == id.0 { "it would not start again" } else { "it could not connect to that node" };
         format!("the certificate of node {} has expired, so {effect}: replace {}", report.node, report.place)
     });
+    let in_an_hour = Timestamp(now().0 + 3_600_000);
+    let expiring = needed.iter().chain([&id]).find_map(|other| handshakes.cutting_off(*other, in_an_hour));
+    let expiring = expiring.filter(|_| expired.is_none()).map(|report| {
+        let (node, place) = (report.node, &report.place);
+        format!("It cannot come back once the certificate of node {node} expires, within an hour: replace {place}")
+    });
     // The others may know only its former certificate.
     let shown = handshakes.unconnected.get(&id).filter(|why| why.has_expired).map(|_| {
         format!("the certificate of node {id} has expired, so it would not start again: replace its key store")
@@ -264,7 +270,11 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
         findings::lost_dir(&handshakes, id).map(|words| format!("It may not come back with its records: its {words}"));
     Ok(Losses {
         obstacle: expired.or(shown).or(unusable).or(unconnected).or(apart).or(gone).or(disk),
-        warnings: own.into_iter().chain(own_dir.or_else(|| findings::deleted_logs(&handshakes, id))).collect(),
+        warnings: own
+            .into_iter()
+            .chain(expiring)
+            .chain(own_dir.or_else(|| findings::deleted_logs(&handshakes, id)))
+            .collect(),
         looked,
         has_unknown_stores,
         ..losses

@@ -93,7 +93,8 @@ pub(super) async fn run(context: &mut Context, wait: &Wait) -> Result<()> {
 /// Asks over new connections, as a client would that starts now.
 async fn look(options: &ClusterOptions, wait: &Wait) -> Result<Verdict, AdminError> {
     let admin = Admin::new(Cluster::connect(options.clone()).await?);
-    Ok(Verdict::of(&describe_with(&admin, wait.overdue.overdue).await?, &wait.ignore))
+    let report = describe_with(&admin, wait.overdue.overdue).await?;
+    Ok(Verdict::of(&report, &wait.ignore).once_logs_are_checked(&report))
 }
 
 /// Whether all bootstrap servers have refused the user, which waiting does not change.

@@ -11,7 +11,7 @@ use tools::{
 use crate::{
     ask::Consent,
     commands::strs,
-    context::Out,
+    context::{Out, until_stopped},
     failure::Listed,
     text::{self, Table},
 };
@@ -65,7 +65,7 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &Elect) -> Result
         ElectionType::Preferred => !command.consent.only_shows(out, &plan, print_preferred)?,
     };
     if goes_on {
-        let result = plan.apply(admin).await;
+        let result = until_stopped(plan.apply(admin)).await;
         out.print(&plan, print_result)?;
         result?;
     }

@@ -8,7 +8,7 @@ use tools::topic::trim::{Before, Cut, TrimPlan};
 
 use crate::{
     ask::Consent,
-    context::Out,
+    context::{Out, until_stopped},
     instant,
     text::{self, Table},
 };
@@ -63,9 +63,9 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &Trim) -> Result<
     if !command.consent.is_given(out, &plan, |out, plan| print_plan(out, plan, before), "Delete them?")? {
         return Ok(());
     }
-    let result = plan.apply(admin).await;
+    let result = until_stopped(plan.apply(admin)).await;
     out.print(&plan, print_result)?;
-    Ok(result?)
+    result
 }
 
 fn print_plan(out: &mut Out, plan: &TrimPlan, before: Before) -> Result<()> {

@@ -11,7 +11,7 @@ use std::{
 use client::{Cluster, ClusterOptions, GroupConsumer, group::GroupOptions};
 use serde_json::Value;
 
-use super::site::{Site, succeeds};
+use super::site::{BROKER, COMBINED, Site, succeeds};
 use crate::{MILENA, console::Console};
 
 /// A member with the client id `stuck`, which stays in its group and finishes no record.
@@ -253,4 +253,25 @@ fn the_transaction_of_a_producer_that_is_gone_is_terminated() {
     // The third offset is the marker.
     let said = site.ok("topic describe orders");
     assert!(said.contains("at most 3 records") && !said.contains("RECORDS"), "{said}");
+}
+
+#[test]
+fn a_trim_asks_each_leader_once_and_says_what_it_has_done_when_it_is_interrupted() {
+    let mut site = Site::new(&[1]);
+    site.add(1, COMBINED, "broker.session.timeout.ms=600000\nreplica.lag.time.max.ms=600000");
+    site.add(2, BROKER, "");
+    site.wait_for_brokers(2);
+    site.create("orders", "--replica-assignment 1:2,1:2");
+    ["orders -p 0", "orders -p 1"].iter().for_each(|words| site.produce(words, "a\n"));
+    // The leader waits for its follower.
+    succeeds(&format!("kill -STOP {}", site.pid(2)), "");
+    let mut trim = Command::new(MILENA);
+    trim.args(["topic", "trim", "orders", "--all", "--yes", "-b", &site.address(1)]);
+    let trim = trim.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let line = site.until(|| site.log(1).lines().find(|line| line.contains("deleted records")).map(str::to_owned));
+    assert!(line.contains("0: 1") && line.contains("1: 1"), "{line}");
+    succeeds(&format!("kill -TERM {}", trim.id()), "");
+    let output = trim.wait_with_output().unwrap();
+    let said = String::from_utf8(output.stdout).unwrap();
+    assert!(!output.status.success() && said.contains("not known whether the records in partitions 0"), "{said}");
 }
