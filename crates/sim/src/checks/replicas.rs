@@ -130,8 +130,10 @@ impl World {
             let Some(image) = self.checks.quorum.newest().map(Arc::clone) else { return };
             for (i, topic) in self.history.topics.iter().enumerate().filter(|(_, topic)| topic.min_isr.is_none()) {
                 for (p, one) in image.topics.by_id(topic.id).iter().flat_map(|topic| topic.partitions.iter()) {
-                    let whole = one.isr.iter().chain(&one.eligible_leader_replicas).map(|id| host_of(*id));
-                    if whole.eq([host]) {
+                    let trusted = one.isr.iter().chain(&one.eligible_leader_replicas);
+                    // After an unclean stop, the only replica with all records is just the last known one.
+                    let last_known = one.last_known_elr.iter().filter(|_| trusted.clone().next().is_none());
+                    if trusted.clone().chain(last_known).map(|id| host_of(*id)).eq([host]) {
                         self.checks.leaders.without_power.insert((i, *p as usize));
                     }
                 }
