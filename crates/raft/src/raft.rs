@@ -125,6 +125,8 @@ pub struct Config {
     pub endpoints: Vec<Endpoint>,
     /// The number of `controller.quorum.bootstrap.servers`. The replica asks them and the voters for the leader.
     pub bootstrap_servers: usize,
+    /// Whether one of these may be another node.
+    pub knows_others: bool,
     /// The time limits.
     pub timers: Timers,
     /// The random seed. It must differ between replicas, or they start elections at the same time.
@@ -226,7 +228,7 @@ impl Raft {
             };
             raft.role = Role::Unattached { until };
         }
-        raft.begin_founding(now, effects);
+        raft.begin_founding(now);
         let is_standing = matches!(raft.role, Role::Candidate(_) | Role::Leader(_));
         if !is_standing && raft.is_sole_voter() && !raft.is_founding() {
             raft.become_prospective(now, effects);
@@ -242,7 +244,7 @@ impl Raft {
     pub fn step(&mut self, now: Now, input: Input, effects: &mut Vec<Effect>) {
         self.lines.expire(now.mono);
         match input {
-            Input::Timeout => {}
+            Input::Timeout => self.ask_before_founding(now, effects),
             Input::Synced { next } => {
                 assert!(next <= self.log.next_offset(), "only what was appended can be synced");
                 self.synced = self.synced.max(next);

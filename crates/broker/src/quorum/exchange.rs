@@ -23,7 +23,10 @@ use storage::{
 };
 
 use super::{
-    AppendFailed, News, Quorum, Replica, comparison::Comparison, contacts::Contact, load::SNAPSHOT_BYTES_MAX,
+    AppendFailed, News, Quorum, Replica,
+    comparison::Comparison,
+    contacts::Contact,
+    load::{LoadError, SNAPSHOT_BYTES_MAX},
     messages::refused,
 };
 use crate::{
@@ -61,6 +64,8 @@ pub(super) struct Exchange {
     asked: Vec<Asked>,
     /// Whether the leader has been asked for this node's last batch since the last request without an answer.
     is_compared: bool,
+    /// Whether the log has said that another quorum has this cluster id.
+    has_met_other_quorum: bool,
     last_token: u64,
     /// When another replica last answered, whatever it said.
     heard_at: Monotonic,
@@ -80,6 +85,19 @@ impl Quorum {
         {
             let replica = &mut *self.replica.lock();
             replica.asking.insert(token, promise);
+            let local = replica.raft.local();
+            if let Request::BeginQuorumEpoch { leader, voter, .. } = &request
+                && replica.raft.voters().is_only_voter(local)
+                && voter.directory_id.is_some_and(|id| Some(id) != local.directory_id)
+                && !std::mem::replace(&mut exchange.has_met_other_quorum, true)
+            {
+                tracing::error!(
+                    other_leader = leader.0,
+                    "this node is the only voter, but another quorum has the same cluster id, and counts an earlier \
+                     disk of this node as a voter. If this node was formatted with --standalone again, it serves a \
+                     second cluster: stop it, and see \"Lost disks\" in docs/clusters.md"
+                );
+            }
             if matches!(request, Request::UpdateVoter { .. }) {
                 // A leader writes the update into its log. Its other decisions check for room when they are appended.
                 let has_room = replica.has_room(now);
@@ -206,6 +224,10 @@ impl Quorum {
                     self.mark_recovered();
                     Ok(())
                 }
+                Effect::ClusterExists => {
+                    self.mark_refused();
+                    Err(AppendFailed::Broken(LoadError::ClusterExists.to_string()))
+                }
                 effect => self.carry_out(&mut self.replica.lock(), effect, now),
             };
             if let Err(error) = done {
@@ -262,6 +284,7 @@ impl Quorum {
             Effect::PersistQuorumState(_)
             | Effect::WhollyRead
             | Effect::Recovered
+            | Effect::ClusterExists
             | Effect::Send { .. }
             | Effect::SnapshotPart { .. }
             | Effect::SnapshotComplete { .. } => unreachable!("an append has no such effect"),
@@ -324,6 +347,7 @@ impl Quorum {
         let bytes = bytes.map_err(|error| AppendFailed::broken(&error))?;
         // Check it before it gets its final name: with a damaged snapshot, this node could never start again.
         let snapshot = Snapshot::read(&bytes).map_err(|error| AppendFailed::broken(&error))?;
+        self.replica.lock().raft.check_origin(&snapshot).map_err(AppendFailed::Broken)?;
         let named = self.with_reserve(|| self.disk.rename(&part, &path)).and_then(|()| self.disk.sync_dir(&self.dir));
         named.map_err(|error| AppendFailed::broken(&error))?;
         let replica = &mut *self.replica.lock();

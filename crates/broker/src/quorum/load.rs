@@ -116,6 +116,8 @@ pub enum LoadError {
         /// The ids of the last start, and those of today.
         lists: [Vec<i32>; 2],
     },
+    /// This node was formatted to found a cluster that other controllers have.
+    ClusterExists,
     /// The log could not be written.
     Append(AppendFailed),
 }
@@ -176,6 +178,12 @@ impl fmt::Display for LoadError {
                  list, and write \"{}\" into this file on each controller: {}",
                 now.iter().map(i32::to_string).collect::<Vec<_>>().join(" "),
                 file.display()
+            ),
+            Self::ClusterExists => f.write_str(
+                "this node was formatted as the only voter of a new cluster, but one of its \
+                 controller.quorum.bootstrap.servers has this cluster already. Empty its directories, format them with \
+                 --no-initial-controllers, start it, and run `milena controller add` with its id. That needs a \
+                 majority of the old disks; without one, see \"Lost disks\" in docs/clusters.md",
             ),
             Self::Append(error) => write!(f, "the metadata log cannot be written: {error}"),
         }
@@ -267,6 +275,7 @@ pub fn load(
         local: ReplicaKey::new(node_id, dir.meta().directory_id.unwrap_or_default()),
         endpoints: endpoints.collect(),
         bootstrap_servers: config.quorum_bootstrap_servers.len(),
+        knows_others: knows_others(config),
         timers,
         seed: u64::from(config.node_id.unsigned_abs()),
         snapshot_bytes: config.quorum.max_record_bytes_between_snapshots.max(0) as u64,
@@ -285,6 +294,9 @@ pub fn load(
         && let Some(trace) = trace(bootstrap.iter().any(|record| matches!(record, MetadataRecord::Topic(_))))
     {
         return Err(LoadError::Gone { dir: path, trace });
+    }
+    if is_alone && end == Offset::ZERO && marks::is_refused(&*disk, &path) {
+        return Err(LoadError::ClusterExists);
     }
     // The only voter commits nothing that it has not synced.
     if config.roles.controller && is_alone && committed > end {
@@ -385,6 +397,14 @@ pub fn load(
         quorum.step(&mut exchange, Input::Synced { next: durable }, now);
     }
     Ok(Loaded { has_run, quorum, snapshot, bootstrap })
+}
+
+/// Whether a bootstrap server may be another node. A single node names itself, often as `localhost`.
+fn knows_others(config: &ServerConfig) -> bool {
+    let [only] = &config.quorum_bootstrap_servers[..] else { return !config.quorum_bootstrap_servers.is_empty() };
+    let is_loopback = only.host == "localhost" || only.host.parse().is_ok_and(|ip: core::net::IpAddr| ip.is_loopback());
+    let mut own = config.advertised_controller_listeners.iter();
+    !is_loopback && !own.any(|own| own.host.eq_ignore_ascii_case(&only.host) && own.port == only.port)
 }
 
 fn static_voters(config: &ServerConfig) -> VoterSet {

@@ -1,16 +1,17 @@
-//! Two files beside the metadata log that keep committed metadata safe from disks that have forgotten them.
+//! Files beside the metadata log that keep committed metadata safe from disks that have forgotten them.
 //!
 //! | file | says |
 //! |---|---|
 //! | `milena.recovering` | this voter may have forgotten, and [does not count yet](raft::Config::must_recover) |
 //! | `milena.committed` | how far the log is committed, so that no leader can cut it there, also after a restart |
+//! | `milena.refused` | this log must not [found a cluster](raft::Effect::ClusterExists), even if nobody answers |
 //!
 //! Until the voter has read the whole log, `milena.recovering` is a snapshot with the voters that the formatter wrote,
 //! if any.
 //!
 //! An old copy of a disk cannot know that it is old, and may elect a leader that lacks committed records. A node that
 //! has them then stops, and keeps them. `milena.committed` is not synced: a lower offset is true as well. Apache Kafka
-//! has neither file. If it runs on the directory, they may become outdated, and the voter may then wait for nodes that
+//! has none of them. If it runs on the directory, they may become outdated, and the voter may then wait for nodes that
 //! are gone.
 
 use std::{io::IoSlice, path::Path, sync::Arc};
@@ -27,6 +28,7 @@ use storage::{
 
 use super::{Quorum, Replica};
 
+const REFUSED_FILE: &str = "milena.refused";
 const RECOVERING_FILE: &str = "milena.recovering";
 pub(super) const COMMITTED_FILE: &str = "milena.committed";
 
@@ -72,6 +74,11 @@ pub(super) fn end_recovery(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError>
     disk.sync_dir(dir)
 }
 
+/// Whether an earlier start has found that the cluster which this log would found exists already.
+pub(super) fn is_refused(disk: &dyn Disk, dir: &Path) -> bool {
+    disk.size(&dir.join(REFUSED_FILE)).is_ok()
+}
+
 /// The last high watermark that was written, and the epoch of the record before it.
 pub(super) fn read_committed(disk: &dyn Disk, dir: &Path) -> Option<(Offset, LeaderEpoch)> {
     let bytes = read_file(disk, &dir.join(COMMITTED_FILE), 2 * MARK_BYTES as u64).ok()?;
@@ -96,6 +103,13 @@ impl Quorum {
         let file = file.map_or_else(|| self.disk.open(&self.dir.join(COMMITTED_FILE), Open::OrCreate), Ok);
         if let Err(error) = file.and_then(|file| write_committed(&**replica.committed_file.insert(file), end, epoch)) {
             tracing::debug!(%error, "cannot write down how far the metadata log is committed");
+        }
+    }
+
+    /// Keeps later starts from founding the cluster. If that fails, they ask again.
+    pub(super) fn mark_refused(&self) {
+        if let Err(error) = replace_file(&*self.disk, &self.dir.join(REFUSED_FILE), b"") {
+            tracing::warn!(%error, "cannot write down that this cluster exists already");
         }
     }
 

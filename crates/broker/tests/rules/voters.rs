@@ -208,6 +208,8 @@ fn a_standalone_node_does_not_found_a_cluster_that_its_bootstrap_servers_have() 
     cluster.start(0);
     let trouble = cluster.until_trouble(0);
     assert!(trouble.contains("format them with --no-initial-controllers"), "{trouble}");
+    (0..3).for_each(|at| cluster.kill(at));
+    assert!(cluster.try_to_start(0).is_err_and(|error| error.to_string().contains("has this cluster already")));
 }
 
 #[test]

@@ -235,6 +235,26 @@ impl Raft {
         effects.push(Effect::Truncate { to });
     }
 
+    /// Checks that a voter does not replace its log with the snapshot of another quorum, before that is stored. Offsets
+    /// and epochs do not show that, but all voters are then strangers.
+    ///
+    /// # Errors
+    /// Why the node must stop.
+    pub fn check_origin(&self, snapshot: &Snapshot<'_>) -> Result<(), String> {
+        let own = self.voters();
+        let is_named = own.get(self.config.local.id).is_some_and(|voter| voter.key.directory_id.is_some());
+        let Some(other) = snapshot.voters.as_ref().filter(|_| is_named && self.is_voter()) else { return Ok(()) };
+        // The voters of an empty log are those of the formatter, which may be long gone.
+        if self.log.next_offset() == Offset::ZERO || other.iter().any(|voter| own.is_voter(voter.key)) {
+            return Ok(());
+        }
+        Err("the leader's snapshot names none of the voters that this voter knows: committed metadata is lost in one \
+             of the logs. This happens if a controller was formatted with --standalone again. This node keeps its \
+             log: \"Lost disks\" in docs/clusters.md says how to go on. If you have replaced all voters while this \
+             node was down, move its __cluster_metadata-0 away"
+            .to_owned())
+    }
+
     /// Starts the log again at the end of a snapshot. Call this once [`Effect::SnapshotComplete`] is done and synced.
     ///
     /// # Errors

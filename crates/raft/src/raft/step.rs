@@ -144,6 +144,8 @@ pub enum Effect {
         /// The snapshot.
         id: SnapshotId,
     },
+    /// Stop the node, and do not start it again on this log: it was formatted to found a cluster that exists already.
+    ClusterExists,
     /// Stop the node: a leader and this replica disagree about committed records. Continuing would hide that records
     /// are lost.
     Halt {

@@ -35,6 +35,7 @@ fn config() -> Config {
         local: key,
         endpoints,
         bootstrap_servers: 0,
+        knows_others: false,
         timers: Timers::default(),
         seed: 1,
         snapshot_bytes: 10_000,

@@ -84,3 +84,23 @@ fn a_replica_that_has_just_started_stops_rather_than_lose_what_its_snapshot_has(
         assert!(matches!(effects[..], [Effect::Halt { .. }, ..]), "{effects:?}");
     }
 }
+
+#[test]
+fn a_voter_takes_no_snapshot_whose_voters_are_all_strangers() {
+    let voter = |id, directory| {
+        let key = ReplicaKey { id: BrokerId(id), directory_id: Some(protocol::types::Uuid([directory; 16])) };
+        Voter { key, ..local() }
+    };
+    let id = SnapshotId { end_offset: Offset(9), epoch: LeaderEpoch(4) };
+    let snapshot = |voters: VoterSet| SnapshotWriter::new(id, Timestamp(0), 1, Some(&voters), Timestamp(0)).finish();
+    let takes = |own: VoterSet, other| {
+        let mut log = ControlState::new(VoterSet::default());
+        log.on_snapshot(id, &Snapshot::read(&snapshot(own)).unwrap()).unwrap();
+        let raft = Raft::start(config(), log, None, at(0), &mut Vec::new());
+        raft.check_origin(&Snapshot::read(&snapshot(VoterSet::of(other))).unwrap()).is_ok()
+    };
+    let both = || VoterSet::of(local()).with(voter(2, 2));
+    assert!(!takes(both(), voter(2, 3)), "node 2 has founded a cluster on a new disk");
+    assert!(takes(both(), voter(2, 2)), "this voter was removed");
+    assert!(takes(VoterSet::of(voter(2, 2)), voter(3, 3)), "an observer may have missed any changes");
+}

@@ -294,6 +294,7 @@ impl Quorum {
             local: key,
             endpoints,
             bootstrap_servers: usize::from(log.voters().is_empty()),
+            knows_others: false,
             timers: self.timers,
             seed: self.chance.u64(..),
             snapshot_bytes: if self.snapshots { 150 } else { u64::MAX },
@@ -527,6 +528,7 @@ impl Quorum {
                     raft.install(now, snapshot_id, &Snapshot::read(&bytes).unwrap(), &mut effects).unwrap();
                     self.act(id, effects);
                 }
+                Effect::ClusterExists => panic!("node {id} has no other node to ask"),
                 Effect::Halt { reason } => panic!("node {id} stops: {reason}"),
             }
         }
