@@ -1,7 +1,7 @@
 //! Tables and numbers for people.
 
 use client::escape;
-pub(crate) use tools::human::{count, counted, duration, ranges, size};
+pub(crate) use tools::human::{count, counted, duration, first_ranges, size};
 
 /// How the cells of a column are aligned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -351,7 +351,10 @@ impl Cluster {
 
     /// The leader of a partition, without waiting until it has one. The topic stays in the cache, so that other calls
     /// do not wait for its partitions either.
-    pub(crate) async fn leader_at_once(&self, of: &TopicPartition) -> Result<BrokerId, ClusterError> {
+    ///
+    /// # Errors
+    /// The partition does not exist, or has no leader.
+    pub async fn leader_at_once(&self, of: &TopicPartition) -> Result<BrokerId, ClusterError> {
         if let Some(found) = self.state().topics.get(&of.topic).map(|topic| leader_in(topic, of)) {
             return found;
         }

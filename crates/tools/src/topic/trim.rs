@@ -155,39 +155,44 @@ impl TrimPlan {
         self.cuts.iter().map(Cut::records).sum()
     }
 
-    /// Deletes the records, and ends at the first partition that fails. The cuts say what was done, at any time.
+    /// Deletes the records, and sends no more requests once a partition fails. The cuts say what was done, at any time.
     pub async fn apply(&mut self, admin: &Admin) -> Result<(), OperationError> {
         if select_one(admin, &self.topic, &[]).await?.id != self.id {
             let why = format!("topic '{}' was deleted and created again since the plan was made", self.topic);
             return Err(OperationError::Rejected(why));
         }
         self.is_applied = true;
-        let mut by_leader = SortedMap::<_, Vec<_>>::new();
-        for cut in self.cuts.iter_mut().filter(|cut| cut.records() > 0) {
-            let leader = admin.cluster().leader(&cut.partition).await.map_err(AdminError::from);
-            by_leader.entry(leader.map_err(about("partition", &cut.partition.to_string()))?).or_default().push(cut);
-        }
-        for (leader, mut cuts) in by_leader {
-            for cuts in cuts.chunks_mut(CUTS_MAX) {
-                delete_together(admin, leader, &self.topic, cuts).await;
-                for cut in cuts.iter_mut().filter(|cut| cut.is_deleted != Some(true)) {
-                    delete_alone(admin, cut).await?;
+        loop {
+            let mut left = self.cuts.iter_mut().filter(|cut| cut.records() > 0 && cut.is_deleted != Some(true));
+            let Some(first) = left.next() else { return Ok(()) };
+            let Ok(leader) = admin.cluster().leader(&first.partition).await else {
+                delete_alone(admin, first).await?;
+                continue;
+            };
+            let mut cuts = vec![first];
+            for cut in left {
+                if cuts.len() < CUTS_MAX && admin.cluster().leader_at_once(&cut.partition).await.ok() == Some(leader) {
+                    cuts.push(cut);
                 }
             }
+            delete_together(admin, leader, &self.topic, &mut cuts).await;
+            // Once one of them works again, the others have their new leaders too.
+            if let Some(failed) = cuts.into_iter().find(|cut| cut.is_deleted != Some(true)) {
+                delete_alone(admin, failed).await?;
+            }
         }
-        Ok(())
     }
 }
 
 /// Tries once. A request waits for the next fetches of the followers, so one for each partition would take long.
 async fn delete_together(admin: &Admin, leader: BrokerId, topic: &str, cuts: &mut [&mut Cut]) {
-    cuts.iter_mut().for_each(|cut| cut.is_deleted = None);
+    let before = cuts.iter_mut().map(|cut| cut.is_deleted.take()).collect::<Vec<_>>();
     let offsets = cuts.iter().map(|cut| (cut.partition.partition, cut.new_start)).collect::<Vec<_>>();
     let results = admin.delete_records_on(leader, topic, &offsets).await.unwrap_or_default();
-    for cut in cuts {
+    for (cut, before) in cuts.iter_mut().zip(before) {
         cut.is_deleted = match results.get(&cut.partition.partition) {
             Some(Ok(_)) => Some(true),
-            Some(Err(refusal)) if !refusal.code.is_retriable() => Some(false),
+            Some(Err(refusal)) if !refusal.code.is_retriable() => before,
             Some(Err(_)) | None => None,
         };
     }

@@ -94,7 +94,8 @@ pub(super) async fn run(context: &mut Context, wait: &Wait) -> Result<()> {
 async fn look(options: &ClusterOptions, wait: &Wait) -> Result<Verdict, AdminError> {
     let admin = Admin::new(Cluster::connect(options.clone()).await?);
     let report = describe_with(&admin, wait.overdue.overdue).await?;
-    Ok(Verdict::of(&report, &wait.ignore).once_logs_are_checked(&report))
+    let verdict = Verdict::of(&report, &wait.ignore);
+    Ok(if wait.ignore.contains(&Kind::RecordsDamaged) { verdict } else { verdict.once_logs_are_checked(&report) })
 }
 
 /// Whether all bootstrap servers have refused the user, which waiting does not change.

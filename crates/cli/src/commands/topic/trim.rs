@@ -13,6 +13,9 @@ use crate::{
     text::{self, Table},
 };
 
+/// About how many characters a list of partitions takes.
+const NAMED_LEN: usize = 60;
+
 /// Delete the first records of a topic; this cannot be undone
 ///
 /// The command shows how many records go and which groups have not read them, and then asks. Records that arrive
@@ -83,6 +86,10 @@ fn print_plan(out: &mut Out, plan: &TrimPlan, before: Before) -> Result<()> {
         text::counted(plan.records(), "record"),
         plan.topic
     ))?;
+    let is_left = |cut: &Cut| cut.records() > 0 && cut.new_start < cut.end;
+    if plan.cuts.iter().any(is_left) {
+        out.line("Only segments without any later record leave the disk, so this may free no space.")?;
+    }
     for (group, records) in &plan.unread {
         out.line(format!("Group {group} has not read {} of them.", text::count(*records)))?;
     }
@@ -100,7 +107,7 @@ fn print_result(out: &mut Out, plan: &TrimPlan) -> Result<()> {
     let partitions = |is_deleted| {
         let indexes = cuts(is_deleted).map(|cut| cut.partition.partition).collect::<Vec<_>>();
         let s = if indexes.len() == 1 { "" } else { "s" };
-        (!indexes.is_empty()).then(|| format!("partition{s} {}", text::ranges(&indexes)))
+        (!indexes.is_empty()).then(|| format!("partition{s} {}", text::first_ranges(&indexes, NAMED_LEN)))
     };
     if let Some(partitions) = partitions(Some(true)) {
         let records = text::counted(cuts(Some(true)).map(Cut::records).sum(), "record");
@@ -111,6 +118,9 @@ fn print_result(out: &mut Out, plan: &TrimPlan) -> Result<()> {
     }
     if let Some(partitions) = partitions(Some(false)) {
         out.line(format!("Nothing was deleted in {partitions}."))?;
+    }
+    if cuts(None).next().is_some() || cuts(Some(true)).next().and(cuts(Some(false)).next()).is_some() {
+        out.line("Run the command again to see what is left.")?;
     }
     Ok(())
 }

@@ -241,6 +241,8 @@ fn with_mounts_a_trim_lets_producers_write_again() {
     site.until(|| site.ok("topic list").contains("1 on a full disk, may refuse producers").then_some(()));
     let said = site.ok("topic describe orders");
     assert!(said.contains("partition 0 may refuse producers: a disk of broker 2 is full"), "{said}");
+    assert!(problem.text.contains("Only whole segments leave the disk"), "{}", problem.text);
+    assert!(site.ok("topic trim orders --before-offset 1 --dry-run").contains("may free no space"));
     let now = client::instant::show(client::instant::now());
     succeeds(&format!("{} --yes", problem.command("topic trim").replace("TIME", &now)), "");
     has_room_again(&site);

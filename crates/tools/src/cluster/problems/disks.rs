@@ -223,7 +223,9 @@ fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sen
     let follows = topic.partitions.iter().all(|one| one.isr.contains(&id) || !one.replicas.contains(&id));
     let command = if follows { "trim --before TIME" } else { "alter --set retention.ms=MS" };
     let name = operands(&[&topic.name]);
-    (why, say![format!("{ways}, or delete old records: `milena topic {command} {name}`")])
+    let whole = "Only whole segments leave the disk, so a partition that is smaller than segment.bytes frees space \
+                 only if all its records go";
+    (why, say![format!("{ways}, or delete old records: `milena topic {command} {name}`. {whole}")])
 }
 
 /// Whether another log directory of the broker could take all partitions of this one, and would not be crowded then.
