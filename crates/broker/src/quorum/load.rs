@@ -181,9 +181,10 @@ impl fmt::Display for LoadError {
             ),
             Self::ClusterExists => f.write_str(
                 "this node was formatted as the only voter of a new cluster, but one of its \
-                 controller.quorum.bootstrap.servers has this cluster already. Empty its directories, format them with \
-                 --no-initial-controllers, start it, and run `milena controller add` with its id. That needs a \
-                 majority of the old disks; without one, see \"Lost disks\" in docs/clusters.md",
+                 controller.quorum.bootstrap.servers has said that it has this cluster already. Empty its directories, \
+                 format them with --no-initial-controllers, start it, and run `milena controller add` with its id. \
+                 That needs a majority of the old disks; without one, see \"Lost disks\" in docs/clusters.md. If \
+                 the old cluster is gone for good, delete __cluster_metadata-0/milena.refused",
             ),
             Self::Append(error) => write!(f, "the metadata log cannot be written: {error}"),
         }
@@ -402,7 +403,8 @@ pub fn load(
 /// Whether a bootstrap server may be another node. A single node names itself, often as `localhost`.
 fn knows_others(config: &ServerConfig) -> bool {
     let [only] = &config.quorum_bootstrap_servers[..] else { return !config.quorum_bootstrap_servers.is_empty() };
-    let is_loopback = only.host == "localhost" || only.host.parse().is_ok_and(|ip: core::net::IpAddr| ip.is_loopback());
+    let is_here = |ip: core::net::IpAddr| ip.is_loopback() || ip.is_unspecified();
+    let is_loopback = only.host == "localhost" || only.host.parse().is_ok_and(is_here);
     let mut own = config.advertised_controller_listeners.iter();
     !is_loopback && !own.any(|own| own.host.eq_ignore_ascii_case(&only.host) && own.port == only.port)
 }

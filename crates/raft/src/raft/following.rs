@@ -248,10 +248,10 @@ impl Raft {
         if self.log.next_offset() == Offset::ZERO || other.iter().any(|voter| own.is_voter(voter.key)) {
             return Ok(());
         }
-        Err("the leader's snapshot names none of the voters that this voter knows: committed metadata is lost in one \
-             of the logs. This happens if a controller was formatted with --standalone again. This node keeps its \
-             log: \"Lost disks\" in docs/clusters.md says how to go on. If you have replaced all voters while this \
-             node was down, move its __cluster_metadata-0 away"
+        Err("the leader's snapshot names none of the voters that this voter knows: the leader may belong to a second \
+             cluster, if it was formatted with --standalone again. This node keeps its log: \"Lost disks\" in \
+             docs/clusters.md says how to go on. But if you have replaced all voters while this node was down, just \
+             move its __cluster_metadata-0 away"
             .to_owned())
     }
 

@@ -120,7 +120,7 @@ fn print_result(out: &mut Out, plan: &TrimPlan) -> Result<()> {
         out.line(format!("Nothing was deleted in {partitions}."))?;
     }
     if cuts(None).next().is_some() || cuts(Some(true)).next().and(cuts(Some(false)).next()).is_some() {
-        out.line("Run the command again to see what is left.")?;
+        out.line("Run the command with --dry-run to see what is left.")?;
     }
     Ok(())
 }

@@ -223,8 +223,7 @@ fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sen
     let follows = topic.partitions.iter().all(|one| one.isr.contains(&id) || !one.replicas.contains(&id));
     let command = if follows { "trim --before TIME" } else { "alter --set retention.ms=MS" };
     let name = operands(&[&topic.name]);
-    let whole = "Only whole segments leave the disk, so a partition that is smaller than segment.bytes frees space \
-                 only if all its records go";
+    let whole = "Only whole segments leave the disk, and a small, young partition may have just one";
     (why, say![format!("{ways}, or delete old records: `milena topic {command} {name}`. {whole}")])
 }
 
