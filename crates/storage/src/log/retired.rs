@@ -132,7 +132,7 @@ impl Files {
         if *is_settled {
             return Ok(());
         }
-        // The log has forgotten these segments, so nobody would try again.
+        // The log has forgotten these segments, so nothing would retry this.
         let _waiting = wait_in_shortage();
         if let Some(first) = self.tiered_from {
             // Segments that cannot be read have to go, too.

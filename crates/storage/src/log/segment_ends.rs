@@ -1,6 +1,6 @@
 //! Checks that each sealed segment reaches as far as the next one.
 //!
-//! A start reads no sealed segment. So if somebody has deleted one from the middle of a stopped log, or a restore has
+//! A start reads no sealed segment. So if one was deleted from the middle of a stopped log, or a restore has
 //! cut one short, the log looks intact, and an operator may remove the only replica that has these records. The
 //! scrubber would take days to find that. This check reads the last entry of the index, and the headers behind it.
 

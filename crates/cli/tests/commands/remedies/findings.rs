@@ -142,7 +142,7 @@ fn a_replica_that_has_lost_a_segment_is_copied_again_restored_or_trimmed() {
         site.stop(2);
         let [segment, backup] = ["data/orders-0/00000000000000000001.log", "backup"].map(|name| site.path(2, name));
         fs::rename(&segment, &backup).unwrap();
-        // Nobody reads the log, and the scrub may take days to get there.
+        // No client reads the log, and the scrub may take days to get there.
         site.configure(2, BROKER, "milena.scrub.bytes.per.second=0");
         site.start(2);
         let words = "orders-0 is damaged between the offsets 1 and 1";
