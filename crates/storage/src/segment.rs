@@ -13,7 +13,7 @@ use std::{
 
 use parking_lot::Mutex;
 use protocol::{
-    records::{BatchHeader, legacy},
+    records::BatchHeader,
     sorted::SortedMap,
     types::{Offset, OffsetRange, Timestamp},
 };
@@ -21,22 +21,21 @@ use protocol::{
 use crate::{
     cache::Slot,
     compaction::Source,
-    disk::{Disk, DiskError, DiskFile, Open, pass_missing, read_exact, read_file},
-    index::{
-        OFFSET_ENTRY_SIZE, OffsetEntry, SegmentIndex, TIME_ENTRY_SIZE, TimeEntry, read_offset_index, read_time_index,
-        relative,
-    },
+    disk::{DiskError, DiskFile, Open, pass_missing},
+    index::{OffsetEntry, SegmentIndex, relative},
     names::Kind,
     scan::{
-        Found, Step, Walk,
+        Found, Walk,
         chain::{Chain, Expected, Hole, Link},
     },
     shared::Shared,
     txn_index::{self, AbortedTxn},
 };
 
-/// Twice the usual distance between two entries of the index.
-const LARGE_BATCH_BYTES: u32 = 8 << 10;
+mod lookup;
+mod stored_index;
+
+pub(crate) use stored_index::{last_indexed, load_index};
 
 /// How many of the last batches in the active segment can be found without reading.
 const RECENT_MAX: usize = 64;
@@ -550,270 +549,10 @@ impl Segment {
             self.recent = VecDeque::new();
         }
     }
-
-    /// Gives access to the index. It is read from its files, or rebuilt from the log if they are invalid.
-    fn with_index<T>(
-        &self,
-        shared: &Shared,
-        dir: &Path,
-        look: impl FnOnce(&SegmentIndex) -> T,
-    ) -> Result<T, DiskError> {
-        match &self.index {
-            Index::Held { index, .. } => Ok(look(index)),
-            Index::Stored { slot, .. } => {
-                let load = || -> Result<_, DiskError> {
-                    Ok(Arc::new(match load_index(shared, dir, self.base, self.size)? {
-                        Some(index) => index,
-                        None => self.rebuild_index(shared, dir)?,
-                    }))
-                };
-                shared.indexes.get(slot, load).map(|index| look(&index))
-            }
-        }
-    }
-
-    fn rebuild_index(&self, shared: &Shared, dir: &Path) -> Result<SegmentIndex, DiskError> {
-        let file = self.file(shared, dir)?;
-        let mut rebuilt = Self::found(self.base, self.touched);
-        let known = self.examined.lock().ranges();
-        let mut chain = Chain::new(&*file, 0..self.size, self.base, self.expected(Offset(i64::MAX)), known);
-        loop {
-            match chain.step()? {
-                Link::Batch(found) => {
-                    rebuilt.size = found.position;
-                    rebuilt.note(&found.header, crate::LogConfig::default().index_interval_bytes);
-                }
-                Link::Hole(hole) => _ = self.add_hole(shared, dir, hole),
-                Link::End | Link::Torn { .. } => break,
-            }
-        }
-        rebuilt.index_files();
-        match rebuilt.index {
-            Index::Held { index, .. } => Ok(index),
-            Index::Stored { .. } => unreachable!("a rebuilt index is held"),
-        }
-    }
-
-    /// The largest timestamp, if there are any.
-    pub(crate) fn largest(&self, shared: &Shared, dir: &Path) -> Result<Largest, DiskError> {
-        match &self.index {
-            Index::Held { largest, .. } => Ok(*largest),
-            Index::Stored { slot, largest } => {
-                if let Some(largest) = largest.get() {
-                    return Ok(*largest);
-                }
-                // A search by time asks all segments, and their indexes can be large.
-                let last = if slot.is_empty() { self.last_time(shared, dir)? } else { None };
-                let last = match last {
-                    Some(last) => Some(last),
-                    None => self.with_index(shared, dir, |index| index.times.last().copied())?,
-                };
-                let found = last.map(|last| (last.timestamp, self.base.plus(i64::from(last.relative_offset))));
-                Ok(*largest.get_or_init(|| found))
-            }
-        }
-    }
-
-    /// The last entry of `.timeindex`; `None` if the whole index has to be checked.
-    fn last_time(&self, shared: &Shared, dir: &Path) -> Result<Option<TimeEntry>, DiskError> {
-        let file = match shared.disk.open(&Kind::TimeIndex.path(dir, self.base), Open::Existing) {
-            Err(error) if error.is_missing() => return Ok(None),
-            opened => opened?,
-        };
-        let size = file.size()?;
-        let mut entries = [0; 2 * TIME_ENTRY_SIZE];
-        let Some(at) = size.checked_sub(entries.len() as u64).filter(|at| at % TIME_ENTRY_SIZE as u64 == 0) else {
-            return Ok(None);
-        };
-        read_exact(&*file, at, &mut entries)?;
-        Ok(match read_time_index(&entries).as_deref() {
-            Some(&[before, last])
-                if before.timestamp < last.timestamp
-                    && before.relative_offset <= last.relative_offset
-                    && self.base.plus(i64::from(last.relative_offset)) < self.next =>
-            {
-                Some(last)
-            }
-            _ => None,
-        })
-    }
-
-    /// The first batch that ends at `offset` or later.
-    pub(crate) fn locate(&self, shared: &Shared, dir: &Path, offset: Offset) -> Result<Option<Place>, DiskError> {
-        let at = self.recent.partition_point(|batch| batch.last < offset);
-        if let Some(batch) = self.recent.get(at)
-            && (at > 0 || batch.base <= offset || batch.position == 0)
-        {
-            return Ok(Some(Place { base: batch.base, position: batch.position, size: batch.size }));
-        }
-        if at > 0 {
-            return Ok(None);
-        }
-        let target = relative(self.base, offset).unwrap_or(if offset < self.base { 0 } else { u32::MAX });
-        if let Some(place) = self.locate_in_index(target) {
-            return Ok(Some(place));
-        }
-        let (entry, next) =
-            self.with_index(shared, dir, |index| (index.entry_below(target), index.entry_above(target)))?;
-        // Each large batch has an entry. A consumer asks for the first offset of one, which saves the read of the one
-        // before.
-        if let (Some(entry), Some(next)) = (entry, next)
-            && next.position.saturating_sub(entry.position) >= LARGE_BATCH_BYTES
-            && entry.relative_offset.checked_add(1) == Some(target)
-            && self.is_examined(entry.position.into())
-            && let Some(place) = self.batch_of(shared, dir, next)?.filter(|place| place.base == offset)
-        {
-            return Ok(Some(place));
-        }
-        self.first_batch(shared, dir, entry, |header| header.last_offset() >= offset)
-    }
-
-    /// The batch with this relative offset, if the index alone shows where it is. An index from a file has no checksum,
-    /// so only one in memory counts.
-    fn locate_in_index(&self, target: u32) -> Option<Place> {
-        let Index::Held { index, .. } = &self.index else { return None };
-        let at = index.offsets.partition_point(|entry| entry.relative_offset < target);
-        let &[before, entry, behind] = index.offsets.get(at.checked_sub(1)?..)?.first_chunk()?;
-        let position = u64::from(entry.position);
-        (u64::from(before.position) >= self.dense_from && self.is_examined(position)).then(|| Place {
-            base: self.base.plus(i64::from(before.relative_offset) + 1),
-            position,
-            size: u64::from(behind.position) - position,
-        })
-    }
-
-    /// The batch that an entry of the index names, if it is there.
-    fn batch_of(&self, shared: &Shared, dir: &Path, entry: OffsetEntry) -> Result<Option<Place>, DiskError> {
-        let (file, last) = (self.file(shared, dir)?, self.base.plus(i64::from(entry.relative_offset)));
-        Ok(match Walk::headers(&*file, u64::from(entry.position).min(self.size), self.size).step()? {
-            Step::Batch(found) if found.header.last_offset() == last => Some(found.into()),
-            _ => None,
-        })
-    }
-
-    /// Whether a reader has passed the batch at `position`, and nobody has found damage.
-    fn is_examined(&self, position: u64) -> bool {
-        let examined = self.examined.lock();
-        examined.holes.is_empty() && examined.whole.contains(&position)
-    }
-
-    /// The offset of a batch in the index at or after `position`.
-    pub(crate) fn offset_behind(
-        &self,
-        shared: &Shared,
-        dir: &Path,
-        position: u64,
-    ) -> Result<Option<Offset>, DiskError> {
-        let entry = self.with_index(shared, dir, |index| {
-            let at = index.offsets.partition_point(|entry| u64::from(entry.position) < position);
-            index.offsets.get(at).copied()
-        })?;
-        Ok(entry.map(|entry| self.base.plus(i64::from(entry.relative_offset))))
-    }
-
-    /// The first batch with `timestamp` or a later one, among those that end at `from` or later.
-    pub(crate) fn locate_time(
-        &self,
-        shared: &Shared,
-        dir: &Path,
-        timestamp: Timestamp,
-        from: Offset,
-    ) -> Result<Option<Place>, DiskError> {
-        let entry = self.with_index(shared, dir, |index| {
-            let from = relative(self.base, from).unwrap_or(0);
-            index.entry_below(index.offset_before(timestamp).max(from))
-        })?;
-        let wanted = |header: &BatchHeader| header.max_timestamp >= timestamp && header.last_offset() >= from;
-        self.first_batch(shared, dir, entry, wanted)
-    }
-
-    /// The first batch from `entry` on that is `wanted`. An entry that does not lead to a batch is ignored, because
-    /// index files have no checksum, and the index is rebuilt.
-    fn first_batch(
-        &self,
-        shared: &Shared,
-        dir: &Path,
-        entry: Option<OffsetEntry>,
-        wanted: impl Fn(&BatchHeader) -> bool,
-    ) -> Result<Option<Place>, DiskError> {
-        let file = self.file(shared, dir)?;
-        let mut begin = (0, self.base);
-        if let Some(entry) = entry {
-            let position = u64::from(entry.position).min(self.size);
-            let last = self.base.plus(i64::from(entry.relative_offset));
-            match Walk::headers(&*file, position, self.size).step()? {
-                Step::Batch(found) if found.header.last_offset() == last => {
-                    if wanted(&found.header) {
-                        return Ok(Some(found.into()));
-                    }
-                    begin = (found.end(), found.header.next_offset());
-                }
-                _ if self.examined.lock().holes.iter().any(|hole| hole.positions.contains(&position)) => {}
-                _ => {
-                    if let Index::Stored { slot, .. } = &self.index {
-                        shared.indexes.put(slot, Arc::new(self.rebuild_index(shared, dir)?));
-                    }
-                }
-            }
-        }
-        let known = self.examined.lock().ranges();
-        let expected = self.expected(Offset(i64::MAX));
-        let mut chain = Chain::new(&*file, begin.0..self.size, begin.1, expected, known);
-        loop {
-            match chain.step()? {
-                Link::Batch(found) if wanted(&found.header) => return Ok(Some(found.into())),
-                Link::Batch(_) => {}
-                Link::Hole(hole) => _ = self.add_hole(shared, dir, hole),
-                Link::End | Link::Torn { .. } => return Ok(None),
-            }
-        }
-    }
 }
 
 fn note_largest(index: &mut SegmentIndex, largest: Largest, base: Offset) {
     if let Some((timestamp, offset)) = largest {
         index.note_time(timestamp, relative(base, offset).expect("it is the offset of a batch of the segment"));
     }
-}
-
-/// The batch that the last entry of a segment's `.index` leads to, without reading all of that file.
-pub(crate) fn last_indexed(
-    disk: &dyn Disk,
-    dir: &Path,
-    base: Offset,
-    file: &dyn DiskFile,
-    size: u64,
-) -> Result<Option<Found>, DiskError> {
-    let index = match disk.open(&Kind::Index.path(dir, base), Open::Existing) {
-        Err(error) if error.is_missing() => return Ok(None),
-        opened => opened?,
-    };
-    let mut entry = [0; OFFSET_ENTRY_SIZE];
-    let Some(at) = index.size()?.checked_sub(entry.len() as u64) else { return Ok(None) };
-    read_exact(&*index, at, &mut entry)?;
-    let Some(&[entry]) = read_offset_index(&entry).as_deref() else { return Ok(None) };
-    let position = u64::from(entry.position).min(size);
-    let Step::Batch(found) = Walk::headers(file, position, size).step()? else { return Ok(None) };
-    // Followers of Apache Kafka 3.9.0 and earlier name the last offset of a later batch of the same append.
-    let last = relative(base, found.header.last_offset());
-    Ok(last.is_some_and(|last| last <= entry.relative_offset).then_some(found))
-}
-
-/// Loads the indexes from the files of a segment; `None` if one is missing or invalid.
-pub(crate) fn load_index(
-    shared: &Shared,
-    dir: &Path,
-    base: Offset,
-    size: u64,
-) -> Result<Option<SegmentIndex>, DiskError> {
-    // An index has at most one entry per batch, so a larger file cannot be ours.
-    let size_max = size / legacy::SIZE_MIN as u64 * 12 + 12;
-    let read = |kind: Kind| match read_file(&*shared.disk, &kind.path(dir, base), size_max) {
-        Ok(bytes) => Ok(Some(bytes)),
-        Err(error) if error.is_missing() || error.source.kind() == std::io::ErrorKind::InvalidData => Ok(None),
-        Err(error) => Err(error),
-    };
-    let (Some(offsets), Some(times)) = (read(Kind::Index)?, read(Kind::TimeIndex)?) else { return Ok(None) };
-    // The largest timestamp is always written, so a restore was interrupted, or no batch has one.
-    Ok(SegmentIndex::from_bytes(&offsets, &times, size).filter(|index| size == 0 || !index.times.is_empty()))
 }

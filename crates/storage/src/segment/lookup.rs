@@ -1,0 +1,155 @@
+//! Finds the batch of an offset or a time in a segment.
+
+use std::{path::Path, sync::Arc};
+
+use protocol::{
+    records::BatchHeader,
+    types::{Offset, Timestamp},
+};
+
+use super::{Index, Place, Segment};
+use crate::{
+    disk::DiskError,
+    index::{OffsetEntry, relative},
+    scan::{
+        Step, Walk,
+        chain::{Chain, Link},
+    },
+    shared::Shared,
+};
+
+/// Twice the usual distance between two entries of the index.
+const LARGE_BATCH_BYTES: u32 = 8 << 10;
+
+impl Segment {
+    /// The first batch that ends at `offset` or later.
+    pub(crate) fn locate(&self, shared: &Shared, dir: &Path, offset: Offset) -> Result<Option<Place>, DiskError> {
+        let at = self.recent.partition_point(|batch| batch.last < offset);
+        if let Some(batch) = self.recent.get(at)
+            && (at > 0 || batch.base <= offset || batch.position == 0)
+        {
+            return Ok(Some(Place { base: batch.base, position: batch.position, size: batch.size }));
+        }
+        if at > 0 {
+            return Ok(None);
+        }
+        let target = relative(self.base, offset).unwrap_or(if offset < self.base { 0 } else { u32::MAX });
+        if let Some(place) = self.locate_in_index(target) {
+            return Ok(Some(place));
+        }
+        let (entry, next) =
+            self.with_index(shared, dir, |index| (index.entry_below(target), index.entry_above(target)))?;
+        // Each large batch has an entry. A consumer asks for the first offset of one, which saves the read of the one
+        // before.
+        if let (Some(entry), Some(next)) = (entry, next)
+            && next.position.saturating_sub(entry.position) >= LARGE_BATCH_BYTES
+            && entry.relative_offset.checked_add(1) == Some(target)
+            && self.is_examined(entry.position.into())
+            && let Some(place) = self.batch_of(shared, dir, next)?.filter(|place| place.base == offset)
+        {
+            return Ok(Some(place));
+        }
+        self.first_batch(shared, dir, entry, |header| header.last_offset() >= offset)
+    }
+
+    /// The batch with this relative offset, if the index alone shows where it is. An index from a file has no checksum,
+    /// so only one in memory counts.
+    fn locate_in_index(&self, target: u32) -> Option<Place> {
+        let Index::Held { index, .. } = &self.index else { return None };
+        let at = index.offsets.partition_point(|entry| entry.relative_offset < target);
+        let &[before, entry, behind] = index.offsets.get(at.checked_sub(1)?..)?.first_chunk()?;
+        let position = u64::from(entry.position);
+        (u64::from(before.position) >= self.dense_from && self.is_examined(position)).then(|| Place {
+            base: self.base.plus(i64::from(before.relative_offset) + 1),
+            position,
+            size: u64::from(behind.position) - position,
+        })
+    }
+
+    /// The batch that an entry of the index names, if it is there.
+    fn batch_of(&self, shared: &Shared, dir: &Path, entry: OffsetEntry) -> Result<Option<Place>, DiskError> {
+        let (file, last) = (self.file(shared, dir)?, self.base.plus(i64::from(entry.relative_offset)));
+        Ok(match Walk::headers(&*file, u64::from(entry.position).min(self.size), self.size).step()? {
+            Step::Batch(found) if found.header.last_offset() == last => Some(found.into()),
+            _ => None,
+        })
+    }
+
+    /// Whether a reader has passed the batch at `position`, and nobody has found damage.
+    fn is_examined(&self, position: u64) -> bool {
+        let examined = self.examined.lock();
+        examined.holes.is_empty() && examined.whole.contains(&position)
+    }
+
+    /// The offset of a batch in the index at or after `position`.
+    pub(crate) fn offset_behind(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        position: u64,
+    ) -> Result<Option<Offset>, DiskError> {
+        let entry = self.with_index(shared, dir, |index| {
+            let at = index.offsets.partition_point(|entry| u64::from(entry.position) < position);
+            index.offsets.get(at).copied()
+        })?;
+        Ok(entry.map(|entry| self.base.plus(i64::from(entry.relative_offset))))
+    }
+
+    /// The first batch with `timestamp` or a later one, among those that end at `from` or later.
+    pub(crate) fn locate_time(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        timestamp: Timestamp,
+        from: Offset,
+    ) -> Result<Option<Place>, DiskError> {
+        let entry = self.with_index(shared, dir, |index| {
+            let from = relative(self.base, from).unwrap_or(0);
+            index.entry_below(index.offset_before(timestamp).max(from))
+        })?;
+        let wanted = |header: &BatchHeader| header.max_timestamp >= timestamp && header.last_offset() >= from;
+        self.first_batch(shared, dir, entry, wanted)
+    }
+
+    /// The first batch from `entry` on that is `wanted`. An entry that does not lead to a batch is ignored, because
+    /// index files have no checksum, and the index is rebuilt.
+    pub(super) fn first_batch(
+        &self,
+        shared: &Shared,
+        dir: &Path,
+        entry: Option<OffsetEntry>,
+        wanted: impl Fn(&BatchHeader) -> bool,
+    ) -> Result<Option<Place>, DiskError> {
+        let file = self.file(shared, dir)?;
+        let mut begin = (0, self.base);
+        if let Some(entry) = entry {
+            let position = u64::from(entry.position).min(self.size);
+            let last = self.base.plus(i64::from(entry.relative_offset));
+            match Walk::headers(&*file, position, self.size).step()? {
+                Step::Batch(found) if found.header.last_offset() == last => {
+                    if wanted(&found.header) {
+                        return Ok(Some(found.into()));
+                    }
+                    begin = (found.end(), found.header.next_offset());
+                }
+                _ if self.examined.lock().holes.iter().any(|hole| hole.positions.contains(&position)) => {}
+                _ => {
+                    if let Index::Stored { slot, .. } = &self.index {
+                        shared.indexes.put(slot, Arc::new(self.rebuild_index(shared, dir)?));
+                    }
+                }
+            }
+        }
+        let known = self.examined.lock().ranges();
+        let expected = self.expected(Offset(i64::MAX));
+        let mut chain = Chain::new(&*file, begin.0..self.size, begin.1, expected, known);
+        loop {
+            match chain.step()? {
+                Link::Batch(found) if wanted(&found.header) => return Ok(Some(found.into())),
+                Link::Batch(_) => {}
+                Link::Hole(hole) => _ = self.add_hole(shared, dir, hole),
+                Link::End | Link::Torn { .. } => return Ok(None),
+            }
+        }
+    }
+}
