@@ -288,7 +288,7 @@ impl Replicas {
             }
             tracing::error!(
                 dir = dir.name, %reason, partitions = here.len(),
-                "a log directory failed: its partitions are offline until the node restarts; everything else continues"
+                "a log directory failed: its partitions are offline until the node restarts"
             );
             given_up.extend(here);
         }

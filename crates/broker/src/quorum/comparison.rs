@@ -7,14 +7,23 @@
 //!
 //! So after a start, and after a request without an answer, a node first fetches its own last batch again. In the same
 //! epoch, that must be the same batch. If a snapshot has replaced it on either node, nothing is compared.
+//!
+//! A snapshot from the leader has no batches of the log, but the epochs of brokers rise in the order of their
+//! registrations. So a node knows each registration in it that is no later than the last one it has seen committed.
 
-use protocol::{ErrorCode, records::BatchHeader, types::Offset};
+use metadata::MetadataRecord;
+use protocol::{
+    ErrorCode,
+    records::BatchHeader,
+    sorted::SortedMap,
+    types::{BrokerId, Offset, Uuid},
+};
 use raft::{
-    ReplicaKey,
+    ReplicaKey, Snapshot,
     message::{Answer, Fetch, Request, Response},
 };
 
-use super::{AppendFailed, Quorum};
+use super::{AppendFailed, LoadError, Quorum, load::load_snapshot, marks, replay_batch};
 
 /// A fetch of this node's last batch, which goes before the fetch that raft has asked for.
 #[derive(Debug)]
@@ -38,6 +47,43 @@ impl Quorum {
         let again = Fetch { replica, offset: own.base_offset, last_epoch, max_wait_ms: 0, ..*fetch };
         Some((Request::Fetch(again), Comparison { own, deferred: request.clone() }))
     }
+
+    /// Checks that the leader's snapshot continues what this node has seen committed.
+    pub(super) fn compare_snapshot(&self, snapshot: &Snapshot<'_>) -> Result<(), AppendFailed> {
+        // If the log cannot be read, the snapshot is the way to mend it.
+        let known = self.committed_registrations().unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot read the own metadata, so the leader's snapshot is not compared with it");
+            SortedMap::new()
+        });
+        let Some(last) = known.values().map(|(epoch, _)| *epoch).max() else { return Ok(()) };
+        for record in snapshot.records().map(MetadataRecord::decode) {
+            if let Ok(MetadataRecord::RegisterBroker(broker)) = record
+                && broker.broker_epoch <= last
+                && known.get(&broker.broker_id) != Some(&(broker.broker_epoch, broker.incarnation_id))
+            {
+                return Err(other_records(Offset(broker.broker_epoch)));
+            }
+        }
+        Ok(())
+    }
+
+    /// The last epoch and incarnation of each broker.
+    fn committed_registrations(&self) -> Result<SortedMap<BrokerId, (i64, Uuid)>, LoadError> {
+        let (mark, image) = load_snapshot(&*self.disk, &self.dir, |_, _| Ok(()))?;
+        let brokers = image.cluster.brokers.values();
+        let mut known = brokers.map(|it| (it.id, (it.epoch, it.incarnation_id))).collect::<SortedMap<_, _>>();
+        let status = self.status();
+        let written = marks::read_committed(&*self.disk, &self.dir).map_or(Offset::ZERO, |(end, _)| end);
+        let mut note = |_, record: MetadataRecord| {
+            if let MetadataRecord::RegisterBroker(broker) = record {
+                known.insert(broker.broker_id, (broker.broker_epoch, broker.incarnation_id));
+            }
+            Ok(())
+        };
+        let committed = written.max(status.high_watermark).min(status.log_end);
+        self.replay(mark.end, committed, |batch| replay_batch(&mut note, batch, mark.end))?;
+        Ok(known)
+    }
 }
 
 impl Comparison {
@@ -56,14 +102,16 @@ impl Comparison {
             && (other.base_offset, other.partition_leader_epoch, other.crc)
                 != (own.base_offset, own.partition_leader_epoch, own.crc)
         {
-            return Err(AppendFailed::Broken(format!(
-                "the active controller has other records at offset {} than this node: committed metadata is lost in \
-                 one of the logs. This happens if all controllers begin again with empty disks, or one was \
-                 formatted with --standalone again. This node keeps its log: \"Lost disks\" in docs/clusters.md says \
-                 how to go on",
-                own.base_offset
-            )));
+            return Err(other_records(own.base_offset));
         }
         Ok(response.error == ErrorCode::NONE)
     }
+}
+
+fn other_records(offset: Offset) -> AppendFailed {
+    AppendFailed::Broken(format!(
+        "the active controller has other records at offset {offset} than this node: committed metadata is lost in one \
+         of the logs. This happens if all controllers begin again with empty disks, or one was formatted with \
+         --standalone again. This node keeps its log: \"Lost disks\" in docs/clusters.md says how to go on"
+    ))
 }

@@ -348,6 +348,7 @@ impl Quorum {
         // Check it before it gets its final name: with a damaged snapshot, this node could never start again.
         let snapshot = Snapshot::read(&bytes).map_err(|error| AppendFailed::broken(&error))?;
         self.replica.lock().raft.check_origin(&snapshot).map_err(AppendFailed::Broken)?;
+        self.compare_snapshot(&snapshot)?;
         let named = self.with_reserve(|| self.disk.rename(&part, &path)).and_then(|()| self.disk.sync_dir(&self.dir));
         named.map_err(|error| AppendFailed::broken(&error))?;
         let replica = &mut *self.replica.lock();

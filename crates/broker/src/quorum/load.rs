@@ -474,7 +474,7 @@ fn remove_leftovers(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
 }
 
 /// Reads the latest snapshot, if there is one, and passes it to `each`.
-fn load_snapshot(
+pub(super) fn load_snapshot(
     disk: &dyn Disk,
     dir: &Path,
     each: impl FnOnce(SnapshotId, &Snapshot<'_>) -> Result<(), String>,

@@ -12,7 +12,7 @@ use protocol::{
         remove_raft_voter::RemoveRaftVoterRequest,
     },
 };
-use storage::disk::{read_file, write_file};
+use storage::disk::{Disk, read_file, write_file};
 
 use crate::cluster::{Cluster, is_agreed, port};
 
@@ -227,6 +227,31 @@ fn voters_do_not_continue_their_logs_with_that_of_a_standalone_node_that_began_w
         assert_eq!(crate::quorum::make(&mut cluster, 0, &format!("t{count}")), ErrorCode::NONE);
     }
     assert_eq!(cluster.node(0).quorum.status().epoch, old.epoch, "raft sees no difference");
+    cluster.start(1);
+    let trouble = cluster.until_trouble(1);
+    assert!(trouble.contains("has other records at offset"), "{trouble}");
+}
+
+#[test]
+fn a_node_that_is_no_voter_keeps_its_metadata_from_the_snapshot_of_a_second_cluster() {
+    let mut cluster = Cluster::of_one();
+    cluster.until("a cluster of one", is_agreed);
+    cluster.join(2);
+    cluster.until("one more node", is_agreed);
+    cluster.pass(1000);
+    let old = cluster.node(1).quorum.status();
+    (0..2).for_each(|at| cluster.kill(at));
+    let settings = [("metadata.log.max.record.bytes.between.snapshots", "1"), ("metadata.max.retention.bytes", "1")];
+    cluster.add(1, &settings, &[], true);
+    cluster.members.swap_remove(0);
+    // `start` takes its seed from the changes, and must not draw the incarnation of the first cluster again.
+    cluster.members[0].disk.create_dir(Path::new("/lost+found")).expect("a disk");
+    cluster.start(0);
+    cluster.until("a second cluster", |cluster| cluster.node(0).is_up());
+    for count in 0..old.log_end.0 {
+        assert_eq!(crate::quorum::make(&mut cluster, 0, &format!("t{count}")), ErrorCode::NONE);
+    }
+    cluster.until("only a snapshot has the beginning", |it| it.node(0).quorum.status().log_start > old.log_end);
     cluster.start(1);
     let trouble = cluster.until_trouble(1);
     assert!(trouble.contains("has other records at offset"), "{trouble}");

@@ -437,8 +437,10 @@ impl Controller {
         // Among equals, prefer one that can lead now.
         let can_lead =
             |broker| !self.doubted.contains_key(&broker) && self.image().cluster.is_online(broker, partition);
+        // One that was away may have missed a deletion of records, and would serve them again.
+        let was_there = |broker| partition.last_known_elr.contains(&broker) || partition.isr.contains(&broker);
         // The sort is stable, so the order of the replicas decides the rest.
-        ends.sort_by_key(|(broker, end)| Reverse((was_in_sync(*broker, end), length(end), can_lead(*broker))));
+        ends.sort_by_key(|&(id, end)| Reverse((was_in_sync(id, &end), length(&end), can_lead(id), was_there(id))));
         ends.into_iter().map(|(broker, _)| broker).collect()
     }
 }

@@ -146,6 +146,17 @@ fn the_longest_log_leads_and_a_later_epoch_is_longer() {
 }
 
 #[test]
+fn of_equal_logs_one_leads_that_has_seen_the_last_deletion_of_records() {
+    let mut world = three("2");
+    let fenced = BrokerHeartbeatRequest { want_fence: true, ..world.heartbeat_of(1) };
+    world.ask(&fenced);
+    (1..=3).for_each(|id| restart(&mut world, id));
+    // A log without records does not know its epoch.
+    [(1, 0), (2, -1), (3, -1)].into_iter().for_each(|(id, epoch)| answer(&mut world, id, epoch, 300));
+    assert_eq!(leader(&world), Some(2));
+}
+
+#[test]
 fn a_partition_waits_for_every_replica_that_was_in_sync_but_not_for_others() {
     let mut world = three("2");
     let fenced = BrokerHeartbeatRequest { want_fence: true, ..world.heartbeat_of(1) };
