@@ -195,10 +195,17 @@ pub(crate) async fn stopped() -> io::Result<()> {
 
 /// Carries out a plan until it ends or a signal comes. Either way, the caller can say what it has done.
 pub(crate) async fn until_stopped(apply: impl Future<Output = Result<(), tools::error::OperationError>>) -> Result<()> {
-    tokio::select! {
-        result = apply => Ok(result?),
-        Ok(()) = stopped() => anyhow::bail!("interrupted before the end of the plan"),
-    }
+    let result = tokio::select! {
+        result = apply => result.map_err(Into::into),
+        Ok(()) = stopped() => Err(anyhow::anyhow!("interrupted before the end of the plan")),
+    };
+    // Signals no longer end the process by themselves, and the caller may wait for more answers.
+    tokio::spawn(async {
+        if stopped().await.is_ok() {
+            std::process::exit(1);
+        }
+    });
+    result
 }
 
 /// The output of a command. Only [`raw`](Self::raw) prints control characters as they are.

@@ -217,13 +217,21 @@ fn print_report(
     let quorum = snapshot.quorum.as_ref();
     out.title(&format!("Cluster {}", cluster.id))?;
     out.line("")?;
+    let (is_quiet, checking) = (problems.is_empty() && snapshot.missing.is_empty(), report.checking_logs());
     match Verdict::of(report, &[]).catching_up {
-        partitions @ 1.. if problems.is_empty() && snapshot.missing.is_empty() => {
+        0 if is_quiet && !checking.is_empty() => {}
+        partitions @ 1.. if is_quiet => {
             out.title(&format!("? not well yet: {}", wait::catching_up(partitions)))?;
             out.line(format!("    {}", wait::IF_IT_LASTS))?;
             out.line("")?;
         }
         _ => print_problems(out, problems, &snapshot.missing, options)?,
+    }
+    if !checking.is_empty() {
+        let (s, ids) = (if checking.len() == 1 { "" } else { "s" }, text::list(&checking));
+        out.title(&format!("? not known yet: the logs of broker{s} {ids} are being checked after a start"))?;
+        out.line("    That takes seconds, and may find gaps. If it lasts, the server log says why.")?;
+        out.line("")?;
     }
     match quorum {
         Some(quorum) => {

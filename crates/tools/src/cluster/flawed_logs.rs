@@ -36,6 +36,29 @@ pub(crate) async fn of_broker(admin: &Admin, id: BrokerId) -> (Vec<TopicPartitio
     (found.flawed_logs.iter().map(name).collect(), doubt)
 }
 
+/// Warns about new leaders whose logs are flawed, or not known to be intact.
+pub(crate) async fn of_new_leaders(admin: &Admin, leaders: &[(&TopicPartition, BrokerId)]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for id in leaders.iter().map(|(_, id)| *id).collect::<SortedSet<_>>().iter().copied() {
+        let (mut flawed, doubt) = of_broker(admin, id).await;
+        flawed.retain(|name| leaders.contains(&(name, id)));
+        flawed.dedup();
+        let Some((first, others)) = flawed.split_first() else {
+            warnings.extend(doubt.map(|why| format!("it is not known whether broker {id} has all records: {why}")));
+            continue;
+        };
+        let others = match others.len() {
+            0 => String::new(),
+            more => format!(" and {}", human::counted(more as i64, "other partition")),
+        };
+        warnings.push(format!(
+            "broker {id} lacks records of {first}{others}, so consumers may miss them or stop while it leads; \
+             {SEE_DESCRIBE}"
+        ));
+    }
+    warnings
+}
+
 /// Whether the node knows of more flawed logs than it names.
 fn is_cut(found: &Findings) -> bool {
     found.more_flawed_logs > 0 || !found.lost_dirs.is_empty()

@@ -1,5 +1,7 @@
 //! Decides whether a cluster is healthy. What is not known is not healthy.
 
+use protocol::types::BrokerId;
+
 use super::{ClusterReport, Kind, Missing, Problem, Severity, health::State};
 
 /// What keeps a cluster from being healthy.
@@ -10,6 +12,15 @@ pub struct Verdict {
     pub missing: Vec<Missing>,
     /// How many partitions have a replica that has caught up, and does not count as in sync yet.
     pub catching_up: usize,
+}
+
+impl ClusterReport {
+    /// The brokers that are still checking their logs after a start, and may yet find gaps.
+    #[must_use]
+    pub fn checking_logs(&self) -> Vec<BrokerId> {
+        let findings = self.snapshot.brokers.findings.iter();
+        findings.filter(|(_, found)| found.has_unchecked_logs).map(|(id, _)| *id).collect()
+    }
 }
 
 impl Verdict {
@@ -28,9 +39,8 @@ impl Verdict {
     /// Also counts the brokers that are still checking their logs after a start, which is worth waiting for.
     #[must_use]
     pub fn once_logs_are_checked(mut self, report: &ClusterReport) -> Self {
-        let unchecked = report.snapshot.brokers.findings.iter().filter(|(_, found)| found.has_unchecked_logs);
-        self.missing.extend(unchecked.map(|(id, _)| Missing {
-            broker: Some(*id),
+        self.missing.extend(report.checking_logs().into_iter().map(|id| Missing {
+            broker: Some(id),
             what: "gaps in the logs",
             error: "it is still checking them. If that lasts, its server log says why".to_owned(),
             is_denied: false,

@@ -16,7 +16,13 @@ use protocol::{
 use serde_json::{Value, json};
 
 use super::{readers::Readers, select::select};
-use crate::{ToJson, cluster::Brokers, error::OperationError, group::BeyondEnd, hidden::may_hide_topics};
+use crate::{
+    ToJson,
+    cluster::{Brokers, flawed_logs},
+    error::OperationError,
+    group::BeyondEnd,
+    hidden::may_hide_topics,
+};
 
 mod groups;
 
@@ -90,6 +96,8 @@ pub struct ElectPlan {
     pub elections: Vec<Election>,
     /// Why more groups may have read records that are lost.
     pub unknown: Vec<String>,
+    /// About replicas that may lead, and are known to lack records.
+    pub warnings: Vec<String>,
     is_applied: bool,
 }
 
@@ -104,7 +112,10 @@ impl ElectPlan {
         let topics = select(admin, names, partitions).await?;
         let up = brokers_up(admin).await?;
         let elections = all(&topics).filter_map(|(name, partition)| election(kind, name, partition, &up));
-        let mut plan = Self { kind, elections: elections.collect(), unknown: Vec::new(), is_applied: false };
+        let elections = elections.collect::<Vec<_>>();
+        let leaders = elections.iter().flat_map(|one| one.candidates.iter().map(|id| (&one.partition, *id)));
+        let warnings = flawed_logs::of_new_leaders(admin, &leaders.collect::<Vec<_>>()).await;
+        let mut plan = Self { kind, elections, unknown: Vec::new(), warnings, is_applied: false };
         if kind == ElectionType::Unclean && plan.planned().next().is_some() {
             plan.find_losses(admin, &up).await;
         }
@@ -331,6 +342,7 @@ impl ToJson for ElectPlan {
             "executed": self.is_applied,
             "partitions": self.elections.to_json(),
             "groups_may_be_incomplete": !self.unknown.is_empty(),
+            "warnings": self.warnings,
         })
     }
 }

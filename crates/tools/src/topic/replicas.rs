@@ -118,6 +118,9 @@ impl ReplicasPlan {
                 None
             }
         };
+        if let Some((name, id)) = &election {
+            warnings.extend(flawed_logs::of_new_leaders(admin, &[(name, *id)]).await);
+        }
         Ok(Self { topic: name.to_owned(), plan, election, warnings, is_applied: false })
     }
 

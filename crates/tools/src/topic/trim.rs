@@ -6,6 +6,7 @@
 use client::{
     Admin,
     admin::{AdminError, OffsetSpec},
+    cluster::Topic,
 };
 use metadata::topic_name::has_state_of_brokers;
 use protocol::{
@@ -64,6 +65,8 @@ pub struct TrimPlan {
     pub unread: Vec<(String, i64)>,
     /// Why there may be more such groups.
     pub unknown: Vec<String>,
+    /// The brokers with a replica that loses records and is not in sync. It would serve them again if it led next.
+    pub absent: Vec<BrokerId>,
     is_applied: bool,
 }
 
@@ -146,7 +149,19 @@ impl TrimPlan {
         }
         let unread = groups.into_iter().map(|(group, offsets)| (group, unread(&cuts, &offsets)));
         let unread = unread.filter(|(_, records)| *records > 0).collect();
-        Ok(Self { topic: name.to_owned(), id: topic.id, cuts, unread, unknown, is_applied: false })
+        let (absent, is_applied) = (Vec::new(), false);
+        let mut plan = Self { topic: name.to_owned(), id: topic.id, cuts, unread, unknown, absent, is_applied };
+        plan.note_absent(&topic);
+        Ok(plan)
+    }
+
+    fn note_absent(&mut self, topic: &Topic) {
+        let trimmed = self.cuts.iter().filter(|cut| cut.records() > 0).map(|cut| cut.partition.partition);
+        let trimmed = trimmed.collect::<SortedSet<_>>();
+        let partitions = topic.partitions.iter().filter(|one| trimmed.contains(&one.index));
+        self.absent.extend(partitions.flat_map(|one| one.replicas.iter().filter(|id| !one.isr.contains(id))));
+        self.absent.sort_unstable();
+        self.absent.dedup();
     }
 
     /// How many records go, at most.
@@ -156,15 +171,24 @@ impl TrimPlan {
     }
 
     /// Deletes the records, and sends no more requests once a partition fails. The cuts say what was done, at any time.
-    pub async fn apply(&mut self, admin: &Admin) -> Result<(), OperationError> {
+    /// `progress` gets the number of partitions that are left.
+    pub async fn apply(&mut self, admin: &Admin, mut progress: impl FnMut(usize)) -> Result<(), OperationError> {
         if select_one(admin, &self.topic, &[]).await?.id != self.id {
             let why = format!("topic '{}' was deleted and created again since the plan was made", self.topic);
             return Err(OperationError::Rejected(why));
         }
         self.is_applied = true;
         loop {
-            let mut left = self.cuts.iter_mut().filter(|cut| cut.records() > 0 && cut.is_deleted != Some(true));
-            let Some(first) = left.next() else { return Ok(()) };
+            let left = self.cuts.iter_mut().filter(|cut| cut.records() > 0 && cut.is_deleted != Some(true));
+            let mut left = left.collect::<Vec<_>>().into_iter();
+            let Some(first) = left.next() else {
+                // A broker may have left since the plan was made. The records are deleted whatever this finds.
+                if let Ok(topic) = select_one(admin, &self.topic, &[]).await {
+                    self.note_absent(&topic);
+                }
+                return Ok(());
+            };
+            progress(left.len() + 1);
             let Ok(leader) = admin.cluster().leader(&first.partition).await else {
                 delete_alone(admin, first).await?;
                 continue;
@@ -284,6 +308,7 @@ impl ToJson for TrimPlan {
             "partitions": partitions.collect::<Value>(),
             "groups": groups.collect::<Value>(),
             "groups_may_be_incomplete": !self.unknown.is_empty(),
+            "brokers_not_in_sync": self.absent.to_json(),
         })
     }
 }

@@ -12,8 +12,10 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
     let (problems, missing) = (&cached.report.problems, &cached.report.snapshot.missing);
     let count = problems.iter().filter(|problem| problem.severity != Severity::Note).count();
     let is_catching_up = tools::cluster::Verdict::of(&cached.report, &[]).catching_up > 0;
+    let is_checking = !cached.report.checking_logs().is_empty();
     let title = match (count, missing.len()) {
         (0, 0) if is_catching_up => "Some replicas are not in sync yet".to_owned(),
+        (0, 0) if is_checking => "No problems so far: brokers are still checking their logs".to_owned(),
         (0, 0) => "All is well".to_owned(),
         (0, _) if missing.iter().all(|one| one.is_denied) => "Not authorized to see everything".to_owned(),
         (0, _) => "Not all brokers answer".to_owned(),
@@ -21,7 +23,7 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
         (count, _) => format!("{count} problems"),
     };
     let mut main = html!("<h1>{}</h1>", title);
-    if count == 0 && missing.is_empty() && !is_catching_up {
+    if count == 0 && missing.is_empty() && !is_catching_up && !is_checking {
         main.push(html!("<p><span class=\"state well\">● well</span> Every broker has answered.</p>"));
     }
     main.extend(problems.iter().map(|one| problem(one, &state.options.program)));

@@ -273,6 +273,7 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
         warnings: own
             .into_iter()
             .chain(expiring)
+            .chain(findings::last_intact(&handshakes, &topics, id))
             .chain(own_dir.or_else(|| findings::deleted_logs(&handshakes, id)))
             .collect(),
         looked,

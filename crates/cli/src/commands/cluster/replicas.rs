@@ -104,7 +104,8 @@ pub(crate) async fn run(out: &mut Out, admin: &Admin, options: &ChangeReplicas) 
 
 fn print_plan(out: &mut Out, ReplicasPlan { plan, election, warnings, .. }: &ReplicasPlan, cost: &str) -> Result<()> {
     if let Some((name, id)) = election.as_ref().filter(|_| plan.changes.is_empty()) {
-        return Ok(out.line(format!("{name} has these replicas already. The plan makes broker {id} its leader."))?);
+        out.line(format!("{name} has these replicas already. The plan makes broker {id} its leader."))?;
+        return print_warnings(out, warnings);
     }
     let mut table = Table::new(&[">PARTITION", "REPLICAS", "NEW REPLICAS", ">SIZE"]);
     for (name, Change { from, to, bytes }) in plan.changes.iter().take(SHOWN_MAX) {
@@ -131,5 +132,9 @@ fn print_plan(out: &mut Out, ReplicasPlan { plan, election, warnings, .. }: &Rep
     if let Some((_, id)) = election {
         out.line(format!("Broker {id} becomes the leader."))?;
     }
+    print_warnings(out, warnings)
+}
+
+fn print_warnings(out: &mut Out, warnings: &[String]) -> Result<()> {
     Ok(warnings.iter().try_for_each(|warning| out.line(format!("Warning: {warning}.")))?)
 }

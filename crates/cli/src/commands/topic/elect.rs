@@ -13,6 +13,7 @@ use crate::{
     commands::strs,
     context::{Out, until_stopped},
     failure::Listed,
+    terminal::note,
     text::{self, Table},
 };
 
@@ -22,7 +23,7 @@ const NAMED_MAX: usize = 10;
 /// Elect the leaders of partitions
 ///
 /// Without --unclean, the preferred leaders take over: the first replica of each partition, if it is in sync. That
-/// loses nothing, so the command does not ask.
+/// deletes nothing, so the command does not ask. It warns if such a replica is damaged; --dry-run shows that first.
 ///
 /// With --unclean, partitions without a leader get one that may lack records. The command first shows what is lost, and
 /// asks. Use it only if the brokers that have these records cannot return.
@@ -60,6 +61,7 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &Elect) -> Result
         })?;
         return conclude(&plan, whole);
     }
+    plan.warnings.iter().for_each(|warning| note!("Warning: {warning}."));
     let goes_on = match kind {
         ElectionType::Unclean => command.consent.is_given(out, &plan, print_losses, "Give up these records?")?,
         ElectionType::Preferred => !command.consent.only_shows(out, &plan, print_preferred)?,

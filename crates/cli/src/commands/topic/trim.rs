@@ -1,20 +1,31 @@
 //! `milena topic trim`: deletes the first records of partitions.
 
+use std::time::{Duration, Instant};
+
 use anyhow::Result;
 use clap::Args;
 use client::Admin;
-use protocol::types::{Offset, Timestamp};
-use tools::topic::trim::{Before, Cut, TrimPlan};
+use protocol::types::{BrokerId, Offset, Timestamp};
+use tools::{
+    error::OperationError,
+    failure::is_denied,
+    topic::trim::{Before, Cut, TrimPlan},
+};
 
 use crate::{
     ask::Consent,
     context::{Out, until_stopped},
     instant,
+    terminal::note,
     text::{self, Table},
 };
 
 /// About how many characters a list of partitions takes.
 const NAMED_LEN: usize = 60;
+/// How many partitions the plan shows. JSON has all of them.
+const ROWS_MAX: usize = 100;
+/// The least time between two lines of progress.
+const PROGRESS_PAUSE: Duration = Duration::from_secs(5);
 
 /// Delete the first records of a topic; this cannot be undone
 ///
@@ -59,25 +70,41 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &Trim) -> Result<
         Which { before: Some(time), .. } => Before::Time(time),
         _ => Before::End,
     };
-    let mut plan = TrimPlan::new(admin, &command.topic, &command.partitions, before).await?;
+    let mut plan = TrimPlan::new(admin, &command.topic, &command.partitions, before).await.inspect_err(|error| {
+        if !matches!(error, OperationError::Rejected(_)) && !is_denied(error) {
+            note!("Nothing was deleted.");
+        }
+    })?;
     if plan.records() == 0 {
         return out.print(&plan, |out, plan| Ok(out.line(format!("{} has no such records to delete.", plan.topic))?));
     }
     if !command.consent.is_given(out, &plan, |out, plan| print_plan(out, plan, before), "Delete them?")? {
         return Ok(());
     }
-    let result = until_stopped(plan.apply(admin)).await;
-    out.print(&plan, print_result)?;
+    let mut told = Instant::now();
+    let progress = |left: usize| {
+        if told.elapsed() >= PROGRESS_PAUSE {
+            note!("Trimming: {} left.", text::counted(left as i64, "partition"));
+            told = Instant::now();
+        }
+    };
+    let named = plan.absent.clone();
+    let result = until_stopped(plan.apply(admin, progress)).await;
+    out.print(&plan, |out, plan| print_result(out, plan).and_then(|()| print_absent(out, plan, &named)))?;
     result
 }
 
 fn print_plan(out: &mut Out, plan: &TrimPlan, before: Before) -> Result<()> {
     let mut table = Table::new(&[">PARTITION", ">START", ">NEW START", ">END", ">DELETES"]);
-    for cut @ Cut { partition, start, new_start, end, .. } in plan.cuts.iter().filter(|cut| cut.records() > 0) {
+    let mut cuts = plan.cuts.iter().filter(|cut| cut.records() > 0);
+    for cut @ Cut { partition, start, new_start, end, .. } in cuts.by_ref().take(ROWS_MAX) {
         let index = partition.partition.to_string();
         table.row([index, start.to_string(), new_start.to_string(), end.to_string(), text::count(cut.records())]);
     }
     out.table(&table, 0)?;
+    if let more @ 1.. = cuts.count() {
+        out.line(format!("and {} more; --dry-run --output json shows all", text::count(more as i64)))?;
+    }
     out.line("")?;
     let from =
         if let Before::Time(time) = before { format!(" from before {}", instant::show(time)) } else { String::new() };
@@ -87,9 +114,11 @@ fn print_plan(out: &mut Out, plan: &TrimPlan, before: Before) -> Result<()> {
         plan.topic
     ))?;
     let is_left = |cut: &Cut| cut.records() > 0 && cut.new_start < cut.end;
-    if plan.cuts.iter().any(is_left) {
-        out.line("Only segments without any later record leave the disk, so this may free no space.")?;
-    }
+    out.line(match plan.cuts.iter().any(is_left) {
+        true => "Only segments without any later record leave the disk, so this may free no space.",
+        false => "A segment that gets a new record meanwhile stays on the disk.",
+    })?;
+    print_absent(out, plan, &[])?;
     for (group, records) in &plan.unread {
         out.line(format!("Group {group} has not read {} of them.", text::count(*records)))?;
     }
@@ -98,6 +127,14 @@ fn print_plan(out: &mut Out, plan: &TrimPlan, before: Before) -> Result<()> {
     }
     if plan.unread.is_empty() && plan.unknown.is_empty() {
         out.line("No group still has to read them.")?;
+    }
+    Ok(())
+}
+
+/// Names the brokers that may miss the trim, apart from those that are `named` already.
+fn print_absent(out: &mut Out, plan: &TrimPlan, named: &[BrokerId]) -> Result<()> {
+    for id in plan.absent.iter().filter(|id| !named.contains(id)) {
+        out.line(format!("Broker {id} is not in sync. If it leads before it has caught up, the records come back."))?;
     }
     Ok(())
 }

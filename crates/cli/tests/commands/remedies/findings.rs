@@ -162,9 +162,23 @@ fn a_replica_that_has_lost_a_segment_is_copied_again_restored_or_trimmed() {
         } else {
             let said = site.run("topic replicas orders -p 0 --brokers 2 --yes", "").stderr;
             assert!(String::from_utf8_lossy(&said).contains("that lack records would stay"));
+            site.problem("records_damaged", "Other replicas are intact");
+            assert!(
+                site.ok("cluster can-stop 1 --wait").contains("It has the only intact replica in sync of orders-0")
+            );
+            let said = site.run("topic elect orders --dry-run", "").stderr;
+            assert!(String::from_utf8_lossy(&said).contains("broker 2 lacks records of orders-0"));
             copy_again(&mut site, words);
         }
     }
+}
+
+#[test]
+fn a_trim_names_the_broker_that_would_bring_the_records_back() {
+    let mut site = with_records("1:2");
+    assert!(!site.ok("topic trim orders --all --dry-run").contains("not in sync"));
+    site.stop(2);
+    site.until(|| site.ok("topic trim orders --all --dry-run").find("Broker 2 is not in sync"));
 }
 
 const OLDEST: &str = "data/orders-0/00000000000000000000.log";

@@ -197,7 +197,7 @@ fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sen
     let (mut ways, others) = ("add space".to_owned(), total - free - dir.used_bytes());
     // A file system keeps some space for itself.
     if others > total / 4 && !has_closed_logs {
-        why.add(say![format!("other files and reserved blocks take {}", human::size(others))]);
+        why.add(say![format!("other files, reserved blocks and just deleted segments take {}", human::size(others))]);
         ways = format!("delete other files on that disk, or {ways}");
     }
     if !has_closed_logs && has_room_elsewhere(snapshot, (id, dir)) {

@@ -2,7 +2,7 @@
 
 use client::cluster::Topic;
 use protocol::{sorted::SortedSet, types::BrokerId};
-use tls::findings::{Failure, Step};
+use tls::findings::{Failure, Findings, Step};
 use tools::cluster::{Handshakes, cannot, failures};
 
 fn in_words(from: BrokerId, Failure { to, step, listener, reason, .. }: &Failure) -> String {
@@ -82,6 +82,32 @@ pub(super) fn with_lost_dirs(handshakes: &Handshakes) -> SortedSet<BrokerId> {
 pub(super) fn lost_dir(handshakes: &Handshakes, id: BrokerId) -> Option<String> {
     let dir = handshakes.findings.get(&id)?.lost_dirs.first()?;
     Some(format!("directory {dir} is gone, or has lost its meta.properties"))
+}
+
+/// Warns if another replica in sync of a partition is flawed, and none but that of the node is known to be intact.
+pub(super) fn last_intact(handshakes: &Handshakes, topics: &[Topic], id: BrokerId) -> Option<String> {
+    let logs = handshakes.findings.iter().flat_map(|(id, found)| found.flawed_logs.iter().map(move |log| (*id, log)));
+    let flawed = logs.map(|(id, log)| (id, log.topic.as_str(), log.partition)).collect::<SortedSet<_>>();
+    let names_all = |id: &BrokerId| handshakes.findings.get(id).is_some_and(names_all_flawed_logs);
+    let (mut names, mut is_sure) = (Vec::new(), names_all(&id));
+    for (topic, one) in topics.iter().flat_map(|topic| topic.partitions.iter().map(|one| (topic.name.as_str(), one))) {
+        let unflawed = one.isr.iter().filter(|member| !flawed.contains(&(**member, topic, one.index)));
+        let (own, others) = unflawed.partition::<Vec<BrokerId>, _>(|member| **member == id);
+        if !own.is_empty() && others.len() + 1 < one.isr.len() && !others.iter().any(names_all) {
+            names.push(format!("{topic}-{}", one.index));
+            is_sure &= others.is_empty();
+        }
+    }
+    let names = (!names.is_empty()).then(|| crate::commands::cluster::waits::some_of(&names))?;
+    let has = if is_sure { "has" } else { "may have" };
+    Some(format!(
+        "It {has} the only intact replica in sync of {names}. Keep its disk, and expect that consumers miss records or \
+         stop while another broker leads: `milena cluster describe` says what helps"
+    ))
+}
+
+fn names_all_flawed_logs(found: &Findings) -> bool {
+    !found.has_unchecked_logs && found.more_flawed_logs == 0 && found.lost_dirs.is_empty()
 }
 
 /// Warns if a node reads logs from files that were deleted.
