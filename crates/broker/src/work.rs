@@ -258,9 +258,13 @@ fn follow_copies(node: &Node, now: Now) -> Step {
     }
 }
 
+/// Whether the cluster may have changed without this node.
+fn is_in_doubt(node: &Node, now: Now) -> bool {
+    !node.quorum.is_alone() && !node.broker.membership.is_in_touch(now.mono)
+}
+
 fn expire_copy(node: &Node, now: Now) -> Step {
-    let is_in_doubt = !node.quorum.is_alone() && !node.broker.membership.is_in_touch(now.mono);
-    node.replicas.remote.expire_next(&node.replicas, is_in_doubt, now)
+    node.replicas.remote.expire_next(&node.replicas, is_in_doubt(node, now), now)
 }
 
 fn tick(node: &Node, now: Now) -> Step {
@@ -355,7 +359,7 @@ impl Worker for Lag {
 
 impl Worker for cleaner::Worker {
     fn step(&mut self, node: &Node, now: Now, pay: Pay<'_>) -> Step {
-        self.clean(&node.replicas, now, pay)
+        self.clean(&node.replicas, is_in_doubt(node, now), now, pay)
     }
 
     fn leave(&mut self, node: &Node, _: Now) {

@@ -9,6 +9,9 @@ use syn::{
 
 use crate::versions::Versions;
 
+/// The first tag of Milena's own fields: far from Kafka's, which begin at 0, and Confluent's, which begin at 10,000.
+const OWN_TAGS: u32 = 20_000;
+
 /// The attributes of a whole message.
 pub(crate) struct MessageAttributes {
     pub(crate) key: Option<LitInt>,
@@ -336,6 +339,7 @@ pub(crate) fn check(message: Option<&MessageAttributes>, fields: &[FieldAttribut
         }
         tags.push(tag);
     }
+    tags.retain(|tag| *tag < OWN_TAGS);
     tags.sort_unstable();
     match tags.iter().zip(0..).find(|(tag, expected)| **tag != *expected) {
         None => Ok(()),

@@ -26,7 +26,7 @@
 //! |---|---|
 //! | `versions = "12+"` | the versions that have it: `"7"`, `"0..=3"`, `"12+"`; all when left out |
 //! | `nullable`, `nullable = "8+"` | may be null, always or from a version on; the type is an `Option` |
-//! | `tag = 0` | a tagged field, from its first version on |
+//! | `tag = 0` | a tagged field, from its first version on; Milena's own have tags from 20000 on |
 //! | `default = -1` | the value where the version lacks it; else `Default::default()` |
 //! | `ignorable` | a value is dropped silently in a version that lacks it, instead of an error |
 //! | `name = "isKRaftBroker"` | Kafka's name in JSON, where it is not the field's own in camel case |

@@ -81,6 +81,8 @@ pub struct FetchPartition {
     pub last_fetched_epoch: LeaderEpoch,
     /// Where the log of a follower begins; -1 for consumers.
     pub log_start: Offset,
+    /// How far a follower has compacted its log; -1 if it does not say.
+    pub cleaned_offset: Offset,
 }
 
 /// The part of a partition's response on which the next response depends.

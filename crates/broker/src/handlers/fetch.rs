@@ -173,6 +173,7 @@ fn asked(request: &FetchRequest<'_>, by_id: bool) -> Vec<FetchPartition> {
             current_leader_epoch: partition.current_leader_epoch,
             last_fetched_epoch: partition.last_fetched_epoch,
             log_start: partition.log_start_offset,
+            cleaned_offset: partition.cleaned_offset,
         }));
     }
     asked

@@ -315,6 +315,8 @@ impl Replicas {
     fn reconfigure(&self, image: &Image, delta: &Delta) {
         let changed = &delta.configs_changed;
         let topics = if changed.iter().any(|resource| resource.kind == ResourceType::Broker) {
+            // Its rest may be shorter now.
+            self.cleaner.notify.notify_one();
             self.topics.all()
         } else {
             let topics = changed.iter().filter(|resource| resource.kind == ResourceType::Topic);

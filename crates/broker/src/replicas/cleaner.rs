@@ -252,7 +252,8 @@ impl Worker {
                 }
                 tracing::info!(
                     partition = %name, from = cleaned.from.0, to = cleaned.to.0, read = cleaned.bytes_read,
-                    kept = cleaned.bytes_kept, "compacted a log"
+                    kept = cleaned.bytes_kept, keeps_tombstones = cleaned.keeps_tombstones.then_some(true),
+                    "compacted a log"
                 );
                 let last = LastClean {
                     seconds: now.mono.since(began).as_secs_f64(),
@@ -297,14 +298,18 @@ impl Worker {
     }
 
     /// Does the next step: finds a log, finds the newest offsets of its keys, or cleans a group of its segments.
-    pub(crate) fn clean(&mut self, replicas: &Replicas, now: Now, pay: Pay<'_>) -> Step {
+    ///
+    /// # Arguments
+    /// - `is_in_doubt`: see [`Partition::clean_job`].
+    pub(crate) fn clean(&mut self, replicas: &Replicas, is_in_doubt: bool, now: Now, pay: Pay<'_>) -> Step {
         let config = replicas.cleaner_config();
         let Some(running) = &mut self.running else {
             let seen = (replicas.cleaner.hurries.load(Ordering::Relaxed), config.backoff_ms);
             if std::mem::replace(&mut self.seen, seen) == seen && now.mono < self.rests_until {
                 return Step::Rest(self.rests_until);
             }
-            self.running = find(replicas, now, &config);
+            self.rests_until = now.mono;
+            self.running = find(replicas, is_in_doubt, now, &config);
             if self.running.is_none() {
                 self.rests_until = now.mono.plus_ms(config.backoff_ms);
                 return Step::Rest(self.rests_until);
@@ -342,7 +347,7 @@ impl Worker {
 /// The dirtiest of the logs that are due.
 ///
 /// Source: Kafka `LogCleanerManager.grabFilthiestCompactedLog`.
-fn find(replicas: &Replicas, now: Now, config: &CleanerConfig) -> Option<Running> {
+fn find(replicas: &Replicas, is_in_doubt: bool, now: Now, config: &CleanerConfig) -> Option<Running> {
     if !replicas.config.logs.cleaner_enable {
         return None;
     }
@@ -385,7 +390,7 @@ fn find(replicas: &Replicas, now: Now, config: &CleanerConfig) -> Option<Running
         io_bytes: config.io_bytes,
         secret: [replicas.random.u64(), replicas.random.u64()],
     };
-    let Some(job) = partition.clean_job(wall, limits) else {
+    let Some(job) = partition.clean_job(wall, limits, is_in_doubt) else {
         replicas.cleaner.state.lock().running.remove(&key(&partition));
         return None;
     };

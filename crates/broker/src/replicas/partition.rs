@@ -27,12 +27,10 @@ use metadata::topic_name::has_state_of_brokers;
 use parking_lot::Mutex;
 use protocol::{
     ErrorCode, bugs,
-    types::{LeaderEpoch, Now, Offset, OffsetRange, ProducerId, Timestamp, TopicPartition, Uuid},
+    types::{LeaderEpoch, Now, Offset, OffsetRange, ProducerId, TopicPartition, Uuid},
 };
 use storage::{
-    Checkpoint, CleanJob, CleanLimits, Cleanable, Cleaned, Damage, DeletedDir, DiskError, Installed, Log, LogConfig,
-    RetiredSegments, Scrub, ScrubCursor, StoppedLog, SyncScope,
-    compaction::CleanedGroup,
+    Checkpoint, Damage, DeletedDir, Log, LogConfig, RetiredSegments, Scrub, ScrubCursor, StoppedLog, SyncScope,
     disk::wait_in_shortage,
     producer_state::{Producer, SequenceError},
 };
@@ -42,6 +40,7 @@ use crate::{
     stall::{DiskLock, LockTimeout},
 };
 
+mod cleaning;
 mod config;
 pub mod following;
 mod follows;
@@ -56,6 +55,7 @@ mod tiers;
 mod transactions;
 mod waiter;
 
+use cleaning::CleanedOffsets;
 use role::Role;
 use waiter::Waiters;
 
@@ -157,6 +157,7 @@ struct Inner {
     /// Whether this replica has been in sync since the first leader epoch, so that it lacks nothing even if it is
     /// empty.
     was_always_in_sync: bool,
+    cleaned: CleanedOffsets,
     /// As in the configuration.
     remote: Option<Arc<RemoteLogManager>>,
 }
@@ -371,6 +372,7 @@ impl Partition {
             waiters: Waiters::default(),
             saved_start: None,
             was_always_in_sync,
+            cleaned: CleanedOffsets::default(),
             remote: config.remote.clone(),
         };
         // Records that survived a kill in the page cache may have been committed. Sync them now, or readers see the
@@ -598,68 +600,6 @@ impl Partition {
                 (None, is_more)
             }
         }
-    }
-
-    /// How much of the log could be compacted. `None` if the topic is not compacted, or a compaction is running.
-    #[must_use]
-    pub fn cleanable(&self, now: Timestamp) -> Option<Cleanable> {
-        let mut inner = self.inner();
-        let high_watermark = inner.role.high_watermark();
-        match inner.log.cleanable(now, high_watermark) {
-            Ok(cleanable) => cleanable,
-            Err(error) => {
-                self.failed(&mut inner, error);
-                None
-            }
-        }
-    }
-
-    /// Begins to compact the log. `None` if there is nothing to do.
-    #[must_use]
-    pub fn clean_job(&self, now: Timestamp, limits: CleanLimits) -> Option<CleanJob> {
-        let mut inner = self.inner();
-        let high_watermark = inner.role.high_watermark();
-        match inner.log.clean_job(now, high_watermark, limits) {
-            Ok(job) => job,
-            Err(error) => {
-                self.failed(&mut inner, error);
-                None
-            }
-        }
-    }
-
-    /// Replaces segments by compacted ones.
-    ///
-    /// # Returns
-    /// The segments to remove, and whether the compaction can go on. It cannot if the log has changed meanwhile, or
-    /// failed.
-    pub fn install(&self, group: CleanedGroup) -> (Option<RetiredSegments>, bool) {
-        let installed = self.inner().log.install(group);
-        let swap = match installed {
-            Installed::Swap(swap) => swap,
-            Installed::Stale(group) => {
-                group.discard();
-                return (None, false);
-            }
-        };
-        let mut retired = None;
-        let result = swap.run().map(|found| retired = found);
-        let mut inner = self.inner();
-        let swapped = inner.log.swapped(&swap, result).map_err(|error| self.failed(&mut inner, error));
-        drop(inner);
-        (retired, swapped.is_ok())
-    }
-
-    /// Ends a compaction that is complete.
-    pub fn clean_done(&self, job: CleanJob) -> Cleaned {
-        self.inner().log.clean_done(job)
-    }
-
-    /// Ends a compaction that a disk error interrupted.
-    pub fn clean_failed(&self, error: DiskError) -> AppendError {
-        let mut inner = self.inner();
-        let error = inner.log.clean_failed(&error);
-        self.failed(&mut inner, error)
     }
 
     /// Stops the log cleanly.

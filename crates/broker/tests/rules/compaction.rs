@@ -4,6 +4,8 @@ use broker::replicas::cleaner::CleanFailure;
 use protocol::{
     ErrorCode,
     messages::{
+        create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
+        incremental_alter_configs::IncrementalAlterConfigsRequest,
         offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic},
         offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics},
     },
@@ -13,10 +15,13 @@ use protocol::{
 
 use crate::{
     batches::{parse, sequenced},
-    configs::{BROKER, SET, TOPIC, alter},
+    cluster::{Cluster, is_agreed},
+    configs::{BROKER, SET, TOPIC, alter, change},
     groups::coordinating_with,
     node::TestNode,
-    requests::START,
+    requests::{
+        START, bytes, fetch_partition, fetch_request, led_by_each, only_fetched, only_produced, produce_request,
+    },
 };
 
 /// A topic that is compacted as soon as anything in it can be; each batch has a segment of its own.
@@ -34,10 +39,14 @@ fn pairs(codec: CompressionType, records: &[(&str, Option<&str>)]) -> Vec<u8> {
 
 /// Offset, key and value of all records, as a consumer from the beginning gets them.
 fn all(node: &TestNode, topic: &'static str) -> Vec<(i64, String, Option<String>)> {
+    all_of(|offset| node.records(topic, offset))
+}
+
+fn all_of(mut fetch: impl FnMut(i64) -> Vec<u8>) -> Vec<(i64, String, Option<String>)> {
     let (mut found, mut offset) = (Vec::new(), 0);
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     loop {
-        let records = node.records(topic, offset);
+        let records = fetch(offset);
         let batches = parse(&records);
         let Some(last) = batches.last() else { return found };
         for batch in &batches {
@@ -89,6 +98,80 @@ fn a_consumer_gets_the_last_value_of_each_key_at_its_offset_whatever_happens_to_
     assert_eq!(all(&node, "t"), expected);
     assert_eq!(node.segments("t"), [0, 24], "small segments become one");
     assert_eq!(all(&node.lose_power(), "t"), expected);
+}
+
+/// Three nodes with an eagerly compacted topic. Partition 0 is on the nodes 1, 2 and 3, in this order.
+fn replicated(delete_retention_ms: &'static str) -> Cluster {
+    let settings = [("log.cleaner.backoff.ms", "100"), ("leader.imbalance.check.interval.seconds", "1")];
+    let mut cluster = Cluster::new(3, &settings);
+    cluster.until("a cluster of three", is_agreed);
+    let config = |&(name, value): &(&'static str, &'static str)| CreatableTopicConfig {
+        name: name.into(),
+        value: Some(value.into()),
+    };
+    let configs = EAGER.iter().chain(&[("delete.retention.ms", delete_retention_ms)]).map(config).collect();
+    let topics = vec![CreatableTopic { configs, ..led_by_each() }];
+    let controller = cluster.controller().expect("there is one");
+    cluster.ask(controller, 7, &CreateTopicsRequest { topics, ..CreateTopicsRequest::default() });
+    cluster.pass(1000);
+    cluster
+}
+
+fn write(cluster: &mut Cluster, at: usize, key: &str, value: Option<&str>) {
+    let request = produce_request(-1, &[("t", 0, pairs(CompressionType::None, &[(key, value)]))]);
+    assert_eq!(only_produced(cluster.ask(at, 11, &request)).error_code, ErrorCode::NONE);
+    cluster.pass(1000);
+}
+
+fn values_of_a(cluster: &mut Cluster, at: usize) -> Vec<Option<String>> {
+    let request = |offset| fetch_request(&[("t", &[fetch_partition(0, offset)])]);
+    let all = all_of(|offset| bytes(&only_fetched(cluster.ask(at, 12, &request(offset)))));
+    all.into_iter().filter(|(_, key, _)| key == "a").map(|(.., value)| value).collect()
+}
+
+#[test]
+fn a_tombstone_stays_until_every_replica_has_it() {
+    let mut cluster = replicated("20000");
+    write(&mut cluster, 0, "a", Some("1"));
+    cluster.stop(0);
+    cluster.pass(3000);
+    write(&mut cluster, 1, "a", None);
+    (0..3).for_each(|_| write(&mut cluster, 1, "b", Some("2")));
+    cluster.pass(25_000);
+    (0..3).for_each(|_| write(&mut cluster, 1, "b", Some("2")));
+    assert_eq!(values_of_a(&mut cluster, 1), [None], "compaction goes on, but the first node lacks the tombstone");
+    cluster.start(0);
+    cluster.pass(10_000);
+    (0..3).for_each(|_| write(&mut cluster, 0, "b", Some("3")));
+    assert_eq!(values_of_a(&mut cluster, 0), [None], "a consumer may have just read the value from this node");
+    cluster.pass(25_000);
+    (0..3).for_each(|_| write(&mut cluster, 0, "b", Some("4")));
+    assert_eq!(values_of_a(&mut cluster, 0), []);
+}
+
+#[test]
+fn a_tombstone_stays_until_every_replica_has_removed_the_value() {
+    // A new replica could copy the value from the one that is behind, and the rest of the log from the next leader.
+    for (behind, id) in [(0, "1"), (2, "3")] {
+        let mut cluster = replicated("100");
+        let set_backoff = |cluster: &mut Cluster, ms| {
+            let resources = vec![change(BROKER, id, &[("log.cleaner.backoff.ms", SET, Some(ms))])];
+            let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+            assert_eq!(cluster.ask(behind, 1, &request).responses[0].error_code, ErrorCode::NONE);
+            cluster.pass(1000);
+        };
+        set_backoff(&mut cluster, "86400000");
+        write(&mut cluster, 0, "a", Some("1"));
+        write(&mut cluster, 0, "a", None);
+        (0..5).for_each(|_| write(&mut cluster, 0, "b", Some("2")));
+        for at in 0..3 {
+            let value = (at == behind).then(|| Some("1".to_owned()));
+            assert_eq!(values_of_a(&mut cluster, at), value.into_iter().chain([None]).collect::<Vec<_>>(), "{at}");
+        }
+        set_backoff(&mut cluster, "100");
+        (0..5).for_each(|_| write(&mut cluster, 0, "b", Some("3")));
+        (0..3).for_each(|at| assert_eq!(values_of_a(&mut cluster, at), [], "{at}"));
+    }
 }
 
 #[test]

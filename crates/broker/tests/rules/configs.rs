@@ -103,7 +103,7 @@ pub(crate) fn value(node: &TestNode, kind: i8, name: &'static str, key: &'static
 }
 
 /// A change of one resource.
-fn change(
+pub(crate) fn change(
     kind: i8,
     name: &'static str,
     changes: &[(&'static str, i8, Option<&'static str>)],

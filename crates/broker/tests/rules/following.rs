@@ -251,8 +251,14 @@ pub(crate) fn first_records(partition: &Partition, epochs: &[i32], committed: i6
     assert!(matches!(fetched, Fetched::Appended(1..)), "{fetched:?}");
 }
 
-const NOTHING: Answer<'static> =
-    Answer { error: ErrorCode::NONE, diverging: None, high_watermark: Offset(0), log_start: Offset(0), records: &[] };
+const NOTHING: Answer<'static> = Answer {
+    error: ErrorCode::NONE,
+    diverging: None,
+    high_watermark: Offset(0),
+    log_start: Offset(0),
+    cleaned_by_all: Offset::NONE,
+    records: &[],
+};
 
 /// The leader's epoch of this number ends there, and the follower has something else.
 fn other(epoch: i32, end: i64) -> Option<EpochEnd> {

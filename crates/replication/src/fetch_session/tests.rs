@@ -9,6 +9,7 @@ fn wanted(partition: i32, offset: i64) -> FetchPartition {
         current_leader_epoch: LeaderEpoch::NONE,
         last_fetched_epoch: LeaderEpoch::NONE,
         log_start: Offset::NONE,
+        cleaned_offset: Offset::NONE,
     }
 }
 

@@ -31,6 +31,8 @@ pub struct Wanted {
     pub position: Position,
     /// Where the follower's log begins.
     pub log_start: Offset,
+    /// How far the follower has compacted it; -1 if the topic is not compacted.
+    pub cleaned_offset: Offset,
 }
 
 /// The parts of a request that depend on the session.
@@ -153,7 +155,7 @@ mod tests {
 
     fn at(offset: i64) -> Wanted {
         let position = Position { epoch: LeaderEpoch(1), offset: Offset(offset), last_epoch: LeaderEpoch(0) };
-        Wanted { position, log_start: Offset(0) }
+        Wanted { position, log_start: Offset(0), cleaned_offset: Offset::NONE }
     }
 
     fn with(partitions: i32) -> FetchSession {
@@ -249,6 +251,7 @@ mod tests {
             current_leader_epoch: wanted.position.epoch,
             last_fetched_epoch: wanted.position.last_epoch,
             log_start: wanted.log_start,
+            cleaned_offset: wanted.cleaned_offset,
         };
         let told = Told {
             error: ErrorCode::NONE,

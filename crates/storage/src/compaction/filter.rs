@@ -6,7 +6,8 @@
 //! - Readers that have seen an older value must also see its *tombstone* (a record without a value). The first cleaning
 //!   that finds one writes into the batch header when it can be removed, `delete.retention.ms` later: the delete
 //!   horizon (KIP-534). The first cleaning after that time removes it. The same applies to a transaction marker when no
-//!   records of the transaction are left.
+//!   records of the transaction are left. Both stay while another replica may lack them, or may still have the records
+//!   that they cancel: the caller knows that.
 //! - Records of *aborted* transactions are always removed at once.
 //! - The *last batch of a producer* that the log remembers stays, if necessary without records: the next sequence
 //!   number is compared with its header. The last batch before the end of the cleaned part stays too, and so does that
@@ -108,6 +109,10 @@ pub struct Filter<'a> {
     pub now: Timestamp,
     /// `delete.retention.ms`.
     pub delete_retention_ms: i64,
+    /// Whether tombstones and markers get no delete horizon, and stay even after one that they have.
+    pub keeps_tombstones: bool,
+    /// From this offset on, they stay after their delete horizon in any case.
+    pub tombstones_from: Offset,
     /// The last write of each producer of the log.
     pub last_writes: &'a SortedMap<ProducerId, LastWrite>,
     /// The codec and level for recompression; `None` for the batch's codec at its default level.
@@ -129,7 +134,8 @@ impl Filter<'_> {
         ends: bool,
     ) -> Result<Kept, Unreadable> {
         let horizon = batch.delete_horizon();
-        let passed = horizon.is_some_and(|horizon| horizon <= self.now);
+        let may_go = !self.keeps_tombstones && batch.last_offset() < self.tombstones_from;
+        let passed = may_go && horizon.is_some_and(|horizon| horizon <= self.now);
         let is_control = batch.attributes.is_control();
         let (idle, discarded) = if is_control {
             let idle = transactions.marker_fate(batch) == MarkerFate::Idle;
@@ -159,7 +165,8 @@ impl Filter<'_> {
         if kept == 0 {
             return Ok(if header_stays { self.without_records(batch) } else { Kept::Nothing });
         }
-        let new_horizon = ((tombstones || idle) && horizon.is_none())
+        // A replica that lacks the batch still serves the older value, so the time of its readers has not begun.
+        let new_horizon = ((tombstones || idle) && horizon.is_none() && !self.keeps_tombstones)
             .then(|| Timestamp(self.now.0.saturating_add(self.delete_retention_ms.max(0))));
         if kept as usize == stays.len() && new_horizon.is_none() {
             return Ok(Kept::Whole);

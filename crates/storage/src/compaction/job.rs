@@ -79,6 +79,8 @@ pub struct Cleaned {
     pub bytes_kept: u64,
     /// The share of the map's memory that was used, from 0 to 1.
     pub map_utilization: f64,
+    /// See [`CleanJob::keep_tombstones`].
+    pub keeps_tombstones: bool,
 }
 
 /// A cleaning of a log. It runs without the log's lock: call [`prepare`](Self::prepare), then
@@ -93,6 +95,8 @@ pub struct CleanJob {
     transactions: CleanedTransactions,
     /// Ranges of indexes in the sources.
     groups: VecDeque<Range<usize>>,
+    /// See [`keep_tombstones_from`](Self::keep_tombstones_from).
+    tombstones_from: Offset,
     pub(crate) cleaned: Cleaned,
 }
 
@@ -100,7 +104,18 @@ impl CleanJob {
     pub(crate) fn new(input: JobInput, limits: CleanLimits) -> Self {
         let cleaned = Cleaned { from: input.what.first_dirty, to: input.what.first_dirty, ..Cleaned::default() };
         let map = OffsetMap::new(0, limits.load_factor, 0, limits.secret);
-        Self { input, limits, map, transactions: CleanedTransactions::default(), groups: VecDeque::new(), cleaned }
+        let (transactions, groups) = (CleanedTransactions::default(), VecDeque::new());
+        Self { input, limits, map, transactions, groups, tombstones_from: Offset(i64::MAX), cleaned }
+    }
+
+    /// Lets all tombstones and transaction markers stay, because another replica may still need them.
+    pub fn keep_tombstones(&mut self) {
+        self.cleaned.keeps_tombstones = true;
+    }
+
+    /// Lets those from `offset` on stay, because another replica may still have the records that they cancel.
+    pub fn keep_tombstones_from(&mut self, offset: Offset) {
+        self.tombstones_from = offset;
     }
 
     /// The partition.
@@ -283,6 +298,8 @@ impl CleanJob {
                     mapped: self.cleaned.to,
                     now: self.input.now,
                     delete_retention_ms: self.input.config.delete_retention_ms,
+                    keeps_tombstones: self.cleaned.keeps_tombstones,
+                    tombstones_from: self.tombstones_from,
                     last_writes: &self.input.last_writes,
                     compression: self.input.config.compression,
                 };

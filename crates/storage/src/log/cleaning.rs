@@ -27,6 +27,8 @@ pub(super) struct CleaningState {
     pub(super) cancelled: Weak<AtomicBool>,
     /// New segments whose files do not have their final names yet.
     pub(super) swap: Option<Swap>,
+    /// The first dirty offset when it was last looked up. Fetches need it, and must not wait for the directory's lock.
+    first_dirty: Offset,
 }
 
 /// The result of installing a group of segments.
@@ -51,6 +53,7 @@ impl Log {
             return Ok(None);
         }
         let first_dirty = self.first_dirty();
+        self.cleaning.first_dirty = first_dirty;
         let bound = self.clean_bound(first_dirty, now, high_watermark);
         let bound = bound.map_err(|error| self.shared.refusal(&error))?;
         let (mut clean_bytes, mut dirty_bytes) = (0, 0);
@@ -65,6 +68,12 @@ impl Log {
         let overdue_ms = overdue_ms.map_err(|error| self.shared.refusal(&error))?;
         let ratio_min = self.config.min_cleanable_ratio;
         Ok(Some(Cleanable { first_dirty, bound, clean_bytes, dirty_bytes, overdue_ms, ratio_min }))
+    }
+
+    /// An offset below which the log is known to be compacted; `None` if its topic is not compacted.
+    #[must_use]
+    pub fn cleaned_offset(&self) -> Option<Offset> {
+        self.config.compact.then(|| self.cleaning.first_dirty.max(self.start))
     }
 
     /// The start of the part that has not been cleaned yet.
@@ -218,6 +227,7 @@ impl Log {
     pub fn clean_done(&mut self, job: CleanJob) -> Cleaned {
         if job.input.generation == self.sync.generation && self.check_open().is_ok() {
             self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, Some(job.cleaned.to));
+            self.cleaning.first_dirty = job.cleaned.to;
         }
         job.cleaned
     }
@@ -258,6 +268,7 @@ impl Log {
     /// checkpoint has to be saved.
     pub(super) fn cut_cleaned(&mut self, to: Offset) -> bool {
         let cleaned = self.shared.checkpoint(Checkpoint::Cleaner, &self.partition);
+        self.cleaning.first_dirty = self.cleaning.first_dirty.min(to);
         let is_beyond = cleaned.is_some_and(|cleaned| cleaned > to);
         if is_beyond {
             self.shared.set_checkpoint(Checkpoint::Cleaner, &self.partition, Some(to));

@@ -123,13 +123,13 @@ pub fn write(value: &dyn Struct, writer: &mut Writer, format: Format) -> Result<
         return Ok(());
     }
     writer.unsigned_varint(tagged);
-    // Tags have no gaps, but may be in any order in the definition.
-    for tag in 0.. {
-        if tagged == 0 {
-            break;
-        }
-        let found = fields.iter().enumerate().find(|(_, field)| field.tag == Some(tag));
-        let (i, field) = found.expect("tags have no gaps");
+    // Tags have to rise, but may be in any order in the definition.
+    let mut last = None;
+    while tagged > 0 {
+        let later = fields.iter().enumerate().filter_map(|(i, field)| Some((field.tag?, i, field)));
+        let next = later.filter(|(tag, ..)| Some(*tag) > last).min_by_key(|(tag, ..)| *tag);
+        let (tag, i, field) = next.expect("a field was counted");
+        last = Some(tag);
         if is_tagged(i, field) {
             writer.tagged_field(tag, |writer| match value.field(i).get() {
                 Value::Null if field.is_nullable(format.version) => {

@@ -85,6 +85,9 @@ pub struct FetchPartition {
     /// The high watermark the follower knows, so that the leader can report a new one at once.
     #[field(versions = "18+", tag = 1, default = Offset(9223372036854775807), ignorable)]
     pub high_watermark: Offset,
+    /// Milena's own: the offset below which the follower has compacted its log; -1 if it does not say.
+    #[field(versions = "12+", tag = 20000, default = Offset(-1), ignorable)]
+    pub cleaned_offset: Offset,
 }
 
 /// The partitions of one topic to read.
@@ -207,6 +210,9 @@ pub struct PartitionData<'a> {
     /// Which snapshot.
     #[field(versions = "12+", tag = 2)]
     pub snapshot_id: SnapshotId,
+    /// Milena's own, for followers: the offset below which all replicas have compacted their logs; -1 if not given.
+    #[field(versions = "12+", tag = 20000, default = Offset(-1), ignorable)]
+    pub cleaned_offset: Offset,
     /// The aborted transactions that have records here, for `read_committed` consumers; null for others.
     #[field(nullable, default = Some(Default::default()), ignorable)]
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,

@@ -109,6 +109,7 @@ struct Outcome {
     log_start: Offset,
     /// One past the last record that the reader may see.
     end: Offset,
+    cleaned_by_all: Offset,
     diverging: EpochEndOffset,
     /// The replica to read from instead; -1 for this one.
     preferred: BrokerId,
@@ -134,6 +135,7 @@ impl Outcome {
             last_stable: Offset::NONE,
             log_start: Offset::NONE,
             end: Offset::NONE,
+            cleaned_by_all: Offset::NONE,
             diverging: EpochEndOffset::default(),
             preferred: BrokerId(-1),
             aborted: has_aborted_list.then(Vec::new),
@@ -251,6 +253,7 @@ impl Waiting {
                         only_from_leader: self.follower.is_some() || self.version < 11,
                         current_leader_epoch: wanted.current_leader_epoch,
                         last_fetched_epoch: wanted.last_fetched_epoch,
+                        cleaned_offset: wanted.cleaned_offset,
                         lock_timeout: self.lock_timeout(),
                     };
                     let registered =
@@ -354,6 +357,7 @@ impl Waiting {
                 last_stable: read.last_stable,
                 log_start: read.log_start,
                 end: read.end,
+                cleaned_by_all: read.cleaned_by_all,
                 diverging: EpochEndOffset::default(),
                 preferred: BrokerId(-1),
                 aborted: committed.then(|| read.aborted.iter().map(listed).collect()),
@@ -447,6 +451,7 @@ impl Waiting {
                 high_watermark: outcome.high_watermark,
                 last_stable_offset: outcome.last_stable,
                 log_start_offset: outcome.log_start,
+                cleaned_offset: outcome.cleaned_by_all,
                 diverging_epoch: outcome.diverging,
                 current_leader,
                 preferred_read_replica: outcome.preferred,

@@ -44,6 +44,7 @@ pub(super) fn fetch(
         fetch_offset: wanted.position.offset,
         last_fetched_epoch: wanted.position.last_epoch,
         log_start_offset: wanted.log_start,
+        cleaned_offset: wanted.cleaned_offset,
         partition_max_bytes: settings.partition_bytes,
         ..FetchPartition::default()
     };
@@ -84,6 +85,7 @@ pub(super) fn answer<'a>(data: &'a PartitionData<'_>) -> Answer<'a> {
         diverging,
         high_watermark: data.high_watermark,
         log_start: data.log_start_offset,
+        cleaned_by_all: data.cleaned_offset,
         records: data.records.as_ref().map_or(&[], |records| records.as_bytes()),
     }
 }

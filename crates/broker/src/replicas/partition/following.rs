@@ -35,6 +35,8 @@ pub struct Answer<'a> {
     pub high_watermark: Offset,
     /// The start of the leader's log.
     pub log_start: Offset,
+    /// How far all replicas have compacted their logs; -1 if the leader does not say.
+    pub cleaned_by_all: Offset,
     /// Batches; the last one may be incomplete.
     pub records: &'a [u8],
 }
@@ -204,7 +206,7 @@ impl Partition {
             Some(position) => {
                 // The leader answers DeleteRecords by it.
                 let log_start = inner.saved_start.into_iter().fold(inner.log.start(), Offset::min);
-                Continues::At(Wanted { position, log_start })
+                Continues::At(Wanted { position, log_start, cleaned_offset: inner.cleaned_offset() })
             }
         }
     }
@@ -285,6 +287,12 @@ impl Partition {
         }
         let end = inner.log.end();
         tracing::info!(partition = ?self, %start, %end, "the log begins behind what is only in the remote store");
+        if asked.is_none() {
+            tracing::warn!(
+                partition = ?self, from = %end,
+                "the leader has only the copies in the remote store: any later records are lost, also acknowledged ones"
+            );
+        }
         // Only committed records are copied.
         let answered = match &mut inner.role {
             Role::Follower { high_watermark, .. } => {
@@ -302,6 +310,9 @@ impl Partition {
     }
 
     fn append_fetched(&self, inner: &mut Inner, records: &[u8], answer: &Answer<'_>, now: Now) -> (Fetched, Follows) {
+        if let Some(leader) = inner.term.leader {
+            inner.note_cleaned(leader, answer.cleaned_by_all);
+        }
         let mut appended = inner.log.append_placed(records, now.wall);
         if let Err(storage::AppendError::OutOfPlace { base, expected }) = &appended
             && inner.log.start() == inner.log.end()

@@ -193,10 +193,11 @@ impl Partition {
         // The read has already checked that the follower is a replica.
         let (is_moved, proposes) =
             noted.map_err(|(FetchRefused::NotAReplica | FetchRefused::StaleBroker)| ReadError::NotLeader)?;
+        inner.note_cleaned(fetched.replica, request.cleaned_offset);
         let follows = Follows { proposes, ..inner.after(is_moved) };
         // This fetch may have moved the high watermark. Return the new one, so that the follower learns it at once.
-        let is_awaited = inner.awaits(request);
-        Ok((Read { high_watermark: inner.role.high_watermark(), is_awaited, ..read }, follows))
+        let (is_awaited, cleaned_by_all) = (inner.awaits(request), inner.cleaned_by_all());
+        Ok((Read { high_watermark: inner.role.high_watermark(), is_awaited, cleaned_by_all, ..read }, follows))
     }
 
     /// The follower that a consumer at `offset` should read from, if this node leads in `epoch`, and the other fields
@@ -220,6 +221,7 @@ impl Partition {
                 last_stable,
                 log_start,
                 end: offset,
+                cleaned_by_all: Offset::NONE,
                 range: None,
                 aborted: Vec::new(),
                 is_awaited: false,

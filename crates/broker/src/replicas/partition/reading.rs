@@ -54,6 +54,8 @@ pub struct ReadRequest {
     pub current_leader_epoch: LeaderEpoch,
     /// The epoch of the record before `offset` in the reader's own log; negative if it sent none.
     pub last_fetched_epoch: LeaderEpoch,
+    /// How far a follower has compacted its log; -1 if it does not say.
+    pub cleaned_offset: Offset,
     /// How long it waits for a stalled partition; `None` for as long as it takes.
     pub lock_timeout: Option<LockTimeout>,
 }
@@ -69,6 +71,7 @@ impl Default for ReadRequest {
             only_from_leader: false,
             current_leader_epoch: LeaderEpoch::NONE,
             last_fetched_epoch: LeaderEpoch::NONE,
+            cleaned_offset: Offset::NONE,
             lock_timeout: None,
         }
     }
@@ -85,6 +88,8 @@ pub struct Read {
     pub log_start: Offset,
     /// One past the last record that the reader may see.
     pub end: Offset,
+    /// How far all replicas have compacted their logs; -1 unless a follower reads a compacted log.
+    pub cleaned_by_all: Offset,
     /// The records; `None` if there are none (yet).
     pub range: Option<FileRange>,
     /// The aborted transactions that overlap with `range`, for [`Isolation::Committed`].
@@ -465,6 +470,7 @@ impl Inner {
                 last_stable,
                 log_start,
                 end: until,
+                cleaned_by_all: Offset::NONE,
                 range,
                 aborted,
                 is_awaited,
@@ -487,6 +493,7 @@ impl Inner {
             last_stable,
             log_start,
             end: until,
+            cleaned_by_all: request.follower.map_or(Offset::NONE, |_| self.cleaned_by_all()),
             range,
             aborted,
             is_awaited,

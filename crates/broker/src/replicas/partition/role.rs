@@ -12,7 +12,7 @@ use protocol::{
 };
 use replication::leader::Leader;
 
-use super::{Follows, Inner, Partition, PartitionConfig, Produced, ReadError, State};
+use super::{CleanedOffsets, Follows, Inner, Partition, PartitionConfig, Produced, ReadError, State};
 
 /// The state of a partition in the metadata, as this broker sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -146,6 +146,10 @@ impl Inner {
             self.waiters.note();
         }
         self.was_always_in_sync &= term.is_in_sync && !term.is_recovering;
+        if is_new_epoch {
+            // The new leader may have other records at the same offsets.
+            self.cleaned = CleanedOffsets::default();
+        }
         self.term = term;
         if !self.term.is_leader {
             if !is_new_epoch {

@@ -1,0 +1,144 @@
+//! Compacts the log of a partition, and decides which tombstones and transaction markers may go.
+//!
+//! Each replica compacts its own log, and a follower may copy the start of a log from one leader and the rest from the
+//! next. If the first still has a deleted value or an aborted record, and the second no longer has its tombstone or
+//! marker, that follower serves the record. So these go only once every replica has compacted its log that far.
+//! Followers report how far they are in their fetches, and the leader answers with the least offset of all.
+//!
+//! Brokers of Apache Kafka report nothing. They count as far enough while they are in sync.
+
+use protocol::{
+    sorted::SortedMap,
+    types::{BrokerId, Offset, Timestamp},
+};
+use storage::{
+    CleanJob, CleanLimits, Cleanable, Cleaned, DiskError, Installed, RetiredSegments, compaction::CleanedGroup,
+};
+
+use super::{AppendError, Inner, Partition, Term};
+
+/// How far the replicas have compacted their logs, as far as this one has heard in the current leader epoch.
+#[derive(Debug, Default)]
+pub(super) struct CleanedOffsets {
+    /// On the leader, what each follower has reported. On a follower, what the leader has reported for all.
+    reported: SortedMap<BrokerId, Offset>,
+    /// Where the last cleaning of this replica began.
+    last_from: Option<Offset>,
+}
+
+impl Inner {
+    /// How far this replica has compacted its log; -1 if the topic is not compacted.
+    pub(super) fn cleaned_offset(&self) -> Offset {
+        self.log.cleaned_offset().unwrap_or(Offset::NONE)
+    }
+
+    /// The same for the replica that is furthest behind.
+    pub(super) fn cleaned_by_all(&self) -> Offset {
+        self.log.cleaned_offset().map_or(Offset::NONE, |own| own.min(self.cleaned_by_others()))
+    }
+
+    fn cleaned_by_others(&self) -> Offset {
+        let Term { is_leader, leader, replicas, .. } = &self.term;
+        let reported = |id: &BrokerId| match self.cleaned.reported.get(id) {
+            None => Offset::ZERO,
+            Some(offset) if *offset < Offset::ZERO => Offset(i64::MAX),
+            Some(offset) => *offset,
+        };
+        if !is_leader {
+            return leader.as_ref().map_or(Offset::ZERO, reported);
+        }
+        replicas.iter().filter(|id| Some(**id) != *leader).map(reported).min().unwrap_or(Offset(i64::MAX))
+    }
+
+    /// Notes what a follower or the leader has reported; -1 if it has reported nothing.
+    pub(super) fn note_cleaned(&mut self, by: BrokerId, offset: Offset) {
+        if self.log.config().compact {
+            self.cleaned.reported.insert(by, offset);
+        }
+    }
+
+    /// Holds back the tombstones and markers that another replica may still need.
+    fn restrain(&self, job: &mut CleanJob, is_in_doubt: bool) {
+        // Only the replicas in sync are known to have everything below the high watermark.
+        let Term { replicas, isr, .. } = &self.term;
+        let all_have_them = !is_in_doubt && replicas.iter().all(|id| isr.contains(id));
+        // A commit marker goes two cleanings after later records have replaced those of its transaction. The others
+        // must have come to these later records, too.
+        let own = job.what().first_dirty;
+        let (all, replaced) = (self.cleaned_by_others().min(own), self.cleaned.last_from.unwrap_or(own));
+        if all_have_them && all >= replaced { job.keep_tombstones_from(all) } else { job.keep_tombstones() }
+    }
+}
+
+impl Partition {
+    /// How much of the log could be compacted. `None` if the topic is not compacted, or a compaction is running.
+    #[must_use]
+    pub fn cleanable(&self, now: Timestamp) -> Option<Cleanable> {
+        let mut inner = self.inner();
+        let high_watermark = inner.role.high_watermark();
+        match inner.log.cleanable(now, high_watermark) {
+            Ok(cleanable) => cleanable,
+            Err(error) => {
+                self.failed(&mut inner, error);
+                None
+            }
+        }
+    }
+
+    /// Begins to compact the log. `None` if there is nothing to do.
+    ///
+    /// # Arguments
+    /// - `is_in_doubt`: replicas may have left the ISR without this node's knowledge.
+    #[must_use]
+    pub fn clean_job(&self, now: Timestamp, limits: CleanLimits, is_in_doubt: bool) -> Option<CleanJob> {
+        let mut inner = self.inner();
+        let high_watermark = inner.role.high_watermark();
+        match inner.log.clean_job(now, high_watermark, limits) {
+            Ok(mut job) => {
+                job.iter_mut().for_each(|job| inner.restrain(job, is_in_doubt));
+                job
+            }
+            Err(error) => {
+                self.failed(&mut inner, error);
+                None
+            }
+        }
+    }
+
+    /// Replaces segments by compacted ones.
+    ///
+    /// # Returns
+    /// The segments to remove, and whether the compaction can go on. It cannot if the log has changed meanwhile, or
+    /// failed.
+    pub fn install(&self, group: CleanedGroup) -> (Option<RetiredSegments>, bool) {
+        let installed = self.inner().log.install(group);
+        let swap = match installed {
+            Installed::Swap(swap) => swap,
+            Installed::Stale(group) => {
+                group.discard();
+                return (None, false);
+            }
+        };
+        let mut retired = None;
+        let result = swap.run().map(|found| retired = found);
+        let mut inner = self.inner();
+        let swapped = inner.log.swapped(&swap, result).map_err(|error| self.failed(&mut inner, error));
+        drop(inner);
+        (retired, swapped.is_ok())
+    }
+
+    /// Ends a compaction that is complete.
+    pub fn clean_done(&self, job: CleanJob) -> Cleaned {
+        let mut inner = self.inner();
+        let cleaned = inner.log.clean_done(job);
+        inner.cleaned.last_from = Some(cleaned.from);
+        cleaned
+    }
+
+    /// Ends a compaction that a disk error interrupted.
+    pub fn clean_failed(&self, error: DiskError) -> AppendError {
+        let mut inner = self.inner();
+        let error = inner.log.clean_failed(&error);
+        self.failed(&mut inner, error)
+    }
+}
