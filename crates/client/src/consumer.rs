@@ -394,7 +394,6 @@ impl Consumer {
                     if self.follow_divergence(partition, *offset, data) {
                         continue;
                     }
-                    let before = records.len();
                     match read_records(partition, *offset, data, &mut records) {
                         Ok(next) if next.offset != *offset => {
                             self.turns.end(partition);
@@ -403,10 +402,7 @@ impl Consumer {
                         }
                         Ok(_) => {}
                         // The other partitions have passed their records.
-                        Err(error) => {
-                            records.truncate(before);
-                            trouble = Some(error);
-                        }
+                        Err(error) => trouble = Some(error),
                     }
                 }
                 // A leader also says this of an epoch that it does not know. The next fetch is without it.
@@ -483,16 +479,31 @@ async fn resolve(
     Ok(positions)
 }
 
-/// Appends the records from `from` on, and returns the offset after the last batch.
+/// Appends the records from `from` on, and returns the offset after the last batch. A damaged batch is an error only
+/// once all before it are read.
 fn read_records(
     partition: &TopicPartition,
     from: Offset,
     data: &PartitionData<'_>,
     records: &mut Vec<ConsumedRecord>,
 ) -> Result<OffsetAndEpoch, ConsumeError> {
+    let mut next = OffsetAndEpoch::from(from);
+    match read_batches(partition, data, records, &mut next) {
+        Err(error) if next.offset == from => Err(error),
+        _ => Ok(next),
+    }
+}
+
+/// Appends the records of whole batches, and moves `next` behind each.
+fn read_batches(
+    partition: &TopicPartition,
+    data: &PartitionData<'_>,
+    records: &mut Vec<ConsumedRecord>,
+    next: &mut OffsetAndEpoch,
+) -> Result<(), ConsumeError> {
     let unreadable =
         |offset: Offset, problem: String| ConsumeError::Unreadable { partition: partition.clone(), offset, problem };
-    let mut next = OffsetAndEpoch::from(from);
+    let from = next.offset;
     let mut aborted = Aborted::new(data.aborted_transactions.as_deref().unwrap_or_default());
     let mut bytes = data.records.as_ref().map_or(&[][..], |records| records.as_bytes());
     let topic: Arc<str> = partition.topic.as_str().into();
@@ -503,7 +514,7 @@ fn read_records(
                 batch
             }
             // A response may end with an incomplete batch, if there was a complete one before.
-            Ok(None) | Err(BatchError::Short { .. }) => return Ok(next),
+            Ok(None) | Err(BatchError::Short { .. }) => return Ok(()),
             Err(error) => return Err(unreadable(next.offset, error.to_string())),
         };
         let base = stored.header().base_offset;
@@ -518,11 +529,14 @@ fn read_records(
             let first = batch.records(&body).next().transpose().map_err(|error| unreadable(base, error.to_string()))?;
             aborted.includes(&batch, first.and_then(|record| record.key));
         } else if !aborted.includes(&batch, None) {
-            read_batch(partition.partition, &topic, &batch, from, records)
-                .map_err(|problem| unreadable(batch.base_offset, problem))?;
+            let before = records.len();
+            if let Err(problem) = read_batch(partition.partition, &topic, &batch, from, records) {
+                records.truncate(before);
+                return Err(unreadable(base, problem));
+            }
         }
         if batch.next_offset() > next.offset {
-            next = OffsetAndEpoch { offset: batch.next_offset(), epoch: batch.partition_leader_epoch };
+            *next = OffsetAndEpoch { offset: batch.next_offset(), epoch: batch.partition_leader_epoch };
         }
     }
 }
@@ -602,6 +616,8 @@ mod tests {
     fn a_batch_with_a_flipped_bit_is_not_passed_on() {
         let mut bytes = batch(3, &["a"], CompressionType::None);
         *bytes.last_mut().unwrap() ^= 1;
+        let after_an_intact_one = [batch(2, &["b"], CompressionType::None), bytes.clone()].concat();
+        assert_eq!(read(2, after_an_intact_one).unwrap(), (Offset(3), vec!["2=b".to_owned()]));
         let error = read(3, bytes).unwrap_err();
         assert!(matches!(error, ConsumeError::Unreadable { offset: Offset(3), .. }), "{error}");
     }
