@@ -78,7 +78,7 @@ impl fmt::Display for Refusal {
                 write!(f, "broker{s} {} {have} room for {fits:.1} of {all:.1} {unit}", list(brokers))
             }
             Self::Offline { partition, only_on: Some(id) } => {
-                write!(f, "{partition} has no leader to copy from: all its records are only on broker {id}")
+                write!(f, "{partition} has no leader to copy from: its only replica is on broker {id}")
             }
             Self::Offline { partition, only_on: None } => write!(f, "{partition} has no leader to copy from"),
             Self::AlsoCordoned { partition, broker } => {

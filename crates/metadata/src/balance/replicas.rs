@@ -96,7 +96,10 @@ impl<'a> Placed<'a> {
         };
         let racks = cluster.brokers.values().enumerate().map(rack).collect::<Vec<_>>();
         let disks = open().map(|broker| broker.disk).collect::<Option<Vec<Disk>>>();
-        let is_weighed = disks.is_some_and(|disks| disks.iter().all(|disk| disk.total > 0));
+        let smallest = disks.and_then(|disks| disks.iter().map(|disk| disk.total).min()).filter(|total| *total > 0);
+        let is_weighed = smallest.is_some();
+        // A few megabytes do matter on a tiny disk.
+        let least_bytes = smallest.map_or(LEAST[BYTES], |total| LEAST[BYTES].min(total as f64 / 4.0));
         let weight = |broker: &Broker| broker.disk.filter(|_| is_weighed).map_or(1.0, |disk| disk.total as f64);
         let open = cluster.brokers.values().enumerate().filter(|(_, broker)| broker.role == Role::Open);
         let open = open.map(|(index, broker)| (index, (racks[index], weight(broker)))).collect::<Vec<_>>();
@@ -124,7 +127,7 @@ impl<'a> Placed<'a> {
             let mut share = vec![0.0; ids.len()];
             let shares = shares::of(&weighed, &totals[figure]);
             open.iter().zip(shares).for_each(|((broker, _), fair)| share[*broker] = fair);
-            Figure::new(load, share, LEAST[figure])
+            Figure::new(load, share, if figure == BYTES { least_bytes } else { LEAST[figure] })
         });
         let room = cluster.room();
         Self { room: ids.iter().map(|id| room.get(id).copied()).collect(), ids, racks, figures, partitions }

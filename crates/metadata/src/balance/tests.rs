@@ -282,6 +282,19 @@ fn a_broker_with_twice_the_disk_gets_twice_the_bytes() {
 }
 
 #[test]
+fn a_disk_that_is_too_small_for_its_replicas_gives_some_away_whatever_its_size() {
+    for unit in [MIB, GIB] {
+        let small = (0..8).map(|i| (vec![i % 3 + 2], unit / 10));
+        let mut before = cluster(&[None; 4], small.chain([(vec![2, 1], 72 * unit), (vec![3, 1], 72 * unit)]));
+        for (broker, (total, free)) in before.brokers.values_mut().zip([(120, 0), (400, 320), (400, 320), (400, 390)]) {
+            broker.disk = Some(Disk { total: total * unit, free: free * unit });
+        }
+        let loads = before.after(&plan(&before)).loads();
+        assert!(loads[&BrokerId(1)].bytes < 120 * unit, "{loads:?}");
+    }
+}
+
+#[test]
 fn partitions_of_a_broker_that_is_down_or_cordoned_stay() {
     for role in [Role::Down, Role::Cordoned] {
         let mut before = cluster(&[None; 4], three_replicas(300, 3, |_| GIB));
@@ -323,7 +336,7 @@ fn what_cannot_be_emptied_is_refused_with_the_reason() {
     (partition.leader, partition.in_sync) = (None, vec![BrokerId(1)]);
     assert_eq!(refused(&offline), "t-0 has no leader to copy from");
     offline.partitions.values_mut().next().unwrap().replicas.truncate(1);
-    assert_eq!(refused(&offline), "t-0 has no leader to copy from: all its records are only on broker 1");
+    assert_eq!(refused(&offline), "t-0 has no leader to copy from: its only replica is on broker 1");
 
     let mut cordoned = drained(3, vec![1, 2], 1);
     cordoned.brokers.get_mut(&BrokerId(2)).unwrap().role = Role::Cordoned;

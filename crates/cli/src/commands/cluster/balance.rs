@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 use client::Admin;
-use metadata::balance::{self, Broker, Disk, Load, Plan, Role};
+use metadata::balance::{self, Broker, Disk, Load, Partition, Plan, Role};
 use protocol::sorted::SortedSet;
 use serde_json::{Value, json};
 
@@ -20,6 +20,7 @@ use crate::{
     ask,
     context::Context,
     failure::Usage,
+    terminal::note,
     text::{self, Table},
 };
 
@@ -60,6 +61,7 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Balance)
     let dirs_plans = dirs::plans(&survey);
     if context.out.is_json() {
         survey.warn_of_down(&SortedSet::new());
+        about_unhealthy(&survey, &context.out.program).iter().for_each(|line| note!("{line}"));
         let mut shown = plan_json(&plan, &dirs_plans);
         if options.dry_run {
             shown["executed"] = false.into();
@@ -136,6 +138,33 @@ fn change(before: &Load, after: &Load, figure: impl Fn(&Load) -> String) -> Stri
     }
 }
 
+/// What to know about the partitions that a plan leaves out because they lack replicas in sync.
+fn about_unhealthy(survey: &Survey, program: &str) -> Vec<String> {
+    let unhealthy = survey.unhealthy();
+    if unhealthy.is_empty() {
+        return Vec::new();
+    }
+    let partitions = text::counted(unhealthy.len() as i64, "partition");
+    let mut lines = vec![format!(
+        "The plan leaves out {partitions} with replicas that are not in sync, and counts these as complete: see \
+         `{program} cluster describe`."
+    )];
+    let (full, others) = survey.cluster.brokers.iter().partition::<Vec<_>, _>(|(_, broker)| is_full(broker));
+    let can_move = |one: &Partition| {
+        one.leader.is_some() && others.iter().any(|(id, other)| other.role == Role::Open && !one.replicas.contains(id))
+    };
+    for (id, _) in full {
+        if unhealthy.iter().any(|one| one.replicas.contains(id) && !one.in_sync.contains(id) && can_move(one)) {
+            lines.push(format!("Broker {id} may be too full to catch up: `{program} cluster drain {id}` empties it."));
+        }
+    }
+    lines
+}
+
+fn is_full(broker: &Broker) -> bool {
+    broker.role == Role::Open && broker.disk.is_some_and(Disk::is_full)
+}
+
 fn show(
     context: &mut Context,
     survey: &Survey,
@@ -165,12 +194,13 @@ fn show(
     for (id, why) in &survey.closed {
         out.line(format!("Broker {id} {why}, so its partitions stay where they are."))?;
     }
-    let is_full = |broker: &Broker| broker.role == Role::Open && broker.disk.is_some_and(Disk::is_full);
     let full = survey.cluster.brokers.iter().filter(|(_, broker)| is_full(broker)).map(|(id, _)| id);
     let full = full.collect::<Vec<_>>();
     if !full.is_empty() {
         out.line(format!("No large replicas go to disks that are more than 90 % full: broker {}.", text::list(full)))?;
     }
+    let unhealthy = about_unhealthy(survey, &out.program);
+    unhealthy.iter().try_for_each(|line| out.line(line))?;
     if !survey.moving.is_empty() {
         let partitions = text::counted(survey.moving.len() as i64, "partition");
         let are = if survey.moving.len() == 1 { "is" } else { "are" };
@@ -180,6 +210,9 @@ fn show(
     let led = || format!("changes the preferred leader of {}", text::counted(only_led as i64, "partition"));
     let costs = moves::cost(plan, &survey.cluster, limit);
     let line = match (plan.copies(), only_led) {
+        (0, 0) if !(unhealthy.is_empty() && survey.closed.is_empty()) => {
+            "Apart from these, there is nothing to move between brokers.".to_owned()
+        }
         (0, 0) if !are_dirs_even => "There is nothing to move between brokers.".to_owned(),
         (0, 0) => "There is nothing to move: the brokers are balanced, or no move would help.".to_owned(),
         (0, _) => format!("The plan only {}.", led()),

@@ -147,6 +147,13 @@ impl Survey {
         self.cluster.brokers.iter().filter(|(_, broker)| broker.role == Role::Down).map(|(id, _)| *id).collect()
     }
 
+    /// The partitions that a balance leaves alone because they lack a leader or replicas in sync. Those of closed
+    /// brokers are not among them.
+    pub(super) fn unhealthy(&self) -> Vec<&balance::Partition> {
+        let staying = self.cluster.partitions.iter().filter(|(name, one)| one.stays && !self.moving.contains(name));
+        staying.map(|(_, one)| one).filter(|one| !one.replicas.iter().any(|id| self.closed.contains_key(id))).collect()
+    }
+
     /// Names the partitions that cannot be copied although they have a leader.
     pub(super) fn warn_of_unopened(&self) {
         if !self.unopened.is_empty() {
