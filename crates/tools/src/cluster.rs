@@ -89,7 +89,7 @@ pub async fn may_hide(admin: &Admin) -> bool {
 
 /// How long to wait for a broker's first answers. A snapshot is for finding problems, so silent brokers must not delay
 /// it for long.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(2200);
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_millis(2200);
 
 /// Runs futures side by side, in this task, until all of them are done.
 async fn join_all<T>(futures: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {

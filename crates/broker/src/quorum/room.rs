@@ -60,7 +60,10 @@ impl Quorum {
     }
 
     pub(crate) fn advice_for_room(&self) -> String {
-        format!("the disk of {} is full, and its reserve is gone; free at least 1 MiB", self.dir.display())
+        let dir = self.dir.display();
+        format!(
+            "the disk of {dir} is full, and its reserve is gone; free at least 1 MiB, or inodes if `df -i` has none"
+        )
     }
 
     /// Drops the data of a response if there is no room for it.

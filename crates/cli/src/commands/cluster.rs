@@ -229,8 +229,8 @@ fn print_report(
     }
     if !checking.is_empty() {
         let (s, ids) = (if checking.len() == 1 { "" } else { "s" }, text::list(&checking));
-        out.title(&format!("? not known yet: the logs of broker{s} {ids} are being checked after a start"))?;
-        out.line("    That takes seconds, and may find gaps. If it lasts, the server log says why.")?;
+        out.title(&format!("? not known yet: some logs of broker{s} {ids} have not been checked for gaps"))?;
+        out.line("    After a start, that takes seconds. It lasts while a disk hangs, or has no space to open a log.")?;
         out.line("")?;
     }
     match quorum {

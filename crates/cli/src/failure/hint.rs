@@ -67,7 +67,9 @@ fn of_drain(refusal: &Refusal) -> String {
         // Another replica may have most of the records.
         Refusal::Offline { only_on: None, .. } => "`milena cluster describe` says what helps.".to_owned(),
         Refusal::Offline { partition, .. } => format!(
-            "Start that broker. If it is lost, `milena topic delete {}` gives up the whole topic.",
+            "Start that broker. If its disk is lost, format a new one with the same node.id, and start that: the \
+             partition then has what is in the remote store, or nothing. `milena topic delete {}` gives up the whole \
+             topic, also in the remote store.",
             operands(&[&partition.topic])
         ),
         Refusal::AlsoCordoned { broker, .. } => {

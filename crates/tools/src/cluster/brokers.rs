@@ -193,7 +193,7 @@ impl Brokers {
 
     /// Notes the logs that have failed, and those that wait for space, a quota or open files.
     fn note_closed_logs(&mut self, id: BrokerId, closed: Vec<(TopicPartition, bool)>) {
-        let is_full = self.dirs(id).iter().any(|dir| Limits::ASSUMED.is_full(dir));
+        let is_full = self.may_lack_room(id);
         for (partition, has_failed) in closed {
             if !has_failed {
                 let trouble = if is_full { DiskTrouble::Full } else { DiskTrouble::Shortage };

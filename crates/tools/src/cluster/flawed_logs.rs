@@ -30,10 +30,15 @@ pub(crate) async fn of_broker(admin: &Admin, id: BrokerId) -> (Vec<TopicPartitio
     };
     let doubt = match found.has_unchecked_logs {
         _ if is_cut(found) => Some(SEE_DESCRIBE.to_owned()),
-        true => Some(format!("broker {id} is still checking its logs, so run this again in a moment")),
+        true => Some(format!("broker {id} has not checked all its logs, so run this again in a moment")),
         false => None,
     };
     (found.flawed_logs.iter().map(name).collect(), doubt)
+}
+
+/// Whether a broker is known to be one of Milena: only those report findings.
+pub(crate) async fn is_milena(admin: &Admin, id: BrokerId) -> bool {
+    matches!(timeout(ANSWER_TIMEOUT, Troubles::of(admin, id)).await, Ok(Ok(said)) if !said.findings.is_empty())
 }
 
 /// Warns about new leaders whose logs are flawed, or not known to be intact.
@@ -120,8 +125,8 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             Case::Copied => copy_again(id, &only_ones, is_cut),
             Case::Misled(_, intact) => let_lead(snapshot, intact, logs[0]),
             Case::Unchecked(other) => format!(
-                "leave the broker running, and look again in a moment: broker {other} may have these records, but is \
-                 still checking its logs. If that lasts, its server log says why"
+                "leave the broker running, and look again in a moment: broker {other} may have these records, but has \
+                 not checked all its logs. If that lasts, its server log says why"
             ),
             Case::Only(_) => without_copy(snapshot, id, logs[0]),
         };

@@ -2,16 +2,13 @@
 
 use std::fmt;
 
-use client::{
-    admin::LogDir,
-    cluster::{Partition, Topic},
-};
+use client::cluster::{Partition, Topic};
 use protocol::{
     sorted::SortedMap,
     types::{BrokerId, TopicPartition},
 };
 
-use super::{Brokers, DiskTrouble, Sentence, TopicSettings, brokers::is_crowded, replica_lag::Lag, sentence::say};
+use super::{Brokers, DiskTrouble, Sentence, TopicSettings, replica_lag::Lag, sentence::say};
 use crate::human;
 
 /// The state of a partition, from good to bad.
@@ -100,12 +97,12 @@ const WHY: [Why; 12] = [
 impl Why {
     /// Why the metadata call a replica offline, by the log directories of its broker. Milena also reports a replica as
     /// lost while its disk is full, and for a moment after that.
-    fn of_offline(dirs: Option<&Vec<LogDir>>) -> Self {
-        match dirs.filter(|dirs| !dirs.is_empty()) {
-            None => Self::DiskUnusable,
-            Some(dirs) if dirs.iter().any(|dir| dir.error.is_some()) => Self::DiskFailed,
-            Some(dirs) if dirs.iter().any(is_crowded) => Self::DiskFull,
-            Some(_) => Self::Behind,
+    fn of_offline(id: BrokerId, brokers: &Brokers) -> Self {
+        match brokers.dirs(id) {
+            [] => Self::DiskUnusable,
+            dirs if dirs.iter().any(|dir| dir.error.is_some()) => Self::DiskFailed,
+            _ if brokers.may_lack_room(id) => Self::DiskFull,
+            _ => Self::Behind,
         }
     }
 
@@ -153,7 +150,7 @@ impl Health {
         let why = |id: &BrokerId| match () {
             () if !brokers.up.contains(id) => Some(Why::Down),
             () if partition.offline.contains(id) && brokers.unreachable.contains(id) => Some(Why::Unreachable),
-            () if partition.offline.contains(id) => Some(match Why::of_offline(brokers.dirs.get(id)) {
+            () if partition.offline.contains(id) => Some(match Why::of_offline(*id, brokers) {
                 Why::Behind if leader.is_none() => Why::LogMissing,
                 why => why,
             }),
@@ -321,6 +318,7 @@ pub fn summary(unhealthy: &[UnhealthyPartition]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use client::admin::LogDir;
     use protocol::{ErrorCode, types::LeaderEpoch};
 
     use super::*;
@@ -366,17 +364,22 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_works_is_not_called_failed() {
-        let dir = |usable_bytes| LogDir {
-            path: "/data".to_owned(),
-            error: None,
-            total_bytes: Some(100),
-            usable_bytes: Some(usable_bytes),
-            is_cordoned: false,
-            replicas: Vec::new(),
+    fn a_disk_that_works_is_not_called_failed_and_one_with_room_is_not_called_full() {
+        let why = |free_mib: i64| {
+            let dir = LogDir {
+                path: "/data".to_owned(),
+                error: None,
+                total_bytes: Some(100 << 30),
+                usable_bytes: Some(free_mib << 20),
+                is_cordoned: false,
+                replicas: Vec::new(),
+            };
+            let mut brokers = Brokers::default();
+            brokers.dirs.insert(BrokerId(1), vec![dir]);
+            Why::of_offline(BrokerId(1), &brokers)
         };
-        assert_eq!(Why::of_offline(Some(&vec![dir(1)])), Why::DiskFull);
-        assert_eq!(Why::of_offline(Some(&vec![dir(90)])), Why::Behind);
+        assert_eq!([0, 60].map(why), [Why::DiskFull; 2]);
+        assert_eq!([1_000, 10_000, 90_000].map(why), [Why::Behind; 3]);
     }
 
     #[test]

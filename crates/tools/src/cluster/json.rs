@@ -35,7 +35,7 @@ impl ToJson for ClusterReport {
                 "rack": node.rack,
                 "fenced": node.fenced,
                 "state": brokers.state(node.id),
-                "is_checking_logs": brokers.findings.get(&node.id).map(|found| found.has_unchecked_logs),
+                "has_unchecked_logs": brokers.findings.get(&node.id).map(|found| found.has_unchecked_logs),
                 "cordoned": has_dirs.then(|| brokers.is_cordoned(node.id)),
                 "drained": (has_dirs && !may_be_drained).then(|| snapshot.is_drained(node.id)),
                 "down_since_ms": node.fenced_at.map(|at| at.0),

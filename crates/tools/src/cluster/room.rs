@@ -88,6 +88,12 @@ impl Brokers {
         }
     }
 
+    /// Whether a full disk explains that a broker has given up a log. Without a reserve, the last blocks stay free.
+    pub(super) fn may_lack_room(&self, id: BrokerId) -> bool {
+        let is_full = |dir| Limits::ASSUMED.is_full(dir) || self.trouble_of(id, dir) == Some(DiskTrouble::Full);
+        self.dirs(id).iter().any(is_full)
+    }
+
     /// Why a broker cannot write to its replica of a partition, as far as we know.
     pub fn trouble_of_replica(&self, id: BrokerId, topic: &str, partition: i32) -> Option<DiskTrouble> {
         if self.offline_logs(topic, partition).contains(&id) {

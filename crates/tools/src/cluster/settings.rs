@@ -35,8 +35,10 @@ pub(crate) struct TopicSettings {
     pub(crate) min_isr: usize,
     /// Whether `cleanup.policy` lets records be deleted by their age or offset.
     pub(super) can_delete: bool,
-    /// Whether its segments are copied to a remote store.
-    pub(super) is_copied: bool,
+    /// Whether a remote store may have its old segments.
+    pub(super) is_tiered: bool,
+    /// `remote.log.copy.disable`.
+    pub(super) is_copy_disabled: bool,
 }
 
 impl TopicSettings {
@@ -44,8 +46,9 @@ impl TopicSettings {
         let names = ["min.insync.replicas", "cleanup.policy", "remote.storage.enable", "remote.log.copy.disable"];
         let found = admin.describe_topic_configs(topics, names).await?;
         let settings = found.into_iter().filter_map(|(topic, [min_isr, policy, is_tiered, is_disabled])| {
-            let is_copied = is_tiered.eq_ignore_ascii_case("true") && !is_disabled.eq_ignore_ascii_case("true");
-            Some((topic, Self { min_isr: min_isr.parse().ok()?, can_delete: policy.contains("delete"), is_copied }))
+            let [is_tiered, is_copy_disabled] = [is_tiered, is_disabled].map(|flag| flag.eq_ignore_ascii_case("true"));
+            let (min_isr, can_delete) = (min_isr.parse().ok()?, policy.contains("delete"));
+            Some((topic, Self { min_isr, can_delete, is_tiered, is_copy_disabled }))
         });
         Ok(settings.collect())
     }

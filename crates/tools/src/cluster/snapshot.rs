@@ -208,6 +208,10 @@ impl ClusterSnapshot {
             (quorum.leader, cluster.controller) = (None, None);
         }
         let mut topic_settings = keep(&mut missing, None, "min.insync.replicas", topic_settings).unwrap_or_default();
+        let crowded = brokers.dirs.iter().filter(|(_, dirs)| dirs.iter().any(is_crowded)).map(|(id, _)| *id);
+        let limits = join_all(crowded.map(async |id| (id, until(by, Limits::of(admin, id)).await))).await.into_iter();
+        let limits = limits.filter_map(|(id, of)| Some((id, keep(&mut missing, Some(id), "disk reserve", of)?)));
+        brokers.limits = limits.collect();
         for (id, error) in brokers.look_for_offline_logs(admin, &topics, by).await {
             keep::<()>(&mut missing, Some(id), "offline logs", Err(error));
         }
@@ -229,9 +233,6 @@ impl ClusterSnapshot {
             health: &mut one.health,
         });
         let queries = queries.collect();
-        let crowded = brokers.dirs.iter().filter(|(_, dirs)| dirs.iter().any(is_crowded)).map(|(id, _)| *id);
-        let crowded = crowded.collect::<Vec<_>>();
-        let limits = crowded.into_iter().map(async |id| (id, until(by, Limits::of(admin, id)).await));
         let described = async {
             if transactions.is_empty() {
                 return Ok(Vec::new());
@@ -240,19 +241,15 @@ impl ClusterSnapshot {
         };
         // Negative times have other meanings for a broker.
         let due = Timestamp(taken_at.0.saturating_sub(overdue_ms).max(0));
-        let ((), groups, limits, transactions) = tokio::join!(
+        let ((), groups, transactions) = tokio::join!(
             explain(admin, &mut brokers, queries, by),
             groups_behind::judge(admin, groups, &ends, &topics, due, by),
-            join_all(limits),
             described,
         );
         let mut transactions = keep(&mut missing, None, "long transactions", transactions).unwrap_or_default();
         transactions.retain(|transaction| transaction.started.is_some_and(|began| began < due));
         // We do not know which of these brokers has answered.
         clashes.iter().flat_map(|clash| &clash.brokers).for_each(|id| _ = brokers.dirs.remove(id));
-        let limits = limits.into_iter();
-        let limits = limits.filter_map(|(id, of)| Some((id, keep(&mut missing, Some(id), "disk reserve", of)?)));
-        brokers.limits = limits.collect();
         let mut snapshot = Self {
             taken_at,
             cluster,

@@ -15,7 +15,7 @@ pub struct Verdict {
 }
 
 impl ClusterReport {
-    /// The brokers that are still checking their logs after a start, and may yet find gaps.
+    /// The brokers that have not checked all their logs, and may yet find gaps.
     #[must_use]
     pub fn checking_logs(&self) -> Vec<BrokerId> {
         let findings = self.snapshot.brokers.findings.iter();
@@ -36,13 +36,13 @@ impl Verdict {
         }
     }
 
-    /// Also counts the brokers that are still checking their logs after a start, which is worth waiting for.
+    /// Also counts the brokers that have not checked all their logs, which is worth waiting for.
     #[must_use]
     pub fn once_logs_are_checked(mut self, report: &ClusterReport) -> Self {
         self.missing.extend(report.checking_logs().into_iter().map(|id| Missing {
             broker: Some(id),
             what: "gaps in the logs",
-            error: "it is still checking them. If that lasts, its server log says why".to_owned(),
+            error: "it has not checked all of them. If that lasts, its server log says why".to_owned(),
             is_denied: false,
         }));
         self

@@ -15,7 +15,10 @@ use protocol::{
 };
 use serde_json::{Value, json};
 
-use super::{readers::Readers, select::select};
+use super::{
+    readers::Readers,
+    select::{select, tiered_among},
+};
 use crate::{
     ToJson,
     cluster::{Brokers, flawed_logs},
@@ -55,7 +58,10 @@ pub struct Loss {
     pub awaited: Option<Vec<BrokerId>>,
     /// The groups that have read beyond one of these ends, and their offsets.
     pub groups: Vec<(String, Offset)>,
-    /// The same for all groups that read the partition.
+    /// Whether the remote store may have later records than the candidates, and an empty one would keep them. A broker
+    /// of Apache Kafka does not.
+    pub is_tiered: bool,
+    /// The same as `groups`, for all that read the partition.
     readers: Vec<(String, Offset)>,
 }
 
@@ -67,10 +73,16 @@ impl Loss {
         ends.iter().copied().min().zip(ends.iter().copied().max())
     }
 
+    /// Whether the new leader may be empty, and so continue behind the last copy in the remote store.
+    #[must_use]
+    pub fn may_keep_copies(&self) -> bool {
+        self.is_tiered && self.ends.contains(&Some(Offset::ZERO))
+    }
+
     /// How many offsets are lost at least, if a group shows that any are.
     #[must_use]
     pub fn at_least(&self) -> Option<i64> {
-        let read = self.groups.iter().map(|(_, offset)| offset.0).max()?;
+        let read = self.groups.iter().map(|(_, offset)| offset.0).max().filter(|_| !self.may_keep_copies())?;
         Some(read - self.end()?.1.0).filter(|lost| *lost > 0)
     }
 }
@@ -96,7 +108,7 @@ pub struct ElectPlan {
     pub elections: Vec<Election>,
     /// Why more groups may have read records that are lost.
     pub unknown: Vec<String>,
-    /// About replicas that may lead, and are known to lack records.
+    /// About replicas that may lead, and lack records or are not known to be intact.
     pub warnings: Vec<String>,
     is_applied: bool,
 }
@@ -179,12 +191,16 @@ impl ElectPlan {
         let topics = self.topics();
         let topics = topics.iter().map(String::as_str).collect::<Vec<_>>();
         let awaited = admin.awaited(&topics, |id| up.contains(&id)).await.unwrap_or_default();
-        let mut ends = SortedMap::new();
+        let tiered = tiered_among(admin, &topics).await;
+        let (mut ends, mut of_milena) = (SortedMap::new(), Vec::new());
         for id in up.iter() {
             let held = self.planned().filter(|election| election.candidates.contains(id));
             let held = held.map(|election| election.partition.clone()).collect::<SortedSet<_>>();
             if !held.is_empty() {
                 ends.insert(*id, admin.log_ends(*id, &held).await.unwrap_or_default());
+                if !tiered.is_empty() && flawed_logs::is_milena(admin, *id).await {
+                    of_milena.push(*id);
+                }
             }
         }
         let readers = Readers::of(admin, &topics).await;
@@ -192,8 +208,9 @@ impl ElectPlan {
             let name = &election.partition;
             let ends = election.candidates.iter().map(|id| ends.get(id)?.get(name).copied()).collect();
             let read = readers.groups.iter().filter_map(|(id, offsets)| Some((id.clone(), *offsets.get(name)?)));
-            let mut loss =
-                Loss { ends, awaited: awaited.get(name).cloned(), groups: Vec::new(), readers: read.collect() };
+            let is_tiered = tiered.contains(&name.topic) && election.candidates.iter().all(|id| of_milena.contains(id));
+            let awaited = awaited.get(name).cloned();
+            let mut loss = Loss { ends, awaited, is_tiered, groups: Vec::new(), readers: read.collect() };
             if let Some((end, _)) = loss.end() {
                 loss.groups = loss.readers.iter().filter(|(_, offset)| *offset > end).cloned().collect();
             }
@@ -365,6 +382,7 @@ impl ToJson for Election {
             json!({
                 "log_end_offsets": loss.ends.iter().map(|end| end.map(|end| end.0)).collect::<Vec<_>>(),
                 "awaited_brokers": loss.awaited.as_ref().map(|ids| ids.to_json()),
+                "may_keep_copies": loss.may_keep_copies(),
                 "offsets_at_least": loss.at_least(),
                 "groups_ahead": groups.collect::<Value>(),
             })

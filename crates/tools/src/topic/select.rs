@@ -4,6 +4,7 @@ use client::{
     Admin,
     cluster::{ClusterError, Topic},
 };
+use protocol::sorted::SortedSet;
 
 use crate::error::OperationError;
 
@@ -28,4 +29,10 @@ pub(super) async fn select(admin: &Admin, names: &[&str], partitions: &[i32]) ->
 pub(super) async fn select_one(admin: &Admin, name: &str, partitions: &[i32]) -> Result<Topic, OperationError> {
     let found = select(admin, &[name], partitions).await?.pop();
     found.ok_or_else(|| OperationError::Rejected(format!("there is no topic '{name}'")))
+}
+
+/// Those of the topics that are known to have `remote.storage.enable=true`.
+pub(super) async fn tiered_among(admin: &Admin, names: &[&str]) -> SortedSet<String> {
+    let found = admin.describe_topic_configs(names, ["remote.storage.enable"]).await.unwrap_or_default();
+    found.into_iter().filter(|(_, [is_on])| is_on.eq_ignore_ascii_case("true")).map(|(name, _)| name).collect()
 }

@@ -16,9 +16,13 @@ use protocol::{
 };
 use serde_json::{Value, json};
 
-use super::{readers::Readers, select::select_one};
+use super::{
+    readers::Readers,
+    select::{select_one, tiered_among},
+};
 use crate::{
     ToJson,
+    cluster::ANSWER_TIMEOUT,
     error::{OperationError, about},
     human,
 };
@@ -67,6 +71,8 @@ pub struct TrimPlan {
     pub unknown: Vec<String>,
     /// The brokers with a replica that loses records and is not in sync. It would serve them again if it led next.
     pub absent: Vec<BrokerId>,
+    /// Whether the remote store has records of the topic; `false` if the user may not see its configs.
+    pub is_tiered: bool,
     is_applied: bool,
 }
 
@@ -79,8 +85,9 @@ impl TrimPlan {
         }
         let topic = select_one(admin, name, partitions).await?;
         // Without the right to see the config, the brokers still have the same guard.
-        let policy = admin.describe_topic_configs(&[name], ["cleanup.policy"]).await.unwrap_or_default();
-        if policy.get(name).is_some_and(|[policy]| policy.contains("compact") && !policy.contains("delete")) {
+        let configs = admin.describe_topic_configs(&[name], ["cleanup.policy"]).await.unwrap_or_default();
+        let is_tiered = tiered_among(admin, &[name]).await.contains(name);
+        if configs.get(name).is_some_and(|[policy]| policy.contains("compact") && !policy.contains("delete")) {
             return rejected("it is only compacted; records can be deleted with cleanup.policy=compact,delete");
         }
         let leaderless = topic.partitions.iter().filter(|one| one.leader.is_none()).map(|one| one.index);
@@ -150,9 +157,17 @@ impl TrimPlan {
         let unread = groups.into_iter().map(|(group, offsets)| (group, unread(&cuts, &offsets)));
         let unread = unread.filter(|(_, records)| *records > 0).collect();
         let (absent, is_applied) = (Vec::new(), false);
-        let mut plan = Self { topic: name.to_owned(), id: topic.id, cuts, unread, unknown, absent, is_applied };
+        let mut plan =
+            Self { topic: name.to_owned(), id: topic.id, cuts, unread, unknown, absent, is_tiered, is_applied };
         plan.note_absent(&topic);
         Ok(plan)
+    }
+
+    /// Adds the brokers that have left since the plan was made, if the cluster answers soon.
+    pub async fn look_for_absent(&mut self, admin: &Admin) {
+        if let Ok(Ok(topic)) = tokio::time::timeout(ANSWER_TIMEOUT, select_one(admin, &self.topic, &[])).await {
+            self.note_absent(&topic);
+        }
     }
 
     fn note_absent(&mut self, topic: &Topic) {
@@ -181,13 +196,7 @@ impl TrimPlan {
         loop {
             let left = self.cuts.iter_mut().filter(|cut| cut.records() > 0 && cut.is_deleted != Some(true));
             let mut left = left.collect::<Vec<_>>().into_iter();
-            let Some(first) = left.next() else {
-                // A broker may have left since the plan was made. The records are deleted whatever this finds.
-                if let Ok(topic) = select_one(admin, &self.topic, &[]).await {
-                    self.note_absent(&topic);
-                }
-                return Ok(());
-            };
+            let Some(first) = left.next() else { return Ok(()) };
             progress(left.len() + 1);
             let Ok(leader) = admin.cluster().leader(&first.partition).await else {
                 delete_alone(admin, first).await?;

@@ -15,7 +15,7 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
     let is_checking = !cached.report.checking_logs().is_empty();
     let title = match (count, missing.len()) {
         (0, 0) if is_catching_up => "Some replicas are not in sync yet".to_owned(),
-        (0, 0) if is_checking => "No problems so far: brokers are still checking their logs".to_owned(),
+        (0, 0) if is_checking => "No problems so far, but some logs have not been checked".to_owned(),
         (0, 0) => "All is well".to_owned(),
         (0, _) if missing.iter().all(|one| one.is_denied) => "Not authorized to see everything".to_owned(),
         (0, _) => "Not all brokers answer".to_owned(),

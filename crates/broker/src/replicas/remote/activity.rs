@@ -32,7 +32,7 @@ impl Cause {
             Self::Metadata => ["the remote log metadata cannot be used", "the remote log metadata can be used again"],
             Self::Copying => [
                 "segments cannot be copied to the remote store, and the disk keeps them",
-                "copying to the remote store no longer fails",
+                "the segments that failed are copied now, or no longer for this node to copy",
             ],
             Self::Partition => ["a tiered partition is stuck", "no tiered partition is stuck any more"],
             Self::Deleting => ["copies cannot be deleted from the remote store", "copies are deleted again"],

@@ -227,6 +227,8 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
     let mut brokers = Brokers::of(&cluster.nodes, now());
     let asked = needed.iter().copied().filter(|other| !silent.contains(other)).collect::<Vec<_>>();
     brokers.look_at_disks(admin, &asked, &topics).await;
+    // A replica that does not count still has its records.
+    let last_intact = findings::last_intact(&handshakes, &topics, id);
     let mut unseen = SortedSet::new();
     let is_unseen =
         |other: &BrokerId| brokers.dirs(*other).is_empty() || of_dirs(other).is_some_and(|ago| ago >= LOOK_OVERDUE);
@@ -273,7 +275,7 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
         warnings: own
             .into_iter()
             .chain(expiring)
-            .chain(findings::last_intact(&handshakes, &topics, id))
+            .chain(last_intact)
             .chain(own_dir.or_else(|| findings::deleted_logs(&handshakes, id)))
             .collect(),
         looked,

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use metadata::balance::{Cluster, Plan};
+use metadata::balance::{Cluster, Partition, Plan};
 use protocol::{
     sorted::SortedMap,
     types::{BrokerId, TopicPartition},
@@ -75,8 +75,12 @@ impl Progress {
         let copies = plan.copies() + arriving().count() as u64;
         let bytes = plan.bytes() + arriving().map(|(_, left)| left).sum::<u64>();
         self.most_left = self.most_left.max(bytes);
-        let mut line = format!("{} with {} left", text::counted(copies as i64, "replica"), text::size(bytes as i64));
-        if bytes < self.most_left {
+        // Without a leader, no broker may know the size of a partition.
+        let is_left = |(name, one): &(_, &Partition)| !one.arriving.is_empty() || plan.changes.contains_key(*name);
+        let is_known = cluster.partitions.iter().filter(is_left).all(|(_, one)| one.leader.is_some());
+        let size = if is_known { format!(" with {}", text::size(bytes as i64)) } else { String::new() };
+        let mut line = format!("{}{size} left", text::counted(copies as i64, "replica"));
+        if is_known && (1..self.most_left).contains(&bytes) {
             let left = self.took().as_secs_f64() * bytes as f64 / (self.most_left - bytes) as f64;
             line += &format!(", about {}", text::duration((left * 1000.0) as u64));
         }
@@ -113,18 +117,16 @@ impl Progress {
 
 #[cfg(test)]
 mod tests {
-    use metadata::balance::Partition;
-
     use super::*;
 
     #[tokio::test(start_paused = true)]
     async fn a_copy_that_comes_no_closer_is_mentioned_and_given_up_later() {
         let name = TopicPartition::new("orders", 7);
-        let copying = |left| Cluster {
-            partitions: [(name.clone(), Partition { arriving: vec![(BrokerId(4), left)], ..Partition::default() })]
-                .into(),
-            ..Cluster::default()
+        let led_by = |leader, left| {
+            let partition = Partition { leader, arriving: vec![(BrokerId(4), left)], ..Partition::default() };
+            Cluster { partitions: [(name.clone(), partition)].into(), ..Cluster::default() }
         };
+        let copying = |left| led_by(Some(BrokerId(1)), left);
         let mut progress = Progress::start(SortedMap::new());
         for left in [3 << 30, 2 << 30, 1 << 30] {
             assert_eq!(progress.hopeless(&copying(left)), []);
@@ -138,6 +140,7 @@ mod tests {
             progress.line(&copying(1 << 30), &Plan::default()).split_once("; ").unwrap().0,
             "1 replica with 1.0 GiB left, about 20 min"
         );
+        assert!(progress.line(&led_by(None, 0), &Plan::default()).starts_with("1 replica left; "));
         tokio::time::advance(Duration::from_secs(200)).await;
         assert_eq!(progress.hopeless(&copying(1 << 30)), [(name, BrokerId(4))]);
     }

@@ -115,6 +115,9 @@ pub(super) fn warn_of_busy(plan: &Plan, cluster: &Cluster, limit: u64) {
     let written = copied.map(|(name, _)| (cluster.partitions[name].written, name));
     if let Some((written, name)) = written.max().filter(|(written, _)| *written > limit / 2) {
         let (rate, needed) = (text::size(written as i64), (2 * written).div_ceil(1 << 20));
-        note!("Warning: producers write {rate}/s to {name}, so its copy may never end. Use --max {needed}MiB or more.");
+        note!(
+            "Warning: producers have lately written {rate}/s to {name}. If they go on, its copy may never end: use \
+             --max {needed}MiB or more."
+        );
     }
 }

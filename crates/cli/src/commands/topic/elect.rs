@@ -3,6 +3,7 @@
 use anyhow::{Result, bail};
 use clap::Args;
 use client::{Admin, admin::ElectionType};
+use protocol::types::Offset;
 use tools::{
     error::OperationError,
     topic::elect::{ElectPlan, Election, Loss, Outcome},
@@ -117,6 +118,8 @@ fn print_losses(out: &mut Out, plan: &ElectPlan) -> Result<()> {
             text::list(candidates),
             loss.awaited.as_ref().map_or_else(unknown, text::list),
             match loss.end() {
+                Some((_, Offset::ZERO)) if loss.is_tiered => "end of the copies".to_owned(),
+                Some(_) if loss.may_keep_copies() => unknown(),
                 Some((least, most)) if least == most => least.to_string(),
                 Some((least, most)) => format!("{least} to {most}"),
                 None => unknown(),
@@ -130,6 +133,13 @@ fn print_losses(out: &mut Out, plan: &ElectPlan) -> Result<()> {
     out.line("brokers that are down know how many there are. If they return, they delete them.")?;
     out.line("If the new leader has led before, the loss may begin earlier.")?;
     out.line("Records that were trimmed meanwhile may come back.")?;
+    if losses().any(|(_, loss)| loss.is_tiered && loss.ends.iter().any(|end| *end != Some(Offset::ZERO))) {
+        out.line("A tiered topic also gives up later copies in the remote store, unless the new")?;
+        out.line("leader is empty. If the store has more than that replica, you can start its")?;
+        out.line("broker with an empty, formatted log directory, and run this command again. Do")?;
+        out.line("that only if the node is not a controller, and all its other partitions have")?;
+        out.line("intact replicas in sync on brokers that are up.")?;
+    }
     out.line("A committed transaction may keep only a part of its records, and an aborted one")?;
     out.line("may be committed with its producer's next. Stop transactional producers first,")?;
     out.line("and run `milena transaction find-hanging` before you start them again.")?;

@@ -70,8 +70,9 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &Trim) -> Result<
         Which { before: Some(time), .. } => Before::Time(time),
         _ => Before::End,
     };
+    let is_json = out.is_json();
     let mut plan = TrimPlan::new(admin, &command.topic, &command.partitions, before).await.inspect_err(|error| {
-        if !matches!(error, OperationError::Rejected(_)) && !is_denied(error) {
+        if !is_json && !matches!(error, OperationError::Rejected(_)) && !is_denied(error) {
             note!("Nothing was deleted.");
         }
     })?;
@@ -90,6 +91,7 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &Trim) -> Result<
     };
     let named = plan.absent.clone();
     let result = until_stopped(plan.apply(admin, progress)).await;
+    plan.look_for_absent(admin).await;
     out.print(&plan, |out, plan| print_result(out, plan).and_then(|()| print_absent(out, plan, &named)))?;
     result
 }
@@ -118,6 +120,10 @@ fn print_plan(out: &mut Out, plan: &TrimPlan, before: Before) -> Result<()> {
         true => "Only segments without any later record leave the disk, so this may free no space.",
         false => "A segment that gets a new record meanwhile stays on the disk.",
     })?;
+    if plan.is_tiered {
+        out.line("The remote store keeps a copy until all its records are deleted. They come back")?;
+        out.line("after a restore, or if a partition loses all its disks.")?;
+    }
     print_absent(out, plan, &[])?;
     for (group, records) in &plan.unread {
         out.line(format!("Group {group} has not read {} of them.", text::count(*records)))?;
@@ -134,7 +140,7 @@ fn print_plan(out: &mut Out, plan: &TrimPlan, before: Before) -> Result<()> {
 /// Names the brokers that may miss the trim, apart from those that are `named` already.
 fn print_absent(out: &mut Out, plan: &TrimPlan, named: &[BrokerId]) -> Result<()> {
     for id in plan.absent.iter().filter(|id| !named.contains(id)) {
-        out.line(format!("Broker {id} is not in sync. If it leads before it has caught up, the records come back."))?;
+        out.line(format!("Broker {id} is not in sync. If it leads before it has caught up, records may come back."))?;
     }
     Ok(())
 }

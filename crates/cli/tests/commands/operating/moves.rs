@@ -31,7 +31,7 @@ fn an_unclean_election_first_says_what_it_loses() {
     cluster.says(1, "topic elect alone --unclean --yes", &["none of its replicas is online; start broker 2"]);
     let plan = cluster.json("topic elect orders --unclean --dry-run");
     let loss = json!({
-        "log_end_offsets": [2], "awaited_brokers": [2], "offsets_at_least": 2,
+        "log_end_offsets": [2], "awaited_brokers": [2], "offsets_at_least": 2, "may_keep_copies": false,
         "groups_ahead": [{ "group": "billing", "offset": 4 }],
     });
     assert_eq!(plan["partitions"][0]["loss"], loss, "{plan}");

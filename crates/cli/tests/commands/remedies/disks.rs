@@ -281,18 +281,43 @@ fn with_mounts_a_full_disk_is_drained_into_another_once_that_has_room() {
 #[test]
 #[ignore = "needs the right to mount"]
 fn with_mounts_a_tiered_topic_frees_a_full_disk_and_keeps_its_records() {
+    frees_a_full_disk_with_tiers("");
+}
+
+#[test]
+#[ignore = "needs the right to mount"]
+fn with_mounts_a_tiered_topic_whose_copies_are_disabled_is_not_trimmed_either() {
+    frees_a_full_disk_with_tiers("-c remote.log.copy.disable=true");
+}
+
+fn frees_a_full_disk_with_tiers(options: &str) {
     let (mut site, store) = (Site::new(&[1]), tempfile::tempdir().unwrap());
     let tiers = format!("milena.remote.storage={}\nlog.segment.bytes=1048576", store.path().display());
     add_with_disk(&mut site, 1, COMBINED, "8g", &tiers);
     add_with_disk(&mut site, 2, BROKER, "16m", &tiers);
     site.wait_for_brokers(2);
-    site.create("orders", "--replica-assignment 2 -c remote.storage.enable=true");
+    site.create("orders", &format!("--replica-assignment 2 -c remote.storage.enable=true {options}"));
     site.produce("orders", "first\n");
     let problem = overflow(&site, "orders", "only in the remote store");
     assert!(!problem.text.contains("topic trim"), "{}", problem.text);
     succeeds(&problem.command("topic alter").replace("=MS", "=1"), "");
     has_room_again(&site);
     assert!(site.ok("consume orders").starts_with("first\n"));
+}
+
+#[test]
+#[ignore = "needs the right to mount"]
+fn with_mounts_a_balance_says_what_it_leaves_out_and_what_empties_a_full_broker() {
+    let mut site = with_small_disk();
+    site.create("orders", "--replica-assignment 1:2");
+    overflow(&site, "orders", "fewer replicas");
+    add_with_disk(&mut site, 3, BROKER, "8g", "");
+    site.wait_for_brokers(3);
+    let said = site.ok("cluster balance");
+    assert!(said.contains("leaves out 1 partition") && !said.contains("no move would help"), "{said}");
+    let command = said.split('`').find(|words| words.contains("drain")).expect(&said);
+    succeeds(&format!("{command} --yes"), "");
+    site.recovers_from("replicas_missing");
 }
 
 #[test]

@@ -344,6 +344,42 @@ fn damaged_records_that_the_remote_store_has_are_not_given_up() {
 }
 
 #[test]
+fn an_unclean_election_keeps_the_copies_if_the_outdated_broker_begins_empty() {
+    let (mut site, store) = (Site::new(&[1]), tempfile::tempdir().unwrap());
+    let tiers = format!(
+        "milena.remote.storage={}\nremote.log.manager.task.interval.ms=200\n\
+         rlmm.config.remote.log.metadata.topic.replication.factor=1\n\
+         rlmm.config.remote.log.metadata.topic.num.partitions=1",
+        store.path().display()
+    );
+    site.add(1, COMBINED, &tiers);
+    site.wait_for_brokers(1);
+    // The topic with the metadata of the copies stays on the first broker.
+    site.create("first", "-c remote.storage.enable=true");
+    site.until(|| site.ok("topic list --internal").find("__remote_log_metadata"));
+    [2, 3].into_iter().for_each(|id| site.add(id, BROKER, &tiers));
+    site.wait_for_brokers(3);
+    site.create("orders", "--replica-assignment 2:3 -c remote.storage.enable=true -c internal.segment.bytes=1");
+    site.produce("orders", "a\n");
+    site.stop(3);
+    ["b\n", "c\n", "d\n"].iter().for_each(|line| site.produce("orders", line));
+    site.until(|| site.ok("topic describe orders -o json").replace(' ', "").find("\"next_copy_offset\":3"));
+    assert!(site.ok("topic trim orders --before-offset 1 --dry-run").contains("after a restore"));
+    site.stop(2);
+    let plan = |site: &Site| String::from_utf8(site.run("topic elect orders --unclean --dry-run", "").stdout).unwrap();
+    site.start(3);
+    site.until(|| plan(&site).find("an empty, formatted log directory"));
+    site.stop(3);
+    fs::rename(site.path(3, "data"), site.path(3, "aside")).unwrap();
+    site.format(3, "--ignore-formatted");
+    site.start(3);
+    site.until(|| plan(&site).find("end of the copies"));
+    site.ok("topic elect orders --unclean --yes");
+    assert_eq!(site.ok("consume orders"), "a\nb\nc\n");
+    assert!(site.log(3).contains("any later records are lost"), "{}", site.log(3));
+}
+
+#[test]
 fn the_only_replica_is_copied_from_its_deleted_files() {
     let mut site = with_records("2");
     fs::remove_file(site.path(2, "data/orders-0/00000000000000000000.log")).unwrap();

@@ -186,8 +186,9 @@ fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sen
         return (
             why,
             say![
-                "delete other files on that disk, or add space. Deleted records free their space after \
-                 file.delete.delay.ms. The disk may also lack inodes: see `df -i`"
+                "delete other files on that disk, or add space. Directories that end in -stray have partitions that \
+                 the metadata no longer give to this broker: if metadata were lost, they may be the only copy. Deleted \
+                 records free their space after file.delete.delay.ms. The disk may also lack inodes: see `df -i`"
             ],
         );
     }
@@ -213,11 +214,16 @@ fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sen
         topics.filter_map(|name| snapshot.topics.iter().find(|one| one.name == *name)).find(|one| !one.internal);
     let Some(topic) = topic else { return (why, say![ways]) };
     // To trim such a topic would first delete its whole history in the store.
-    if snapshot.topic_settings.get(&topic.name).is_some_and(|settings| settings.is_copied) {
-        let command = format!("milena topic alter --set local.retention.ms=MS {}", operands(&[&topic.name]));
+    if let Some(settings) = snapshot.topic_settings.get(&topic.name).filter(|settings| settings.is_tiered) {
+        let enable = if settings.is_copy_disabled { "--set remote.log.copy.disable=false " } else { "" };
+        let command = format!("milena topic alter {enable}--set local.retention.ms=MS {}", operands(&[&topic.name]));
         let then = "A segment leaves the disk only once the remote store has it, and an open transaction holds up the \
                     copies: see `milena transaction list`";
-        return (why, say![format!("{ways}, or keep old records only in the remote store: `{command}`. {then}")]);
+        let mut helps = say![format!("{ways}, or keep old records only in the remote store: `{command}`. {then}")];
+        if snapshot.stores.values().any(|failure| failure.unreadable.iter().all(|one| one.reason != failure.reason)) {
+            helps.add(say!["the remote store has a problem now: if that holds up the copies, mend it first"]);
+        }
+        return (why, helps);
     }
     // A replica that has left its place does not fetch, so it would not learn that its leader has deleted records.
     let follows = topic.partitions.iter().all(|one| one.isr.contains(&id) || !one.replicas.contains(&id));
