@@ -3,8 +3,8 @@
 use anyhow::Result;
 use clap::Args;
 use client::Admin;
-use metadata::balance::{self, Broker, Disk, Load, Partition, Plan, Role};
-use protocol::sorted::SortedSet;
+use metadata::balance::{self, Broker, Disk, Load, Plan, Role};
+use protocol::{sorted::SortedSet, types::BrokerId};
 use serde_json::{Value, json};
 
 use super::{
@@ -23,6 +23,9 @@ use crate::{
     terminal::note,
     text::{self, Table},
 };
+
+/// With the default reserve, a replica that has given way to a full disk waits until this much is free.
+const NO_ROOM_BYTES: u64 = 80 << 20;
 
 #[derive(Debug, Args)]
 pub(super) struct Balance {
@@ -149,16 +152,21 @@ fn about_unhealthy(survey: &Survey, program: &str) -> Vec<String> {
         "The plan leaves out {partitions} with replicas that are not in sync, and counts these as complete: see \
          `{program} cluster describe`."
     )];
-    let (full, others) = survey.cluster.brokers.iter().partition::<Vec<_>, _>(|(_, broker)| is_full(broker));
-    let can_move = |one: &Partition| {
-        one.leader.is_some() && others.iter().any(|(id, other)| other.role == Role::Open && !one.replicas.contains(id))
-    };
-    for (id, _) in full {
-        if unhealthy.iter().any(|one| one.replicas.contains(id) && !one.in_sync.contains(id) && can_move(one)) {
+    for (id, broker) in survey.cluster.brokers.iter().filter(|(_, broker)| is_full(broker)) {
+        let is_behind = unhealthy.iter().any(|one| one.replicas.contains(id) && !one.in_sync.contains(id));
+        if is_behind && broker.disk.is_some_and(|disk| disk.free < NO_ROOM_BYTES) && can_drain(survey, *id) {
             lines.push(format!("Broker {id} may be too full to catch up: `{program} cluster drain {id}` empties it."));
         }
     }
     lines
+}
+
+/// Whether the other brokers can take all replicas of this one.
+fn can_drain(survey: &Survey, id: BrokerId) -> bool {
+    let mut cluster = survey.cluster.clone();
+    cluster.partitions.iter_mut().for_each(|(name, partition)| partition.stays = survey.moving.contains(name));
+    cluster.brokers.get_mut(&id).into_iter().for_each(|broker| broker.role = Role::Drained);
+    balance::drain::drain(&cluster).is_ok()
 }
 
 fn is_full(broker: &Broker) -> bool {

@@ -135,10 +135,7 @@ fn print_losses(out: &mut Out, plan: &ElectPlan) -> Result<()> {
     out.line("Records that were trimmed meanwhile may come back.")?;
     if losses().any(|(_, loss)| loss.is_tiered && loss.ends.iter().any(|end| *end != Some(Offset::ZERO))) {
         out.line("A tiered topic also gives up later copies in the remote store, unless the new")?;
-        out.line("leader is empty. If the store has more than that replica, you can start its")?;
-        out.line("broker with an empty, formatted log directory, and run this command again. Do")?;
-        out.line("that only if the node is not a controller, and all its other partitions have")?;
-        out.line("intact replicas in sync on brokers that are up.")?;
+        out.line("leader is empty. The manual's page not-supported.md says when you can keep them.")?;
     }
     out.line("A committed transaction may keep only a part of its records, and an aborted one")?;
     out.line("may be committed with its producer's next. Stop transactional producers first,")?;

@@ -311,6 +311,7 @@ fn with_mounts_a_balance_says_what_it_leaves_out_and_what_empties_a_full_broker(
     let mut site = with_small_disk();
     site.create("orders", "--replica-assignment 1:2");
     overflow(&site, "orders", "fewer replicas");
+    assert!(!site.ok("cluster balance").contains("drain"), "no other broker could take the replica");
     add_with_disk(&mut site, 3, BROKER, "8g", "");
     site.wait_for_brokers(3);
     let said = site.ok("cluster balance");

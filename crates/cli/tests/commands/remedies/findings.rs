@@ -368,7 +368,7 @@ fn an_unclean_election_keeps_the_copies_if_the_outdated_broker_begins_empty() {
     site.stop(2);
     let plan = |site: &Site| String::from_utf8(site.run("topic elect orders --unclean --dry-run", "").stdout).unwrap();
     site.start(3);
-    site.until(|| plan(&site).find("an empty, formatted log directory"));
+    site.until(|| plan(&site).find("also gives up later copies"));
     site.stop(3);
     fs::rename(site.path(3, "data"), site.path(3, "aside")).unwrap();
     site.format(3, "--ignore-formatted");
