@@ -46,6 +46,9 @@ const STORE_FAILURE: [&str; 4] = [
 /// A line for each partition with copies that the remote log metadata do not know: topic, index and their number.
 const FORGOTTEN: &str = "milena.remote.storage.forgotten";
 
+/// A line for each log that the disk has too little space to compact: topic and index.
+const UNCOMPACTED: &str = "milena.log.cleaner.without.space";
+
 /// For how many partitions these say it.
 const UNREADABLE_MAX: usize = 100;
 
@@ -97,6 +100,9 @@ fn reports(node: &Node, now: Now) -> Vec<describe::Entry> {
     let forgotten = forgotten.iter().map(|(topic, index, copies)| format!("{topic}\t{index}\t{copies}\n"));
     let forgotten = Some(forgotten.collect::<String>()).filter(|lines| !lines.is_empty());
     let forgotten = forgotten.map(|lines| (FORGOTTEN, Some(lines)));
+    let uncompacted = node.replicas.cleaner.without_space(&node.replicas, now.mono);
+    let uncompacted = uncompacted.iter().map(|one| format!("{}\t{}\n", one.topic(), one.index())).collect::<String>();
+    let uncompacted = (!uncompacted.is_empty()).then(|| (UNCOMPACTED, Some(first_lines(&uncompacted))));
     let entry = |(name, value): (&str, Option<String>)| describe::Entry {
         name: name.to_owned(),
         value,
@@ -112,6 +118,7 @@ fn reports(node: &Node, now: Now) -> Vec<describe::Entry> {
         .zip(failure.into_iter().flatten())
         .chain(certificates)
         .chain(forgotten)
+        .chain(uncompacted)
         .map(entry)
         .collect()
 }

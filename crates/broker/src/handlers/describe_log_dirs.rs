@@ -5,7 +5,8 @@
 //! lag is the number of records that the copy still lacks. An offline directory is KAFKA_STORAGE_ERROR, without
 //! content. v4 adds the size of the file system and its free space (KIP-827). v5 says whether a directory refuses new
 //! partitions (KIP-1066). While a partition is stalled, its size is the last one known, and those of its file
-//! system are -1.
+//! system are -1. Logs that are not open are left out, and so are leaders that wait for their copies in the remote
+//! store.
 
 use protocol::{
     ErrorCode,
@@ -31,7 +32,7 @@ pub fn handle(
 ) -> Reply<DescribeLogDirsResponse<'static>> {
     let mut sizes = Sizes::new();
     let mut add = |partition: &Partition| {
-        let Some(dir) = partition.named_dir().filter(|_| partition.open()) else { return };
+        let Some(dir) = partition.named_dir().filter(|_| partition.open() && !partition.is_beginning()) else { return };
         let topics = sizes.entry(dir.name.clone()).or_default();
         topics.entry(partition.topic().to_owned()).or_default().push(DescribeLogDirsPartition {
             partition_index: partition.index(),

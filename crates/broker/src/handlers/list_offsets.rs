@@ -21,7 +21,8 @@
 //! A debugging client (replica id -2) gets the start and end of this broker's own log, committed or not, even if
 //! another broker leads. For timestamp -1, the leader epoch is then that of the last record, or -1 if there is none.
 //! Controllers compare logs by it, and go on without a replica that answers KAFKA_STORAGE_ERROR. So a log that cannot
-//! be opened yet answers REPLICA_NOT_AVAILABLE.
+//! be opened yet answers REPLICA_NOT_AVAILABLE. Without an epoch, so does a leader that waits for its copies in the
+//! remote store.
 //!
 //! A search by time or for the largest timestamp may have to open copies in the remote store. Then the answer waits, at
 //! most for the request's timeout, and partitions that are not done get REQUEST_TIMED_OUT.
@@ -270,6 +271,9 @@ fn find(
         ..ListOffsetsPartitionResponse::default()
     };
     Ok(match timestamp {
+        -1 if replica_id == DEBUGGING && asked.current_leader_epoch < LeaderEpoch(0) && partition.is_beginning() => {
+            return Err(ErrorCode::REPLICA_NOT_AVAILABLE);
+        }
         -1 if replica_id == DEBUGGING => end(partition.last_record()),
         -1 => match partition.last_offset(isolation) {
             (last, true) => end((last, partition.leader_epoch())),

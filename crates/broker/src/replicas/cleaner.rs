@@ -172,6 +172,15 @@ impl Cleaner {
         self.dead.store(count as u64, Ordering::Relaxed);
     }
 
+    /// The logs whose new segments did not fit at the last try.
+    #[must_use]
+    pub fn without_space(&self, replicas: &Replicas, now: Monotonic) -> Vec<Arc<Partition>> {
+        // A log that is still due is tried again soon after that time.
+        let is_current = |again: &TooLarge| now < again.until.plus_ms(TOO_LARGE_MS / 10);
+        let keys = self.state.lock().too_large.clone().into_iter().filter(|(_, again)| is_current(again));
+        keys.filter_map(|(key, _)| replicas.held(key)).filter(|one| one.config().topic.cleanup_compact).collect()
+    }
+
     /// The current values of the metrics.
     #[must_use]
     pub fn status(&self, replicas: &Replicas, now: Now) -> CleanerStatus {

@@ -28,7 +28,7 @@ fn tests_of(kind: Kind) -> &'static str {
             "remedies/brokers.rs"
         }
         Kind::SharedAddress | Kind::BrokerUnused | Kind::ReplicasInOneRack => "remedies/layout.rs",
-        Kind::DiskFailed | Kind::DiskFull => "remedies/disks.rs",
+        Kind::DiskFailed | Kind::DiskFull | Kind::CompactionFails => "remedies/disks.rs",
         Kind::GroupsBehind
         | Kind::GroupsAbandoned
         | Kind::GroupsWithoutCommits

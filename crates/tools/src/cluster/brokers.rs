@@ -196,7 +196,7 @@ impl Brokers {
         let is_full = self.may_lack_room(id);
         for (partition, has_failed) in closed {
             if !has_failed {
-                let trouble = if is_full { DiskTrouble::Full } else { DiskTrouble::Shortage };
+                let trouble = if is_full { DiskTrouble::Full } else { DiskTrouble::ClosedLog };
                 self.waiting_logs.insert((id, partition.clone()), trouble);
             }
             self.offline_logs.entry(partition).or_default().push(id);
@@ -205,7 +205,9 @@ impl Brokers {
 
     /// Why a broker cannot open its log of a partition, which is one of the [offline](Self::offline_logs) ones.
     pub(super) fn why_closed(&self, id: BrokerId, topic: &str, partition: i32) -> DiskTrouble {
-        self.waiting_logs.get(&(id, TopicPartition::new(topic, partition))).copied().unwrap_or(DiskTrouble::Failed)
+        let has_failed = self.dirs(id).iter().any(|dir| dir.error.is_some());
+        let otherwise = if has_failed { DiskTrouble::Failed } else { DiskTrouble::ClosedLog };
+        self.waiting_logs.get(&(id, TopicPartition::new(topic, partition))).copied().unwrap_or(otherwise)
     }
 
     /// The brokers whose log of a partition is offline.

@@ -156,7 +156,7 @@ impl Health {
             }),
             () if offline.contains(id) => Some(match brokers.why_closed(*id, topic, partition.index) {
                 DiskTrouble::Full => Why::DiskFull,
-                DiskTrouble::Failed | DiskTrouble::Shortage => Why::LogOffline,
+                DiskTrouble::Failed | DiskTrouble::ClosedLog => Why::LogOffline,
             }),
             () if partition.isr.contains(id) && partition.leader != Some(*id) => None,
             () if brokers.unreachable.contains(id) => Some(Why::Unreachable),

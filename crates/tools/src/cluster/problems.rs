@@ -19,6 +19,7 @@ use super::{
 use crate::human;
 
 mod clients;
+mod compaction;
 mod disks;
 mod layout;
 mod quorum;
@@ -91,6 +92,7 @@ kinds! {
     DiskFailed => "disk_failed",
     DiskFull => "disk_full",
     RecordsDamaged => "records_damaged",
+    CompactionFails => "compaction_fails",
     RemoteStorageFails => "remote_storage_fails",
     CertificateExpires => "certificate_expires",
     CertificateExpired => "certificate_expired",
@@ -146,6 +148,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     all.extend(quorum::silent_voters(snapshot));
     all.extend(quorum::missing_brokers(snapshot));
     all.extend(disks::problems(snapshot, &reported, &full));
+    all.extend(compaction::problem(snapshot));
     all.extend(remote_storage::problems(snapshot));
     all.extend(stores::problems(snapshot));
     all.extend(clients::problems(snapshot));

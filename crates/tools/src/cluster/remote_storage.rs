@@ -1,5 +1,5 @@
-//! What brokers say about their remote store, and in the same answer about certificates. Those of Apache Kafka say
-//! nothing.
+//! What brokers say about their remote store, and in the same answer about certificates and compaction. Those of
+//! Apache Kafka say nothing.
 
 use client::{
     Admin,
@@ -19,9 +19,10 @@ use tls::{
 use super::{ClusterSnapshot, Kind, Part, Problem, Sentence, Severity, sentence::say};
 use crate::human;
 
-/// A broker has these only if it is asked for them, and all but the first two only while its store fails.
-const NAMES: [&str; 6] = [
+/// A broker has these only if it is asked for them, and all but the first three only while its store fails.
+const NAMES: [&str; 7] = [
     expiry::CONFIG,
+    "milena.log.cleaner.without.space",
     "milena.remote.storage.forgotten",
     "milena.remote.storage.failure",
     "milena.remote.storage.failure.ms",
@@ -66,6 +67,8 @@ pub(super) struct Troubles {
     pub(super) store: Option<StoreFailure>,
     /// The partitions that it leads with copies that the cluster does not know, and how many these are.
     pub(super) forgotten: Vec<(TopicPartition, i64)>,
+    /// The logs that it has too little space to compact.
+    pub(super) uncompacted: Vec<TopicPartition>,
     /// When its certificates end, and those of some other nodes.
     pub(super) certificates: Vec<Report>,
     /// What it has found in its key stores and trust stores, and the controllers that are no brokers in theirs.
@@ -79,7 +82,7 @@ impl Troubles {
     pub(super) async fn of(admin: &Admin, id: BrokerId) -> Result<Self, AdminError> {
         let resource = ConfigResource { kind: ResourceType::Broker, name: id.to_string() };
         let found = admin.describe_configs(&resource, Some(&NAMES), false).await?;
-        let [certificates, forgotten, reason, lasted, left, unreadable] =
+        let [certificates, uncompacted, forgotten, reason, lasted, left, unreadable] =
             NAMES.map(|name| found.iter().find(|entry| entry.name == name)?.value.clone());
         let ms = |value: Option<String>| value?.parse().ok();
         let (lasted_ms, left_ms) = (ms(lasted).unwrap_or(0), ms(left));
@@ -89,7 +92,12 @@ impl Troubles {
             let [topic, index, count, ..] = line.split('\t').collect::<Vec<_>>()[..] else { return None };
             Some((TopicPartition::new(topic, index.parse().ok()?), count.parse().ok()?))
         };
+        let log = |line: &str| {
+            let [topic, index, ..] = line.split('\t').collect::<Vec<_>>()[..] else { return None };
+            Some(TopicPartition::new(topic, index.parse().ok()?))
+        };
         Ok(Self {
+            uncompacted: uncompacted.unwrap_or_default().lines().filter_map(log).collect(),
             forgotten: forgotten.unwrap_or_default().lines().filter_map(copies).collect(),
             store: reason.map(|reason| StoreFailure { reason, lasted_ms, left_ms, unreadable }),
             certificates: lines.lines().filter_map(Report::parse).collect(),

@@ -27,8 +27,8 @@ use super::{
 pub enum DiskTrouble {
     Full,
     Failed,
-    /// The node lacks something else for the moment, such as open files.
-    Shortage,
+    /// The disk works, but the node cannot open the log, for example for lack of open files.
+    ClosedLog,
 }
 
 impl fmt::Display for DiskTrouble {
@@ -36,7 +36,7 @@ impl fmt::Display for DiskTrouble {
         f.write_str(match self {
             Self::Full => "is full",
             Self::Failed => "has failed",
-            Self::Shortage => "has a log that the node cannot open at the moment; its server log says why",
+            Self::ClosedLog => "has a log that the node cannot open; its server log says why",
         })
     }
 }

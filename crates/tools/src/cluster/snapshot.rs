@@ -77,6 +77,8 @@ pub struct ClusterSnapshot {
     pub stores: SortedMap<BrokerId, StoreFailure>,
     /// The partitions with copies that the cluster does not know, and how many these are.
     pub(super) forgotten: Vec<(TopicPartition, i64)>,
+    /// The logs that their brokers have too little space to compact.
+    pub(super) uncompacted: Vec<(BrokerId, TopicPartition)>,
     /// What each broker that has answered knows of certificates.
     pub(super) certificates: SortedMap<BrokerId, Vec<tls::expiry::Report>>,
     /// What the nodes have found in their key stores and trust stores.
@@ -177,7 +179,7 @@ impl ClusterSnapshot {
         }
         let (mut groups, mut transactions, mut ends) = (Vec::new(), Vec::new(), Offsets::none(&topics));
         let (mut stores, mut certificates, mut looks) = (SortedMap::new(), SortedMap::new(), Vec::new());
-        let (mut forgotten, mut findings) = (Vec::new(), Vec::new());
+        let (mut forgotten, mut findings, mut uncompacted) = (Vec::new(), Vec::new(), Vec::new());
         for (id, answers) in answers {
             let answers = match answers {
                 Ok(answers) => answers,
@@ -193,6 +195,7 @@ impl ClusterSnapshot {
             ends.extend(keep(&mut missing, Some(id), "ends of partitions", answers.ends).unwrap_or_default());
             if let Some(troubles) = keep(&mut missing, Some(id), "certificates and remote store", answers.troubles) {
                 forgotten.extend(troubles.forgotten);
+                uncompacted.extend(troubles.uncompacted.into_iter().map(|name| (id, name)));
                 stores.extend(troubles.store.map(|failure| (id, failure)));
                 certificates.insert(id, troubles.certificates);
                 looks.extend(troubles.looks);
@@ -258,6 +261,7 @@ impl ClusterSnapshot {
             brokers,
             stores,
             forgotten,
+            uncompacted,
             certificates,
             looks: super::stores::newest(looks),
             clashes,

@@ -12,7 +12,7 @@ use replication::remote_log::{PartitionKey, Retention, Segment};
 use storage::{AppendOrigin, Log, Obstacle, SealedSegment, txn_index::AbortedTxn};
 
 use super::{AppendError, Follows, Inner, Partition, PartitionConfig, ReadError, Role, TransactionEnd};
-use crate::replicas::log_dirs::DataDir;
+use crate::{replicas::log_dirs::DataDir, stall::LockTimeout};
 
 /// What retention of a tiered log depends on.
 pub(crate) struct RetentionView {
@@ -90,6 +90,12 @@ impl Partition {
     #[must_use]
     pub fn is_led(&self) -> bool {
         matches!(self.inner().role, Role::Leader(_))
+    }
+
+    /// Whether this node leads it, but serves nobody until it has begun behind its copies. Tools then see a log that is
+    /// not open yet, because the metadata do not show that.
+    pub(crate) fn is_beginning(&self) -> bool {
+        self.config.load().remote.is_some() && self.try_inner(LockTimeout::Long).is_some_and(|it| it.is_beginning())
     }
 
     /// Whether this node leads it, and its log has no segment, although other leaders may have had records.

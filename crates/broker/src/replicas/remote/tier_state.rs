@@ -142,7 +142,7 @@ impl RemoteLogManager {
             // The fetcher of a follower asks again, and so does the inspector for a leader.
             Err(reason) => {
                 if tier_states.stuck.get(&key) != Some(&reason) {
-                    tracing::warn!(?partition, from = %state.from, "a log cannot begin behind its copies yet: {reason}");
+                    tracing::warn!(?partition, from = %state.from, "cannot open a log behind its copies yet: {reason}");
                     tier_states.stuck.insert(key, reason);
                 }
             }
@@ -159,7 +159,7 @@ impl RemoteLogManager {
             // The next request asks again, and so does the inspector.
             Err(error) => {
                 if stuck.insert(partition.key(), error.to_string()).is_none() {
-                    tracing::warn!(?partition, %error, "cannot abort the transactions that are open in the copies yet");
+                    tracing::warn!(?partition, %error, "cannot open a log yet: transactions in its copies need an abort");
                 }
             }
         }

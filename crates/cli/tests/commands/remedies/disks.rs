@@ -323,6 +323,27 @@ fn with_mounts_a_balance_says_what_it_leaves_out_and_what_empties_a_full_broker(
 
 #[test]
 #[ignore = "needs the right to mount"]
+fn with_mounts_a_log_without_space_for_its_compaction_is_a_problem() {
+    let mut site = with_large_disk();
+    add_with_disk(&mut site, 2, BROKER, "16m", "log.cleaner.backoff.ms=100");
+    site.wait_for_brokers(2);
+    site.create("state", "--replica-assignment 2 -c cleanup.policy=compact -c min.cleanable.dirty.ratio=0");
+    let lines = (0..90).map(|key| format!("{key}:{}\n", "x".repeat(100_000))).collect::<String>();
+    site.produce("state --key-separator :", &format!("{lines}0:new\n"));
+    site.ok("topic alter state --set internal.segment.bytes=1");
+    let problem = site.until(|| {
+        site.produce("state --key-separator :", "last:v\n");
+        site.find("compaction_fails", "Broker 2 cannot compact 1 partition of state")
+    });
+    assert!(problem.text.contains("Add space"), "{}", problem.text);
+    let (pid, data) = (site.pid(2), site.path(2, "data").display().to_string());
+    succeeds(&format!("nsenter -t {pid} -U -m --preserve-credentials mount -o remount,size=64m {data}"), "");
+    site.recovers_from("compaction_fails");
+    assert_eq!(site.ok("consume state --key 0"), "new\n");
+}
+
+#[test]
+#[ignore = "needs the right to mount"]
 fn with_mounts_a_disk_without_inodes_is_full_and_its_node_starts_again() {
     let mut site = with_large_disk();
     site.configure(2, BROKER, "");
@@ -481,6 +502,44 @@ fn lose_majority_to_a_full_disk(leader: i32) {
     fs::remove_file(filler).unwrap();
     site.until(|| site.describe()?["controller"].as_i64());
     site.create("orders", "--replica-assignment 1");
+}
+
+#[test]
+fn a_leader_that_cannot_continue_behind_its_copies_is_offline_until_it_has_the_store() {
+    let (mut site, store) = (Site::new(&[1]), tempfile::tempdir().unwrap());
+    let tiers = |store: &std::path::Path| {
+        format!(
+            "milena.remote.storage={}\nremote.log.manager.task.interval.ms=200\n\
+             rlmm.config.remote.log.metadata.topic.replication.factor=1\n\
+             rlmm.config.remote.log.metadata.topic.num.partitions=1",
+            store.display()
+        )
+    };
+    site.add(1, COMBINED, &tiers(store.path()));
+    site.wait_for_brokers(1);
+    // The topic with the metadata of the copies stays on the first broker.
+    site.create("first", "-c remote.storage.enable=true");
+    site.until(|| site.ok("topic list --internal").find("__remote_log_metadata"));
+    site.add(2, BROKER, &tiers(store.path()));
+    site.wait_for_brokers(2);
+    site.create("orders", "--replica-assignment 2 -c remote.storage.enable=true -c internal.segment.bytes=1");
+    ["a\n", "b\n", "c\n"].iter().for_each(|line| site.produce("orders", line));
+    site.until(|| site.ok("topic describe orders -o json").replace(' ', "").find("\"next_copy_offset\":2"));
+    site.stop(2);
+    ["data", "metadata"].iter().for_each(|name| fs::remove_dir_all(site.path(2, name)).unwrap());
+    let unmounted = tempfile::tempdir().unwrap();
+    site.configure(2, BROKER, &tiers(unmounted.path()));
+    site.format(2, "");
+    site.start(2);
+    let problem = site.problem("partitions_offline", "Broker 2 cannot open the log");
+    let words = problem.text.split('"').nth(1).unwrap();
+    site.until(|| site.log(2).lines().find(|line| line.contains(words) && line.contains("its copies")).map(drop));
+    let listed = site.ok("topic list");
+    assert!(listed.lines().any(|line| line.starts_with("orders") && !line.contains("good")), "{listed}");
+    site.configure(2, BROKER, &tiers(store.path()));
+    site.restart(2);
+    site.recovers_from("partitions_offline");
+    assert_eq!(site.ok("consume orders"), "a\nb\n");
 }
 
 #[test]

@@ -200,6 +200,8 @@ fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sen
     if others > total / 4 && !has_closed_logs {
         why.add(say![format!("other files, reserved blocks and just deleted segments take {}", human::size(others))]);
         ways = format!("delete other files on that disk, or {ways}");
+    } else if others > total / 4 {
+        ways = format!("delete other files on that disk, if it has any, or {ways}");
     }
     if !has_closed_logs && has_room_elsewhere(snapshot, (id, dir)) {
         let path = for_shell(&dir.path);

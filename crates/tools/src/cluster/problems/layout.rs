@@ -36,7 +36,9 @@ fn unused_brokers(snapshot: &ClusterSnapshot, open: &SortedSet<BrokerId>) -> Opt
         kind: Kind::BrokerUnused,
         what: say![unused.clone(), verb(&unused, " has", " have"), " no partitions"],
         why: say![format!("{others} {}, which do not move by themselves", human::counted(replicas as i64, "replica"))],
-        helps: say!["`milena cluster balance` spreads them over all brokers"],
+        helps: say![
+            "`milena cluster balance` spreads them over the brokers, by the size of their disks. A small one may get none"
+        ],
         since: None,
     })
 }

@@ -61,6 +61,7 @@ fn snapshot(down: &[i32], topics: &[OfTopic<'_>]) -> ClusterSnapshot {
         brokers,
         stores: SortedMap::new(),
         forgotten: Vec::new(),
+        uncompacted: Vec::new(),
         certificates: SortedMap::new(),
         looks: SortedMap::new(),
         clashes: Vec::new(),
