@@ -100,7 +100,7 @@ fn reports(node: &Node, now: Now) -> Vec<describe::Entry> {
     let forgotten = forgotten.iter().map(|(topic, index, copies)| format!("{topic}\t{index}\t{copies}\n"));
     let forgotten = Some(forgotten.collect::<String>()).filter(|lines| !lines.is_empty());
     let forgotten = forgotten.map(|lines| (FORGOTTEN, Some(lines)));
-    let uncompacted = node.replicas.cleaner.without_space(&node.replicas, now.mono);
+    let uncompacted = node.replicas.cleaner.without_space(&node.replicas);
     let uncompacted = uncompacted.iter().map(|one| format!("{}\t{}\n", one.topic(), one.index())).collect::<String>();
     let uncompacted = (!uncompacted.is_empty()).then(|| (UNCOMPACTED, Some(first_lines(&uncompacted))));
     let entry = |(name, value): (&str, Option<String>)| describe::Entry {

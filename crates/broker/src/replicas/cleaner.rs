@@ -174,11 +174,9 @@ impl Cleaner {
 
     /// The logs whose new segments did not fit at the last try.
     #[must_use]
-    pub fn without_space(&self, replicas: &Replicas, now: Monotonic) -> Vec<Arc<Partition>> {
-        // A log that is still due is tried again soon after that time.
-        let is_current = |again: &TooLarge| now < again.until.plus_ms(TOO_LARGE_MS / 10);
-        let keys = self.state.lock().too_large.clone().into_iter().filter(|(_, again)| is_current(again));
-        keys.filter_map(|(key, _)| replicas.held(key)).filter(|one| one.config().topic.cleanup_compact).collect()
+    pub fn without_space(&self, replicas: &Replicas) -> Vec<Arc<Partition>> {
+        let keys = self.state.lock().too_large.keys().copied().collect::<Vec<_>>();
+        keys.into_iter().filter_map(|key| replicas.held(key)).filter(|one| one.config().topic.cleanup_compact).collect()
     }
 
     /// The current values of the metrics.
@@ -230,6 +228,8 @@ struct Running {
     job: CleanJob,
     is_prepared: bool,
     began: Monotonic,
+    /// How many bytes were free then. Space that comes later may be enough, even if this cleaning still fails.
+    free: u64,
 }
 
 /// One worker of the cleaner.
@@ -249,7 +249,7 @@ impl Worker {
     }
 
     fn end(&mut self, replicas: &Replicas, now: Now, outcome: Result<(), CleanError>) {
-        let Some(Running { partition, job, began, .. }) = self.running.take() else { return };
+        let Some(Running { partition, job, began, free, .. }) = self.running.take() else { return };
         let name = format!("{}-{}", partition.topic(), partition.index());
         let overdue_ms = job.what().overdue_ms;
         let mut failure = None;
@@ -277,7 +277,6 @@ impl Worker {
             }
             Err(CleanError::Aborted) => tracing::debug!(partition = %name, "stopped a compaction"),
             Err(CleanError::DiskFull) => {
-                let free = partition.dir().map_or(0, |dir| u64::try_from(dir.disk_bytes().0).unwrap_or(0));
                 let again = TooLarge { free: free.saturating_add(free / 8), until: now.mono.plus_ms(TOO_LARGE_MS) };
                 if replicas.cleaner.state.lock().too_large.insert(key(&partition), again).is_none() {
                     failure = Some(("the disk has too little space for its new segments".to_owned(), false));
@@ -382,7 +381,9 @@ fn find(replicas: &Replicas, is_in_doubt: bool, now: Now, config: &CleanerConfig
         let Some(cleanable) = partition.cleanable(wall) else { continue };
         dirtiest_ratio = dirtiest_ratio.max(cleanable.ratio());
         let is_dirtier = chosen.as_ref().is_none_or(|(known, _)| cleanable.ratio() > known.ratio());
-        if cleanable.is_due() && is_dirtier {
+        if !cleanable.is_due() {
+            replicas.cleaner.state.lock().too_large.remove(&key(&partition));
+        } else if is_dirtier {
             chosen = Some((cleanable, partition));
         }
     }
@@ -403,5 +404,7 @@ fn find(replicas: &Replicas, is_in_doubt: bool, now: Now, config: &CleanerConfig
         replicas.cleaner.state.lock().running.remove(&key(&partition));
         return None;
     };
-    Some(Running { partition, job, is_prepared: false, began: now.mono })
+    // The cleaning can only use space that the node has noticed, and that is still there.
+    let free = partition.dir().map_or(0, |dir| dir.space.status().free.min(dir.disk_bytes().0.try_into().unwrap_or(0)));
+    Some(Running { partition, job, is_prepared: false, began: now.mono, free })
 }

@@ -153,6 +153,11 @@ impl Brokers {
         partition.isr.iter().filter(|id| self.is_up(**id) && self.is_reachable(**id)).count()
     }
 
+    /// Brokers of which only this is known: they are up.
+    pub(crate) fn with_up(up: SortedSet<BrokerId>) -> Self {
+        Self { up, ..Self::default() }
+    }
+
     /// Notes that a broker does not answer.
     pub(crate) fn note_silence(&mut self, id: BrokerId) {
         self.unreachable.insert(id);
@@ -211,7 +216,8 @@ impl Brokers {
     }
 
     /// The brokers whose log of a partition is offline.
-    pub(crate) fn offline_logs(&self, topic: &str, partition: i32) -> &[BrokerId] {
+    #[must_use]
+    pub fn offline_logs(&self, topic: &str, partition: i32) -> &[BrokerId] {
         if self.offline_logs.is_empty() {
             return &[];
         }

@@ -320,11 +320,12 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
         Why::DiskFailed => disks::mend(snapshot, brokers),
         Why::DiskFull | Why::DiskUnusable => in_log("errors and warnings", brokers),
         Why::LogOffline if cause.unhealthy.iter().all(is_waiting) => {
-            say![
-                "look for \"open a log\" in the server log of ",
-                brokers,
-                ", and remove the cause: no restart is needed"
-            ]
+            let has_no_store = brokers.iter().any(|id| snapshot.stores.contains_key(id));
+            let then = match has_no_store {
+                true => ", and remove the cause. A tiered partition may only be waiting until tiered storage works",
+                false => ", and remove the cause: no restart is needed",
+            };
+            say!["look for \"open a log\" in the server log of ", brokers, then]
         }
         Why::LogOffline => in_log("\"open a log\"", brokers),
         Why::LogMissing => {
@@ -347,6 +348,21 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
             helps
         }
     };
+    let in_the_way = offline().filter(|one| one.health.replicas > 1).find_map(|one| {
+        one.leader.filter(|id| one.health.missing.get(id) == Some(&Why::LogOffline) && snapshot.has_controller())
+    });
+    if let Some(id) = in_the_way {
+        let rest = format!(" once `milena cluster can-stop {id}` agrees: no other replica can lead while it runs");
+        helps.add(say!["if that is impossible, stop ", id, rest]);
+    }
+    // Below the minimum, a replica stays eligible to lead, and so must not begin empty.
+    let below = cause.unhealthy.iter().find(|one| one.health.state == State::UnderMinIsr);
+    if let Some(one) = below.filter(|one| cause.why == Why::LogOffline && !is_waiting(one)) {
+        let command = format!("milena topic alter --set min.insync.replicas=1 {}", operands(&[&one.partition.topic]));
+        let then =
+            "Set it back once the replica is in sync: until then, one disk may have the only copy of new records";
+        helps.add(say![format!("if the files of that log are gone, `{command}` lets it be copied again. {then}")]);
+    }
     // An election needs a controller, and a replica that works.
     let electable = offline().filter(|one| one.leader.is_none() && one.health.has_unclean_candidate());
     let electable = electable.map(|one| one.partition.topic.as_str()).collect::<SortedSet<_>>();

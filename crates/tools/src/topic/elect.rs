@@ -131,22 +131,31 @@ impl ElectPlan {
         if kind == ElectionType::Unclean && plan.planned().next().is_some() {
             plan.find_losses(admin, &up).await;
         }
-        plan.add_silent_leaders(admin, &topics).await;
+        plan.add_useless_leaders(admin, &topics).await;
         Ok(plan)
     }
 
     /// Adds the partitions that only seem to need no election. The metadata name a dead leader until the controller
-    /// notices it, and for ever without a controller.
-    async fn add_silent_leaders(&mut self, admin: &Admin, topics: &[Topic]) {
+    /// notices it, and for ever without a controller. They also name one that cannot open its log.
+    async fn add_useless_leaders(&mut self, admin: &Admin, topics: &[Topic]) {
         let is_settled =
             |one: &Partition| self.kind == ElectionType::Unclean || one.leader == one.replicas.first().copied();
         let led = all(topics)
             .filter(|(_, one)| is_settled(one))
             .filter_map(|(name, one)| Some((name, one.leader?, one.leader_epoch)));
-        let (led, mut brokers) = (led.collect::<Vec<_>>(), Brokers::default());
-        brokers.probe(admin, led.iter().map(|(_, id, _)| *id)).await;
-        for (partition, id, epoch) in led.into_iter().filter(|(_, id, _)| !brokers.is_reachable(*id)) {
-            let why = format!("its leader, broker {id}, does not answer, but the cluster still counts it as up");
+        let led = led.collect::<Vec<_>>();
+        let leaders = led.iter().map(|(_, id, _)| *id).collect::<SortedSet<_>>();
+        let mut brokers = Brokers::with_up(leaders.clone());
+        brokers.probe(admin, leaders.iter().copied()).await;
+        brokers.probe_logs(admin, &leaders, topics).await;
+        for (partition, id, epoch) in led {
+            let why = if !brokers.is_reachable(id) {
+                format!("its leader, broker {id}, does not answer, but the cluster still counts it as up")
+            } else if brokers.offline_logs(&partition.topic, partition.partition).contains(&id) {
+                format!("its leader, broker {id}, cannot open the log, and no other replica leads while it runs")
+            } else {
+                continue;
+            };
             let (old_leader, outcome) = (Some(id), Outcome::Impossible(why));
             let (candidates, groups_ahead) = (Vec::new(), Vec::new());
             self.elections.push(Election {

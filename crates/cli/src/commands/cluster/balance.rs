@@ -166,7 +166,8 @@ fn can_drain(survey: &Survey, id: BrokerId) -> bool {
     let mut cluster = survey.cluster.clone();
     cluster.partitions.iter_mut().for_each(|(name, partition)| partition.stays = survey.moving.contains(name));
     cluster.brokers.get_mut(&id).into_iter().for_each(|broker| broker.role = Role::Drained);
-    balance::drain::drain(&cluster).is_ok()
+    let has_unopened = survey.unopened.keys().any(|name| cluster.partitions[name].replicas.contains(&id));
+    !has_unopened && balance::drain::drain(&cluster).is_ok()
 }
 
 fn is_full(broker: &Broker) -> bool {

@@ -255,7 +255,11 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
     if is_voter && quorum.is_none() {
         unseen.extend(fit.into_iter().filter(|other| brokers.metadata_dir(*other).is_none()));
     }
-    let losses = Losses { quorum, unseen: unseen.iter().copied().collect(), ..of_topics(&topics, &min_isr, id) };
+    let mut losses = Losses { quorum, unseen: unseen.iter().copied().collect(), ..of_topics(&topics, &min_isr, id) };
+    if !losses.waits.is_empty() && !handshakes.unconnected.contains_key(&id) {
+        let useless = with_closed_logs(admin, Brokers::of(&cluster.nodes, now()), &topics, id).await;
+        losses.waits.retain(|name| !useless.contains(name));
+    }
     let unfit = if quorum == Some(Loss::Wait) { &unfit[..] } else { &[] };
     let disk = disk_in_the_way(&brokers, &topics, &losses.waits, unfit);
     let unconnected = silent.iter().filter(|other| needed.contains(other)).find_map(|other| {
@@ -282,6 +286,21 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
         has_unknown_stores,
         ..losses
     })
+}
+
+/// The partitions that lose nothing with a node, because it cannot open their logs. Its restart may be the remedy.
+async fn with_closed_logs(
+    admin: &Admin,
+    mut brokers: Brokers,
+    topics: &[Topic],
+    id: BrokerId,
+) -> SortedSet<TopicPartition> {
+    brokers.look_at_disks(admin, &[id], topics).await;
+    let all = topics.iter().flat_map(|topic| topic.partitions.iter().map(move |one| (topic.name.as_str(), one)));
+    // A follower that still counts as in sync may open its log in time.
+    let all = all.filter(|(_, one)| one.leader == Some(id) || !one.isr.contains(&id));
+    let closed = all.filter(|(topic, one)| brokers.offline_logs(topic, one.index).contains(&id));
+    closed.map(|(topic, one)| TopicPartition::new(topic, one.index)).collect()
 }
 
 /// Names a disk because of which a node has to wait: that of one of the `voters`, or of a partition that `waits`.

@@ -134,8 +134,8 @@ fn print_losses(out: &mut Out, plan: &ElectPlan) -> Result<()> {
     out.line("If the new leader has led before, the loss may begin earlier.")?;
     out.line("Records that were trimmed meanwhile may come back.")?;
     if losses().any(|(_, loss)| loss.is_tiered && loss.ends.iter().any(|end| *end != Some(Offset::ZERO))) {
-        out.line("A tiered topic also gives up later copies in the remote store, unless the new")?;
-        out.line("leader has a new disk. The manual's not-supported.md says how to keep them.")?;
+        out.line("A tiered topic also gives up later copies in the remote store, unless this plan")?;
+        out.line("says \"end of the copies\". The manual's not-supported.md says how to keep them.")?;
     }
     out.line("A committed transaction may keep only a part of its records, and an aborted one")?;
     out.line("may be committed with its producer's next. Stop transactional producers first,")?;

@@ -133,6 +133,37 @@ fn a_directory_that_was_taken_out_of_the_list_is_put_back() {
 }
 
 #[test]
+fn a_leader_whose_partition_directory_is_gone_makes_way_for_another_replica() {
+    // With a minimum of 2, the other replica is eligible. With 1, it takes an unclean election.
+    for min_isr in [2, 1] {
+        let mut site = Site::of(&[1], &[2, 3]);
+        site.create("orders", &format!("--replica-assignment 2:3 -c min.insync.replicas={min_isr}"));
+        site.produce("orders", "a\n");
+        [3, 2].into_iter().for_each(|id| site.stop(id));
+        fs::remove_dir_all(site.path(2, "data/orders-0")).unwrap();
+        site.start(2);
+        site.problem("partitions_offline", "Broker 2 cannot open the log");
+        site.start(3);
+        site.wait_for_brokers(3);
+        site.problem("partitions_offline", "If that is impossible, stop broker 2");
+        let refused = site.run("topic elect orders --unclean --yes", "");
+        let said = String::from_utf8(refused.stderr).unwrap();
+        assert!(!refused.status.success() && said.contains("broker 2, cannot open the log"), "{said}");
+        site.ok("cluster can-stop 2 --wait");
+        site.stop(2);
+        if min_isr == 1 {
+            site.problem("partitions_offline", "topic elect --unclean").follow_and_agree("topic elect");
+        }
+        assert_eq!(site.ok("consume orders"), "a\n");
+        site.start(2);
+        if min_isr == 2 {
+            site.problem("producers_refused", "If the files of that log are gone").follow("topic alter");
+        }
+        site.recovers_from("replicas_missing");
+    }
+}
+
+#[test]
 fn the_server_log_says_why_a_log_cannot_be_opened() {
     let mut site = Site::of(&[1], &[2]);
     site.create("orders", "--replica-assignment 1:2");

@@ -373,7 +373,9 @@ fn an_unclean_election_keeps_the_copies_if_the_outdated_broker_begins_empty() {
     fs::rename(site.path(3, "data"), site.path(3, "aside")).unwrap();
     site.format(3, "--ignore-formatted");
     site.start(3);
-    site.until(|| plan(&site).find("end of the copies"));
+    site.until(|| {
+        plan(&site).lines().find(|line| line.starts_with("orders") && line.contains("end of the copies")).map(drop)
+    });
     site.ok("topic elect orders --unclean --yes");
     assert_eq!(site.ok("consume orders"), "a\nb\nc\n");
     assert!(site.log(3).contains("any later records are lost"), "{}", site.log(3));
