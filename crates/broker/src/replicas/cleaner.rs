@@ -176,7 +176,10 @@ impl Cleaner {
     #[must_use]
     pub fn without_space(&self, replicas: &Replicas) -> Vec<Arc<Partition>> {
         let keys = self.state.lock().too_large.keys().copied().collect::<Vec<_>>();
-        keys.into_iter().filter_map(|key| replicas.held(key)).filter(|one| one.config().topic.cleanup_compact).collect()
+        keys.into_iter()
+            .filter_map(|key| replicas.held(key))
+            .filter(|one| one.config().topic.cleanup_compact && !one.is_offline())
+            .collect()
     }
 
     /// The current values of the metrics.
@@ -299,6 +302,7 @@ impl Worker {
                 reason,
             };
             if is_lasting {
+                state.too_large.remove(&key(&partition));
                 state.uncleanable.insert(key(&partition), failure.clone());
             }
             state.failure = Some(failure);

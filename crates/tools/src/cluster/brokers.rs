@@ -215,9 +215,15 @@ impl Brokers {
         self.waiting_logs.get(&(id, TopicPartition::new(topic, partition))).copied().unwrap_or(otherwise)
     }
 
-    /// The brokers whose log of a partition is offline.
+    /// Whether a broker cannot open its log of a partition, and does not try again by itself.
     #[must_use]
-    pub fn offline_logs(&self, topic: &str, partition: i32) -> &[BrokerId] {
+    pub fn has_failed_log(&self, id: BrokerId, topic: &str, partition: i32) -> bool {
+        self.offline_logs(topic, partition).contains(&id)
+            && !self.waiting_logs.contains_key(&(id, TopicPartition::new(topic, partition)))
+    }
+
+    /// The brokers whose log of a partition is offline.
+    pub(crate) fn offline_logs(&self, topic: &str, partition: i32) -> &[BrokerId] {
         if self.offline_logs.is_empty() {
             return &[];
         }

@@ -348,7 +348,9 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
             helps
         }
     };
-    let in_the_way = offline().filter(|one| one.health.replicas > 1).find_map(|one| {
+    let has_none_in_sync =
+        |health: &super::health::Health| health.replicas > 1 && health.missing.len() >= health.replicas;
+    let in_the_way = offline().filter(|one| has_none_in_sync(&one.health) && !is_waiting(one)).find_map(|one| {
         one.leader.filter(|id| one.health.missing.get(id) == Some(&Why::LogOffline) && snapshot.has_controller())
     });
     if let Some(id) = in_the_way {
@@ -358,9 +360,10 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
     // Below the minimum, a replica stays eligible to lead, and so must not begin empty.
     let below = cause.unhealthy.iter().find(|one| one.health.state == State::UnderMinIsr);
     if let Some(one) = below.filter(|one| cause.why == Why::LogOffline && !is_waiting(one)) {
-        let command = format!("milena topic alter --set min.insync.replicas=1 {}", operands(&[&one.partition.topic]));
-        let then =
-            "Set it back once the replica is in sync: until then, one disk may have the only copy of new records";
+        let (topic, in_sync) = (&one.partition.topic, one.health.replicas.saturating_sub(one.health.missing.len()));
+        let command = format!("milena topic alter --set min.insync.replicas={} {}", in_sync.max(1), operands(&[topic]));
+        let old = snapshot.topic_settings.get(topic).map(|it| format!(" to {}", it.min_isr)).unwrap_or_default();
+        let then = format!("Set it back{old} once the replica is in sync: until then, new records have fewer copies");
         helps.add(say![format!("if the files of that log are gone, `{command}` lets it be copied again. {then}")]);
     }
     // An election needs a controller, and a replica that works.

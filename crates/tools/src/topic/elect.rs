@@ -152,7 +152,7 @@ impl ElectPlan {
             let why = if !brokers.is_reachable(id) {
                 format!("its leader, broker {id}, does not answer, but the cluster still counts it as up")
             } else if brokers.offline_logs(&partition.topic, partition.partition).contains(&id) {
-                format!("its leader, broker {id}, cannot open the log, and no other replica leads while it runs")
+                format!("its leader, broker {id}, cannot open the log; `milena cluster describe` says what helps")
             } else {
                 continue;
             };

@@ -257,7 +257,7 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
     }
     let mut losses = Losses { quorum, unseen: unseen.iter().copied().collect(), ..of_topics(&topics, &min_isr, id) };
     if !losses.waits.is_empty() && !handshakes.unconnected.contains_key(&id) {
-        let useless = with_closed_logs(admin, Brokers::of(&cluster.nodes, now()), &topics, id).await;
+        let useless = with_failed_logs(admin, Brokers::of(&cluster.nodes, now()), &topics, id).await?;
         losses.waits.retain(|name| !useless.contains(name));
     }
     let unfit = if quorum == Some(Loss::Wait) { &unfit[..] } else { &[] };
@@ -288,19 +288,27 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
     })
 }
 
-/// The partitions that lose nothing with a node, because it cannot open their logs. Its restart may be the remedy.
-async fn with_closed_logs(
+/// The partitions that lose nothing with a node, because it has failed to open their logs. Its restart may be the
+/// remedy.
+async fn with_failed_logs(
     admin: &Admin,
     mut brokers: Brokers,
     topics: &[Topic],
     id: BrokerId,
-) -> SortedSet<TopicPartition> {
+) -> Result<SortedSet<TopicPartition>> {
     brokers.look_at_disks(admin, &[id], topics).await;
     let all = topics.iter().flat_map(|topic| topic.partitions.iter().map(move |one| (topic.name.as_str(), one)));
-    // A follower that still counts as in sync may open its log in time.
-    let all = all.filter(|(_, one)| one.leader == Some(id) || !one.isr.contains(&id));
-    let closed = all.filter(|(topic, one)| brokers.offline_logs(topic, one.index).contains(&id));
-    closed.map(|(topic, one)| TopicPartition::new(topic, one.index)).collect()
+    let failed = all.filter(|(topic, one)| brokers.has_failed_log(id, topic, one.index)).collect::<Vec<_>>();
+    if failed.is_empty() {
+        return Ok(SortedSet::new());
+    }
+    let mut names = failed.iter().map(|(topic, _)| *topic).collect::<Vec<_>>();
+    names.dedup();
+    // Such a log may be intact. An unclean election after the stop would give up the records that only it has.
+    let unclean = admin.describe_topic_configs(&names, ["unclean.leader.election.enable"]).await?;
+    let is_safe = |topic: &str| unclean.get(topic).is_some_and(|[value]| value.eq_ignore_ascii_case("false"));
+    let safe = failed.into_iter().filter(|(topic, one)| is_safe(topic) || one.isr.iter().any(|other| *other != id));
+    Ok(safe.map(|(topic, one)| TopicPartition::new(topic, one.index)).collect())
 }
 
 /// Names a disk because of which a node has to wait: that of one of the `voters`, or of a partition that `waits`.

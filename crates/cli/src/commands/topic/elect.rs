@@ -134,7 +134,7 @@ fn print_losses(out: &mut Out, plan: &ElectPlan) -> Result<()> {
     out.line("If the new leader has led before, the loss may begin earlier.")?;
     out.line("Records that were trimmed meanwhile may come back.")?;
     if losses().any(|(_, loss)| loss.is_tiered && loss.ends.iter().any(|end| *end != Some(Offset::ZERO))) {
-        out.line("A tiered topic also gives up later copies in the remote store, unless this plan")?;
+        out.line("A tiered topic also gives up later copies in the remote store, unless its row")?;
         out.line("says \"end of the copies\". The manual's not-supported.md says how to keep them.")?;
     }
     out.line("A committed transaction may keep only a part of its records, and an aborted one")?;

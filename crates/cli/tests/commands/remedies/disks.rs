@@ -149,17 +149,24 @@ fn a_leader_whose_partition_directory_is_gone_makes_way_for_another_replica() {
         let refused = site.run("topic elect orders --unclean --yes", "");
         let said = String::from_utf8(refused.stderr).unwrap();
         assert!(!refused.status.success() && said.contains("broker 2, cannot open the log"), "{said}");
+        // The stop would then give up the records of a log that may only lack a right.
+        site.ok("topic alter orders --set unclean.leader.election.enable=true");
+        site.until(|| String::from_utf8(site.run("cluster can-stop 2", "").stderr).unwrap().find("orders-0"));
+        site.ok("topic alter orders --set unclean.leader.election.enable=false");
         site.ok("cluster can-stop 2 --wait");
         site.stop(2);
         if min_isr == 1 {
             site.problem("partitions_offline", "topic elect --unclean").follow_and_agree("topic elect");
         }
-        assert_eq!(site.ok("consume orders"), "a\n");
+        site.until(|| {
+            site.describe()?["problems"].as_array()?.iter().all(|one| one["kind"] != "partitions_offline").then_some(())
+        });
         site.start(2);
         if min_isr == 2 {
             site.problem("producers_refused", "If the files of that log are gone").follow("topic alter");
         }
         site.recovers_from("replicas_missing");
+        assert_eq!(site.ok("consume orders"), "a\n");
     }
 }
 
