@@ -356,10 +356,13 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
     if let Some(id) = in_the_way {
         let rest = format!(" once `milena cluster can-stop {id}` agrees: no other replica can lead while it runs");
         helps.add(say!["if that is impossible, stop ", id, rest]);
+        helps.add(say!["if none leads then, use `milena topic elect --unclean` before you start it again"]);
     }
-    // Below the minimum, a replica stays eligible to lead, and so must not begin empty.
+    // Below the minimum, a replica stays eligible to lead, and so must not begin empty. A new minimum ends that for the
+    // whole topic, but a partition that is offline still needs its eligible replicas.
+    let is_any_offline = snapshot.unhealthy.iter().any(|one| one.health.state == State::Offline);
     let below = cause.unhealthy.iter().find(|one| one.health.state == State::UnderMinIsr);
-    if let Some(one) = below.filter(|one| cause.why == Why::LogOffline && !is_waiting(one)) {
+    if let Some(one) = below.filter(|one| cause.why == Why::LogOffline && !is_waiting(one) && !is_any_offline) {
         let (topic, in_sync) = (&one.partition.topic, one.health.replicas.saturating_sub(one.health.missing.len()));
         let command = format!("milena topic alter --set min.insync.replicas={} {}", in_sync.max(1), operands(&[topic]));
         let old = snapshot.topic_settings.get(topic).map(|it| format!(" to {}", it.min_isr)).unwrap_or_default();
