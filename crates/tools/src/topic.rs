@@ -6,13 +6,13 @@ use client::{
     cluster::{Partition, Topic},
     instant,
 };
-use protocol::sorted::SortedSet;
+use protocol::sorted::{SortedMap, SortedSet};
 use serde_json::{Value, json};
 
 use crate::{
     List, ToJson,
     cluster::{
-        Brokers, TopicSettings,
+        Brokers, TopicSettings, flawed_logs,
         health::{Health, State},
     },
 };
@@ -47,6 +47,8 @@ pub struct TopicListing {
     pub on_full_disks: Option<usize>,
     /// Those of them that may need this replica to take records.
     pub needing_full_disks: usize,
+    /// Those with records that a broker says it cannot read.
+    pub with_unreadable_records: usize,
 }
 
 /// All topics; Kafka's own ones only with `internal`.
@@ -62,6 +64,11 @@ pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, A
     brokers.probe(admin, named.iter().copied()).await;
     let unseen = brokers.probe_disks(admin, &named).await;
     brokers.probe_logs(admin, &named, &topics).await;
+    let answering = named.iter().copied().filter(|id| brokers.state(*id) == "up");
+    let mut unreadable = SortedMap::<String, usize>::new();
+    for name in flawed_logs::unreadable(admin, answering).await.iter() {
+        *unreadable.entry(name.topic.clone()).or_default() += 1;
+    }
     let on_full_disks = |topic: &Topic| {
         topic.partitions.iter().filter(|partition| !brokers.on_full_disks(&topic.name, partition).is_empty()).count()
     };
@@ -96,6 +103,7 @@ pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, A
         unopened: unopened(&topic, &brokers),
         on_full_disks: (full > 0 || is_seen(&topic)).then_some(full),
         needing_full_disks: needing_full_disks(&topic),
+        with_unreadable_records: unreadable.get(&topic.name).copied().unwrap_or(0),
         under_min_isr: under_min_isr(&topic),
         with_silent_replicas: topic.partitions.iter().filter(|one| brokers.has_silent_replicas(one)).count(),
         under_replicated: under_replicated(&topic, &brokers),
@@ -144,6 +152,7 @@ impl ToJson for TopicListing {
             "under_min_isr": under_min_isr,
             "with_silent_replicas": with_silent_replicas,
             "on_full_disks": self.on_full_disks,
+            "with_unreadable_records": self.with_unreadable_records,
         })
     }
 }

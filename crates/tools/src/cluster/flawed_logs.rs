@@ -10,8 +10,8 @@ use tls::findings::{Findings, Flaw, FlawedLog};
 use tokio::time::timeout;
 
 use super::{
-    ANSWER_TIMEOUT, ClusterSnapshot, Kind, Part, Problem, Sentence, Severity, groups::place, remote_storage::Troubles,
-    sentence::say,
+    ANSWER_TIMEOUT, ClusterSnapshot, Kind, Part, Problem, Sentence, Severity, groups::place, join_all,
+    remote_storage::Troubles, sentence::say,
 };
 use crate::human;
 
@@ -34,6 +34,17 @@ pub(crate) async fn of_broker(admin: &Admin, id: BrokerId) -> (Vec<TopicPartitio
         false => None,
     };
     (found.flawed_logs.iter().map(name).collect(), doubt)
+}
+
+/// The partitions with records that one of these brokers says it cannot read, on its disk or in the remote store.
+pub(crate) async fn unreadable(admin: &Admin, ids: impl Iterator<Item = BrokerId>) -> SortedSet<TopicPartition> {
+    let told = join_all(ids.map(async |id| timeout(ANSWER_TIMEOUT, Troubles::of(admin, id)).await.ok()?.ok())).await;
+    let mut names = SortedSet::new();
+    for Troubles { findings, store, .. } in told.into_iter().flatten() {
+        names.extend(findings.iter().flat_map(|found| &found.flawed_logs).map(name));
+        names.extend(store.into_iter().flat_map(|store| store.unreadable).map(|records| records.partition));
+    }
+    names
 }
 
 /// Whether a broker is known to be one of Milena: only those report findings.

@@ -351,12 +351,14 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
     let has_none_in_sync =
         |health: &super::health::Health| health.replicas > 1 && health.missing.len() >= health.replicas;
     let in_the_way = offline().filter(|one| has_none_in_sync(&one.health) && !is_waiting(one)).find_map(|one| {
-        one.leader.filter(|id| one.health.missing.get(id) == Some(&Why::LogOffline) && snapshot.has_controller())
+        let cannot_open = |id: &BrokerId| one.health.missing.get(id) == Some(&Why::LogOffline);
+        Some((one.leader.filter(|id| cannot_open(id) && snapshot.has_controller())?, &one.partition))
     });
-    if let Some(id) = in_the_way {
+    if let Some((id, name)) = in_the_way {
         let rest = format!(" once `milena cluster can-stop {id}` agrees: no other replica can lead while it runs");
         helps.add(say!["if that is impossible, stop ", id, rest]);
-        helps.add(say!["if none leads then, use `milena topic elect --unclean` before you start it again"]);
+        let elect = format!("milena topic elect --unclean --partition {} {}", name.partition, operands(&[&name.topic]));
+        helps.add(say![format!("if none leads then, although their brokers run, use `{elect}` before you start it")]);
     }
     // Below the minimum, a replica stays eligible to lead, and so must not begin empty. A new minimum ends that for the
     // whole topic, but a partition that is offline still needs its eligible replicas.

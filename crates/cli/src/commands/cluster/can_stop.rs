@@ -256,9 +256,16 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
         unseen.extend(fit.into_iter().filter(|other| brokers.metadata_dir(*other).is_none()));
     }
     let mut losses = Losses { quorum, unseen: unseen.iter().copied().collect(), ..of_topics(&topics, &min_isr, id) };
+    let mut unclean = None;
     if !losses.waits.is_empty() && !handshakes.unconnected.contains_key(&id) {
-        let useless = with_failed_logs(admin, Brokers::of(&cluster.nodes, now()), &topics, id).await?;
-        losses.waits.retain(|name| !useless.contains(name));
+        let failed = with_failed_logs(admin, Brokers::of(&cluster.nodes, now()), &topics, id).await?;
+        losses.waits.retain(|name| failed.get(name) != Some(&true));
+        unclean = losses.waits.iter().find(|name| failed.contains_key(name)).map(|name| {
+            format!(
+                "it cannot open the log of {name}, and an unclean election would give up its records. Set \
+                 unclean.leader.election.enable=false for that topic first"
+            )
+        });
     }
     let unfit = if quorum == Some(Loss::Wait) { &unfit[..] } else { &[] };
     let disk = disk_in_the_way(&brokers, &topics, &losses.waits, unfit);
@@ -275,7 +282,7 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
     let own_dir =
         findings::lost_dir(&handshakes, id).map(|words| format!("It may not come back with its records: its {words}"));
     Ok(Losses {
-        obstacle: expired.or(shown).or(unusable).or(unconnected).or(apart).or(gone).or(disk),
+        obstacle: expired.or(shown).or(unusable).or(unconnected).or(apart).or(gone).or(disk).or(unclean),
         warnings: own
             .into_iter()
             .chain(expiring)
@@ -288,27 +295,29 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
     })
 }
 
-/// The partitions that lose nothing with a node, because it has failed to open their logs. Its restart may be the
+/// The partitions whose logs a node has failed to open, and whether they lose nothing with it. Its restart may be the
 /// remedy.
 async fn with_failed_logs(
     admin: &Admin,
     mut brokers: Brokers,
     topics: &[Topic],
     id: BrokerId,
-) -> Result<SortedSet<TopicPartition>> {
+) -> Result<SortedMap<TopicPartition, bool>> {
     brokers.look_at_disks(admin, &[id], topics).await;
     let all = topics.iter().flat_map(|topic| topic.partitions.iter().map(move |one| (topic.name.as_str(), one)));
     let failed = all.filter(|(topic, one)| brokers.has_failed_log(id, topic, one.index)).collect::<Vec<_>>();
     if failed.is_empty() {
-        return Ok(SortedSet::new());
+        return Ok(SortedMap::new());
     }
     let mut names = failed.iter().map(|(topic, _)| *topic).collect::<Vec<_>>();
     names.dedup();
     // Such a log may be intact. An unclean election after the stop would give up the records that only it has.
     let unclean = admin.describe_topic_configs(&names, ["unclean.leader.election.enable"]).await?;
     let is_safe = |topic: &str| unclean.get(topic).is_some_and(|[value]| value.eq_ignore_ascii_case("false"));
-    let safe = failed.into_iter().filter(|(topic, one)| is_safe(topic) || one.isr.iter().any(|other| *other != id));
-    Ok(safe.map(|(topic, one)| TopicPartition::new(topic, one.index)).collect())
+    let judged = failed.into_iter().map(|(topic, one)| {
+        (TopicPartition::new(topic, one.index), is_safe(topic) || one.isr.iter().any(|other| *other != id))
+    });
+    Ok(judged.collect())
 }
 
 /// Names a disk because of which a node has to wait: that of one of the `voters`, or of a partition that `waits`.

@@ -151,7 +151,7 @@ fn a_leader_whose_partition_directory_is_gone_makes_way_for_another_replica() {
         assert!(!refused.status.success() && said.contains("broker 2, cannot open the log"), "{said}");
         // The stop would then give up the records of a log that may only lack a right.
         site.ok("topic alter orders --set unclean.leader.election.enable=true");
-        site.until(|| String::from_utf8(site.run("cluster can-stop 2", "").stderr).unwrap().find("orders-0"));
+        site.until(|| String::from_utf8(site.run("cluster can-stop 2", "").stderr).unwrap().find("enable=false"));
         site.ok("topic alter orders --set unclean.leader.election.enable=false");
         site.ok("cluster can-stop 2 --wait");
         site.stop(2);
