@@ -47,8 +47,8 @@ pub struct TopicListing {
     pub on_full_disks: Option<usize>,
     /// Those of them that may need this replica to take records.
     pub needing_full_disks: usize,
-    /// Those with records that a broker says it cannot read.
-    pub with_unreadable_records: usize,
+    /// Those of which a broker reports damaged or missing files; `None` if none is known, but there may be some.
+    pub with_damaged_files: Option<usize>,
 }
 
 /// All topics; Kafka's own ones only with `internal`.
@@ -65,10 +65,13 @@ pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, A
     let unseen = brokers.probe_disks(admin, &named).await;
     brokers.probe_logs(admin, &named, &topics).await;
     let answering = named.iter().copied().filter(|id| brokers.state(*id) == "up");
-    let mut unreadable = SortedMap::<String, usize>::new();
-    for name in flawed_logs::unreadable(admin, answering).await.iter() {
-        *unreadable.entry(name.topic.clone()).or_default() += 1;
-    }
+    let (flawed, complete) = flawed_logs::reported(admin, answering).await;
+    let mut damaged = SortedMap::<&str, usize>::new();
+    flawed.iter().for_each(|name| *damaged.entry(&name.topic).or_default() += 1);
+    let with_damaged_files = |topic: &Topic| {
+        let is_known = topic.partitions.iter().flat_map(|one| &one.isr).all(|id| complete.contains(id));
+        damaged.get(topic.name.as_str()).copied().or(is_known.then_some(0))
+    };
     let on_full_disks = |topic: &Topic| {
         topic.partitions.iter().filter(|partition| !brokers.on_full_disks(&topic.name, partition).is_empty()).count()
     };
@@ -103,7 +106,7 @@ pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, A
         unopened: unopened(&topic, &brokers),
         on_full_disks: (full > 0 || is_seen(&topic)).then_some(full),
         needing_full_disks: needing_full_disks(&topic),
-        with_unreadable_records: unreadable.get(&topic.name).copied().unwrap_or(0),
+        with_damaged_files: with_damaged_files(&topic),
         under_min_isr: under_min_isr(&topic),
         with_silent_replicas: topic.partitions.iter().filter(|one| brokers.has_silent_replicas(one)).count(),
         under_replicated: under_replicated(&topic, &brokers),
@@ -152,7 +155,7 @@ impl ToJson for TopicListing {
             "under_min_isr": under_min_isr,
             "with_silent_replicas": with_silent_replicas,
             "on_full_disks": self.on_full_disks,
-            "with_unreadable_records": self.with_unreadable_records,
+            "with_damaged_files": self.with_damaged_files,
         })
     }
 }

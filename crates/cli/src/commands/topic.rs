@@ -242,7 +242,6 @@ fn print_list(out: &mut Out, topics: &List<TopicListing>, if_none: &str) -> Resu
 fn health(listing: &TopicListing) -> String {
     let TopicListing { topic, leaderless, under_replicated, under_min_isr, with_silent_replicas: silent, .. } = listing;
     let (full, needing) = (listing.on_full_disks.unwrap_or(0), listing.needing_full_disks);
-    let unreadable = listing.with_unreadable_records;
     let has_no_leader = topic.partitions.iter().filter(|partition| partition.leader.is_none()).count();
     // Other clients may reach a leader that we cannot.
     let leader = match listing.unopened {
@@ -253,19 +252,23 @@ fn health(listing: &TopicListing) -> String {
     let refusing = under_min_isr
         .filter(|count| *count > 0)
         .map(|count| format!("{count} {} producers with acks=all", if count == 1 { "refuses" } else { "refuse" }));
-    match (*leaderless, refusing) {
+    let replicas = match (*leaderless, refusing) {
         _ if topic.error.is_error() => topic.error.message().to_owned(),
         (1.., Some(refusing)) => format!("{leaderless} without {leader}, {refusing}"),
         (1.., None) => format!("{leaderless} without {leader}"),
         (0, Some(refusing)) => refusing,
         _ if needing > 0 => format!("{needing} on a full disk, may refuse producers"),
-        _ if unreadable > 0 => format!("{unreadable} with records that a broker cannot read"),
         _ if *silent > 0 => format!("{silent} with replicas that do not answer"),
         _ if under_min_isr.is_none() => format!("{under_replicated} under-replicated, may refuse producers"),
         _ if *under_replicated > 0 => format!("{under_replicated} under-replicated"),
         _ if full > 0 => format!("{full} with a replica on a full disk"),
         _ if listing.on_full_disks.is_none() => "in sync, disks not known".to_owned(),
-        _ => "good".to_owned(),
+        _ if listing.with_damaged_files == Some(0) => "good".to_owned(),
+        _ => "in sync".to_owned(),
+    };
+    match listing.with_damaged_files {
+        Some(count @ 1..) => format!("{replicas}, {count} with damaged or missing files"),
+        _ => replicas,
     }
 }
 

@@ -36,15 +36,21 @@ pub(crate) async fn of_broker(admin: &Admin, id: BrokerId) -> (Vec<TopicPartitio
     (found.flawed_logs.iter().map(name).collect(), doubt)
 }
 
-/// The partitions with records that one of these brokers says it cannot read, on its disk or in the remote store.
-pub(crate) async fn unreadable(admin: &Admin, ids: impl Iterator<Item = BrokerId>) -> SortedSet<TopicPartition> {
-    let told = join_all(ids.map(async |id| timeout(ANSWER_TIMEOUT, Troubles::of(admin, id)).await.ok()?.ok())).await;
-    let mut names = SortedSet::new();
-    for Troubles { findings, store, .. } in told.into_iter().flatten() {
-        names.extend(findings.iter().flat_map(|found| &found.flawed_logs).map(name));
+/// The partitions of which these brokers report damaged or missing files, on their disks or in the remote store, and
+/// the brokers that are known to have named all.
+pub(crate) async fn reported(
+    admin: &Admin,
+    ids: impl Iterator<Item = BrokerId>,
+) -> (SortedSet<TopicPartition>, SortedSet<BrokerId>) {
+    let ask = async |id| Some((id, timeout(ANSWER_TIMEOUT, Troubles::of(admin, id)).await.ok()?.ok()?));
+    let (mut names, mut complete) = (SortedSet::new(), SortedSet::new());
+    for (id, Troubles { findings, store, .. }) in join_all(ids.map(ask)).await.into_iter().flatten() {
+        let Some(found) = findings.iter().find(|found| found.node == id.0) else { continue };
+        complete.extend((!found.has_unchecked_logs && !is_cut(found) && store.is_none()).then_some(id));
+        names.extend(found.flawed_logs.iter().map(name));
         names.extend(store.into_iter().flat_map(|store| store.unreadable).map(|records| records.partition));
     }
-    names
+    (names, complete)
 }
 
 /// Whether a broker is known to be one of Milena: only those report findings.

@@ -350,22 +350,30 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
     };
     let has_none_in_sync =
         |health: &super::health::Health| health.replicas > 1 && health.missing.len() >= health.replicas;
-    let in_the_way = offline().filter(|one| has_none_in_sync(&one.health) && !is_waiting(one)).find_map(|one| {
-        let cannot_open = |id: &BrokerId| one.health.missing.get(id) == Some(&Why::LogOffline);
-        Some((one.leader.filter(|id| cannot_open(id) && snapshot.has_controller())?, &one.partition))
+    let in_the_way = offline().filter(|one| has_none_in_sync(&one.health) && snapshot.has_controller());
+    let mut in_the_way = in_the_way.filter_map(|one| {
+        let name = &one.partition;
+        Some((one.leader.filter(|id| snapshot.brokers.has_failed_log(*id, &name.topic, name.partition))?, name))
     });
-    if let Some((id, name)) = in_the_way {
+    if let Some((id, name)) = in_the_way.next() {
         let rest = format!(" once `milena cluster can-stop {id}` agrees: no other replica can lead while it runs");
         helps.add(say!["if that is impossible, stop ", id, rest]);
         let elect = format!("milena topic elect --unclean --partition {} {}", name.partition, operands(&[&name.topic]));
-        helps.add(say![format!("if none leads then, although their brokers run, use `{elect}` before you start it")]);
+        let each = if in_the_way.any(|(other, _)| other == id) { "; do that for each such partition" } else { "" };
+        helps.add(say![format!(
+            "if no other replica leads then, although its broker runs, `{elect}` gives up the records that it \
+             lacks{each}. Only then start broker {id} again"
+        )]);
     }
     // Below the minimum, a replica stays eligible to lead, and so must not begin empty. A new minimum ends that for the
     // whole topic, but a partition that is offline still needs its eligible replicas.
-    let is_any_offline = snapshot.unhealthy.iter().any(|one| one.health.state == State::Offline);
-    let below = cause.unhealthy.iter().find(|one| one.health.state == State::UnderMinIsr);
-    if let Some(one) = below.filter(|one| cause.why == Why::LogOffline && !is_waiting(one) && !is_any_offline) {
-        let (topic, in_sync) = (&one.partition.topic, one.health.replicas.saturating_sub(one.health.missing.len()));
+    let with_offline = snapshot.unhealthy.iter().filter(|one| one.health.state == State::Offline);
+    let with_offline = with_offline.map(|one| &one.partition.topic).collect::<SortedSet<_>>();
+    let below = cause.unhealthy.iter().filter(|one| {
+        one.health.state == State::UnderMinIsr && !is_waiting(one) && !with_offline.contains(&one.partition.topic)
+    });
+    let below = below.map(|one| (&one.partition.topic, one.health.replicas.saturating_sub(one.health.missing.len())));
+    if let Some((topic, in_sync)) = below.min().filter(|_| cause.why == Why::LogOffline) {
         let command = format!("milena topic alter --set min.insync.replicas={} {}", in_sync.max(1), operands(&[topic]));
         let old = snapshot.topic_settings.get(topic).map(|it| format!(" to {}", it.min_isr)).unwrap_or_default();
         let then = format!("Set it back{old} once the replica is in sync: until then, new records have fewer copies");

@@ -256,14 +256,21 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
         unseen.extend(fit.into_iter().filter(|other| brokers.metadata_dir(*other).is_none()));
     }
     let mut losses = Losses { quorum, unseen: unseen.iter().copied().collect(), ..of_topics(&topics, &min_isr, id) };
-    let mut unclean = None;
+    let (mut unclean, mut unreplicated) = (None, None);
     if !losses.waits.is_empty() && !handshakes.unconnected.contains_key(&id) {
         let failed = with_failed_logs(admin, Brokers::of(&cluster.nodes, now()), &topics, id).await?;
-        losses.waits.retain(|name| failed.get(name) != Some(&true));
+        let useless = losses.waits.extract_if(.., |name| failed.get(name) == Some(&true)).collect::<Vec<_>>();
+        unreplicated = (!useless.is_empty()).then(|| {
+            format!(
+                "It cannot open the log of {}. If another replica takes over, records written with acks=1 that only \
+                 this node has are lost",
+                named(&useless)
+            )
+        });
         unclean = losses.waits.iter().find(|name| failed.contains_key(name)).map(|name| {
             format!(
                 "it cannot open the log of {name}, and an unclean election would give up its records. Set \
-                 unclean.leader.election.enable=false for that topic first"
+                 unclean.leader.election.enable=false for that topic until this node is back"
             )
         });
     }
@@ -287,6 +294,7 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
             .into_iter()
             .chain(expiring)
             .chain(last_intact)
+            .chain(unreplicated)
             .chain(own_dir.or_else(|| findings::deleted_logs(&handshakes, id)))
             .collect(),
         looked,
@@ -295,8 +303,8 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
     })
 }
 
-/// The partitions whose logs a node has failed to open, and whether they lose nothing with it. Its restart may be the
-/// remedy.
+/// The partitions whose logs a node has failed to open, and whether they keep their committed records without it.
+/// Its restart may be the remedy.
 async fn with_failed_logs(
     admin: &Admin,
     mut brokers: Brokers,

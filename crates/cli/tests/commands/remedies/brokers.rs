@@ -129,7 +129,9 @@ fn a_replica_that_is_behind_catches_up_by_itself_or_without_its_limit() {
     });
     let problem = problem.unwrap();
     succeeds(&format!("{} --ignore disk_full", problem.command("cluster wait")), "");
-    assert!(site.ok("topic list").matches("good").count() == 2, "all replicas are in sync when it returns");
+    let listed = site.ok("topic list");
+    let well = listed.lines().filter(|line| line.ends_with("good") || line.ends_with("in sync"));
+    assert_eq!(well.count(), 2, "all replicas are in sync when it returns: {listed}");
 }
 
 #[test]

@@ -153,7 +153,7 @@ fn a_leader_whose_partition_directory_is_gone_makes_way_for_another_replica() {
         site.ok("topic alter orders --set unclean.leader.election.enable=true");
         site.until(|| String::from_utf8(site.run("cluster can-stop 2", "").stderr).unwrap().find("enable=false"));
         site.ok("topic alter orders --set unclean.leader.election.enable=false");
-        site.ok("cluster can-stop 2 --wait");
+        assert!(site.ok("cluster can-stop 2 --wait").contains("acks=1"));
         site.stop(2);
         if min_isr == 1 {
             site.problem("partitions_offline", "topic elect --unclean").follow_and_agree("topic elect");

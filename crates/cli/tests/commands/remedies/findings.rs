@@ -195,7 +195,7 @@ fn the_other_replicas_keep_the_oldest_segment_that_the_leader_has_lost() {
     site.ok("cluster can-stop 1 --wait");
     site.restart(1);
     site.problem("records_damaged", "Consumers do not get the oldest records");
-    site.until(|| site.ok("topic list").find("1 with records that a broker cannot read"));
+    site.until(|| site.ok("topic list").find("1 with damaged or missing files"));
     site.ok("cluster can-stop 2 --wait");
     assert_eq!(site.ok("consume orders"), "b\nc\n");
     copy_again(&mut site, OLDEST_IS_GONE);
