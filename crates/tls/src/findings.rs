@@ -99,6 +99,8 @@ pub enum Flaw {
         /// Where the active segment begins, if earlier ones are gone too. These are open only during a read.
         open_from: Option<i64>,
     },
+    /// Its directory or one of its files is there, but cannot be opened.
+    Unusable,
 }
 
 impl FlawedLog {
@@ -146,12 +148,13 @@ impl Findings {
                 let (count, dir) = rest.split_once(' ')?;
                 self.few_inodes.push((dir.to_owned(), count.parse().ok()?));
             }
-            (kind @ ("damaged" | "copied" | "missing" | "skipped" | "stored" | "deleted"), rest) => {
+            (kind @ ("damaged" | "copied" | "missing" | "skipped" | "stored" | "deleted" | "unusable"), rest) => {
                 let mut words = rest.split(' ');
                 let (topic, partition) = (words.next()?.to_owned(), words.next()?.parse().ok()?);
                 let mut offset = || words.next()?.parse().ok();
                 let flaw = match kind {
                     "deleted" => Flaw::Deleted { open_from: offset() },
+                    "unusable" => Flaw::Unusable,
                     "missing" | "skipped" | "stored" => {
                         let (is_skipped, is_copied) = (kind == "skipped", kind == "stored");
                         Flaw::Missing { first: offset()?, end: offset()?, is_skipped, is_copied }
@@ -203,6 +206,7 @@ impl fmt::Display for Findings {
                 Flaw::Missing { first, end, is_copied: true, .. } => ("stored", format!(" {first} {end}")),
                 Flaw::Missing { first, end, .. } => ("missing", format!(" {first} {end}")),
                 Flaw::Deleted { open_from } => ("deleted", open_from.map(|at| format!(" {at}")).unwrap_or_default()),
+                Flaw::Unusable => ("unusable", String::new()),
             };
             let field = format!("\t{kind} {} {partition}{offsets}", plain(topic));
             bytes += field.len();

@@ -230,7 +230,9 @@ fn print_report(
     if !checking.is_empty() {
         let (s, ids) = (if checking.len() == 1 { "" } else { "s" }, text::list(&checking));
         out.title(&format!("? not known yet: some logs of broker{s} {ids} have not been checked for gaps"))?;
-        out.line("    After a start, that takes seconds. It lasts while a disk hangs, or has no space to open a log.")?;
+        out.line(
+            "    After a start, that takes seconds. If it lasts, read the server log: a disk may hang or be full.",
+        )?;
         out.line("")?;
     }
     match quorum {

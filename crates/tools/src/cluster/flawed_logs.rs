@@ -74,8 +74,8 @@ pub(crate) async fn of_new_leaders(admin: &Admin, leaders: &[(&TopicPartition, B
             more => format!(" and {}", human::counted(more as i64, "other partition")),
         };
         warnings.push(format!(
-            "broker {id} lacks records of {first}{others}, so consumers may miss them or stop while it leads; \
-             {SEE_DESCRIBE}"
+            "broker {id} lacks records of {first}{others} or cannot open them, so consumers may miss them or stop \
+             while it leads; {SEE_DESCRIBE}"
         ));
     }
     warnings
@@ -90,6 +90,9 @@ fn name(log: &FlawedLog) -> TopicPartition {
     TopicPartition::new(log.topic.as_str(), log.partition)
 }
 
+const MAKE_USABLE: &str = "look for \"cannot be used\" in the broker's server log, and remove the cause, such as a wrong \
+                           owner. No restart is needed";
+
 /// What can be done about a flawed log.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Case {
@@ -101,6 +104,8 @@ enum Case {
     Misled(usize, BrokerId),
     /// Another replica in sync has the records.
     Copied,
+    /// The records may be intact.
+    Unusable,
 }
 
 /// A problem for each broker and case. One about a whole directory says it all for deleted files.
@@ -125,6 +130,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             let new = snapshot.brokers.moves_to(&log.topic, log.partition);
             let intact = partition.isr.iter().copied().filter(is_intact).min_by_key(|id| new.contains(id));
             let case = match (intact, partition.isr.iter().find(|other| is_unchecked(other) == Some(true))) {
+                _ if log.flaw == Flaw::Unusable => Case::Unusable,
                 (Some(_), _) if is_alone || is_led_well => Case::Copied,
                 (_, Some(unchecked)) => Case::Unchecked(*unchecked),
                 (Some(intact), None) => Case::Misled(at, intact),
@@ -146,6 +152,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
                  not checked all its logs. If that lasts, its server log says why"
             ),
             Case::Only(_) => without_copy(snapshot, id, logs[0]),
+            Case::Unusable => MAKE_USABLE.to_owned(),
         };
         problem(id, logs, is_cut, helps)
     };
@@ -156,7 +163,12 @@ fn problem(id: BrokerId, logs: &[(&FlawedLog, &Partition)], is_cut: bool, helps:
     let led = logs.iter().filter(|(_, partition)| partition.leader == Some(id));
     let effects = led.filter_map(|(log, _)| effect(log.flaw)).collect::<SortedSet<_>>();
     let count = human::counted(logs.len() as i64, "partition");
-    let mut what = say![id, format!(" lacks records of {}{count}", if is_cut { "at least " } else { "" })];
+    let is_unusable = logs[0].0.flaw == Flaw::Unusable;
+    let lacks = if is_unusable { "cannot open files" } else { "lacks records" };
+    let mut what = say![id, format!(" {lacks} of {}{count}", if is_cut { "at least " } else { "" })];
+    if is_unusable {
+        what.add(say!["once it needs them, the whole log directory goes offline, and the broker may stop"]);
+    }
     effects.iter().for_each(|effect| what.add(say![*effect]));
     let mut why = Sentence::default();
     for (log, _) in logs.iter().take(NAMED_MAX) {
@@ -169,6 +181,7 @@ fn problem(id: BrokerId, logs: &[(&FlawedLog, &Partition)], is_cut: bool, helps:
                 say!["segments of ", shown, format!(" between the offsets {first} and {} were deleted", end - 1)]
             }
             Flaw::Deleted { .. } => say!["the files of ", shown, " were deleted"],
+            Flaw::Unusable => say!["the directory of ", shown, " or a file in it is there, but cannot be opened"],
         });
     }
     if logs.len() > NAMED_MAX {
@@ -184,7 +197,7 @@ fn effect(flaw: Flaw) -> Option<&'static str> {
         Flaw::Damaged { .. } => Some("consumers cannot read past damaged records"),
         Flaw::Missing { is_skipped: true, .. } => Some("consumers do not get the oldest records"),
         Flaw::Missing { .. } => Some("a read of a deleted segment may take the whole log directory offline"),
-        Flaw::Deleted { .. } => None,
+        Flaw::Deleted { .. } | Flaw::Unusable => None,
     }
 }
 
@@ -260,6 +273,7 @@ fn without_copy(snapshot: &ClusterSnapshot, id: BrokerId, (log, partition): (&Fl
         format!("Stop the producers, and save the output of `{command}`, which includes aborted records")
     };
     match log.flaw {
+        Flaw::Unusable => MAKE_USABLE.to_owned(),
         // Consumers read from the leader, whose segments may begin elsewhere.
         Flaw::Deleted { .. } if partition.leader != Some(id) => {
             format!("{ONLY_OPEN} these records, and no replica in sync is known to be intact. See to the leader first")

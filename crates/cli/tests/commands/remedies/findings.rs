@@ -136,6 +136,26 @@ fn with_records(options: &str) -> Site {
 }
 
 #[test]
+fn a_node_that_cannot_open_a_segment_does_not_count_until_it_can() {
+    let site = with_records("1:2 -c internal.segment.bytes=1 -c min.insync.replicas=1");
+    site.ok("cluster can-stop 1 --wait");
+    // Permissions would not stop root.
+    let (segment, aside) = (site.path(2, OLDEST), site.path(2, "aside"));
+    fs::rename(&segment, &aside).unwrap();
+    fs::create_dir(&segment).unwrap();
+    let problem = site.problem("records_damaged", "Broker 2 cannot open files");
+    let (words, log) = (problem.text.split('"').nth(1).unwrap(), site.log(2));
+    assert!(log.lines().any(|line| line.contains(words) && line.contains(segment.to_str().unwrap())), "{log}");
+    let refused = site.run("cluster can-stop 1", "");
+    let said = String::from_utf8(refused.stderr).unwrap();
+    assert!(!refused.status.success() && said.contains("files of orders-0 cannot be opened"), "{said}");
+    fs::remove_dir(&segment).unwrap();
+    fs::rename(&aside, &segment).unwrap();
+    site.recovers_from("records_damaged");
+    site.ok("cluster can-stop 1 --wait");
+}
+
+#[test]
 fn a_replica_that_has_lost_a_segment_is_copied_again_restored_or_trimmed() {
     for (replicas, is_restored) in [("2:1", false), ("2", true), ("2", false)] {
         let mut site = with_records(&format!("{replicas} -c internal.segment.bytes=1"));

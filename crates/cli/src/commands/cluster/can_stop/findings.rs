@@ -75,13 +75,17 @@ pub(super) fn of_connections(
 
 /// The nodes with a directory that is gone. They do not count.
 pub(super) fn with_lost_dirs(handshakes: &Handshakes) -> SortedSet<BrokerId> {
-    handshakes.findings.iter().filter(|(_, found)| !found.lost_dirs.is_empty()).map(|(id, _)| *id).collect()
+    handshakes.findings.keys().copied().filter(|id| lost_dir(handshakes, *id).is_some()).collect()
 }
 
-/// Says which directory a node has lost, if it has.
+/// Says which directory a node has lost, or loses as soon as it opens a file.
 pub(super) fn lost_dir(handshakes: &Handshakes, id: BrokerId) -> Option<String> {
-    let dir = handshakes.findings.get(&id)?.lost_dirs.first()?;
-    Some(format!("directory {dir} is gone, or has lost its meta.properties"))
+    let found = handshakes.findings.get(&id)?;
+    let gone = found.lost_dirs.first().map(|dir| format!("directory {dir} is gone, or has lost its meta.properties"));
+    gone.or_else(|| {
+        let log = found.flawed_logs.iter().find(|log| log.flaw == tls::findings::Flaw::Unusable)?;
+        Some(format!("files of {}-{} cannot be opened", log.topic, log.partition))
+    })
 }
 
 /// Warns if another replica in sync of a partition is flawed, and none but that of the node is known to be intact.
