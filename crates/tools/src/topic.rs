@@ -47,7 +47,7 @@ pub struct TopicListing {
     pub on_full_disks: Option<usize>,
     /// Those of them that may need this replica to take records.
     pub needing_full_disks: usize,
-    /// Those of which a broker reports damaged or missing files; `None` if none is known, but there may be some.
+    /// Those of which a broker reports damaged, missing or unusable files; `None` if there may be some.
     pub with_damaged_files: Option<usize>,
 }
 

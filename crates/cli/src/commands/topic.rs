@@ -267,7 +267,7 @@ fn health(listing: &TopicListing) -> String {
         _ => "in sync".to_owned(),
     };
     match listing.with_damaged_files {
-        Some(count @ 1..) => format!("{replicas}, {count} with damaged or missing files"),
+        Some(count @ 1..) => format!("{replicas}, {count} with damaged, missing or unusable files"),
         _ => replicas,
     }
 }

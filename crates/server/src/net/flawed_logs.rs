@@ -11,13 +11,16 @@ use std::{
 
 use broker::{node::Node, replicas::partition::Partition};
 use protocol::types::{Monotonic, OffsetRange};
-use rustix::fs::{Access, access};
+use rustix::{
+    fs::{Access, access},
+    io::Errno,
+};
 use tls::findings::{Flaw, FlawedLog};
 
-/// The shortest pause between two looks, and what each partition and each segment add to it.
+/// The shortest pause between two looks, what each partition adds to it, and how many segments add 1 ms.
 const PAUSE_MS: u64 = 1000;
 const PAUSE_EACH_MS: u64 = 10;
-const PAUSE_SEGMENT_MS: u64 = 1;
+const SEGMENTS_PER_MS: u64 = 10;
 
 /// What the looks at the logs have found.
 #[derive(Clone, Debug, Default)]
@@ -46,9 +49,13 @@ impl FlawedLogs {
         let (mut segments, mut obstacles) = (0, Vec::new());
         let flawed = partitions.filter_map(|partition| flaw(&partition, &mut segments, &mut obstacles));
         let mut seen = flawed.collect::<Vec<_>>();
-        pause_ms += segments * PAUSE_SEGMENT_MS;
+        pause_ms += segments / SEGMENTS_PER_MS;
         seen.sort_unstable();
-        let is_sure = |log: &&FlawedLog| !is_recent(log.flaw) || self.seen.binary_search(log).is_ok();
+        let was_flawed = |log: &FlawedLog| {
+            self.found.binary_search_by(|old| (&old.topic, old.partition).cmp(&(&log.topic, log.partition))).is_ok()
+        };
+        let is_sure =
+            |log: &&FlawedLog| !is_recent(log.flaw) || self.seen.binary_search(log).is_ok() || was_flawed(log);
         let found = seen.iter().filter(is_sure).cloned().collect::<Vec<_>>();
         for log in found.iter().filter(|log| is_recent(log.flaw) && self.found.binary_search(log).is_err()) {
             let partition = format_args!("{}-{}", log.topic, log.partition);
@@ -86,16 +93,18 @@ fn flaw(partition: &Partition, segments: &mut u64, obstacles: &mut Vec<(FlawedLo
     let log = |flaw| FlawedLog { topic: topic.to_owned(), partition: index, flaw };
     // The log first: it may get a new segment in between.
     let known = partition.segments().filter(|_| partition.size() > 0).unwrap_or_default();
-    let bases = match bases_in(&dir.log_dir.path().join(format!("{topic}-{index}"))) {
-        Ok(bases) => bases,
-        Err(obstacle) => {
-            obstacles.push((log(Flaw::Unusable), obstacle));
-            return Some(log(Flaw::Unusable));
-        }
-    };
+    let (bases, obstacle) = list(&dir.log_dir.path().join(format!("{topic}-{index}")));
     *segments += known.len() as u64;
-    let deleted = bases.and_then(|bases| deleted(partition, &known, &bases));
-    deleted.or_else(damaged).or_else(|| partition.lost_start().map(skipped)).map(log)
+    let unusable = || {
+        obstacles.push((log(Flaw::Unusable), obstacle?));
+        Some(Flaw::Unusable)
+    };
+    let flaw = match bases.and_then(|bases| deleted(partition, &known, &bases)) {
+        // A stop would lose records, which nothing may hide.
+        deleted @ Some(Flaw::Deleted { .. }) => deleted,
+        missing => unusable().or(missing),
+    };
+    flaw.or_else(damaged).or_else(|| partition.lost_start().map(skipped)).map(log)
 }
 
 /// The segments of an open log that its directory lacks.
@@ -109,30 +118,32 @@ fn deleted(partition: &Partition, segments: &[OffsetRange], bases: &BTreeSet<i64
     Some(Flaw::Missing { first: first.0, end: end.0, is_skipped: false, is_copied: end <= partition.copied() })
 }
 
-/// The base offsets of the segments in a directory; `None` if it cannot be listed for now, as without descriptors.
-fn bases_in(dir: &Path) -> Result<Option<BTreeSet<i64>>, Obstacle> {
-    let check = |path: &Path, needed| match access(path, needed).map_err(io::Error::from) {
-        Err(error) if error.kind() == ErrorKind::PermissionDenied => Err((path.to_owned(), error)),
-        // Retention may have deleted it just now.
-        _ => Ok(()),
+/// The base offsets of the segments in a directory, unless it cannot be listed, and the first thing in it that cannot be
+/// opened. A log opens its files for writing, also to read them.
+fn list(dir: &Path) -> (Option<BTreeSet<i64>>, Option<Obstacle>) {
+    // Retention may have deleted a file just now, and a shortage of the process passes.
+    let obstacle = |path: &Path, error: io::Error| {
+        let passes = [Errno::NOENT, Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::INTR].map(Some);
+        (!passes.contains(&Errno::from_io_error(&error))).then(|| (path.to_owned(), error))
     };
-    check(dir, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK)?;
-    let files = match fs::read_dir(dir) {
-        Err(error) if error.kind() == ErrorKind::NotADirectory => return Err((dir.to_owned(), error)),
-        Err(error) => return Ok((error.kind() == ErrorKind::NotFound).then(BTreeSet::new)),
+    let check =
+        |path: &Path, more| obstacle(path, access(path, Access::READ_OK | Access::WRITE_OK | more).err()?.into());
+    let mut first = check(dir, Access::EXEC_OK);
+    let files = match fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return (Some(BTreeSet::new()), None),
+        Err(error) => return (None, obstacle(dir, error)),
         Ok(files) => files,
     };
     let mut bases = BTreeSet::new();
     for file in files {
-        let Ok(file) = file else { return Ok(None) };
         let name = file.file_name();
         let Some((base, ending)) = name.to_str().and_then(|name| name.split_once('.')) else { continue };
-        let (Ok(base), "log" | "index" | "timeindex" | "txnindex") = (base.parse::<i64>(), ending) else { continue };
-        if file.file_type().is_ok_and(|kind| kind.is_dir()) {
-            return Err((file.path(), ErrorKind::IsADirectory.into()));
-        }
-        check(&file.path(), Access::READ_OK)?;
+        let (Ok(base), "log" | "index" | "timeindex") = (base.parse::<i64>(), ending) else { continue };
+        first = first.or_else(|| match file.file_type().is_ok_and(|kind| kind.is_dir()) {
+            true => Some((file.path(), ErrorKind::IsADirectory.into())),
+            false => check(&file.path(), Access::empty()),
+        });
         bases.extend((ending == "log").then_some(base));
     }
-    Ok(Some(bases))
+    (Some(bases), first)
 }

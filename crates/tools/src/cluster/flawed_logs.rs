@@ -100,6 +100,8 @@ enum Case {
     Only(usize),
     /// This broker may have the records, but has not checked its logs yet.
     Unchecked(BrokerId),
+    /// This broker may have the records, but cannot open its files.
+    Blocked(BrokerId),
     /// This broker has the records, but a new copy could come from another flawed replica. Also a problem for each log.
     Misled(usize, BrokerId),
     /// Another replica in sync has the records.
@@ -122,6 +124,10 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             let is_whole =
                 |found: &&Findings| !is_cut(found) && !found.flawed_logs.iter().any(|other| name(other) == name(log));
             let is_unchecked = |id: &BrokerId| findings.get(id).filter(is_whole).map(|it| it.has_unchecked_logs);
+            let is_unusable = |other: &&BrokerId| {
+                let mut logs = findings.get(other).into_iter().flat_map(|found| &found.flawed_logs);
+                !log.is_deleted() && logs.any(|one| one.flaw == Flaw::Unusable && name(one) == name(log))
+            };
             let is_intact = |other: &BrokerId| is_unchecked(other) == Some(false);
             let is_led_well = partition.leader.iter().chain(partition.replicas.first()).all(is_intact);
             // A replica that is behind may never catch up with this leader, and `can-stop` would wait for it.
@@ -132,6 +138,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             let case = match (intact, partition.isr.iter().find(|other| is_unchecked(other) == Some(true))) {
                 _ if log.flaw == Flaw::Unusable => Case::Unusable,
                 (Some(_), _) if is_alone || is_led_well => Case::Copied,
+                (None, _) if let Some(other) = partition.replicas.iter().find(is_unusable) => Case::Blocked(*other),
                 (_, Some(unchecked)) => Case::Unchecked(*unchecked),
                 (Some(intact), None) => Case::Misled(at, intact),
                 (None, None) => Case::Only(at),
@@ -140,7 +147,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
         }
     }
     let problem = |(&(case, id), logs): (_, &Vec<_>)| {
-        let is_only = |case: &Case| matches!(case, Case::Only(_) | Case::Unchecked(_));
+        let is_only = |case: &Case| matches!(case, Case::Only(_) | Case::Unchecked(_) | Case::Blocked(_));
         let only_ones = cases.iter().filter(|((case, other), _)| *other == id && is_only(case));
         let only_ones = only_ones.flat_map(|(_, logs)| logs).map(|(log, _)| name(log)).collect::<Vec<_>>();
         let is_cut = findings.get(&id).is_some_and(|found| found.more_flawed_logs > 0);
@@ -153,6 +160,9 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             ),
             Case::Only(_) => without_copy(snapshot, id, logs[0]),
             Case::Unusable => MAKE_USABLE.to_owned(),
+            Case::Blocked(other) => {
+                format!("broker {other} may have these records: first let it open its files, and look again")
+            }
         };
         problem(id, logs, is_cut, helps)
     };

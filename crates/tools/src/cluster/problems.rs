@@ -361,8 +361,8 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
         let elect = format!("milena topic elect --unclean --partition {} {}", name.partition, operands(&[&name.topic]));
         let each = if in_the_way.any(|(other, _)| other == id) { "; do that for each such partition" } else { "" };
         helps.add(say![format!(
-            "if no other replica leads then, although its broker runs, `{elect}` gives up the records that it \
-             lacks{each}. Only then start broker {id} again"
+            "if no other replica leads then, although its broker runs, `{elect}` lets one lead, and gives up \
+             the records that it lacks{each}. Only then start broker {id} again"
         )]);
     }
     // Below the minimum, a replica stays eligible to lead, and so must not begin empty. A new minimum ends that for the

@@ -83,7 +83,7 @@ impl ReplicasPlan {
             }
             let is_flawed = |id: &BrokerId| flawed.get(id).is_some_and(|(all, _)| all.contains(name));
             if change.to.iter().all(is_flawed) && !change.from.iter().all(is_flawed) {
-                let why = format!("only replicas of {name} that lack records would stay");
+                let why = format!("only replicas of {name} that lack records or cannot open them would stay");
                 return Err(rejected(format!("{why}; `milena cluster describe` says what helps")));
             }
             if let Some(id) = change.to.iter().find(|id| is_flawed(id)).filter(|_| !change.to.iter().all(is_flawed)) {
@@ -101,7 +101,7 @@ impl ReplicasPlan {
         for (id, indexes) in &staying {
             let (indexes, more) = (human::ranges(indexes), flawed_logs::SEE_DESCRIBE);
             warnings
-                .push(format!("in partition {indexes}, the replica on broker {id} stays, but lacks records; {more}"));
+                .push(format!("in partition {indexes}, the replica on broker {id} stays, but lacks records or cannot open them; {more}"));
         }
         for (why, at_risk) in &at_risk {
             warnings.push(format!(

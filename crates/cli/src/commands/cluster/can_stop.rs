@@ -270,7 +270,7 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
         unclean = losses.waits.iter().find(|name| failed.contains_key(name)).map(|name| {
             format!(
                 "it cannot open the log of {name}, and an unclean election would give up its records. Set \
-                 unclean.leader.election.enable=false for that topic until this node is back"
+                 unclean.leader.election.enable=false for that topic until that replica is back"
             )
         });
     }
@@ -286,8 +286,9 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
         .filter(|_| !losses.can_stop())
         .find_map(|other| Some(format!("it needs node {other}, whose {}", findings::lost_dir(&handshakes, *other)?)));
     let (apart, own) = findings::of_connections(&handshakes, &running, &topics, id, is_voter);
-    let own_dir =
-        findings::lost_dir(&handshakes, id).map(|words| format!("It may not come back with its records: its {words}"));
+    let own_dir = findings::lost_dir(&handshakes, id).map(|words| {
+        format!("It may not come back with its records: its {words}. `milena cluster describe` says what helps")
+    });
     Ok(Losses {
         obstacle: expired.or(shown).or(unusable).or(unconnected).or(apart).or(gone).or(disk).or(unclean),
         warnings: own
@@ -295,7 +296,8 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
             .chain(expiring)
             .chain(last_intact)
             .chain(unreplicated)
-            .chain(own_dir.or_else(|| findings::deleted_logs(&handshakes, id)))
+            .chain(own_dir)
+            .chain(findings::deleted_logs(&handshakes, id))
             .collect(),
         looked,
         has_unknown_stores,

@@ -181,7 +181,7 @@ fn a_replica_that_has_lost_a_segment_is_copied_again_restored_or_trimmed() {
             assert_eq!(site.ok("consume orders"), "c\n");
         } else {
             let said = site.run("topic replicas orders -p 0 --brokers 2 --yes", "").stderr;
-            assert!(String::from_utf8_lossy(&said).contains("that lack records would stay"));
+            assert!(String::from_utf8_lossy(&said).contains("that lack records or cannot open them would stay"));
             site.problem("records_damaged", "Other replicas are intact");
             assert!(
                 site.ok("cluster can-stop 1 --wait").contains("It has the only intact replica in sync of orders-0")
@@ -215,7 +215,7 @@ fn the_other_replicas_keep_the_oldest_segment_that_the_leader_has_lost() {
     site.ok("cluster can-stop 1 --wait");
     site.restart(1);
     site.problem("records_damaged", "Consumers do not get the oldest records");
-    site.until(|| site.ok("topic list").find("1 with damaged or missing files"));
+    site.until(|| site.ok("topic list").find("1 with damaged, missing or unusable files"));
     site.ok("cluster can-stop 2 --wait");
     assert_eq!(site.ok("consume orders"), "b\nc\n");
     copy_again(&mut site, OLDEST_IS_GONE);

@@ -116,7 +116,8 @@ fn names_all_flawed_logs(found: &Findings) -> bool {
 
 /// Warns if a node reads logs from files that were deleted.
 pub(super) fn deleted_logs(handshakes: &Handshakes, id: BrokerId) -> Option<String> {
-    let found = handshakes.findings.get(&id)?;
+    // The warning about a whole directory says it all.
+    let found = handshakes.findings.get(&id).filter(|found| found.lost_dirs.is_empty())?;
     let deleted = found.flawed_logs.iter().filter(|log| log.is_deleted());
     let names = deleted.map(|log| format!("{}-{}", log.topic, log.partition)).collect::<Vec<_>>();
     let more = if found.more_flawed_logs > 0 { ". Its log names more such partitions" } else { "" };
