@@ -1,0 +1,310 @@
+//! From plain JSON, or Avro's own JSON, to the binary encoding.
+//!
+//! Where the two could mean different things, plain JSON wins:
+//!
+//! - A string for bytes is base64. It is ISO-8859-1 only if it is not valid base64, or has the wrong size for a fixed.
+//!   For a decimal, a string that spells a number is that number, and bytes outside its range must be as decoded.
+//! - An object whose only key names a branch of a union is read as the decoder would have meant it (see `union`), and
+//!   in the other way only if that does not fit.
+//! - A bare value that several branches could take goes to the first that it fits, with double and then float last,
+//!   because they round.
+//!
+//! Defaults are as the specification has them: bytes in ISO-8859-1, and bare values of the first branch that fits.
+
+use super::{
+    Schema,
+    logical::{Logical, whole},
+    types::{Kind, Record, Ty},
+    union::{Sort, Union},
+};
+use crate::{
+    DECODED_BYTES_MAX, Map, Unfit, VALUE_DEPTH_MAX,
+    decimal::Decimal,
+    error::excerpt,
+    json::{Json, Node},
+    plain::{parse_bytes, parse_not_finite},
+};
+
+/// Defaults can hold defaults, and unions try their branches, so the input alone does not bound the work.
+const STEPS_FREE: usize = 1 << 20;
+const STEPS_PER_VALUE: usize = 256;
+
+impl Schema {
+    pub(crate) fn encode(&self, value: &Node, out: &mut Vec<u8>) -> Result<(), Unfit> {
+        let (steps_left, end) = (STEPS_FREE + STEPS_PER_VALUE * size(value), out.len() + DECODED_BYTES_MAX);
+        let mut encoder = Encoder { out, end, steps_left, limit: None, tried: Map::default() };
+        let encoded = encoder.value(self.root(), value, Place { depth: 0, is_default: false });
+        encoder.limit.map_or(encoded, Err)
+    }
+}
+
+/// What a value costs without its parts.
+fn steps(value: &Node) -> usize {
+    1 + value.text().or(value.number()).map_or(0, str::len) / 16
+}
+
+fn size(value: &Node) -> usize {
+    match &value.value {
+        Json::List(items) => 1 + items.iter().map(size).sum::<usize>(),
+        Json::Object(members) => 1 + members.iter().map(|(_, member)| size(member)).sum::<usize>(),
+        _ => steps(value),
+    }
+}
+
+pub(super) fn write_long(number: i64, out: &mut Vec<u8>) {
+    let mut bits = (number << 1 ^ number >> 63).cast_unsigned();
+    while bits >= 0x80 {
+        out.push(bits as u8 | 0x80);
+        bits >>= 7;
+    }
+    out.push(bits as u8);
+}
+
+pub(super) fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+    write_long(bytes.len() as i64, out);
+    out.extend_from_slice(bytes);
+}
+
+#[derive(Clone, Copy)]
+struct Place {
+    depth: usize,
+    is_default: bool,
+}
+
+/// The index of a branch, and the value for it.
+type Reading<'a> = (usize, &'a Node);
+
+struct Encoder<'a, 'o> {
+    out: &'o mut Vec<u8>,
+    /// The length that `out` may reach.
+    end: usize,
+    steps_left: usize,
+    /// Why it gave up. No other branch is tried after that.
+    limit: Option<Unfit>,
+    /// What came of each object whose first reading failed. Without it, nested unions would take exponential time.
+    tried: Map<(Ty<'a>, *const Node), Result<Reading<'a>, Unfit>>,
+}
+
+impl<'a> Encoder<'a, '_> {
+    fn value(&mut self, ty: Ty<'a>, node: &'a Node, place: Place) -> Result<(), Unfit> {
+        self.spend(steps(node))?;
+        let inner = Place { depth: place.depth + 1, ..place };
+        match (ty.kind(), &node.value) {
+            (Kind::Union(union), _) => self.union(ty, union, node, place),
+            (Kind::Record(_) | Kind::Array(_) | Kind::Map(_), _) if place.depth >= VALUE_DEPTH_MAX => {
+                Err(self.give_up(format!("the value has more than {VALUE_DEPTH_MAX} levels")))
+            }
+            (Kind::Record(record), Json::Object(members)) => self.record(ty, record, members, inner),
+            (Kind::Array(part), Json::List(items)) => self.block(items, |this, index, item| {
+                this.value(ty.part(*part), item, inner).map_err(|unfit| unfit.in_item(index))
+            }),
+            (Kind::Map(part), Json::Object(members)) => self.block(members, |this, _, (key, member)| {
+                write_bytes(key.as_bytes(), this.out);
+                this.value(ty.part(*part), member, inner).map_err(|unfit| unfit.in_field(key))
+            }),
+            _ => self.scalar(ty, node, place).ok_or_else(|| expected(&expectation(ty), node)),
+        }
+    }
+
+    fn block<T>(
+        &mut self,
+        items: &'a [T],
+        mut write: impl FnMut(&mut Self, usize, &'a T) -> Result<(), Unfit>,
+    ) -> Result<(), Unfit> {
+        if !items.is_empty() {
+            write_long(items.len() as i64, self.out);
+        }
+        for (index, item) in items.iter().enumerate() {
+            write(self, index, item)?;
+        }
+        self.out.push(0);
+        Ok(())
+    }
+
+    fn record(&mut self, ty: Ty<'a>, of: &'a Record, members: &'a [(String, Node)], place: Place) -> Result<(), Unfit> {
+        self.spend(of.fields.len().max(members.len()) / 16)?;
+        let mut given = vec![None; of.fields.len()];
+        for (key, member) in members {
+            match of.fields.get_index_of(key) {
+                Some(index) => given[index] = Some(member),
+                None if place.is_default => {}
+                None => return Err(Unfit::new(format!("{} has no such field", excerpt(ty.name()))).in_field(key)),
+            }
+        }
+        for ((name, field), given) in of.fields.iter().zip(given) {
+            let ty = ty.part(field.ty);
+            let written = match (given, &field.default) {
+                (Some(member), _) => self.value(ty, member, place),
+                (None, Some(default)) => {
+                    self.value(ty, default, Place { is_default: true, ..place }).map_err(|unfit| {
+                        let why = || format!("it is missing, and its default in the schema is invalid ({unfit})");
+                        if place.is_default { unfit.clone() } else { Unfit::new(why()) }
+                    })
+                }
+                (None, None) if ty.branches().any(|branch| matches!(branch.kind, Kind::Null)) => {
+                    Err(Unfit::new("it is missing, and has no default. Write null if it has no value"))
+                }
+                (None, None) => Err(Unfit::new("it is missing, and has no default")),
+            };
+            written.map_err(|unfit| unfit.in_field(name))?;
+        }
+        Ok(())
+    }
+
+    fn union(&mut self, ty: Ty<'a>, union: &'a Union, node: &'a Node, place: Place) -> Result<(), Unfit> {
+        let (key, sort) = ((ty, std::ptr::from_ref(node)), Sort::of_json(&node.value));
+        if let Some(known) = self.tried.get(&key) {
+            return self.branch(ty, union, known.clone()?, place);
+        }
+        let wrapped = match node.members() {
+            Some([(name, inner)]) if !place.is_default => union.branches.get_index_of(name).map(|index| (index, inner)),
+            _ => None,
+        };
+        let owner = union.owner(sort).filter(|_| !place.is_default).map(|index| (index, node));
+        let likely = if union.wraps { [wrapped, owner] } else { [owner, wrapped] };
+        let rank = move |branch: Ty<'_>| match branch.kind {
+            Kind::Double if !place.is_default => 1,
+            Kind::Float if !place.is_default => 2,
+            _ => 0,
+        };
+        let others = (0..3).flat_map(|turn| {
+            let is_next = move |branch: Ty<'_>| sort.may_be(&branch) && rank(branch) == turn;
+            ty.branches().enumerate().filter(move |(_, branch)| is_next(*branch)).map(|(index, _)| (index, node))
+        });
+        let others = others.filter(|(index, _)| owner.is_none_or(|(owner, _)| owner != *index));
+
+        let (start, mut failures, mut telling, mut found) = (self.out.len(), 0, None, None);
+        for reading in likely.into_iter().flatten().chain(others) {
+            let Err(unfit) = self.branch(ty, union, reading, place) else {
+                found = Some(reading);
+                break;
+            };
+            self.spend(0)?;
+            self.out.truncate(start);
+            failures += 1;
+            // A wrapper says which branch was meant.
+            if wrapped.is_none_or(|(_, inner)| std::ptr::eq(inner, reading.1)) {
+                telling = Some(unfit);
+            }
+        }
+        if failures > 0 || likely.iter().all(Option::is_none) {
+            self.spend(union.branches.len() / 16)?;
+        }
+        let telling = telling.filter(|_| failures == 1 || wrapped.is_some());
+        let outcome = found.ok_or_else(|| telling.unwrap_or_else(|| no_branch(union, node, failures > 1)));
+        if failures > 0 && sort == Sort::Object {
+            self.tried.insert(key, outcome.clone());
+        }
+        outcome.map(drop)
+    }
+
+    fn branch(&mut self, ty: Ty<'a>, union: &Union, (index, node): Reading<'a>, place: Place) -> Result<(), Unfit> {
+        write_long(index as i64, self.out);
+        // The decoder counts a wrapper as a level.
+        let depth = place.depth + usize::from(union.owner(Sort::of_json(&node.value)) != Some(index));
+        self.value(ty.part(union.branches[index]), node, Place { depth, ..place })
+    }
+
+    fn scalar(&mut self, ty: Ty<'_>, node: &Node, place: Place) -> Option<()> {
+        let integer = || match &node.value {
+            Json::Number(text) => text.parse().ok().or_else(|| whole(text, 0)),
+            _ => ty.logical?.read_time(node.text()?),
+        };
+        let not_finite = || parse_not_finite(node.text()?);
+        match (ty.kind(), &node.value) {
+            (Kind::Null, Json::Null) => {}
+            (Kind::Boolean, Json::Bool(value)) => self.out.push((*value).into()),
+            (Kind::Int, _) => write_long(i32::try_from(integer()?).ok()?.into(), self.out),
+            (Kind::Long, _) => write_long(integer()?, self.out),
+            (Kind::Float, Json::Number(text)) => {
+                self.out.extend(text.parse::<f32>().ok().filter(|number| number.is_finite())?.to_le_bytes());
+            }
+            (Kind::Double, Json::Number(text)) => {
+                self.out.extend(text.parse::<f64>().ok().filter(|number| number.is_finite())?.to_le_bytes());
+            }
+            (Kind::Float, _) => self.out.extend((not_finite()? as f32).to_le_bytes()),
+            (Kind::Double, _) => self.out.extend(not_finite()?.to_le_bytes()),
+            (Kind::String, Json::Text(text)) => write_bytes(text.as_bytes(), self.out),
+            (Kind::Enum(of), Json::Text(text)) => write_long(of.symbols.get_index_of(text)? as i64, self.out),
+            (Kind::Bytes, _) => write_bytes(&bytes_of(ty, node, place)?, self.out),
+            (Kind::Fixed(size), _) if *size <= DECODED_BYTES_MAX => {
+                let bytes = bytes_of(ty, node, place)?;
+                // Only a decimal can be shorter.
+                let sign = if bytes.first().is_some_and(|byte| *byte >= 0x80) { 0xff } else { 0 };
+                self.out.resize(self.out.len() + size.checked_sub(bytes.len())?, sign);
+                self.out.extend(bytes);
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+
+    fn spend(&mut self, steps: usize) -> Result<(), Unfit> {
+        if let Some(limit) = &self.limit {
+            return Err(limit.clone());
+        }
+        if self.out.len() > self.end {
+            return Err(self.give_up(format!("the record has more than {} MiB", DECODED_BYTES_MAX >> 20)));
+        }
+        let why = "filling in defaults and finding branches takes too long. Write more fields, and wrap unions";
+        self.steps_left = self.steps_left.checked_sub(steps).ok_or_else(|| self.give_up(why.to_owned()))?;
+        Ok(())
+    }
+
+    fn give_up(&mut self, why: String) -> Unfit {
+        self.limit.insert(Unfit::new(why)).clone()
+    }
+}
+
+fn bytes_of(ty: Ty<'_>, node: &Node, place: Place) -> Option<Vec<u8>> {
+    let decimal = ty.logical.filter(|logical| logical.is_decimal());
+    let Json::Text(text) = &node.value else { return decimal?.read_bytes(node.number()?) };
+    let has_size = |bytes: &Vec<u8>| !matches!(ty.kind, Kind::Fixed(size) if size != bytes.len());
+    let latin = || text.chars().map(|char| u8::try_from(char).ok()).collect::<Option<_>>().filter(has_size);
+    let logical = || ty.logical?.read_bytes(text);
+    if place.is_default {
+        latin().or_else(logical)
+    } else if decimal.is_some() && Decimal::parse(text).is_some() {
+        logical()
+    } else {
+        let is_meant = |bytes: &Vec<u8>| ty.logical.is_none_or(|logical| logical.may_mean(text, bytes));
+        logical().or_else(|| parse_bytes(text).filter(has_size).filter(is_meant)).or_else(|| latin().filter(is_meant))
+    }
+}
+
+fn expected(what: &str, node: &Node) -> Unfit {
+    Unfit::new(format!("expected {what}, found {}", node.described()))
+}
+
+fn expectation(ty: Ty<'_>) -> String {
+    let words = match ty.kind() {
+        Kind::String => "a string",
+        _ if ty.logical.is_some() => return ty.logical.map(Logical::expectation).unwrap_or_default(),
+        Kind::Null => "null",
+        Kind::Boolean => "true or false",
+        Kind::Int => "a whole number of 32 bits",
+        Kind::Long => "a whole number of 64 bits",
+        Kind::Float => "a number in the range of a float",
+        Kind::Double => "a number in the range of a double",
+        Kind::Bytes => "bytes in base64",
+        Kind::Fixed(size) => return format!("{size} bytes in base64"),
+        Kind::Enum(of) => return format!("one of the symbols {}", listed(of.symbols.iter())),
+        Kind::Array(_) => "an array",
+        Kind::Record(_) | Kind::Map(_) | Kind::Union(_) => "an object",
+    };
+    words.to_owned()
+}
+
+fn no_branch(union: &Union, node: &Node, is_ambiguous: bool) -> Unfit {
+    let mut unfit = expected(&format!("one of the types {}", listed(union.branches.keys())), node);
+    if is_ambiguous {
+        unfit.why.push_str(r#". Write {"type's name": value} to learn why it does not fit"#);
+    }
+    unfit
+}
+
+fn listed<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> String {
+    const NAMES_MAX: usize = 10;
+    let more = (names.len() > NAMES_MAX).then(|| "…".to_owned());
+    format!("[{}]", names.take(NAMES_MAX).map(|name| excerpt(name)).chain(more).collect::<Vec<_>>().join(", "))
+}

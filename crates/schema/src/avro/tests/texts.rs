@@ -1,0 +1,112 @@
+//! Parsing, printing and shapes.
+
+use super::*;
+use crate::{Field, Shape};
+
+const COIN: &str = "{'type':'fixed','name':'Coin','namespace':'bank','size':1}";
+
+#[test]
+fn the_stored_text_is_what_java_prints() {
+    for (written, stored) in [
+        ("\u{feff}// one\r\n{'type':'string' /* two */, 'doc':'dropped'}", "'string'"),
+        ("{'z':1.10,'type':'int','logicalType':'uuid'}", "{'type':'int','z':1.10,'logicalType':'uuid'}"),
+        (
+            "{'aliases':['a.F','b.F','.F'],'x':1,'default':'U','symbols':['U'],'doc':'d','name':'a.E','type':'enum'}",
+            "{'type':'enum','name':'E','namespace':'a','doc':'d','symbols':['U'],'default':'U','x':1,\
+             'aliases':['F','b.F','.F']}",
+        ),
+        (
+            "{'type':'error','name':'R','fields':[{'x':1,'aliases':['g'],'order':'IGNORE','default':'2','doc':'',\
+             'type':'double','name':'f'},{'name':'h','type':{'type':'R'},'order':'ascending','default':'bad'}]}",
+            "{'type':'error','name':'R','fields':[{'name':'f','type':'double','doc':'','default':2.0,'order':'ignore',\
+             'aliases':['g'],'x':1},{'name':'h','type':'R','default':'bad'}]}",
+        ),
+        (
+            &record("a-b.R", &["f 'a-b.F'", "g {'type':'fixed','name':'F','size':1}"]),
+            "{'type':'record','name':'R','namespace':'a-b','fields':[\
+             {'name':'f','type':{'type':'fixed','name':'F','size':1}},{'name':'g','type':'F'}]}",
+        ),
+        (
+            &record("a.R", &["f {'type':'fixed','name':'F','namespace':'','size':1}", "g 'F'"]),
+            "{'type':'record','name':'R','namespace':'a','fields':[\
+             {'name':'f','type':{'type':'fixed','name':'F','namespace':'','size':1}},{'name':'g','type':'F'}]}",
+        ),
+        (
+            &format!("[{COIN},{{'type':'map','values':{COIN}}}]"),
+            &format!("[{COIN},{{'type':'map','values':'bank.Coin'}}]"),
+        ),
+    ] {
+        let schema = parse(written);
+        assert_eq!(schema.text(), json(stored));
+        assert_eq!(parse(stored).text(), schema.text());
+        assert_eq!(parse(&schema.normalized()).normalized(), schema.normalized());
+    }
+}
+
+#[test]
+fn normalizing_ignores_the_order_of_keys_and_the_spelling_of_names() {
+    let one = "{'type':'record','name':'a.R','doc':'d','fields':[{'name':'f','type':['null','a.R'],\
+               'default':{'x':1,'y':2},'aliases':['g','h'],'p':1,'q':2}],'aliases':['a.S','b.S']}";
+    let other = "{'aliases':['b.S','S'],'namespace':'a','name':'R','type':'record','doc':'d','fields':[{'q':2,'p':1,\
+                 'aliases':['h','g'],'default':{'y':2,'x':1},'type':[{'type':'null'},'R'],'name':'f'}]}";
+    assert_eq!(parse(one).normalized(), json(one));
+    assert_eq!(parse(other).normalized(), json(one));
+}
+
+#[test]
+fn faults_have_a_place_and_advice() {
+    let nested = |depth| format!("{}'int'{}", "{'type':'array','items':".repeat(depth), "}".repeat(depth));
+    parse(&nested(100));
+    for (text, error) in [
+        ("['int',\n 'Coin']", "line 2, column 2: Coin is not a known type. Define it, or add a reference that does"),
+        ("['int',{'type':'int'}]", "line 1, column 8: the union has int twice. Remove one"),
+        ("['int',[]]", "a union cannot hold a union"),
+        ("{'type':'map'}", "this map has no 'values'. Add it"),
+        ("{'type':{'type':'int'}}", "expected a string for 'type'"),
+        ("7", "expected a type"),
+        ("{'type':'fixed','name':'F','size':-1}", "expected a size"),
+        ("{'type':'fixed','name':'int','size':1}", "int is a primitive type"),
+        ("{'type':'enum','name':'E','symbols':['A','A']}", "the enum has A twice"),
+        ("{'type':'enum','name':'E','symbols':['A'],'default':'B'}", "as its default"),
+        (&record("R", &["1st 'int'"]), "'1st' is not a name"),
+        (&record("R", &["f 'int'", "f 'int'"]), "the record has f twice"),
+        (&record("R", &["f 'int','order':'up'"]), "expected the order"),
+        (&record("R", &[&format!("f {}", record("R", &[]))]), "R has another definition above"),
+        (&nested(101), "more than 100 levels"),
+    ] {
+        let found = Schema::parse(Format::Avro, &json(text), &[]).unwrap_err().to_string();
+        assert!(found.contains(&json(error)), "{found}");
+    }
+}
+
+#[test]
+fn references_bring_their_types() {
+    let coin = parse(COIN);
+    let purse = parse_with(&record("bank.Purse", &["coin 'Coin'"]), &[&coin]);
+    let either = parse_with("['bank.Purse','bank.Coin']", &[&purse]);
+    assert_eq!(either.text(), json("['bank.Purse','bank.Coin']"));
+    assert_eq!(decode(&either, &[0, 255]), Ok(json("{'coin':'/w=='}")));
+    assert_eq!((either.name(&[]), parse_with("'bank.Coin'", &[&either]).name(&[])), (None, Some("bank.Coin".into())));
+
+    assert_eq!(parse_with(&record("bank.Purse", &[&format!("coin {COIN}")]), &[&coin]).text(), purse.text());
+    let other = Schema::parse(Format::Avro, &json(&COIN.replace('1', "2")), &[("coin", &coin)]);
+    assert!(other.unwrap_err().why.starts_with("bank.Coin has another definition in a reference"));
+
+    let text = record("bank.R", &["a 'Purse'", "b ['x.Y','Purse','R','Coin']", &format!("c {COIN}")]);
+    assert_eq!(Format::Avro.imports(&json(&text)).unwrap(), ["bank.Purse", "x.Y"]);
+}
+
+#[test]
+fn a_shape_has_one_type_for_each_field_or_any() {
+    let fields = [
+        ("a ['null',{'type':'int','logicalType':'date'}]", Shape::Date, true),
+        ("b ['null','int','string']", Shape::Any, true),
+        ("c {'type':'array','items':'R'}", Shape::List(Box::new(Shape::Any)), false),
+        ("d {'type':'map','values':['float']}", Shape::Map(Box::new(Shape::Float)), false),
+        ("e {'type':'bytes','logicalType':'decimal','precision':3}", Shape::Decimal { precision: 3, scale: 0 }, false),
+        ("f {'type':'fixed','name':'F','size':1,'logicalType':'decimal','precision':3}", Shape::Bytes, false),
+    ];
+    let schema = parse(&record("R", &fields.each_ref().map(|field| field.0)));
+    let fields = fields.map(|(text, shape, is_optional)| Field { name: text[..1].to_owned(), shape, is_optional });
+    assert_eq!(schema.shape(&[]), Some(Shape::Record(fields.into())));
+}

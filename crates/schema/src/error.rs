@@ -1,0 +1,121 @@
+//! Why a schema cannot be parsed, or a record not be decoded or encoded.
+
+use std::fmt;
+
+use crate::Full;
+
+/// Why a text is not a schema, or not JSON.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Invalid {
+    /// Line and column, both from 1, if the fault has a place.
+    pub place: Option<(usize, usize)>,
+    pub why: String,
+}
+
+impl Invalid {
+    pub(crate) fn new(why: impl Into<String>) -> Self {
+        Self { place: None, why: why.into() }
+    }
+
+    /// A fault at a byte of `text`.
+    pub(crate) fn at(text: &str, offset: usize, why: impl Into<String>) -> Self {
+        let before = text[..text.floor_char_boundary(offset)].trim_start_matches('\u{feff}');
+        let column = before.rsplit('\n').next().map_or(0, |line| line.chars().count());
+        Self { place: Some((before.matches('\n').count() + 1, column + 1)), why: why.into() }
+    }
+}
+
+impl fmt::Display for Invalid {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.place {
+            Some((line, column)) => write!(f, "line {line}, column {column}: {}", self.why),
+            None => f.write_str(&self.why),
+        }
+    }
+}
+
+impl std::error::Error for Invalid {}
+
+/// Why bytes cannot be decoded with a schema.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Undecodable {
+    /// They are not a value of the schema. The text says where, and why.
+    Malformed(String),
+    /// The schema has no message with the indexes of the record.
+    NoMessage,
+    TooDeep,
+    TooLarge,
+}
+
+impl From<Full> for Undecodable {
+    fn from(Full: Full) -> Self {
+        Self::TooLarge
+    }
+}
+
+impl fmt::Display for Undecodable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Malformed(why) => f.write_str(why),
+            Self::NoMessage => f.write_str("the record names a message that the schema does not have"),
+            Self::TooDeep => write!(f, "the value has more than {} levels", crate::VALUE_DEPTH_MAX),
+            Self::TooLarge => write!(f, "the decoded value has more than {} MiB", crate::DECODED_BYTES_MAX >> 20),
+        }
+    }
+}
+
+impl std::error::Error for Undecodable {}
+
+/// Why JSON cannot be encoded with a schema.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unfit {
+    /// The field, such as `items[2].price`; empty for the whole value.
+    pub path: String,
+    /// A clause that can stand alone: `expected a number, found "ten"`.
+    pub why: String,
+}
+
+impl Unfit {
+    pub(crate) fn new(why: impl Into<String>) -> Self {
+        Self { path: String::new(), why: why.into() }
+    }
+
+    /// The same fault, seen from the object that has this field.
+    pub(crate) fn in_field(mut self, name: &str) -> Self {
+        let dot = if self.path.is_empty() || self.path.starts_with('[') { "" } else { "." };
+        self.path = format!("{}{dot}{}", excerpt(name), self.path);
+        self
+    }
+
+    /// The same fault, seen from the array that has this item.
+    pub(crate) fn in_item(self, index: usize) -> Self {
+        self.in_field(&format!("[{index}]"))
+    }
+}
+
+impl From<Invalid> for Unfit {
+    fn from(Invalid { place, why }: Invalid) -> Self {
+        Self::new(match place {
+            Some((1, column)) => format!("not JSON at column {column}: {why}"),
+            Some((line, column)) => format!("not JSON at line {line}, column {column}: {why}"),
+            None => format!("not JSON: {why}"),
+        })
+    }
+}
+
+impl fmt::Display for Unfit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.path.is_empty() { f.write_str(&self.why) } else { write!(f, "{}: {}", self.path, self.why) }
+    }
+}
+
+impl std::error::Error for Unfit {}
+
+/// As much of a user's text as a message repeats.
+pub(crate) fn excerpt(text: &str) -> String {
+    const CHARS_MAX: usize = 100;
+    match text.char_indices().nth(CHARS_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}

@@ -1,0 +1,173 @@
+//! Plain JSON: one way to write the records of all formats.
+//!
+//! Names are as in the schema, and 64-bit numbers and decimals are exact numbers. Bytes are base64, and times follow
+//! RFC 3339. JSON has no infinite numbers, so these are the strings `NaN`, `Infinity` and `-Infinity`.
+
+use std::fmt::Write as _;
+
+use base64::{
+    Engine as _, alphabet,
+    engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig, general_purpose::STANDARD},
+};
+
+use crate::{DECODED_BYTES_MAX, Full, Nested, Scalar, Sink, decimal, json, time};
+
+/// Appends a value to a text, on one line.
+#[derive(Debug)]
+pub struct PlainJson<'a> {
+    out: &'a mut String,
+    /// The length that `out` may reach.
+    end: usize,
+    needs_comma: bool,
+}
+
+impl<'a> PlainJson<'a> {
+    pub fn new(out: &'a mut String) -> Self {
+        Self { end: out.len() + DECODED_BYTES_MAX, out, needs_comma: false }
+    }
+
+    fn separate(&mut self) {
+        if self.needs_comma {
+            self.out.push(',');
+        }
+    }
+
+    fn check(&mut self, needs_comma: bool) -> Result<(), Full> {
+        self.needs_comma = needs_comma;
+        if self.out.len() > self.end { Err(Full) } else { Ok(()) }
+    }
+}
+
+impl Sink for PlainJson<'_> {
+    fn scalar(&mut self, value: Scalar<'_>) -> Result<(), Full> {
+        self.separate();
+        match value {
+            Scalar::Text(text) => json::write_text(text, self.out),
+            _ if value.is_quoted() => {
+                self.out.push('"');
+                value.write(self.out);
+                self.out.push('"');
+            }
+            _ => value.write(self.out),
+        }
+        self.check(true)
+    }
+
+    fn begin(&mut self, nested: Nested) -> Result<(), Full> {
+        self.separate();
+        self.out.push(if nested == Nested::List { '[' } else { '{' });
+        self.check(false)
+    }
+
+    fn field(&mut self, name: &str) -> Result<bool, Full> {
+        self.separate();
+        json::write_text(name, self.out);
+        self.out.push(':');
+        self.check(false).map(|()| true)
+    }
+
+    fn end(&mut self, nested: Nested) -> Result<(), Full> {
+        self.out.push(if nested == Nested::List { ']' } else { '}' });
+        self.check(true)
+    }
+}
+
+impl Scalar<'_> {
+    /// Whether it is a string in plain JSON.
+    #[must_use]
+    pub fn is_quoted(&self) -> bool {
+        match self {
+            Self::Float(number) => !number.is_finite(),
+            Self::Double(number) => !number.is_finite(),
+            Self::Text(_) | Self::Bytes(_) | Self::Date(_) | Self::Time(_) | Self::Timestamp { .. } => true,
+            _ => false,
+        }
+    }
+
+    /// Appends it as in plain JSON, but without quotes and escapes.
+    pub fn write(&self, out: &mut String) {
+        match *self {
+            Self::Null => out.push_str("null"),
+            Self::Bool(value) => out.push_str(if value { "true" } else { "false" }),
+            Self::Long(number) => {
+                if number < 0 {
+                    out.push('-');
+                }
+                write_digits(number.unsigned_abs(), 1, out);
+            }
+            Self::UnsignedLong(number) => write_digits(number, 1, out),
+            Self::Float(number) if number.is_finite() => _ = write!(out, "{number:?}"),
+            Self::Float(number) => Self::Double(number.into()).write(out),
+            Self::Double(number) if number.is_finite() => _ = write!(out, "{number:?}"),
+            Self::Double(number) if number.is_nan() => out.push_str("NaN"),
+            Self::Double(number) => out.push_str(if number > 0.0 { "Infinity" } else { "-Infinity" }),
+            Self::Number(text) | Self::Text(text) => out.push_str(text),
+            Self::Bytes(bytes) => STANDARD.encode_string(bytes, out),
+            Self::Decimal { unscaled, scale } => decimal::write(unscaled, scale, out),
+            Self::Date(days) => time::write_date(days.into(), out),
+            Self::Time(nanos) => time::write_time(nanos, out),
+            Self::Timestamp { seconds, nanos, is_local } => time::write_timestamp(seconds, nanos, is_local, out),
+        }
+    }
+}
+
+/// Appends a number with at least `width` digits, which is at most 20. `write!` takes several times as long.
+pub(crate) fn write_digits(mut number: u64, width: usize, out: &mut String) {
+    let (mut digits, mut start) = ([b'0'; 20], 20);
+    while number > 0 {
+        start -= 1;
+        digits[start] += (number % 10) as u8;
+        number /= 10;
+    }
+    out.extend(digits[start.min(20 - width)..].iter().copied().map(char::from));
+}
+
+/// Reads base64 of either alphabet, with or without padding.
+pub(crate) fn parse_bytes(text: &str) -> Option<Vec<u8>> {
+    const ANY_PADDING: GeneralPurposeConfig =
+        GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
+    const USUAL: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, ANY_PADDING);
+    const FOR_URLS: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, ANY_PADDING);
+    USUAL.decode(text).or_else(|_| FOR_URLS.decode(text)).ok()
+}
+
+/// Reads the names of the numbers that JSON lacks.
+pub(crate) fn parse_not_finite(text: &str) -> Option<f64> {
+    match text {
+        "NaN" => Some(f64::NAN),
+        "Infinity" => Some(f64::INFINITY),
+        "-Infinity" => Some(f64::NEG_INFINITY),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn plain(value: Scalar<'_>) -> String {
+        let mut out = String::new();
+        PlainJson::new(&mut out).scalar(value).unwrap();
+        out
+    }
+
+    #[test]
+    fn scalars_are_exact() {
+        assert_eq!(plain(Scalar::Long(i64::MIN)), "-9223372036854775808");
+        assert_eq!(plain(Scalar::UnsignedLong(u64::MAX)), "18446744073709551615");
+        assert_eq!(plain(Scalar::Long(0)), "0");
+        assert_eq!(plain(Scalar::Float(0.1)), "0.1");
+        assert_eq!(plain(Scalar::Double(1e300)), "1e300");
+        assert_eq!(plain(Scalar::Float(f32::NEG_INFINITY)), r#""-Infinity""#);
+        assert_eq!(plain(Scalar::Bytes(&[255, 0])), r#""/wA=""#);
+        assert_eq!(plain(Scalar::Text("a\"\u{1b}é")), r#""a\"\u001Bé""#);
+    }
+
+    #[test]
+    fn a_value_without_end_fills_the_sink() {
+        let (mut out, text) = (String::new(), "x".repeat(1 << 20));
+        let mut sink = PlainJson::new(&mut out);
+        let taken = (0..100).take_while(|_| sink.scalar(Scalar::Number(&text)).is_ok()).count();
+        assert_eq!(taken, 63);
+    }
+}

@@ -1,0 +1,161 @@
+//! Protobuf: proto2 and proto3, as text or as a descriptor.
+//!
+//! ```text
+//! text or base64 ─ source ─▶ descriptor ─ link ─▶ descriptor with full names ┬ print, options ─▶ the stored text
+//!                                                                            └ types ─▶ decode, encode, compare, shape
+//! ```
+//!
+//! Only `source` calls protox, and only `link` builds anything with prost-reflect. Both libraries trust their input, so
+//! these two check it first. `wire` is the binary format, `known` has the messages with a JSON of their own, and
+//! `builtin` the files that need no reference.
+
+use std::{fmt, sync::Arc};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use prost::Message as _;
+
+use self::{
+    link::{Imports, Linked},
+    print::Style,
+    source::Source,
+    types::{MessageIn, Types},
+};
+use crate::{Direction, Invalid, Set, Shape, Sink, Undecodable, Unfit, change::Changes, json::Node};
+
+mod builtin;
+mod compare;
+mod decode;
+mod descriptor;
+mod encode;
+mod known;
+mod link;
+mod options;
+mod print;
+mod shape;
+mod source;
+#[cfg(test)]
+mod tests;
+mod types;
+mod wire;
+
+/// One file. It shares the files that it imports with all others that import them.
+pub(crate) struct Schema {
+    text: String,
+    normalized: String,
+    /// Encoded, which takes a fraction of the memory.
+    descriptor: Vec<u8>,
+    imports: Imports,
+    types: Types,
+}
+
+pub(crate) fn imports(text: &str) -> Result<Vec<String>, Invalid> {
+    let names: Set<_> = Source::read(text)?.file.imports.into_iter().filter(|name| !builtin::has(name)).collect();
+    Ok(names.into_iter().collect())
+}
+
+impl Schema {
+    pub(crate) fn parse(text: &str, references: &[(&str, &Arc<Self>)]) -> Result<Self, Invalid> {
+        let given = Linked::new(Source::read(text)?, references).or_else(|invalid| {
+            // Confluent's registry takes its own options without their import.
+            let mut source = Source::read(text)?;
+            source.file.imports.push(builtin::META.to_owned());
+            Linked::new(source, references).map_err(|_| invalid)
+        })?;
+        let printed = print::file(&given, Style::Stored);
+        if printed == text {
+            return Ok(Self::new(given, printed));
+        }
+        // A registry keeps only the printed text, so that is the schema. A descriptor can say more than a text can.
+        let unprintable = |why: &str| Invalid::new(format!("it cannot be written as a .proto file: {why}"));
+        let stored = Source::read(&printed).and_then(|source| Linked::new(source, references));
+        let stored = stored.map_err(|invalid| unprintable(&invalid.why))?;
+        if stored.file.outline() != given.file.outline() {
+            return Err(unprintable("its messages or fields would change"));
+        }
+        Ok(Self::new(stored, printed))
+    }
+
+    fn new(linked: Linked, text: String) -> Self {
+        Self {
+            text,
+            normalized: print::file(&linked, Style::Normalized),
+            descriptor: linked.file.encode_to_vec(),
+            types: Types::new(&linked.file, &linked.imports),
+            imports: linked.imports,
+        }
+    }
+
+    pub(crate) fn text(&self) -> &str {
+        &self.text
+    }
+
+    pub(crate) fn normalized(&self) -> String {
+        self.normalized.clone()
+    }
+
+    pub(crate) fn serialized(&self) -> String {
+        STANDARD.encode(&self.descriptor)
+    }
+
+    pub(crate) fn compare(&self, old: &Self, direction: Direction, changes: &mut Changes) {
+        compare::files(old, self, direction, changes);
+    }
+
+    pub(crate) fn message(&self, name: &str) -> Option<Vec<u32>> {
+        let (messages, full_name) = (&self.types.messages, name.strip_prefix('.').unwrap_or(name));
+        let message = messages.get(full_name).or_else(|| messages.get(&descriptor::join(&self.types.package, name)))?;
+        (!message.is_entry).then(|| message.indexes.clone())
+    }
+
+    pub(crate) fn name(&self, message: &[u32]) -> Option<String> {
+        self.at(message).map(|message| message.name.full.clone())
+    }
+
+    pub(crate) fn shape(&self, message: &[u32]) -> Option<Shape> {
+        self.at(message).map(shape::of)
+    }
+
+    pub(crate) fn decode(&self, message: &[u32], bytes: &[u8], sink: &mut dyn Sink) -> Result<(), Undecodable> {
+        decode::record(self.at(message).ok_or(Undecodable::NoMessage)?, bytes, sink)
+    }
+
+    pub(crate) fn encode(&self, message: &[u32], value: &Node, out: &mut Vec<u8>) -> Result<(), Unfit> {
+        encode::record(self.at(message).ok_or_else(|| Unfit::new("the schema has no such message"))?, value, out)
+    }
+
+    /// The message with the indexes of a record. The serializers of Python and Go count the hidden message behind each
+    /// map, and that of JavaScript does not. No record is such an entry, so an index that meets one is counted without.
+    fn at(&self, indexes: &[u32]) -> Option<MessageIn<'_>> {
+        let messages = &self.types.messages;
+        let find = |counts_entries: bool| {
+            let (mut level, mut found) = (&self.types.top, None);
+            for index in indexes {
+                let mut counted = level.iter().filter(|at| counts_entries || !messages[**at].is_entry);
+                let at = if counts_entries { level.get(*index as usize) } else { counted.nth(*index as usize) };
+                let message = found.insert(&messages[*at?]);
+                level = &message.nested;
+            }
+            found.filter(|message| !message.is_entry)
+        };
+        find(true).or_else(|| find(false)).map(|message| MessageIn { file: self, message })
+    }
+}
+
+/// Without the imports, which would repeat for each path that leads to them.
+impl fmt::Debug for Schema {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Schema").field(&self.text).finish()
+    }
+}
+
+/// A long chain of imports must not take a stack frame for each file.
+impl Drop for Schema {
+    fn drop(&mut self) {
+        let mut files: Vec<_> = self.imports.visible.drain(..).collect();
+        while let Some((_, file)) = files.pop() {
+            if let Some(mut file) = Arc::into_inner(file) {
+                files.extend(file.imports.visible.drain(..));
+            }
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Options and other constants, from their binary form to their text.
+
+use std::fmt::{self, Write as _};
+
+use prost_reflect::{DescriptorPool, Kind, MessageDescriptor};
+
+use super::{
+    descriptor::{Label, Options, Type},
+    wire::{self, Value, Wire},
+};
+use crate::Scalar;
+
+/// A field or extension that is set.
+pub(super) struct Setting {
+    /// The full name, if it is an extension.
+    pub(super) name: String,
+    pub(super) is_extension: bool,
+    is_list: bool,
+    /// Each may have several lines.
+    pub(super) values: Vec<String>,
+}
+
+/// The message of the options of a `Field`, an `Enum` and so on.
+fn message_of(pool: &DescriptorPool, of: &str) -> Option<MessageDescriptor> {
+    let name = format!("google.protobuf.{of}Options");
+    pool.get_message_by_name(&name).or_else(|| DescriptorPool::global().get_message_by_name(&name))
+}
+
+/// A field or extension without values, and its type.
+fn declared(message: &MessageDescriptor, number: u32) -> Option<(Setting, Type, Kind)> {
+    let (name, is_extension, proto, kind) = match message.get_field(number) {
+        Some(field) => (field.name().to_owned(), false, field.field_descriptor_proto().clone(), field.kind()),
+        None => {
+            let field = message.get_extension(number)?;
+            (field.full_name().to_owned(), true, field.field_descriptor_proto().clone(), field.kind())
+        }
+    };
+    let name = match &kind {
+        Kind::Message(group) if proto.r#type() == Type::Group && !is_extension => group.name().to_owned(),
+        _ => name,
+    };
+    let is_list = proto.label() == Label::Repeated;
+    Some((Setting { name, is_extension, is_list, values: Vec::new() }, proto.r#type(), kind))
+}
+
+/// Gives linked options one order, and removes those that no import declares: a text has no way to write them.
+pub(super) fn tidy(pool: &DescriptorPool, of: &str, options: &mut Options) {
+    let tidied = options.take().and_then(|bytes| Some(in_order(&message_of(pool, of)?, &bytes)));
+    *options = tidied.filter(|bytes| !bytes.is_empty());
+}
+
+/// The linker writes the entries of a map in a random order.
+fn in_order(message: &MessageDescriptor, bytes: &[u8]) -> Vec<u8> {
+    let mut fields = Vec::new();
+    for (number, wire, value) in wire::fields(bytes) {
+        let Some((_, _, kind)) = declared(message, number) else { continue };
+        let inner = kind.as_message();
+        let key = inner.filter(|inner| inner.is_map_entry()).and_then(|_| wire::find(value.bytes, 1));
+        let bytes = inner.map_or_else(|| value.bytes.to_vec(), |inner| in_order(inner, value.bytes));
+        fields.push(((number, key), wire, value.bits, bytes));
+    }
+    fields.sort_by_key(|field| field.0);
+    let mut out = Vec::new();
+    for ((number, _), wire, bits, bytes) in &fields {
+        wire::write_field(*number, *wire, Value { bits: *bits, bytes }, &mut out);
+    }
+    out
+}
+
+pub(super) fn read(pool: &DescriptorPool, of: &str, options: &Options) -> Vec<Setting> {
+    options.as_ref().and_then(|bytes| Some(settings(&message_of(pool, of)?, bytes))).unwrap_or_default()
+}
+
+fn settings(message: &MessageDescriptor, bytes: &[u8]) -> Vec<Setting> {
+    let fields: Vec<_> = wire::fields(bytes).collect();
+    let settings = fields.chunk_by(|a, b| a.0 == b.0).filter_map(|run| {
+        let (mut setting, of, kind) = declared(message, run[0].0)?;
+        for &(_, wire, mut value) in run {
+            if wire == Wire::of(of) {
+                setting.values.push(constant(of, &kind, value));
+                continue;
+            }
+            while let Ok(item) = wire::read_value(Wire::of(of), &mut value.bytes) {
+                setting.values.push(constant(of, &kind, item));
+            }
+        }
+        Some(setting)
+    });
+    settings.collect()
+}
+
+fn constant(of: Type, kind: &Kind, value: Value<'_>) -> String {
+    if let Kind::Message(message) = kind {
+        let members =
+            settings(message, value.bytes).into_iter().map(|Setting { name, is_extension, is_list, values }| {
+                let value = if is_list { block('[', &values, ']') } else { values.concat() };
+                if is_extension { format!("[{name}]: {value}") } else { format!("{name}: {value}") }
+            });
+        return block('{', &members.collect::<Vec<_>>(), '}');
+    }
+    if let Some(symbol) = kind.as_enum().and_then(|symbols| symbols.get_value(value.bits as i32)) {
+        return symbol.name().to_owned();
+    }
+    match value.scalar(of) {
+        Ok(Scalar::Float(number)) => float(number),
+        Ok(Scalar::Double(number)) => float(number),
+        Ok(Scalar::Text(text)) => quoted(text),
+        Ok(Scalar::Bytes(_)) | Err(_) => format!("\"{}\"", escaped(value.bytes)),
+        Ok(other) => {
+            let mut text = String::new();
+            other.write(&mut text);
+            text
+        }
+    }
+}
+
+/// One item on each line.
+pub(super) fn block(open: char, items: &[String], close: char) -> String {
+    if items.is_empty() {
+        return format!("{open}{close}");
+    }
+    format!("{open}\n  {}\n{close}", items.join(",\n").replace('\n', "\n  "))
+}
+
+pub(super) fn float(number: impl fmt::Debug) -> String {
+    let text = format!("{number:?}").to_ascii_lowercase();
+    text.strip_suffix(".0").filter(|whole| *whole != "-0").unwrap_or(&text).to_owned()
+}
+
+/// As protoc does it. An octal escape has three digits at most, whereas a hexadecimal one may swallow what follows.
+pub(super) fn escaped(bytes: &[u8]) -> String {
+    let mut out = String::new();
+    for byte in bytes {
+        match byte {
+            b' '..=b'~' | b'\n' | b'\r' | b'\t' => out.extend(byte.escape_ascii().map(char::from)),
+            _ => _ = write!(out, "\\{byte:03o}"),
+        }
+    }
+    out
+}
+
+pub(super) fn quoted(text: &str) -> String {
+    let mut out = String::from('"');
+    for letter in text.chars() {
+        if letter.is_ascii_control() || matches!(letter, '"' | '\\') {
+            out.push_str(&escaped(&[letter as u8]));
+        } else {
+            out.push(letter);
+        }
+    }
+    out + "\""
+}

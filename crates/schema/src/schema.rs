@@ -1,0 +1,220 @@
+//! A parsed schema of any format.
+
+use std::{fmt, sync::Arc};
+
+use crate::{
+    Change, Direction, Invalid, PlainJson, Policy, Shape, Sink, Undecodable, Unfit, avro, change::Changes, json::Node,
+    json_schema, protobuf,
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Format {
+    Avro,
+    Json,
+    Protobuf,
+}
+
+impl Format {
+    pub const ALL: [Self; 3] = [Self::Avro, Self::Json, Self::Protobuf];
+
+    /// The `schemaType` of the registry's API.
+    #[must_use]
+    pub fn key(self) -> &'static str {
+        match self {
+            Self::Avro => "AVRO",
+            Self::Json => "JSON",
+            Self::Protobuf => "PROTOBUF",
+        }
+    }
+
+    #[must_use]
+    pub fn of_key(key: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|format| format.key() == key)
+    }
+
+    /// The names of the references that a text needs, each once: types of Avro that it uses and does not define, the
+    /// documents of `$ref`, and imports that are not built in.
+    ///
+    /// # Errors
+    /// The text has the wrong syntax.
+    pub fn imports(self, text: &str) -> Result<Vec<String>, Invalid> {
+        match self {
+            Self::Avro => avro::imports(text),
+            Self::Json => json_schema::imports(text),
+            Self::Protobuf => protobuf::imports(text),
+        }
+    }
+}
+
+impl fmt::Display for Format {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Avro => "Avro",
+            Self::Json => "JSON Schema",
+            Self::Protobuf => "Protobuf",
+        })
+    }
+}
+
+/// A schema with all that it refers to. Clones share it.
+///
+/// `message` is the path to a message of Protobuf, as in [`framing`](crate::framing). The other formats ignore it.
+#[derive(Clone, Debug)]
+pub struct Schema(Parsed);
+
+#[derive(Clone, Debug)]
+enum Parsed {
+    Avro(Arc<avro::Schema>),
+    Json(Arc<json_schema::Schema>),
+    Protobuf(Arc<protobuf::Schema>),
+}
+
+macro_rules! of_any_format {
+    ($self:ident, $schema:ident => $then:expr) => {
+        match &$self.0 {
+            Parsed::Avro($schema) => $then,
+            Parsed::Json($schema) => $then,
+            Parsed::Protobuf($schema) => $then,
+        }
+    };
+}
+
+impl Schema {
+    /// Parses a text. `references` are those that it names itself; each brings its own. Protobuf may also be a
+    /// `FileDescriptorProto` in base64.
+    ///
+    /// # Errors
+    /// The text is not a schema of this format, or lacks a reference.
+    pub fn parse(format: Format, text: &str, references: &[(&str, &Self)]) -> Result<Self, Invalid> {
+        macro_rules! parse {
+            ($variant:ident, $module:ident) => {{
+                let alike = references.iter().map(|(name, schema)| match &schema.0 {
+                    Parsed::$variant(parsed) => Ok((*name, parsed)),
+                    _ => Err(Invalid::new(format!("the reference {name} is {}, not {format}", schema.format()))),
+                });
+                Parsed::$variant(Arc::new($module::Schema::parse(text, &alike.collect::<Result<Vec<_>, _>>()?)?))
+            }};
+        }
+        Ok(Self(match format {
+            Format::Avro => parse!(Avro, avro),
+            Format::Json => parse!(Json, json_schema),
+            Format::Protobuf => parse!(Protobuf, protobuf),
+        }))
+    }
+
+    #[must_use]
+    pub fn format(&self) -> Format {
+        match self.0 {
+            Parsed::Avro(_) => Format::Avro,
+            Parsed::Json(_) => Format::Json,
+            Parsed::Protobuf(_) => Format::Protobuf,
+        }
+    }
+
+    /// The text that a registry stores. It parses to the same schema, and prints the same again.
+    #[must_use]
+    pub fn text(&self) -> &str {
+        of_any_format!(self, schema => schema.text())
+    }
+
+    /// The same for `normalize`: without the order of JSON keys, imports and options, and with names written in one way.
+    #[must_use]
+    pub fn normalized(&self) -> String {
+        of_any_format!(self, schema => schema.normalized())
+    }
+
+    /// The text for people.
+    #[must_use]
+    pub fn indented(&self) -> String {
+        match &self.0 {
+            Parsed::Protobuf(schema) => schema.text().to_owned(),
+            _ => Node::parse(self.text()).map_or_else(|_| self.text().to_owned(), |node| node.indented()),
+        }
+    }
+
+    /// For Protobuf, the `FileDescriptorProto` in base64.
+    #[must_use]
+    pub fn serialized(&self) -> Option<String> {
+        if let Parsed::Protobuf(schema) = &self.0 { Some(schema.serialized()) } else { None }
+    }
+
+    /// How it differs from an older version; what breaks a reader comes first. The list is bounded, and has a change
+    /// that breaks if there is any.
+    #[must_use]
+    pub fn changes_since(&self, old: &Self, direction: Direction, policy: Policy) -> Vec<Change> {
+        let mut changes = Changes::default();
+        match (&self.0, &old.0) {
+            (Parsed::Avro(new), Parsed::Avro(old)) => new.compare(old, direction, &mut changes),
+            (Parsed::Json(new), Parsed::Json(old)) => new.compare(old, direction, policy, &mut changes),
+            (Parsed::Protobuf(new), Parsed::Protobuf(old)) => new.compare(old, direction, &mut changes),
+            _ => changes.add(Change {
+                path: String::new(),
+                kind: "SCHEMA_TYPE_CHANGED",
+                what: format!("The format was {}, and is now {}", old.format(), self.format()),
+                helps: Some("Keep the format, or use another subject".to_owned()),
+            }),
+        }
+        changes.finish()
+    }
+
+    /// The indexes of the message with this name, with or without its package.
+    #[must_use]
+    pub fn message(&self, name: &str) -> Option<Vec<u32>> {
+        if let Parsed::Protobuf(schema) = &self.0 { schema.message(name) } else { None }
+    }
+
+    /// The name that serializers put into a subject: the full name of the type or message, or the `title`.
+    #[must_use]
+    pub fn name(&self, message: &[u32]) -> Option<String> {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.name(),
+            Parsed::Json(schema) => schema.name(),
+            Parsed::Protobuf(schema) => schema.name(message),
+        }
+    }
+
+    /// What [`Self::decode`] passes on; `None` if there is no such message.
+    #[must_use]
+    pub fn shape(&self, message: &[u32]) -> Option<Shape> {
+        match &self.0 {
+            Parsed::Avro(schema) => Some(schema.shape()),
+            Parsed::Json(schema) => Some(schema.shape()),
+            Parsed::Protobuf(schema) => schema.shape(message),
+        }
+    }
+
+    /// Passes a record that was written with this schema to a sink. `bytes` begin after the id and the indexes.
+    ///
+    /// # Errors
+    /// They are not exactly one value, or that is too large.
+    pub fn decode(&self, message: &[u32], bytes: &[u8], sink: &mut dyn Sink) -> Result<(), Undecodable> {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.decode(bytes, sink),
+            Parsed::Json(_) => crate::json::decode(bytes, sink),
+            Parsed::Protobuf(schema) => schema.decode(message, bytes, sink),
+        }
+    }
+
+    /// Appends a record as plain JSON, or nothing.
+    ///
+    /// # Errors
+    /// As [`Self::decode`].
+    pub fn decode_to_json(&self, message: &[u32], bytes: &[u8], out: &mut String) -> Result<(), Undecodable> {
+        let length = out.len();
+        self.decode(message, bytes, &mut PlainJson::new(out)).inspect_err(|_| out.truncate(length))
+    }
+
+    /// Appends the record for plain JSON, or nothing. Avro and Protobuf also take their own JSON.
+    ///
+    /// # Errors
+    /// It is not JSON, or does not fit the schema.
+    pub fn encode(&self, message: &[u32], json: &str, out: &mut Vec<u8>) -> Result<(), Unfit> {
+        let (value, length) = (Node::parse(json)?, out.len());
+        let encoded = match &self.0 {
+            Parsed::Avro(schema) => schema.encode(&value, out),
+            Parsed::Json(schema) => schema.encode(&value, out),
+            Parsed::Protobuf(schema) => schema.encode(message, &value, out),
+        };
+        encoded.inspect_err(|_| out.truncate(length))
+    }
+}
