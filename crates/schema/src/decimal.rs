@@ -81,7 +81,8 @@ impl Decimal {
         })
     }
 
-    /// The fewest bytes that hold it at this scale. `None` if it would be rounded, or have more than `precision` digits.
+    /// The fewest bytes that hold it at this scale. `None` if it would be rounded, or have more than `precision`
+    /// digits.
     pub(crate) fn unscaled(&self, scale: u32, precision: usize) -> Option<Vec<u8>> {
         if self.digits.is_empty() {
             return Some(vec![0]);

@@ -117,7 +117,8 @@ impl Schema {
         of_any_format!(self, schema => schema.text())
     }
 
-    /// The same for `normalize`: without the order of JSON keys, imports and options, and with names written in one way.
+    /// The same for `normalize`: without the order of JSON keys, imports and options, and with names written in one
+    /// way.
     #[must_use]
     pub fn normalized(&self) -> String {
         of_any_format!(self, schema => schema.normalized())

@@ -41,6 +41,7 @@ mod flawed_logs;
 pub mod host;
 pub mod listener;
 mod meta_file;
+mod obstacles;
 mod output;
 pub mod peers;
 pub mod pool;

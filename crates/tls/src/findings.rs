@@ -120,6 +120,8 @@ pub struct Findings {
     pub age_ms: u64,
     /// The directories in use whose `meta.properties` is gone.
     pub lost_dirs: Vec<String>,
+    /// A file of its directories or its metadata log that it could not open, and why.
+    pub obstacle: Option<String>,
     /// The directories whose disks have more space than their free inodes let it use, with the number of these.
     pub few_inodes: Vec<(String, u64)>,
     pub failures: Vec<Failure>,
@@ -144,6 +146,7 @@ impl Findings {
     fn add(&mut self, field: &str) -> Option<()> {
         match field.split_once(' ')? {
             ("lost", dir) => self.lost_dirs.push(dir.to_owned()),
+            ("obstacle", text) => self.obstacle = Some(text.to_owned()),
             ("inodes", rest) => {
                 let (count, dir) = rest.split_once(' ')?;
                 self.few_inodes.push((dir.to_owned(), count.parse().ok()?));
@@ -193,6 +196,9 @@ impl fmt::Display for Findings {
         write!(f, "{TAG}\t{}\t{}", self.node, self.age_ms)?;
         for dir in &self.lost_dirs {
             write!(f, "\tlost {}", plain(dir))?;
+        }
+        if let Some(obstacle) = &self.obstacle {
+            write!(f, "\tobstacle {}", plain(obstacle))?;
         }
         for (dir, count) in &self.few_inodes {
             write!(f, "\tinodes {count} {}", plain(dir))?;

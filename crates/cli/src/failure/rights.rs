@@ -90,6 +90,9 @@ fn needed<'a>(error: &Error, attempt: &'a Attempt) -> Vec<Right<'a>> {
     let sight = || vec![on("read", "topic", &topics), on("describe", "transactional-id", &[])];
     let parts = match attempt.command.as_str() {
         "produce" => vec![client("produce", "--transactional-id", attempt.value("transactional_id"))],
+        "group reset-offsets" if let Some(source) = attempt.value("to_group") => {
+            vec![client("consume", "--group", attempt.value("group")), on("describe", "group", &[source])]
+        }
         "consume" | "group reset-offsets" => vec![client("consume", "--group", attempt.value("group"))],
         // The others of a batch have been done.
         "topic create" => vec![on("create", "topic", &named(attempt.topics(), error.as_ref()))],

@@ -24,6 +24,7 @@ use super::{
     dns::Resolver,
     flawed_logs::FlawedLogs,
     meta_file::MetaFile,
+    obstacles,
     peers::{Failures, Link},
 };
 use crate::runtime::Clock;
@@ -48,6 +49,8 @@ struct Seen {
     dir: PathBuf,
     meta: MetaFile,
     few_inodes: Option<u64>,
+    /// What cannot be opened there, and why.
+    obstacle: Option<String>,
 }
 
 impl Seen {
@@ -58,7 +61,8 @@ impl Seen {
             let bytes = stat.f_bavail.saturating_mul(stat.f_frsize);
             (is_few && stat.f_favail * BYTES_PER_INODE < bytes).then_some(stat.f_favail)
         });
-        Self { dir, meta, few_inodes }
+        let obstacle = obstacles::of_dir(&dir).map(|(path, error)| format!("{}: {error}", path.display()));
+        Self { dir, meta, few_inodes, obstacle }
     }
 }
 
@@ -119,6 +123,7 @@ impl Watch {
             node: self.node.config.node_id,
             age_ms: u64::try_from(now.since(*began).as_millis()).unwrap_or(u64::MAX),
             lost_dirs: seen.iter().filter(|one| one.meta.is_gone()).map(name).collect(),
+            obstacle: seen.iter().find_map(|one| one.obstacle.clone().filter(|_| !one.meta.is_gone())),
             few_inodes: seen.iter().filter_map(|one| Some((name(one), one.few_inodes?))).collect(),
             flawed_logs: self.logs.found.clone(),
             more_flawed_logs: 0,
@@ -213,6 +218,11 @@ impl Watch {
         };
         let Ok(mut seen) = ended else { return };
         seen.retain(|one| one.meta != MetaFile::Unseen);
+        for obstacle in seen.iter().filter_map(|one| one.obstacle.as_ref()) {
+            if self.looked.0.iter().all(|old| old.obstacle.as_ref() != Some(obstacle)) {
+                tracing::error!(obstacle, "a file of a log directory cannot be used");
+            }
+        }
         self.looked = (seen, began);
     }
 }

@@ -2,20 +2,13 @@
 //!
 //! Such a replica stays in sync, because it has the newest records. So the metadata do not show it.
 
-use std::{
-    collections::BTreeSet,
-    fs,
-    io::{self, ErrorKind},
-    path::{Path, PathBuf},
-};
+use std::collections::BTreeSet;
 
 use broker::{node::Node, replicas::partition::Partition};
 use protocol::types::{Monotonic, OffsetRange};
-use rustix::{
-    fs::{Access, access},
-    io::Errno,
-};
 use tls::findings::{Flaw, FlawedLog};
+
+use super::obstacles::{Obstacle, of_log};
 
 /// The shortest pause between two looks, what each partition adds to it, and how many segments add 1 ms.
 const PAUSE_MS: u64 = 1000;
@@ -76,9 +69,6 @@ fn is_recent(flaw: Flaw) -> bool {
     matches!(flaw, Flaw::Deleted { .. } | Flaw::Missing { is_skipped: false, .. } | Flaw::Unusable)
 }
 
-/// What cannot be opened, and why.
-type Obstacle = (PathBuf, io::Error);
-
 /// Also counts the `segments`, and notes the obstacle of an unusable log.
 fn flaw(partition: &Partition, segments: &mut u64, obstacles: &mut Vec<(FlawedLog, Obstacle)>) -> Option<FlawedLog> {
     let dir = partition.dir().filter(|dir| partition.is_open() && !dir.is_offline())?;
@@ -93,7 +83,7 @@ fn flaw(partition: &Partition, segments: &mut u64, obstacles: &mut Vec<(FlawedLo
     let log = |flaw| FlawedLog { topic: topic.to_owned(), partition: index, flaw };
     // The log first: it may get a new segment in between.
     let known = partition.segments().filter(|_| partition.size() > 0).unwrap_or_default();
-    let (bases, obstacle) = list(&dir.log_dir.path().join(format!("{topic}-{index}")));
+    let (bases, obstacle) = of_log(&dir.log_dir.path().join(format!("{topic}-{index}")));
     *segments += known.len() as u64;
     let unusable = || {
         obstacles.push((log(Flaw::Unusable), obstacle?));
@@ -116,34 +106,4 @@ fn deleted(partition: &Partition, segments: &[OffsetRange], bases: &BTreeSet<i64
     }
     let (first, end) = (gone().next()?.start, gone().next_back()?.end);
     Some(Flaw::Missing { first: first.0, end: end.0, is_skipped: false, is_copied: end <= partition.copied() })
-}
-
-/// The base offsets of the segments in a directory, unless it cannot be listed, and the first thing in it that cannot be
-/// opened. A log opens its files for writing, also to read them.
-fn list(dir: &Path) -> (Option<BTreeSet<i64>>, Option<Obstacle>) {
-    // Retention may have deleted a file just now, and a shortage of the process passes.
-    let obstacle = |path: &Path, error: io::Error| {
-        let passes = [Errno::NOENT, Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::INTR].map(Some);
-        (!passes.contains(&Errno::from_io_error(&error))).then(|| (path.to_owned(), error))
-    };
-    let check =
-        |path: &Path, more| obstacle(path, access(path, Access::READ_OK | Access::WRITE_OK | more).err()?.into());
-    let mut first = check(dir, Access::EXEC_OK);
-    let files = match fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return (Some(BTreeSet::new()), None),
-        Err(error) => return (None, obstacle(dir, error)),
-        Ok(files) => files,
-    };
-    let mut bases = BTreeSet::new();
-    for file in files {
-        let name = file.file_name();
-        let Some((base, ending)) = name.to_str().and_then(|name| name.split_once('.')) else { continue };
-        let (Ok(base), "log" | "index" | "timeindex") = (base.parse::<i64>(), ending) else { continue };
-        first = first.or_else(|| match file.file_type().is_ok_and(|kind| kind.is_dir()) {
-            true => Some((file.path(), ErrorKind::IsADirectory.into())),
-            false => check(&file.path(), Access::empty()),
-        });
-        bases.extend((ending == "log").then_some(base));
-    }
-    (Some(bases), first)
 }

@@ -108,6 +108,20 @@ fn problem(snapshot: &ClusterSnapshot, step: Step, failures: &[(BrokerId, &Failu
     Problem { severity: Severity::AtRisk, kind: Kind::ConnectionsFail, what, why, helps: say![helps], since: None }
 }
 
+/// A problem for each node that could not open one of its own files.
+pub(super) fn of_obstacles(snapshot: &ClusterSnapshot) -> impl Iterator<Item = Problem> {
+    snapshot.brokers.findings.iter().filter_map(|(id, found)| {
+        let mut what = Sentence(nodes(snapshot, &[*id]));
+        what.0.push(" cannot use one of its files, and may stop once it needs it".into());
+        let why = say!["it cannot open ", Part::Name(found.obstacle.clone()?)];
+        let helps = say![
+            "remove the cause, such as a wrong owner: the node's user has to read and write all in its directories. No \
+             restart is needed, unless the disk has failed"
+        ];
+        Some(Problem { severity: Severity::AtRisk, kind: Kind::DiskFailed, what, why, helps, since: None })
+    })
+}
+
 /// A problem for each node with a directory that was deleted or moved, and has not failed yet.
 pub(super) fn of_dirs(snapshot: &ClusterSnapshot) -> impl Iterator<Item = Problem> {
     snapshot.brokers.findings.iter().filter(|(_, found)| !found.lost_dirs.is_empty()).map(|(id, found)| {

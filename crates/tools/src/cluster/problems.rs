@@ -137,6 +137,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     all.extend(shared_addresses(snapshot));
     all.extend(findings::of_connections(snapshot));
     all.extend(findings::of_dirs(snapshot));
+    all.extend(findings::of_obstacles(snapshot));
     all.extend(flawed_logs::problems(snapshot));
     let mut reported = SortedSet::new();
     let (full, others) = causes(&snapshot.unhealthy).into_iter().partition::<Vec<_>, _>(|one| one.why == Why::DiskFull);

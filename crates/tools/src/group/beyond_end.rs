@@ -36,7 +36,7 @@ impl BeyondEnd {
     #[must_use]
     pub fn effect(&self) -> &'static str {
         match self.diverged {
-            Some(_) => "it has read no record from that offset on; those that producers have sent again are read twice",
+            Some(_) => "it has read none of today's records from there on; those that were sent again are read twice",
             None => "it is not known where the loss began, so the group starts over, and may read records twice",
         }
     }

@@ -136,6 +136,19 @@ fn with_records(options: &str) -> Site {
 }
 
 #[test]
+fn a_node_that_cannot_use_its_metadata_log_says_so_before_it_needs_it() {
+    let site = with_records("1:2 -c min.insync.replicas=1");
+    let obstacle = site.path(2, "data/__cluster_metadata-0/00000000000000900000.log");
+    fs::create_dir_all(&obstacle).unwrap();
+    site.until(|| site.describe().filter(|found| found.to_string().contains(obstacle.to_str().unwrap())));
+    site.problem("disk_failed", "No restart is needed");
+    assert!(!site.run("cluster can-stop 1", "").status.success());
+    fs::remove_dir(&obstacle).unwrap();
+    site.recovers_from("disk_failed");
+    site.ok("cluster can-stop 1 --wait");
+}
+
+#[test]
 fn a_node_that_cannot_open_a_segment_does_not_count_until_it_can() {
     let site = with_records("1:2 -c internal.segment.bytes=1 -c min.insync.replicas=1");
     site.ok("cluster can-stop 1 --wait");

@@ -82,7 +82,8 @@ pub(super) fn with_lost_dirs(handshakes: &Handshakes) -> SortedSet<BrokerId> {
 pub(super) fn lost_dir(handshakes: &Handshakes, id: BrokerId) -> Option<String> {
     let found = handshakes.findings.get(&id)?;
     let gone = found.lost_dirs.first().map(|dir| format!("directory {dir} is gone, or has lost its meta.properties"));
-    gone.or_else(|| {
+    let own = || found.obstacle.as_ref().map(|obstacle| format!("files cannot be opened: {obstacle}"));
+    gone.or_else(own).or_else(|| {
         let log = found.flawed_logs.iter().find(|log| log.flaw == tls::findings::Flaw::Unusable)?;
         Some(format!("files of {}-{} cannot be opened", log.topic, log.partition))
     })
