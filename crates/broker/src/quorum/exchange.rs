@@ -326,7 +326,8 @@ impl Quorum {
 
     /// Reads a part of a snapshot. Also returns the size of the whole.
     fn read_part(&self, id: SnapshotId, position: u64) -> Result<(u64, Vec<u8>), DiskError> {
-        let file = self.disk.open(&self.dir.join(id.file_name()), Open::Existing)?;
+        // Apache Kafka makes its snapshots read-only.
+        let file = self.disk.open(&self.dir.join(id.file_name()), Open::ReadOnly)?;
         let size = file.size()?;
         let mut bytes = vec![0; size.saturating_sub(position).min(ANSWER_BYTES.into()) as usize];
         read_exact(&*file, position, &mut bytes)?;

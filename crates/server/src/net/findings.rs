@@ -123,7 +123,7 @@ impl Watch {
             node: self.node.config.node_id,
             age_ms: u64::try_from(now.since(*began).as_millis()).unwrap_or(u64::MAX),
             lost_dirs: seen.iter().filter(|one| one.meta.is_gone()).map(name).collect(),
-            obstacle: seen.iter().find_map(|one| one.obstacle.clone().filter(|_| !one.meta.is_gone())),
+            obstacle: seen.iter().find_map(|one| one.obstacle.clone()),
             few_inodes: seen.iter().filter_map(|one| Some((name(one), one.few_inodes?))).collect(),
             flawed_logs: self.logs.found.clone(),
             more_flawed_logs: 0,

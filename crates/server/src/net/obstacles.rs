@@ -13,6 +13,24 @@ use rustix::{
     io::Errno,
 };
 
+/// The files that a node opens for writing, also to read them. People keep others beside them.
+const OF_A_SEGMENT: [&str; 5] = ["log", "index", "timeindex", "txnindex", "snapshot"];
+const CHANGED_IN_A_DIR: [&str; 5] =
+    [".lock", "milena.manifest", "milena.journal.0", "milena.journal.1", "milena.reserve"];
+
+/// Those that it reads, and replaces by a rename.
+const OF_A_LOG: [&str; 5] =
+    ["partition.metadata", "leader-epoch-checkpoint", "quorum-state", "milena.producers", "milena.quarantine"];
+const OF_A_DIR: [&str; 7] = [
+    "meta.properties",
+    "recovery-point-offset-checkpoint",
+    "replication-offset-checkpoint",
+    "log-start-offset-checkpoint",
+    "cleaner-offset-checkpoint",
+    "milena.log-starts",
+    "milena.recovery-points",
+];
+
 /// What cannot be opened, and why.
 pub(super) type Obstacle = (PathBuf, io::Error);
 
@@ -22,7 +40,10 @@ fn obstacle(path: &Path, error: io::Error) -> Option<Obstacle> {
     (!passes.contains(&Errno::from_io_error(&error))).then(|| (path.to_owned(), error))
 }
 
-/// A node opens its files for writing, also to read them.
+fn readable(path: &Path) -> Option<Obstacle> {
+    obstacle(path, access(path, Access::READ_OK).err()?.into())
+}
+
 fn of_path(path: &Path, more: Access) -> Option<Obstacle> {
     obstacle(path, access(path, Access::READ_OK | Access::WRITE_OK | more).err()?.into())
 }
@@ -49,41 +70,24 @@ pub(super) fn of_log(dir: &Path) -> (Option<BTreeSet<i64>>, Option<Obstacle>) {
     for file in files {
         let name = file.file_name();
         let name = name.to_str().unwrap_or_default();
-        let numbered = name.split_once('.').and_then(|(base, ending)| Some((base.parse::<i64>().ok()?, ending)));
-        if numbered.is_some() || name.starts_with("milena.") || OF_A_LOG.contains(&name) {
-            first = first.or_else(|| of_file(&file));
-        }
+        let numbered = name.split_once('.').filter(|(base, ending)| base.len() == 20 && OF_A_SEGMENT.contains(ending));
+        let numbered = numbered.and_then(|(base, ending)| Some((base.parse::<i64>().ok()?, ending)));
+        // Apache Kafka makes the snapshots of its metadata read-only.
+        let is_snapshot = name.strip_suffix(".checkpoint").is_some_and(|id| id.len() == 31);
+        first = first.or_else(|| match () {
+            () if numbered.is_some() => of_file(&file),
+            () if is_snapshot || OF_A_LOG.contains(&name) => readable(&file.path()),
+            () => None,
+        });
         bases.extend(numbered.filter(|(_, ending)| *ending == "log").map(|(base, _)| base));
     }
     (Some(bases), first)
 }
 
-/// The files beside a log's segments, and beside the logs of a directory. People keep others there, too.
-const OF_A_LOG: [&str; 3] = ["partition.metadata", "leader-epoch-checkpoint", "quorum-state"];
-const OF_A_DIR: [&str; 10] = [
-    ".lock",
-    "recovery-point-offset-checkpoint",
-    "replication-offset-checkpoint",
-    "log-start-offset-checkpoint",
-    "cleaner-offset-checkpoint",
-    "milena.manifest",
-    "milena.journal",
-    "milena.log-starts",
-    "milena.recovery-points",
-    "milena.reserve",
-];
-
 /// The first obstacle in a log directory, without its partitions but with the metadata log.
 pub(super) fn of_dir(dir: &Path) -> Option<Obstacle> {
-    let readable = |path: PathBuf| obstacle(&path, access(&path, Access::READ_OK).err()?.into());
-    let metadata = dir.join("__cluster_metadata-0");
-    let snapshots = || {
-        let all = list(&metadata).ok()?.into_iter().map(|file| file.path());
-        all.filter(|path| path.extension().is_some_and(|ending| ending == "checkpoint")).find_map(readable)
-    };
     of_path(dir, Access::EXEC_OK)
-        .or_else(|| readable(dir.join("meta.properties")))
-        .or_else(|| OF_A_DIR.iter().find_map(|name| of_path(&dir.join(name), Access::empty())))
-        .or_else(|| of_log(&metadata).1)
-        .or_else(snapshots)
+        .or_else(|| OF_A_DIR.iter().find_map(|name| readable(&dir.join(name))))
+        .or_else(|| CHANGED_IN_A_DIR.iter().find_map(|name| of_path(&dir.join(name), Access::empty())))
+        .or_else(|| of_log(&dir.join("__cluster_metadata-0")).1)
 }

@@ -115,7 +115,7 @@ pub(super) fn of_obstacles(snapshot: &ClusterSnapshot) -> impl Iterator<Item = P
         what.0.push(" cannot use one of its files, and may stop once it needs it".into());
         let why = say!["it cannot open ", Part::Name(found.obstacle.clone()?)];
         let helps = say![
-            "remove the cause, such as a wrong owner: the node's user has to read and write all in its directories. No \
+            "remove the cause, such as a wrong owner, or a directory in the place of a file. No \
              restart is needed, unless the disk has failed"
         ];
         Some(Problem { severity: Severity::AtRisk, kind: Kind::DiskFailed, what, why, helps, since: None })

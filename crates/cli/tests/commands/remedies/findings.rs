@@ -143,7 +143,7 @@ fn a_node_that_cannot_use_its_metadata_log_says_so_before_it_needs_it() {
     site.until(|| site.describe().filter(|found| found.to_string().contains(obstacle.to_str().unwrap())));
     site.problem("disk_failed", "No restart is needed");
     assert!(!site.run("cluster can-stop 1", "").status.success());
-    fs::remove_dir(&obstacle).unwrap();
+    fs::rename(&obstacle, obstacle.with_extension("log.bak")).unwrap();
     site.recovers_from("disk_failed");
     site.ok("cluster can-stop 1 --wait");
 }
