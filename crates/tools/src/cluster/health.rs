@@ -243,7 +243,7 @@ pub(super) fn reason(why: Why, ids: &[BrokerId], lag: Option<&Lag>) -> Sentence 
     match why {
         Why::Down => say![brokers, is, " down"],
         Why::Unreachable => say![brokers, " cannot be reached from here"],
-        Why::DiskFailed => say![disks, brokers, " failed"],
+        Why::DiskFailed => say![disks, brokers, " failed, or may not be used"],
         Why::DiskUnusable => say![disks, brokers, is, " full or", if one { " has" } else { " have" }, " failed"],
         Why::LogOffline => say![brokers, " cannot open the log"],
         Why::LogMissing => say![brokers, " cannot find the log in any log directory"],

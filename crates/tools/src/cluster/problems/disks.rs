@@ -38,11 +38,19 @@ pub(super) fn mend(snapshot: &ClusterSnapshot, brokers: Vec<BrokerId>) -> Senten
     // A partition that also lacks a broker that is down belongs to the problem of that broker.
     let offline = snapshot.unhealthy.iter().filter(|one| one.health.state == State::Offline);
     let mut missing = offline.flat_map(|one| &one.health.missing);
+    // Kafka's protocol has one error for all that takes a directory offline.
+    let mut helps = say![
+        "look for \"log directory\" in the server log. If only a right is missing, give it, and restart the broker. \
+         The rest is for a broken disk"
+    ];
     if missing.any(|(id, why)| *why == Why::DiskFailed && brokers.contains(id)) || snapshot.may_lack_topics() {
-        return say!["repair the disk, and restart ", brokers, ": it may have records that no other broker has"];
+        helps.add(say!["repair the disk, and restart ", brokers, ": it may have records that no other broker has"]);
+        return helps;
     }
     let first = verb(&brokers, "stop ", "one at a time, stop each of ");
-    say![first, brokers, ", replace the disk, and start it again. It prints the command that formats the new disk"]
+    let rest = ", replace the disk, and start it again. It prints the command that formats the new disk";
+    helps.add(say![first, brokers, rest]);
+    helps
 }
 
 /// `reported` are brokers that have a problem already, and `causes` the partitions that lack a replica because of a
