@@ -116,6 +116,10 @@ impl<R, S, F: FnOnce(R) -> S> Wait for Mapped<R, F> {
     fn deadline(&self) -> Option<Monotonic> {
         self.wait.deadline()
     }
+
+    fn is_silent(&self) -> bool {
+        self.wait.is_silent()
+    }
 }
 
 impl<R> From<R> for Reply<R> {
@@ -142,6 +146,11 @@ pub trait Wait {
     /// Whether the request has nothing left to append to a log. Then the client's next Produce may start; see
     /// [`pipeline`](crate::pipeline).
     fn is_appended(&self) -> bool {
+        false
+    }
+
+    /// Whether the client expects no answer (acks=0). Its next request still has to wait.
+    fn is_silent(&self) -> bool {
         false
     }
 
@@ -370,6 +379,7 @@ struct Framed<R> {
 impl<R: Body> Pending for Framed<R> {
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Response, &'static str>> {
         self.wait.poll(now, waker).map(|answer| match answer {
+            Ok(_) if self.wait.is_silent() => Ok(Response::default()),
             Ok(body) => framed(body, self.to),
             Err(Broken) => Err("the answer was dropped"),
         })

@@ -16,11 +16,13 @@ use metadata::{
     config::{BrokerLayers, ServerConfig},
 };
 use parking_lot::Mutex;
+use protocol::records::schema_ids::{SchemaId, SubjectNameStrategy};
 use protocol::types::{BrokerId, Now, Offset, ProducerEpoch};
 use replication::fetch_session::FetchSessions;
 use storage::{Disk, DiskError, LogDirError};
 
 use crate::{
+    answer::Promise,
     answer::Room,
     authenticator::Logins,
     broker::{
@@ -123,6 +125,15 @@ impl From<BeginError> for OpenError {
     }
 }
 
+/// A reader of `_schemas`, for topics that check schema ids.
+pub trait Schemas: Send + Sync {
+    /// Whether the keys or values of a topic may have an id, as far as it has read.
+    fn admits(&self, topic: &str, is_key: bool, strategy: SubjectNameStrategy, id: SchemaId) -> bool;
+
+    /// Reads all that has been registered by now, or says why it cannot.
+    fn refresh(&self, done: Promise<Result<(), String>>);
+}
+
 /// The state of one node: its broker and its controller.
 pub struct Node {
     /// The configuration from the operator's file.
@@ -169,6 +180,8 @@ pub struct Node {
     pub transactions: Arc<Transactions>,
     /// Asks transaction coordinators whether transactions on this node's partitions are open.
     pub verifier: Verifier,
+    /// Knows the schema ids of topics, once the process has given it one.
+    pub schemas: std::sync::OnceLock<Arc<dyn Schemas>>,
     /// Finds transactions that no coordinator will ever end.
     pub hanging: HangingTransactions,
     /// Whether a log directory has no record of a clean shutdown: after a crash, and on the first start.
@@ -295,6 +308,7 @@ impl Node {
             groups: Arc::new(groups),
             transactions: Arc::new(transactions),
             verifier: Verifier::default(),
+            schemas: std::sync::OnceLock::new(),
             hanging: HangingTransactions::default(),
             runs_after_crash,
             share_states,

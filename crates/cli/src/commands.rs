@@ -27,6 +27,7 @@ pub(crate) mod produce;
 pub(crate) mod profile;
 pub(crate) mod random_uuid;
 mod restore;
+pub(crate) mod schema;
 pub(crate) mod server;
 pub(crate) mod storage;
 pub(crate) mod topic;

@@ -74,6 +74,8 @@ pub(crate) struct Context {
     pub(crate) out: Out,
     /// What the command has done before it failed, and how to go on. These lines follow the error, unless it is JSON.
     pub(crate) epilogue: Vec<String>,
+    /// Whether the answer that it has printed is a no, so that it exits with 1.
+    pub(crate) has_said_no: bool,
 }
 
 /// The end of a command that has not finished although nothing has failed. It has an exit code of its own.
@@ -137,7 +139,13 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
     };
     terminal::before_a_question(format!("Cluster: {target}"));
     let out = Out { program: target.program(), ..Out::new(json) };
-    let mut context = Context { options: target.options.clone(), connected: RefCell::default(), out, epilogue: vec![] };
+    let mut context = Context {
+        options: target.options.clone(),
+        connected: RefCell::default(),
+        out,
+        epilogue: vec![],
+        has_said_no: false,
+    };
     let mut cut = None;
     let result = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Err(error) => Err(error).context("cannot start"),
@@ -153,6 +161,7 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
         }),
     };
     let exit_code = match (cut, result) {
+        _ if context.has_said_no => ExitCode::FAILURE,
         (Some(exit_code), Err(error)) => report_cut(&error, exit_code, json),
         (_, result) => failure::report_as(&context.out.program, result, json),
     };

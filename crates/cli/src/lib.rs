@@ -71,6 +71,7 @@ enum Command {
     Config(commands::config::Config),
     Produce(commands::produce::Produce),
     Consume(commands::consume::Consume),
+    Schema(commands::schema::Schema),
     Group(commands::group::Group),
     Transaction(commands::transaction::Transaction),
     Acl(commands::acl::Acl),
@@ -155,6 +156,7 @@ fn run(typed: Vec<OsString>) -> ExitCode {
         Command::Config(command) => context::run(&command.shared, async |c| commands::config::run(c, &command).await),
         Command::Produce(command) => context::run(&command.shared, async |c| commands::produce::run(c, &command).await),
         Command::Consume(command) => context::run(&command.shared, async |c| commands::consume::run(c, &command).await),
+        Command::Schema(command) => context::run(&command.shared, async |c| commands::schema::run(c, &command).await),
         Command::Group(command) => context::run(&command.shared, async |c| commands::group::run(c, &command).await),
         Command::Transaction(command) => {
             context::run(&command.shared, async |c| commands::transaction::run(c, &command).await)

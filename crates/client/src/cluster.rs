@@ -60,6 +60,20 @@ pub struct ClusterOptions {
     pub retry_for: Duration,
     /// Whether the bootstrap server is known to be the only broker. Then its advertised address need not work here.
     pub has_one_broker: bool,
+    /// The broker that the first bootstrap server is known to be. Its advertised address need not work here.
+    pub first_is: Option<BrokerId>,
+    /// What the same file says about a schema registry.
+    pub registry: RegistryOptions,
+}
+
+/// The `schema.registry.*` configs of a client. They are checked only by whoever uses them.
+#[derive(Clone, Debug, Default)]
+pub struct RegistryOptions {
+    /// Separated by commas. A URL may have a password.
+    pub urls: Option<security::secret::Secret>,
+    /// `user:password`.
+    pub login: Option<security::secret::Secret>,
+    pub tls: Option<Result<tls::Connector, String>>,
 }
 
 impl ClusterOptions {
@@ -73,6 +87,8 @@ impl ClusterOptions {
             connect: ConnectOptions::default(),
             retry_for: Duration::from_secs(60),
             has_one_broker: false,
+            first_is: None,
+            registry: RegistryOptions::default(),
         })
     }
 
@@ -243,7 +259,8 @@ impl Cluster {
         if !self.state().brokers.contains_key(&id) {
             self.metadata(Some(&[]), false).await?;
         }
-        let address = self.state().brokers.get(&id).map(Broker::address);
+        let first = self.shared.options.bootstrap.first().filter(|_| self.shared.options.first_is == Some(id));
+        let address = first.cloned().or_else(|| self.state().brokers.get(&id).map(Broker::address));
         let Some(address) = address else {
             self.forget_broker(id);
             return Err(ClusterError::UnknownBroker { id });
@@ -406,7 +423,7 @@ impl Cluster {
     }
 
     /// Removes the broker with this role from the cache.
-    pub(crate) fn forget(&self, node: Node<'_>) {
+    pub fn forget(&self, node: Node<'_>) {
         let mut state = self.state();
         match node {
             Node::Coordinator(group) => {

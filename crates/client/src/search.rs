@@ -1,7 +1,7 @@
 //! Selects records by their text.
 //!
 //! A record matches if its key, its value or a header has the text. JSON, Avro and Protobuf store text as UTF-8, so
-//! nothing has to be decoded, except for the escapes of JSON.
+//! it is found even without their schemas.
 
 use std::{ops::Range, sync::Arc};
 
@@ -44,6 +44,17 @@ pub struct FoundRecord {
     pub key: Option<Excerpt>,
     pub value: Option<Excerpt>,
     pub headers: Vec<(Excerpt, Option<Excerpt>)>,
+    /// For the key and the value, if they name a schema.
+    pub with_schemas: [Option<WithSchema>; 2],
+}
+
+/// A key or value that names a schema.
+#[derive(Clone, Debug)]
+pub struct WithSchema {
+    /// As the record has it: a number or a GUID.
+    pub id: String,
+    /// Its plain JSON, and a subject and version with that id. Or why it cannot be decoded.
+    pub decoded: Result<(Excerpt, String, i32), String>,
 }
 
 impl Wanted {
@@ -85,31 +96,20 @@ impl Wanted {
         let other = |part: Vec<u8>| of(part, !self.is_key);
         let headers = headers.into_iter().map(|(name, value)| (other(name), value.map(other))).collect();
         let (key, value) = (key.map(|key| of(key, true)), value.map(other));
-        FoundRecord { topic, partition, offset, timestamp, key, value, headers }
+        FoundRecord { topic, partition, offset, timestamp, key, value, headers, with_schemas: [None, None] }
     }
 
-    /// Adds the wanted ones of `records` to `found`. Returns the bytes of all `records`.
-    ///
-    /// # Arguments
-    /// - `ranges`: the first offset of each partition, and the one behind its last. Later records are left out.
-    /// - `until`: newer records are left out.
-    pub fn select(
-        &self,
-        records: Vec<ConsumedRecord>,
-        ranges: &SortedMap<TopicPartition, (Offset, Offset)>,
-        until: Option<Timestamp>,
-        found: &mut Vec<FoundRecord>,
-    ) -> usize {
-        let mut bytes = 0;
-        for record in records {
-            bytes += size(&record);
-            let place = TopicPartition::new(&*record.topic, record.partition);
-            let is_in_range = ranges.get(&place).is_some_and(|(_, end)| record.offset < *end);
-            if is_in_range && until.is_none_or(|until| record.timestamp <= until) && self.has(&record) {
-                found.push(self.excerpts(record));
-            }
-        }
-        bytes
+    /// Whether a decoded key or value has the text.
+    #[must_use]
+    pub fn is_in(&self, decoded: &str) -> bool {
+        !self.is_key && self.find(decoded.as_bytes()).is_some()
+    }
+
+    /// What a page shows of it.
+    #[must_use]
+    pub fn excerpt(&self, decoded: String) -> Excerpt {
+        let matched = self.find(decoded.as_bytes()).filter(|matched| !matched.is_empty() && !self.is_key);
+        Excerpt::of(decoded.into_bytes(), matched, SHOWN_MAX)
     }
 }
 
@@ -133,6 +133,8 @@ fn parts(record: &ConsumedRecord) -> impl Iterator<Item = &Vec<u8>> {
     record.key.iter().chain(&record.value).chain(headers)
 }
 
-fn size(record: &ConsumedRecord) -> usize {
+/// The bytes of its key, value and headers.
+#[must_use]
+pub fn size(record: &ConsumedRecord) -> usize {
     parts(record).map(Vec::len).sum()
 }

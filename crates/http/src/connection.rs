@@ -1,7 +1,7 @@
 //! Serves a connection, and limits the time and memory that a client can take.
 //!
-//! A connection carries one request, and both listeners rely on that: an idle client holds no place, and each request
-//! follows a handshake with the current certificates and lists of revoked ones. Keep-alive would need other guards.
+//! A connection ends after a response, unless that keeps it. So as a rule, an idle client holds no place, and each
+//! request follows a handshake with the current certificates and lists of revoked ones.
 
 use std::{
     fmt, mem,
@@ -17,18 +17,19 @@ use hyper::{body::Incoming, http::request::Parts, server::conn::http1::Builder, 
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt as _},
     sync::{mpsc, oneshot},
-    time::{sleep, timeout},
+    time::timeout,
 };
 
 use crate::{
-    Body, Request, Response,
+    Body, Request, Response, Upload,
     io::{HyperIo, Io},
 };
 
 /// The largest request head to accept. A browser with many cookies sends about 4 KiB. hyper allows 100 headers.
 const HEAD_MAX: usize = 16 * 1024;
 
-/// How long a client may take to send a request, to receive a page, or to receive a part of a streamed one.
+/// How long a client may take to send a request, to receive a part of a streamed page, or to receive a page and begin
+/// its next request.
 pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a client did not get a whole page.
@@ -71,9 +72,9 @@ impl ExchangeError {
 }
 
 /// A request that hyper has read, and where it waits for the response.
-type Call = (Parts, oneshot::Sender<Response>);
+type Call = ((Parts, Incoming), oneshot::Sender<Response>);
 
-/// Reads a request, sends the answer, and closes the connection.
+/// Reads a request for a page, sends the answer, and closes the connection.
 ///
 /// # Errors
 /// The client left, took too long, or does not speak HTTP.
@@ -81,18 +82,40 @@ pub async fn exchange<F: Future<Output = Response>>(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin,
     answer: impl FnOnce(Request) -> F,
 ) -> Result<(), ExchangeError> {
+    let mut answer = Some(answer);
+    let page = |request: Request, _| {
+        let page = request.only_reads().map(|()| answer.take().expect("the first response ends it")(request));
+        async {
+            match page {
+                Ok(page) => Response { keeps_connection: false, ..page.await },
+                Err(refusal) => refusal,
+            }
+        }
+    };
+    converse(stream, page).await
+}
+
+/// Answers requests of any method, until a response does not keep the connection.
+///
+/// # Errors
+/// The client left, took too long, or does not speak HTTP.
+pub async fn converse<F: Future<Output = Response>>(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin,
+    mut answer: impl FnMut(Request, Upload) -> F,
+) -> Result<(), ExchangeError> {
     let (stream, (caller, mut calls)) = (Mutex::new(stream), mpsc::channel(1));
     let has_request = AtomicBool::new(false);
     let respond = async {
-        let Ok(Some((head, reply))) = timeout(CLIENT_TIMEOUT, calls.recv()).await else {
-            return ExchangeError::SlowRequest;
-        };
-        let response = match Request::new(&head) {
-            Ok(request) => answer(request).await,
-            Err(refusal) => refusal,
-        };
-        send(response, reply, Io(&stream)).await;
-        ExchangeError::SlowResponse
+        let mut late = ExchangeError::SlowRequest;
+        // hyper has no timeout for writes.
+        while let Ok(Some(((head, body), reply))) = timeout(CLIENT_TIMEOUT, calls.recv()).await {
+            late = ExchangeError::SlowResponse;
+            let response = answer(Request::new(head), Upload(body)).await;
+            if !send(response, reply, Io(&stream)).await {
+                break;
+            }
+        }
+        late
     };
     let error = tokio::select! {
         biased;
@@ -120,11 +143,11 @@ fn run_hyper<'a>(
     let service = service_fn(move |request: hyper::Request<Incoming>| {
         has_request.store(true, Ordering::Relaxed);
         let (reply, response) = oneshot::channel();
-        _ = caller.try_send((request.into_parts().0, reply));
-        async { response.await.expect("`exchange` replies, or drops this future first").into_hyper() }
+        _ = caller.try_send((request.into_parts(), reply));
+        async { response.await.expect("`converse` replies, or drops this future first").into_hyper() }
     });
     let mut http = Builder::new();
-    http.keep_alive(false).max_header_size(HEAD_MAX).max_buf_size(HEAD_MAX).header_read_timeout(None);
+    http.max_header_size(HEAD_MAX).max_buf_size(HEAD_MAX).header_read_timeout(None);
     // A probe such as `nc` closes its end after the request, and still wants the answer.
     http.half_close(true);
     // Otherwise hyper copies each page into its own buffer.
@@ -132,11 +155,11 @@ fn run_hyper<'a>(
     Box::pin(http.serve_connection(HyperIo::new(io, has_request), service))
 }
 
-/// Hands a response to hyper, and returns when the client has had its time. hyper has no timeout for writes.
-async fn send(mut response: Response, reply: oneshot::Sender<Response>, io: Io<'_>) {
+/// Hands a response to hyper. Returns whether the client has taken each part of a streamed one in time.
+async fn send(mut response: Response, reply: oneshot::Sender<Response>, io: Io<'_>) -> bool {
     let (to_hyper, relayed) = mpsc::channel(1);
     let parts = match &mut response.body {
-        Body::Whole(_) => None,
+        Body::Whole(_) | Body::Counted(..) => None,
         Body::Streamed(parts) => Some(mem::replace(parts, relayed)),
     };
     _ = reply.send(response);
@@ -144,10 +167,9 @@ async fn send(mut response: Response, reply: oneshot::Sender<Response>, io: Io<'
         // A page may stay quiet for hours. Its source must stop when the reader leaves, not at the next write.
         while let Some(part) = tokio::select! { part = parts.recv() => part, () = io.closed() => None } {
             if timeout(CLIENT_TIMEOUT, to_hyper.send(part)).await.is_err() {
-                return;
+                return false;
             }
         }
     }
-    drop(to_hyper);
-    sleep(CLIENT_TIMEOUT).await;
+    true
 }

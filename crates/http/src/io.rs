@@ -68,6 +68,10 @@ impl Read for HyperIo<'_> {
         let len = (into.remaining() / ESCAPE_LEN).clamp(1, bytes.len());
         let mut read = ReadBuf::new(&mut bytes[..len]);
         ready!(self.io.with(|stream| stream.poll_read(cx, &mut read)))?;
+        if !self.is_in_request_line {
+            into.put_slice(read.filled());
+            return Poll::Ready(Ok(()));
+        }
         for &byte in read.filled() {
             self.is_in_request_line &= byte != b'\n';
             if self.is_in_request_line && b"\"<>".contains(&byte) && into.remaining() >= ESCAPE_LEN {
@@ -95,5 +99,33 @@ impl Write for HyperIo<'_> {
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.write((), |stream| stream.poll_shutdown(cx))
+    }
+}
+
+/// The same for a client, which needs none of that.
+pub(crate) struct ClientIo(pub(crate) Box<dyn Stream>);
+
+impl Read for ClientIo {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, mut into: ReadBufCursor<'_>) -> Poll<io::Result<()>> {
+        let mut bytes = [0; 16 * 1024];
+        let len = into.remaining().min(bytes.len());
+        let mut read = ReadBuf::new(&mut bytes[..len]);
+        ready!(Pin::new(&mut self.0).poll_read(cx, &mut read))?;
+        into.put_slice(read.filled());
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl Write for ClientIo {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(cx)
     }
 }

@@ -1,18 +1,21 @@
-//! HTTP/1.1 for the node's metrics and health checks, and for the console. hyper reads and writes the protocol.
+//! HTTP/1.1 for the node's metrics and health checks, the console and the schema registry. hyper reads and writes the
+//! protocol.
 //!
-//! A listener decides which connections it admits, and hands each to [`exchange`], with or without TLS.
+//! A listener decides which connections it admits, and hands each to [`exchange`] or [`converse`], with or without TLS.
 //!
 //! - `connection`: serves a connection, and limits the time and memory that a client can take.
 //! - `request`, `response`: what a page sees, and what it returns.
 //! - `io`: lets hyper use a stream of tokio.
+//! - [`client`]: the other end, for the commands that talk to a schema registry.
 //! - [`metrics`]: writes metrics for Prometheus.
 
+pub mod client;
 mod connection;
 mod io;
 pub mod metrics;
 mod request;
 mod response;
 
-pub use connection::{CLIENT_TIMEOUT, ExchangeError, exchange};
-pub use request::Request;
+pub use connection::{CLIENT_TIMEOUT, ExchangeError, converse, exchange};
+pub use request::{Request, Upload, UploadError, decoded_segment, encoded};
 pub use response::{Body, Response, Status};

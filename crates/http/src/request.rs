@@ -1,12 +1,21 @@
-//! The head of a request.
+//! A request: its head, and the body that may follow.
 
-use hyper::{Method, http::request::Parts};
+use std::{fmt, future::poll_fn, pin::Pin};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use hyper::{
+    HeaderMap, Method,
+    body::{Body as _, Incoming},
+    http::request::Parts,
+};
 
 use crate::{Response, Status};
 
-/// A request for a page.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// The head of a request.
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Request {
+    method: Method,
+    headers: HeaderMap,
     /// The path, as it was sent.
     pub path: String,
     /// The parameters after it.
@@ -17,7 +26,52 @@ pub struct Request {
     pub accept: String,
 }
 
+/// Without the headers, which may have a password.
+impl fmt::Debug for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.method, self.path)
+    }
+}
+
 impl Request {
+    #[must_use]
+    pub fn method(&self) -> &str {
+        self.method.as_str()
+    }
+
+    /// The first header with a name. One that is not ASCII is empty.
+    #[must_use]
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name).map(|value| value.to_str().unwrap_or_default())
+    }
+
+    /// Whether the name of a header begins with a prefix in lower case.
+    #[must_use]
+    pub fn has_header_like(&self, prefix: &str) -> bool {
+        self.headers.keys().any(|name| name.as_str().starts_with(prefix))
+    }
+
+    /// The user and the password of `Authorization: Basic` (RFC 7617).
+    #[must_use]
+    pub fn basic_login(&self) -> Option<(String, String)> {
+        let (_, text) =
+            self.header("authorization")?.split_once(' ').filter(|it| it.0.eq_ignore_ascii_case("basic"))?;
+        let bytes = STANDARD.decode(text.trim()).ok()?;
+        // Python's `requests` sends Latin-1.
+        let text = String::from_utf8(bytes).unwrap_or_else(|it| it.into_bytes().into_iter().map(char::from).collect());
+        text.split_once(':').map(|(user, password)| (user.to_owned(), password.to_owned()))
+    }
+
+    /// # Errors
+    /// The response to a method other than GET and HEAD.
+    pub fn only_reads(&self) -> Result<(), Response> {
+        if matches!(self.method, Method::GET | Method::HEAD) {
+            return Ok(());
+        }
+        let refusal = Response::text(Status::MethodNotAllowed, "pages can only be read\n");
+        Err(Response { headers: vec![("allow", "GET, HEAD".to_owned())], ..refusal })
+    }
+
     /// A parameter, without spaces around it. Empty if there is none.
     #[must_use]
     pub fn get(&self, name: &str) -> &str {
@@ -30,21 +84,50 @@ impl Request {
         self.query.iter().any(|(known, _)| known == name)
     }
 
-    /// The request with this head, or the response that refuses it.
-    pub(crate) fn new(head: &Parts) -> Result<Self, Response> {
-        if !matches!(head.method, Method::GET | Method::HEAD) {
-            let refusal = Response::text(Status::MethodNotAllowed, "pages can only be read\n");
-            return Err(Response { headers: vec![("allow", "GET, HEAD".to_owned())], ..refusal });
-        }
+    pub(crate) fn new(head: Parts) -> Self {
         let all = |name| head.headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
         let pairs = head.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
         let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-        Ok(Self {
+        Self {
             path: head.uri.path().to_owned(),
             query: pairs.map(|(name, value)| (decoded(name), decoded(value))).collect(),
             host: all("host").next().map(|host| without_port(&host).to_owned()).unwrap_or_default(),
             accept: all("accept").collect::<Vec<_>>().join(","),
-        })
+            method: head.method,
+            headers: head.headers,
+        }
+    }
+}
+
+/// The body of a request. A client that has sent `Expect: 100-continue` sends it only once it is read.
+#[derive(Debug)]
+pub struct Upload(pub(crate) Incoming);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UploadError {
+    /// There is more than was asked for.
+    TooLarge,
+    /// The client has left, or its chunks are invalid.
+    Broken,
+}
+
+impl Upload {
+    /// How many bytes are known to come.
+    #[must_use]
+    pub fn announced(&self) -> u64 {
+        self.0.size_hint().lower()
+    }
+
+    /// Appends the rest to `bytes`.
+    ///
+    /// # Errors
+    /// These have grown beyond `max`; a call with a larger one goes on. Or the body does not arrive.
+    pub async fn read(&mut self, bytes: &mut Vec<u8>, max: usize) -> Result<(), UploadError> {
+        while bytes.len() <= max {
+            let Some(frame) = poll_fn(|cx| Pin::new(&mut self.0).poll_frame(cx)).await else { return Ok(()) };
+            bytes.extend_from_slice(frame.map_err(|_| UploadError::Broken)?.data_ref().map_or(&[], |data| data));
+        }
+        Err(UploadError::TooLarge)
     }
 }
 
@@ -57,15 +140,40 @@ fn without_port(host: &str) -> &str {
 
 /// Text as it was before a browser put it into an address.
 fn decoded(text: &str) -> String {
+    String::from_utf8_lossy(&decoded_bytes(text, b' ')).into_owned()
+}
+
+/// The same for a part of a path, in which a plus is itself. `None` if it is not UTF-8.
+#[must_use]
+pub fn decoded_segment(text: &str) -> Option<String> {
+    String::from_utf8(decoded_bytes(text, b'+')).ok()
+}
+
+/// Text for a part of a path or a query. Dots alone would mean the directory.
+#[must_use]
+pub fn encoded(text: &str) -> String {
+    let is_dots = text.bytes().all(|byte| byte == b'.');
+    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) && !is_dots {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    text.bytes().map(encode).collect()
+}
+
+fn decoded_bytes(text: &str, plus: u8) -> Vec<u8> {
     let (mut bytes, mut rest) = (Vec::with_capacity(text.len()), text.as_bytes());
     while let [first, after @ ..] = rest {
-        let code = after.get(..2).and_then(|hex| std::str::from_utf8(hex).ok()).filter(|_| *first == b'%');
+        let code = after
+            .get(..2)
+            .filter(|hex| hex.iter().all(u8::is_ascii_hexdigit))
+            .and_then(|hex| std::str::from_utf8(hex).ok())
+            .filter(|_| *first == b'%');
         (rest, _) = match code.and_then(|hex| u8::from_str_radix(hex, 16).ok()) {
             Some(byte) => (&after[2..], bytes.push(byte)),
-            None => (after, bytes.push(if *first == b'+' { b' ' } else { *first })),
+            None => (after, bytes.push(if *first == b'+' { plus } else { *first })),
         };
     }
-    String::from_utf8_lossy(&bytes).into_owned()
+    bytes
 }
 
 #[cfg(test)]
@@ -75,10 +183,14 @@ mod tests {
     #[test]
     fn a_request_is_read_as_browsers_write_it() {
         let head = hyper::Request::get("/console/topic?name=a%2F%C3%BC+b&x&=1").header("Host", "[::1]:8081");
-        let request = Request::new(&head.body(()).unwrap().into_parts().0).unwrap();
+        let request = Request::new(head.body(()).unwrap().into_parts().0);
         assert_eq!((request.path.as_str(), request.host.as_str()), ("/console/topic", "[::1]"));
         assert_eq!((request.get("name"), request.get("x"), request.get("none")), ("a/\u{fc} b", "", ""));
         assert!(request.has("x") && !request.has("none"));
         assert_eq!(decoded("100%+%4"), "100% %4");
+        for text in ["a+b/c%d é", ".."] {
+            assert_eq!(decoded_segment(&encoded(text)).as_deref(), Some(text));
+        }
+        assert_eq!(decoded_segment("a+%+1").as_deref(), Some("a+%+1"));
     }
 }

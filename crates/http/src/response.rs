@@ -8,18 +8,34 @@ use std::{
 };
 
 use hyper::body::{Bytes, Frame, SizeHint};
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 /// The status of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
     Ok = 200,
     SeeOther = 303,
+    BadRequest = 400,
+    Unauthorized = 401,
     Forbidden = 403,
     NotFound = 404,
     MethodNotAllowed = 405,
     NotAcceptable = 406,
+    Conflict = 409,
+    ContentTooLarge = 413,
+    UnprocessableContent = 422,
+    InternalServerError = 500,
     ServiceUnavailable = 503,
+}
+
+impl Status {
+    /// The status of an error with this number.
+    #[must_use]
+    pub fn of_error(number: u16) -> Self {
+        let client = [Self::BadRequest, Self::Unauthorized, Self::Forbidden, Self::NotFound, Self::MethodNotAllowed];
+        let others = [Self::Conflict, Self::ContentTooLarge, Self::UnprocessableContent, Self::ServiceUnavailable];
+        client.into_iter().chain(others).find(|status| *status as u16 == number).unwrap_or(Self::InternalServerError)
+    }
 }
 
 /// What a page consists of.
@@ -27,6 +43,8 @@ pub enum Status {
 pub enum Body {
     /// All of it.
     Whole(String),
+    /// The same, with its share of a limit on memory, which it keeps until the client has all.
+    Counted(String, Option<OwnedSemaphorePermit>),
     /// Parts that the client gets as they come. The channel closes when the client leaves.
     Streamed(mpsc::Receiver<String>),
 }
@@ -40,13 +58,15 @@ pub struct Response {
     /// More headers: their names and values.
     pub headers: Vec<(&'static str, String)>,
     pub body: Body,
+    /// Whether the client may send another request on the connection.
+    pub keeps_connection: bool,
 }
 
 impl Response {
     /// A page of this content type.
     #[must_use]
     pub fn new(status: Status, kind: &'static str, text: impl Into<String>) -> Self {
-        Self { status, kind, headers: Vec::new(), body: Body::Whole(text.into()) }
+        Self { status, kind, headers: Vec::new(), body: Body::Whole(text.into()), keeps_connection: false }
     }
 
     /// A page of plain text.
@@ -58,11 +78,25 @@ impl Response {
     /// Fails if a header has a character that HTTP does not allow there, such as a line break.
     pub(crate) fn into_hyper(self) -> hyper::http::Result<hyper::Response<Body>> {
         let mut head = hyper::Response::builder().status(self.status as u16).header("content-type", self.kind);
+        if !self.keeps_connection {
+            head = head.header("connection", "close");
+        }
         if let Body::Streamed(_) = self.body {
             // Proxies would hold the page back until it is complete.
             head = head.header("x-accel-buffering", "no");
         }
         self.headers.into_iter().fold(head, |head, (name, value)| head.header(name, value)).body(self.body)
+    }
+}
+
+struct Share {
+    text: String,
+    _of: Option<OwnedSemaphorePermit>,
+}
+
+impl AsRef<[u8]> for Share {
+    fn as_ref(&self) -> &[u8] {
+        self.text.as_bytes()
     }
 }
 
@@ -72,15 +106,17 @@ impl hyper::body::Body for Body {
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         let part = match self.get_mut() {
-            Self::Whole(text) => Some(mem::take(text)).filter(|text| !text.is_empty()),
-            Self::Streamed(parts) => ready!(parts.poll_recv(cx)),
+            Self::Whole(text) | Self::Counted(text, _) if text.is_empty() => None,
+            Self::Whole(text) => Some(mem::take(text).into()),
+            Self::Counted(text, share) => Some(Bytes::from_owner(Share { text: mem::take(text), _of: share.take() })),
+            Self::Streamed(parts) => ready!(parts.poll_recv(cx)).map(Bytes::from),
         };
-        Poll::Ready(part.map(|text| Ok(Frame::data(text.into()))))
+        Poll::Ready(part.map(|bytes| Ok(Frame::data(bytes))))
     }
 
     fn size_hint(&self) -> SizeHint {
         match self {
-            Self::Whole(text) => SizeHint::with_exact(text.len() as u64),
+            Self::Whole(text) | Self::Counted(text, _) => SizeHint::with_exact(text.len() as u64),
             Self::Streamed(_) => SizeHint::default(),
         }
     }

@@ -21,6 +21,10 @@ fn negate(bytes: &mut [u8]) {
 
 /// The digits of a number without a sign.
 fn digits_of(mut bytes: Vec<u8>) -> String {
+    if bytes.len() <= size_of::<u128>() {
+        let number = bytes.iter().fold(0, |sum, byte| sum << 8 | u128::from(*byte));
+        return if number == 0 { String::new() } else { number.to_string() };
+    }
     const GROUP: u64 = 10_u64.pow(16);
     let mut groups = Vec::new();
     while bytes.iter().any(|byte| *byte != 0) {
@@ -105,6 +109,12 @@ impl Decimal {
         let is_padding = |pair: &&[u8]| matches!(pair, [0, 0..0x80] | [0xff, 0x80..=0xff]);
         Some(bytes[bytes.windows(2).take_while(is_padding).count()..].to_vec())
     }
+}
+
+/// Compares two numbers in the syntax of JSON exactly; `None` if one is none.
+#[must_use]
+pub fn compare_numbers(one: &str, other: &str) -> Option<std::cmp::Ordering> {
+    Some(Decimal::parse(one)?.cmp(&Decimal::parse(other)?))
 }
 
 impl Ord for Decimal {

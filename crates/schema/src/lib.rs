@@ -24,6 +24,7 @@ mod sink;
 mod time;
 
 pub use change::{Change, Direction, Policy};
+pub use decimal::compare_numbers;
 pub use error::{Invalid, Undecodable, Unfit};
 pub use plain::PlainJson;
 pub use schema::{Format, Schema};

@@ -84,6 +84,20 @@ impl Scalar<'_> {
         }
     }
 
+    /// Compares a time or timestamp with a text, whatever its offset and digits are. A date stands for its midnight.
+    #[must_use]
+    pub fn compare_time(&self, text: &str) -> Option<std::cmp::Ordering> {
+        match *self {
+            Self::Time(nanos) => Some(nanos.cmp(&time::parse_time(text)?)),
+            Self::Timestamp { seconds, nanos, .. } => {
+                let other = [false, true].into_iter().find_map(|is_local| time::parse_timestamp(text, is_local));
+                let midnight = || time::parse_timestamp(&format!("{text}T00:00:00Z"), false);
+                Some((seconds, nanos).cmp(&other.or_else(midnight)?))
+            }
+            _ => None,
+        }
+    }
+
     /// Appends it as in plain JSON, but without quotes and escapes.
     pub fn write(&self, out: &mut String) {
         match *self {

@@ -97,6 +97,16 @@ impl Refusal {
     }
 }
 
+/// Whether a user has a password, as a login with this mechanism would find. It takes as long for a user who does not
+/// exist.
+#[must_use]
+pub fn is_password(mechanism: Mechanism, user: &str, password: &str, accounts: &dyn Accounts) -> bool {
+    match mechanism {
+        Mechanism::Plain => plain::check(&plain::message(user, password), accounts).is_ok(),
+        Mechanism::Scram(hash) => scram::is_password(hash, user, password, accounts),
+    }
+}
+
 /// The server's end of one login.
 #[derive(Debug)]
 pub struct Server {

@@ -511,6 +511,18 @@ impl Server {
         &self.shared.node
     }
 
+    /// What its listeners show, and what it shows and trusts as a client.
+    #[must_use]
+    pub fn certificates(&self) -> &Arc<Certificates> {
+        &self.shared.certificates
+    }
+
+    /// The clock that its node goes by.
+    #[must_use]
+    pub fn clock(&self) -> Clock {
+        self.shared.clock
+    }
+
     /// All listeners, with those for clients first.
     #[must_use]
     pub fn listeners(&self) -> &[Bound] {

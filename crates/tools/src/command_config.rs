@@ -23,6 +23,7 @@ use crate::{
 };
 
 mod librdkafka;
+mod registry;
 
 /// What Milena reads from the file, beside the configs of TLS and the names of [`librdkafka`].
 const READ: [&str; 6] =
@@ -67,6 +68,9 @@ pub fn apply(
     let unused = apply_to(&properties, &jvm, options, names_servers);
     let unused =
         unused.map_err(|reason| Redaction::of(&written).hidden(&reason).unwrap_or(reason)).map_err(within(&file))?;
+    if let Some(Err(reason)) = &mut options.registry.tls {
+        *reason = Redaction::of(&written).hidden(reason).unwrap_or(reason.clone());
+    }
     if options.connect.tls.is_some() {
         jvm.not_followed(Uses { tls: true, crl: properties.get(CRL).is_some() }).into_iter().for_each(&mut *warn);
     }
@@ -153,7 +157,8 @@ fn apply_to<'a>(
         config.trust_store = config.trust_store.or_else(|| jvm.trust_store());
         options.connect.tls = Some(tls::renewing_client(&config).map_err(|error| error.to_string())?);
     }
-    unused.retain(|name| !translated.has_used(name));
+    options.registry = registry::options(properties, options.connect.login.as_deref());
+    unused.retain(|name| !translated.has_used(name) && !registry::is_read(name));
     Ok(unused)
 }
 

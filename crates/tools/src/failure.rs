@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use crate::{
     ToJson,
     error::{BatchError, Usage, chain, message},
+    schemas::SchemaError,
 };
 
 mod connection;
@@ -55,6 +56,11 @@ impl Failure {
     pub fn with_origin(error: &(dyn Error + 'static), origin: &Origin) -> Self {
         let status = match cluster_error(error) {
             Some(ClusterError::Unreachable { .. } | ClusterError::Broker { .. }) => Status::Unreachable,
+            _ if chain(error)
+                .any(|it| it.downcast_ref::<SchemaError>().is_some_and(|it| it.is(&[registry::Code::UNREACHABLE]))) =>
+            {
+                Status::Unreachable
+            }
             _ if chain(error).any(|cause| cause.is::<Usage>()) => Status::Usage,
             _ => Status::Failed,
         };

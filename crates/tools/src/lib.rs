@@ -27,6 +27,7 @@ pub mod offsets;
 pub mod produce;
 pub mod profile;
 pub mod record_decoder;
+pub mod schemas;
 pub mod small_file;
 pub mod target;
 pub mod tiered_storage;

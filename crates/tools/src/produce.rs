@@ -197,8 +197,9 @@ impl Import {
         self.ask_for_limit().await;
         let limit = self.limit.flatten().unwrap_or(REQUEST_MAX);
         Ok(match self.layout.input {
-            // Only compressing it shows whether it fits.
+            // Only compressing or encoding it shows whether it fits.
             _ if self.compression != Compression::of(CompressionType::None) => u64::MAX,
+            _ if !self.layout.encoders.is_empty() => u64::MAX,
             Input::Json { .. } => (limit * JSON_GROWTH + ASKS_AFTER) as u64,
             Input::Lines { .. } | Input::DeletedKeys => (limit + ASKS_AFTER) as u64,
         })

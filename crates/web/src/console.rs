@@ -13,7 +13,6 @@ use tools::{
 use crate::{
     html,
     html::{Html, link},
-    listener::is_local_name,
     metrics,
     state::{CachedSnapshot, State},
 };
@@ -24,16 +23,18 @@ mod groups;
 mod health;
 mod json;
 mod records;
+mod schemas;
 mod table;
 mod topics;
 mod transactions;
 
 /// The pages in the menu, by path and title.
-const MENU: [(&str, &str); 7] = [
+const MENU: [(&str, &str); 8] = [
     ("/console", "Health"),
     ("/console/topics", "Topics"),
     ("/console/groups", "Groups"),
     ("/console/records", "Records"),
+    ("/console/schemas", "Schemas"),
     ("/console/brokers", "Brokers"),
     ("/console/transactions", "Transactions"),
     ("/console/configs", "Configs"),
@@ -61,6 +62,8 @@ enum Failure {
     Missing(String),
     /// The ACLs do not let the user of the console see it.
     Denied(String),
+    /// The operator has not opened it.
+    Closed(String),
 }
 
 impl<E: Error + 'static> From<E> for Failure {
@@ -76,17 +79,15 @@ impl<E: Error + 'static> From<E> for Failure {
 }
 
 /// Answers a request.
-pub(crate) async fn answer(state: Arc<State>, request: Request) -> Response {
-    if !is_local_name(&request.host) && !state.options.hosts.iter().any(|host| host.eq_ignore_ascii_case(&request.host))
-    {
-        // Another website may have given its own name our address, to read these pages through a visitor's browser.
+pub(crate) async fn answer(state: Arc<State>, request: Request, shows_records: bool) -> Response {
+    if !state.options.is_own_name(&request.host) {
         let text = "Open the console by the address of this machine, or as localhost.\n\
                     To allow another name, use `milena console --allow-host NAME`, or milena.web.hosts on a node.\n"
             .to_owned();
         return Response::text(Status::Forbidden, text);
     }
     if request.accept.contains("application/json") && !request.accept.contains("text/html") {
-        return json::answer(&state, &request).await;
+        return json::answer(&state, &request, shows_records).await;
     }
     let file = |kind, text| Response::new(Status::Ok, kind, text);
     let path = request.path.trim_end_matches('/');
@@ -96,12 +97,14 @@ pub(crate) async fn answer(state: Arc<State>, request: Request) -> Response {
         "/console/console.css" => return file("text/css; charset=utf-8", include_str!("console/console.css")),
         "/console/console.js" => return file("text/javascript; charset=utf-8", include_str!("console/console.js")),
         "/console/find" => return find(&state, request.get("q")).await,
-        "/console/records" => return records::answer(&state, &request).await,
+        "/console/records" => return records::answer(&state, &request, shows_records).await,
         "/console" => health::page(&state).await,
         "/console/topics" => topics::list(&state, &request).await,
         "/console/topic" => topics::page(&state, request.get("name")).await,
         "/console/groups" => groups::list(&state, &request).await,
         "/console/group" => groups::page(&state, request.get("id")).await,
+        "/console/schemas" => schemas::list(&state, &request).await,
+        "/console/schema" => schemas::page(&state, &request).await,
         "/console/brokers" => brokers::page(&state).await,
         "/console/transactions" => transactions::page(&state).await,
         "/console/configs" => configs::page(&state, &request).await,
@@ -119,6 +122,7 @@ fn failed(path: &str, failure: Failure) -> Response {
         Failure::Denied(error) => {
             (Status::Forbidden, "Not authorized", format!("The ACLs do not let the console's user see this: {error}."))
         }
+        Failure::Closed(text) => (Status::Forbidden, "Not shown", text),
         Failure::Cluster(error) => (Status::ServiceUnavailable, "No answer", format!("{error}.")),
     };
     let main = html!("<h1>{}</h1><p>{}</p>", title, text);

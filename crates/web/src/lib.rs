@@ -1,9 +1,10 @@
-//! The web console: what is wrong with a cluster, and its topics, groups, brokers, transactions, configs and records.
+//! The web console: what is wrong with a cluster, and its topics, groups, brokers, transactions, configs, schemas
+//! and records. The same listener serves the schema registry.
 //!
 //! It gets what it shows from [`tools`], as a Kafka client, so it also shows clusters of Apache Kafka. Each page is
 //! HTML that works without script.
 //!
-//! - `listener`: accepts browsers.
+//! - `listener`: accepts browsers and serializers. `api` lets these reach the registry, and `pages` those the console.
 //! - [`html`]: pages in which all text stays text.
 //! - `state`: what all pages share: the connection to the cluster, and its last snapshot.
 //! - `console`: a file for each page.
@@ -13,22 +14,29 @@
 use std::{io, net::TcpListener, sync::Arc};
 
 use client::ClusterOptions;
+use metadata::config::server::{Anonymous, Network};
+use registry::Registry;
 use tokio::task::LocalSet;
 
+mod api;
 mod console;
 pub mod html;
 mod listener;
 mod metrics;
+mod pages;
 mod search;
 mod state;
 
-use state::State;
+pub use api::Users;
 
 /// What searches read in a second unless someone says otherwise: a fraction of what a disk gives.
 pub const READ_RATE: u64 = 64 * 1024 * 1024;
 
+/// What a listener shows to its next client; `None` if it has no certificate for now.
+pub type Certificates = dyn Fn() -> Option<tls::ServerConfigs> + Send + Sync;
+
 /// The settings of a console.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Options {
     /// How to connect to the cluster.
     pub cluster: ClusterOptions,
@@ -36,8 +44,20 @@ pub struct Options {
     pub program: String,
     /// The names under which browsers may open the console, beside addresses and `localhost`.
     pub hosts: Vec<String>,
-    /// Whether it shows records. Only people on this machine should see them.
-    pub shows_records: bool,
+    pub registry: Registry,
+    /// What works without a login, and how the line begins that changes that.
+    pub anonymous: Anonymous,
+    pub anonymous_setting: &'static str,
+    /// Whether connections from this machine see records in any case.
+    pub shows_records_locally: bool,
+    /// Whether it belongs to a node with logins, ACLs or TLS.
+    pub is_secured: bool,
+    /// Who may log in to the registry.
+    pub users: Option<Arc<dyn Users>>,
+    pub tls: Option<Arc<Certificates>>,
+    /// Whose `X-Forwarded-Proto` is believed.
+    pub proxies: Vec<Network>,
+    pub connections_max: usize,
     /// How many bytes of records all searches read in a second.
     pub read_rate: u64,
 }
@@ -47,8 +67,5 @@ pub struct Options {
 /// # Errors
 /// The socket failed.
 pub async fn serve(socket: TcpListener, options: Options) -> io::Result<()> {
-    let (socket, state) = (tokio::net::TcpListener::from_std(socket)?, Arc::new(State::new(options)));
-    // One thread is enough for the pages, and leaves the others to the node.
-    let pages = listener::serve(socket, move |request| console::answer(Arc::clone(&state), request));
-    LocalSet::new().run_until(pages).await
+    LocalSet::new().run_until(listener::serve(tokio::net::TcpListener::from_std(socket)?, options)).await
 }

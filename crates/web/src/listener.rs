@@ -1,24 +1,36 @@
-//! Accepts browsers.
+//! Accepts browsers and serializers.
 //!
-//! The node's HTTP listener closes connections to let a health check in at once. Here a newcomer waits instead, because
-//! a page may follow new records for hours.
+//! The node's HTTP listener closes connections to let a health check in at once. Here a newcomer replaces only one that
+//! is idle, because a page may follow new records for hours.
 
-use std::{cell::RefCell, io, net::IpAddr, rc::Rc, sync::Arc, time::Duration};
-
-use http::{Request, Response};
-use protocol::sorted::SortedMap;
-use tokio::{
-    net::TcpListener,
-    sync::Semaphore,
-    task::{AbortHandle, spawn_local},
-    time::{Instant, sleep, timeout_at},
+use std::{
+    cell::{Cell, OnceCell, RefCell},
+    io,
+    net::{IpAddr, SocketAddr},
+    rc::Rc,
+    sync::Arc,
+    time::Duration,
 };
 
-/// The most connections at once. Another one replaces the oldest that has sent no request, or else waits.
-const CONNECTIONS_MAX: usize = 64;
+use http::{Body, Request, Response, Status, Upload};
+use protocol::sorted::SortedMap;
+use tokio::{
+    net::{TcpListener, TcpStream},
+    sync::Semaphore,
+    task::{AbortHandle, spawn_local},
+    time::{Instant, sleep, timeout, timeout_at},
+};
 
-/// For so long, a connection without a request may be a browser that is about to send it.
+use crate::{Options, api::Api, pages::Pages};
+
+/// For so long, a connection without a request may be a client that is about to send it.
 const SILENT_MAX: Duration = Duration::from_secs(1);
+
+/// After so long, a connection with TLS ends with its next response, and its client is judged anew.
+const TLS_AGE_MAX: Duration = Duration::from_secs(60);
+
+/// How much all responses that clients have not taken yet may have, in KiB.
+const UNSENT_KIB_MAX: usize = 512 << 10;
 
 /// What browsers may do with a page: use our own style and script, and nothing else.
 const PROTECTION: [(&str, &str); 4] = [
@@ -32,58 +44,144 @@ const PROTECTION: [(&str, &str); 4] = [
     ("referrer-policy", "same-origin"),
 ];
 
-/// Answers one request on each connection, until the future is dropped. It needs a `LocalSet` around it.
+struct Listener {
+    options: Options,
+    api: Api,
+    pages: Pages,
+    unsent: Arc<Semaphore>,
+    /// The idle connections, the one that has been so for longest first, and from when on each may be replaced.
+    idle: RefCell<SortedMap<u64, (Instant, AbortHandle)>>,
+    last_number: Cell<u64>,
+}
+
+/// A connection.
+pub(crate) struct Visitor {
+    listener: Rc<Listener>,
+    pub(crate) address: SocketAddr,
+    pub(crate) has_tls: bool,
+    since: Instant,
+    task: OnceCell<AbortHandle>,
+    /// Its place among the idle ones.
+    number: Cell<u64>,
+}
+
+impl Visitor {
+    fn rest(&self) {
+        self.work();
+        self.listener.last_number.update(|number| number + 1);
+        self.number.set(self.listener.last_number.get());
+        let entry = self.task.get().map(|task| (self.number.get(), (Instant::now() + SILENT_MAX, task.clone())));
+        self.listener.idle.borrow_mut().extend(entry);
+    }
+
+    /// From now on it keeps its place. One that sends its body slowly does not.
+    pub(crate) fn work(&self) {
+        self.listener.idle.borrow_mut().remove(&self.number.get());
+    }
+
+    async fn serve(&self, stream: TcpStream) {
+        let answer = |request, upload| self.answer(request, upload);
+        _ = stream.set_nodelay(true);
+        // It does not matter if a client leaves early.
+        match self.listener.options.tls.as_ref().map(|configs| configs()) {
+            None => _ = http::converse(stream, answer).await,
+            Some(None) => {}
+            Some(Some(configs)) => {
+                if let Ok(Ok(stream)) = timeout(http::CLIENT_TIMEOUT, tls::accept(stream, configs)).await {
+                    _ = http::converse(stream, answer).await;
+                }
+            }
+        }
+    }
+
+    async fn answer(&self, request: Request, upload: Upload) -> Response {
+        let Listener { options, api, pages, unsent, .. } = &*self.listener;
+        let is_page = options.anonymous.pages && is_for_console(options, &request);
+        let mut response = match is_page {
+            false => api.answer(options, self, request, upload).await,
+            true => {
+                self.work();
+                pages.answer(options, self, request).await
+            }
+        };
+        response.keeps_connection &= !self.has_tls || self.since.elapsed() < TLS_AGE_MAX;
+        if let Body::Whole(text) = &mut response.body {
+            match Arc::clone(unsent).try_acquire_many_owned((text.len() >> 10).min(UNSENT_KIB_MAX / 2) as u32) {
+                Ok(share) => response.body = Body::Counted(std::mem::take(text), Some(share)),
+                Err(_) => {
+                    response = Response::text(Status::ServiceUnavailable, "Too many large answers are under way.\n")
+                }
+            }
+        }
+        let protection = PROTECTION.into_iter().filter(|(name, _)| is_page || name.starts_with("x-"));
+        response.headers.extend(protection.map(|(name, value)| (name, value.to_owned())));
+        if response.keeps_connection {
+            self.rest();
+        }
+        response
+    }
+}
+
+/// `/` is the registry's, except for browsers, and for programs that ask for the console's JSON.
+fn is_for_console(options: &Options, request: &Request) -> bool {
+    if request.path != "/" {
+        return !registry::is_route(&request.path);
+    }
+    let wants_json = request.accept.contains("application/json") && !request.accept.contains("schemaregistry");
+    request.accept.contains("text/html") || wants_json && options.is_own_name(&request.host)
+}
+
+/// Serves connections until the future is dropped. It needs a `LocalSet` around it.
 ///
 /// # Errors
-/// Never yet: a connection that fails only ends itself.
-pub(crate) async fn serve<F: Future<Output = Response> + 'static>(
-    socket: TcpListener,
-    answer: impl Fn(Request) -> F + 'static,
-) -> io::Result<()> {
-    let (answer, places) = (Rc::new(answer), Arc::new(Semaphore::new(CONNECTIONS_MAX)));
-    // The connections without a request, by their numbers, and when each may be replaced.
-    let silent = Rc::new(RefCell::new(SortedMap::<u64, (Instant, AbortHandle)>::new()));
-    let mut number = 0;
+/// The thread for the pages cannot start. A connection that fails only ends itself.
+pub(crate) async fn serve(socket: TcpListener, options: Options) -> io::Result<()> {
+    let (places, unsent) =
+        (Arc::new(Semaphore::new(options.connections_max)), Arc::new(Semaphore::new(UNSENT_KIB_MAX)));
+    let (api, pages, (idle, last_number)) = (Api::default(), Pages::start(&options)?, Default::default());
+    let listener = Rc::new(Listener { options, api, pages, unsent, idle, last_number });
     loop {
-        let Ok((stream, _)) = socket.accept().await else {
+        let Ok((stream, address)) = socket.accept().await else {
             // The client is gone already, or there are too many open files for now.
             sleep(Duration::from_millis(100)).await;
             continue;
         };
         let place = loop {
-            let oldest = silent.borrow().first_key_value().map(|(number, (until, _))| (*number, *until));
-            let free = Arc::clone(&places).acquire_owned();
-            let Some((oldest, until)) = oldest else { break free.await };
-            if let Ok(place) = timeout_at(until, free).await {
+            let oldest = listener.idle.borrow().first_key_value().map(|(number, (until, _))| (*number, *until));
+            let until = oldest.map_or_else(|| Instant::now() + SILENT_MAX, |(_, until)| until);
+            if let Ok(place) = timeout_at(until, Arc::clone(&places).acquire_owned()).await {
                 break place;
             }
-            let replaced = silent.borrow_mut().remove(&oldest);
+            let replaced = oldest.and_then(|(oldest, _)| listener.idle.borrow_mut().remove(&oldest));
             if let Some((_, task)) = replaced {
                 task.abort();
                 break Arc::clone(&places).acquire_owned().await;
             }
         };
-        let (place, answer, others) = (place.map_err(io::Error::other)?, Rc::clone(&answer), Rc::clone(&silent));
-        number += 1;
+        let (has_tls, since, (task, number)) = (listener.options.tls.is_some(), Instant::now(), Default::default());
+        let visitor = Rc::new(Visitor { listener: Rc::clone(&listener), address, has_tls, since, task, number });
+        let own = Rc::clone(&visitor);
         let task = spawn_local(async move {
-            let protected = async |request| {
-                others.borrow_mut().remove(&number);
-                let mut response = answer(request).await;
-                response.headers.extend(PROTECTION.map(|(name, value)| (name, value.to_owned())));
-                response
-            };
-            // It does not matter if a client leaves early.
-            _ = http::exchange(stream, protected).await;
-            others.borrow_mut().remove(&number);
+            own.serve(stream).await;
+            own.work();
             drop(place);
         });
-        silent.borrow_mut().insert(number, (Instant::now() + SILENT_MAX, task.abort_handle()));
+        _ = visitor.task.set(task.abort_handle());
+        visitor.rest();
+    }
+}
+
+impl Options {
+    /// Whether the console may be opened under a name. Another website may have given its own name our address, to use
+    /// this listener through a visitor's browser.
+    pub(crate) fn is_own_name(&self, host: &str) -> bool {
+        is_local_name(host) || self.hosts.iter().any(|own| own.eq_ignore_ascii_case(host))
     }
 }
 
 /// Whether a host is an address or `localhost`. Other websites cannot have these names, so a page that was opened under
 /// one is not theirs.
-pub(crate) fn is_local_name(host: &str) -> bool {
+fn is_local_name(host: &str) -> bool {
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     bare.parse::<IpAddr>().is_ok() || host.eq_ignore_ascii_case("localhost")
 }

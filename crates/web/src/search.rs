@@ -1,7 +1,7 @@
 //! Finds records by their text, the newest first.
 //!
 //! It reads the last minute of all partitions, then slices that are twice as long each, back to the time that is asked
-//! for. What it does for each record is in [`client::search`], because this crate is compiled without optimisation.
+//! for. What it does for each record is in [`Selector`], because this crate is compiled without optimisation.
 
 use std::{sync::Mutex, time::Duration};
 
@@ -20,7 +20,10 @@ use tokio::{
     sync::mpsc,
     time::{Instant, sleep_until},
 };
-use tools::offsets::PartitionOffsets;
+use tools::{
+    offsets::PartitionOffsets,
+    schemas::{Filter, Selector},
+};
 
 mod reader;
 
@@ -70,12 +73,21 @@ pub(crate) fn key_partitions(key: &[u8], partitions: i32) -> [i32; 3] {
 #[derive(Clone, Debug)]
 pub(crate) struct Query {
     pub(crate) wanted: Wanted,
+    pub(crate) filter: Filter,
+    /// Where the schemas of records are, if they may be shown.
+    pub(crate) registry: Option<registry::Client>,
     /// Each with its leader.
     pub(crate) partitions: SortedMap<TopicPartition, Option<BrokerId>>,
     /// How far to go back. 0 includes the records without a time.
     pub(crate) since: Timestamp,
     /// Which records of transactions count.
     pub(crate) isolation: Isolation,
+}
+
+impl Query {
+    pub(crate) fn selector(&self) -> Selector {
+        Selector::new(self.wanted.clone(), self.filter.clone(), self.registry.clone())
+    }
 }
 
 /// A part of the answer.
@@ -94,6 +106,8 @@ pub(crate) struct Gaps {
     pub(crate) left_out: SortedMap<TopicPartition, String>,
     /// Where an open transaction begins. A reader of committed records gets nothing from there on.
     pub(crate) open_transactions: PartitionOffsets,
+    /// How many records could not be compared with the conditions, because they cannot be decoded.
+    pub(crate) undecodable: usize,
 }
 
 impl Gaps {
@@ -105,7 +119,7 @@ impl Gaps {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.left_out.is_empty() && self.open_transactions.is_empty()
+        self.left_out.is_empty() && self.open_transactions.is_empty() && self.undecodable == 0
     }
 }
 

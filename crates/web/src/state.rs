@@ -48,7 +48,6 @@ pub(crate) struct CachedSnapshot {
     took: Duration,
 }
 
-#[derive(Debug)]
 pub(crate) struct State {
     pub(crate) options: Options,
     pub(crate) searches: Arc<Semaphore>,
@@ -74,6 +73,11 @@ impl State {
             last: std::sync::Mutex::default(),
             taking: Mutex::default(),
         }
+    }
+
+    /// The registry, if pages may show schemas.
+    pub(crate) fn registry(&self) -> Option<registry::Client> {
+        self.options.anonymous.schemas.then(|| registry::Client::here(self.options.registry.clone()))
     }
 
     /// The connections that pages share, once the cluster has answered.

@@ -46,7 +46,9 @@ const LAYERS: &[Layer] = &[
     shell("http", &[]),
     shell("providers", &["protocol", "security", "metadata"]),
     shell("client", &["protocol", "security", "tls"]),
-    shell("tools", &["protocol", "security", "tls", "metadata", "providers", "client"]),
+    pure("schema", &[]),
+    shell("registry", &["protocol", "schema", "security", "tls", "http", "client"]),
+    shell("tools", &["protocol", "security", "tls", "metadata", "providers", "client", "schema", "registry"]),
     driven("broker", &["protocol", "security", "storage", "raft", "replication", "metadata", "coordinator"]),
     driven("sim", &["protocol", "storage", "raft", "metadata", "coordinator", "broker"]),
     shell("objects", &["storage"]),
@@ -65,7 +67,7 @@ const LAYERS: &[Layer] = &[
             "objects",
         ],
     ),
-    shell("web", &["protocol", "http", "client", "tools"]),
+    shell("web", &["protocol", "metadata", "tls", "http", "client", "schema", "registry", "tools"]),
     shell(
         "cli",
         &[
@@ -80,6 +82,8 @@ const LAYERS: &[Layer] = &[
             "tools",
             "server",
             "web",
+            "schema",
+            "registry",
         ],
     ),
     shell("fault-disk", &["storage"]),

@@ -122,6 +122,19 @@ impl Logins {
         AccountsOf { logins: self, listener, image: self.configs.image() }
     }
 
+    /// Whether a user could log in to a listener with a password, by any of its mechanisms. Counts and logs a failure.
+    #[must_use]
+    pub fn check_password(&self, listener: &str, peer: &Peer, (user, password): (&str, &str), now: Now) -> bool {
+        let accounts = self.accounts(listener);
+        let is_right = |mechanism| security::sasl::is_password(mechanism, user, password, &accounts);
+        let is_right = self.enabled(listener).into_iter().any(is_right);
+        if !is_right {
+            let name = if security::secret::is_like_a_name(user) { user } else { "a user" };
+            self.failed(peer, "password", &format!("the name or the password of {name} is wrong"), now);
+        }
+        is_right
+    }
+
     /// Who this node is at another one; `None` if that wants no login.
     ///
     /// # Errors

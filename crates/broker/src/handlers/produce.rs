@@ -28,8 +28,11 @@
 //! The first batch of a transaction in a partition waits until the coordinator has confirmed that the transaction is
 //! open (`produce/verifying.rs`). No later request of the connection begins before that. With acks=0, the client could
 //! not learn the result: that is INVALID_REQUIRED_ACKS, which closes the connection.
+//!
+//! In a topic that checks schema ids, a batch with an unknown one waits likewise (`produce/schema_ids.rs`).
 
 use std::{
+    borrow::Cow,
     sync::Arc,
     task::{Poll, Waker},
 };
@@ -62,8 +65,10 @@ use crate::{
     request::{Context, Rights},
 };
 
+mod schema_ids;
 mod verifying;
 
+use schema_ids::{Doubts, Held, Reading};
 use verifying::{Begins, First, Verifying};
 
 type Answer = Throttled<ProduceResponse<'static>>;
@@ -78,7 +83,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: ProduceRequest<'_>, now: N
         rights: cx.rights.as_ref(),
     };
     let mut answering = Answering { acks: asks.acks, ..Answering::default() };
-    let mut firsts = Vec::new();
+    let (mut firsts, mut held) = (Vec::new(), Vec::new());
     let superseded = superseded(&request.topic_data);
     answering.response.responses.reserve_exact(request.topic_data.len());
     for (t, topic) in request.topic_data.iter().enumerate() {
@@ -96,25 +101,30 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: ProduceRequest<'_>, now: N
             let records = data.records.as_ref().map_or(&[][..], |records| records.as_bytes());
             match write(node, &asks, &key, data.index, records, now) {
                 Ok(Tried::Begins(first)) => firsts.push((place, first)),
+                Ok(Tried::Held(batch)) => held.push((place, batch)),
                 Ok(Tried::Written(written)) => answering.take(place, Ok(written), &cx.room),
                 Err(refusal) => answering.take(place, Err(refusal), &cx.room),
             }
         }
         answering.response.responses.pop_if(|topic| topic.partition_responses.is_empty());
     }
+    let has_doubts = !held.is_empty() || firsts.iter().any(|(_, first)| first.doubts.is_some());
+    let reading = has_doubts.then(|| Box::new(Reading::begin(node, held, now)));
     let verifying = Verifying::begin(node, &asks, firsts, &mut answering, now);
     if answering.failed {
         name_leaders(&mut answering.response, asks.version, &node.replicas, &cx.peer.listener);
     }
     match request.acks {
-        0 if answering.failed => Reply::Close("a produce with acks=0 failed"),
-        0 => Reply::None,
-        _ if answering.waits.is_empty() && verifying.is_none() => answering.finish(now).into(),
+        0 if answering.failed && reading.is_none() => Reply::Close("a produce with acks=0 failed"),
+        0 if reading.is_none() => Reply::None,
+        _ if answering.waits.is_empty() && verifying.is_none() && reading.is_none() => answering.finish(now).into(),
         _ => {
             // The timeout applies only to waiting for other replicas, not for this node's own disk.
             let timeout_ms = (request.acks == -1).then(|| u64::try_from(request.timeout_ms).unwrap_or(0));
             Reply::later(Waiting {
                 answering,
+                reading,
+                read: Ok(()),
                 verifying,
                 timeout_ms,
                 deadline: timeout_ms.map(|timeout_ms| now.mono.plus_ms(timeout_ms)),
@@ -175,6 +185,8 @@ enum Tried {
     Written(Written),
     /// It begins a transaction, and waits for the coordinator.
     Begins(Box<First>),
+    /// It has a schema id that is not known yet.
+    Held(Box<Held>),
 }
 
 enum Refusal {
@@ -184,8 +196,8 @@ enum Refusal {
     Invalid { error: ValidateError, log_start: Offset },
     /// The log did not take it.
     Append { error: AppendError, log_start: Offset },
-    /// The coordinator has not confirmed that the batch's transaction is open.
-    Unverified { code: ErrorCode, reason: &'static str },
+    /// It is not confirmed that the batch's transaction is open, or that its schema ids are the topic's.
+    Unverified { code: ErrorCode, reason: Cow<'static, str> },
 }
 
 impl Refusal {
@@ -217,7 +229,7 @@ impl Refusal {
             }
             Self::Unverified { code, reason } => {
                 response.error_code = code;
-                response.error_message = Some(reason.into());
+                response.error_message = Some(reason.into_owned().into());
             }
         }
     }
@@ -296,13 +308,22 @@ fn write(
     if asks.version < 7 && attributes.compression() == Some(CompressionType::Zstd) {
         return Err(Refusal::Early(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE));
     }
+    let doubts = Doubts::of(node, &partition, &topic_config, &validated)?;
     let guard = match attributes.is_transactional() {
         true => match First::of(node, asks, &partition, &validated, now)? {
             Begins::No(guard) => guard,
-            Begins::Transaction(first) => return Ok(Tried::Begins(first)),
+            Begins::Transaction(mut first) => {
+                first.doubts = doubts;
+                return Ok(Tried::Begins(first));
+            }
         },
         false => None,
     };
+    if let Some(doubts) = doubts {
+        let memory = node.verifier.park(validated.bytes.len()).ok_or(Refusal::Early(ErrorCode::NOT_ENOUGH_REPLICAS))?;
+        let batch = Validated { bytes: validated.bytes.into_owned().into(), ..validated };
+        return Ok(Tried::Held(Box::new(Held { partition, batch, guard, doubts, _memory: memory })));
+    }
     append(&node.replicas, &node.metrics, &partition, &validated, asks.acks, guard.as_ref(), now).map(Tried::Written)
 }
 
@@ -368,7 +389,10 @@ type Place = (usize, usize);
 /// A Produce that cannot be answered yet.
 struct Waiting {
     answering: Answering,
-    /// Batches that are not written yet, because they wait for a coordinator.
+    /// Batches that are not written yet, because they wait for a read of `_schemas`, and how that has ended.
+    reading: Option<Box<Reading>>,
+    read: Result<(), String>,
+    /// Those that wait for a coordinator.
     verifying: Option<Verifying>,
     /// How long a commit may take; `None` if no other replica has to confirm it.
     timeout_ms: Option<u64>,
@@ -384,10 +408,20 @@ impl Wait for Waiting {
     type Answer = Answer;
 
     fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Answer, Broken>> {
+        let (replicas, metrics) = (&self.replicas, &self.metrics);
+        if let Some(reading) = &mut self.reading {
+            let write =
+                |it: &Held, acks| append(replicas, metrics, &it.partition, &it.batch, acks, it.guard.as_ref(), now);
+            self.read = std::task::ready!(reading.poll(&mut self.answering, write, now, waker));
+            self.reading = None;
+            self.deadline = self.timeout_ms.map(|timeout_ms| now.mono.plus_ms(timeout_ms));
+            if self.is_silent() {
+                return Poll::Ready(if self.answering.failed { Err(Broken) } else { Ok(self.answering.finish(now)) });
+            }
+        }
         if let Some(verifying) = &mut self.verifying {
-            let (replicas, metrics) = (&self.replicas, &self.metrics);
             let write = |first: &First, acks| first.write(replicas, metrics, acks, now);
-            if verifying.poll(&mut self.answering, self.version, write, now, waker).is_pending() {
+            if verifying.poll(&mut self.answering, self.version, &self.read, write, now, waker).is_pending() {
                 return Poll::Pending;
             }
             self.verifying = None;
@@ -415,13 +449,18 @@ impl Wait for Waiting {
     }
 
     fn deadline(&self) -> Option<Monotonic> {
-        match &self.verifying {
-            Some(verifying) => Some(verifying.deadline),
-            None => self.deadline,
+        match (&self.reading, &self.verifying) {
+            (Some(reading), _) => Some(reading.deadline),
+            (None, Some(verifying)) => Some(verifying.deadline),
+            (None, None) => self.deadline,
         }
     }
 
     fn is_appended(&self) -> bool {
-        self.verifying.is_none()
+        self.reading.is_none() && self.verifying.is_none()
+    }
+
+    fn is_silent(&self) -> bool {
+        self.answering.acks == 0
     }
 }

@@ -1,8 +1,9 @@
-//! `milena console`: the cluster in a browser.
+//! `milena console`: the cluster in a browser, and its schema registry.
 
 use std::{
     io,
     net::{SocketAddr, TcpListener},
+    sync::Arc,
 };
 
 use anyhow::{Context as _, Result, bail};
@@ -10,29 +11,38 @@ use clap::Args;
 use client::ClusterOptions;
 use metadata::config::{
     ServerConfig,
-    server::WebConfig,
+    server::{Anonymous, WEB, WebConfig},
     value::{Address, parse_address},
 };
+use registry::Registry;
 use serde_json::json;
 use server::{
     net::listener::listening,
     runtime::{Server, StopSignals},
 };
+use storage::{Disk as _, OsDisk};
 
+use super::node::schemas;
 use crate::context::{Context, Shared};
 
 /// The default port of a console.
 const PORT: u16 = 8081;
 
-/// Show a cluster in the browser: what is wrong, topics, groups, brokers, records
+/// How many connections it keeps, and which part of the limit on open files they may take.
+const CONNECTIONS_MAX: usize = 1024;
+const OPEN_FILES_SHARE: usize = 8;
+
+/// Show a cluster in the browser: what is wrong, topics, groups, brokers, records, schemas
 ///
-/// The pages only read. If other machines can open them, they show no records.
+/// The pages only read. If other machines can open them, they show no records. The same address serves the schema
+/// registry of the cluster, which takes changes only if --anonymous says so.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   milena console
   milena console -b kafka:9092 --command-config admin.properties
   milena console --listen 0.0.0.0:8081
-  milena console --listen 0.0.0.0:8081 --allow-host console.kafka.svc")]
+  milena console --listen 0.0.0.0:8081 --allow-host console.kafka.svc
+  milena console -b kafka:9092 --anonymous schemas,schema-changes")]
 pub(crate) struct Console {
     #[command(flatten)]
     pub(crate) shared: Shared,
@@ -43,6 +53,10 @@ pub(crate) struct Console {
     /// name of this machine always work
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = host_name)]
     allow_host: Vec<String>,
+    /// What everyone who reaches it may use, with the console's own login: a list of pages, records, schemas and
+    /// schema-changes [default: pages,schemas, and on loopback also records]
+    #[arg(long, value_name = "WHAT,…")]
+    anonymous: Option<Anonymous>,
 }
 
 /// Parses a name as browsers send it. Any other text would never match.
@@ -60,58 +74,127 @@ pub(crate) async fn run(context: &mut Context, command: &Console) -> Result<()> 
     let mut signals = StopSignals::catch()?;
     let bound = listening(&address.host, address.port);
     let (socket, address) = bound.with_context(|| format!("cannot listen on {}", command.listen))?;
+    let mut options = options(context.options(), address, registry(context.options(), true));
+    options.program.clone_from(&context.out.program);
+    options.hosts.extend(command.allow_host.iter().cloned());
+    options.anonymous = command.anonymous.unwrap_or(Anonymous { schema_changes: false, ..options.anonymous });
     if context.out.is_json() {
-        context.out.json(&json!({ "url": url(address) }))?;
+        context.out.json(&json!({ "url": url(address, false) }))?;
     } else {
-        context.out.line(format!("The console is at {}", url(address)))?;
+        let what = if options.anonymous.pages { "console" } else { "schema registry" };
+        context.out.line(format!("The {what} is at {}", url(address, false)))?;
         context.out.line("Ctrl-C stops it.")?;
     }
     context.out.flush()?;
-    let mut options = web::Options { program: context.out.program.clone(), ..options(context.options(), address) };
-    options.hosts.extend(command.allow_host.iter().cloned());
     tokio::select! {
         ended = web::serve(socket, options) => Ok(ended?),
         _ = signals.next() => Ok(()),
     }
 }
 
-/// The settings of a console that everyone on this machine may open.
-fn options(cluster: &ClusterOptions, address: SocketAddr) -> web::Options {
+fn registry(cluster: &ClusterOptions, is_eager: bool) -> Registry {
+    let cluster = cluster.clone();
+    Registry::new(move || Ok(cluster.clone()), registry::Options { is_eager, timeout: None })
+}
+
+/// The settings for a cluster without logins.
+fn options(cluster: &ClusterOptions, address: SocketAddr, registry: Registry) -> web::Options {
     web::Options {
         cluster: cluster.clone(),
+        registry,
         program: crate::terminal::program(Some(&cluster.bootstrap), None),
         hosts: vec![server::net::host::canonical_name()],
-        shows_records: address.ip().is_loopback(),
+        anonymous: Anonymous::usual(address.ip().is_loopback()),
+        anonymous_setting: "--anonymous ",
+        shows_records_locally: false,
+        is_secured: false,
+        users: None,
+        tls: None,
+        proxies: Vec::new(),
         read_rate: web::READ_RATE,
+        connections_max: CONNECTIONS_MAX.min(OsDisk.open_files_max() / OPEN_FILES_SHARE).max(1),
     }
 }
 
 /// What to open in a browser.
-fn url(address: SocketAddr) -> String {
+fn url(address: SocketAddr, has_tls: bool) -> String {
+    let scheme = if has_tls { "https" } else { "http" };
     match address.ip() {
-        ip if ip.is_loopback() || ip.is_unspecified() => format!("http://localhost:{}", address.port()),
-        _ => format!("http://{address}"),
+        ip if ip.is_loopback() || ip.is_unspecified() => format!("{scheme}://localhost:{}", address.port()),
+        _ => format!("{scheme}://{address}"),
     }
 }
 
-/// Serves the console of development nodes for as long as the process runs, and returns its URL, or why there is none.
-/// If its usual port is in use, it takes another one.
-pub(super) fn beside(servers: &str) -> String {
-    start_beside(servers, false).unwrap_or_else(|error| format!("not available: {error}"))
+/// Lets a listener show the certificates of one of the node's.
+fn certificates(server: &Server, listener: &str) -> Arc<web::Certificates> {
+    let (certificates, listener) = (Arc::clone(server.certificates()), listener.to_owned());
+    Arc::new(move || certificates.of(&listener))
 }
 
-/// The same with an error. With `any_port`, it leaves its usual port to others.
-pub(super) fn start_beside(servers: &str, any_port: bool) -> Result<String> {
-    let cluster = ClusterOptions::bootstrap(servers)?;
-    let (socket, address) = match listening("127.0.0.1", if any_port { 0 } else { PORT }) {
-        Err(error) if error.kind() == io::ErrorKind::AddrInUse => listening("127.0.0.1", 0)?,
-        bound => bound?,
-    };
-    serve(socket, options(&cluster, address))?;
-    Ok(url(address))
+/// The console and the registry of development nodes.
+pub(super) struct Beside<'a> {
+    pub(super) servers: String,
+    /// The host of the nodes. In a container, nobody would reach loopback.
+    pub(super) host: &'a str,
+    /// Whether to leave the usual port to others.
+    pub(super) takes_any_port: bool,
+    pub(super) anonymous: Option<Anonymous>,
+    /// The node, if it runs in this process.
+    pub(super) node: Option<(&'a Server, &'a Registry)>,
+    pub(super) is_secured: bool,
 }
 
-/// The console of a node, before the node runs.
+/// Where they are, as far as they are on.
+#[derive(Default)]
+pub(super) struct Urls {
+    pub(super) console: Option<String>,
+    pub(super) registry: Option<String>,
+}
+
+impl Beside<'_> {
+    /// Serves them for as long as the process runs. If the usual port is in use, it takes another one.
+    pub(super) fn start(self) -> Result<Urls> {
+        let cluster = ClusterOptions::bootstrap(&self.servers)?;
+        let host = if self.host == "localhost" { "127.0.0.1" } else { self.host };
+        let (socket, address) = match listening(host, if self.takes_any_port { 0 } else { PORT }) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => listening(host, 0)?,
+            bound => bound?,
+        };
+        let registry = self.node.map_or_else(|| registry(&cluster, false), |(_, registry)| registry.clone());
+        let mut options = options(&cluster, address, registry);
+        let usual = if self.is_secured {
+            Anonymous::default()
+        } else {
+            Anonymous { schema_changes: true, ..options.anonymous }
+        };
+        (options.anonymous, options.is_secured) = (self.anonymous.unwrap_or(usual), self.is_secured);
+        options.shows_records_locally = self.anonymous.is_none();
+        if let Some((server, _)) = self.node.filter(|_| self.is_secured) {
+            let listener = &server.node().config.inter_broker_listener_name;
+            options.users = schemas::users(server);
+            options.tls = (!address.ip().is_loopback()).then(|| certificates(server, listener));
+        }
+        let (url, open) = (url(address, options.tls.is_some()), options.anonymous);
+        serve(socket, options)?;
+        Ok(Urls {
+            console: open.pages.then(|| url.clone()),
+            registry: (open.schemas || self.is_secured).then_some(url),
+        })
+    }
+
+    /// The same, as lines for people: a name and a value.
+    pub(super) fn lines(self) -> Vec<(&'static str, String)> {
+        match self.start() {
+            Ok(Urls { console, registry }) => [("console", console), ("registry", registry)]
+                .into_iter()
+                .filter_map(|it| Some((it.0, it.1?)))
+                .collect(),
+            Err(error) => vec![("console", format!("not available: {error}"))],
+        }
+    }
+}
+
+/// The console and the registry of a node, before the node runs.
 pub(super) struct OfNode {
     socket: TcpListener,
     address: SocketAddr,
@@ -133,20 +216,36 @@ impl OfNode {
         Ok(Some(Self { socket, address, config: web, asks }))
     }
 
-    /// Serves it for as long as the process runs.
-    pub(super) fn serve(self, server: &Server) -> Result<()> {
+    /// Serves them for as long as the process runs.
+    pub(super) fn serve(self, server: &Server, registry: &Registry) -> Result<()> {
         let asked = server.listeners().iter().find(|listener| listener.name == self.asks);
         let asked = asked.map(|listener| listener.address.to_string()).unwrap_or_default();
-        let mut options = options(&ClusterOptions::bootstrap(&asked)?, self.address);
-        options.hosts.extend(self.config.hosts);
-        options.read_rate = self.config.read_rate;
+        let WebConfig { hosts, read_rate, anonymous, proxies, is_secured, .. } = self.config;
+        let mut options = options(&ClusterOptions::bootstrap(&asked)?, self.address, registry.clone());
+        options.hosts.extend(hosts);
+        let options = web::Options {
+            anonymous: anonymous.unwrap_or(options.anonymous),
+            anonymous_setting: "milena.web.anonymous=",
+            users: schemas::users(server),
+            tls: server.node().config.has_https(WEB).then(|| certificates(server, WEB)),
+            is_secured,
+            proxies,
+            read_rate,
+            ..options
+        };
+        let (address, anonymous) = (self.address, options.anonymous);
         serve(self.socket, options)?;
-        tracing::info!(address = %self.address, "serving the console");
+        // Its ids then answer even if the first request comes in an outage.
+        registry.refresh(std::time::Duration::ZERO, drop);
+        match anonymous.pages {
+            true => tracing::info!(%address, %anonymous, "serving the console and the schema registry"),
+            false => tracing::info!(%address, %anonymous, "serving the schema registry"),
+        }
         Ok(())
     }
 }
 
-/// Serves a console on a thread of its own.
+/// Serves them on a thread of their own.
 fn serve(socket: TcpListener, options: web::Options) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let body = move || {
@@ -154,5 +253,5 @@ fn serve(socket: TcpListener, options: web::Options) -> io::Result<()> {
             tracing::error!(%error, "the console has failed");
         }
     };
-    std::thread::Builder::new().name("console".to_owned()).spawn(body).map(drop)
+    std::thread::Builder::new().name("web".to_owned()).spawn(body).map(drop)
 }

@@ -15,7 +15,7 @@ use clap::{Args, ValueEnum};
 use client::{
     Cluster, GroupConsumer,
     admin::OffsetSpec,
-    consumer::{ConsumeError, ConsumerOptions, Filter, Isolation, OffsetAndEpoch},
+    consumer::{ConsumeError, ConsumedRecord, ConsumerOptions, Filter, Isolation, OffsetAndEpoch},
     group::{GroupError, GroupOptions, GroupProtocol},
 };
 use protocol::{sorted::SortedSet, types::TopicPartition};
@@ -52,6 +52,7 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
   milena consume orders --offset @2026-11-25T08:00:00Z --format '%D %k=%v\\n'
   milena consume orders --group billing --follow --output json
   milena consume orders --isolation read_committed
+  milena consume orders --decode
 
 Formats:
   %t  topic              %k  key            %T  timestamp in ms since 1970
@@ -63,7 +64,8 @@ A length of -1 means null. %s and %S are the same as %v and %V, as in kcat.
 
 With --output json, each line is an object with the keys topic, partition, offset, timestamp, timestamp_type, key, \
 value and headers. Bytes that are not UTF-8 are null and follow in base64, for example in value_base64. \
-`milena produce --input json` reads such lines.
+`milena produce --input json` reads such lines. --decode adds key_decoded, key_schema_id, value_decoded and \
+value_schema_id, which are null for what is not decoded.
 
 Exit codes:
   0  success, or interrupted
@@ -124,6 +126,11 @@ pub(crate) struct Consume {
     /// How to print a record: see below, or 'json'
     #[arg(long, value_name = "FORMAT", default_value = r"%v\n")]
     format: Format,
+    /// Print keys and values that name a schema as JSON. Filters then look at that, too. Others are printed as they are
+    #[arg(long)]
+    decode: bool,
+    #[command(flatten)]
+    place: super::schema::Place,
 }
 
 /// The value of `--offset`.
@@ -250,6 +257,9 @@ struct Run<'a> {
 /// Prints records until the end, a limit or Ctrl-C.
 pub(crate) async fn run(context: &mut Context, command: &Consume) -> Result<()> {
     let span = command.span()?;
+    if command.place.is_given() && !command.decode {
+        return Err(Usage("--registry needs --decode".to_owned()).into());
+    }
     let topics = if command.regex { Topics::matching(&command.topics)? } else { Topics::named(&command.topics) };
     let is_json = context.out.is_json() || "json".parse().as_ref() == Ok(&command.format);
     command.warn(is_json);
@@ -276,7 +286,10 @@ pub(crate) async fn run(context: &mut Context, command: &Consume) -> Result<()> 
             Ending::TimeIsUp => time_is_up("before a broker answered"),
         },
     };
-    let printer = Printer::new((!is_json).then(|| command.format.clone()), command.filter(), command.max_records);
+    let mut printer = Printer::new((!is_json).then(|| command.format.clone()), command.filter(), command.max_records);
+    if command.decode {
+        printer.decode_with(tools::schemas::Decoder::new(Some(command.place.client(context).await?)));
+    }
     let mut run = Run { command, cluster, topics, out: &mut context.out, printer, is_reading: false };
     let ending = match &command.group {
         Some(group) => run.in_group(group, stop).await?,
@@ -337,9 +350,17 @@ impl Run<'_> {
             let records = reader.next().await;
             reader.take_warnings().iter().for_each(|warning| note!("warning: {warning}"));
             let Some(records) = records.map_err(plain)? else { break };
-            self.printer.print(&records, self.out.raw()).map_err(of_output)?;
+            self.print(&records).await?;
         }
         Ok(())
+    }
+
+    /// Returns the first records, which it has printed or filtered out.
+    async fn print<'r>(&mut self, records: &'r [ConsumedRecord]) -> Result<&'r [ConsumedRecord]> {
+        self.printer.prepare(records).await?;
+        let handled = self.printer.print(records, self.out.raw()).map_err(of_output)?;
+        self.printer.take_warnings().iter().for_each(|warning| note!("warning: {warning}"));
+        Ok(handled)
     }
 
     async fn in_group(&mut self, group: &str, mut stop: Stop<'_>) -> Result<Ending> {
@@ -412,7 +433,7 @@ impl Run<'_> {
                 member.processed(partition.clone(), missed.end.into());
                 moved.insert(partition);
             }
-            let handled = self.printer.print(&records, self.out.raw()).map_err(of_output)?;
+            let handled = self.print(&records).await?;
             for (partition, run) in by_partition(handled) {
                 let last = &run[run.len() - 1];
                 member.processed(

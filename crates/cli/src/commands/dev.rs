@@ -69,6 +69,10 @@ pub(crate) struct Dev {
     /// USER.librdkafka.conf for librdkafka and kcat -F; for one node only, so not with --nodes 3
     #[arg(long)]
     secure: bool,
+    /// What the console and the schema registry serve without a login: none, or a list of pages, records, schemas and
+    /// schema-changes [default: all, but records only on this machine; with --secure none]
+    #[arg(long, value_name = "WHAT,…")]
+    anonymous: Option<metadata::config::server::Anonymous>,
     /// How many nodes to run, each a process of its own; three survive the death of any one
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u8).range(1..=i64::from(nodes::MAX)))]
@@ -236,6 +240,11 @@ fn run_one(command: &Dev, dir: &Dir, remote: Option<&Remote>, stop: &mut Stop, b
     // A wrong override must end the start before --secure marks the directory.
     let plain = overrides::apply(command, &mut file.clone())?;
     let secure = match command.secure {
+        true if command.anonymous.is_some_and(|open| open.pages) => {
+            bail!(crate::failure::Usage(
+                "the console has no logins, so --secure cannot go with --anonymous pages".into()
+            ))
+        }
         true => Some(Secure::prepare(&dir.path, &hosts)?),
         false if Secure::is_in(&dir.path) => {
             let dir = shown(&dir.path);
@@ -263,9 +272,11 @@ fn run_one(command: &Dev, dir: &Dir, remote: Option<&Remote>, stop: &mut Stop, b
     }
     let mut server = Server::start(config).map_err(|error| needs.explain(error.into()))?;
     stop.apply_to(&mut server)?;
+    let port = server.listeners().iter().find(|listener| !listener.is_controller).map(|it| it.address.port());
+    let registry = node::schemas::attach(&server, port.map(|port| own_address(&command.host, port)));
     let mut announced = Ok(());
     let ended = node::run(server, |server, is_ready| {
-        let node = Single { command, server, dir, remote, secure: secure.as_ref() };
+        let node = Single { command, server, dir, remote, secure: secure.as_ref(), registry: &registry };
         announced = node.announce(stop, began, is_ready).inspect_err(|_| stop.ask());
     });
     announced.and(ended)
@@ -294,6 +305,23 @@ struct Single<'a> {
     dir: &'a Dir,
     remote: Option<&'a Remote>,
     secure: Option<&'a Secure>,
+    registry: &'a registry::Registry,
+}
+
+impl Dev {
+    /// The console and the registry for these nodes.
+    fn web<'a>(&'a self, servers: String, node: Option<(&'a Server, &'a registry::Registry)>) -> console::Beside<'a> {
+        // A test may need the usual port for something else.
+        let takes_any_port = self.port == 0 && self.output.is_json();
+        console::Beside {
+            servers,
+            host: &self.host,
+            takes_any_port,
+            anonymous: self.anonymous,
+            node,
+            is_secured: self.secure,
+        }
+    }
 }
 
 impl Single<'_> {
@@ -307,7 +335,7 @@ impl Single<'_> {
 
     /// Prepares what the options ask for, and then says that the node is ready, unless it is already stopping.
     fn announce(self, stop: &mut Stop, began: Instant, is_ready: &dyn Fn()) -> Result<()> {
-        let Self { command, server, dir, remote, secure } = self;
+        let Self { command, server, dir, remote, secure, registry } = self;
         let listeners = self.listeners();
         let [address, controller] = listeners.map(|bound| own_address(&command.host, bound.port()));
         let advertised = command.advertised.as_ref().and(server.node().config.advertised_listeners.first());
@@ -340,21 +368,18 @@ impl Single<'_> {
         }];
         let cluster_id = &server.node().cluster_id;
         let ready = json::Ready { cluster_id, bootstrap_servers, nodes, topics: &topics, dir, remote, secure };
-        to_stdout(&ready.announce(command, began));
+        to_stdout(&ready.announce(command, Some((server, registry)), began));
         Ok(())
     }
 
     fn banner(self, topics: &[Topic], began: Instant) -> String {
-        let Self { command, server, dir, remote, secure } = self;
+        let Self { command, server, dir, remote, secure, registry } = self;
         let [broker, controller] = self.listeners();
         let mut text = format!("Milena {}, one node: broker and controller\n\n", env!("CARGO_PKG_VERSION"));
         let mut line = |name: &str, value: String| text.push_str(&format!("  {name:<12}{value}\n"));
         line("Kafka", broker.to_string());
         line("controller", controller.to_string());
-        // With logins, a browser would have to log in, too.
-        if secure.is_none() {
-            line("console", console::beside(&broker.to_string()));
-        }
+        command.web(broker.to_string(), Some((server, registry))).lines().into_iter().for_each(|it| line(it.0, it.1));
         if let Some(http) = server.http() {
             line("metrics", format!("http://{http}/metrics"));
         }

@@ -13,6 +13,7 @@ use tracing_subscriber::{
 };
 
 mod lines;
+pub(super) mod schemas;
 
 use lines::{EscapedFields, EscapedJson};
 

@@ -22,7 +22,10 @@ use tokio::{
     sync::{mpsc, oneshot},
     time::timeout,
 };
-use tools::produce::{Import, ImportError, Input, Key, Layout, LineSet, Separator};
+use tools::{
+    produce::{Import, ImportError, Input, Key, Layout, LineSet, Separator},
+    schemas::{Encoder, Part},
+};
 
 use super::config::Assignment;
 use crate::{
@@ -56,6 +59,7 @@ const LAST_FLUSH: Duration = Duration::from_secs(2);
   milena produce orders --key-separator '\\t' < orders.tsv
   milena produce orders lines.txt --compression zstd --header source=import
   milena produce orders lines.txt --transactional-id import
+  echo '{\"id\":\"a-1\",\"cents\":1250}' | milena produce orders --schema latest
 
 A line ends with \\n or \\r\\n. A byte-order mark at the start is skipped, and UTF-16 text that has one is converted to \
 UTF-8. With --as-is, only \\n has a meaning.
@@ -124,6 +128,26 @@ pub(crate) struct Produce {
     #[arg(long, value_name = "DURATION", default_value = "60s", requires = "transactional_id")]
     #[arg(value_parser = units::transaction_timeout)]
     transaction_timeout: Duration,
+    /// Take each value as JSON, and encode it with this version of the subject TOPIC-value, or 'latest'
+    #[arg(long, value_name = "VERSION", conflicts_with = "delete", value_parser = version)]
+    schema: Option<String>,
+    /// The same for each key, with TOPIC-key; a string needs no quotes
+    #[arg(long, value_name = "VERSION", value_parser = version)]
+    key_schema: Option<String>,
+    /// The subject of the values, in place of TOPIC-value
+    #[arg(long, value_name = "SUBJECT", requires = "schema", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    subject: Option<String>,
+    /// The subject of the keys, in place of TOPIC-key
+    #[arg(long, value_name = "SUBJECT", requires = "key_schema", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    key_subject: Option<String>,
+    /// The message of the values, if it is not the first one in the schema
+    #[arg(long, value_name = "NAME", requires = "schema")]
+    message: Option<String>,
+    /// Where a record names its schema [default: payload]
+    #[arg(long, value_name = "PLACE")]
+    id_in: Option<IdIn>,
+    #[command(flatten)]
+    place: super::schema::Place,
     /// Print nothing on success
     #[arg(short, long)]
     quiet: bool,
@@ -150,6 +174,38 @@ enum InputArg {
     Json,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum IdIn {
+    /// Its id is in front of the data
+    #[value(alias = "prefix")]
+    Payload,
+    /// Its GUID is in a header, which only newer deserializers read
+    Header,
+}
+
+fn version(text: &str) -> Result<String, &'static str> {
+    let is_version = text == "latest" || text.parse::<i32>().is_ok_and(|number| number > 0);
+    is_version.then(|| text.to_owned()).ok_or("write 'latest' or a version; `milena schema add` registers a file")
+}
+
+async fn encoders(context: &Context, command: &Produce) -> Result<Vec<Encoder>> {
+    let key = command.key_schema.as_ref().map(|version| (Part::Key, version, &command.key_subject, None));
+    let value = command.schema.as_ref().map(|it| (Part::Value, it, &command.subject, command.message.as_deref()));
+    if key.is_none() && value.is_none() {
+        return match command.id_in.is_some() || command.place.is_given() {
+            true => Err(Usage("--id-in and --registry need --schema or --key-schema".to_owned()).into()),
+            false => Ok(Vec::new()),
+        };
+    }
+    let (client, mut encoders) = (command.place.client(context).await?, Vec::new());
+    for (part, version, subject, message) in key.into_iter().chain(value) {
+        let subject = subject.clone().unwrap_or_else(|| registry::subject::of_topic(&command.topic, part == Part::Key));
+        let is_in_header = command.id_in == Some(IdIn::Header);
+        encoders.push(tools::schemas::encoder(&client, part, (&subject, version), message, is_in_header).await?);
+    }
+    Ok(encoders)
+}
+
 fn codec(name: &str) -> Result<CompressionType, String> {
     CompressionType::from_name(&name.to_ascii_lowercase()).ok_or_else(|| {
         let names: Vec<&str> = CompressionType::ALL.iter().map(|codec| codec.name()).collect();
@@ -159,7 +215,7 @@ fn codec(name: &str) -> Result<CompressionType, String> {
 
 /// Reads and sends the lines, and reports what was written.
 pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> {
-    let layout = layout(command)?;
+    let mut layout = layout(command)?;
     let input = open(command)?;
     let acks = match command.acks {
         AcksArg::All => Acks::All,
@@ -169,6 +225,7 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
     if command.transactional_id.is_some() && acks != Acks::All {
         return Err(Usage("a transaction needs --acks all".to_owned()).into());
     }
+    layout.encoders = encoders(context, command).await?;
     let cluster = context.cluster_for_records().await?;
     let options = ProducerOptions {
         acks,
@@ -250,7 +307,7 @@ fn layout(command: &Produce) -> Result<Layout, Usage> {
         }
     };
     let headers = command.headers.iter().map(|one| (one.name.clone().into(), Some(one.value.clone().into()))).collect();
-    Ok(Layout { input, headers, partition: command.partition, as_is: command.as_is })
+    Ok(Layout { input, headers, partition: command.partition, as_is: command.as_is, encoders: Vec::new() })
 }
 
 /// Writes without a transaction. After a signal, it has the exit code of a process that this signal has ended.

@@ -144,6 +144,7 @@ fn serve(
     let dirs = config.log_dirs.join(", ");
     let console = OfNode::bind(&config)?;
     let server = Running::start(config).map_err(|error| anyhow::anyhow!(in_words(&error)))?;
+    let registry = node::schemas::attach(&server, None);
     if let Some(path) = &command.config {
         server.follow_file(path);
     }
@@ -158,7 +159,7 @@ fn serve(
         if let Some(http) = server.http() {
             tracing::info!(address = %http, "serving metrics and health checks");
         }
-        if let Some(Err(error)) = console.map(|console| console.serve(server)) {
+        if let Some(Err(error)) = console.map(|console| console.serve(server, &registry)) {
             tracing::error!(%error, "the console cannot start");
         }
         let node = server.node();

@@ -23,11 +23,15 @@ impl Filter {
     /// Whether it takes a record.
     #[must_use]
     pub fn takes(&self, record: &ConsumedRecord) -> bool {
-        let has = |part: &Option<Vec<u8>>, text: &Option<Finder<'_>>| {
-            text.as_ref().is_none_or(|text| part.as_ref().is_some_and(|part| text.find(part).is_some()))
+        self.takes_parts([record.key.as_deref(), record.value.as_deref()])
+    }
+
+    /// Whether it takes a record with this key and this value.
+    #[must_use]
+    pub fn takes_parts(&self, [key, value]: [Option<&[u8]>; 2]) -> bool {
+        let has = |part: Option<&[u8]>, text: &Option<Finder<'_>>| {
+            text.as_ref().is_none_or(|text| part.is_some_and(|part| text.find(part).is_some()))
         };
-        (self.key.is_none() || record.key == self.key)
-            && has(&record.key, &self.in_key)
-            && has(&record.value, &self.in_value)
+        (self.key.is_none() || key == self.key.as_deref()) && has(key, &self.in_key) && has(value, &self.in_value)
     }
 }

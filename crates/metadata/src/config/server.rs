@@ -49,8 +49,8 @@ pub use listeners::{Listener, SecurityProtocol};
 pub use logins::{LoginConfigError, Logins};
 pub use notice::{About, Notice};
 pub use roles::Roles;
-pub use ssl::HTTP;
-pub use web::WebConfig;
+pub use ssl::{HTTP, WEB};
+pub use web::{Anonymous, Network, WebConfig};
 
 /// The [`replica.selector.class`](ServerConfig::is_rack_aware) that sends consumers to a follower in their rack.
 const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
@@ -115,7 +115,7 @@ pub struct ServerConfig {
     pub remote_cache_bytes: u64,
     /// From `milena.http.listener`; `None` when empty.
     pub http_listener: Option<Address>,
-    /// The console of this node; `None` without `milena.web.listener`.
+    /// The console and the schema registry of this node; `None` without `milena.web.listener`.
     pub web: Option<WebConfig>,
     /// From `unstable.feature.versions.enable`.
     pub unstable_feature_versions: bool,

@@ -95,7 +95,8 @@ static BROKER: LazyLock<Table> = LazyLock::new(|| {
         milena::BROKER,
     ])
 });
-static TOPIC: LazyLock<Table> = LazyLock::new(|| Table::of(&[topic::TOPIC, internal::TOPIC, milena::TOPIC]));
+static TOPIC: LazyLock<Table> =
+    LazyLock::new(|| Table::of(&[topic::TOPIC, internal::TOPIC, milena::TOPIC, milena::SCHEMA_IDS]));
 static GROUP: LazyLock<Table> = LazyLock::new(|| Table::of(&[group::GROUP]));
 static CLIENT_METRICS: LazyLock<Table> = LazyLock::new(|| Table::of(&[group::CLIENT_METRICS]));
 

@@ -2,6 +2,8 @@
 //!
 //! Source: Kafka `LogConfig`.
 
+use protocol::records::schema_ids::SubjectNameStrategy;
+
 use super::def::{ConfigDef, ResourceType};
 use super::layers::{BrokerLayers, Overrides};
 use super::table;
@@ -75,6 +77,8 @@ pub struct TopicConfig {
     pub durability: Durability,
     /// `milena.record.validation`.
     pub record_validation: RecordValidation,
+    /// For keys and for values: `confluent.….subject.name.strategy`, if `confluent.….schema.validation` is on.
+    pub schema_validation: [Option<SubjectNameStrategy>; 2],
 }
 
 /// The codec in which batches are stored.
@@ -229,6 +233,17 @@ impl TopicConfig {
                 "full" => RecordValidation::Full,
                 _ => RecordValidation::Walk,
             },
+            schema_validation: [
+                ("confluent.key.schema.validation", "confluent.key.subject.name.strategy"),
+                ("confluent.value.schema.validation", "confluent.value.subject.name.strategy"),
+            ]
+            .map(|(is_on, strategy)| {
+                read.boolean(is_on).then(|| match read.text(strategy).rsplit('.').next() {
+                    Some("RecordNameStrategy") => SubjectNameStrategy::RecordName,
+                    Some("TopicRecordNameStrategy") => SubjectNameStrategy::TopicRecordName,
+                    _ => SubjectNameStrategy::TopicName,
+                })
+            }),
         }
     }
 }

@@ -42,6 +42,7 @@ pub mod compression;
 pub mod control;
 pub mod legacy;
 pub mod record;
+pub mod schema_ids;
 pub mod validate;
 
 pub use attributes::{Attributes, TimestampType};

@@ -112,6 +112,8 @@ pub enum Rejection {
     },
     /// The producer set LogAppendTime, which only the leader may do.
     LogAppendTime,
+    /// The key or value has no schema id, or one that is not the topic's.
+    SchemaId { is_key: bool, id: Option<super::schema_ids::SchemaId> },
 }
 
 /// A refused record.
@@ -182,7 +184,11 @@ impl ValidateError {
             }
             // In Apache Kafka, a varint that does not end throws an unexpected exception.
             Self::Record(RecordError { problem: RecordProblem::LengthVarint, .. }) => ErrorCode::UNKNOWN_SERVER_ERROR,
-            Self::Rejected(records) if records.iter().any(|record| record.reason != Rejection::NoKey) => {
+            Self::Rejected(records)
+                if records
+                    .iter()
+                    .any(|record| matches!(record.reason, Rejection::Timestamp { .. } | Rejection::LogAppendTime)) =>
+            {
                 ErrorCode::INVALID_TIMESTAMP
             }
             Self::Batch(_)
@@ -254,6 +260,14 @@ impl fmt::Display for Rejection {
                 write!(f, "the timestamp {timestamp} is outside {earliest} to {latest}")
             }
             Self::LogAppendTime => f.write_str("a producer may not say that its timestamps are LogAppendTime"),
+            Self::SchemaId { is_key, id } => {
+                let part = if *is_key { "key" } else { "value" };
+                match id {
+                    Some(id) => write!(f, "its {part} has the schema id {id}, which no subject of this topic has")?,
+                    None => write!(f, "its {part} has no schema id")?,
+                }
+                write!(f, " (confluent.{part}.schema.validation=true)")
+            }
         }
     }
 }

@@ -136,6 +136,13 @@ impl Keys {
     }
 }
 
+pub(super) fn is_password(hash: Hash, user: &str, password: &str, accounts: &dyn Accounts) -> bool {
+    let keys =
+        accounts.keys(hash, user).unwrap_or_else(|| Keys::of_nobody(hash, user, accounts.any_keys(hash).as_ref()));
+    let stored_key = hash.digest(&hash.client_key(&hash.salt(password, &keys.salt, keys.rounds)));
+    stored_key.ct_eq(&keys.stored_key).into()
+}
+
 /// A text that is different for each `count`, and that nobody can predict without the secret.
 #[must_use]
 pub fn nonce(secret: &[u8; 32], count: u64) -> String {

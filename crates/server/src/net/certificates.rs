@@ -22,7 +22,7 @@ use std::{
 };
 
 use broker::outbox::Destination;
-pub(crate) use metadata::config::server::HTTP;
+pub(crate) use metadata::config::server::{HTTP, WEB};
 use metadata::config::{
     BrokerLayers, Overrides, ServerConfig,
     providers::is_of_tls,
@@ -60,7 +60,7 @@ pub enum Reason {
     Config(SslConfigError),
     /// A reference in them has no value.
     Unresolved(Unresolved),
-    /// The HTTP listener does not use TLS, so this config would have no effect.
+    /// A listener for HTTP does not use TLS, so this config would have no effect.
     NoHttps(String),
     /// A store is, or what is in it.
     Tls(TlsError),
@@ -88,8 +88,9 @@ impl fmt::Display for CertificateError {
             Reason::Unresolved(error) => error.fmt(f),
             Reason::NoHttps(config) => write!(
                 f,
-                "it has no key store of its own, so everybody gets the metrics in spite of {config}; remove that \
-                 config, or set {LISTENER_PREFIX}{HTTP}.ssl.keystore.location in the file"
+                "it has no key store of its own, so everybody gets {} in spite of {config}; remove that \
+                 config, or set {LISTENER_PREFIX}{listener}.ssl.keystore.location in the file",
+                if listener == HTTP { "the metrics" } else { "in without TLS" }
             ),
             Reason::Tls(error) => error.fmt(f),
             Reason::Expired(report) => {
@@ -189,10 +190,10 @@ impl Certificates {
         let own = own.map(|listener| (listener.name.as_str(), listener.protocol.has_tls(), true));
         let controllers = (config.controller_listener_name.as_str(), config.controller_protocol.has_tls(), false);
         let layers = BrokerLayers::of_file(&config.file);
-        let http = (HTTP, config.has_https(), true);
+        let [http, web] = [HTTP, WEB].map(|name| (name, config.has_https(name), true));
         check_https(config, config.file.keys())?;
         let mut of = SortedMap::new();
-        for (name, _, is_own) in own.chain([controllers, http]).filter(|(_, has_tls, _)| *has_tls) {
+        for (name, _, is_own) in own.chain([controllers, http, web]).filter(|(_, has_tls, _)| *has_tls) {
             if !of.contains_key(name) {
                 let ssl = config.ssl(layers, name).map_err(Reason::Config);
                 let kept = ssl.and_then(|ssl| Kept::read(config, &Overrides::new(), ssl, name, is_own));
@@ -412,18 +413,19 @@ impl Certificates {
     }
 }
 
-/// Refuses configs of TLS for an HTTP listener without TLS.
-fn check_https<'a>(node: &ServerConfig, mut names: impl Iterator<Item = &'a String>) -> Result<(), CertificateError> {
-    let mut listeners = node.listeners.iter().chain(&node.controller_listeners);
-    // A listener for Kafka's protocol may have the same name.
-    if node.http_listener.is_none() || node.has_https() || listeners.any(|own| own.name.eq_ignore_ascii_case(HTTP)) {
-        return Ok(());
+/// Refuses configs of TLS for a listener for HTTP without TLS.
+fn check_https<'a>(node: &ServerConfig, names: impl Iterator<Item = &'a String>) -> Result<(), CertificateError> {
+    let names = names.filter(|name| name.starts_with(LISTENER_PREFIX) && name.contains(".ssl.")).collect::<Vec<_>>();
+    for (listener, is_there) in [(HTTP, node.http_listener.is_some()), (WEB, node.web.is_some())] {
+        // A listener for Kafka's protocol may have the same name.
+        let is_shared =
+            node.listeners.iter().chain(&node.controller_listeners).any(|own| own.name.eq_ignore_ascii_case(listener));
+        let is_plain = is_there && !node.has_https(listener) && !is_shared;
+        if let Some(name) = names.iter().find(|name| is_plain && is_for(name, listener)) {
+            return Err(CertificateError { listener: listener.to_owned(), reason: Reason::NoHttps((*name).clone()) });
+        }
     }
-    let is_own = |name: &&String| name.starts_with(LISTENER_PREFIX) && is_for(name, HTTP) && name.contains(".ssl.");
-    match names.find(is_own) {
-        Some(name) => Err(CertificateError { listener: HTTP.to_owned(), reason: Reason::NoHttps(name.clone()) }),
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 /// Whether the file has a reference for a listener's config whose value errors would show. It may name a secret.

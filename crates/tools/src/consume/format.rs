@@ -3,6 +3,7 @@
 use client::{consumer::ConsumedRecord, instant};
 use protocol::records::TimestampType;
 use serde_json::{Map, Value, json};
+use std::io::{self, Write};
 
 /// A parsed format string.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,35 +92,39 @@ impl Format {
         self.0.iter().skip(1).any(|piece| matches!(piece, Piece::Text(text) if is_modifier(text)))
     }
 
-    /// Formats a record; keys and values stay as they are.
-    pub(super) fn record(&self, record: &ConsumedRecord) -> Vec<u8> {
-        let mut out = Vec::new();
+    /// Prints a record, with these bytes for its key and its value.
+    pub(super) fn write(
+        &self,
+        record: &ConsumedRecord,
+        [key, value]: [Option<&[u8]>; 2],
+        out: &mut dyn Write,
+    ) -> io::Result<()> {
         let length = |bytes: &Option<Vec<u8>>| bytes.as_ref().map_or(-1, |b| b.len() as i64).to_string();
         for piece in &self.0 {
             match piece {
-                Piece::Text(text) => out.extend_from_slice(text),
-                Piece::Topic => out.extend_from_slice(record.topic.as_bytes()),
-                Piece::Partition => out.extend(record.partition.to_string().into_bytes()),
-                Piece::Offset => out.extend(record.offset.to_string().into_bytes()),
-                Piece::Key => out.extend_from_slice(record.key.as_deref().unwrap_or_default()),
-                Piece::KeyLength => out.extend(length(&record.key).into_bytes()),
-                Piece::Value => out.extend_from_slice(record.value.as_deref().unwrap_or_default()),
-                Piece::ValueLength => out.extend(length(&record.value).into_bytes()),
-                Piece::Timestamp => out.extend(record.timestamp.to_string().into_bytes()),
-                Piece::Date => out.extend(instant::show(record.timestamp).into_bytes()),
+                Piece::Text(text) => out.write_all(text)?,
+                Piece::Topic => out.write_all(record.topic.as_bytes())?,
+                Piece::Partition => out.write_all(record.partition.to_string().as_bytes())?,
+                Piece::Offset => out.write_all(record.offset.to_string().as_bytes())?,
+                Piece::Key => out.write_all(key.unwrap_or_default())?,
+                Piece::KeyLength => out.write_all(length(&record.key).as_bytes())?,
+                Piece::Value => out.write_all(value.unwrap_or_default())?,
+                Piece::ValueLength => out.write_all(length(&record.value).as_bytes())?,
+                Piece::Timestamp => out.write_all(record.timestamp.to_string().as_bytes())?,
+                Piece::Date => out.write_all(instant::show(record.timestamp).as_bytes())?,
                 Piece::Headers => {
                     for (i, (key, value)) in record.headers.iter().enumerate() {
                         if i > 0 {
-                            out.push(b',');
+                            out.write_all(b",")?;
                         }
-                        out.extend_from_slice(key);
-                        out.push(b'=');
-                        out.extend_from_slice(value.as_deref().unwrap_or(b"NULL"));
+                        out.write_all(key)?;
+                        out.write_all(b"=")?;
+                        out.write_all(value.as_deref().unwrap_or(b"NULL"))?;
                     }
                 }
             }
         }
-        out
+        Ok(())
     }
 }
 
@@ -160,6 +165,14 @@ fn insert_bytes(object: &mut Map<String, Value>, name: &str, bytes: Option<&[u8]
 
 #[cfg(test)]
 mod tests {
+    impl Format {
+        fn record(&self, record: &ConsumedRecord) -> Vec<u8> {
+            let mut out = Vec::new();
+            self.write(record, [record.key.as_deref(), record.value.as_deref()], &mut out).unwrap();
+            out
+        }
+    }
+
     use protocol::types::{LeaderEpoch, Offset, ProducerId, Timestamp};
 
     use super::*;

@@ -7,7 +7,11 @@ use client::{
     escape,
 };
 
-use super::format::{self, Format};
+use super::{
+    decoding::Decoding,
+    format::{self, Format},
+};
+use crate::schemas::{Decoder, SchemaError};
 
 #[derive(Debug)]
 pub struct Printer {
@@ -16,13 +20,33 @@ pub struct Printer {
     filter: Filter,
     max: Option<u64>,
     printed: u64,
+    decoding: Option<Decoding>,
 }
 
 impl Printer {
     /// Prints at most `max` records that `filter` takes. Without a format, each is a line of JSON.
     #[must_use]
     pub fn new(format: Option<Format>, filter: Filter, max: Option<u64>) -> Self {
-        Self { format, filter, max, printed: 0 }
+        Self { format, filter, max, printed: 0, decoding: None }
+    }
+
+    /// From now on, it prints keys and values that name a schema as plain JSON.
+    pub fn decode_with(&mut self, decoder: Decoder) {
+        self.decoding = Some(Decoding::new(decoder));
+    }
+
+    /// Gets the schemas of records that are about to be printed.
+    ///
+    /// # Errors
+    /// The registry does not answer.
+    pub async fn prepare(&mut self, records: &[ConsumedRecord]) -> Result<(), SchemaError> {
+        let Some(decoding) = &mut self.decoding else { return Ok(()) };
+        Ok(decoding.decoder.prepare(records).await?)
+    }
+
+    /// Why records were printed as they are, since the last call.
+    pub fn take_warnings(&mut self) -> Vec<String> {
+        self.decoding.as_mut().map(|decoding| std::mem::take(&mut decoding.warnings)).unwrap_or_default()
     }
 
     #[must_use]
@@ -51,11 +75,20 @@ impl Printer {
                 break;
             }
             handled += 1;
-            if self.filter.takes(record) {
+            self.decoding.iter_mut().for_each(|decoding| decoding.decode(record));
+            let decoding = self.decoding.as_ref();
+            if self.filter.takes(record) || decoding.is_some_and(|it| self.filter.takes_parts(it.for_filter(record))) {
                 self.printed += 1;
-                match &self.format {
-                    Some(format) => out.write_all(&format.record(record))?,
-                    None => writeln!(out, "{}", escape::controls(&format::json(record).to_string()))?,
+                match (&self.format, decoding) {
+                    (Some(format), None) => {
+                        format.write(record, [record.key.as_deref(), record.value.as_deref()], out)?
+                    }
+                    (Some(format), Some(decoding)) => format.write(record, decoding.parts(record), out)?,
+                    (None, _) => {
+                        let mut line = format::json(record).to_string();
+                        decoding.iter().for_each(|decoding| decoding.add_to_json(&mut line));
+                        writeln!(out, "{}", escape::controls(&line))?;
+                    }
                 }
             }
         }

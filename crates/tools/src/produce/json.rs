@@ -11,6 +11,9 @@ use crate::base64;
 /// What says where a record was. The broker decides that anew.
 const IGNORED: [&str; 3] = ["topic", "offset", "timestamp_type"];
 
+/// What `consume --decode` adds to `key` and `value`.
+const DECODED: [&str; 3] = ["_decoded", "_schema_id", "_decode_error"];
+
 /// The record of a line, and the partition that it names.
 pub(super) fn record(line: &[u8]) -> Result<(Option<i32>, NewRecord), String> {
     let Ok(Value::Object(mut object)) = serde_json::from_slice(line) else {
@@ -37,7 +40,9 @@ pub(super) fn record(line: &[u8]) -> Result<(Option<i32>, NewRecord), String> {
     };
     let timestamp = number("timestamp", -1, i64::MAX)?.map(Timestamp);
     let partition = number("partition", 0, i32::MAX.into())?.map(|index| index as i32);
-    if let Some(name) = object.keys().find(|name| !IGNORED.contains(&name.as_str())) {
+    let is_decoded =
+        |name: &str| ["key", "value"].iter().any(|it| name.strip_prefix(it).is_some_and(|it| DECODED.contains(&it)));
+    if let Some(name) = object.keys().find(|name| !IGNORED.contains(&name.as_str()) && !is_decoded(name)) {
         let name: String = name.chars().take(40).collect();
         return Err(format!(r#"a record has no "{name}", only key, value, headers, timestamp and partition"#));
     }

@@ -5,6 +5,7 @@ use std::str::FromStr;
 use client::producer::NewRecord;
 
 use super::json;
+use crate::schemas::{Encoder, Part};
 
 /// What the lines of an input mean.
 #[derive(Clone, Debug)]
@@ -16,6 +17,8 @@ pub struct Layout {
     pub partition: Option<i32>,
     /// Whether an empty line is always a record.
     pub as_is: bool,
+    /// For a key or value that is plain JSON for a schema.
+    pub encoders: Vec<Encoder>,
 }
 
 #[derive(Clone, Debug)]
@@ -80,7 +83,9 @@ impl FromStr for Separator {
 impl Layout {
     /// Files often end with an empty line, which has no key and is no JSON.
     pub(super) fn ignores(&self, line: &[u8]) -> bool {
+        let is_json = self.encoders.iter().any(|encoder| encoder.part() == Part::Value);
         match self.input {
+            Input::Lines { tombstones: false, .. } if is_json => line.trim_ascii().is_empty(),
             Input::Lines { key: Key::Before(_), .. } => line.is_empty() && !self.as_is,
             Input::Lines { .. } | Input::DeletedKeys => false,
             Input::Json { .. } => line.trim_ascii().is_empty(),
@@ -89,6 +94,8 @@ impl Layout {
 
     /// The record of a line and its partition, for a topic with `count` partitions.
     pub(super) fn record(&self, line: Vec<u8>, count: i32) -> Result<(Option<i32>, NewRecord), String> {
+        let is_record = matches!(self.input, Input::Json { .. }) && !self.encoders.is_empty();
+        let printed = is_record.then(|| schema::json::Node::parse(str::from_utf8(&line).ok()?).ok()).flatten();
         let (partition, mut record) = match &self.input {
             Input::Lines { key, tombstones } => {
                 let (key, value) = match key {
@@ -114,6 +121,16 @@ impl Layout {
             },
         };
         record.headers.extend_from_slice(&self.headers);
+        for encoder in &self.encoders {
+            let (name, get) = (encoder.part().name(), |key: String| printed.as_ref()?.get(&key));
+            // `consume --decode` has printed the bytes, and what they mean.
+            let is_decoded = get(format!("{name}_schema_id")).is_some_and(|id| id.number().is_some());
+            if let Some(decoded) = get(format!("{name}_decoded")).filter(|_| is_decoded) {
+                let own = if encoder.part() == Part::Key { &mut record.key } else { &mut record.value };
+                *own = Some(decoded.to_string().into_bytes());
+            }
+            encoder.encode(&mut record).map_err(|why| format!("the {name} does not fit its schema: {why}"))?;
+        }
         Ok((partition, record))
     }
 }

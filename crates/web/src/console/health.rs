@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use tools::cluster::{Missing, Problem, Severity};
+use registry::Trouble;
+use tools::cluster::{Missing, Problem, Sentence, Severity};
 
 use super::{Failure, Page, brokers, sentence, taken, time};
 use crate::{html, html::Html, state::State};
@@ -10,7 +11,11 @@ use crate::{html, html::Html, state::State};
 pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
     let cached = state.snapshot().await?;
     let (problems, missing) = (&cached.report.problems, &cached.report.snapshot.missing);
-    let count = problems.iter().filter(|problem| problem.severity != Severity::Note).count();
+    let trouble = match state.admin().await {
+        Ok(admin) if state.options.anonymous.schemas => state.options.registry.trouble(&admin).await,
+        _ => None,
+    };
+    let count = problems.iter().filter(|problem| problem.severity != Severity::Note).count() + trouble.iter().len();
     let is_catching_up = tools::cluster::Verdict::of(&cached.report, &[]).catching_up > 0;
     let is_checking = !cached.report.checking_logs().is_empty();
     let title = match (count, missing.len()) {
@@ -26,6 +31,11 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
     if count == 0 && missing.is_empty() && !is_catching_up && !is_checking {
         main.push(html!("<p><span class=\"state well\">● well</span> Every broker has answered.</p>"));
     }
+    main.extend(trouble.map(|Trouble { why, helps }| {
+        let [what, why, helps] =
+            ["The schema registry takes no changes", &why, &helps].map(|it| Sentence(vec![it.into()]));
+        section(Severity::Stopped, Html::default(), [&what, &why, &helps], &state.options.program)
+    }));
     main.extend(problems.iter().map(|one| problem(one, &state.options.program)));
     if !missing.is_empty() {
         main.push(unanswered(missing));
@@ -36,12 +46,16 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
 
 fn problem(problem: &Problem, program: &str) -> Html {
     let Problem { severity, what, why, helps, since, .. } = problem;
+    let since = since.map_or_else(Html::default, |at| html!(" <span class=\"quiet\">since {}</span>", time(at)));
+    section(*severity, since, [what, why, helps], program)
+}
+
+fn section(severity: Severity, since: Html, [what, why, helps]: [&Sentence; 3], program: &str) -> Html {
     let class = match severity {
         Severity::Stopped => "stopped",
         Severity::AtRisk => "risk",
         Severity::Note => "note",
     };
-    let since = since.map_or_else(Html::default, |at| html!(" <span class=\"quiet\">since {}</span>", time(at)));
     html!(
         "<section class=\"problem {}\"><p><span class=\"state {}\">{}</span>{}</p><h2>{}</h2><p>{}.</p>\
          <p><span class=\"quiet\">What helps:</span> {}.</p></section>\n",

@@ -8,16 +8,16 @@ use tools::{
     List, ToJson, cluster,
     config::{self, Selection},
     failure::{self, Failure},
-    group, topic, transaction,
+    group, schemas, topic, transaction,
 };
 
 use crate::state::State;
 
 const JSON: &str = "application/json";
 
-pub(super) async fn answer(state: &State, request: &Request) -> Response {
+pub(super) async fn answer(state: &State, request: &Request, shows_records: bool) -> Response {
     if request.path.trim_end_matches('/') == "/console/records" {
-        let (status, content) = super::records::json::answer(state, request).await;
+        let (status, content) = super::records::json::answer(state, request, shows_records).await;
         return Response::new(status, JSON, escape::controls_except(&format!("{content:#}\n"), &['\n']));
     }
     match content(state, request).await {
@@ -29,6 +29,11 @@ pub(super) async fn answer(state: &State, request: &Request) -> Response {
         Err(error) => {
             let failure = Failure::of(&*error);
             let status = match failure.status {
+                _ if let Some(error) = error.downcast_ref::<registry::ApiError>() => match error.code.status() {
+                    403 => Status::Forbidden,
+                    404 | 422 => Status::NotFound,
+                    _ => Status::ServiceUnavailable,
+                },
                 _ if failure::is_denied(&*error) => Status::Forbidden,
                 _ if failure::is_absent(&*error) => Status::NotFound,
                 // The address names something that no cluster can have.
@@ -44,6 +49,7 @@ pub(super) async fn answer(state: &State, request: &Request) -> Response {
 async fn content(state: &State, request: &Request) -> Result<Option<Box<dyn ToJson>>, Box<dyn Error>> {
     let or = |name, default| Some(request.get(name)).filter(|value| !value.is_empty()).unwrap_or(default);
     let admin = async || Ok::<_, AdminError>(Admin::new(state.connect().await?));
+    let registry = || state.registry().ok_or_else(|| registry::Code::FORBIDDEN.because("Schemas are not shown here."));
     Ok(Some(match request.path.trim_end_matches('/') {
         "" | "/console" | "/console/brokers" => Box::new(cluster::describe(&admin().await?).await?),
         "/console/topics" => Box::new(topic::list(&admin().await?, false).await?),
@@ -53,6 +59,10 @@ async fn content(state: &State, request: &Request) -> Result<Option<Box<dyn ToJs
         }
         "/console/groups" => Box::new(group::list(&admin().await?).await?),
         "/console/group" => Box::new(List::from(vec![group::describe(&admin().await?, request.get("id")).await?])),
+        "/console/schemas" => Box::new(schemas::list(&registry()?, "", false).await?),
+        "/console/schema" => {
+            Box::new(schemas::describe(&registry()?, or("subject", "?"), or("version", "latest")).await?)
+        }
         "/console/transactions" => Box::new(transaction::open(&admin().await?, &[]).await?),
         "/console/configs" => {
             let resource = config::resource(config::kind(or("kind", "broker"))?, or("name", "default"))?;

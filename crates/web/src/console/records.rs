@@ -11,7 +11,10 @@ use tokio::{
     sync::{OwnedSemaphorePermit, mpsc},
     task::spawn_local,
 };
-use tools::human;
+use tools::{
+    human,
+    schemas::{Counts, Filter},
+};
 
 use super::{HTML, frame, html_page, time};
 use crate::{
@@ -42,7 +45,13 @@ const SINCE: [(&str, &str); 6] = [
     ("0", "at any time"),
 ];
 
-const ONLY_HERE: &str = "Records are only shown on the machine that the console runs on.";
+fn why_hidden(state: &State) -> String {
+    let needed = metadata::config::server::Anonymous { records: true, ..state.options.anonymous };
+    format!(
+        "Records are only shown on the machine that the console runs on, or with {}{needed}.",
+        state.options.anonymous_setting
+    )
+}
 
 const BUSY: &str = "Four searches are running. Stop one of them, or wait a moment.";
 
@@ -50,15 +59,24 @@ const BUSY: &str = "Four searches are running. Stop one of them, or wait a momen
 const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
 
 /// Answers a request with a page that grows.
-pub(super) async fn answer(state: &Arc<State>, request: &Request) -> Response {
+pub(super) async fn answer(state: &Arc<State>, request: &Request, shows_records: bool) -> Response {
     let (frame, form) = (frame("/console/records", "Records", false), form(request));
     let whole = |text: Html| html_page(Status::Ok, format!("{}{}{}", frame.before, text.into_text(), frame.after));
-    if !state.options.shows_records {
-        return whole(html!("<h1>Records</h1><p>{}</p>", ONLY_HERE));
+    if !shows_records {
+        return whole(html!("<h1>Records</h1><p>{}</p>", why_hidden(state)));
     }
     if request.get("topics").is_empty() {
         return whole(form);
     }
+    let filter = match request.get("where").parse::<Filter>() {
+        Ok(filter) => filter,
+        Err(why) => {
+            return Response {
+                status: Status::BadRequest,
+                ..whole(html!("{}<p role=\"alert\">{}</p>", form, why.to_string()))
+            };
+        }
+    };
     let Ok(place) = Arc::clone(&state.searches).try_acquire_owned() else {
         return whole(html!("{}<p>{}</p>", form, BUSY));
     };
@@ -67,7 +85,7 @@ pub(super) async fn answer(state: &Arc<State>, request: &Request) -> Response {
     spawn_local(async move {
         let before = format!("{}{}", frame.before, form.into_text());
         if page.send(before).await.is_ok() {
-            let last = match fill(&state, &request, &page, place).await {
+            let last = match fill(&state, &request, filter, &page, place).await {
                 Ok(last) => last,
                 Err(error) => html!("<p><span class=\"state stopped\">■ stopped</span> {}.</p>", error.to_string()),
             };
@@ -92,6 +110,7 @@ fn form(request: &Request) -> Html {
     html!(
         "<h1>Records</h1><form class=\"search\" action=\"/console/records\">\
          <label>Text <input name=\"text\" value=\"{}\" placeholder=\"any\"></label>\
+         <label>Where <input name=\"where\" value=\"{}\" placeholder=\"value.customer.id = 7\"></label>\
          <label>Topics <input name=\"topics\" value=\"{}\" placeholder=\"orders*\" required></label>\
          <label>Written <select name=\"since\">{}</select></label>\
          <label class=\"check\"><input type=\"checkbox\" name=\"key\" value=\"1\"{}> the text is the whole key</label>\
@@ -99,6 +118,7 @@ fn form(request: &Request) -> Html {
          <label class=\"check\"><input type=\"checkbox\" name=\"follow\" value=\"1\"{}> show new ones as they arrive</label>\
          <button>Find records</button></form>\n",
         request.get("text"),
+        request.get("where"),
         request.get("topics"),
         since.collect::<Html>(),
         checked("key"),
@@ -111,10 +131,11 @@ fn form(request: &Request) -> Html {
 async fn fill(
     state: &Arc<State>,
     request: &Request,
+    filter: Filter,
     page: &mpsc::Sender<String>,
     _place: OwnedSemaphorePermit,
 ) -> Result<Html, AdminError> {
-    let plan = Plan::new(state, request).await?;
+    let plan = Plan::new(state, request, filter).await?;
     let Plan { cluster, query, may_lack_topics, .. } = &plan;
     if query.partitions.is_empty() {
         let visible = if *may_lack_topics { html!(" that the console's user may see") } else { Html::default() };
@@ -210,6 +231,7 @@ fn conclusion(plan: &Plan, request: &Request, outcome: &Outcome) -> Html {
     let read = if is_partial { " in what could be read" } else { "" };
     let more = if plan.cursor.is_some() { " further" } else { "" };
     let sentence = match outcome.count {
+        0 if !plan.query.filter.is_empty() => html!("No{} record{} was found that meets this{}.", more, when, read),
         0 if is_partial => html!("No{} record{} with this text was found{}.", more, when, read),
         0 => html!("No{} record{} has this text.", more, when),
         count => html!("That is all{}{}: {}.", when, read, human::counted(count as i64, "record")),
@@ -229,6 +251,7 @@ async fn follow(cluster: &client::Cluster, query: &Query, page: &mpsc::Sender<St
     if let Err(error) = consumer.assign_at(&starts).await {
         return Ok(failed(error));
     }
+    let mut selector = query.selector();
     let mut text = "<p class=\"quiet\">New records appear here.</p><ol class=\"records\">\n".to_owned();
     loop {
         if page.send(text).await.is_err() {
@@ -238,7 +261,16 @@ async fn follow(cluster: &client::Cluster, query: &Query, page: &mpsc::Sender<St
             Ok(records) => records,
             Err(error) => return Ok(failed(error)),
         };
-        let wanted = records.into_iter().filter(|one| query.wanted.has(one));
-        text = wanted.map(|one| record(&query.wanted.excerpts(one))).collect::<Html>().into_text() + "\n";
+        let mut found = Vec::new();
+        selector.select(records, Counts::default(), &mut found).await;
+        let mut items = found.iter().map(record).collect::<Html>();
+        if let count @ 1.. = std::mem::take(&mut selector.undecodable) {
+            let count = human::counted(count as i64, "record");
+            items.push(html!(
+                "<li class=\"quiet\">The conditions were not checked for {} that cannot be decoded.</li>",
+                count
+            ));
+        }
+        text = items.into_text() + "\n";
     }
 }

@@ -140,10 +140,11 @@ pub(super) async fn page(of: &Arc<State>, name: &str) -> Result<Page, Failure> {
     ];
     let set = described.configs.iter().collect::<Vec<_>>();
     let main = html!(
-        "<h1>{}</h1><p><a href=\"{}\">Newest records</a> · <a href=\"{}\">All configs</a></p>{}{}{}{}{}",
+        "<h1>{}</h1><p><a href=\"{}\">Newest records</a> · <a href=\"{}\">All configs</a>{}</p>{}{}{}{}{}",
         name,
         link("/console/records", &[("topics", name)]),
         link("/console/configs", &[("kind", "topic"), ("name", name)]),
+        super::schemas::of_topic(of, name).await,
         error.map(|error| unknown(&format!("Configs or offsets are missing here: {error}."))).unwrap_or_default(),
         table("Partitions", columns, rows),
         readers(snapshot, name),

@@ -15,7 +15,10 @@ use protocol::{
     types::{BrokerId, Offset, TopicPartition},
 };
 use tokio::time::Instant;
-use tools::offsets::{self, PartitionOffsets};
+use tools::{
+    offsets::{self, PartitionOffsets},
+    schemas::{Counts, Selector},
+};
 
 use super::{Cursor, FOUND_MAX, Gaps, Pace, Query};
 
@@ -35,6 +38,7 @@ pub(super) struct Reader<'a> {
     cluster: &'a Cluster,
     pace: &'a Pace,
     query: &'a Query,
+    selector: Selector,
     gaps: Gaps,
     /// The partitions that have just failed although their leader answers, and up to where they were read.
     stuck: PartitionOffsets,
@@ -44,11 +48,19 @@ pub(super) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     pub(super) fn new(cluster: &'a Cluster, pace: &'a Pace, query: &'a Query) -> Self {
-        Self { cluster, pace, query, gaps: Gaps::of(query), stuck: SortedMap::new(), counts: SortedMap::new() }
+        Self {
+            cluster,
+            pace,
+            query,
+            selector: query.selector(),
+            gaps: Gaps::of(query),
+            stuck: SortedMap::new(),
+            counts: SortedMap::new(),
+        }
     }
 
     pub(super) fn into_gaps(self) -> Gaps {
-        self.gaps
+        Gaps { undecodable: self.selector.undecodable, ..self.gaps }
     }
 
     pub(super) fn has_failed(&self, partition: &TopicPartition) -> bool {
@@ -196,12 +208,12 @@ impl<'a> Reader<'a> {
                 return;
             }
             let old = found.len();
-            let bytes = self.query.wanted.select(records, &slice, cursor.map(|cursor| cursor.at), found);
+            let (rested, counts) = (Instant::now(), Counts { ranges: Some(&slice), until: cursor.map(|it| it.at) });
+            let bytes = self.selector.select(records, counts, found).await;
             count(&found[old..], &mut self.counts);
             if found.len() > 2 * kept {
                 newest(found, kept);
             }
-            let rested = Instant::now();
             self.pace.count(bytes).await;
             moved += rested.elapsed();
         }

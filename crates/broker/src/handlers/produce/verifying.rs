@@ -15,7 +15,10 @@ use protocol::{
 };
 use storage::VerificationGuard;
 
-use super::{Answering, Asks, Place, Refusal, Written, append};
+use super::{
+    Answering, Asks, Place, Refusal, Written, append,
+    schema_ids::{Doubts, RECORD_ERRORS_BYTES},
+};
 use crate::{
     answer::{Broken, Room, Ticket},
     coordinators::verify::{ANSWER_MS, Parked, Question, Verdicts, Verifier},
@@ -34,6 +37,8 @@ pub(super) struct First {
     partition: Arc<Partition>,
     batch: Validated<'static>,
     guard: VerificationGuard,
+    /// Its schema ids that wait for a read of `_schemas`.
+    pub(super) doubts: Option<Doubts>,
     _memory: Parked,
 }
 
@@ -66,7 +71,7 @@ impl First {
         // Clients retry this error after a while.
         let memory = node.verifier.park(batch.bytes.len()).ok_or(Refusal::Early(ErrorCode::NOT_ENOUGH_REPLICAS))?;
         let batch = Validated { bytes: batch.bytes.clone().into_owned().into(), ..*batch };
-        let first = Self { partition: Arc::clone(partition), batch, guard, _memory: memory };
+        let first = Self { partition: Arc::clone(partition), batch, guard, doubts: None, _memory: memory };
         Ok(Begins::Transaction(Box::new(first)))
     }
 
@@ -129,11 +134,13 @@ impl Verifying {
         Some(Self { firsts, ticket, deadline: now.mono.plus_ms(2 * ANSWER_MS) })
     }
 
-    /// Passes the batches to `write` once the coordinator has confirmed them.
+    /// Passes the batches to `write` once the coordinator has confirmed them. `read` is how that of `_schemas` has
+    /// ended.
     pub(super) fn poll(
         &mut self,
         answering: &mut Answering,
         version: i16,
+        read: &Result<(), String>,
         write: impl Fn(&First, i16) -> Result<Written, Refusal>,
         now: Now,
         waker: &Waker,
@@ -143,12 +150,14 @@ impl Verifying {
             Poll::Ready(Ok(verdicts)) => verdicts,
             Poll::Pending | Poll::Ready(Err(Broken)) => vec![ErrorCode::NETWORK_EXCEPTION; self.firsts.len()],
         };
-        for ((place, first), verdict) in self.firsts.drain(..).zip(verdicts) {
+        for ((place, mut first), verdict) in self.firsts.drain(..).zip(verdicts) {
+            let settled = first.doubts.take().map_or(Ok(()), |mut doubts| doubts.settle(&first.partition, read));
             let written = match verdict {
+                ErrorCode::NONE if let Err(refusal) = settled => Err(refusal),
                 ErrorCode::NONE => write(&first, answering.acks).map_err(|refusal| match refusal {
                     Refusal::Append { error, .. } if error.is_overtaken() => Refusal::Unverified {
                         code: ErrorCode::NOT_ENOUGH_REPLICAS,
-                        reason: "a marker arrived while the coordinator of the transaction was asked",
+                        reason: "a marker arrived while the coordinator of the transaction was asked".into(),
                     },
                     other => other,
                 }),
@@ -156,10 +165,10 @@ impl Verifying {
                     if !may_be_repeated(code) {
                         first.partition.give_up_transaction(first.producer().0, &first.guard);
                     }
-                    Err(Refusal::Unverified { code: told(code, version), reason: reason(code) })
+                    Err(Refusal::Unverified { code: told(code, version), reason: reason(code).into() })
                 }
             };
-            answering.take(place, written, &Room::new(0));
+            answering.take(place, written, &Room::new(RECORD_ERRORS_BYTES));
         }
         Poll::Ready(())
     }

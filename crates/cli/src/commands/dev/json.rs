@@ -33,18 +33,24 @@ pub(super) struct Node {
 }
 
 impl Ready<'_> {
-    /// Starts the console, and returns the line.
-    pub(super) fn announce(&self, command: &Dev, began: Instant) -> String {
+    /// Starts the console and the registry, and returns the line.
+    pub(super) fn announce(
+        &self,
+        command: &Dev,
+        node: Option<(&server::runtime::Server, &registry::Registry)>,
+        began: Instant,
+    ) -> String {
         let addresses: Vec<_> = self.nodes.iter().map(|node| node.address.as_str()).collect();
-        // With logins, a browser would have to log in, too. A test may need the usual port for something else.
-        let console = self.secure.is_none().then(|| console::start_beside(&addresses.join(","), command.port == 0));
-        let console = console.and_then(|url| url.inspect_err(|error| note!("warning: no console: {error}")).ok());
+        let urls = command.web(addresses.join(","), node).start();
+        let console::Urls { console, registry } =
+            urls.inspect_err(|it| note!("warning: no console: {it}")).unwrap_or_default();
         let line = json!({
             "version": env!("CARGO_PKG_VERSION"),
             "bootstrap_servers": self.bootstrap_servers,
             "cluster_id": self.cluster_id,
             "pid": std::process::id(),
             "console": console,
+            "schema_registry_url": registry,
             "data_dir": absolute(&self.dir.path),
             "ephemeral": self.dir.is_ephemeral(),
             "remote": self.remote.map(|remote| remote.folder.display().to_string()),

@@ -36,7 +36,7 @@ use storage::{OsDisk, log_dir::read_meta_properties};
 
 use super::{Dev, Dir, Remote, Stop, for_shell, json, listed, overrides, own_address, own_host, program, ready, shown};
 use crate::{
-    commands::{console, restore},
+    commands::restore,
     failure::Usage,
     terminal::{note, to_stdout},
 };
@@ -149,7 +149,7 @@ pub(super) fn run(command: &Dev, dir: &Dir, remote: Option<&Remote>, stop: &mut 
                 remote,
                 secure: None,
             };
-            to_stdout(&ready.announce(command, began));
+            to_stdout(&ready.announce(command, None, began));
         } else {
             to_stdout(&page(command, &nodes, &topics, dir, remote, &cluster_id, began));
         }
@@ -422,7 +422,7 @@ fn page(
         _ = writeln!(text, "  node {id}      {broker}  pid {pid:<7}  http://{http}/metrics");
     }
     let servers = nodes.iter().map(Node::address).collect::<Vec<_>>();
-    _ = writeln!(text, "  console     {}", console::beside(&servers.join(",")));
+    command.web(servers.join(","), None).lines().iter().for_each(|(name, url)| _ = writeln!(text, "  {name:<12}{url}"));
     let note = if dir.is_ephemeral() { ", deleted at the end" } else { "" };
     _ = writeln!(text, "  data        {}{note}; output in node-*/output.log", shown(&dir.path));
     if let Some(remote) = remote {

@@ -1,6 +1,6 @@
 //! Warnings about well-formed values that name nothing that can exist, or that contradict another line of the file.
 
-use super::{About, HTTP, Notice, ServerConfig, listeners::parse_protocol_map};
+use super::{About, HTTP, Notice, ServerConfig, WEB, listeners::parse_protocol_map};
 use crate::config::{
     access::Prefix, layers::BrokerLayers, providers::is_of_security, resolved::STATIC_LISTENER, table,
 };
@@ -32,7 +32,8 @@ impl ServerConfig {
         let map = BrokerLayers::of_file(&self.file).string("listener.security.protocol.map").unwrap_or_default();
         let map = parse_protocol_map(&map).unwrap_or_default();
         let own = self.controller_listeners.iter().map(|listener| listener.name.as_str());
-        let mut all = map.keys().map(String::as_str).chain(own).chain([HTTP, self.controller_listener_name.as_str()]);
+        let mut all =
+            map.keys().map(String::as_str).chain(own).chain([HTTP, WEB, self.controller_listener_name.as_str()]);
         let is_known = all.any(|name| name.eq_ignore_ascii_case(listener));
         (!is_known).then(|| format!("listener.security.protocol.map has no {}", listener.to_uppercase()))
     }

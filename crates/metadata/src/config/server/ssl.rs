@@ -10,19 +10,26 @@ use crate::config::layers::BrokerLayers;
 /// The HTTP listener, as configs call it: `listener.name.http.ssl.keystore.location`.
 pub const HTTP: &str = "http";
 
+/// The same for `milena.web.listener`.
+pub const WEB: &str = "web";
+
 impl ServerConfig {
     /// Whether this node uses TLS or logins before it has read the metadata: with controllers, or for HTTP.
     #[must_use]
     pub fn needs_security_at_start(&self) -> bool {
         let mut protocols = self.controller_listeners.iter().map(|own| own.protocol).chain([self.controller_protocol]);
-        self.has_https() || protocols.any(|protocol| protocol.has_tls() || protocol.has_logins())
+        self.has_https(HTTP)
+            || self.has_https(WEB)
+            || protocols.any(|protocol| protocol.has_tls() || protocol.has_logins())
     }
 
-    /// Whether the HTTP listener uses TLS: the file gives it a key store of its own.
+    /// Whether [`HTTP`] or [`WEB`] uses TLS: the file gives it a key store of its own.
     #[must_use]
-    pub fn has_https(&self) -> bool {
+    pub fn has_https(&self, listener: &str) -> bool {
         let file = BrokerLayers::of_file(&self.file);
-        ["ssl.keystore.location", "ssl.keystore.key"].iter().any(|name| file.listener_text(HTTP, None, name).is_some())
+        let has = |name: &&str| file.listener_text(listener, None, name).is_some();
+        // A listener for Kafka's protocol may be called WEB, too.
+        (listener == HTTP || self.web.is_some()) && ["ssl.keystore.location", "ssl.keystore.key"].iter().any(has)
     }
 
     /// The `ssl.*` configs of a listener. This node also uses them to connect to listeners of that name elsewhere.
@@ -31,7 +38,7 @@ impl ServerConfig {
     /// # Errors
     /// They contradict each other, or one is missing. The message names it.
     pub fn ssl(&self, layers: BrokerLayers<'_>, listener: &str) -> Result<SslConfig, SslConfigError> {
-        let is_own = listener == HTTP || self.protocol_of(listener).has_logins();
+        let is_own = [HTTP, WEB].contains(&listener) || self.protocol_of(listener).has_logins();
         let is_for_nodes = listener == self.inter_broker_listener_name || listener == self.controller_listener_name;
         let mut config = SslConfig::read(|name| {
             let own = layers.listener_text(listener, None, name);

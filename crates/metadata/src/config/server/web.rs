@@ -1,40 +1,127 @@
-//! The console of a node.
+//! The console and the schema registry of a node.
+
+use std::{fmt, net::IpAddr, str::FromStr};
 
 use super::{
-    SecurityProtocol, ServerConfigError,
+    ServerConfigError,
     rules::{self, Listeners},
 };
 use crate::config::{BrokerLayers, value::Address};
 
-/// The settings of a node's console.
+/// The settings of `milena.web.listener`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WebConfig {
-    /// From `milena.web.listener`.
     pub listener: Address,
     /// From `milena.web.hosts`.
     pub hosts: Vec<String>,
     /// From `milena.web.read.rate`.
     pub read_rate: u64,
+    /// From `milena.web.anonymous`; `None` if that depends on the address.
+    pub anonymous: Option<Anonymous>,
+    /// From `milena.web.proxies`.
+    pub proxies: Vec<Network>,
+    /// Whether the node has logins, ACLs or TLS. The console has no logins, so it is off there.
+    pub is_secured: bool,
+}
+
+/// What works without a login.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Anonymous {
+    pub pages: bool,
+    pub records: bool,
+    pub schemas: bool,
+    pub schema_changes: bool,
+}
+
+impl Anonymous {
+    /// What a listener that says nothing else serves, if its cluster has no logins.
+    #[must_use]
+    pub fn usual(is_loopback: bool) -> Self {
+        Self { pages: true, records: is_loopback, schemas: true, schema_changes: is_loopback }
+    }
+
+    fn parts(&mut self) -> [(&'static str, &mut bool); 4] {
+        let Self { pages, records, schemas, schema_changes } = self;
+        [("pages", pages), ("records", records), ("schemas", schemas), ("schema-changes", schema_changes)]
+    }
+}
+
+impl FromStr for Anonymous {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let mut open = Self::default();
+        for word in text.split(',').map(str::trim).filter(|_| text.trim() != "none") {
+            let part = open.parts().into_iter().find(|(name, _)| *name == word);
+            *part.ok_or("write none, or a list of pages, records, schemas and schema-changes")?.1 = true;
+        }
+        match open {
+            Self { records: true, pages: false, .. } => Err("records needs pages, too"),
+            Self { schema_changes: true, schemas: false, .. } => Err("schema-changes needs schemas, too"),
+            _ => Ok(open),
+        }
+    }
+}
+
+impl fmt::Display for Anonymous {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = self.clone().parts().into_iter().filter(|(_, is_on)| **is_on).map(|it| it.0).collect::<Vec<_>>();
+        f.write_str(&if names.is_empty() { "none".to_owned() } else { names.join(",") })
+    }
+}
+
+/// An address, of which only the first bits count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Network(IpAddr, u32);
+
+impl Network {
+    fn parse(text: &str) -> Option<Self> {
+        let (address, bits) = text.split_once('/').map_or((text, None), |(address, bits)| (address, Some(bits)));
+        let address = address.parse::<IpAddr>().ok()?;
+        let all = if address.is_ipv4() { 32 } else { 128 };
+        Some(Self(address, bits.map_or(Some(all), |bits| bits.parse().ok().filter(|bits| *bits <= all))?))
+    }
+
+    #[must_use]
+    pub fn contains(self, address: IpAddr) -> bool {
+        match (self.0, address.to_canonical()) {
+            (IpAddr::V4(own), IpAddr::V4(other)) => (own.to_bits() ^ other.to_bits()).leading_zeros() >= self.1,
+            (IpAddr::V6(own), IpAddr::V6(other)) => (own.to_bits() ^ other.to_bits()).leading_zeros() >= self.1,
+            _ => false,
+        }
+    }
 }
 
 impl WebConfig {
-    /// The settings, or `None` if the node has no console.
+    /// The settings, or `None` if the node has no such listener.
     pub(super) fn read(layers: BrokerLayers<'_>, listeners: &Listeners) -> Result<Option<Self>, ServerConfigError> {
         let Some(listener) = rules::http_listener(layers, "milena.web.listener")? else { return Ok(None) };
-        let is_open = listeners.broker.iter().all(|listener| listener.protocol == SecurityProtocol::Plaintext);
-        let has_acls = layers.string("authorizer.class.name").is_some_and(|class| !class.is_empty());
-        let refusal = match () {
-            () if listeners.broker.is_empty() => "needs a node that is a broker",
-            () if has_acls || !is_open => {
-                "has no login of its own, so a node with logins, ACLs or TLS cannot have it. Run \
-                 `milena console --command-config FILE` instead"
-            }
-            () => {
-                let hosts = layers.list("milena.web.hosts").unwrap_or_default();
-                let read_rate = layers.long("milena.web.read.rate").unsigned_abs();
-                return Ok(Some(Self { listener, hosts, read_rate }));
-            }
-        };
-        Err(rules::rule(format!("milena.web.listener {refusal}")))
+        if listeners.broker.is_empty() {
+            return Err(rules::rule("milena.web.listener needs a node that is a broker".to_owned()));
+        }
+        // Whether a listener asks for certificates can change while the node runs, so any with TLS counts.
+        let is_secured = layers.string("authorizer.class.name").is_some_and(|class| !class.is_empty())
+            || listeners.broker.iter().any(|own| own.protocol.has_logins() || own.protocol.has_tls());
+        let refused = |why: &str| rules::rule(format!("milena.web.anonymous: {why}"));
+        let anonymous = layers.string("milena.web.anonymous").filter(|text| !text.trim().is_empty());
+        let anonymous = anonymous.map(|text| text.parse::<Anonymous>()).transpose().map_err(refused)?;
+        if is_secured && anonymous.is_some_and(|open| open.pages) {
+            return Err(refused(
+                "the console has no logins, so a node with logins, ACLs or TLS cannot show pages. Run \
+                 `milena console --command-config FILE` for them",
+            ));
+        }
+        let proxies = layers.list("milena.web.proxies").unwrap_or_default();
+        let proxies = proxies.iter().map(|text| Network::parse(text)).collect::<Option<_>>().ok_or_else(|| {
+            rules::rule("milena.web.proxies must be IP addresses or networks, such as 10.0.0.0/8".to_owned())
+        })?;
+        Ok(Some(Self {
+            listener,
+            hosts: layers.list("milena.web.hosts").unwrap_or_default(),
+            read_rate: layers.long("milena.web.read.rate").unsigned_abs(),
+            anonymous: anonymous.or(is_secured.then(Anonymous::default)),
+            proxies,
+            is_secured,
+        }))
     }
 }

@@ -37,12 +37,19 @@ configs! { pub(super) static BROKER, Milena:
          it. It is read again when it changes.";
     "milena.ssl.key.location", String, "", Any, PerListener, Works,
         "File of the private key as PEM, if `ssl.keystore.location` has only the certificates; empty for none.";
+    "milena.web.anonymous", String, "", Any, ReadOnly, Works,
+        "What `milena.web.listener` serves without a login: `none`, or a list of `pages`, `records`, `schemas` and \
+         `schema-changes`. If it is empty: `none` on a node with logins, ACLs or TLS; otherwise all on \
+         loopback, and `pages,schemas` beyond it.";
     "milena.web.hosts", List, "", Any, ReadOnly, Works,
         "More names under which browsers may open the console. Addresses, `localhost` and the machine's own name always \
          work.";
     "milena.web.listener", String, "", Any, ReadOnly, Works,
-        "Address of the console, as `host:port`, or `:port` for all addresses of the machine; empty for none. Nodes with \
-         logins refuse it, because it has none of its own.";
+        "Address of the console and the schema registry, as `host:port`, or `:port` for all addresses of the machine; \
+         empty for none. A node with logins, ACLs or TLS serves only the registry there.";
+    "milena.web.proxies", List, "", Any, ReadOnly, Works,
+        "Addresses or networks, such as `10.0.0.0/8`, whose `X-Forwarded-Proto: https` is believed. From all others but \
+         loopback, `milena.web.listener` takes passwords only with TLS.";
     "milena.web.read.rate", Long, "67108864", AtLeast(1), ReadOnly, Works,
         "How many bytes of records all searches in this console read in a second, at most.";
 }
@@ -58,4 +65,25 @@ configs! { pub(super) static TOPIC, Milena:
         "What the broker checks in batches from producers. `header`: lengths and checksum. `walk`: also the bounds \
          of every record in uncompressed batches. `full`: the same after decompressing compressed batches.",
         from [Synonym::same("milena.record.validation")];
+}
+
+const STRATEGIES: &[&str] = &[
+    "io.confluent.kafka.serializers.subject.TopicNameStrategy",
+    "io.confluent.kafka.serializers.subject.RecordNameStrategy",
+    "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy",
+];
+
+// These have the names of Confluent's brokers. Tools copy the configs that a topic lists, and Apache Kafka would refuse
+// them, so they are listed only where they are set.
+configs! { pub(super) static SCHEMA_IDS, Internal:
+    "confluent.key.schema.validation", Boolean, "false", Any, Resource, Works,
+        "Whether the topic refuses a key without one of its schema ids.";
+    "confluent.key.subject.name.strategy", String, "io.confluent.kafka.serializers.subject.TopicNameStrategy",
+        OneOf(STRATEGIES), Resource, Works,
+        "Which subjects have the schema ids of the topic's keys.";
+    "confluent.value.schema.validation", Boolean, "false", Any, Resource, Works,
+        "Whether the topic refuses a value without one of its schema ids.";
+    "confluent.value.subject.name.strategy", String, "io.confluent.kafka.serializers.subject.TopicNameStrategy",
+        OneOf(STRATEGIES), Resource, Works,
+        "Which subjects have the schema ids of the topic's values.";
 }

@@ -380,7 +380,17 @@ fn a_console_without_logins_needs_a_broker_without_them() {
     assert_eq!(config("").web, None);
     refused("milena.web.listener=8081", "milena.web.listener must be host:port or :port");
     let acls = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:a\n";
-    refused(&format!("{acls}milena.web.listener=:8081"), "milena.web.listener has no login of its own");
+    assert_eq!(web.anonymous, None, "it depends on the address");
+    let secured = format!("{acls}milena.web.listener=:8081\nmilena.web.proxies=10.1.0.0/16,::1\n");
+    let web = config(&secured).web.unwrap();
+    assert_eq!(web.anonymous.unwrap().to_string(), "none");
+    let is_proxy = |address: &str| web.proxies.iter().any(|one| one.contains(address.parse().unwrap()));
+    assert_eq!(
+        ["10.1.9.9", "::ffff:10.1.0.1", "::1", "10.2.0.0", "::2"].map(is_proxy),
+        [true, true, true, false, false]
+    );
+    refused(&format!("{secured}milena.web.anonymous=pages,schemas"), "the console has no logins");
+    refused(&format!("{secured}milena.web.anonymous=schema"), "write none, or a list");
 }
 
 #[test]

@@ -35,6 +35,14 @@ pub(super) fn of(gaps: &Gaps, request: &Request) -> Html {
             link_but(request, &[("all", "1")])
         ));
     }
+    if gaps.undecodable > 0 {
+        text.push(html!(
+            "<p>{} The conditions were not checked for {} that cannot be decoded. <a href=\"{}\">Show all records</a></p>",
+            state_of("risk", "▲ left out"),
+            human::counted(gaps.undecodable as i64, "record"),
+            link_but(request, &[("where", "")])
+        ));
+    }
     text
 }
 

@@ -4,17 +4,18 @@ use std::time::Duration;
 
 use client::{
     admin::AdminError,
-    search::{Excerpt, FoundRecord},
+    search::{Excerpt, FoundRecord, WithSchema},
 };
 use http::{Request, Status};
 use serde_json::{Value, json};
 use tokio::{sync::mpsc, time::timeout};
-use tools::{ToJson as _, base64, failure::Failure};
+use tools::{ToJson as _, base64, failure::Failure, schemas::Filter};
 
 use super::{
-    BUSY, NEWEST, ONLY_HERE,
+    BUSY, NEWEST,
     plan::{Plan, link_but},
     record::decoded,
+    why_hidden,
 };
 use crate::{
     search::{self, Event, Gaps, Outcome},
@@ -25,16 +26,20 @@ use crate::{
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The status and the content of the answer.
-pub(in crate::console) async fn answer(state: &State, request: &Request) -> (Status, Value) {
+pub(in crate::console) async fn answer(state: &State, request: &Request, shows_records: bool) -> (Status, Value) {
     let refused = |status, error: &str| (status, json!({ "error": error, "hint": null, "exit_code": 1 }));
-    if !state.options.shows_records {
-        return refused(Status::Forbidden, ONLY_HERE);
+    if !shows_records {
+        return refused(Status::Forbidden, &why_hidden(state));
     }
     if request.get("topics").is_empty() || !request.get("follow").is_empty() {
         return refused(Status::NotAcceptable, "JSON needs the parameter topics, and cannot follow new records.");
     }
+    let filter = match request.get("where").parse::<Filter>() {
+        Ok(filter) => filter,
+        Err(why) => return refused(Status::BadRequest, &why.to_string()),
+    };
     let Ok(_place) = state.searches.try_acquire() else { return refused(Status::ServiceUnavailable, BUSY) };
-    let Ok(found) = timeout(SEARCH_TIMEOUT, find(state, request)).await else {
+    let Ok(found) = timeout(SEARCH_TIMEOUT, find(state, request, filter)).await else {
         return refused(Status::ServiceUnavailable, "The search takes too long. Choose fewer topics, or less time.");
     };
     match found {
@@ -45,8 +50,8 @@ pub(in crate::console) async fn answer(state: &State, request: &Request) -> (Sta
 }
 
 /// `None` if there is no such topic.
-async fn find(state: &State, request: &Request) -> Result<Option<Value>, AdminError> {
-    let plan = Plan::new(state, request).await?;
+async fn find(state: &State, request: &Request, filter: Filter) -> Result<Option<Value>, AdminError> {
+    let plan = Plan::new(state, request, filter).await?;
     let Plan { cluster, query, .. } = &plan;
     if query.partitions.is_empty() {
         return Ok(None);
@@ -73,7 +78,7 @@ async fn find(state: &State, request: &Request) -> Result<Option<Value>, AdminEr
         let outcome = Outcome { count: records.len(), next: None, has_older: false, gaps };
         (records, outcome)
     };
-    let Gaps { left_out, open_transactions } = &outcome.gaps;
+    let Gaps { left_out, open_transactions, undecodable } = &outcome.gaps;
     let left_out =
         left_out.iter().map(|(at, reason)| json!({ "topic": at.topic, "partition": at.partition, "reason": reason }));
     let open = open_transactions
@@ -86,6 +91,7 @@ async fn find(state: &State, request: &Request) -> Result<Option<Value>, AdminEr
         "may_be_incomplete": plan.may_lack_topics || !outcome.gaps.is_empty() || is_cut,
         "left_out": left_out.collect::<Value>(),
         "open_transactions": open.collect::<Value>(),
+        "undecodable": undecodable,
         "unmatched_topics": plan.unmatched,
         "since_ms": (plan.is_search && query.since.0 > 0).then_some(query.since.0),
         "older": outcome.has_older.then(|| link_but(request, &[("since", "0")])),
@@ -105,7 +111,19 @@ fn record(record: &FoundRecord) -> Value {
         "value": record.value.as_ref().map(part),
         "headers": record.headers.iter().map(header).collect::<Value>(),
         "decoded": decoded(record),
+        "key_schema": record.with_schemas[0].as_ref().map(with_schema),
+        "value_schema": record.with_schemas[1].as_ref().map(with_schema),
     })
+}
+
+fn with_schema(WithSchema { id, decoded }: &WithSchema) -> Value {
+    let id = id.parse::<i32>().map_or_else(|_| json!(id), Value::from);
+    match decoded {
+        Ok((text, subject, version)) => {
+            json!({ "id": id, "subject": subject, "version": version, "decoded": part(text) })
+        }
+        Err(why) => json!({ "id": id, "error": why }),
+    }
 }
 
 fn part(excerpt: &Excerpt) -> Value {

@@ -6,6 +6,7 @@ use protocol::{
     sorted::SortedMap,
     types::{Timestamp, TopicPartition},
 };
+use tools::schemas::Filter;
 
 use crate::{
     html::link,
@@ -20,7 +21,7 @@ pub(super) struct Plan {
     /// Connections of its own.
     pub(super) cluster: Cluster,
     pub(super) query: Query,
-    /// Whether there is a text to look for. Otherwise, the newest records are wanted.
+    /// Whether there is a text or a condition to look for. Otherwise, the newest records are wanted.
     pub(super) is_search: bool,
     /// How far back the form says to look; 0 for any time.
     pub(super) minutes: i64,
@@ -32,7 +33,7 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    pub(super) async fn new(state: &State, request: &Request) -> Result<Self, AdminError> {
+    pub(super) async fn new(state: &State, request: &Request, filter: Filter) -> Result<Self, AdminError> {
         let (cluster, admin) = (state.connect().await?, state.admin().await?);
         let patterns = || request.get("topics").split(',').map(str::trim).filter(|pattern| !pattern.is_empty());
         let mut topics = cluster.metadata(None, false).await?.topics;
@@ -65,8 +66,16 @@ impl Plan {
         });
         let isolation =
             if request.get("all").is_empty() { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
-        let query = Query { wanted: Wanted::new(text, is_key), partitions, since: Timestamp(since), isolation };
-        Ok(Self { cluster, query, is_search: is_key || !text.is_empty(), minutes, cursor, unmatched, may_lack_topics })
+        let (is_search, registry) = (is_key || !text.is_empty() || !filter.is_empty(), state.registry());
+        let query = Query {
+            wanted: Wanted::new(text, is_key),
+            filter,
+            registry,
+            partitions,
+            since: Timestamp(since),
+            isolation,
+        };
+        Ok(Self { cluster, query, is_search, minutes, cursor, unmatched, may_lack_topics })
     }
 
     /// The address of the page that goes on where a search has ended.
@@ -80,7 +89,7 @@ impl Plan {
 
 /// The address of the same search, except for some parameters.
 pub(super) fn link_but(request: &Request, others: &[(&str, &str)]) -> String {
-    let asked = ["text", "topics", "since", "key", "all"].map(|name| (name, request.get(name)));
+    let asked = ["text", "where", "topics", "since", "key", "all"].map(|name| (name, request.get(name)));
     let is_kept = |(name, value): &(&str, &str)| !value.is_empty() && others.iter().all(|(other, _)| other != name);
     link("/console/records", &asked.into_iter().filter(is_kept).chain(others.iter().copied()).collect::<Vec<_>>())
 }

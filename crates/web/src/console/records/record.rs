@@ -1,10 +1,10 @@
 //! A record on a page, with a mark on the text that was searched for.
 
-use client::search::{Excerpt, FoundRecord, Piece};
+use client::search::{Excerpt, FoundRecord, Piece, WithSchema};
 use tools::{human, record_decoder};
 
 use crate::{
-    console::{time, topic},
+    console::{schemas, time, topic},
     html,
     html::Html,
 };
@@ -21,16 +21,28 @@ pub(super) fn record(record: &FoundRecord) -> Html {
         .headers
         .iter()
         .map(|(name, value)| html!("<span class=\"header\">{}: {}</span> ", shown(name), part(value, "null")));
+    let [key, value] = [(&record.key, 0), (&record.value, 1)].map(|(bytes, at)| match &record.with_schemas[at] {
+        Some(WithSchema { decoded: Ok((text, ..)), .. }) => Some(text.clone()),
+        _ => bytes.clone(),
+    });
+    let schemas = ["key", "value"].into_iter().zip(&record.with_schemas).map(|(name, schema)| match schema {
+        None => Html::default(),
+        Some(WithSchema { id, decoded: Ok((_, subject, number)) }) => {
+            html!(", {} with {}", name, schemas::version(subject, *number, &format!("schema {id}")))
+        }
+        Some(WithSchema { decoded: Err(why), .. }) => html!(", {} not decoded: {}", name, why),
+    });
     let content = match decoded(record) {
         Some(text) => html!("<bdi>{}</bdi> ", html::Lines(&text)),
-        None => html!("<b>{}</b> {} ", part(&record.key, "no key"), part(&record.value, "deleted (null)")),
+        None => html!("<b>{}</b> {} ", part(&key, "no key"), part(&value, "deleted (null)")),
     };
     html!(
-        "<li><p class=\"quiet\">{} {} partition {}, offset {}</p><p class=\"record\">{}{}</p></li>\n",
+        "<li><p class=\"quiet\">{} {} partition {}, offset {}{}</p><p class=\"record\">{}{}</p></li>\n",
         if record.timestamp.0 < 0 { html!("no time,") } else { time(record.timestamp) },
         topic(&record.topic),
         record.partition,
         human::count(record.offset.0),
+        schemas.collect::<Html>(),
         content,
         headers.collect::<Html>(),
     )

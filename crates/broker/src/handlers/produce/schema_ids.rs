@@ -1,0 +1,132 @@
+//! Batches for topics that check schema ids. One with an id that this node does not know waits until the node has read
+//! `_schemas` to its end: the producer may have registered the schema at another node a moment ago.
+
+use std::{
+    sync::Arc,
+    task::{Poll, Waker},
+};
+
+use protocol::{
+    ErrorCode,
+    records::{
+        Validated,
+        schema_ids::{self, Found, SubjectNameStrategy},
+    },
+    types::{Monotonic, Now},
+};
+
+use super::{Answering, Place, Refusal, Written};
+use crate::{
+    answer::{Room, Ticket, promise},
+    coordinators::verify::Parked,
+    node::{Node, Schemas},
+    replicas::partition::{Partition, PartitionConfig},
+};
+
+/// The reader gives up earlier. This matters only if it is stuck.
+const READ_MS: u64 = 10_000;
+
+/// The ids of a batch that are not known to be its topic's.
+pub(super) struct Doubts {
+    ids: Found,
+    strategies: [Option<SubjectNameStrategy>; 2],
+    schemas: Arc<dyn Schemas>,
+}
+
+impl Doubts {
+    /// # Errors
+    /// A record has no id.
+    pub(super) fn of(
+        node: &Node,
+        partition: &Partition,
+        config: &PartitionConfig,
+        batch: &Validated<'_>,
+    ) -> Result<Option<Self>, Refusal> {
+        let strategies = config.topic.schema_validation;
+        if strategies == [None; 2] {
+            return Ok(None);
+        }
+        let ids =
+            schema_ids::find(&batch.bytes, strategies.map(|it| it.is_some()), config.rules.decompressed_bytes_max);
+        let ids = ids.map_err(|error| Refusal::Invalid { error, log_start: partition.log_start() })?;
+        let schemas = Arc::clone(node.schemas.get().ok_or_else(|| unread("this node has no reader for it"))?);
+        let mut doubts = Self { ids, strategies, schemas };
+        doubts.look(partition);
+        Ok((!doubts.ids.is_empty()).then_some(doubts))
+    }
+
+    fn look(&mut self, partition: &Partition) {
+        self.ids.retain(|&(is_key, id), _| {
+            let strategy = self.strategies[usize::from(!is_key)];
+            !strategy.is_some_and(|strategy| self.schemas.admits(partition.topic(), is_key, strategy, id))
+        });
+    }
+
+    /// Decides, after the attempt to read `_schemas`.
+    ///
+    /// # Errors
+    /// An id is not the topic's, or that is still not known.
+    pub(super) fn settle(&mut self, partition: &Partition, read: &Result<(), String>) -> Result<(), Refusal> {
+        self.look(partition);
+        match read {
+            _ if self.ids.is_empty() => Ok(()),
+            Ok(()) => Err(Refusal::Invalid { error: schema_ids::refusal(&self.ids), log_start: partition.log_start() }),
+            Err(why) => Err(unread(why)),
+        }
+    }
+}
+
+/// Clients retry this error after a while.
+fn unread(why: &str) -> Refusal {
+    let reason = format!("the topic checks schema ids, and _schemas cannot be read: {why}").into();
+    Refusal::Unverified { code: ErrorCode::NOT_ENOUGH_REPLICAS, reason }
+}
+
+/// A batch that waits only for `_schemas`. It owns its bytes.
+pub(super) struct Held {
+    pub(super) partition: Arc<Partition>,
+    pub(super) batch: Validated<'static>,
+    pub(super) guard: Option<storage::VerificationGuard>,
+    pub(super) doubts: Doubts,
+    pub(super) _memory: Parked,
+}
+
+/// The read of `_schemas` that a request waits for.
+pub(super) struct Reading {
+    held: Vec<(Place, Box<Held>)>,
+    ticket: Ticket<Result<(), String>>,
+    pub(super) deadline: Monotonic,
+}
+
+impl Reading {
+    pub(super) fn begin(node: &Node, held: Vec<(Place, Box<Held>)>, now: Now) -> Self {
+        let (done, ticket) = promise();
+        if let Some(schemas) = node.schemas.get() {
+            schemas.refresh(done);
+        }
+        Self { held, ticket, deadline: now.mono.plus_ms(READ_MS) }
+    }
+
+    /// Passes the batches whose ids are known by now to `write`, and returns how the read has ended.
+    pub(super) fn poll(
+        &mut self,
+        answering: &mut Answering,
+        write: impl Fn(&Held, i16) -> Result<Written, Refusal>,
+        now: Now,
+        waker: &Waker,
+    ) -> Poll<Result<(), String>> {
+        let read = match self.ticket.poll(waker) {
+            Poll::Pending if now.mono < self.deadline => return Poll::Pending,
+            Poll::Ready(Ok(read)) => read,
+            Poll::Pending | Poll::Ready(Err(_)) => Err("it takes too long".to_owned()),
+        };
+        for (place, mut held) in self.held.drain(..) {
+            let written = held.doubts.settle(&held.partition, &read).and_then(|()| write(&held, answering.acks));
+            answering.take(place, written, &Room::new(RECORD_ERRORS_BYTES));
+        }
+        Poll::Ready(read)
+    }
+}
+
+/// How much of an answer may list the refused records of one batch.
+pub(super) const RECORD_ERRORS_BYTES: usize = 4096;

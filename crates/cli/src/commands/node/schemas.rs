@@ -1,0 +1,104 @@
+//! Joins a node and its schema registry, which is a client of the cluster with the node's own login.
+
+use std::{
+    net::SocketAddr,
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use broker::{
+    answer::Promise,
+    node::{Node, Schemas},
+    outbox::{Destination, Purpose},
+    request::{Peer, Rights},
+};
+use client::ClusterOptions;
+use metadata::{
+    authorizer::{Operation, Resource},
+    config::{server::WEB, value::Address},
+};
+use protocol::records::schema_ids::{SchemaId, SubjectNameStrategy};
+use registry::{Caller, Options, Registry, Right};
+use security::Principal;
+use server::runtime::{Clock, Server};
+
+/// How long a batch waits for a read of `_schemas`. Its producer then sends it again.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Gives a node its registry, before clients can connect. It does nothing until something needs it.
+///
+/// # Arguments
+/// - `only_address`: where this machine reaches the node, if that is the only broker.
+pub(crate) fn attach(server: &Server, only_address: Option<String>) -> Registry {
+    let (node, certificates) = (Arc::downgrade(server.node()), Arc::clone(server.certificates()));
+    let name = &server.node().config.inter_broker_listener_name;
+    let bound = server.listeners().iter().find(|listener| listener.name == *name).map(|it| it.address.to_string());
+    let connect = move || {
+        let node = node.upgrade().ok_or("the node has stopped")?;
+        let (config, to) = (&node.config, Destination::Broker { id: node.broker_id, purpose: Purpose::Fetch(0) });
+        let tls = certificates.to(to, config)?;
+        // The certificate is for the advertised host. In a container, that may only work from outside.
+        let advertised = config.advertised_listeners.iter().find(|own| own.name == config.inter_broker_listener_name);
+        let advertised = advertised.map(|own| Address { host: own.host.clone(), port: own.port }.to_string());
+        let address = only_address.clone().or(if tls.is_some() { advertised } else { bound.clone() });
+        let mut options = ClusterOptions::bootstrap(&address.unwrap_or_default()).map_err(|it| it.to_string())?;
+        options.first_is = Some(node.broker_id);
+        "milena-registry".clone_into(&mut options.connect.client_id);
+        (options.connect.tls, options.connect.login) = (tls, node.logins.credentials(to).map_err(|it| it.to_string())?);
+        Ok(options)
+    };
+    let registry = Registry::new(connect, Options::default());
+    _ = server.node().schemas.set(Arc::new(Ids(registry.clone())));
+    registry
+}
+
+struct Ids(Registry);
+
+impl Schemas for Ids {
+    fn admits(&self, topic: &str, is_key: bool, strategy: SubjectNameStrategy, id: SchemaId) -> bool {
+        self.0.admits(topic, is_key, strategy, id)
+    }
+
+    fn refresh(&self, done: Promise<Result<(), String>>) {
+        self.0.refresh(READ_TIMEOUT, move |read| done.keep(read.map_err(|error| error.message)));
+    }
+}
+
+/// The users of the node's first listener with logins, if it has one.
+pub(crate) fn users(server: &Server) -> Option<Arc<dyn web::Users>> {
+    let listener = server.node().config.listeners.iter().find(|own| own.protocol.has_logins())?.name.clone();
+    Some(Arc::new(Users { node: Arc::downgrade(server.node()), listener, clock: server.clock() }))
+}
+
+/// The node judges them itself. Asked over a connection, it would see its own address in place of theirs, and ACLs name
+/// hosts.
+struct Users {
+    node: Weak<Node>,
+    listener: String,
+    clock: Clock,
+}
+
+fn peer(from: SocketAddr) -> Peer {
+    Peer::new(SocketAddr::new(from.ip().to_canonical(), from.port()), WEB.into(), false)
+}
+
+impl web::Users for Users {
+    fn check(&self, user: &str, password: &str, from: SocketAddr) -> bool {
+        let check = |node: Arc<Node>| {
+            node.logins.check_password(&self.listener, &peer(from), (user, password), self.clock.now())
+        };
+        self.node.upgrade().is_some_and(check)
+    }
+
+    fn caller(&self, user: &str, from: SocketAddr) -> Caller {
+        let (peer, node, clock) = (peer(from).with(Principal::user(user)), self.node.clone(), self.clock);
+        Caller::trusted(peer.principal.to_string(), peer.address.ip().to_string()).limited(move |right, topic| {
+            let Some(node) = node.upgrade() else { return false };
+            let operation = if right == Right::Write { Operation::Write } else { Operation::AlterConfigs };
+            node.authorizer.as_ref().is_none_or(|authorizer| {
+                let rights = Rights::new(authorizer, node.image(), &peer, "SchemaRegistry", clock.mono());
+                rights.may(operation, Resource::topic(topic))
+            })
+        })
+    }
+}

@@ -1,0 +1,344 @@
+//! `milena schema`: the schemas of the cluster's registry, or of any other.
+
+use std::{
+    io::{self, IsTerminal as _},
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+use anyhow::{Result, bail};
+use clap::{Args, Subcommand, ValueEnum};
+use registry::Client;
+use schema::Format;
+use tools::{
+    List, ToJson as _,
+    schemas::{self, Addition, Files, Reference, SchemaError, Urls, Verdict},
+};
+
+use super::config::Assignment;
+use crate::{
+    ask::Consent,
+    context::{Context, Out, Shared},
+    terminal::note,
+    text,
+};
+
+mod change;
+mod show;
+
+/// An export with all schemas of a large registry fits.
+const EXPORT_BYTES_MAX: usize = 1 << 30;
+
+/// Register, check and show schemas in Avro, JSON Schema and Protobuf
+///
+/// The commands read and write the topic _schemas themselves. Without rights on it, give the URL of a registry.
+#[derive(Debug, Args)]
+#[command(arg_required_else_help = true, after_help = crate::EXIT_CODES)]
+pub(crate) struct Schema {
+    #[command(flatten)]
+    pub(crate) shared: Shared,
+    #[command(flatten)]
+    place: Place,
+    #[command(subcommand)]
+    action: Action,
+}
+
+/// The option of every command that needs schemas.
+#[derive(Debug, Args)]
+pub(crate) struct Place {
+    /// Ask the registry at this URL in place of the topic _schemas [default: the schema.registry.url of
+    /// --command-config]
+    #[arg(long, value_name = "URL", global = true)]
+    registry: Option<String>,
+}
+
+impl Place {
+    pub(crate) fn is_given(&self) -> bool {
+        self.registry.is_some()
+    }
+
+    pub(crate) async fn client(&self, context: &Context) -> Result<Client> {
+        // Clap would repeat a wrong value, which may have a password.
+        let urls = self.registry.as_deref().map(str::parse::<Urls>).transpose();
+        let urls = urls.map_err(|why| crate::failure::Usage(format!("--registry: {why}")))?;
+        match schemas::remote(context.options(), urls.as_ref())? {
+            Some(remote) => Ok(remote),
+            // Only the errors of a connection have hints.
+            None => context.cluster().await.map(|_| schemas::own(context.options())),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum FormatArg {
+    Avro,
+    /// JSON Schema
+    Json,
+    Protobuf,
+}
+
+/// How a schema file is read.
+#[derive(Debug, Args)]
+struct Reading {
+    /// The format, if the file does not end with .avsc, .json or .proto
+    #[arg(long, value_name = "FORMAT", ignore_case = true)]
+    format: Option<FormatArg>,
+    /// Another directory with files that it imports; may be repeated
+    #[arg(short = 'I', long = "include", value_name = "DIRECTORY")]
+    includes: Vec<PathBuf>,
+    /// Take an import or a type from a subject, in its latest version or this one; may be repeated
+    #[arg(long = "reference", value_name = "NAME=SUBJECT[:VERSION]")]
+    references: Vec<Reference>,
+}
+
+impl Reading {
+    fn read(&self, file: &Path) -> Result<Files, SchemaError> {
+        let format = self.format.map(|format| [Format::Avro, Format::Json, Format::Protobuf][format as usize]);
+        Files::read(file, format, &self.includes, &self.references)
+    }
+}
+
+#[derive(Debug, Args)]
+struct New {
+    /// The subject; serializers use TOPIC-value and TOPIC-key
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    subject: String,
+    /// The schema; - is standard input
+    file: PathBuf,
+    #[command(flatten)]
+    reading: Reading,
+    /// Ignore the order of JSON keys, imports and options
+    #[arg(long)]
+    normalize: bool,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Register a schema as the next version of a subject
+    ///
+    /// The files that it imports are registered first, each under the name by which it is imported.
+    #[command(after_help = "Examples:
+  milena schema add orders-value order.avsc
+  milena schema add orders-value shop/order.proto --include vendor")]
+    Add(New),
+    /// Say whether `add` would work, and exit with 1 if not; registers nothing
+    #[command(after_help = "Examples:\n  milena schema check orders-value order.avsc")]
+    Check(New),
+    /// List the subjects
+    #[command(after_help = "Examples:\n  milena schema list\n  milena schema list orders --deleted")]
+    List {
+        /// Only those that begin with this
+        #[arg(default_value = "", hide_default_value = true)]
+        prefix: String,
+        /// Also what is deleted, but not permanently
+        #[arg(long)]
+        deleted: bool,
+    },
+    /// Show the versions and settings of a subject, and its latest schema
+    #[command(after_help = "Examples:
+  milena schema describe orders-value
+  milena schema describe --id 41
+  milena schema describe orders-value --version 2 --schema-only > order.avsc")]
+    Describe {
+        #[arg(required_unless_present = "id", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        subject: Option<String>,
+        /// Show this version's schema
+        #[arg(long, value_name = "N", default_value = "latest")]
+        version: String,
+        /// Show the schema that records with this id have
+        #[arg(long, value_name = "ID", conflicts_with_all = ["subject", "version"])]
+        id: Option<i32>,
+        /// Print nothing but the schema
+        #[arg(long)]
+        schema_only: bool,
+    },
+    /// Show what has changed between two versions, and whom that breaks
+    #[command(after_help = "Examples:
+  milena schema diff orders-value
+  milena schema diff orders-value 1 3
+  milena schema diff orders-value latest order.avsc")]
+    Diff {
+        #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        subject: String,
+        /// A version, 'latest' or a file; without it, the version before the latest
+        old: Option<String>,
+        /// The same
+        #[arg(default_value = "latest")]
+        new: String,
+        #[command(flatten)]
+        reading: Reading,
+    },
+    /// Change the compatibility level, the mode or other configs of a subject
+    #[command(after_help = "Examples:
+  milena schema alter orders-value --level FULL
+  milena schema alter orders-value --set compatibilityPolicy=LENIENT
+  milena schema alter --global --mode READONLY")]
+    #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
+    Alter {
+        /// A subject, or a context such as :.eu:
+        #[arg(required_unless_present = "global", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        subject: Option<String>,
+        /// Change what holds for all subjects without a setting of their own
+        #[arg(long, conflicts_with = "subject")]
+        global: bool,
+        /// NONE, BACKWARD, FORWARD or FULL; the last three also with _TRANSITIVE
+        #[arg(long, value_name = "LEVEL", group = "change", alias = "compatibility")]
+        level: Option<String>,
+        /// READWRITE, READONLY, READONLY_OVERRIDE or IMPORT
+        #[arg(long, value_name = "MODE", group = "change")]
+        mode: Option<String>,
+        /// Another config: normalize, alias, compatibilityPolicy, compatibilityGroup, or metadata as JSON
+        #[arg(long = "set", value_name = "NAME=VALUE", group = "change")]
+        configs: Vec<Assignment>,
+        /// First remove its own level, configs and mode
+        #[arg(long, group = "change")]
+        reset: bool,
+        /// Switch to IMPORT although there are schemas
+        #[arg(long, requires = "mode")]
+        force: bool,
+    },
+    /// Delete a subject or a version
+    ///
+    /// Their ids still answer, so that old records can be read. The command shows what goes, and asks.
+    #[command(after_help = "Examples:
+  milena schema delete orders-value --version 3
+  milena schema delete orders-value --permanent --yes")]
+    Delete {
+        #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        subject: String,
+        /// Only this version, or 'latest'
+        #[arg(long, value_name = "N", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        version: Option<String>,
+        /// Remove them for good: nobody can decode the records with their ids any more
+        #[arg(long)]
+        permanent: bool,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// Print all schemas with their ids, configs and modes, as JSON
+    #[command(after_help = "Examples:\n  milena schema export > schemas.json")]
+    Export,
+    /// Restore what `export` has printed, with the same ids
+    ///
+    /// Nobody else can register a schema meanwhile. After an interruption, run it again.
+    #[command(after_help = "Examples:\n  milena schema import schemas.json")]
+    Import {
+        /// The file; - is standard input
+        file: PathBuf,
+    },
+}
+
+pub(crate) async fn run(context: &mut Context, command: &Schema) -> Result<()> {
+    let files = match &command.action {
+        Action::Add(new) | Action::Check(new) => Some(new.reading.read(&new.file)?),
+        _ => None,
+    };
+    let client = command.place.client(context).await?;
+    let out = &mut context.out;
+    match (&command.action, &files) {
+        (Action::Add(New { subject, normalize, .. }), Some(files)) => {
+            add(context, &client, Addition { subject, files, normalizes: *normalize }).await
+        }
+        (Action::Check(New { subject, normalize, .. }), Some(files)) => {
+            let verdict = Addition { subject, files, normalizes: *normalize }.check(&client).await?;
+            context.has_said_no = matches!(verdict, Verdict::Refused { .. });
+            context.out.print(&verdict, |out, verdict| print_verdict(out, subject, verdict))
+        }
+        (Action::Add(_) | Action::Check(_), None) => unreachable!("their files are read"),
+        (Action::List { prefix, deleted }, _) => show::list(out, &client, prefix, *deleted).await,
+        (Action::Describe { subject, version, id, schema_only }, _) => {
+            show::describe(out, &client, (subject.as_deref(), version), *id, *schema_only).await
+        }
+        (Action::Diff { subject, old, new, reading }, _) => {
+            show::diff(out, &client, subject, (old.as_deref(), new), reading).await
+        }
+        (Action::Alter { subject, level, mode, configs, reset, force, .. }, _) => {
+            let alter = change::Alter {
+                level: level.as_deref(),
+                mode: mode.as_deref(),
+                configs,
+                resets: *reset,
+                is_forced: *force,
+            };
+            alter.run(context, &client, subject.as_deref().unwrap_or_default()).await
+        }
+        (Action::Delete { subject, version, permanent, consent }, _) => {
+            change::delete(out, &client, (subject, version.as_deref()), *permanent, consent).await
+        }
+        (Action::Export, _) => Ok(out.json(&schemas::export(&client).await.map_err(SchemaError::from)?)?),
+        (Action::Import { file }, _) => import(out, &client, file).await,
+    }
+}
+
+async fn add(context: &mut Context, client: &Client, addition: Addition<'_>) -> Result<()> {
+    let mut added = Vec::new();
+    let result = addition.add(client, &mut added).await;
+    let out = &mut context.out;
+    for one in added.iter().filter(|_| !out.is_json()).collect::<Vec<_>>() {
+        let (stored, already) = (&one.stored, if one.is_new { "" } else { " Nothing has changed there." });
+        out.line(format!("{} has version {}, id {}.{already}", stored.subject(), stored.version(), stored.id()))?;
+    }
+    if let Err(error) = result {
+        let Some(Verdict::Refused { subject, messages }) = Verdict::of(addition.subject, &error) else { bail!(error) };
+        if out.is_json() {
+            bail!("{subject}: {}. {}", messages[0], messages[1..].join(" "));
+        }
+        context.epilogue.extend(messages[1..].iter().map(|cause| format!("  {cause}")));
+        bail!("{subject}: {}", messages[0]);
+    }
+    if let Some((last, references)) = added.split_last().filter(|_| out.is_json()) {
+        let mut json = last.to_json();
+        json["references"] = references.to_json();
+        out.json(&json)?;
+    }
+    Ok(())
+}
+
+fn print_verdict(out: &mut Out, asked: &str, verdict: &Verdict) -> Result<()> {
+    match verdict {
+        Verdict::Known(stored) => {
+            out.line(format!("yes: it is version {} already, id {}.", stored.version(), stored.id()))?
+        }
+        Verdict::Compatible => out.line(format!("yes: it can be the next version of {asked}."))?,
+        Verdict::Refused { subject, messages } => {
+            let place = if subject == asked { String::new() } else { format!("in {subject}, ") };
+            out.line(format!("no: {place}{}.", messages.first().map_or("it is incompatible", String::as_str)))?;
+            messages.iter().skip(1).try_for_each(|cause| out.line(format!("  {cause}")))?;
+        }
+    }
+    Ok(())
+}
+
+async fn import(out: &mut Out, client: &Client, file: &Path) -> Result<()> {
+    let export = match serde_json::from_str(&schemas::read_text(file, EXPORT_BYTES_MAX)?) {
+        Ok(export) => export,
+        Err(why) => bail!("{} is not JSON: {why}", file.display()),
+    };
+    let (mut told, pause) = (Instant::now(), Duration::from_secs(if io::stderr().is_terminal() { 2 } else { 10 }));
+    let progress = &mut |done: usize, all: usize| {
+        if told.elapsed() > pause {
+            note!("{} of {}", text::count(done as i64), text::counted(all as i64, "version"));
+            told = Instant::now();
+        }
+    };
+    out.print(&schemas::import(client, &export, progress).await?, |out, imported| {
+        let known = match imported.known {
+            0 => String::new(),
+            known => format!(" It had {} of them already.", text::count(known as i64)),
+        };
+        out.line(format!(
+            "The registry has the {} of the file.{known}",
+            text::counted(imported.versions as i64, "version")
+        ))?;
+        if imported.mode != "READWRITE" {
+            let command = "`milena schema alter --global --mode READWRITE`";
+            out.advice(format!("Its mode is {}. {command} lets clients register schemas.", imported.mode))?;
+        }
+        Ok(())
+    })
+}
+
+/// Prints a list, or a sentence if it is empty.
+fn print_or<T>(out: &mut Out, list: &List<T>, if_none: &str, table: impl FnOnce(&[T]) -> text::Table) -> Result<()> {
+    Ok(if list.items.is_empty() { out.advice(if_none) } else { out.table(&table(&list.items), 0) }?)
+}

@@ -1,0 +1,150 @@
+//! `milena schema alter` and `delete`.
+
+use anyhow::{Result, bail};
+use registry::{Client, Code};
+use serde_json::{Map, Value, json};
+use tools::{
+    ToJson,
+    schemas::{self, SchemaError},
+};
+
+use crate::{
+    ask::Consent,
+    commands::config::Assignment,
+    context::{Context, Out},
+    text,
+};
+
+pub(super) struct Alter<'a> {
+    pub(super) level: Option<&'a str>,
+    pub(super) mode: Option<&'a str>,
+    pub(super) configs: &'a [Assignment],
+    pub(super) resets: bool,
+    pub(super) is_forced: bool,
+}
+
+impl Alter<'_> {
+    /// An empty subject is the whole registry.
+    pub(super) async fn run(&self, context: &mut Context, client: &Client, subject: &str) -> Result<()> {
+        // A mode that only reads would refuse the configs, so it comes last, and any other first.
+        let is_last = self.mode.is_some_and(|mode| mode.to_ascii_uppercase().starts_with("READONLY"));
+        let mode = self.mode.map(|mode| ("PUT", "mode", Some(json!({ "mode": mode }))));
+        let value = |text: &str| serde_json::from_str(text).ok().filter(|it: &Value| it.is_boolean() || it.is_object());
+        let configs = self.configs.iter().map(|one| (one.name.clone(), value(&one.value).unwrap_or(json!(one.value))));
+        let config =
+            configs.chain(self.level.map(|level| ("compatibility".to_owned(), json!(level)))).collect::<Map<_, _>>();
+        let resets = [("DELETE", "mode", None), ("DELETE", "config", None)].into_iter().filter(|_| self.resets);
+        let config = (!config.is_empty()).then_some(("PUT", "config", Some(Value::Object(config))));
+        let (last, first) = if is_last { (mode, None) } else { (None, mode) };
+        let steps = resets.chain(first).chain(config).chain(last).collect::<Vec<_>>();
+        let query = [("force", if self.is_forced { "true" } else { "false" })];
+        let apply = async |client: &Client, done: &mut Vec<&str>| {
+            for (method, what, body) in &steps {
+                match client.call(method, (&[what, subject], &query), body.as_ref()).await {
+                    Err(error) if *method == "DELETE" && error.is_absent() => {}
+                    result => done.push(result.map(|_| if *what == "mode" { "mode" } else { "config" })?),
+                }
+            }
+            Ok::<_, SchemaError>(())
+        };
+        if steps.len() > 1 && !client.is_remote() {
+            apply(&client.scratch().await.map_err(SchemaError::from)?, &mut Vec::new()).await?;
+        }
+        let mut done = Vec::new();
+        if let Err(error) = apply(client, &mut done).await {
+            context.epilogue.extend(done.iter().map(|what| format!("Its {what} has changed before that.")));
+            bail!(error);
+        }
+        let get =
+            async |what| client.find(&[what, subject], &[("defaultToGlobal", "true")]).await.map_err(SchemaError::from);
+        let (config, mode) = (get("config").await?.unwrap_or_default(), get("mode").await?.unwrap_or_default());
+        let (level, mode, out) = (&config["compatibilityLevel"], &mode["mode"], &mut context.out);
+        if out.is_json() {
+            let subject = Some(subject).filter(|subject| !subject.is_empty());
+            return Ok(out.json(&json!({ "subject": subject, "level": level, "mode": mode, "config": config }))?);
+        }
+        let [level, mode] = [level, mode].map(|value| value.as_str().unwrap_or("that is not known"));
+        let name = if subject.is_empty() { "The registry" } else { subject };
+        out.line(format!("{name} has the level {level} and the mode {mode}."))?;
+        Ok(self.configs.iter().try_for_each(|one| out.line(format!("  {}={}", one.name, one.value)))?)
+    }
+}
+
+/// The versions that go, with their ids.
+struct Deletion<'a> {
+    subject: &'a str,
+    versions: Vec<(i32, i32)>,
+    is_permanent: bool,
+    is_done: bool,
+}
+
+impl ToJson for Deletion<'_> {
+    fn to_json(&self) -> Value {
+        let versions = self.versions.iter().map(|(version, id)| json!({ "version": version, "id": id }));
+        let Self { subject, is_permanent, is_done, .. } = self;
+        json!({ "subject": subject, "versions": versions.collect::<Value>(), "permanent": is_permanent, "done": is_done })
+    }
+}
+
+impl Deletion<'_> {
+    fn named(&self) -> String {
+        let numbers = self.versions.iter().map(|(version, _)| *version).collect::<Vec<_>>();
+        format!(
+            "version{} {} of {}",
+            if numbers.len() == 1 { "" } else { "s" },
+            tools::human::ranges(&numbers),
+            self.subject
+        )
+    }
+}
+
+pub(super) async fn delete(
+    out: &mut Out,
+    client: &Client,
+    (subject, version): (&str, Option<&str>),
+    is_permanent: bool,
+    consent: &Consent,
+) -> Result<()> {
+    let described = schemas::describe(client, subject, version.unwrap_or("latest")).await.map_err(SchemaError::from)?;
+    let is_meant = |number| version.is_none() || number == described.shown.version();
+    let meant =
+        described.versions.iter().filter(|(one, is_deleted)| is_meant(one.version()) && (is_permanent || !is_deleted));
+    let versions = meant.map(|(one, _)| (one.version(), one.id())).collect::<Vec<_>>();
+    let mut plan = Deletion { subject: described.shown.subject(), versions, is_permanent, is_done: false };
+    if plan.versions.is_empty() {
+        bail!("that is deleted already; --permanent removes it for good");
+    }
+    let apply = async |client: &Client, plan: &Deletion<'_>| {
+        let number = described.shown.version().to_string();
+        let path = ["subjects", plan.subject, "versions", &number];
+        let path = &path[..if version.is_some() { 4 } else { 2 }];
+        match client.call("DELETE", (path, &[]), None).await {
+            Err(error) if is_permanent && [Code::SUBJECT_DELETED, Code::VERSION_DELETED].contains(&error.code) => {}
+            deleted => _ = deleted?,
+        }
+        if is_permanent {
+            client.call("DELETE", (path, &[("permanent", "true")]), None).await?;
+        }
+        Ok::<_, SchemaError>(())
+    };
+    if !client.is_remote() {
+        apply(&client.scratch().await.map_err(SchemaError::from)?, &plan).await?;
+    }
+    let show = |out: &mut Out, plan: &Deletion<'_>| {
+        let ids = text::shortened(&text::list(plan.versions.iter().map(|(_, id)| id)), 60);
+        Ok(out.line(match is_permanent {
+            true => format!("This removes {} for good. Records with these ids cannot be decoded then, unless another subject has them: {ids}.", plan.named()),
+            false => format!("This deletes {}. Its ids still answer: {ids}.", plan.named()),
+        })?)
+    };
+    if !consent.is_given(out, &plan, show, "Delete it?")? {
+        return Ok(());
+    }
+    let newest = schemas::describe(client, plan.subject, "latest").await.map_err(SchemaError::from)?.versions;
+    if version.is_none() && newest.len() != described.versions.len() {
+        bail!("nothing has changed, because {subject} has got other versions meanwhile");
+    }
+    apply(client, &plan).await?;
+    plan.is_done = true;
+    out.print(&plan, |out, plan| Ok(out.line(format!("Deleted {}.", plan.named()))?))
+}

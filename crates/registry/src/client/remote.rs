@@ -1,0 +1,207 @@
+//! A registry at a URL.
+
+use std::{cell::Cell, fmt, net::IpAddr, str::FromStr, sync::Arc, time::Duration};
+
+use http::client::{Connection, Reply, basic};
+use security::{Credentials, secret::Secret, ssl::SslConfig};
+use serde_json::Value;
+use tls::{Connector, Stream};
+use tokio::{net::TcpStream, sync::Mutex, time::timeout};
+
+use crate::{ApiError, CONTENT_TYPE, Code, error::excerpt};
+
+/// The realm in which Milena's registry asks for a login of the cluster.
+pub const REALM: &str = r#"Basic realm="Milena", charset="UTF-8""#;
+
+/// All schemas of a large registry fit.
+const ANSWER_BYTES_MAX: usize = 1 << 30;
+
+/// `http[s]://[user:password@]host[:port][/path]`. It is shown without the login.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Url {
+    has_tls: bool,
+    login: Option<Secret>,
+    /// An IPv6 address has its brackets.
+    host: String,
+    port: u16,
+    path: String,
+}
+
+impl FromStr for Url {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        const EXPECTED: &str = "write it as http://HOST:PORT or https://HOST:PORT";
+        let (has_tls, rest) = match text.trim().split_once("://") {
+            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("https") => (true, rest),
+            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => (false, rest),
+            _ => return Err(EXPECTED),
+        };
+        let (login, rest) = rest.rsplit_once('@').map_or((None, rest), |(login, rest)| (Some(login), rest));
+        let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        let (host, port) = match authority.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')) {
+            Some((host, port)) => (host, port.parse().map_err(|_| EXPECTED)?),
+            None => (authority, if has_tls { 443 } else { 80 }),
+        };
+        if host.is_empty() || !rest.bytes().all(|byte| byte.is_ascii_graphic() && !b"?#".contains(&byte)) {
+            return Err(EXPECTED);
+        }
+        let login = login.map(|login| http::decoded_segment(login).ok_or(EXPECTED)).transpose()?;
+        let path = path.trim_end_matches('/').to_owned();
+        Ok(Self { has_tls, login: login.as_deref().map(Secret::from), host: host.to_owned(), port, path })
+    }
+}
+
+impl fmt::Display for Url {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}://{}:{}{}", if self.has_tls { "https" } else { "http" }, self.host, self.port, self.path)
+    }
+}
+
+impl Url {
+    #[must_use]
+    pub fn has_tls(&self) -> bool {
+        self.has_tls
+    }
+
+    /// Whether nobody on the way can read a password.
+    fn is_private(&self) -> bool {
+        let address = self.host.trim_matches(['[', ']']).parse::<IpAddr>();
+        self.has_tls || self.host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|it| it.is_loopback())
+    }
+}
+
+#[derive(Debug)]
+pub struct Remote {
+    /// The first that takes a connection is used.
+    urls: Vec<Url>,
+    /// `user:password` for the registry.
+    login: Option<Secret>,
+    /// The login to the cluster. It goes only to a registry of Milena that asks for it, and never in the clear.
+    cluster_login: Option<Arc<Credentials>>,
+    is_asked: Cell<bool>,
+    tls: Option<Connector>,
+    timeout: Duration,
+    open: Mutex<Option<(usize, Connection)>>,
+}
+
+impl Remote {
+    /// Without `tls`, it trusts what the system trusts.
+    #[must_use]
+    pub fn new(
+        urls: Vec<Url>,
+        (login, cluster_login): (Option<Secret>, Option<Arc<Credentials>>),
+        tls: Option<Connector>,
+        timeout: Duration,
+    ) -> Self {
+        Self { urls, login, cluster_login, is_asked: Cell::new(false), tls, timeout, open: Mutex::default() }
+    }
+
+    async fn connect_to(&self, url: &Url) -> Result<Connection, Box<dyn std::error::Error>> {
+        let tls = match (url.has_tls, &self.tls) {
+            (true, None) => Some(tls::client(&SslConfig::read(|_| None)?)?),
+            (has_tls, tls) => tls.clone().filter(|_| has_tls),
+        };
+        let stream = TcpStream::connect(format!("{}:{}", url.host, url.port)).await?;
+        stream.set_nodelay(true)?;
+        Ok(Connection::over(Stream::begin(stream, tls.as_ref(), &url.host).await?).await?)
+    }
+
+    async fn connect(&self) -> Result<(usize, Connection), ApiError> {
+        let mut errors = Vec::new();
+        for (index, url) in self.urls.iter().enumerate() {
+            match timeout(self.timeout / self.urls.len() as u32, self.connect_to(url)).await {
+                Ok(Ok(connection)) => return Ok((index, connection)),
+                Ok(Err(error)) => errors.push(format!("{url}: {error}")),
+                Err(_) => errors.push(format!("{url}: it does not answer")),
+            }
+        }
+        Err(Code::UNREACHABLE.because(format!("Cannot connect to the registry at {}.", errors.join("; "))))
+    }
+
+    async fn send(&self, method: &str, target: &str, body: &str) -> Result<(&Url, Reply), ApiError> {
+        let mut open = self.open.lock().await;
+        let mut kept = open.take();
+        if let Some((_, connection)) = &mut kept
+            && !connection.is_ready().await
+        {
+            kept = None;
+        }
+        let (index, mut connection) = match kept {
+            Some(kept) => kept,
+            None => self.connect().await?,
+        };
+        let url = &self.urls[index];
+        let own = url.login.as_ref().or(self.login.as_ref()).map(|login| basic(login.reveal()));
+        let of_cluster = self.cluster_login.as_ref().filter(|_| self.is_asked.get() && url.is_private());
+        let login = own.or_else(|| of_cluster.map(|it| basic(&format!("{}:{}", it.user, it.password.reveal()))));
+        let host = format!("{}:{}", url.host, url.port);
+        let mut headers = vec![("host", &*host), ("accept", CONTENT_TYPE), ("content-type", CONTENT_TYPE)];
+        headers.push(("confluent-accept-unknown-properties", "true"));
+        headers.extend(login.as_deref().map(|login| ("authorization", login)));
+        let target = format!("{}{target}", url.path);
+        let sent = timeout(self.timeout, connection.send((method, &target), &headers, body.into(), ANSWER_BYTES_MAX));
+        let why = match sent.await {
+            Ok(Ok(reply)) => {
+                *open = Some((index, connection));
+                return Ok((url, reply));
+            }
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "it does not answer in time".to_owned(),
+        };
+        let doubt = if method == "GET" { "" } else { " A change may still take effect." };
+        Err(Code::UNREACHABLE.because(format!("The registry at {url} has failed: {why}.{doubt}")))
+    }
+
+    pub(super) async fn call(
+        &self,
+        method: &str,
+        path: &str,
+        query: &[(&str, &str)],
+        body: String,
+    ) -> Result<Value, ApiError> {
+        let query = query.iter().map(|(name, value)| format!("{name}={}", http::encoded(value))).collect::<Vec<_>>();
+        let target = if query.is_empty() { path.to_owned() } else { format!("{path}?{}", query.join("&")) };
+        let (mut url, mut reply) = self.send(method, &target, &body).await?;
+        if reply.challenge == REALM && self.cluster_login.is_some() && !self.is_asked.replace(true) {
+            (url, reply) = self.send(method, &target, &body).await?;
+        }
+        let answer = serde_json::from_slice::<Value>(&reply.body);
+        let code = answer.as_ref().ok().and_then(|answer| u32::try_from(answer["error_code"].as_u64()?).ok());
+        match (answer, code) {
+            (Ok(answer), _) if reply.status == 200 => Ok(answer),
+            (Ok(answer), Some(code)) => {
+                let is_withheld = reply.challenge == REALM && self.cluster_login.is_some() && !url.is_private();
+                let more = if is_withheld {
+                    " The password of the cluster goes only to https, or to this machine."
+                } else {
+                    ""
+                };
+                Err(Code(code)
+                    .because(format!("{}{more}", answer["message"].as_str().unwrap_or("It gives no reason."))))
+            }
+            _ => {
+                let text = String::from_utf8_lossy(&reply.body);
+                let (status, line) = (reply.status, excerpt(text.lines().next().unwrap_or_default()));
+                Err(Code::UNREACHABLE
+                    .because(format!("{url} does not answer as a registry: status {status}, {line:?}.")))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_url_is_shown_without_its_login() {
+        let url = "HTTPS://ann:p%40ss/@w@[::1]/sr/".parse::<Url>().unwrap();
+        assert_eq!(url.to_string(), "https://[::1]:443/sr");
+        assert_eq!(url.login.as_ref().unwrap().reveal(), "ann:p@ss/@w");
+        assert!(!format!("{url:?}").contains("p@ss"));
+        for text in ["localhost:8081", "ftp://a", "http://", "http://a:b", "http://a/b c"] {
+            assert!(text.parse::<Url>().is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,243 @@
+//! Decodes and encodes the keys and values of records with the schemas of a registry.
+
+use std::{
+    rc::Rc,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use client::{consumer::ConsumedRecord, producer::NewRecord};
+use protocol::sorted::SortedMap;
+use schema::{
+    Format, Schema, Sink, Unfit,
+    framing::{self, KEY_HEADER, SchemaId, VALUE_HEADER},
+};
+
+use crate::{ApiError, Client, Code, client::Stored, state::Guid, subject};
+
+mod filter;
+
+pub use filter::{Filter, FilterError};
+
+/// After so long, an id that was unknown is asked for again.
+const UNKNOWN_FOR: Duration = Duration::from_secs(10);
+
+/// How many ids are kept. Bytes that begin like an id by chance can name millions.
+const IDS_MAX: usize = 10_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Part {
+    Key,
+    Value,
+}
+
+impl Part {
+    pub const BOTH: [Self; 2] = [Self::Key, Self::Value];
+
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        if self == Self::Key { "key" } else { "value" }
+    }
+
+    fn header(self) -> &'static [u8] {
+        (if self == Self::Key { KEY_HEADER } else { VALUE_HEADER }).as_bytes()
+    }
+
+    #[must_use]
+    pub fn of(self, record: &ConsumedRecord) -> Option<&[u8]> {
+        if self == Self::Key { record.key.as_deref() } else { record.value.as_deref() }
+    }
+}
+
+/// A key or value that names a schema.
+struct Framed<'a> {
+    id: SchemaId,
+    /// What follows the id in its header, if it is in one.
+    in_header: Option<&'a [u8]>,
+    bytes: &'a [u8],
+}
+
+impl<'a> Framed<'a> {
+    fn of(record: &'a ConsumedRecord, part: Part) -> Option<Self> {
+        let bytes = part.of(record)?;
+        let header = record.headers.iter().rfind(|(name, _)| name == part.header());
+        match header.and_then(|(_, value)| SchemaId::read(value.as_deref()?)) {
+            Some((id, rest)) => Some(Self { id, in_header: Some(rest), bytes }),
+            // No registry gives out the id 0, and small numbers of eight bytes begin with it.
+            None => {
+                let (id, bytes) = SchemaId::read(bytes).filter(|(id, _)| !matches!(id, SchemaId::Id(..=0)))?;
+                Some(Self { id, in_header: None, bytes })
+            }
+        }
+    }
+}
+
+/// The schema of a record.
+#[derive(Debug)]
+pub struct Known {
+    pub stored: Stored,
+    pub schema: Schema,
+}
+
+/// An id as people see it.
+#[must_use]
+pub fn shown(id: SchemaId) -> String {
+    match id {
+        SchemaId::Id(id) => id.to_string(),
+        SchemaId::Guid(guid) => Guid(guid).to_string(),
+    }
+}
+
+/// What has become of a key or value that names a schema.
+#[derive(Debug)]
+pub struct Decoded {
+    pub id: SchemaId,
+    /// Its schema, or why it cannot be decoded.
+    pub result: Result<Rc<Known>, String>,
+}
+
+/// The same id may be another schema in the context of another topic.
+type Name = (SchemaId, Part, Arc<str>);
+
+#[derive(Debug)]
+pub struct Decoder {
+    client: Option<Client>,
+    known: SortedMap<Name, Result<Rc<Known>, (String, Instant)>>,
+    indexes: Vec<u32>,
+}
+
+impl Decoder {
+    /// Without a registry, it knows no schema.
+    #[must_use]
+    pub fn new(client: Option<Client>) -> Self {
+        Self { client, known: SortedMap::new(), indexes: Vec::new() }
+    }
+
+    /// Gets the schemas that these records name.
+    ///
+    /// # Errors
+    /// The registry has not said whether it has one. Those records, and perhaps others, cannot be decoded for now.
+    pub async fn prepare(&mut self, records: &[ConsumedRecord]) -> Result<(), ApiError> {
+        let now = Instant::now();
+        self.known.retain(|_, known| known.as_ref().err().is_none_or(|(_, until)| now < *until));
+        if self.known.len() > IDS_MAX {
+            self.known.clear();
+        }
+        let mut failure = None::<ApiError>;
+        for part in Part::BOTH {
+            let mut last = None;
+            for (record, id) in records.iter().filter_map(|one| Some((one, Framed::of(one, part)?.id))) {
+                if last.replace((id, &record.topic)) == Some((id, &record.topic)) {
+                    continue;
+                }
+                let name = (id, part, Arc::clone(&record.topic));
+                if !self.known.contains_key(&name) {
+                    let known = match &failure {
+                        None => self.look_up(&name).await,
+                        Some(error) => Err(error.clone()),
+                    };
+                    let is_answer = |error: &ApiError| error.is_absent() || error.code == Code::INVALID_SCHEMA;
+                    failure = known.as_ref().err().filter(|error| !is_answer(error)).cloned();
+                    let why = |error: ApiError| (error.message.trim_end_matches('.').to_owned(), now + UNKNOWN_FOR);
+                    self.known.insert(name, known.map_err(why));
+                }
+            }
+        }
+        failure.map_or(Ok(()), Err)
+    }
+
+    async fn look_up(&self, (id, part, topic): &Name) -> Result<Rc<Known>, ApiError> {
+        let client = self.client.as_ref().ok_or_else(|| Code::NO_SCHEMA.because("Schemas are not shown here"))?;
+        let stored = client.by_id(*id, &subject::of_topic(topic, *part == Part::Key)).await?;
+        Ok(Rc::new(Known { schema: client.parse(&stored).await?, stored }))
+    }
+
+    /// Passes a key or value to a sink, after [`Self::prepare`]. `None` if it names no schema.
+    pub fn decode(&mut self, record: &ConsumedRecord, part: Part, sink: &mut dyn Sink) -> Option<Decoded> {
+        let Framed { id, in_header, bytes } = Framed::of(record, part)?;
+        let known = match self.known.get(&(id, part, Arc::clone(&record.topic))) {
+            Some(Ok(known)) => Rc::clone(known),
+            unknown => {
+                let why = unknown.and_then(|it| it.as_ref().err()).map(|(why, _)| why.clone());
+                return Some(Decoded { id, result: Err(why.unwrap_or_else(|| "its schema was not asked for".into())) });
+            }
+        };
+        let bytes = match (known.schema.format(), in_header) {
+            (Format::Protobuf, None) => framing::read_indexes(bytes, &mut self.indexes),
+            (Format::Protobuf, Some(rest)) => {
+                framing::read_indexes(if rest.is_empty() { &[0] } else { rest }, &mut self.indexes).map(|_| bytes)
+            }
+            _ => Some(bytes),
+        };
+        let result = match bytes.map(|bytes| known.schema.decode(&self.indexes, bytes, sink)) {
+            Some(Ok(())) => Ok(known),
+            Some(Err(why)) => Err(format!("it does not fit schema {}: {why}", shown(id))),
+            None => Err(format!("it does not name a message of schema {}", shown(id))),
+        };
+        Some(Decoded { id, result })
+    }
+
+    /// Appends it as plain JSON, or nothing.
+    pub fn to_json(&mut self, record: &ConsumedRecord, part: Part, out: &mut String) -> Option<Decoded> {
+        let length = out.len();
+        let decoded = self.decode(record, part, &mut schema::PlainJson::new(out))?;
+        if decoded.result.is_err() {
+            out.truncate(length);
+        }
+        Some(decoded)
+    }
+}
+
+/// Turns the JSON of a key or value into a record of a schema.
+#[derive(Clone, Debug)]
+pub struct Encoder {
+    part: Part,
+    schema: Schema,
+    message: Vec<u32>,
+    /// The id, and for Protobuf the indexes.
+    frame: Vec<u8>,
+    is_in_header: bool,
+}
+
+impl Encoder {
+    /// In a header, serializers expect the GUID.
+    #[must_use]
+    pub fn new(part: Part, Known { stored, schema }: Known, message: Vec<u32>, is_in_header: bool) -> Self {
+        let mut frame = Vec::new();
+        stored.guid().filter(|_| is_in_header).unwrap_or(SchemaId::Id(stored.id())).write(&mut frame);
+        if schema.format() == Format::Protobuf {
+            framing::write_indexes(&message, &mut frame);
+        }
+        Self { part, schema, message, frame, is_in_header }
+    }
+
+    #[must_use]
+    pub fn part(&self) -> Part {
+        self.part
+    }
+
+    /// Replaces its part of a record, unless that is null.
+    ///
+    /// # Errors
+    /// It is not JSON, or does not fit the schema.
+    pub fn encode(&self, record: &mut NewRecord) -> Result<(), Unfit> {
+        let Some(bytes) = (if self.part == Part::Key { &mut record.key } else { &mut record.value }) else {
+            return Ok(());
+        };
+        // Keys are typed without quotes.
+        let is_bare = self.part == Part::Key && !bytes.first().is_some_and(|first| b"\"[{".contains(first));
+        let not_text = |_| Unfit { path: String::new(), why: "not JSON: it is not UTF-8".to_owned() };
+        let mut out = if self.is_in_header { Vec::new() } else { self.frame.clone() };
+        let text = str::from_utf8(bytes).map_err(not_text)?;
+        self.schema.encode(&self.message, text, &mut out).or_else(|unfit| {
+            let mut quoted = String::new();
+            schema::json::write_text(text, &mut quoted);
+            if is_bare { self.schema.encode(&self.message, &quoted, &mut out).map_err(|_| unfit) } else { Err(unfit) }
+        })?;
+        *bytes = out;
+        // An old header would count before the new id.
+        record.headers.retain(|(name, _)| name != self.part.header());
+        record.headers.extend(self.is_in_header.then(|| (self.part.header().to_vec(), Some(self.frame.clone()))));
+        Ok(())
+    }
+}

@@ -1,0 +1,70 @@
+//! Finds versions by the ids in records.
+
+use std::sync::Arc;
+
+use protocol::records::schema_ids::{SchemaId, SubjectNameStrategy as Strategy};
+
+use super::{Guid, State, Version, first_place};
+use crate::subject;
+
+impl State {
+    /// The versions with an id, also the soft-deleted ones.
+    pub(crate) fn with_id<'a>(&'a self, context: &str, id: i32) -> impl Iterator<Item = &'a Arc<Version>> + use<'a> {
+        self.with_id_from(context, id, "")
+    }
+
+    /// The same from a subject on.
+    fn with_id_from<'a>(
+        &'a self,
+        context: &str,
+        id: i32,
+        subject: &str,
+    ) -> impl Iterator<Item = &'a Arc<Version>> + use<'a> {
+        let id = (Arc::<str>::from(context), id);
+        let all = self.by_id.range((id.clone(), (Arc::from(subject), i32::MIN))..);
+        all.take_while(move |((other, _), _)| *other == id).map(|(_, version)| version)
+    }
+
+    /// The versions of all contexts whose digest or GUID this is.
+    pub(crate) fn with_hash(&self, hash: Guid) -> impl Iterator<Item = &Arc<Version>> {
+        let all = self.by_hash.range((hash, (Arc::default(), i32::MIN), first_place())..);
+        all.take_while(move |((other, ..), _)| *other == hash).map(|(_, version)| version)
+    }
+
+    pub(crate) fn with_guid(&self, guid: Guid) -> impl Iterator<Item = &Arc<Version>> {
+        self.with_hash(guid).filter(move |version| version.content.guid == guid)
+    }
+
+    /// A version with an id, as a reader of this subject means it. A subject without a context may be in any.
+    pub(crate) fn find_id(&self, id: i32, subject: &str) -> Option<&Arc<Version>> {
+        let (context, name) = subject::split(subject);
+        let of_subject = |context: &str| {
+            let subject = subject::join(context, name);
+            self.with_id_from(context, id, &subject).next().filter(|version| *version.subject == subject)
+        };
+        let elsewhere = || self.contexts().filter(|_| context.is_empty() && !name.is_empty()).find_map(of_subject);
+        of_subject(context).or_else(elsewhere).or_else(|| self.with_id(context, id).next())
+    }
+
+    /// Whether the keys or values of a topic may have an id. Nothing is parsed here, so a subject counts as the name of
+    /// a record if it looks like one.
+    pub(crate) fn admits(&self, topic: &str, is_key: bool, strategy: Strategy, id: SchemaId) -> bool {
+        let start = match strategy {
+            Strategy::TopicName => subject::of_topic(topic, is_key),
+            Strategy::RecordName => String::new(),
+            Strategy::TopicRecordName => format!("{topic}-"),
+        };
+        let fits = |version: &Arc<Version>| match (strategy, version.subject.strip_prefix(&start)) {
+            (_, None) => false,
+            (Strategy::TopicName, Some(rest)) => rest.is_empty(),
+            (Strategy::RecordName, Some(name)) => subject::topic_of(name).is_none(),
+            (Strategy::TopicRecordName, Some(name)) => !name.contains('-') && !["key", "value"].contains(&name),
+        };
+        match id {
+            SchemaId::Id(id) => {
+                self.with_id_from("", id, &start).take_while(|one| one.subject.starts_with(&start)).any(fits)
+            }
+            SchemaId::Guid(guid) => self.with_guid(Guid(guid)).any(fits),
+        }
+    }
+}

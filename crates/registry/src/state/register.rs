@@ -1,0 +1,339 @@
+//! Finds a schema in a subject, or gives it a version and an id.
+//!
+//! Within a subject, schemas are compared parsed, so that a text finds the id that another registry has given to its
+//! own print of it. Across the subjects of a context, equal stored texts share an id.
+
+use std::sync::Arc;
+
+use schema::{Format, Schema};
+use serde_json::{Value, json};
+
+use super::{Content, Decision, Event, Guid, Mode, Reference, State, Version, Which};
+use crate::{
+    ApiError, Caller, Code, Right,
+    error::excerpt,
+    record::{Object, int},
+    subject,
+};
+
+/// A schema as a request has it.
+#[derive(Debug, Default)]
+pub(crate) struct Draft {
+    /// Without a text, only the metadata or the rules of the latest version change.
+    text: Option<String>,
+    kind: Option<String>,
+    references: Vec<Reference>,
+    metadata: Value,
+    rule_set: Value,
+    id: Option<i32>,
+    version: Option<i32>,
+    guid: Option<Guid>,
+    pub(crate) normalizes: bool,
+    /// Lets an import keep a text that Milena cannot parse.
+    pub(crate) is_forced: bool,
+}
+
+fn invalid(why: impl std::fmt::Display) -> ApiError {
+    Code::INVALID_SCHEMA.because(format!("Invalid schema: {why}"))
+}
+
+impl Draft {
+    /// # Errors
+    /// A field has the wrong type, or asks for something that Milena lacks.
+    pub(crate) fn of(mut body: Object) -> Result<Self, ApiError> {
+        let mut take = |key, is_right: fn(&Value) -> bool, expected| match body.swap_remove(key).unwrap_or_default() {
+            value if value.is_null() || is_right(&value) => Ok(value),
+            _ => Err(invalid(format!("\"{key}\" must be {expected}"))),
+        };
+        let is_empty = |value: &Value| value.as_array().is_some_and(Vec::is_empty);
+        for key in ["schemaTagsToAdd", "schemaTagsToRemove"] {
+            take(key, is_empty, "left out: Milena does not change the text of a schema")?;
+        }
+        let text = |value| if let Value::String(text) = value { Some(text) } else { None };
+        let is_int = |value: &Value| int(value).is_some();
+        let references = take("references", Value::is_array, "a list")?;
+        Ok(Self {
+            text: text(take("schema", Value::is_string, "the text of the schema, as one JSON string")?),
+            kind: text(take("schemaType", Value::is_string, "a string")?).filter(|kind| !kind.is_empty()),
+            references: Reference::list(&references)
+                .ok_or_else(|| invalid("each reference needs a name, a subject and a version"))?,
+            metadata: take("metadata", Value::is_object, "an object")?,
+            rule_set: take("ruleSet", Value::is_object, "an object")?,
+            // Clients send -1 or 0 for none.
+            id: int(&take("id", is_int, "a number of 32 bits")?).filter(|id| *id > 0),
+            version: int(&take("version", is_int, "a number of 32 bits")?).filter(|version| *version > 0),
+            guid: take("guid", Value::is_string, "a string")?.as_str().and_then(Guid::parse),
+            ..Self::default()
+        })
+    }
+}
+
+/// A draft as it would be stored.
+#[derive(Debug)]
+pub(crate) struct Candidate {
+    pub(super) content: Content,
+    pub(super) schema: Schema,
+    normalizes: bool,
+}
+
+/// Lays the fields of `over` over `under`: tags and properties by name, and rules by the name in them.
+fn merged(under: Value, over: &Value) -> Value {
+    match (under, over) {
+        (under, Value::Null) => under,
+        (Value::Object(mut under), Value::Object(over)) => {
+            for (key, value) in over.iter().filter(|(_, value)| !value.is_null()) {
+                let entry = under.entry(key).or_insert(Value::Null);
+                *entry = merged(entry.take(), value);
+            }
+            Value::Object(under)
+        }
+        (Value::Array(mut under), Value::Array(over)) => {
+            let name = |item: &Value| item.get("name").unwrap_or(item).to_string();
+            let replaced = over.iter().map(name).collect::<protocol::sorted::SortedSet<_>>();
+            under.retain(|old| !replaced.contains(&name(old)));
+            under.into_iter().chain(over.iter().cloned()).collect()
+        }
+        (_, over) => over.clone(),
+    }
+}
+
+/// Null for an object that says nothing: clients differ in how they leave it out.
+fn pruned(mut value: Value) -> Value {
+    let Some(object) = value.as_object_mut() else { return value };
+    object.retain(|_, field| !field.is_null() && *field != json!([]) && *field != json!({}));
+    if object.is_empty() { Value::Null } else { value }
+}
+
+impl State {
+    /// The content of a draft, with its own text and what it inherits.
+    fn completed(&self, subject: &str, draft: &Draft) -> Result<Content, ApiError> {
+        let (context, config) = (subject::split(subject).0, self.config(subject));
+        let is_import = self.mode(subject) == Mode::Import;
+        let latest =
+            self.versions_of(subject, false).next_back().map(|version| &version.content).filter(|_| !is_import);
+        let mut content = match (draft.text.as_ref().filter(|text| !text.trim().is_empty()), latest) {
+            (Some(text), _) => Content {
+                kind: draft.kind.as_deref().unwrap_or(Format::Avro.key()).to_ascii_uppercase(),
+                text: text.clone(),
+                references: draft.references.clone(),
+                ..Content::default()
+            },
+            (None, Some(latest)) if !draft.metadata.is_null() || !draft.rule_set.is_null() => Content::clone(latest),
+            (None, _) => return Err(invalid("it is empty")),
+        };
+        if Format::of_key(&content.kind).is_none() && !draft.is_forced {
+            return Err(invalid(format!("schemaType must be AVRO, JSON or PROTOBUF, not {}", excerpt(&content.kind))));
+        }
+        for reference in content.references.iter_mut().filter(|reference| reference.version == -1) {
+            let latest = self.version(&reference.place(context).0, Which::Latest, false);
+            reference.version = latest.map_err(invalid)?.number;
+        }
+        let inherited = |own: &Value, old: Option<&Value>, name: &str| {
+            let of = |kind: &str| config.get(&format!("{kind}{name}")).filter(|_| !is_import).unwrap_or(&Value::Null);
+            let own = if own.is_null() { old.unwrap_or(own) } else { own };
+            pruned(merged(merged(of("default").clone(), own), of("override")))
+        };
+        content.metadata = inherited(&draft.metadata, latest.map(|it| &it.metadata), "Metadata");
+        content.rule_set = inherited(&draft.rule_set, latest.map(|it| &it.rule_set), "RuleSet");
+        Ok(content)
+    }
+
+    /// # Errors
+    /// The draft is not a schema.
+    pub(crate) fn candidate(&self, subject: &str, draft: &Draft) -> Result<Candidate, ApiError> {
+        let mut content = self.completed(subject, draft)?;
+        let schema = self.parse(&content, subject::split(subject).0).map_err(invalid)?;
+        let normalizes = draft.normalizes || self.config(subject).get("normalize").is_some_and(|value| *value == true);
+        content.text = if normalizes { schema.normalized() } else { schema.text().to_owned() };
+        if normalizes {
+            content.references.sort();
+            content.references.dedup();
+        }
+        Ok(Candidate { content: content.sealed(None), schema, normalizes })
+    }
+
+    /// Whether a version is the schema of a draft. What the draft leaves out may be anything.
+    fn matches(&self, version: &Version, draft: &Draft, new: &Candidate) -> bool {
+        let (old, context) = (&version.content, version.context());
+        let references = |content: &Content| {
+            let mut all = content.references.iter().map(|it| (it.name.clone(), it.place(context))).collect::<Vec<_>>();
+            // Some serializers take them out of a map, in any order.
+            all.sort();
+            all.dedup();
+            all
+        };
+        let is_alike = |own: &Value, old: &Value, new: &Value| own.is_null() || pruned(old.clone()) == *new;
+        let prints_alike = |old: Schema| match new.normalizes {
+            true => old.normalized() == new.content.text,
+            false => old.text() == new.content.text,
+        };
+        old.kind == new.content.kind
+            && is_alike(&draft.metadata, &old.metadata, &new.content.metadata)
+            && is_alike(&draft.rule_set, &old.rule_set, &new.content.rule_set)
+            && references(old) == references(&new.content)
+            && (old.text == new.content.text || self.parsed(version).is_ok_and(prints_alike))
+    }
+
+    /// The newest version of a subject that is the schema of a draft.
+    ///
+    /// # Errors
+    /// There is none, or the draft is not a schema.
+    pub(crate) fn look_up(&self, subject: &str, draft: &Draft, with_deleted: bool) -> Result<&Arc<Version>, ApiError> {
+        self.version(subject, Which::Latest, with_deleted)?;
+        let found = match self.candidate(subject, draft) {
+            Ok(new) => self.versions_of(subject, with_deleted).rfind(|version| self.matches(version, draft, &new)),
+            Err(error) => Some(self.with_text(subject, draft, with_deleted).ok_or(error)?),
+        };
+        found.ok_or_else(|| Code::NO_SCHEMA.because(format!("Schema not found in subject '{subject}'.")))
+    }
+
+    /// Finds even what only another registry could parse.
+    fn with_text(&self, subject: &str, draft: &Draft, with_deleted: bool) -> Option<&Arc<Version>> {
+        let content = self.completed(subject, draft).ok()?;
+        self.versions_of(subject, with_deleted).rfind(|version| {
+            let old = &version.content;
+            (&old.kind, &old.text, &old.references) == (&content.kind, &content.text, &content.references)
+        })
+    }
+
+    /// Whether a subject has the schema already.
+    pub(crate) fn has(&self, subject: &str, draft: &Draft, new: &Candidate) -> bool {
+        self.versions_of(subject, false).any(|version| self.matches(version, draft, new))
+    }
+
+    pub(super) fn register(&self, subject: &str, draft: &Draft, caller: &Caller) -> Result<Decision, ApiError> {
+        caller.check(Some((Right::Write, subject)))?;
+        subject::check(subject, false)?;
+        let new = self.candidate(subject, draft);
+        let is_it = |version: &&Arc<Version>| {
+            draft.id.is_none_or(|id| id == version.id) && draft.version.is_none_or(|number| number == version.number)
+        };
+        let known = match &new {
+            Ok(new) => self.versions_of(subject, false).filter(is_it).rfind(|one| self.matches(one, draft, new)),
+            Err(_) => self.with_text(subject, draft, false).filter(is_it),
+        };
+        if let Some(version) = known {
+            return Ok(Decision::nothing(answer(version)));
+        }
+        let last = self.versions_of(subject, true).next_back().map_or(0, |version| version.number);
+        let next = last.checked_add(1).ok_or_else(|| Code::NOT_PERMITTED.because("The subject has its last version."));
+        let (number, id, content) = match (self.check_writable(subject)?, draft.id) {
+            (Mode::Import, Some(id)) => {
+                caller.check(None)?;
+                let number = draft.version.map_or(next, Ok)?;
+                (number, id, self.imported(subject, (number, id), draft, new)?)
+            }
+            (Mode::Import, None) => {
+                let why = format!("Subject '{subject}' is in the mode IMPORT, so the request needs an id.");
+                return Err(Code::NOT_PERMITTED.because(why));
+            }
+            (_, Some(_)) => {
+                let why = format!("Subject '{subject}' is not in the mode IMPORT, so the request cannot have an id.");
+                return Err(Code::NOT_PERMITTED.because(why));
+            }
+            (_, None) => {
+                let (new, number) = (new?, next?);
+                self.check_new(subject, number, draft, &new)?;
+                let (id, content) = self.identified(subject::split(subject).0, new.content)?;
+                (number, id, content)
+            }
+        };
+        let version = Version { subject: subject.into(), number, id, content, is_deleted: false, others: None };
+        let (old, new) = (String::new(), format!("version {number}, id {id}"));
+        let event = Event { what: "registered a schema", subject: subject.to_owned(), old, new };
+        Ok(Decision { records: vec![version.record(false)], answer: answer(&version), event: Some(event) })
+    }
+
+    fn check_new(&self, subject: &str, number: i32, draft: &Draft, new: &Candidate) -> Result<(), ApiError> {
+        if let Some(asked) = draft.version.filter(|asked| *asked != number) {
+            return Err(invalid(format!("the next version is {number}, not {asked}")));
+        }
+        for reference in &new.content.references {
+            let target = self.target(reference, subject::split(subject).0).map_err(invalid)?;
+            if target.is_deleted {
+                return Err(invalid(format!("version {} of '{}' is deleted", target.number, target.subject)));
+            }
+        }
+        match self.objections(subject, new, &self.rivals(subject, new)) {
+            lines if lines.is_empty() => Ok(()),
+            lines => Err(Code::INCOMPATIBLE
+                .because(format!("The schema is incompatible with subject '{subject}'. {}", lines.join("\n")))),
+        }
+    }
+
+    /// The id that a content has in a context, or the next one.
+    fn identified(&self, context: &str, content: Content) -> Result<(i32, Arc<Content>), ApiError> {
+        let mut alike = self.with_hash(content.digest).filter(|version| version.context() == context);
+        if let Some(version) = alike.find(|version| version.content.is_same(&content)) {
+            return Ok((version.id, Arc::clone(&version.content)));
+        }
+        let id = self.max_ids.get(context).map_or(Some(1), |max| max.checked_add(1));
+        let id = id.ok_or_else(|| Code::NOT_PERMITTED.because("The context has used its last id."))?;
+        Ok((id.max(1), Arc::new(self.with_free_guid(context, content, None))))
+    }
+
+    /// Gives a content a GUID that stands for nothing else, in any context.
+    fn with_free_guid(&self, context: &str, mut content: Content, wanted: Option<Guid>) -> Content {
+        // The same subject and version may be another schema in another context, or after a permanent delete.
+        let targets = |content: &Content, context: &str| {
+            let targets = content.references.iter().filter_map(|reference| self.target(reference, context).ok());
+            targets.map(|target| target.content.guid).collect::<Vec<_>>()
+        };
+        let own = targets(&content, context);
+        content.guid = match wanted {
+            Some(guid) => guid,
+            None if own.is_empty() => content.digest,
+            None => Guid::of([&content.digest].into_iter().chain(&own).map(|guid| &guid.0[..])),
+        };
+        let is_other = |one: &Arc<Version>, new: &Content| {
+            !one.content.is_same(new) || targets(&one.content, one.context()) != own
+        };
+        while self.with_guid(content.guid).any(|version| is_other(version, &content)) {
+            content.guid = Guid::of([&content.guid.0[..], content.kind.as_bytes()]);
+        }
+        content
+    }
+
+    /// What to store for a version and an id that a request has chosen.
+    fn imported(
+        &self,
+        subject: &str,
+        (number, id): (i32, i32),
+        draft: &Draft,
+        new: Result<Candidate, ApiError>,
+    ) -> Result<Arc<Content>, ApiError> {
+        let (context, verbatim) = (subject::split(subject).0, self.completed(subject, draft)?.sealed(None));
+        let new = match new {
+            Err(error) if !draft.is_forced => return Err(error),
+            new => new.ok(),
+        };
+        let refused = |why: String| Err(Code::NOT_PERMITTED.because(why));
+        if let Some(other) = self.versions.get(&(subject.into(), number)).filter(|other| other.id != id) {
+            return refused(format!("Version {number} of '{subject}' exists, and has the id {}.", other.id));
+        }
+        if let Some(known) = self.with_id(context, id).next() {
+            let is_it = known.content.is_same(&verbatim) || new.is_some_and(|new| self.matches(known, draft, &new));
+            return match is_it {
+                true => Ok(Arc::clone(&known.content)),
+                false => refused(format!("The id {id} stands for another schema, in subject '{}'.", known.subject)),
+            };
+        }
+        let retired = self.retired.get(&(id, context.into()));
+        // A text that is as another registry has stored it keeps its GUID.
+        let is_stored = retired == Some(&verbatim.digest) || draft.guid == Some(verbatim.digest);
+        let content = new.filter(|_| !is_stored).map_or(verbatim, |new| new.content);
+        if retired.is_some_and(|digest| *digest != content.digest) {
+            return refused(format!("The id {id} stood for another schema, and records may still have it."));
+        }
+        Ok(Arc::new(self.with_free_guid(context, content, draft.guid)))
+    }
+}
+
+/// All about a version. Clients that know no more than the id get only that.
+fn answer(version: &Version) -> Value {
+    let mut answer = Object::from_iter([("id".to_owned(), json!(version.id))]);
+    answer.insert("version".to_owned(), json!(version.number));
+    answer.insert("guid".to_owned(), json!(version.content.guid.to_string()));
+    version.content.add_to(&mut answer, &version.content.text);
+    Value::Object(answer)
+}

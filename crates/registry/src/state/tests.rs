@@ -1,0 +1,260 @@
+//! The API over a state, without a topic.
+
+use protocol::records::schema_ids::{SchemaId, SubjectNameStrategy as Strategy};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::{Call, Right, api::Request};
+
+/// A registry whose topic is a list.
+#[derive(Default)]
+struct Bench {
+    state: State,
+    log: Vec<Record>,
+}
+
+/// An Avro record with these fields of type int; those that end with `?` have a default.
+pub(crate) fn avro(fields: &str) -> Value {
+    let field = |name: &str| match name.strip_suffix('?') {
+        Some(name) => json!({ "name": name, "type": "int", "default": 0 }),
+        None => json!({ "name": name, "type": "int" }),
+    };
+    let fields = fields.split_whitespace().map(field).collect::<Value>();
+    json!({ "schema": json!({ "type": "record", "name": "Order", "fields": fields }).to_string() })
+}
+
+fn with(mut body: Value, more: Value) -> Value {
+    body.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    body
+}
+
+/// `line` is a method and an address.
+pub(crate) fn request(line: &str, body: &Value) -> Result<Request, ApiError> {
+    let (method, address) = line.split_once(' ').unwrap();
+    let (path, query) = address.split_once('?').unwrap_or((address, ""));
+    let query = query.split('&').filter_map(|pair| pair.split_once('=')).map(|(a, b)| (a.into(), b.into())).collect();
+    let body = body.to_string().into();
+    Request::of(Call { method: method.into(), path: path.into(), query, body, takes_new_fields: false })
+}
+
+impl Bench {
+    fn write(&mut self, key: &str, value: Option<Value>) {
+        self.append(Record { key: key.into(), value: value.map(|value| value.to_string().into()) });
+    }
+
+    fn append(&mut self, record: Record) {
+        assert!(self.state.replay(&record.key, record.value.as_deref()));
+        self.log.push(record);
+    }
+
+    fn call_as(&mut self, caller: &Caller, line: &str, body: &Value) -> Result<Value, ApiError> {
+        let (text, records) = request(line, body)?.apply(&mut self.state, caller)?;
+        self.log.extend(records);
+        Ok(serde_json::from_str(&text).unwrap())
+    }
+
+    /// The answer, or the code of the error.
+    fn send(&mut self, line: &str, body: Value) -> Value {
+        self.call_as(&Caller::trusted("", ""), line, &body).unwrap_or_else(|error| json!(error.code.0))
+    }
+
+    fn ask(&mut self, line: &str) -> Value {
+        self.send(line, Value::Null)
+    }
+
+    fn add(&mut self, subject: &str, body: Value) -> Value {
+        let answer = self.send(&format!("POST /subjects/{subject}/versions"), body);
+        answer.get("id").cloned().unwrap_or(answer)
+    }
+
+    fn purge(&mut self, subject: &str) {
+        for query in ["", "?permanent=true"] {
+            assert!(self.ask(&format!("DELETE /subjects/{subject}{query}")).is_array());
+        }
+    }
+
+    /// Starts again, after compaction has left only the last value of each key.
+    fn compact(&mut self) {
+        let log = std::mem::take(self).log;
+        for (at, record) in log.iter().enumerate() {
+            if record.value.is_some() && log[at + 1..].iter().all(|later| later.key != record.key) {
+                self.append(record.clone());
+            }
+        }
+    }
+}
+
+#[test]
+fn the_records_are_those_of_other_registries() {
+    let mut bench = Bench::default();
+    bench.add("a", json!({ "schema": r#"{"type": "int"}"# }));
+    bench.send("PUT /config", json!({ "compatibility": "full" }));
+    bench.ask("DELETE /subjects/a");
+    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
+    let lines = bench.log.iter().map(|it| format!("{} {}", text(&it.key), text(it.value.as_ref().unwrap())));
+    assert_eq!(
+        lines.collect::<Vec<_>>(),
+        [
+            r#"{"keytype":"SCHEMA","subject":"a","version":1,"magic":1} {"subject":"a","version":1,"id":1,"schema":"\"int\"","deleted":false}"#,
+            r#"{"keytype":"CONFIG","magic":0} {"compatibilityLevel":"FULL"}"#,
+            r#"{"keytype":"DELETE_SUBJECT","subject":"a","magic":0} {"subject":"a","version":1}"#,
+        ]
+    );
+}
+
+#[test]
+fn equal_schemas_share_an_id_within_a_context() {
+    let mut bench = Bench::default();
+    assert_eq!([bench.add("a", avro("x")), bench.add("a", avro("x y?")), bench.add("a", avro("x"))], [1, 2, 1]);
+    assert_eq!([bench.add("b%2F+", avro("x y?")), bench.add(":.eu:a", avro("z"))], [2, 1]);
+    assert_eq!(bench.ask("GET /subjects"), json!([":.eu:a", "a", "b/+"]));
+    assert_eq!(bench.ask("GET /contexts/.eu/subjects/a/versions/latest")["schema"], avro("z")["schema"]);
+    assert_eq!(bench.ask("GET /schemas/ids/1?subject=:.eu:"), avro("z"));
+    assert_eq!(bench.ask("GET /schemas/ids/2/subjects"), json!(["a", "b/+"]));
+    let text = r#"{"type":"string","x":1}"#;
+    let ids =
+        [bench.add("c", json!({ "schema": text })), bench.add("d", json!({ "schema": text, "schemaType": "JSON" }))];
+    assert_eq!(ids, [3, 4], "one text, and two formats");
+    let guids = [3, 4].map(|id| bench.state.find_id(id, "").unwrap().content.guid);
+    assert_ne!(guids[0], guids[1]);
+}
+
+#[test]
+fn an_id_never_stands_for_a_second_schema() {
+    let mut bench = Bench::default();
+    assert_eq!([bench.add("a", avro("x")), bench.add("b", avro("y")), bench.add(":.eu:b", avro("z"))], [1, 2, 1]);
+    ["a", "b", ":.eu:b"].into_iter().for_each(|subject| bench.purge(subject));
+    bench.compact();
+    assert_eq!([bench.add("c", avro("w")), bench.add(":.eu:c", avro("w"))], [3, 2]);
+    assert_eq!(bench.send("PUT /mode/d", json!({ "mode": "IMPORT" })), json!({ "mode": "IMPORT" }));
+    let mut import = |fields, id| bench.add("d", with(avro(fields), json!({ "id": id })));
+    assert_eq!([import("y", 1), import("y", 3), import("x", 1), import("v", 9)], [42205, 42205, 1, 9]);
+    assert_eq!([bench.add("d", avro("u")), bench.add("e", with(avro("u"), json!({ "id": 20 })))], [42205, 42205]);
+    assert_eq!(bench.add("e", avro("u")), 10);
+}
+
+#[test]
+fn deletes_hold_through_compaction_whatever_the_spelling_of_old_keys() {
+    let mut bench = Bench::default();
+    let old =
+        with(json!({ "subject": "a", "version": 1, "id": 7, "ts": 5 }), json!({ "schema": "{\"type\": \"int\"}" }));
+    bench.write(r#"{"subject":"a","version":1,"magic":0,"keytype":"SCHEMA"}"#, Some(old));
+    bench.write(r#"{"subject":null,"magic":0,"keytype":"CONFIG"}"#, Some(json!({ "compatibilityLevel": "NONE" })));
+    assert_eq!(bench.add("a", json!({ "schema": "\"int\"" })), 7, "what another registry has printed keeps its id");
+    assert_eq!(bench.add("a", avro("x")), 8);
+    for (line, answer) in [
+        ("DELETE /subjects/a/versions/1?permanent=true", json!(40407)),
+        ("DELETE /subjects/a/versions/1", json!(1)),
+        ("DELETE /subjects/a/versions/1", json!(40406)),
+        ("GET /subjects/a/versions/1", json!(40402)),
+        ("GET /schemas/ids/7", json!({ "schema": "{\"type\": \"int\"}" })),
+        ("DELETE /subjects/a/versions/1?permanent=true", json!(1)),
+        ("DELETE /subjects/a?permanent=true", json!(40405)),
+        ("DELETE /subjects/a", json!([2])),
+        ("DELETE /subjects/a", json!(40404)),
+        ("DELETE /config", json!({ "compatibilityLevel": "NONE" })),
+    ] {
+        assert_eq!(bench.ask(line), answer, "{line}");
+    }
+    bench.compact();
+    assert_eq!(bench.ask("GET /subjects/a/versions?deleted=true"), json!([2]));
+    assert_eq!([bench.ask("GET /subjects/a/versions"), bench.ask("GET /schemas/ids/7")], [40401, 40403]);
+    assert_eq!(bench.ask("GET /config"), json!({ "compatibilityLevel": "BACKWARD" }));
+}
+
+#[test]
+fn a_refusal_says_which_field_breaks_which_reader() {
+    let mut bench = Bench::default();
+    bench.add("a", avro("x"));
+    bench.add("a", avro("x y?"));
+    assert_eq!(bench.send("POST /compatibility/subjects/a/versions", avro("x y")), json!({ "is_compatible": true }));
+    bench.send("PUT /config/:.:", json!({ "compatibility": "BACKWARD_TRANSITIVE" }));
+    let refusal = bench.call_as(&Caller::trusted("", ""), "POST /subjects/a/versions", &avro("x y")).unwrap_err();
+    assert_eq!(refusal.code, Code::INCOMPATIBLE);
+    let lines =
+        "cannot read version 1 (the level is BACKWARD_TRANSITIVE).\nOrder.y is new and has no default. Give it one.";
+    assert!(refusal.message.ends_with(lines), "{refusal}");
+    bench.send("PUT /config/a", json!({ "compatibility": "FORWARD" }));
+    assert_eq!([bench.add("a", avro("y")), bench.add("a", avro("x z"))], [409, 3]);
+    assert_eq!(bench.send("PUT /config/a", json!({ "compatibility": "SIDEWAYS" })), 42203);
+    assert_eq!(bench.send("PUT /config/a", json!({ "validateFields": true })), 42205, "it would have no effect");
+}
+
+#[test]
+fn a_schema_stays_while_another_needs_it() {
+    let mut bench = Bench::default();
+    let references = |version| json!([{ "name": "Order", "subject": "order", "version": version }]);
+    let list = |version| json!({ "schema": r#"{"type":"array","items":"Order"}"#, "references": references(version) });
+    assert_eq!([bench.add("list", list(1)), bench.add("order", avro("x")), bench.add("list", list(-1))], [42201, 1, 2]);
+    assert_eq!(bench.ask("GET /subjects/order/versions/1/referencedby"), json!([2]));
+    assert_eq!([bench.ask("DELETE /subjects/order"), bench.ask("DELETE /subjects/list")], [json!(42206), json!([1])]);
+    assert_eq!(bench.ask("DELETE /subjects/order"), json!([1]));
+    assert_eq!(bench.ask("DELETE /subjects/order?permanent=true"), 42206, "the id 2 still answers");
+}
+
+#[test]
+fn metadata_are_inherited_and_count() {
+    let mut bench = Bench::default();
+    let owned = |owner| json!({ "metadata": { "properties": { "owner": owner } } });
+    assert_eq!(
+        [bench.add("a", with(avro("x"), owned("ann"))), bench.add("a", avro("x")), bench.add("a", owned("bob"))],
+        [1, 1, 2]
+    );
+    assert_eq!(bench.add("a", avro("x y?")), 3);
+    assert_eq!(bench.ask("GET /schemas/ids/3")["metadata"], owned("bob")["metadata"]);
+    assert_eq!(bench.ask("GET /subjects/a/metadata?key=owner&value=ann")["version"], 1);
+}
+
+#[test]
+fn what_cannot_be_parsed_is_still_served_and_found() {
+    let mut bench = Bench::default();
+    let odd = json!({ "schemaType": "PROTOBUF", "schema": "edition = \"2023\";" });
+    let stored = with(json!({ "subject": "a", "version": 1, "id": 4 }), odd.clone());
+    bench.write(r#"{"keytype":"SCHEMA","subject":"a","version":1,"magic":1}"#, Some(stored));
+    assert_eq!(bench.ask("GET /schemas/ids/4"), odd);
+    assert_eq!([bench.add("a", odd.clone()), bench.add("b", odd)], [4, 42201]);
+    assert_eq!(bench.add("a", json!({ "schemaType": "PROTOBUF", "schema": "message A {}" })), 409);
+}
+
+#[test]
+fn the_owner_of_a_topic_reaches_no_other_subject() {
+    let mut bench = Bench::default();
+    let owner = Caller::trusted("User:ann", "").limited(|_, topic| topic == "own");
+    let writer = Caller::trusted("User:bob", "").limited(|right, topic| (right, topic) == (Right::Write, "own"));
+    bench.add("other-value", avro("x"));
+    bench.send("PUT /mode/own-key", json!({ "mode": "IMPORT" }));
+    let mut is_let = |caller, line: &str, body| match bench.call_as(caller, line, &body) {
+        Ok(_) => true,
+        Err(error) if error.code == Code::FORBIDDEN => false,
+        Err(error) => panic!("{line}: {error}"),
+    };
+    assert!(is_let(&writer, "POST /subjects/own-value/versions", avro("x")));
+    assert!(!is_let(&writer, "DELETE /subjects/own-value", Value::Null));
+    assert!(is_let(&owner, "PUT /config/own-value", json!({ "alias": "other-value" })));
+    for (line, body) in [
+        ("POST /subjects/own-value/versions", avro("x y?")),
+        ("DELETE /subjects/own-value", Value::Null),
+        ("POST /subjects/own/versions", avro("x")),
+        ("POST /subjects/own-key/versions", with(avro("z"), json!({ "id": i32::MAX }))),
+        ("PUT /mode/own-value", json!({ "mode": "IMPORT" })),
+        ("PUT /config", json!({ "compatibility": "NONE" })),
+        ("PUT /config/:.own-value:", json!({ "compatibility": "NONE" })),
+    ] {
+        assert!(!is_let(&owner, line, body), "{line}");
+    }
+}
+
+#[test]
+fn a_topic_admits_only_the_ids_of_its_subjects() {
+    let mut bench = Bench::default();
+    for (subject, fields) in
+        [("t-value", "a"), ("t-key", "b"), ("t-eu-value", "c"), ("x.Order", "d"), ("t-x.Order", "e")]
+    {
+        bench.add(subject, avro(fields));
+    }
+    let admitted =
+        |strategy| (1..=6).filter(|id| bench.state.admits("t", false, strategy, SchemaId::Id(*id))).collect::<Vec<_>>();
+    assert_eq!(admitted(Strategy::TopicName), [1]);
+    assert_eq!(admitted(Strategy::TopicRecordName), [5]);
+    assert_eq!(admitted(Strategy::RecordName), [4, 5]);
+}

@@ -1,0 +1,167 @@
+//! Reads `_schemas` into the state: whenever someone needs all of it, and every few seconds.
+
+use std::{sync::Arc, time::Duration};
+
+use protocol::types::{LeaderEpoch, Offset, Uuid};
+use tokio::{
+    sync::{Mutex, mpsc},
+    time::{Instant, sleep, timeout},
+};
+
+use super::{Batch, Failure, Position, Shared, Stamp, Topic};
+use crate::{ApiError, Code, TOPIC, state::State};
+
+/// How long it waits before it reads by itself: with the topic, and without.
+const PERIODS: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(10)];
+
+/// The first and the longest pause after a failure.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(500));
+
+/// Someone who waits for a read to the end that begins after now.
+pub(crate) struct Waiter {
+    pub(crate) deadline: Instant,
+    pub(crate) done: Box<dyn FnOnce(Result<(), ApiError>) + Send>,
+}
+
+pub(crate) struct Reader<T> {
+    topic: T,
+    shared: Arc<Shared>,
+    pub(super) state: State,
+    position: Position,
+    /// The epoch of the leader that has last confirmed the position.
+    confirmed_in: LeaderEpoch,
+    has_shrunk: bool,
+    /// The batch that the writer waits for and, once it is read, how many changes came before it.
+    pub(super) watched: Option<(Stamp, Option<u64>)>,
+}
+
+impl<T: Topic> Reader<T> {
+    pub(crate) fn new(topic: T, shared: Arc<Shared>) -> Self {
+        let position = Position { topic_id: Uuid::ZERO, offset: Offset::ZERO, epoch: LeaderEpoch::NONE };
+        let (state, confirmed_in) = (State::default(), LeaderEpoch::NONE);
+        Self { topic, shared, state, position, confirmed_in, has_shrunk: false, watched: None }
+    }
+
+    pub(super) fn has_topic(&self) -> bool {
+        !self.position.topic_id.is_zero()
+    }
+
+    /// Reads all that was acknowledged before the call.
+    pub(super) async fn read_to_end(&mut self, is_thorough: bool) -> Result<(), Failure> {
+        if self.has_shrunk {
+            return Err(self.lost(SHRUNK));
+        }
+        let has_records = self.position.offset > Offset::ZERO;
+        match self.topic.end(self.position, is_thorough).await? {
+            None if has_records => return Err(self.lost("was deleted")),
+            None => self.position.topic_id = Uuid::ZERO,
+            Some(end) if has_records && end.topic_id != self.position.topic_id => {
+                return Err(self.lost("was deleted and created again"));
+            }
+            Some(end) => {
+                self.position.topic_id = end.topic_id;
+                // The log of a new leader may be as long as ours, and still another one.
+                if (end.offset, end.leader_epoch) != (self.position.offset, self.confirmed_in) {
+                    self.read_to(end.offset).await?;
+                    self.confirmed_in = end.leader_epoch;
+                }
+            }
+        }
+        let mut status = self.shared.status();
+        (status.is_loaded, status.loss) = (true, None);
+        Ok(())
+    }
+
+    /// Reads at least up to an offset, and what else the leader has committed by now.
+    pub(super) async fn read_to(&mut self, mut end: Offset) -> Result<(), Failure> {
+        let (start, mut is_first) = (self.position.offset, true);
+        let result = loop {
+            let (batches, high_watermark) = match self.topic.fetch(self.position).await {
+                Ok(fetched) => fetched,
+                Err(Failure::Shrunk) => break Err(self.lost(SHRUNK)),
+                Err(failure) => break Err(failure),
+            };
+            if std::mem::take(&mut is_first) {
+                end = end.max(high_watermark);
+            }
+            let before = self.position.offset;
+            batches.iter().for_each(|batch| self.replay(batch));
+            if self.position.offset >= end {
+                break Ok(());
+            }
+            if self.position.offset == before {
+                break Err(Failure::Again(format!("its leader returns nothing from offset {before} on")));
+            }
+        };
+        if self.position.offset != start || !self.shared.status().is_loaded {
+            self.shared.state.store(Arc::new(self.state.clone()));
+        }
+        result
+    }
+
+    fn replay(&mut self, batch: &Batch) {
+        if let Some((_, found @ None)) = self.watched.as_mut().filter(|(stamp, _)| *stamp == batch.stamp) {
+            *found = Some(self.state.changes);
+        }
+        for record in &batch.records {
+            if !self.state.replay(&record.key, record.value.as_deref()) {
+                let key = String::from_utf8_lossy(&record.key);
+                tracing::warn!(key = crate::error::excerpt(&key), "a record of {TOPIC} is invalid, and does not count");
+            }
+        }
+        (self.position.offset, self.position.epoch) = (batch.next, batch.leader_epoch);
+    }
+
+    /// New ids would be those of the schemas that are gone.
+    fn lost(&mut self, what: &'static str) -> Failure {
+        self.has_shrunk |= what == SHRUNK;
+        if self.shared.status().loss.replace(what).is_none() {
+            tracing::error!("the topic {TOPIC} {what}, so this registry only serves the schemas that it knows");
+        }
+        Failure::Final(Code::STORE.because(format!(
+            "The topic {TOPIC} {what}, so this registry only serves the schemas that it knows. Save them with `milena \
+             schema export --registry URL` before you restart it."
+        )))
+    }
+}
+
+const SHRUNK: &str = "has lost records";
+
+/// Serves waiters until their channel closes. Unless `is_eager`, it reads nothing before the first one.
+pub(crate) async fn follow<T: Topic>(
+    reader: &Mutex<Reader<T>>,
+    mut waiters: mpsc::UnboundedReceiver<Waiter>,
+    is_eager: bool,
+) {
+    let shared = Arc::clone(&reader.lock().await.shared);
+    let (mut waiting, mut pause) = (Vec::new(), PAUSES.0);
+    let mut period = if is_eager { Duration::ZERO } else { Duration::MAX };
+    loop {
+        if waiting.is_empty() {
+            match timeout(period, waiters.recv()).await {
+                Ok(None) => return,
+                waiter => waiting.extend(waiter.ok().flatten()),
+            }
+        }
+        let mut reader = reader.lock().await;
+        waiting.extend(std::iter::from_fn(|| waiters.try_recv().ok()));
+        let read = reader.read_to_end(!waiting.is_empty()).await;
+        period = PERIODS[usize::from(read.is_ok() && !reader.has_topic())];
+        drop(reader);
+        let (result, is_final) = match read {
+            Ok(()) => (Ok(()), true),
+            Err(Failure::Final(error)) => (Err(error), true),
+            Err(Failure::Again(why)) => (Err(Code::STORE.because(format!("Cannot read {TOPIC}: {why}."))), false),
+            Err(Failure::Shrunk) => (Err(Code::STORE.because(format!("The topic {TOPIC} {SHRUNK}."))), true),
+        };
+        shared.status().unread = result.as_ref().err().map(ToString::to_string);
+        let now = Instant::now();
+        waiting.extract_if(.., |one| is_final || one.deadline <= now).for_each(|one| (one.done)(result.clone()));
+        if is_final {
+            pause = PAUSES.0;
+        } else {
+            sleep(pause).await;
+            pause = (pause * 2).min(PAUSES.1);
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! What `milena schema` and the console do with a schema registry. All of it goes through the registry's API.
+//!
+//! - `files`: a schema file with those that it imports. `add` registers them.
+//! - `describe`: subjects, their versions, and what each has changed.
+//! - `transfer`: all of a registry as one JSON value, and back.
+//! - `search`: selects records by their decoded text and fields.
+
+use std::{error::Error, fmt, str::FromStr};
+
+use client::ClusterOptions;
+pub use registry::codec::{Decoder, Encoder, Filter, Part};
+use registry::{
+    ApiError, Client, Code, Options, Registry,
+    client::{Remote, Url},
+    codec::Known,
+};
+use schema::Format;
+
+mod add;
+mod describe;
+mod files;
+mod search;
+mod transfer;
+
+pub use add::{Added, Addition, Verdict};
+pub use describe::{Description, Difference, Listing, describe, differences, fields, list};
+pub use files::{Files, Reference, read_text};
+pub use search::{Counts, Selector};
+pub use transfer::{Imported, export, import};
+
+/// Why an operation on schemas has failed.
+#[derive(Debug)]
+pub enum SchemaError {
+    Api(ApiError),
+    /// What is wrong with a file or an option.
+    Input(String),
+}
+
+impl fmt::Display for SchemaError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Api(error) => f.write_str(&as_clause(&error.message)),
+            Self::Input(why) => f.write_str(why),
+        }
+    }
+}
+
+impl Error for SchemaError {}
+
+impl From<ApiError> for SchemaError {
+    fn from(error: ApiError) -> Self {
+        Self::Api(error)
+    }
+}
+
+impl SchemaError {
+    /// Whether it is one of these errors of the API.
+    #[must_use]
+    pub fn is(&self, codes: &[Code]) -> bool {
+        matches!(self, Self::Api(error) if codes.contains(&error.code))
+    }
+}
+
+/// The API has sentences, and our messages follow a colon.
+fn as_clause(sentence: &str) -> String {
+    let mut clause = sentence.trim_end_matches('.').to_owned();
+    if clause.get(1..2).is_some_and(|second| second == second.to_lowercase()) && !clause.starts_with("Milena") {
+        clause[..1].make_ascii_lowercase();
+    }
+    clause
+}
+
+/// The URLs of a registry's nodes, separated by commas.
+#[derive(Clone, Debug)]
+pub struct Urls(Vec<Url>);
+
+impl FromStr for Urls {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        text.split(',').map(str::parse).collect::<Result<_, _>>().map(Self)
+    }
+}
+
+/// The registry at `urls`, else the one that the client's file names. `None` if there is neither.
+///
+/// # Errors
+/// The file's settings for it are invalid.
+pub fn remote(options: &ClusterOptions, urls: Option<&Urls>) -> Result<Option<Client>, SchemaError> {
+    let invalid = |name: &str, why: &str| SchemaError::Input(format!("{name}: {why}"));
+    let of_file = options.registry.urls.as_ref().map(|urls| urls.reveal().parse::<Urls>());
+    let of_file = of_file.transpose().map_err(|why| invalid("schema.registry.url", why))?;
+    let Some(Urls(urls)) = urls.or(of_file.as_ref()) else { return Ok(None) };
+    // A login goes only to the registry with which it was named.
+    let is_named = |url: &Url| of_file.iter().all(|named| named.0.iter().any(|it| it.to_string() == url.to_string()));
+    let login = options.registry.login.clone().filter(|_| urls.iter().all(is_named));
+    let tls = options.registry.tls.clone().filter(|_| urls.iter().any(Url::has_tls));
+    let tls = tls.transpose().map_err(|why| invalid("schema.registry.ssl", &why))?.or(options.connect.tls.clone());
+    Ok(Some(Client::at(Remote::new(urls.clone(), (login, options.connect.login.clone()), tls, options.retry_for))))
+}
+
+/// A registry in this process, which uses `_schemas` with the login of the command.
+#[must_use]
+pub fn own(options: &ClusterOptions) -> Client {
+    let (timeout, mut options) = (Some(options.retry_for), options.clone());
+    // Its errors say themselves whether a change may still take effect.
+    options.connect.last_change = client::connection::LastChange::default();
+    Client::here(Registry::new(move || Ok(options.clone()), Options { is_eager: false, timeout }))
+}
+
+/// Encodes keys or values with a version of a subject.
+///
+/// # Errors
+/// There is no such version or message, or it cannot be parsed.
+pub async fn encoder(
+    client: &Client,
+    part: Part,
+    (subject, version): (&str, &str),
+    message: Option<&str>,
+    is_in_header: bool,
+) -> Result<Encoder, SchemaError> {
+    let stored = client.version(subject, version, false).await?;
+    let schema = client.parse(&stored).await?;
+    let indexes = match message {
+        Some(_) if schema.format() != Format::Protobuf => {
+            return Err(SchemaError::Input(format!(
+                "only Protobuf has messages, and {subject} is {}",
+                schema.format()
+            )));
+        }
+        Some(name) => schema.message(name),
+        None => Some(vec![0]),
+    };
+    let indexes = indexes.filter(|indexes| schema.format() != Format::Protobuf || schema.name(indexes).is_some());
+    let lacks = || format!("version {} of {subject} has no message {}", stored.version(), message.unwrap_or("at all"));
+    let indexes = indexes.ok_or_else(|| SchemaError::Input(lacks()))?;
+    Ok(Encoder::new(part, Known { stored, schema }, indexes, is_in_header))
+}

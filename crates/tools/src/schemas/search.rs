@@ -1,0 +1,90 @@
+//! Selects records by their text and their fields, and decodes them before a page cuts them short.
+
+use client::{
+    consumer::ConsumedRecord,
+    search::{self, FoundRecord, Wanted, WithSchema},
+};
+use protocol::{
+    sorted::SortedMap,
+    types::{Offset, Timestamp, TopicPartition},
+};
+use registry::{
+    Client,
+    codec::{Decoder, Filter, Part, shown},
+};
+
+#[derive(Debug)]
+pub struct Selector {
+    wanted: Wanted,
+    filter: Filter,
+    decoder: Decoder,
+    /// How many records could not be compared with the filter, because they cannot be decoded.
+    pub undecodable: usize,
+    text: String,
+}
+
+impl Selector {
+    /// Without a registry, no record is decoded.
+    #[must_use]
+    pub fn new(wanted: Wanted, filter: Filter, registry: Option<Client>) -> Self {
+        Self { wanted, filter, decoder: Decoder::new(registry), undecodable: 0, text: String::new() }
+    }
+
+    /// Adds the wanted ones of the records that `counts` takes to `found`. Returns the bytes of all records.
+    pub async fn select(
+        &mut self,
+        mut records: Vec<ConsumedRecord>,
+        counts: Counts<'_>,
+        found: &mut Vec<FoundRecord>,
+    ) -> usize {
+        let bytes = records.iter().map(search::size).sum();
+        records.retain(|record| counts.has(record));
+        // Each record then says why it is not decoded.
+        _ = self.decoder.prepare(&records).await;
+        for record in records {
+            if self.takes(&record) {
+                let with_schemas = Part::BOTH.map(|part| self.with_schema(&record, part));
+                found.push(FoundRecord { with_schemas, ..self.wanted.excerpts(record) });
+            }
+        }
+        bytes
+    }
+
+    fn takes(&mut self, record: &ConsumedRecord) -> bool {
+        let is_in = |part| {
+            self.text.clear();
+            self.decoder.to_json(record, part, &mut self.text).is_some() && self.wanted.is_in(&self.text)
+        };
+        if !self.wanted.has(record) && !Part::BOTH.into_iter().any(is_in) {
+            return false;
+        }
+        let takes = self.filter.takes(record, &mut self.decoder);
+        self.undecodable += usize::from(takes.is_none());
+        takes == Some(true)
+    }
+
+    fn with_schema(&mut self, record: &ConsumedRecord, part: Part) -> Option<WithSchema> {
+        let mut text = String::new();
+        let decoded = self.decoder.to_json(record, part, &mut text)?;
+        let known =
+            decoded.result.map(|it| (self.wanted.excerpt(text), it.stored.subject().into(), it.stored.version()));
+        Some(WithSchema { id: shown(decoded.id), decoded: known })
+    }
+}
+
+/// Which of the records that were read belong to a search.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Counts<'a> {
+    /// The first offset of each partition, and the one behind its last. Later records are left out.
+    pub ranges: Option<&'a SortedMap<TopicPartition, (Offset, Offset)>>,
+    /// Newer records are left out.
+    pub until: Option<Timestamp>,
+}
+
+impl Counts<'_> {
+    fn has(self, record: &ConsumedRecord) -> bool {
+        let place = || TopicPartition::new(&*record.topic, record.partition);
+        self.ranges.is_none_or(|ranges| ranges.get(&place()).is_some_and(|(_, end)| record.offset < *end))
+            && self.until.is_none_or(|until| record.timestamp <= until)
+    }
+}

@@ -1,0 +1,227 @@
+//! All of a registry as one JSON value, and back with the same ids.
+//!
+//! ```text
+//! {"schemas":[{"subject":"a","version":1,"id":7,"schema":"…","deleted":false}],
+//!  "configs":{"":{"compatibilityLevel":"FULL"}}, "modes":{"":"READWRITE"}, "max_ids":{"":9}}
+//! ```
+//!
+//! The keys are subjects, `:.name:` for a context, and empty for the whole registry.
+
+use protocol::sorted::{SortedMap, SortedSet};
+use registry::{ApiError, Client, Code, client::Stored, subject};
+use serde_json::{Map, Value, json};
+
+use super::{SchemaError, describe};
+use crate::ToJson;
+
+/// # Errors
+/// The registry does not answer.
+pub async fn export(client: &Client) -> Result<Value, ApiError> {
+    // One state, however long it takes.
+    let client = &if client.is_remote() { client.clone() } else { client.scratch().await? };
+    let versions = describe::versions(client, "", true).await?;
+    let subjects = client.list(&["subjects"], &[("deleted", "true"), ("withSettings", "true")]).await?;
+    let of_contexts = versions.iter().map(|(one, _)| (scope_of(one.subject()), one.id())).collect::<SortedMap<_, _>>();
+    let scopes = subjects.iter().filter_map(Value::as_str).chain(of_contexts.keys().map(String::as_str)).chain([""]);
+    let (mut configs, mut modes, mut max_ids) = (Map::new(), Map::new(), Map::new());
+    for scope in scopes.collect::<SortedSet<_>>() {
+        configs.extend(client.find(&["config", scope], &[]).await?.map(|config| (scope.to_owned(), config)));
+        modes.extend(client.find(&["mode", scope], &[]).await?.map(|mode| (scope.to_owned(), mode["mode"].clone())));
+    }
+    for (scope, id) in &of_contexts {
+        let query = [("fetchMaxId", "true"), ("subject", scope)];
+        let found =
+            client.get(&["schemas", "ids", &id.to_string()], &query[..1 + usize::from(!scope.is_empty())]).await?;
+        max_ids.extend(found.get("maxId").map(|max| (scope.clone(), max.clone())));
+    }
+    let schemas = versions.into_iter().map(|(Stored(mut one), is_deleted)| {
+        one.as_object_mut().map(|one| one.insert("deleted".to_owned(), json!(is_deleted)));
+        one
+    });
+    Ok(json!({ "schemas": schemas.collect::<Value>(), "configs": configs, "modes": modes, "max_ids": max_ids }))
+}
+
+/// The name under which the context of a subject has its settings.
+fn scope_of(subject: &str) -> String {
+    match subject::split(subject).0 {
+        "" => String::new(),
+        context => format!(":{context}:"),
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Imported {
+    pub versions: usize,
+    /// How many of them the registry had already.
+    pub known: usize,
+    /// The mode of the whole registry afterwards.
+    pub mode: String,
+}
+
+impl ToJson for Imported {
+    fn to_json(&self) -> Value {
+        json!({ "versions": self.versions, "known": self.known, "mode": self.mode })
+    }
+}
+
+/// Restores an export. `progress` gets how many versions are done, and of how many.
+///
+/// # Errors
+/// It is no export, or an id or version stands for another schema. With the cluster's own registry, nothing has
+/// changed then. After any other error, it can be run again.
+pub async fn import(
+    client: &Client,
+    export: &Value,
+    progress: &mut dyn FnMut(usize, usize),
+) -> Result<Imported, SchemaError> {
+    if !client.is_remote() {
+        let tried = restore(&client.scratch().await?, export, &mut |_, _| {}).await;
+        tried.map_err(|why| SchemaError::Input(format!("nothing has changed: {why}")))?;
+    }
+    restore(client, export, progress).await
+}
+
+/// Each behind those that it refers to.
+fn ordered(export: &Value) -> Result<Vec<Stored>, SchemaError> {
+    let invalid = |why: &str| SchemaError::Input(format!("this is not what `milena schema export` prints: {why}"));
+    // The answer to `GET /schemas` will do, too.
+    let all = export.as_array().or(export["schemas"].as_array()).ok_or_else(|| invalid("it has no list of schemas"))?;
+    let mut waiting = all.iter().cloned().map(Stored).collect::<Vec<_>>();
+    if waiting.iter().any(|one| one.subject().is_empty() || one.id() < 1 || one.version() < 1 || one.text().is_empty())
+    {
+        return Err(invalid("each schema needs a subject, a version, an id and its text"));
+    }
+    waiting.sort_by_key(Stored::id);
+    let place = |one: &Stored| (one.subject().to_owned(), one.version());
+    let (mut ordered, mut lacking) = (Vec::new(), waiting.iter().map(place).collect::<SortedSet<_>>());
+    while !waiting.is_empty() {
+        let count = ordered.len();
+        ordered.extend(waiting.extract_if(.., |one| {
+            let is_ready = one.references().all(|(_, needed)| !lacking.contains(&needed));
+            if is_ready {
+                lacking.remove(&place(one));
+            }
+            is_ready
+        }));
+        if ordered.len() == count {
+            return Err(invalid("its references form a circle"));
+        }
+    }
+    Ok(ordered)
+}
+
+async fn set_mode(client: &Client, scope: &str, mode: Option<&Value>) -> Result<(), ApiError> {
+    let body = mode.map(|mode| json!({ "mode": mode }));
+    let method = if mode.is_some() { "PUT" } else { "DELETE" };
+    client.call(method, (&["mode", scope], &[("force", "true")]), body.as_ref()).await.map(drop)
+}
+
+pub(super) async fn restore(
+    client: &Client,
+    export: &Value,
+    progress: &mut dyn FnMut(usize, usize),
+) -> Result<Imported, SchemaError> {
+    let versions = ordered(export)?;
+    let entries = |key| export.get(key).and_then(Value::as_object).into_iter().flatten();
+    // In that mode nobody else registers, and takes an id that is still to come.
+    let mut before = SortedMap::new();
+    let scopes = versions.iter().map(|one| scope_of(one.subject())).chain([String::new()]);
+    let written = async {
+        for scope in scopes.chain(entries("modes").map(|(scope, _)| scope.clone())).collect::<SortedSet<_>>() {
+            before.insert(scope.clone(), client.find(&["mode", &scope], &[]).await?.map(|it| it["mode"].clone()));
+            set_mode(client, &scope, Some(&json!("IMPORT"))).await?;
+        }
+        let known = write(client, &versions, progress).await?;
+        for (scope, max) in entries("max_ids") {
+            retire(client, scope, max).await?;
+        }
+        for (scope, config) in entries("configs") {
+            configure(client, scope, config).await?;
+        }
+        Ok::<_, SchemaError>(known)
+    };
+    let written = written.await;
+    let mut modes = before;
+    modes.extend(entries("modes").filter(|_| written.is_ok()).map(|(scope, mode)| (scope.clone(), Some(mode.clone()))));
+    let mut reset = Ok(());
+    for (scope, mode) in modes.iter().rev() {
+        reset =
+            set_mode(client, scope, mode.as_ref()).await.or_else(|it| if it.is_absent() { Ok(()) } else { Err(it) });
+        if reset.is_err() {
+            break;
+        }
+    }
+    let mode = modes.get("").and_then(|mode| mode.as_ref()?.as_str()).unwrap_or("READWRITE").to_owned();
+    match (written, reset) {
+        (written, Ok(())) => written.map(|known| Imported { versions: versions.len(), known, mode }),
+        (written, Err(error)) => Err(SchemaError::Input(format!(
+            "{}; the registry may still be in the mode IMPORT, so run this again",
+            written.err().unwrap_or(error.into())
+        ))),
+    }
+}
+
+/// Returns how many were there already.
+async fn write(
+    client: &Client,
+    versions: &[Stored],
+    progress: &mut dyn FnMut(usize, usize),
+) -> Result<usize, SchemaError> {
+    let there = describe::versions(client, "", true).await?;
+    let there = there.iter().map(|(one, is_deleted)| ((one.subject(), one.version()), (one, *is_deleted)));
+    let (there, mut known, mut to_delete) = (there.collect::<SortedMap<_, _>>(), 0, Vec::new());
+    let about = |one: &Stored, error: ApiError| {
+        SchemaError::Input(format!("version {} of {}: {}", one.version(), one.subject(), SchemaError::from(error)))
+    };
+    for (index, one) in versions.iter().enumerate() {
+        progress(index, versions.len());
+        let is_deleted = one.0["deleted"] == true;
+        let old = there.get(&(one.subject(), one.version()));
+        let old =
+            old.filter(|(old, _)| (old.id(), old.text()) == (one.id(), one.text())).map(|(_, is_deleted)| *is_deleted);
+        known += usize::from(old.is_some());
+        to_delete.extend((is_deleted && old != Some(true)).then_some(one));
+        if old.is_none() || old == Some(true) && !is_deleted {
+            let mut body = one.0.clone();
+            body.as_object_mut()
+                .iter_mut()
+                .for_each(|body| body.retain(|key, _| !["subject", "deleted", "ts"].contains(&key.as_str())));
+            let address = (&["subjects", one.subject(), "versions"][..], &[("force", "true")][..]);
+            client.call("POST", address, Some(&body)).await.map_err(|error| about(one, error))?;
+        }
+    }
+    for one in to_delete.into_iter().rev() {
+        let path = ["subjects", one.subject(), "versions", &one.version().to_string()];
+        match client.call("DELETE", (&path, &[]), None).await {
+            // Another registry may have allowed it. A schema that is needed had better stay.
+            Err(error) if error.code == Code::REFERENCED => {}
+            deleted => _ = deleted.map_err(|error| about(one, error))?,
+        }
+    }
+    Ok(known)
+}
+
+/// Keeps a context from giving out the ids of schemas that were deleted permanently, by using the last one up.
+async fn retire(client: &Client, scope: &str, max: &Value) -> Result<(), ApiError> {
+    let subject = format!("{scope}milena-import");
+    let body = json!({ "id": max, "schema": r#"{"type":"fixed","name":"Retired","size":1}"# });
+    match client.call("POST", (&["subjects", &subject, "versions"], &[]), Some(&body)).await {
+        // The id is in use, or was.
+        Err(error) if error.code == Code::NOT_PERMITTED => return Ok(()),
+        registered => _ = registered?,
+    }
+    client.call("DELETE", (&["subjects", &subject], &[]), None).await?;
+    client.call("DELETE", (&["subjects", &subject], &[("permanent", "true")]), None).await.map(drop)
+}
+
+async fn configure(client: &Client, scope: &str, config: &Value) -> Result<(), SchemaError> {
+    let renamed = |(name, value): (&String, &Value)| {
+        (if name == "compatibilityLevel" { "compatibility" } else { name }.to_owned(), value.clone())
+    };
+    let body = config.as_object().into_iter().flatten().map(renamed).collect::<Map<_, _>>();
+    let configured = client.call("PUT", (&["config", scope], &[]), Some(&Value::Object(body))).await;
+    let name = if scope.is_empty() { "the registry" } else { scope };
+    configured
+        .map(drop)
+        .map_err(|error| SchemaError::Input(format!("the config of {name}: {}", SchemaError::from(error))))
+}

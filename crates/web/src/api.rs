@@ -1,0 +1,207 @@
+//! Decides who reaches the schema registry, and passes their requests to it.
+//!
+//! A request with `Authorization: Basic` is one of a user of the cluster, who reads all schemas and changes what the
+//! ACLs allow. Without it, `milena.web.anonymous` says what is open.
+
+use std::{
+    cell::RefCell,
+    hash::{BuildHasher as _, RandomState},
+    net::SocketAddr,
+    sync::Arc,
+    time::Duration,
+};
+
+use http::{Request, Response, Status, Upload, UploadError};
+use metadata::config::server::Anonymous;
+use protocol::sorted::SortedMap;
+use registry::{ApiError, CONTENT_TYPE, Call, Caller, Code, REQUEST_BYTES_MAX, client::REALM};
+use tokio::{
+    sync::{Semaphore, SemaphorePermit},
+    task::spawn_blocking,
+    time::{Instant, sleep, timeout},
+};
+
+use crate::{Options, listener::Visitor};
+
+/// Checking a password takes milliseconds, so for this long a right one is not checked again.
+const LOGIN_LIFETIME: Duration = Duration::from_secs(10);
+const LOGINS_MAX: usize = 10_000;
+
+/// How long a wrong password takes, as at Kafka's listeners.
+const FAILURE_DELAY: Duration = Duration::from_millis(100);
+
+/// Any request may have a body of this size. Only a few at a time have a larger one.
+const SMALL_BODY_MAX: usize = 64 << 10;
+const LARGE_BODIES_MAX: usize = 8;
+
+/// The users of a cluster, and their rights.
+pub trait Users: Send + Sync {
+    /// Whether a user has a password. This blocks.
+    fn check(&self, user: &str, password: &str, from: SocketAddr) -> bool;
+
+    /// What a user may change from an address.
+    fn caller(&self, user: &str, from: SocketAddr) -> Caller;
+}
+
+pub(crate) struct Api {
+    /// By user and a keyed hash of the password: until when a login holds.
+    logins: RefCell<SortedMap<(String, u64), Instant>>,
+    hasher: RandomState,
+    checks: Arc<Semaphore>,
+    large_bodies: Semaphore,
+}
+
+impl Default for Api {
+    fn default() -> Self {
+        let (checks, large_bodies) = (Arc::new(Semaphore::new(1)), Semaphore::new(LARGE_BODIES_MAX));
+        Self { logins: RefCell::default(), hasher: RandomState::new(), checks, large_bodies }
+    }
+}
+
+impl Api {
+    pub(crate) async fn answer(
+        &self,
+        options: &Options,
+        visitor: &Visitor,
+        request: Request,
+        upload: Upload,
+    ) -> Response {
+        if request.path != "/" && !registry::is_route(&request.path) {
+            return Response::text(Status::Forbidden, options.why_no_pages());
+        }
+        let mut response = match self.call(options, visitor, request, upload).await {
+            Ok(text) => Response::new(Status::Ok, CONTENT_TYPE, text),
+            Err(error) => {
+                Response::new(Status::of_error(error.code.status()), CONTENT_TYPE, error.to_json().to_string())
+            }
+        };
+        if response.status == Status::Unauthorized {
+            response.headers.push(("www-authenticate", REALM.to_owned()));
+        }
+        Response { keeps_connection: true, ..response }
+    }
+
+    async fn call(
+        &self,
+        options: &Options,
+        visitor: &Visitor,
+        request: Request,
+        upload: Upload,
+    ) -> Result<String, ApiError> {
+        // Serializers use any name, and send no Origin. Browsers send it with all that can change something.
+        if let Some(origin) = request.header("origin") {
+            let is_same = origin.split_once("://").map(|(_, authority)| authority) == request.header("host");
+            if !is_same || !options.is_own_name(&request.host) {
+                return Err(Code::FORBIDDEN.because("Other websites cannot use this registry."));
+            }
+        }
+        let mut call = Call {
+            method: request.method().to_owned(),
+            path: request.path.clone(),
+            query: request.query.clone(),
+            body: Vec::new(),
+            takes_new_fields: request.has_header_like("confluent-"),
+        };
+        // Load balancers ask `/` whether it is up, which tells nothing about schemas.
+        let caller = match request.path == "/" && request.header("authorization").is_none() {
+            true => Caller::trusted("", ""),
+            false => self.caller(options, visitor, &request, &call).await?,
+        };
+        let read = timeout(http::CLIENT_TIMEOUT, self.read(upload, &mut call.body)).await;
+        let _place = read.unwrap_or(Err(UploadError::Broken)).map_err(|error| match error {
+            UploadError::TooLarge => {
+                Code::REQUEST_TOO_LARGE.because(format!("A request may have at most {} MiB.", REQUEST_BYTES_MAX >> 20))
+            }
+            UploadError::Broken => Code::BAD_REQUEST.because("The body of the request has not arrived."),
+        })?;
+        visitor.work();
+        options.registry.call(call, &caller).await
+    }
+
+    async fn read(&self, mut upload: Upload, body: &mut Vec<u8>) -> Result<Option<SemaphorePermit<'_>>, UploadError> {
+        if upload.announced() > REQUEST_BYTES_MAX as u64 {
+            return Err(UploadError::TooLarge);
+        }
+        match upload.read(body, SMALL_BODY_MAX).await {
+            Err(UploadError::TooLarge) => {
+                let place = self.large_bodies.acquire().await.ok();
+                upload.read(body, REQUEST_BYTES_MAX).await.map(|()| place)
+            }
+            read => read.map(|()| None),
+        }
+    }
+
+    async fn caller(
+        &self,
+        options: &Options,
+        visitor: &Visitor,
+        request: &Request,
+        call: &Call,
+    ) -> Result<Caller, ApiError> {
+        let address = visitor.address.ip().to_canonical();
+        if let Some(users) = options.users.as_ref().filter(|_| request.header("authorization").is_some()) {
+            let is_forwarded = request.header("x-forwarded-proto").is_some_and(|it| it.eq_ignore_ascii_case("https"))
+                && options.proxies.iter().any(|proxy| proxy.contains(address));
+            if !visitor.has_tls && !address.is_loopback() && !is_forwarded {
+                return Err(Code::FORBIDDEN.because(
+                    "Passwords need TLS here. Set listener.name.web.ssl.keystore.location on the node, or name a proxy \
+                     that has TLS in milena.web.proxies.",
+                ));
+            }
+            let login = request.basic_login();
+            let login = login.ok_or_else(|| Code::UNAUTHORIZED.because("Only Authorization: Basic is supported."))?;
+            return self.log_in(users, login, visitor.address).await;
+        }
+        let open = options.anonymous;
+        if open.schema_changes || open.schemas && !call.is_change() {
+            return Ok(Caller::trusted("User:ANONYMOUS", address.to_string()));
+        }
+        let needed = Anonymous { schemas: true, schema_changes: call.is_change(), ..open };
+        let opens = format!("{}{needed} allows this without a login", options.anonymous_setting);
+        Err(match options.users {
+            Some(_) => Code::UNAUTHORIZED.because(format!("Log in as a user of the cluster. {opens}.")),
+            None => Code::FORBIDDEN.because(format!("This listener has no logins. {opens}.")),
+        })
+    }
+
+    async fn log_in(
+        &self,
+        users: &Arc<dyn Users>,
+        (user, password): (String, String),
+        from: SocketAddr,
+    ) -> Result<Caller, ApiError> {
+        let key = (user, self.hasher.hash_one(&password));
+        let is_known = || self.logins.borrow().get(&key).is_some_and(|until| Instant::now() < *until);
+        if !is_known() {
+            let place = Arc::clone(&self.checks).acquire_owned().await;
+            // All connections of a client come with the same password at once.
+            if !is_known() {
+                let (own, user, began) = (Arc::clone(users), key.0.clone(), Instant::now());
+                if !spawn_blocking(move || (own.check(&user, &password, from), place).0).await.unwrap_or(false) {
+                    sleep(FAILURE_DELAY).await;
+                    return Err(Code::UNAUTHORIZED.because("The user or the password is wrong."));
+                }
+                let mut logins = self.logins.borrow_mut();
+                if logins.len() >= LOGINS_MAX {
+                    logins.clear();
+                }
+                logins.insert(key.clone(), began + LOGIN_LIFETIME);
+            }
+        }
+        Ok(users.caller(&key.0, from))
+    }
+}
+
+impl Options {
+    fn why_no_pages(&self) -> String {
+        match self.is_secured {
+            true => "This node has logins, ACLs or TLS, so it serves only the schema registry here.\n\
+                     For the console, run `milena console --command-config FILE`.\n"
+                .to_owned(),
+            false => {
+                let needed = Anonymous { pages: true, ..self.anonymous };
+                format!("The console is off here. {}{needed} switches it on.\n", self.anonymous_setting)
+            }
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! The subjects of the schema registry, and what each version of one has changed.
+
+use std::sync::Arc;
+
+use http::Request;
+use registry::{ApiError, Client, client::Stored, subject};
+use schema::Format;
+use tools::{
+    human,
+    schemas::{self, Description, Difference},
+};
+
+use super::{
+    Failure, Page, state_of,
+    table::{Column, List, ROWS, table},
+    topic,
+};
+use crate::{
+    html,
+    html::{Html, Lines, link},
+    state::State,
+};
+
+/// How many versions of a subject are compared with the one before.
+const COMPARED_MAX: usize = 20;
+
+fn client(state: &State) -> Result<Client, Failure> {
+    state.registry().ok_or_else(|| {
+        let needed = metadata::config::server::Anonymous { schemas: true, ..state.options.anonymous };
+        Failure::Closed(format!("Schemas are not shown here. {}{needed} shows them.", state.options.anonymous_setting))
+    })
+}
+
+fn failed(error: ApiError) -> Failure {
+    match error.is_absent() {
+        true => Failure::Missing(error.message),
+        false => Failure::Cluster(error.message.trim_end_matches('.').to_owned()),
+    }
+}
+
+/// A link to a version of a subject.
+pub(super) fn version(subject: &str, number: i32, text: &str) -> Html {
+    let to = link("/console/schema", &[("subject", subject), ("version", &number.to_string())]);
+    html!("<bdi><a href=\"{}\">{}</a></bdi>", to, text)
+}
+
+fn format(stored: &Stored) -> String {
+    Format::of_key(stored.kind()).map_or_else(|| stored.kind().to_owned(), |format| format.to_string())
+}
+
+pub(super) async fn list(state: &Arc<State>, request: &Request) -> Result<Page, Failure> {
+    let mut all = schemas::list(&client(state)?, "", false).await.map_err(failed)?.items;
+    if all.is_empty() {
+        let text = html!(
+            "<h1>Schemas</h1><p>There are none yet. Serializers register them at the address of this console, and so \
+             does <code>{} schema add orders-value order.avsc</code>.</p>",
+            state.options.program
+        );
+        return Ok(Page::live("Schemas", text));
+    }
+    let list = List::of("/console/schemas", request);
+    all.retain(|one| one.latest.subject().contains(list.filter));
+    let (rows, around) = list.rows(all, "subject");
+    let rows = rows.into_iter().map(|one| {
+        let subject = one.latest.subject();
+        [
+            html!("<bdi><a href=\"{}\">{}</a></bdi>", link("/console/schema", &[("subject", subject)]), subject),
+            html!("{}", format(&one.latest)),
+            html!("{}", human::count(one.versions as i64)),
+            html!("{}", one.latest.id()),
+        ]
+    });
+    let columns = [
+        (Column::Name, "Subject"),
+        (Column::State, "Format"),
+        (Column::Figure, "Versions"),
+        (Column::Figure, "Latest id"),
+    ];
+    let main = html!("<h1>Schemas</h1>{}{}{}", list.form(), table("Subjects", columns, rows), around);
+    Ok(Page { title: "Schemas".to_owned(), main, is_live: false })
+}
+
+pub(super) async fn page(state: &Arc<State>, request: &Request) -> Result<Page, Failure> {
+    let (client, number) = (client(state)?, Some(request.get("version")).filter(|it| !it.is_empty()));
+    let subject = Some(request.get("subject")).filter(|it| !it.is_empty());
+    let subject = subject.ok_or_else(|| Failure::Missing("The address names no subject.".to_owned()))?;
+    let described = schemas::describe(&client, subject, number.unwrap_or("latest")).await.map_err(failed)?;
+    let Description { shown, mode, referrers, .. } = &described;
+    let mut main = html!(
+        "<h1><bdi>{}</bdi></h1><p>{}, level {}, mode {}</p>",
+        shown.subject(),
+        described.format(),
+        described.level(),
+        mode.as_deref().unwrap_or("not known")
+    );
+    main.push(topics(state, shown.subject()).await);
+    main.push(html!("<h2>Versions</h2>{}", versions(&client, &described).await));
+    main.push(html!("<h2>Version {}, id {}</h2>", shown.version(), shown.id()));
+    let named = |(subject, number): &(String, i32)| version(subject, *number, &format!("{subject}, version {number}"));
+    let references = shown.references().map(|(_, place)| place).collect::<Vec<_>>();
+    for (title, places) in [("Refers to", &references), ("Referred to by", referrers)] {
+        let links = places.iter().take(ROWS).map(|place| html!("<li>{}</li>", named(place))).collect::<Html>();
+        let more = if places.len() > ROWS { html!("<li>{} more</li>", places.len() - ROWS) } else { Html::default() };
+        main.extend((!places.is_empty()).then(|| html!("<p>{}:</p><ul>{}{}</ul>", title, links, more)));
+    }
+    if let Err(why) = &described.schema {
+        main.push(html!("<p>{} Milena serves this schema, but: {}.</p>", state_of("risk", "▲ not parsed"), why));
+    }
+    main.push(html!("<pre class=\"schema\"><code>{}</code></pre>", Lines(&described.text())));
+    Ok(Page { title: shown.subject().to_owned(), main, is_live: false })
+}
+
+/// The topic whose keys or values have this subject by default.
+async fn topics(state: &State, subject: &str) -> Html {
+    let Some(name) = subject::topic_of(subject) else { return Html::default() };
+    let found = async { state.admin().await?.topics(Some(&[name])).await }.await;
+    if !found.is_ok_and(|found| found.iter().any(|one| one.error.is_none())) {
+        return Html::default();
+    }
+    let part = if subject.ends_with("-key") { "keys" } else { "values" };
+    let records = link("/console/records", &[("topics", name)]);
+    html!("<p>For the {} of the topic {} · <a href=\"{}\">Newest records</a></p>", part, topic(name), records)
+}
+
+/// The newest first, each with what it has changed.
+async fn versions(client: &Client, described: &Description) -> Html {
+    let (all, mut rows) = (&described.versions, Vec::new());
+    for (at, (one, is_deleted)) in all.iter().enumerate().rev().take(ROWS) {
+        let before = all[..at].iter().rfind(|(_, is_gone)| *is_deleted || !is_gone).map(|(before, _)| before);
+        let changes = match before {
+            None => html!("<span class=\"quiet\">the first</span>"),
+            Some(_) if rows.len() >= COMPARED_MAX && one != &described.shown => Html::default(),
+            Some(before) => match (client.parse(before).await, client.parse(one).await) {
+                (Ok(old), Ok(new)) => changes(&schemas::differences(&old, &new, described.policy()).items),
+                _ => state_of("risk", "? cannot be compared"),
+            },
+        };
+        let name = format!("version {}{}", one.version(), if *is_deleted { ", deleted" } else { "" });
+        rows.push([version(one.subject(), one.version(), &name), html!("id {}", one.id()), changes]);
+    }
+    let rest =
+        (all.len() > ROWS).then(|| html!("<p class=\"quiet\">These are the newest {} of {}.</p>", ROWS, all.len()));
+    let columns = [(Column::Name, "Version"), (Column::State, "Id"), (Column::Name, "Changes")];
+    html!("{}{}", table("Versions", columns, rows), rest.unwrap_or_default())
+}
+
+fn changes(all: &[Difference]) -> Html {
+    if all.is_empty() {
+        return html!("{} <span class=\"quiet\">nothing that readers notice</span>", state_of("well", "● compatible"));
+    }
+    let line = |one: &Difference| {
+        let (class, sign) =
+            if one.backward.is_some() || one.forward.is_some() { ("risk", "▲") } else { ("well", "●") };
+        html!("<li>{} <bdi>{}</bdi></li>", state_of(class, &format!("{sign} {}", one.effect())), one.what)
+    };
+    html!("<ul class=\"changes\">{}</ul>", all.iter().map(line).collect::<Html>())
+}
+
+/// Links to the subjects of a topic's keys and values, if it has any.
+pub(super) async fn of_topic(state: &State, name: &str) -> Html {
+    let mut links = Html::default();
+    for (subject, part) in [(subject::of_topic(name, true), "keys"), (subject::of_topic(name, false), "values")] {
+        let Some(client) = state.registry() else { break };
+        match client.version(&subject, "latest", false).await {
+            Ok(latest) => {
+                links.push(html!(" · {}", version(&subject, latest.version(), &format!("Schema of its {part}"))))
+            }
+            Err(error) if error.is_absent() => {}
+            Err(_) => break,
+        }
+    }
+    links
+}
