@@ -11,6 +11,7 @@ pub mod jaas;
 pub mod logins;
 pub mod mapping;
 pub mod messages;
+pub mod schemas;
 pub mod stores;
 
 use allocation_counter::measure;
@@ -35,6 +36,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "logins", seeds: logins::seeds, run: logins::run },
     Target { name: "mapping", seeds: mapping::seeds, run: mapping::run },
     Target { name: "messages", seeds: messages::seeds, run: messages::run },
+    Target { name: "schemas", seeds: schemas::seeds, run: schemas::run },
     Target { name: "stores", seeds: stores::seeds, run: stores::run },
 ];
 

@@ -71,7 +71,7 @@ pub type Decision<R> = Result<R, NotController>;
 const PAUSE_MS: u64 = 1000;
 
 /// Why the replicas with the longest logs are elected.
-const ALL_DIED: &str = "all in-sync replicas have stopped uncleanly, so the longest log leads";
+const ALL_DIED: &str = "all in-sync replicas have stopped uncleanly or lost their disks, so the longest log leads";
 
 /// The outcome of a decision that a client waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

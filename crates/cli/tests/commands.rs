@@ -57,6 +57,8 @@ mod remedies;
 mod restarts;
 #[path = "commands/retention.rs"]
 mod retention;
+#[path = "commands/schemas.rs"]
+mod schemas;
 #[path = "commands/secure.rs"]
 mod secure;
 #[path = "commands/settings.rs"]

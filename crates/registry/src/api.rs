@@ -21,7 +21,18 @@ pub const REQUEST_BYTES_MAX: usize = 8 << 20;
 const VALUES_MAX: usize = 100_000;
 
 /// The first parts of all paths.
-const ROOTS: [&str; 8] = ["subjects", "schemas", "compatibility", "config", "mode", "contexts", "v1", "associations"];
+const ROOTS: [&str; 10] = [
+    "subjects",
+    "schemas",
+    "compatibility",
+    "config",
+    "mode",
+    "contexts",
+    "v1",
+    "associations",
+    "dek-registry",
+    "exporters",
+];
 
 /// Whether a path other than `/` belongs to the registry.
 #[must_use]

@@ -6,13 +6,15 @@
 //! {"keytype":"MODE","subject":"a","magic":0}                {"subject":"a","mode":"READONLY"}
 //! {"keytype":"DELETE_SUBJECT","subject":"a","magic":0}      {"subject":"a","version":3}
 //! {"keytype":"NOOP","magic":0}                              {"producerId":7,"fenced":false}
-//! {"keytype":"NOOP","magic":0}                              {"retiredId":41,"digests":{"":"…"}}
+//! {"keytype":"NOOP","magic":0}                              {"retiredId":41,"context":"","guid":"…","fingerprint":"…"}
 //! ```
 //!
 //! The last two are Milena's own; other registries do not read the value of a NOOP. Compaction keeps one value for each
 //! spelling of a key, so their keys end with their number, written in spaces and tabs.
 
 use serde_json::{Map, Value, json};
+
+use crate::state::Guid;
 
 /// A key and a value. No value removes the key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,9 +87,11 @@ impl Record {
         Self::numbered(&producer_id.to_be_bytes(), &json!({ "producerId": producer_id, "fenced": is_fenced }))
     }
 
-    /// Says what an id has stood for, in each context in which its last version is gone.
-    pub(crate) fn retired(id: i32, digests: Object) -> Self {
-        Self::numbered(&id.to_be_bytes(), &json!({ "retiredId": id, "digests": digests }))
+    /// Says what an id and a GUID have stood for, now that the last version with that id is gone from a context.
+    pub(crate) fn retired(id: i32, context: &str, guid: Guid, fingerprint: Guid) -> Self {
+        let (guid, fingerprint) = (guid.to_string(), fingerprint.to_string());
+        let value = json!({ "retiredId": id, "context": context, "guid": guid, "fingerprint": fingerprint });
+        Self::numbered(&[&id.to_be_bytes()[..], &Guid::of([context.as_bytes()]).0].concat(), &value)
     }
 
     fn numbered(number: &[u8], value: &Value) -> Self {

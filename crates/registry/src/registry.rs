@@ -182,6 +182,7 @@ impl Registry {
             Kind::Constant => return request.read(&State::default()),
             Kind::ClusterId => return self.cluster_id().await,
             Kind::Change => return self.change(request, caller).await,
+            Kind::Id | Kind::PrintedId if !request.is_settled(&self.0.shared.state.load()) => None,
             Kind::Id => Some(request.read(&self.0.shared.state.load())),
             Kind::PrintedId => Some(read().await),
             Kind::Read => None,

@@ -19,6 +19,7 @@ use crate::{
 
 mod compatibility;
 mod content;
+mod contract;
 mod delete;
 mod ids;
 mod references;
@@ -146,8 +147,9 @@ pub(crate) struct State {
     by_hash: Map<(Guid, Id, Place), Arc<Version>>,
     /// Each version that is referred to, with one that does.
     referrers: Set<(Place, Place)>,
-    /// The digests of ids whose last version is gone, by id and context.
-    retired: Map<(i32, Arc<str>), Guid>,
+    /// The fingerprints of ids whose last version is gone, and the same by their GUIDs.
+    retired: Map<Id, Guid>,
+    retired_guids: Map<Guid, Guid>,
     /// The largest id that each context has had.
     max_ids: Map<Arc<str>, i32>,
     configs: Map<String, Object>,
@@ -197,7 +199,10 @@ impl State {
     fn apply(&mut self, key: Key, value: Option<Object>) -> Option<()> {
         match (key, value) {
             (Key::Schema(subject, number), Some(mut value)) => {
-                let (id, content) = (int(value.get("id")?)?, Content::take(&mut value)?);
+                let id = int(value.get("id")?)?;
+                // Records may have the id even if its schema cannot be read.
+                self.note_id(subject::split(&subject).0, id);
+                let content = Content::take(&mut value)?;
                 let is_deleted = value.get("deleted") == Some(&Value::Bool(true));
                 value.retain(|key, _| !["subject", "version", "id", "deleted"].contains(&key.as_str()));
                 let others = (!value.is_empty()).then(|| Box::new(value));
@@ -237,12 +242,11 @@ impl State {
             Some(id) => self.claimants.insert_mut(id),
             None => {}
         }
-        let Some((id, digests)) = int(&value["retiredId"]).zip(value["digests"].as_object()) else { return };
-        for (context, digest) in digests {
-            self.note_id(context, id);
-            let digest = digest.as_str().and_then(Guid::parse).unwrap_or_default();
-            self.retired.insert_mut((id, context.as_str().into()), digest);
-        }
+        let Some((id, context)) = int(&value["retiredId"]).zip(value["context"].as_str()) else { return };
+        let hash = |key| value[key].as_str().and_then(Guid::parse).unwrap_or_default();
+        let context = self.note_id(context, id);
+        self.retired.insert_mut((context, id), hash("fingerprint"));
+        self.retired_guids.insert_mut(hash("guid"), hash("fingerprint"));
     }
 
     fn note_id(&mut self, context: &str, id: i32) -> Arc<str> {

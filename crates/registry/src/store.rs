@@ -62,7 +62,7 @@ pub(crate) enum Failure {
     Again(String),
     /// It will not work until someone acts. A write has not happened.
     Final(ApiError),
-    /// The log lacks records that were read, or has deleted some that were not.
+    /// The log lacks records that were read, or has deleted any.
     Shrunk,
 }
 

@@ -44,7 +44,10 @@ pub(crate) fn check(subject: &str, may_be_context: bool) -> Result<(), ApiError>
         () if subject.contains(char::is_control) => "it has a control character".to_owned(),
         () if name.is_empty() && !may_be_context => "it has no name".to_owned(),
         () if ["__GLOBAL", "__EMPTY"].contains(&name) || context == ".__GLOBAL" => "the name is reserved".to_owned(),
-        () if name.starts_with(":.") || name.starts_with(ANY_CONTEXT) => "it can have only one context".to_owned(),
+        // A record with another spelling would be read back as that of another subject.
+        () if name.starts_with(":.") || name.starts_with(ANY_CONTEXT) || qualified("", subject) != subject => {
+            "it can have only one context".to_owned()
+        }
         () => return Ok(()),
     };
     Err(Code::INVALID_SUBJECT.because(format!("{:?} cannot be a subject: {why}", excerpt(subject))))
@@ -84,6 +87,7 @@ mod tests {
             assert_eq!(qualified(context, typed), meant, "{typed}");
         }
         assert!(check(&qualified("", ":.::.eu:a"), false).is_ok(), "it is checked as what it has become");
+        assert!(check(&qualified("", ":.::.:a"), false).is_err(), "it would be read back as a");
         assert!(check(":.eu::.us:a", false).is_err() && check(":.eu:", false).is_err() && check("a\n", true).is_err());
     }
 }

@@ -89,11 +89,21 @@ impl Api {
         upload: Upload,
     ) -> Result<String, ApiError> {
         // Serializers use any name, and send no Origin. Browsers send it with all that can change something.
-        if let Some(origin) = request.header("origin") {
-            let is_same = origin.split_once("://").map(|(_, authority)| authority) == request.header("host");
-            if !is_same || !options.is_own_name(&request.host) {
-                return Err(Code::FORBIDDEN.because("Other websites cannot use this registry."));
-            }
+        let origin = request.header("origin").map(|origin| origin.split_once("://").map(|(_, authority)| authority));
+        // A site that points its name here reads without Origin, but it has no password. PowerShell says Mozilla too.
+        let is_browser =
+            request.header("user-agent").is_some_and(|it| it.starts_with("Mozilla/") && !it.contains("PowerShell"));
+        let may_be_site = origin.is_some()
+            || is_browser
+                && request.header("authorization").is_none()
+                && options.anonymous.schemas
+                && request.path != "/";
+        if origin.is_some_and(|origin| origin != request.header("host"))
+            || may_be_site && !options.is_own_name(&request.host)
+        {
+            return Err(
+                Code::FORBIDDEN.because("Other websites cannot use this registry. In a browser, use its IP address.")
+            );
         }
         let mut call = Call {
             method: request.method().to_owned(),
@@ -103,10 +113,10 @@ impl Api {
             takes_new_fields: request.has_header_like("confluent-"),
         };
         // Load balancers ask `/` whether it is up, which tells nothing about schemas.
-        let caller = match request.path == "/" && request.header("authorization").is_none() {
-            true => Caller::trusted("", ""),
-            false => self.caller(options, visitor, &request, &call).await?,
-        };
+        if request.path == "/" && request.header("authorization").is_none() {
+            return options.registry.call(call, &Caller::trusted("", "")).await;
+        }
+        let caller = self.caller(options, visitor, &request, &call).await?;
         let read = timeout(http::CLIENT_TIMEOUT, self.read(upload, &mut call.body)).await;
         let _place = read.unwrap_or(Err(UploadError::Broken)).map_err(|error| match error {
             UploadError::TooLarge => {

@@ -87,7 +87,7 @@ const LAYERS: &[Layer] = &[
         ],
     ),
     shell("fault-disk", &["storage"]),
-    shell("fuzz", &["protocol", "security", "tls"]),
+    shell("fuzz", &["protocol", "security", "tls", "schema"]),
     shell("conformance", &[]),
     shell("bench", &["protocol", "replication", "conformance"]),
     shell("xtask", &[]),

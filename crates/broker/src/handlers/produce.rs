@@ -308,7 +308,7 @@ fn write(
     if asks.version < 7 && attributes.compression() == Some(CompressionType::Zstd) {
         return Err(Refusal::Early(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE));
     }
-    let doubts = Doubts::of(node, &partition, &topic_config, &validated)?;
+    let doubts = Doubts::of(node, &partition, &topic_config, &validated, now)?;
     let guard = match attributes.is_transactional() {
         true => match First::of(node, asks, &partition, &validated, now)? {
             Begins::No(guard) => guard,
@@ -320,7 +320,9 @@ fn write(
         false => None,
     };
     if let Some(doubts) = doubts {
-        let memory = node.verifier.park(validated.bytes.len()).ok_or(Refusal::Early(ErrorCode::NOT_ENOUGH_REPLICAS))?;
+        let memory = node.verifier.park(validated.bytes.len());
+        let memory =
+            memory.ok_or_else(|| schema_ids::unread(&partition, &validated, "too many batches wait for it", now))?;
         let batch = Validated { bytes: validated.bytes.into_owned().into(), ..validated };
         return Ok(Tried::Held(Box::new(Held { partition, batch, guard, doubts, _memory: memory })));
     }

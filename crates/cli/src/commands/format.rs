@@ -20,6 +20,9 @@ mod scram;
 /// This formats all directories in log.dirs and metadata.log.dir. If you add a directory later, run it again with
 /// --ignore-formatted, which leaves the others as they are. The options are the same as those of Apache Kafka's
 /// `kafka-storage format`, and each program can start on a directory that the other has prepared.
+///
+/// If the node has run before, first check that its disks are mounted. A start on a new directory gives up the records
+/// that only the old disk has, even if that comes back later.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Format {

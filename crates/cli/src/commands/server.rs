@@ -74,6 +74,10 @@ fn parse_override(text: &str) -> Result<(String, String), String> {
     Ok((name.trim().to_owned(), value.trim().to_owned()))
 }
 
+/// A mount that has failed looks like a new directory.
+const UNMOUNTED: &str = "\n  Is its disk mounted? If this node has run before, do not format yet: that gives up the records \
+                         that only its old disk has.\n  `milena cluster describe` shows whether partitions wait for it.";
+
 /// How to format a new directory. If other directories of the node are formatted, this one may have lost its disk.
 fn format_hint(file: &Path, config: &ServerConfig) -> String {
     let file = client::escape::for_shell(&file.to_string_lossy());
@@ -86,18 +90,20 @@ fn format_hint(file: &Path, config: &ServerConfig) -> String {
         // Whatever was lost, this option cannot begin a second quorum.
         let voters = if is_dynamic { " --no-initial-controllers" } else { "" };
         return format!(
-            "\n  Is its disk mounted? If the directory is new, this prepares it:\n  \
+            "{UNMOUNTED}\n  If the directory is new, this prepares it:\n  \
              milena format --ignore-formatted{voters} --cluster-id {id} --config {file}"
         );
     }
     if config.roles.controller && config.quorum_voters.is_empty() {
         format!(
-            "\n  `milena format --standalone --cluster-id $(milena random-uuid) --config {file}` prepares it for a new \
+            "{UNMOUNTED}\n  `milena format --standalone --cluster-id $(milena random-uuid) --config {file}` prepares it for a new \
              cluster.\n  `milena format --no-initial-controllers --cluster-id ID --config {file}` prepares a new disk in \
              the cluster ID."
         )
     } else {
-        format!("\n  `milena format --cluster-id ID --config {file}` prepares it; ID is the same for all nodes.")
+        format!(
+            "{UNMOUNTED}\n  `milena format --cluster-id ID --config {file}` prepares it; ID is the same for all nodes."
+        )
     }
 }
 

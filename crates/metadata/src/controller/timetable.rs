@@ -35,7 +35,7 @@ impl fmt::Display for Due {
                 let s = if *partitions == 1 { "" } else { "s" };
                 write!(
                     f,
-                    "the longest log leads {partitions} partition{s} whose in-sync replicas all stopped uncleanly"
+                    "the longest log leads {partitions} partition{s} whose in-sync replicas all stopped uncleanly or lost their disks"
                 )
             }
             Self::Balance => f.write_str("partitions go back to their preferred leaders"),

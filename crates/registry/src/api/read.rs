@@ -159,6 +159,17 @@ impl Request {
         self.page(state.with_prefix(&prefix).filter(is_listed).filter(is_latest).map(|it| self.entity(state, it)))
     }
 
+    /// Whether newer records cannot change which schema an id means. A subject without a context may get it in any.
+    pub(crate) fn is_settled(&self, state: &State) -> bool {
+        let subject = state.aliased(&self.subject(self.get("subject")));
+        match self.parts()[..] {
+            ["schemas", "ids", id, ..] if !subject.is_empty() && crate::subject::split(&subject).0.is_empty() => {
+                self.with_id(state, id).is_ok_and(|found| *found.subject == subject)
+            }
+            _ => true,
+        }
+    }
+
     fn with_id<'a>(&self, state: &'a State, id: &str) -> Result<&'a Arc<Version>, ApiError> {
         let subject = state.aliased(&self.subject(self.get("subject")));
         id.parse().ok().and_then(|id| state.find_id(id, &subject)).ok_or_else(|| no_schema(id))
@@ -196,6 +207,7 @@ impl Request {
 
     fn content(&self, state: &State, version: &Version, mut object: Object) -> Result<Object, ApiError> {
         object.extend(self.call.takes_new_fields.then(|| ("guid".to_owned(), json!(version.content.guid.to_string()))));
+        object.extend(self.call.takes_new_fields.then(|| ("schemaType".to_owned(), json!(version.content.kind))));
         version.content.add_to(&mut object, &self.text(state, version)?);
         Ok(object)
     }
@@ -217,7 +229,7 @@ impl Request {
     fn compatibility(&self, state: &State, subject: &str, version: Option<&&str>) -> Item {
         let (draft, which) = (self.draft()?, version.copied().map(which).transpose()?);
         let named = match which.map(|which| (which, state.version(subject, which, false))) {
-            Some((Which::Number(_), found)) => Some(vec![found?]),
+            Some((Which::Number(_), found)) => Some(vec![found.map_err(|it| Code::NO_VERSION.because(it.message))?]),
             Some((Which::Latest, found)) => Some(found.into_iter().collect()),
             None => None,
         };

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::{Decision, Event, State, Version, Which};
 use crate::{
     ApiError, Caller, Code, Right,
-    record::{Key, Object, Record},
+    record::{Key, Record},
 };
 
 impl State {
@@ -30,7 +30,7 @@ impl State {
             if let Some(other) = needing.next() {
                 let how = if other.is_deleted { " permanently" } else { "" };
                 return Err(Code::REFERENCED.because(format!(
-                    "Version {} of '{}' refers to version {} of '{subject}'. Delete that one{how} first.",
+                    "Version {} of '{}' has a reference to version {} of '{subject}'. Delete that one{how} first.",
                     other.number, other.subject, version.number
                 )));
             }
@@ -44,8 +44,8 @@ impl State {
                 vec![Key::DeleteSubject(subject.to_owned()).with(&json!({ "subject": subject, "version": last }))]
             }
         };
-        // Settings go with the last live version.
-        if !is_permanent && self.versions_of(subject, false).all(|version| goes(version)) {
+        // A subject that is only soft-deleted keeps its settings for its next version.
+        if is_permanent && self.versions_of(subject, true).all(|version| goes(version)) {
             let config = self.configs.contains_key(subject).then(|| Key::Config(subject.to_owned()));
             let mode = self.modes.contains_key(subject).then(|| Key::Mode(subject.to_owned()));
             records.extend(config.iter().chain(&mode).flat_map(|key| self.tombstones(key)));
@@ -93,13 +93,8 @@ impl State {
     fn removals(&self, versions: &[&Arc<Version>], goes: impl Fn(&Version) -> bool) -> Vec<Record> {
         let by_id = versions.iter().map(|version| (version.id, version)).collect::<SortedMap<_, _>>();
         let last = by_id.into_values().filter(|one| self.with_id(one.context(), one.id).all(|other| goes(other)));
-        let retired = last.map(|version| {
-            let earlier =
-                self.retired.range((version.id, Arc::default())..).take_while(|((id, _), _)| *id == version.id);
-            let all = earlier.map(|((_, context), digest)| (&**context, digest));
-            let all = all.chain([(version.context(), &version.content.digest)]);
-            let digests = all.map(|(context, digest)| (context.to_owned(), json!(digest.to_string())));
-            Record::retired(version.id, digests.collect::<Object>())
+        let retired = last.map(|one| {
+            Record::retired(one.id, one.context(), one.content.guid, self.fingerprint(&one.content, one.context()))
         });
         retired.chain(versions.iter().flat_map(|version| self.tombstones(&version.key()))).collect()
     }

@@ -42,7 +42,9 @@ impl State {
             let subject = subject::join(context, name);
             self.with_id_from(context, id, &subject).next().filter(|version| *version.subject == subject)
         };
-        let elsewhere = || self.contexts().filter(|_| context.is_empty() && !name.is_empty()).find_map(of_subject);
+        // Old records with a retired id would be read with a stranger's schema.
+        let is_open = || context.is_empty() && !name.is_empty() && !self.retired.contains_key(&(Arc::default(), id));
+        let elsewhere = || is_open().then(|| self.contexts().find_map(of_subject)).flatten();
         of_subject(context).or_else(elsewhere).or_else(|| self.with_id(context, id).next())
     }
 
@@ -50,14 +52,14 @@ impl State {
     /// a record if it looks like one.
     pub(crate) fn admits(&self, topic: &str, is_key: bool, strategy: Strategy, id: SchemaId) -> bool {
         let start = match strategy {
-            Strategy::TopicName => subject::of_topic(topic, is_key),
+            Strategy::TopicName => self.aliased(&subject::of_topic(topic, is_key)),
             Strategy::RecordName => String::new(),
             Strategy::TopicRecordName => format!("{topic}-"),
         };
         let fits = |version: &Arc<Version>| match (strategy, version.subject.strip_prefix(&start)) {
             (_, None) => false,
             (Strategy::TopicName, Some(rest)) => rest.is_empty(),
-            (Strategy::RecordName, Some(name)) => subject::topic_of(name).is_none(),
+            (Strategy::RecordName, Some(name)) => !name.ends_with("-key") && !name.ends_with("-value"),
             (Strategy::TopicRecordName, Some(name)) => !name.contains('-') && !["key", "value"].contains(&name),
         };
         match id {

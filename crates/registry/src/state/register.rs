@@ -8,7 +8,10 @@ use std::sync::Arc;
 use schema::{Format, Schema};
 use serde_json::{Value, json};
 
-use super::{Content, Decision, Event, Guid, Mode, Reference, State, Version, Which};
+use super::{
+    Content, Decision, Event, Guid, Mode, Reference, State, Version, Which,
+    contract::{self, VERSION, merged, pruned},
+};
 use crate::{
     ApiError, Caller, Code, Right,
     error::excerpt,
@@ -57,14 +60,19 @@ impl Draft {
             kind: text(take("schemaType", Value::is_string, "a string")?).filter(|kind| !kind.is_empty()),
             references: Reference::list(&references)
                 .ok_or_else(|| invalid("each reference needs a name, a subject and a version"))?,
-            metadata: take("metadata", Value::is_object, "an object")?,
-            rule_set: take("ruleSet", Value::is_object, "an object")?,
+            metadata: take("metadata", contract::is_metadata, contract::METADATA)?,
+            rule_set: take("ruleSet", contract::is_rule_set, contract::RULE_SET)?,
             // Clients send -1 or 0 for none.
             id: int(&take("id", is_int, "a number of 32 bits")?).filter(|id| *id > 0),
             version: int(&take("version", is_int, "a number of 32 bits")?).filter(|version| *version > 0),
             guid: take("guid", Value::is_string, "a string")?.as_str().and_then(Guid::parse),
             ..Self::default()
         })
+    }
+
+    /// The version that its metadata ask for.
+    fn numbered(&self) -> Option<i32> {
+        self.metadata["properties"][VERSION].as_str()?.parse().ok().filter(|number| *number > 0)
     }
 }
 
@@ -76,35 +84,11 @@ pub(crate) struct Candidate {
     normalizes: bool,
 }
 
-/// Lays the fields of `over` over `under`: tags and properties by name, and rules by the name in them.
-fn merged(under: Value, over: &Value) -> Value {
-    match (under, over) {
-        (under, Value::Null) => under,
-        (Value::Object(mut under), Value::Object(over)) => {
-            for (key, value) in over.iter().filter(|(_, value)| !value.is_null()) {
-                let entry = under.entry(key).or_insert(Value::Null);
-                *entry = merged(entry.take(), value);
-            }
-            Value::Object(under)
-        }
-        (Value::Array(mut under), Value::Array(over)) => {
-            let name = |item: &Value| item.get("name").unwrap_or(item).to_string();
-            let replaced = over.iter().map(name).collect::<protocol::sorted::SortedSet<_>>();
-            under.retain(|old| !replaced.contains(&name(old)));
-            under.into_iter().chain(over.iter().cloned()).collect()
-        }
-        (_, over) => over.clone(),
-    }
-}
-
-/// Null for an object that says nothing: clients differ in how they leave it out.
-fn pruned(mut value: Value) -> Value {
-    let Some(object) = value.as_object_mut() else { return value };
-    object.retain(|_, field| !field.is_null() && *field != json!([]) && *field != json!({}));
-    if object.is_empty() { Value::Null } else { value }
-}
-
 impl State {
+    fn last_number(&self, subject: &str) -> i32 {
+        self.versions_of(subject, true).next_back().map_or(0, |version| version.number)
+    }
+
     /// The content of a draft, with its own text and what it inherits.
     fn completed(&self, subject: &str, draft: &Draft) -> Result<Content, ApiError> {
         let (context, config) = (subject::split(subject).0, self.config(subject));
@@ -113,7 +97,7 @@ impl State {
             self.versions_of(subject, false).next_back().map(|version| &version.content).filter(|_| !is_import);
         let mut content = match (draft.text.as_ref().filter(|text| !text.trim().is_empty()), latest) {
             (Some(text), _) => Content {
-                kind: draft.kind.as_deref().unwrap_or(Format::Avro.key()).to_ascii_uppercase(),
+                kind: draft.kind.as_deref().unwrap_or(Format::Avro.key()).to_owned(),
                 text: text.clone(),
                 references: draft.references.clone(),
                 ..Content::default()
@@ -134,6 +118,9 @@ impl State {
             pruned(merged(merged(of("default").clone(), own), of("override")))
         };
         content.metadata = inherited(&draft.metadata, latest.map(|it| &it.metadata), "Metadata");
+        if !is_import && let Some(number) = content.metadata.pointer_mut(&format!("/properties/{VERSION}")) {
+            *number = json!((i64::from(self.last_number(subject)) + 1).to_string());
+        }
         content.rule_set = inherited(&draft.rule_set, latest.map(|it| &it.rule_set), "RuleSet");
         Ok(content)
     }
@@ -162,12 +149,13 @@ impl State {
             all.dedup();
             all
         };
-        let is_alike = |own: &Value, old: &Value, new: &Value| own.is_null() || pruned(old.clone()) == *new;
+        let is_alike = |own: &Value, old: &Value, new: &Value| own.is_null() || contract::is_same(old, new);
         let prints_alike = |old: Schema| match new.normalizes {
             true => old.normalized() == new.content.text,
             false => old.text() == new.content.text,
         };
         old.kind == new.content.kind
+            && draft.numbered().is_none_or(|number| number == version.number)
             && is_alike(&draft.metadata, &old.metadata, &new.content.metadata)
             && is_alike(&draft.rule_set, &old.rule_set, &new.content.rule_set)
             && references(old) == references(&new.content)
@@ -182,6 +170,7 @@ impl State {
         self.version(subject, Which::Latest, with_deleted)?;
         let found = match self.candidate(subject, draft) {
             Ok(new) => self.versions_of(subject, with_deleted).rfind(|version| self.matches(version, draft, &new)),
+            Err(_) if draft.text.as_ref().is_none_or(|text| text.trim().is_empty()) => None,
             Err(error) => Some(self.with_text(subject, draft, with_deleted).ok_or(error)?),
         };
         found.ok_or_else(|| Code::NO_SCHEMA.because(format!("Schema not found in subject '{subject}'.")))
@@ -215,8 +204,10 @@ impl State {
         if let Some(version) = known {
             return Ok(Decision::nothing(answer(version)));
         }
-        let last = self.versions_of(subject, true).next_back().map_or(0, |version| version.number);
-        let next = last.checked_add(1).ok_or_else(|| Code::NOT_PERMITTED.because("The subject has its last version."));
+        let next = self
+            .last_number(subject)
+            .checked_add(1)
+            .ok_or_else(|| Code::NOT_PERMITTED.because("The subject has its last version."));
         let (number, id, content) = match (self.check_writable(subject)?, draft.id) {
             (Mode::Import, Some(id)) => {
                 caller.check(None)?;
@@ -245,7 +236,7 @@ impl State {
     }
 
     fn check_new(&self, subject: &str, number: i32, draft: &Draft, new: &Candidate) -> Result<(), ApiError> {
-        if let Some(asked) = draft.version.filter(|asked| *asked != number) {
+        if let Some(asked) = draft.version.into_iter().chain(draft.numbered()).find(|asked| *asked != number) {
             return Err(invalid(format!("the next version is {number}, not {asked}")));
         }
         for reference in &new.content.references {
@@ -272,23 +263,34 @@ impl State {
         Ok((id.max(1), Arc::new(self.with_free_guid(context, content, None))))
     }
 
-    /// Gives a content a GUID that stands for nothing else, in any context.
+    /// The GUIDs of what a content refers to. The same subject and version may be another schema in another context, or
+    /// after a permanent delete.
+    fn targets(&self, content: &Content, context: &str) -> Vec<Guid> {
+        let targets = content.references.iter().filter_map(|reference| self.target(reference, context).ok());
+        targets.map(|target| target.content.guid).collect()
+    }
+
+    /// A hash of all that decides how records are read.
+    pub(super) fn fingerprint(&self, content: &Content, context: &str) -> Guid {
+        let targets = self.targets(content, context);
+        let hashes = [&content.digest].into_iter().chain(&targets).map(|guid| &guid.0[..]);
+        Guid::of(hashes.chain([content.kind.as_bytes()]))
+    }
+
+    /// Gives a content a GUID that has never stood for anything else, in any context.
     fn with_free_guid(&self, context: &str, mut content: Content, wanted: Option<Guid>) -> Content {
-        // The same subject and version may be another schema in another context, or after a permanent delete.
-        let targets = |content: &Content, context: &str| {
-            let targets = content.references.iter().filter_map(|reference| self.target(reference, context).ok());
-            targets.map(|target| target.content.guid).collect::<Vec<_>>()
-        };
-        let own = targets(&content, context);
+        let (own, fingerprint) = (self.targets(&content, context), self.fingerprint(&content, context));
         content.guid = match wanted {
             Some(guid) => guid,
             None if own.is_empty() => content.digest,
             None => Guid::of([&content.digest].into_iter().chain(&own).map(|guid| &guid.0[..])),
         };
         let is_other = |one: &Arc<Version>, new: &Content| {
-            !one.content.is_same(new) || targets(&one.content, one.context()) != own
+            !one.content.is_same(new) || self.targets(&one.content, one.context()) != own
         };
-        while self.with_guid(content.guid).any(|version| is_other(version, &content)) {
+        while self.with_guid(content.guid).any(|version| is_other(version, &content))
+            || self.retired_guids.get(&content.guid).is_some_and(|old| *old != fingerprint)
+        {
             content.guid = Guid::of([&content.guid.0[..], content.kind.as_bytes()]);
         }
         content
@@ -318,11 +320,11 @@ impl State {
                 false => refused(format!("The id {id} stands for another schema, in subject '{}'.", known.subject)),
             };
         }
-        let retired = self.retired.get(&(id, context.into()));
+        let retired = self.retired.get(&(context.into(), id));
         // A text that is as another registry has stored it keeps its GUID.
-        let is_stored = retired == Some(&verbatim.digest) || draft.guid == Some(verbatim.digest);
+        let is_stored = retired == Some(&self.fingerprint(&verbatim, context)) || draft.guid == Some(verbatim.digest);
         let content = new.filter(|_| !is_stored).map_or(verbatim, |new| new.content);
-        if retired.is_some_and(|digest| *digest != content.digest) {
+        if retired.is_some_and(|old| *old != self.fingerprint(&content, context)) {
             return refused(format!("The id {id} stood for another schema, and records may still have it."));
         }
         Ok(Arc::new(self.with_free_guid(context, content, draft.guid)))

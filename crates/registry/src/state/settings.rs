@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Decision, Event, State, no_subject};
+use super::{Decision, Event, State, contract, no_subject};
 use crate::{
     ApiError, Caller, Code, Right,
     error::excerpt,
@@ -206,9 +206,8 @@ fn field<'a>(name: &'a str, value: &Value, subject: &str) -> Result<(&'a str, Va
         }
         "compatibilityGroup" => (value.is_string(), "the name of a property"),
         "normalize" => (value.is_boolean(), "true or false"),
-        "defaultMetadata" | "overrideMetadata" | "defaultRuleSet" | "overrideRuleSet" => {
-            (value.is_object(), "an object")
-        }
+        "defaultMetadata" | "overrideMetadata" => (contract::is_metadata(value), contract::METADATA),
+        "defaultRuleSet" | "overrideRuleSet" => (contract::is_rule_set(value), contract::RULE_SET),
         // These ask for what Milena does anyway.
         "validateFields" | "validateRules" if *value == false => (true, ""),
         "validateNewSchemas" if *value == true => (true, ""),

@@ -134,6 +134,67 @@ fn an_id_never_stands_for_a_second_schema() {
 }
 
 #[test]
+fn neither_an_id_nor_a_guid_comes_back_with_another_meaning() {
+    let mut bench = Bench::default();
+    let text = json!({ "schema": r#"{"type":"string","x":1}"# });
+    let references = json!([{ "name": "Order", "subject": "order", "version": 1 }]);
+    let list = json!({ "schema": r#"{"type":"array","items":"Order"}"#, "references": references });
+    assert_eq!(
+        [bench.add("a", text.clone()), bench.add("order", avro("x")), bench.add("list", list.clone())],
+        [1, 2, 3]
+    );
+    assert_eq!(bench.add(":.eu:a", avro("z")), 1);
+    let guid = bench.state.find_id(1, "").unwrap().content.guid;
+    ["a", "list", "order"].into_iter().for_each(|subject| bench.purge(subject));
+    bench.compact();
+    assert_eq!(bench.ask("GET /schemas/ids/1?subject=a"), 40403, "not the schema of .eu");
+    let as_json = with(text.clone(), json!({ "schemaType": "JSON" }));
+    assert_eq!([bench.add("b", as_json.clone()), bench.add("order", avro("y"))], [4, 5]);
+    assert_eq!(bench.ask(&format!("GET /schemas/guids/{guid}")), 40403);
+    bench.send("PUT /mode/c", json!({ "mode": "IMPORT" }));
+    let mut import = |body, id| bench.add("c", with(body, json!({ "id": id })));
+    assert_eq!([import(as_json, 1), import(list, 3), import(text, 1)], [42205, 42205, 1]);
+    assert_eq!(bench.state.find_id(1, "").unwrap().content.guid, guid);
+    assert_eq!(bench.add(":.::.:b", avro("x")), 42208, "its record would replace that of b");
+}
+
+#[test]
+fn only_an_id_that_cannot_move_is_answered_from_memory() {
+    let mut bench = Bench::default();
+    assert_eq!([bench.add("a", avro("x")), bench.add(":.eu:b", avro("y"))], [1, 1]);
+    let is_settled = |subject| {
+        request(&format!("GET /schemas/ids/1?subject={subject}"), &Value::Null).unwrap().is_settled(&bench.state)
+    };
+    assert_eq!(["", "a", ":.eu:b", "b", "c"].map(is_settled), [true, true, true, false, false]);
+}
+
+#[test]
+fn settings_stay_until_a_subject_is_deleted_permanently() {
+    let mut bench = Bench::default();
+    bench.add("a", avro("x"));
+    bench.send("PUT /config/a", json!({ "compatibility": "FULL" }));
+    bench.ask("DELETE /subjects/a");
+    assert_eq!(bench.ask("GET /config/a"), json!({ "compatibilityLevel": "FULL" }));
+    bench.ask("DELETE /subjects/a?permanent=true");
+    assert_eq!(bench.ask("GET /config/a"), 40408);
+}
+
+#[test]
+fn a_rule_is_the_same_however_a_client_spells_it() {
+    let mut bench = Bench::default();
+    let mut add = |rule: Value| bench.add("a", with(avro("x"), json!({ "ruleSet": { "domainRules": [rule] } })));
+    let full =
+        json!({ "name": "r", "kind": "TRANSFORM", "doc": null, "tags": ["b", "a"], "params": {}, "disabled": false });
+    assert_eq!([add(json!({ "name": "r", "tags": ["a", "b"] })), add(full), add(json!({ "name": "r" }))], [1, 1, 2]);
+    assert_eq!([add(json!({ "name": "r", "mode": "SOMETIMES" })), add(json!(7))], [42201, 42201]);
+    let numbered =
+        |fields, number| with(avro(fields), json!({ "metadata": { "properties": { "confluent:version": number } } }));
+    assert_eq!([bench.add("b", numbered("y", "0")), bench.add("b", numbered("y", "0"))], [3, 3]);
+    assert_eq!([bench.add("b", numbered("y", "7")), bench.add("b", avro("y z?"))], [42201, 4]);
+    assert_eq!(bench.ask("GET /schemas/ids/4")["metadata"]["properties"]["confluent:version"], "2");
+}
+
+#[test]
 fn deletes_hold_through_compaction_whatever_the_spelling_of_old_keys() {
     let mut bench = Bench::default();
     let old =

@@ -38,7 +38,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 const OTHERS_TIMEOUT: Duration = Duration::from_millis(250);
 
 const FETCH_BYTES: i32 = 4 << 20;
+
+/// How much one batch may unpack to, and after how much the other batches of a response wait for the next fetch.
 const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
+const UNPACKED_BYTES_MAX: usize = 16 << 20;
 
 /// A larger batch of several records is compressed: the tombstones of a subject have to fit into one.
 const UNCOMPRESSED_BYTES_MAX: usize = 64 << 10;
@@ -63,6 +66,8 @@ pub(crate) struct Kafka {
     connect: Arc<Connect>,
     cluster: Option<Cluster>,
     route: Option<Route>,
+    /// Where the log began at the first fetch. Compaction does not move that.
+    start: Offset,
 }
 
 impl From<ClusterError> for Failure {
@@ -163,7 +168,7 @@ pub(crate) fn policy_trouble(policy: &str) -> Option<Trouble> {
 
 impl Kafka {
     pub(crate) fn new(connect: Arc<Connect>) -> Self {
-        Self { connect, cluster: None, route: None }
+        Self { connect, cluster: None, route: None, start: Offset::ZERO }
     }
 
     async fn cluster(&mut self) -> Result<Cluster, Failure> {
@@ -248,7 +253,10 @@ impl Kafka {
             return Err(Failure::Again("the brokers do not agree on its leader".to_owned()));
         }
         let is_first = from.offset == Offset::ZERO;
-        let offset = if is_first { self.offset(EARLIEST).await? } else { from.offset };
+        if is_first {
+            self.start = self.offset(EARLIEST).await?;
+        }
+        let offset = if is_first { self.start } else { from.offset };
         let connection = cluster.connection(Node::Broker(route.leader)).await?;
         let partition = FetchPartition {
             fetch_offset: offset,
@@ -267,7 +275,8 @@ impl Kafka {
         let response = answer.read::<FetchRequest<'_>>()?;
         check(response.error_code, "")?;
         let data = response.responses.first().and_then(|topic| topic.partitions.first()).ok_or_else(unmentioned)?;
-        if !is_first && (data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE || data.diverging_epoch.epoch >= 0) {
+        let is_cut = data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE || data.log_start_offset > self.start;
+        if !is_first && (is_cut || data.diverging_epoch.epoch >= 0) {
             return Err(Failure::Shrunk);
         }
         check(data.error_code, "")?;
@@ -297,10 +306,10 @@ impl Kafka {
     }
 }
 
-/// The whole batches of a response, without the records before `from`.
+/// The first batches of a response, without the records before `from`.
 fn batches(mut bytes: &[u8], from: Offset) -> Result<Vec<Batch>, Box<dyn std::error::Error>> {
-    let mut all = Vec::new();
-    loop {
+    let (mut all, mut unpacked) = (Vec::new(), 0);
+    while unpacked < UNPACKED_BYTES_MAX || all.is_empty() {
         let (stored, rest) = match next_stored(bytes) {
             Ok(None) | Err(BatchError::Short { .. }) => return Ok(all),
             Ok(Some(found)) => found,
@@ -321,8 +330,9 @@ fn batches(mut bytes: &[u8], from: Offset) -> Result<Vec<Batch>, Box<dyn std::er
         let stamp = Stamp { producer_id, epoch, sequence: batch.base_sequence };
         let (next, leader_epoch) = (batch.next_offset(), batch.partition_leader_epoch);
         all.extend((next > from).then_some(Batch { stamp, records, next, leader_epoch }));
-        bytes = rest;
+        (bytes, unpacked) = (rest, unpacked + body.len());
     }
+    Ok(all)
 }
 
 impl Topic for Kafka {
@@ -332,6 +342,11 @@ impl Topic for Kafka {
             let mut offset = this.offset(LATEST).await?;
             if read.offset == Offset::ZERO && this.offset(EARLIEST).await? >= offset {
                 offset = Offset::ZERO;
+            }
+            // A fetch would show it too, but nothing is fetched until the next change.
+            let is_same = !is_thorough && read.offset > Offset::ZERO && read.topic_id == topic_id;
+            if is_same && this.offset(EARLIEST).await? > this.start {
+                return Err(Failure::Shrunk);
             }
             Ok(Some(End { topic_id, offset, leader_epoch: epoch }))
         })

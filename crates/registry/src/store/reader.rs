@@ -52,7 +52,8 @@ impl<T: Topic> Reader<T> {
             return Err(self.lost(SHRUNK));
         }
         let has_records = self.position.offset > Offset::ZERO;
-        match self.topic.end(self.position, is_thorough).await? {
+        let end = self.topic.end(self.position, is_thorough).await;
+        match end.map_err(|failure| if matches!(failure, Failure::Shrunk) { self.lost(SHRUNK) } else { failure })? {
             None if has_records => return Err(self.lost("was deleted")),
             None => self.position.topic_id = Uuid::ZERO,
             Some(end) if has_records && end.topic_id != self.position.topic_id => {

@@ -246,7 +246,7 @@ fn copy_again(id: BrokerId, only_ones: &[TopicPartition], is_cut: bool) -> Strin
         ),
     };
     format!(
-        "other replicas are intact.{first} Run `milena cluster can-stop {id}`, stop the broker, move what is left of \
+        "another replica is intact.{first} Run `milena cluster can-stop {id}`, stop the broker, move what is left of \
          these partitions out of its log directories, and start it: it copies them again. If it does not, \
          `milena cluster describe` says why"
     )

@@ -19,7 +19,7 @@ use crate::ToJson;
 pub async fn export(client: &Client) -> Result<Value, ApiError> {
     // One state, however long it takes.
     let client = &if client.is_remote() { client.clone() } else { client.scratch().await? };
-    let versions = describe::versions(client, "", true).await?;
+    let mut versions = describe::versions(client, "", true).await?;
     let subjects = client.list(&["subjects"], &[("deleted", "true"), ("withSettings", "true")]).await?;
     let of_contexts = versions.iter().map(|(one, _)| (scope_of(one.subject()), one.id())).collect::<SortedMap<_, _>>();
     let scopes = subjects.iter().filter_map(Value::as_str).chain(of_contexts.keys().map(String::as_str)).chain([""]);
@@ -33,6 +33,10 @@ pub async fn export(client: &Client) -> Result<Value, ApiError> {
         let found =
             client.get(&["schemas", "ids", &id.to_string()], &query[..1 + usize::from(!scope.is_empty())]).await?;
         max_ids.extend(found.get("maxId").map(|max| (scope.clone(), max.clone())));
+    }
+    // Else an import would retire the id of a schema that was registered in between, and refuse it from then on.
+    if client.is_remote() {
+        versions = describe::versions(client, "", true).await?;
     }
     let schemas = versions.into_iter().map(|(Stored(mut one), is_deleted)| {
         one.as_object_mut().map(|one| one.insert("deleted".to_owned(), json!(is_deleted)));
@@ -111,8 +115,9 @@ fn ordered(export: &Value) -> Result<Vec<Stored>, SchemaError> {
 }
 
 async fn set_mode(client: &Client, scope: &str, mode: Option<&Value>) -> Result<(), ApiError> {
-    let body = mode.map(|mode| json!({ "mode": mode }));
-    let method = if mode.is_some() { "PUT" } else { "DELETE" };
+    // Not all registries can delete their own mode.
+    let body = mode.cloned().or(scope.is_empty().then(|| json!("READWRITE"))).map(|mode| json!({ "mode": mode }));
+    let method = if body.is_some() { "PUT" } else { "DELETE" };
     client.call(method, (&["mode", scope], &[("force", "true")]), body.as_ref()).await.map(drop)
 }
 
@@ -128,7 +133,9 @@ pub(super) async fn restore(
     let scopes = versions.iter().map(|one| scope_of(one.subject())).chain([String::new()]);
     let written = async {
         for scope in scopes.chain(entries("modes").map(|(scope, _)| scope.clone())).collect::<SortedSet<_>>() {
-            before.insert(scope.clone(), client.find(&["mode", &scope], &[]).await?.map(|it| it["mode"].clone()));
+            // An import that has failed may have left that mode behind.
+            let mode = client.find(&["mode", &scope], &[]).await?.map(|it| it["mode"].clone());
+            before.insert(scope.clone(), mode.filter(|mode| mode != "IMPORT"));
             set_mode(client, &scope, Some(&json!("IMPORT"))).await?;
         }
         let known = write(client, &versions, progress).await?;

@@ -41,6 +41,7 @@ impl Doubts {
         partition: &Partition,
         config: &PartitionConfig,
         batch: &Validated<'_>,
+        now: Now,
     ) -> Result<Option<Self>, Refusal> {
         let strategies = config.topic.schema_validation;
         if strategies == [None; 2] {
@@ -49,7 +50,9 @@ impl Doubts {
         let ids =
             schema_ids::find(&batch.bytes, strategies.map(|it| it.is_some()), config.rules.decompressed_bytes_max);
         let ids = ids.map_err(|error| Refusal::Invalid { error, log_start: partition.log_start() })?;
-        let schemas = Arc::clone(node.schemas.get().ok_or_else(|| unread("this node has no reader for it"))?);
+        let schemas = Arc::clone(
+            node.schemas.get().ok_or_else(|| unread(partition, batch, "this node has no reader for it", now))?,
+        );
         let mut doubts = Self { ids, strategies, schemas };
         doubts.look(partition);
         Ok((!doubts.ids.is_empty()).then_some(doubts))
@@ -66,18 +69,25 @@ impl Doubts {
     ///
     /// # Errors
     /// An id is not the topic's, or that is still not known.
-    pub(super) fn settle(&mut self, partition: &Partition, read: &Result<(), String>) -> Result<(), Refusal> {
+    pub(super) fn settle(
+        &mut self,
+        partition: &Partition,
+        batch: &Validated<'_>,
+        read: &Result<(), String>,
+        now: Now,
+    ) -> Result<(), Refusal> {
         self.look(partition);
         match read {
             _ if self.ids.is_empty() => Ok(()),
             Ok(()) => Err(Refusal::Invalid { error: schema_ids::refusal(&self.ids), log_start: partition.log_start() }),
-            Err(why) => Err(unread(why)),
+            Err(why) => Err(unread(partition, batch, why, now)),
         }
     }
 }
 
 /// Clients retry this error after a while.
-fn unread(why: &str) -> Refusal {
+pub(super) fn unread(partition: &Partition, batch: &Validated<'_>, why: &str, now: Now) -> Refusal {
+    partition.put_off(&batch.bytes, now.wall);
     let reason = format!("the topic checks schema ids, and _schemas cannot be read: {why}").into();
     Refusal::Unverified { code: ErrorCode::NOT_ENOUGH_REPLICAS, reason }
 }
@@ -121,7 +131,10 @@ impl Reading {
             Poll::Pending | Poll::Ready(Err(_)) => Err("it takes too long".to_owned()),
         };
         for (place, mut held) in self.held.drain(..) {
-            let written = held.doubts.settle(&held.partition, &read).and_then(|()| write(&held, answering.acks));
+            let written = held
+                .doubts
+                .settle(&held.partition, &held.batch, &read, now)
+                .and_then(|()| write(&held, answering.acks));
             answering.take(place, written, &Room::new(RECORD_ERRORS_BYTES));
         }
         Poll::Ready(read)

@@ -151,7 +151,10 @@ impl Verifying {
             Poll::Pending | Poll::Ready(Err(Broken)) => vec![ErrorCode::NETWORK_EXCEPTION; self.firsts.len()],
         };
         for ((place, mut first), verdict) in self.firsts.drain(..).zip(verdicts) {
-            let settled = first.doubts.take().map_or(Ok(()), |mut doubts| doubts.settle(&first.partition, read));
+            let settled = first
+                .doubts
+                .take()
+                .map_or(Ok(()), |mut doubts| doubts.settle(&first.partition, &first.batch, read, now));
             let written = match verdict {
                 ErrorCode::NONE if let Err(refusal) = settled => Err(refusal),
                 ErrorCode::NONE => write(&first, answering.acks).map_err(|refusal| match refusal {

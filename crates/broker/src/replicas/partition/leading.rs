@@ -86,6 +86,13 @@ impl Partition {
         Err(refusal)
     }
 
+    /// Notes that a valid batch is refused for now, so that its producer's next one does not overtake it.
+    pub fn put_off(&self, records: &[u8], now: Timestamp) {
+        if let Some(batch) = RecordBatch::new(records) {
+            self.inner().log.refuse(&batch, now);
+        }
+    }
+
     /// Writes a producer's batch; the first of a transaction with the guard of
     /// [`begin_transaction`](Self::begin_transaction).
     ///

@@ -117,7 +117,7 @@ fn the_only_controller_keeps_its_metadata_when_its_partitions_were_deleted() {
 
 /// Follows the advice for a replica of `orders` on broker 2 whose records are on broker 1, too.
 fn copy_again(site: &mut Site, words: &str) {
-    site.until(|| site.find("records_damaged", "Other replicas are intact").filter(|it| it.text.contains(words)));
+    site.until(|| site.find("records_damaged", "Another replica is intact").filter(|it| it.text.contains(words)));
     site.ok("cluster can-stop 2 --wait");
     site.stop(2);
     _ = fs::rename(site.path(2, "data/orders-0"), site.path(2, "aside"));
@@ -195,7 +195,7 @@ fn a_replica_that_has_lost_a_segment_is_copied_again_restored_or_trimmed() {
         } else {
             let said = site.run("topic replicas orders -p 0 --brokers 2 --yes", "").stderr;
             assert!(String::from_utf8_lossy(&said).contains("that lack records or cannot open them would stay"));
-            site.problem("records_damaged", "Other replicas are intact");
+            site.problem("records_damaged", "Another replica is intact");
             assert!(
                 site.ok("cluster can-stop 1 --wait").contains("It has the only intact replica in sync of orders-0")
             );

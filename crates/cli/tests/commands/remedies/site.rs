@@ -320,7 +320,7 @@ impl Problem {
 }
 
 /// A shell in which `milena` is the program under test.
-fn shell(line: &str) -> Command {
+pub(crate) fn shell(line: &str) -> Command {
     let path = format!("{}:{}", Path::new(MILENA).parent().unwrap().display(), std::env::var("PATH").unwrap());
     let mut shell = Command::new("sh");
     shell.args(["-ec", line]).env("PATH", path);

@@ -1,0 +1,139 @@
+//! `milena schema`, `produce --schema`, `consume --decode`, and the console's pages.
+
+use std::fs;
+
+use super::*;
+
+/// Writes a file for the test, and returns its path.
+fn file(site: &Site, name: &str, content: impl AsRef<[u8]>) -> String {
+    let path = site.path(1, "files").join(name);
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(&path, content).unwrap();
+    path.display().to_string()
+}
+
+const ORDER: &str = r#"{"type":"record","name":"Order","namespace":"shop","fields":[{"name":"id","type":"string"},
+    {"name":"cents","type":"long"},{"name":"customer","type":"Customer"}]}"#;
+
+/// Registers a schema of each format with a reference, from files as Windows saves them.
+fn add_all(site: &Site) {
+    let utf16 = format!("\u{feff}{ORDER}").encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
+    file(
+        site,
+        "c.avsc",
+        "// who pays\r\n{\"type\":\"record\",\"name\":\"shop.Customer\",\"fields\":[{\"name\":\"id\",\"type\":\"int\"}]}",
+    );
+    file(
+        site,
+        "shop/customer.proto",
+        "\u{feff}syntax = \"proto3\";\r\npackage shop;\r\nmessage Customer { int32 id = 1; }",
+    );
+    file(site, "parts/customer.json", r#"{"type":"object","properties":{"id":{"type":"integer"}}}"#);
+    let proto = "syntax = \"proto3\"; package shop; import \"shop/customer.proto\"; message Other {} \
+                 message Order { string id = 1; int64 cents = 2; Customer customer = 3; }";
+    let json = r#"{"properties":{"id":{"type":"string"},"customer":{"$ref":"parts/customer.json"}}}"#;
+    let files =
+        [file(site, "order.avsc", utf16), file(site, "shop/order.proto", proto), file(site, "order.json", json)];
+    for (topic, path) in ["avro", "proto", "json"].into_iter().zip(files) {
+        assert_eq!(
+            site.ok(&format!("schema check {topic}-value {path}")),
+            format!("yes: it can be the next version of {topic}-value.\n")
+        );
+        assert_eq!(site.ok(&format!("schema add {topic}-value {path} --timeout 60")).lines().count(), 2);
+    }
+}
+
+const RECORDS: &str = "{\"id\":\"<b>\",\"cents\":9007199254740993,\"customer\":{\"id\":7}}\n\
+                       {\"id\":\"a-2\",\"cents\":1,\"customer\":{\"id\":8}}\n";
+
+#[test]
+fn records_of_all_formats_are_written_read_and_found_as_the_same_json() {
+    let (site, [web]) = cluster::<1>("");
+    add_all(&site);
+    for (topic, more) in [("avro", ""), ("proto", "--message Order"), ("json", "--id-in header")] {
+        site.produce(&format!("{topic} --schema latest {more}"), &RECORDS.replace('\n', "\r\n\r\n"));
+        assert_eq!(site.ok(&format!("consume {topic} --decode")), RECORDS);
+        let printed =
+            site.ok(&format!("consume {topic} --decode -o json --value-contains 740993 --registry {}", web.url()));
+        assert!(printed.contains(&format!("\"value_decoded\":{},", RECORDS.lines().next().unwrap())), "{printed}");
+        site.produce("copy --input json --schema latest --subject avro-value", &printed);
+        let said = refusal(
+            &site,
+            &format!("produce {topic} --schema latest {more}"),
+            "{\"id\":\"x\",\"cents\":1,\"customer\":{\"id\":\"y\"}}",
+        );
+        assert!(said.contains("line 1: the value does not fit its schema: customer.id: "), "{said}");
+    }
+    assert_eq!(site.ok("consume copy --decode").lines().collect::<Vec<_>>(), [RECORDS.lines().next().unwrap(); 3]);
+
+    site.produce("avro --input json", "{\"value_base64\":\"AAAAAGN4\"}\n");
+    let output = site.run("consume avro --decode --offset 2", "");
+    assert_eq!(output.stdout, b"\0\0\0\0cx\n", "what only looks like an id is printed as it is");
+    assert!(
+        String::from_utf8(output.stderr).unwrap().contains("offset 2 of avro-0 is not decoded: Schema 99 not found")
+    );
+
+    let page = web.page("/console/records?topics=avro,proto,json&where=value.customer.id+%3D+7");
+    assert_eq!(page.matches("&lt;b&gt;").count(), 3, "{page}");
+    assert!(!page.contains("a-2") && page.contains("not checked for 1 record that cannot be decoded"), "{page}");
+    assert!(page.contains("/console/schema?subject=proto-value"), "{page}");
+    assert_eq!(web.page("/console/records?topics=avro&text=740993").matches("<mark>").count(), 1, "a number of Avro");
+    assert!(web.page("/console/records?topics=avro&where=id").contains("400 Bad Request"));
+}
+
+#[test]
+fn a_schema_that_breaks_readers_is_refused_with_its_field_and_registers_no_reference() {
+    let (site, [web]) = cluster::<1>("");
+    add_all(&site);
+    file(&site, "k.avsc", r#"{"type":"enum","name":"Currency","namespace":"shop","symbols":["EUR"]}"#);
+    let edited = |more: &str| ORDER.replace("]}", &format!(r#",{{"name":"currency","type":"Currency"{more}}}]}}"#));
+    let (path, before) = (file(&site, "order.avsc", edited("")), site.ok("schema export"));
+    for place in [String::new(), format!("--registry {}", web.url())] {
+        assert_eq!(
+            refusal(&site, &format!("schema check avro-value {path} {place}"), ""),
+            "no: readers with this schema cannot read version 1 (the level is BACKWARD).\n  \
+             Order.currency is new and has no default. Give it one.\n"
+        );
+    }
+    assert!(refusal(&site, &format!("schema add avro-value {path}"), "").contains("Give it one."));
+    assert!(site.ok(&format!("schema diff avro-value {path}")).contains("breaks new readers  Order.currency"));
+    assert_eq!(site.ok("schema export"), before);
+    file(&site, "order.avsc", edited(r#","default":"EUR""#));
+    assert!(site.ok(&format!("schema add avro-value {path}")).ends_with("avro-value has version 2, id 8.\n"));
+    let page = web.page("/console/schema?subject=avro-value");
+    assert!(
+        page.contains("● compatible") && page.contains("Order.currency") && page.contains("shop.Currency, version 1"),
+        "{page}"
+    );
+    file(&site, "order.avsc", "{\n  \"type\": \"recrod\"\n}");
+    assert!(refusal(&site, &format!("schema add avro-value {path}"), "").contains("order.avsc"));
+}
+
+#[test]
+fn an_export_restores_ids_deletes_and_settings_and_never_half_of_a_conflict() {
+    let ((old, _), (new, [web])) = (cluster::<1>(""), cluster::<1>(""));
+    add_all(&old);
+    let extra = file(&old, "x.avsc", avro("x")["schema"].as_str().unwrap());
+    for words in [
+        "alter proto-value --level full --set normalize=true",
+        "alter other-name --set alias=proto-value",
+        "alter avro-value --mode READONLY",
+        "delete json-value --yes",
+        &format!("add :.eu:a {extra}"),
+        &format!("add gone {extra}"),
+        "delete gone --permanent --yes",
+    ] {
+        old.ok(&format!("schema {words}"));
+    }
+    let export = old.ok("schema export");
+    for place in [format!("--registry {}", web.url()), String::new()] {
+        let output = new.run(&format!("schema import - --timeout 60 {place}"), &export);
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        assert_eq!(new.ok("schema export"), export);
+    }
+    assert_eq!(web.add(&new, "next", &avro("y"))["id"], 8, "7 was deleted for good, and stays unused");
+    let before = new.ok("schema export");
+    let clashing = json!([{ "subject": "a", "version": 1, "id": 20, "schema": "\"int\"" }, { "subject": "b", "version": 1, "id": 8, "schema": "\"int\"" }]);
+    assert!(refusal(&new, "schema import -", &clashing.to_string()).contains("the id 8 stands for another schema"));
+    assert_eq!(new.ok("schema export"), before);
+}

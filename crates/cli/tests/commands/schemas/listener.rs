@@ -1,0 +1,125 @@
+//! Who reaches the registry, and how.
+
+use std::fs;
+
+use super::*;
+
+fn login(user: &str, password: &str) -> String {
+    format!("Authorization: Basic {}\r\n", tools::base64::encode(format!("{user}:{password}").as_bytes()))
+}
+
+/// A node whose first listener is open to the tests, and whose second has logins.
+fn secured(more: &str) -> (Site, Web) {
+    let (mut site, web) = (Site::new(&[1]), Web(free_port()));
+    let lines = format!(
+        "listeners=PLAINTEXT://{},USERS://127.0.0.1:{},CONTROLLER://{}\n\
+         listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,USERS:SASL_PLAINTEXT\n\
+         sasl.enabled.mechanisms=SCRAM-SHA-256,PLAIN\n\
+         listener.name.users.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;\n\
+         listener.name.users.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_bob=\"b:b\";\n\
+         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:ANONYMOUS\n\
+         milena.web.listener=127.0.0.1:{}\n{more}",
+        site.address(1),
+        free_port(),
+        site.controller_address(1),
+        web.0
+    );
+    site.add(1, COMBINED, &lines);
+    site.wait_for_brokers(1);
+    site.until(|| web.try_send("GET /", "", &Value::Null));
+    (site, web)
+}
+
+#[test]
+fn a_node_with_logins_serves_only_its_users_and_only_the_registry() {
+    let (site, web) = secured("");
+    assert!(site.run("user add ann --mechanism SCRAM-SHA-256", "sesame\n").status.success());
+    site.ok("acl add User:ann write topic orders");
+    site.ok("acl add User:bob write topic orders --host 10.0.0.1");
+    let (ann, bob, null) = (login("ann", "sesame"), login("bob", "b:b"), &Value::Null);
+    let register = "POST /subjects/orders-value/versions";
+    site.until(|| (web.send(register, &ann, &avro("a")) == (200, r#"{"id":1}"#.to_owned())).then_some(()));
+    for (line, headers, status, words) in [
+        ("GET /schemas/ids/1", "", 401, "milena.web.anonymous=schemas allows"),
+        (register, "", 401, "milena.web.anonymous=schemas,schema-changes allows"),
+        ("GET /contexts/./subjects", "", 401, "Log in"),
+        ("GET /subjects", &login("ann", "wrong-password"), 401, "The user or the password is wrong"),
+        ("GET /subjects", &login("eve", "sesame"), 401, "The user or the password is wrong"),
+        ("GET /subjects", &login("", ""), 401, "The user or the password is wrong"),
+        ("GET /subjects", "Authorization: Bearer abc\r\n", 401, "Basic"),
+        ("GET /schemas/ids/1", &bob, 200, "record"),
+        (register, &bob, 403, "User:bob needs WRITE on the topic 'orders'"),
+        ("POST /subjects/other-value/versions", &ann, 403, "WRITE on the topic 'other'"),
+        ("DELETE /subjects/orders-value", &ann, 403, "ALTER_CONFIGS on the topic 'orders'"),
+        ("DELETE /config", &ann, 403, "WRITE on the topic '_schemas'"),
+        ("GET /console", &ann, 403, "only the schema registry"),
+        ("GET /metrics", "", 403, "only the schema registry"),
+        ("GET /", "Accept: application/json\r\n", 200, "{}"),
+    ] {
+        let body = if line.starts_with("POST") { avro("a") } else { null.clone() };
+        let answer = web.send(line, headers, &body);
+        assert!(answer.0 == status && answer.1.contains(words), "{line} {headers}: {answer:?}");
+    }
+    let file = site.path(1, "ann.properties");
+    let jaas = "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"ann\" password=\"sesame\";";
+    let lines = format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\nsasl.jaas.config={jaas}\n");
+    fs::write(&file, format!("{lines}schema.registry.url={}\n", web.url())).unwrap();
+    assert!(site.ok(&format!("schema list --command-config {}", file.display())).contains("orders-value"));
+    let url = web.url().replace("//", "//ann:wrong-password@");
+    assert!(!refusal(&site, &format!("schema list --registry {url}"), "").contains("wrong-password"));
+
+    site.ok("user remove ann");
+    site.until(|| (web.send("GET /subjects", &ann, null).0 == 401).then_some(()));
+    let log = site.log(1);
+    assert!(
+        log.contains(r#"registered a schema subject="orders-value" new="version 1, id 1" principal="User:ann""#),
+        "{log}"
+    );
+    assert!(!log.contains("sesame") && !log.contains("wrong-password"), "{log}");
+}
+
+#[test]
+fn the_operator_opens_what_needs_no_login() {
+    let (_site, web) = secured("milena.web.anonymous=schemas");
+    assert_eq!(web.send("POST /subjects/a/versions", "", &avro("a")).0, 401);
+    assert_eq!(web.send("PUT /mode", "", &json!({ "mode": "IMPORT" })).0, 401);
+    assert_ne!(web.send("POST /compatibility/subjects/a/versions", "", &avro("a")).0, 401);
+
+    let (mut site, web) = (Site::new(&[1]), Web(free_port()));
+    site.add(1, COMBINED, &format!("milena.web.listener=:{}", web.0));
+    site.until(|| Some(web.get("/subjects")).filter(is_final));
+    let refused = web.send("POST /subjects/a/versions", "", &avro("a"));
+    assert!(refused.0 == 403 && refused.1.contains("milena.web.anonymous=pages,schemas,schema-changes"), "{refused:?}");
+}
+
+#[test]
+fn serializers_use_any_name_and_other_websites_none() {
+    let (site, [web]) = cluster::<1>("");
+    web.add(&site, "a%2Fb+%25..", &avro("a"));
+    for (line, headers, status) in [
+        ("GET /subjects", "Host: registry.internal\r\n", 200),
+        ("GET /console", "Host: registry.internal\r\n", 403),
+        ("GET /subjects", "Host: localhost:1\r\nOrigin: http://localhost:1\r\n", 200),
+        ("DELETE /config", "Host: localhost:1\r\nOrigin: http://localhost:2\r\n", 403),
+        ("DELETE /config", "Host: evil.example\r\nOrigin: http://evil.example\r\n", 403),
+        ("DELETE /config", "Origin: null\r\n", 403),
+        ("GET /", "Accept: text/html\r\n", 303),
+        ("PATCH /config", "", 405),
+    ] {
+        assert_eq!(web.send(line, headers, &Value::Null).0, status, "{line} {headers}");
+    }
+    assert_eq!([web.get("/"), web.get("/subjects")], [json!({}), json!(["a/b+%.."])]);
+
+    // Three requests on one connection: in chunks after Expect, with new fields, and too large.
+    let body = avro("a").to_string();
+    let requests = format!(
+        "POST /subjects/c/versions HTTP/1.1\r\nExpect: 100-continue\r\nTransfer-Encoding: chunked\r\n\r\n{:x}\r\n{body}\r\n0\r\n\r\n\
+         GET /schemas/ids/1 HTTP/1.1\r\nConfluent-Accept-Unknown-Properties: true\r\n\r\n\
+         POST /subjects/c HTTP/1.1\r\nContent-Length: 9000000\r\n\r\n",
+        body.len()
+    );
+    let answers = web.exchange(requests.as_bytes()).unwrap();
+    assert!(answers.contains(r#"{"id":1}"#) && answers.contains("\"guid\"") && answers.contains("413 "), "{answers}");
+    let large = json!({ "schema": json!({ "type": "int", "doc": "x".repeat(2 << 20) }).to_string() });
+    assert_eq!(web.add(&site, "large", &large)["error_code"], 42209);
+}
