@@ -14,6 +14,7 @@ pub mod moves;
 pub mod numbers;
 pub mod objects;
 pub mod recorded;
+pub mod registry;
 pub mod streams;
 pub mod tiers;
 pub mod wire;

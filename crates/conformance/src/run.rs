@@ -14,7 +14,7 @@ use crate::clients::{self, CLIENTS, Client, Installed, Outcome, Phase, Program, 
 use crate::judges::disks::{Disks, Verdict};
 use crate::judges::{
     application_tests, configs, connect, console, coordinators, directories, dump_log, kill_9, logins, moves, objects,
-    recorded, streams, tiers, wire,
+    recorded, registry, streams, tiers, wire,
 };
 use crate::kafka::{self, Kafka};
 use crate::kafka_tests;
@@ -40,13 +40,14 @@ const COORDINATORS: &str = "coordinators";
 const CONFIGS: &str = "configs";
 const CONSOLE: &str = "console";
 const APPLICATION_TESTS: &str = "application-tests";
+const REGISTRY: &str = "registry";
 const KAFKA_TESTS: &str = "kafka-tests";
 const STREAMS: &str = "streams";
 const CONNECT: &str = "connect";
 const OBJECTS: &str = "objects";
 /// They only run if somebody names them, because they take too long for every run.
 const ON_REQUEST: [&str; 3] = [STREAMS, CONNECT, OBJECTS];
-const JUDGES: [&str; 14] = [
+const JUDGES: [&str; 15] = [
     DUMP_LOG,
     KILL_9,
     LOGINS,
@@ -60,6 +61,7 @@ const JUDGES: [&str; 14] = [
     CONFIGS,
     CONSOLE,
     APPLICATION_TESTS,
+    REGISTRY,
     KAFKA_TESTS,
 ];
 
@@ -181,6 +183,16 @@ impl Options {
                     Ok(Err(missing)) => table.leave_out(APPLICATION_TESTS, missing),
                     ran => judged(APPLICATION_TESTS, language, begin, ran.map(|_| "passes".to_owned()), table),
                 }
+            }
+        }
+        if let Some(milena) = self.milena.as_ref().filter(|_| self.wants(REGISTRY)) {
+            let begin = Instant::now();
+            match registry::judge(milena, &folder.join(REGISTRY)) {
+                Ok(Ok(verdicts)) => verdicts.into_iter().for_each(|(question, verdict)| {
+                    judged(REGISTRY, question, begin, verdict.map_err(anyhow::Error::msg), table);
+                }),
+                Ok(Err(missing)) => table.leave_out(REGISTRY, missing),
+                Err(error) => judged(REGISTRY, "its programs", begin, Err(error), table),
             }
         }
         let mut judges = Vec::new();

@@ -1,0 +1,88 @@
+//! Do other people's serializers work with the schema registry? Confluent's clients for four languages and Milena's
+//! commands read each other's records. Then three registries give out ids on Apache Kafka, while one is paused and
+//! one is killed. `../../registry/README.md` describes the programs.
+
+mod programs;
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
+
+use anyhow::Result;
+
+use super::{Verdicts, verdicts};
+use crate::{
+    clients,
+    kafka::Kafka,
+    node::{Node, Product},
+    process,
+};
+
+const LIMIT: Duration = Duration::from_secs(600);
+
+/// What `exchange.py` answers.
+const QUESTIONS: [&str; 13] = [
+    "Python writes",
+    "Python reads",
+    "Python is refused",
+    "Go writes",
+    "Go reads",
+    "Go is refused",
+    "Node writes",
+    "Node reads",
+    "Node is refused",
+    "Java writes",
+    "Java reads",
+    "Java is refused",
+    "one id for one schema",
+];
+
+/// Asks the binary `milena`. The inner `Err` says which toolchain is missing.
+///
+/// # Errors
+/// A program cannot be installed, a linter finds something in it, or the judge does not answer.
+pub fn judge(milena: &Path, home: &Path) -> Result<Result<Verdicts, &'static str>> {
+    let kafka = match clients::java()? {
+        Ok(kafka) => kafka,
+        Err(missing) => return Ok(Err(missing)),
+    };
+    if !process::there_is("go", &["version"]) {
+        return Ok(Err("Go (go)"));
+    }
+    fs::create_dir_all(home)?;
+    let Some(python) = programs::python()? else { return Ok(Err(clients::NO_PYTHON)) };
+    let Some(node) = programs::node(home)? else { return Ok(Err(clients::NO_NODE)) };
+    let mut exchange = script(&python, "exchange.py");
+    exchange.arg(milena).arg(home);
+    exchange.arg(format!("Python={}\t{}", python.display(), sources("python/serializers.py").display()));
+    exchange.arg(format!("Go={}", programs::go(home)?.display()));
+    exchange.arg(format!("Node=node\t{}", node.display()));
+    let class_path = programs::java(home)?;
+    exchange.arg(format!("Java=java\t-XX:TieredStopAtLevel=1\t-XX:+UseSerialGC\t-cp\t{class_path}\tSerializers"));
+    let mut all = verdicts(&process::run(&mut exchange, "", LIMIT)?, &QUESTIONS, &home.join("output.txt"))?;
+    let raced = race(&python, milena, kafka, &home.join("kafka"));
+    all.push(("three at once on Apache Kafka", raced.map_err(|error| format!("{error:#}"))));
+    Ok(Ok(all))
+}
+
+fn race(python: &Path, milena: &Path, kafka: Kafka, home: &Path) -> Result<String> {
+    // The usual fifty only make the first change slow.
+    let properties = ["offsets.topic", "transaction.state.log"].map(|topic| format!("{topic}.num.partitions=1"));
+    let mut node = Node::with_properties(Product::Kafka(kafka), home, &properties)?;
+    node.start()?;
+    let found = process::run(script(python, "race.py").arg(milena).arg(node.address()), "", LIMIT)?.success()?;
+    Ok(found.trim().to_owned())
+}
+
+fn script(python: &Path, name: &str) -> Command {
+    let mut command = Command::new(python);
+    command.arg(sources("python").join(name)).env("PYTHONDONTWRITEBYTECODE", "1");
+    command
+}
+
+fn sources(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("registry").join(path)
+}
