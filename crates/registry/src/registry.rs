@@ -194,7 +194,12 @@ impl Registry {
             Ok(()) => read().await,
             Err(why) if self.0.options.timeout.is_some() || !self.0.shared.status().is_loaded => Err(why),
             // What is not in memory may be in the topic.
-            Err(why) => read().await.map_err(|error| if error.is_absent() { why } else { error }),
+            Err(why) => read().await.map_err(|error| match error.code {
+                // An export has to work then, and no topic is left that could have more.
+                Code::NO_CONFIG | Code::NO_MODE if self.0.shared.status().loss.is_some() => error,
+                _ if error.is_absent() => why,
+                _ => error,
+            }),
         }
     }
 

@@ -182,7 +182,8 @@ impl State {
     /// Applies a record. Returns `false` if it is one of a registry, but cannot be read.
     pub(crate) fn replay(&mut self, spelling: &[u8], value: Option<&[u8]>) -> bool {
         let Some(key) = Key::parse(spelling) else { return true };
-        let value = match value.map(serde_json::from_slice::<Object>) {
+        // Karapace's tombstones are empty.
+        let value = match value.filter(|value| !value.is_empty()).map(serde_json::from_slice::<Object>) {
             Some(Err(_)) => return key == Key::Noop,
             value => value.and_then(Result::ok),
         };

@@ -123,21 +123,13 @@ impl Schema {
         encode::record(self.at(message).ok_or_else(|| Unfit::new("the schema has no such message"))?, value, out)
     }
 
-    /// The message with the indexes of a record. The serializers of Python and Go count the hidden message behind each
-    /// map, and that of JavaScript does not. No record is such an entry, so an index that meets one is counted without.
+    /// The message with the indexes of a record. No record is the entry of a map.
     fn at(&self, indexes: &[u32]) -> Option<MessageIn<'_>> {
-        let messages = &self.types.messages;
-        let find = |counts_entries: bool| {
-            let (mut level, mut found) = (&self.types.top, None);
-            for index in indexes {
-                let mut counted = level.iter().filter(|at| counts_entries || !messages[**at].is_entry);
-                let at = if counts_entries { level.get(*index as usize) } else { counted.nth(*index as usize) };
-                let message = found.insert(&messages[*at?]);
-                level = &message.nested;
-            }
-            found.filter(|message| !message.is_entry)
-        };
-        find(true).or_else(|| find(false)).map(|message| MessageIn { file: self, message })
+        let (mut level, mut found) = (&self.types.top, None);
+        for index in indexes {
+            level = &found.insert(&self.types.messages[*level.get(*index as usize)?]).nested;
+        }
+        found.filter(|message| !message.is_entry).map(|message| MessageIn { file: self, message })
     }
 }
 

@@ -79,7 +79,8 @@ pub struct Remote {
     login: Option<Secret>,
     /// The login to the cluster. It goes only to a registry of Milena that asks for it, and never in the clear.
     cluster_login: Option<Arc<Credentials>>,
-    is_asked: Cell<bool>,
+    /// Which of the URLs has asked for it.
+    asked_by: Cell<Option<usize>>,
     tls: Option<Connector>,
     timeout: Duration,
     open: Mutex<Option<(usize, Connection)>>,
@@ -94,7 +95,7 @@ impl Remote {
         tls: Option<Connector>,
         timeout: Duration,
     ) -> Self {
-        Self { urls, login, cluster_login, is_asked: Cell::new(false), tls, timeout, open: Mutex::default() }
+        Self { urls, login, cluster_login, asked_by: Cell::default(), tls, timeout, open: Mutex::default() }
     }
 
     async fn connect_to(&self, url: &Url) -> Result<Connection, Box<dyn std::error::Error>> {
@@ -133,7 +134,7 @@ impl Remote {
         };
         let url = &self.urls[index];
         let own = url.login.as_ref().or(self.login.as_ref()).map(|login| basic(login.reveal()));
-        let of_cluster = self.cluster_login.as_ref().filter(|_| self.is_asked.get() && url.is_private());
+        let of_cluster = self.cluster_login.as_ref().filter(|_| self.asked_by.get() == Some(index) && url.is_private());
         let login = own.or_else(|| of_cluster.map(|it| basic(&format!("{}:{}", it.user, it.password.reveal()))));
         let host = format!("{}:{}", url.host, url.port);
         let mut headers = vec![("host", &*host), ("accept", CONTENT_TYPE), ("content-type", CONTENT_TYPE)];
@@ -163,7 +164,8 @@ impl Remote {
         let query = query.iter().map(|(name, value)| format!("{name}={}", http::encoded(value))).collect::<Vec<_>>();
         let target = if query.is_empty() { path.to_owned() } else { format!("{path}?{}", query.join("&")) };
         let (mut url, mut reply) = self.send(method, &target, &body).await?;
-        if reply.challenge == REALM && self.cluster_login.is_some() && !self.is_asked.replace(true) {
+        let index = self.urls.iter().position(|one| std::ptr::eq(one, url));
+        if reply.challenge == REALM && self.cluster_login.is_some() && self.asked_by.replace(index) != index {
             (url, reply) = self.send(method, &target, &body).await?;
         }
         let answer = serde_json::from_slice::<Value>(&reply.body);

@@ -152,6 +152,8 @@ impl State {
         let is_alike = |own: &Value, old: &Value, new: &Value| own.is_null() || contract::is_same(old, new);
         let prints_alike = |old: Schema| match new.normalizes {
             true => old.normalized() == new.content.text,
+            // Karapace stores JSON Schema with sorted keys.
+            false if new.content.kind == Format::Json.key() && old.text() == new.schema.normalized() => true,
             false => old.text() == new.content.text,
         };
         old.kind == new.content.kind

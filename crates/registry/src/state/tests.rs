@@ -224,6 +224,15 @@ fn deletes_hold_through_compaction_whatever_the_spelling_of_old_keys() {
 }
 
 #[test]
+fn what_karapace_has_written_counts() {
+    let (mut bench, key) = (Bench::default(), r#"{"keytype":"SCHEMA","subject":"a","version":1,"magic":1}"#);
+    bench.write(key, Some(json!({ "id": 4, "schemaType": "JSON", "schema": r#"{"minimum":1,"type":"number"}"# })));
+    assert_eq!(bench.add("a", json!({ "schemaType": "JSON", "schema": r#"{"type":"number","minimum":1}"# })), 4);
+    bench.append(Record { key: key.into(), value: Some(Vec::new()) });
+    assert_eq!(bench.ask("GET /subjects?deleted=true"), json!([]));
+}
+
+#[test]
 fn a_refusal_says_which_field_breaks_which_reader() {
     let mut bench = Bench::default();
     bench.add("a", avro("x"));

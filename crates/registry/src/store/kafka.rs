@@ -37,6 +37,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long other brokers may take to say who leads.
 const OTHERS_TIMEOUT: Duration = Duration::from_millis(250);
 
+const START_PERIOD: Duration = Duration::from_secs(1);
+
 const FETCH_BYTES: i32 = 4 << 20;
 
 /// How much one batch may unpack to, and after how much the other batches of a response wait for the next fetch.
@@ -68,6 +70,8 @@ pub(crate) struct Kafka {
     route: Option<Route>,
     /// Where the log began at the first fetch. Compaction does not move that.
     start: Offset,
+    /// When to ask for it again.
+    start_is_due: Instant,
 }
 
 impl From<ClusterError> for Failure {
@@ -168,7 +172,7 @@ pub(crate) fn policy_trouble(policy: &str) -> Option<Trouble> {
 
 impl Kafka {
     pub(crate) fn new(connect: Arc<Connect>) -> Self {
-        Self { connect, cluster: None, route: None, start: Offset::ZERO }
+        Self { connect, cluster: None, route: None, start: Offset::ZERO, start_is_due: Instant::now() }
     }
 
     async fn cluster(&mut self) -> Result<Cluster, Failure> {
@@ -344,9 +348,11 @@ impl Topic for Kafka {
                 offset = Offset::ZERO;
             }
             // A fetch would show it too, but nothing is fetched until the next change.
-            let is_same = !is_thorough && read.offset > Offset::ZERO && read.topic_id == topic_id;
-            if is_same && this.offset(EARLIEST).await? > this.start {
-                return Err(Failure::Shrunk);
+            if read.offset > Offset::ZERO && read.topic_id == topic_id && this.start_is_due <= Instant::now() {
+                if this.offset(EARLIEST).await? > this.start {
+                    return Err(Failure::Shrunk);
+                }
+                this.start_is_due = Instant::now() + START_PERIOD;
             }
             Ok(Some(End { topic_id, offset, leader_epoch: epoch }))
         })

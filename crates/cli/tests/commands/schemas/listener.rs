@@ -35,7 +35,7 @@ fn a_node_with_logins_serves_only_its_users_and_only_the_registry() {
     let (site, web) = secured("");
     assert!(site.run("user add ann --mechanism SCRAM-SHA-256", "sesame\n").status.success());
     site.ok("acl add User:ann write topic orders");
-    site.ok("acl add User:bob write topic orders --host 10.0.0.1");
+    site.ok("acl add User:bob write topic orders --from 10.0.0.1");
     let (ann, bob, null) = (login("ann", "sesame"), login("bob", "b:b"), &Value::Null);
     let register = "POST /subjects/orders-value/versions";
     site.until(|| (web.send(register, &ann, &avro("a")) == (200, r#"{"id":1}"#.to_owned())).then_some(()));
@@ -98,6 +98,7 @@ fn serializers_use_any_name_and_other_websites_none() {
     web.add(&site, "a%2Fb+%25..", &avro("a"));
     for (line, headers, status) in [
         ("GET /subjects", "Host: registry.internal\r\n", 200),
+        ("GET /subjects", "Host: evil.example\r\nUser-Agent: Mozilla/5.0\r\n", 403),
         ("GET /console", "Host: registry.internal\r\n", 403),
         ("GET /subjects", "Host: localhost:1\r\nOrigin: http://localhost:1\r\n", 200),
         ("DELETE /config", "Host: localhost:1\r\nOrigin: http://localhost:2\r\n", 403),
@@ -120,6 +121,7 @@ fn serializers_use_any_name_and_other_websites_none() {
     );
     let answers = web.exchange(requests.as_bytes()).unwrap();
     assert!(answers.contains(r#"{"id":1}"#) && answers.contains("\"guid\"") && answers.contains("413 "), "{answers}");
-    let large = json!({ "schema": json!({ "type": "int", "doc": "x".repeat(2 << 20) }).to_string() });
+    let large =
+        json!({ "schema": json!({ "type": "fixed", "name": "F", "size": 1, "doc": "x".repeat(2 << 20) }).to_string() });
     assert_eq!(web.add(&site, "large", &large)["error_code"], 42209);
 }

@@ -24,7 +24,9 @@ fn an_id_that_one_node_has_just_given_out_is_taken_by_another() {
         site.produce(&format!("orders --input json {way}"), &framed(&id, &[2]));
     }
     let expected = (0..ways.len()).map(|step| format!("{{\"f{step}\":1}}\n")).collect::<String>();
-    site.until(|| (site.ok("consume orders --decode") == expected).then_some(()));
+    let read =
+        site.until(|| Some(site.ok("consume orders --decode")).filter(|read| read.lines().count() >= ways.len()));
+    assert_eq!(read, expected);
 
     let (own, other) = (framed(&json!(1), &[2]), framed(&web.add(&site, "other-value", &avro("x"))["id"], &[2]));
     for way in ["", "-z zstd", "--transactional-id t"] {

@@ -100,6 +100,18 @@ fn a_registry_whose_topic_cannot_be_trusted_only_reads_and_says_what_helps() {
 }
 
 #[test]
+fn a_registry_whose_topic_is_trimmed_only_reads() {
+    let (site, [web]) = cluster::<1>("");
+    assert_eq!([web.add(&site, "a", &avro("a"))["id"].clone(), web.add(&site, "b", &avro("b"))["id"].clone()], [1, 2]);
+    site.ok("topic alter _schemas --set cleanup.policy=compact,delete --set retention.ms=-1");
+    site.until(|| site.run("topic trim _schemas --before-offset 2 --yes", "").status.success().then_some(()));
+    site.ok("topic alter _schemas --set cleanup.policy=compact");
+    site.until(|| web.page("/console").find("has lost records"));
+    assert_eq!(web.ask("POST /subjects/c/versions", &avro("c"))["error_code"], 50001);
+    assert_eq!(web.get("/schemas/ids/1"), avro("a"));
+}
+
+#[test]
 fn it_does_not_write_beside_another_registry() {
     let (site, [web]) = cluster::<1>("");
     site.create("idle", "");
