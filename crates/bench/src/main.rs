@@ -32,6 +32,7 @@ mod options;
 mod payload;
 mod produce;
 mod recovery;
+mod registry;
 mod rows;
 mod shipped;
 mod stored;
@@ -128,6 +129,7 @@ fn main() -> Result<()> {
             }
             Row::Tiers => tiers::run(&mut launches, cli.rounds, cli.volume(), home.path())?,
             Row::Objects => tiers::objects::run(&mut launches, cli.rounds, cli.volume())?,
+            Row::Registry => registry::run(&mut launches, cli.rounds)?,
             Row::Recovery => {
                 let volume = cli.volume.unwrap_or(8192) << 20;
                 costs.push(recovery::run(&mut launches, cli.rounds, volume, cli.floor)?);

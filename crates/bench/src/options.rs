@@ -34,7 +34,8 @@ Prints each pass on stderr when it ends, and a table on stdout at the end of eac
 
 /// Compare the cost of brokers: CPU seconds per GiB first, then MB/s, start-up time, memory and many topics
 ///
-/// Without a ROW, runs all of them except `objects` and `replication`. An option that none of the rows uses is refused.
+/// Without a ROW, runs all of them except `objects`, `registry` and `replication`. An option that none of the rows uses
+/// is refused.
 #[derive(Debug, Parser)]
 #[command(version, after_help = AFTER_HELP)]
 pub(crate) struct Cli {
@@ -147,6 +148,7 @@ impl Cli {
         ensure!(Duration::try_from_secs_f64(cli.warm).is_ok(), "--warm must be 0 or more seconds");
         ensure!(matches!(cli.nodes, 1 | 3), "--nodes must be 1 or 3");
         ensure!(cli.nodes == 3 || !cli.case.contains(&Case::Moves), "--case moves needs --nodes 3");
+        ensure!(!cli.rows.contains(&Row::Registry) || !cli.milena.is_empty(), "the row registry needs --milena PATH");
         if let Some(row) = cli.rows.iter().find(|row| !cli.can_run(**row)).and_then(Row::to_possible_value) {
             bail!("the row {} starts its own brokers and needs --milena PATH or --kafka", row.get_name());
         }
@@ -178,6 +180,7 @@ impl Cli {
         let has_case = |case| row == Row::Neighbours && self.cases().contains(&case);
         let has_load = row.is_data() || matches!(row, Row::Cluster | Row::Replication);
         match option {
+            "kafka" | "floor" | "tls" | "volume" if row == Row::Registry => false,
             "case" | "nodes" | "rate" | "seconds" => row == Row::Neighbours,
             "address" => row.is_data() || row == Row::Neighbours,
             "floor" if row == Row::Neighbours => !self.milena.is_empty(),
@@ -264,6 +267,7 @@ mod tests {
             ("neighbours --kafka --case writer --volume 64", "--volume"),
             ("neighbours --kafka --case moves", "--case"),
             ("replication --kafka --idle-partitions 5", "--idle-partitions"),
+            ("registry --milena m --kafka", "--kafka"),
         ] {
             assert!(refusal(words).is_some_and(|text| text.starts_with(option)), "{words}");
         }

@@ -47,6 +47,8 @@ pub(crate) enum Row {
     Tiers,
     /// Reading old segments in S3, next to plain downloads; needs a Milena with the feature `full`
     Objects,
+    /// The schema registry, `consume --decode` and topics that check ids, each next to the same work without schemas
+    Registry,
     /// Time until a node accepts records again after kill -9, with a log of 8 GiB
     Recovery,
     /// Produce, requests of 1 MiB

@@ -9,12 +9,22 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The CPU seconds of a process, including its ended threads.
 pub(crate) fn cpu_seconds(pid: &str) -> Result<f64> {
+    stat_seconds(pid, 14)
+}
+
+/// The CPU seconds of all child processes that we have waited for.
+pub(crate) fn children_cpu_seconds() -> Result<f64> {
+    stat_seconds("self", 16)
+}
+
+/// The sum of the user time in the field with this number, and the system time after it.
+fn stat_seconds(pid: &str, user_field: usize) -> Result<f64> {
     let path = format!("/proc/{pid}/stat");
     let stat = fs::read_to_string(&path).with_context(|| format!("reading {path}: the broker has ended"))?;
     // The name in the second field may contain any character, even a parenthesis. So we count from the last one.
     let fields = stat.rsplit_once(')').context("no name in stat")?.1;
     let field = |number: usize| fields.split_whitespace().nth(number - 3).and_then(|text| text.parse::<f64>().ok());
-    let (user, system) = field(14).zip(field(15)).context("no times in stat")?;
+    let (user, system) = field(user_field).zip(field(user_field + 1)).context("no times in stat")?;
     Ok((user + system) / TICKS_PER_SECOND)
 }
 

@@ -133,7 +133,7 @@ impl Write for Stream {
     }
 }
 
-fn connect(address: &str) -> Result<TcpStream> {
+pub(crate) fn connect(address: &str) -> Result<TcpStream> {
     let socket = TcpStream::connect(address).with_context(|| format!("connecting to {address}"))?;
     configure(&socket)?;
     Ok(socket)

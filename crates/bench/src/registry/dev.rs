@@ -1,0 +1,120 @@
+//! `milena dev` on free ports, and the commands that read from it.
+
+use std::{
+    fs::{self, File},
+    io::{BufRead, BufReader},
+    path::{Path, PathBuf},
+    process::{Child, Command, Stdio},
+    time::Instant,
+};
+
+use anyhow::{Context, Result, ensure};
+use conformance::node::tail;
+
+use super::http::{Http, field};
+use crate::{
+    usage::{children_cpu_seconds, cpu_seconds},
+    wire::{Connection, Target, Topic},
+};
+
+/// A node with its registry and its console. It stops when we drop this.
+#[derive(Debug)]
+pub(super) struct Dev {
+    binary: PathBuf,
+    pub(super) home: PathBuf,
+    pub(super) target: Target,
+    web: String,
+    process: Process,
+}
+
+#[derive(Debug)]
+struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // This first closes the input, at whose end the node stops cleanly.
+        let _ = self.0.wait();
+    }
+}
+
+impl Dev {
+    /// Starts a node with the data in `home`, if there are any.
+    pub(super) fn start(binary: &Path, home: &Path) -> Result<Self> {
+        fs::create_dir_all(home)?;
+        let log = home.join("node.log");
+        let mut command = Command::new(binary);
+        command.args(["dev", "--port", "0", "--until-input-ends", "--output", "json", "--data-dir"]);
+        command.arg(home.join("data")).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(File::create(&log)?);
+        let mut process = Process(command.spawn().with_context(|| format!("starting {}", binary.display()))?);
+        let mut ready = String::new();
+        BufReader::new(process.0.stdout.as_mut().context("the node has no standard output")?).read_line(&mut ready)?;
+        let port = field(&ready, "schema_registry_url").and_then(|url| url.rsplit_once(':'));
+        let (_, port) = port.with_context(|| format!("the node names no registry: {}", tail(&log)))?;
+        let target = Target::ask(field(&ready, "bootstrap_servers").context("the node names no address")?, None)?;
+        let web = format!("127.0.0.1:{port}");
+        Ok(Self { binary: binary.to_owned(), home: home.to_owned(), target, web, process })
+    }
+
+    pub(super) fn http(&self) -> Result<Http> {
+        Http::open(&self.web)
+    }
+
+    pub(super) fn connect(&self) -> Result<Connection> {
+        Connection::open(&self.target)
+    }
+
+    pub(super) fn cpu_seconds(&self) -> Result<f64> {
+        cpu_seconds(&self.process.0.id().to_string())
+    }
+
+    /// Runs `milena consume`, which has to print `expected` so many times. Returns its seconds and its CPU seconds.
+    pub(super) fn consume(&self, words: &[&str], expected: &[u8], times: usize) -> Result<[f64; 2]> {
+        let mut command = Command::new(&self.binary);
+        command.args(["consume", "--profile", "none", "-b", &self.target.address]).args(words);
+        command.env_remove("MILENA_COMMAND_CONFIG").stdin(Stdio::null()).stdout(Stdio::piped());
+        let (cpu, begin) = (children_cpu_seconds()?, Instant::now());
+        let mut child = command.spawn()?;
+        let output = child.stdout.take().context("the command has no standard output")?;
+        let compared = compare(BufReader::with_capacity(64 << 10, output), expected, times);
+        let status = child.wait()?;
+        let seconds = begin.elapsed().as_secs_f64();
+        compared.with_context(|| format!("milena consume {}", words.join(" ")))?;
+        ensure!(status.success(), "milena consume {}: {status}", words.join(" "));
+        Ok([seconds, children_cpu_seconds()? - cpu])
+    }
+}
+
+/// Writes a batch to the only partition of a topic.
+pub(super) fn append(connection: &mut Connection, topic: &Topic, batch: &[u8]) -> Result<()> {
+    ensure!(connection.produce(&vec![(topic, vec![0])], batch)?.is_empty(), "{} refuses a batch", topic.name);
+    Ok(())
+}
+
+/// Compares the output piece by piece, because keeping it would cost more than printing it.
+fn compare(mut output: impl BufRead, expected: &[u8], times: usize) -> Result<()> {
+    for _ in 0..times {
+        let mut rest = expected;
+        while !rest.is_empty() {
+            let piece = output.fill_buf()?;
+            let count = piece.len().min(rest.len());
+            ensure!(count > 0, "it prints too little");
+            let shown = |bytes: &[u8]| String::from_utf8_lossy(&bytes[..count.min(300)]).into_owned();
+            ensure!(piece[..count] == rest[..count], "it prints {:?}… in place of {:?}…", shown(piece), shown(rest));
+            output.consume(count);
+            rest = &rest[count..];
+        }
+    }
+    ensure!(output.fill_buf()?.is_empty(), "it prints too much");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_expected_output_passes() {
+        let passes = |output: &str| compare(BufReader::with_capacity(2, output.as_bytes()), b"abc", 2).is_ok();
+        assert_eq!(["abcabc", "abcab", "abcabca", "abcaxc"].map(passes), [true, false, false, false]);
+    }
+}
