@@ -14,6 +14,7 @@ use protocol::{
     ErrorCode,
     codec::Records,
     messages::{
+        api_versions::ApiVersionsRequest,
         init_producer_id::InitProducerIdRequest,
         produce::{PartitionProduceData, ProduceRequest, TopicProduceData},
     },
@@ -430,7 +431,12 @@ impl Producer {
                     partitions.iter().for_each(|partition| self.note_attempt(partition));
                     round.push((partitions, submitted));
                 }
-                Err(error) => keep_worse(troubled, error),
+                Err(error) => {
+                    if matches!(error, ProduceError::Unconfirmed { .. }) {
+                        partitions.iter().for_each(|partition| self.note_attempt(partition));
+                    }
+                    keep_worse(troubled, error);
+                }
             }
         }
         round
@@ -466,7 +472,9 @@ impl Producer {
         let version = connection.version_up_to::<ProduceRequest<'_>>(max).map_err(ClusterError::from)?;
         if self.options.acks == Acks::None {
             connection.submit_unanswered(&request, version).await.map_err(ClusterError::from)?;
-            Ok(None)
+            // The frame is only queued, and would end with this process. A broker takes requests in order.
+            let behind = connection.call_at(&ApiVersionsRequest::default(), 0, self.answer_timeout()).await;
+            behind.map(|_| None).map_err(|_| ProduceError::Unconfirmed { leader })
         } else {
             Ok(Some(connection.submit(&request, version).await.map_err(ClusterError::from)?))
         }

@@ -34,6 +34,15 @@ fn a_given_key_and_a_tombstone_are_written() {
 }
 
 #[test]
+fn records_are_there_when_the_command_ends_whatever_the_acks() {
+    let node = Node::start();
+    for acks in ["all", "1", "0"] {
+        node.ok_with(&words(&format!("produce lines --acks {acks}")), &format!("{acks}\n"));
+    }
+    eventually("all records arrive", || node.ok(&words("consume lines")) == "all\n1\n0\n");
+}
+
+#[test]
 fn what_consume_prints_as_json_is_written_back_without_loss() {
     let node = Node::start();
     node.ok(&words("topic create orders copy -p 3 -c retention.ms=-1"));

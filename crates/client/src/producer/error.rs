@@ -25,6 +25,11 @@ pub enum ProduceError {
         /// The partition.
         partition: TopicPartition,
     },
+    /// With acks=0, the leader has closed the connection or is silent. That is also how it refuses a batch.
+    Unconfirmed {
+        /// The leader.
+        leader: protocol::types::BrokerId,
+    },
     /// There is no producer id.
     NoProducerId {
         /// The error.
@@ -58,7 +63,10 @@ impl ProduceError {
             Self::Refused { code, .. } | Self::NoProducerId { code } | Self::Transaction { code, .. } => {
                 code.is_retriable()
             }
-            Self::Unanswered { .. } | Self::Fenced { .. } | Self::IdempotenceNeedsAcksAll => false,
+            Self::Unanswered { .. }
+            | Self::Unconfirmed { .. }
+            | Self::Fenced { .. }
+            | Self::IdempotenceNeedsAcksAll => false,
         }
     }
 }
@@ -78,6 +86,10 @@ impl fmt::Display for ProduceError {
                 }
             }
             Self::Unanswered { partition } => write!(f, "the response to Produce does not contain {partition}"),
+            Self::Unconfirmed { leader } => write!(
+                f,
+                "broker {leader} has refused records, or has gone. With acks=0 it does not say which or why; try acks=1"
+            ),
             Self::NoProducerId { code } => write!(f, "cannot get a producer id: {} ({code})", code.message()),
             Self::Fenced { transactional_id } => {
                 write!(
