@@ -39,7 +39,7 @@ fn records_are_there_when_the_command_ends_whatever_the_acks() {
     for acks in ["all", "1", "0"] {
         node.ok_with(&words(&format!("produce lines --acks {acks}")), &format!("{acks}\n"));
     }
-    eventually("all records arrive", || node.ok(&words("consume lines")) == "all\n1\n0\n");
+    eventually(|| (node.ok(&words("consume lines")) == "all\n1\n0\n").then_some(()));
 }
 
 #[test]
