@@ -185,6 +185,8 @@ pub struct Producer {
     /// The current partition for records without a key.
     sticky: SortedMap<String, i32>,
     delivered: Vec<Delivery>,
+    /// The ids of the topics that have taken records.
+    written_to: SortedMap<String, protocol::types::Uuid>,
 }
 
 impl Producer {
@@ -209,6 +211,7 @@ impl Producer {
             identity,
             transaction,
             sequences: SortedMap::new(),
+            written_to: SortedMap::new(),
             filling: SortedMap::new(),
             filling_bytes: 0,
             full: SortedMap::new(),
@@ -446,6 +449,9 @@ impl Producer {
         let mut topics: SortedMap<&str, TopicProduceData<'_>> = SortedMap::new();
         for partition in partitions {
             let topic_id = self.cluster.topic_id(&partition.topic).await?;
+            if self.written_to.get(&partition.topic).is_some_and(|old| *old != topic_id && !topic_id.is_zero()) {
+                return Err(ProduceError::Recreated { topic: partition.topic.clone() });
+            }
             let topic = topics.entry(&partition.topic).or_insert_with(|| TopicProduceData {
                 name: (&partition.topic).into(),
                 topic_id,
@@ -541,6 +547,10 @@ impl Producer {
             self.full.remove(partition);
         }
         self.full_bytes -= batch.bytes.len();
+        if !self.written_to.contains_key(&partition.topic) {
+            let id = self.cluster.cached_topic_id(&partition.topic).filter(|id| !id.is_zero());
+            self.written_to.extend(id.map(|id| (partition.topic.clone(), id)));
+        }
         self.delivered.push(Delivery {
             partition: partition.clone(),
             count: batch.count,

@@ -209,6 +209,11 @@ impl Client {
         }
     }
 
+    /// After a permanent delete, a subject and version may be another schema.
+    pub(crate) fn forget_references(&self) {
+        self.referenced.borrow_mut().clear();
+    }
+
     /// Parses a schema, and gets those that it refers to.
     ///
     /// # Errors

@@ -149,6 +149,7 @@ impl Decoder {
     async fn look_up(&self, (id, part, topic): &Name) -> Result<Rc<Known>, ApiError> {
         let client = self.client.as_ref().ok_or_else(|| Code::NO_SCHEMA.because("Schemas are not shown here"))?;
         let stored = client.by_id(*id, &subject::of_topic(topic, *part == Part::Key)).await?;
+        client.forget_references();
         Ok(Rc::new(Known { schema: client.parse(&stored).await?, stored }))
     }
 
@@ -225,13 +226,15 @@ impl Encoder {
             return Ok(());
         };
         // Keys are typed without quotes.
-        let is_bare = self.part == Part::Key && !bytes.first().is_some_and(|first| b"\"[{".contains(first));
+        let is_bare = self.part == Part::Key && !bytes.starts_with(b"\"");
         let not_text = |_| Unfit { path: String::new(), why: "not JSON: it is not UTF-8".to_owned() };
         let mut out = if self.is_in_header { Vec::new() } else { self.frame.clone() };
         let text = str::from_utf8(bytes).map_err(not_text)?;
         self.schema.encode(&self.message, text, &mut out).or_else(|unfit| {
             let mut quoted = String::new();
             schema::json::write_text(text, &mut quoted);
+            let is_bare =
+                is_bare && !(text.starts_with(['[', '{']) && serde_json::from_str::<serde_json::Value>(text).is_ok());
             if is_bare { self.schema.encode(&self.message, &quoted, &mut out).map_err(|_| unfit) } else { Err(unfit) }
         })?;
         *bytes = out;

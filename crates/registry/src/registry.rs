@@ -152,7 +152,7 @@ impl Registry {
                 helps:
                     "Do not restart this node yet: only its memory has all schemas. Stop the registration of schemas \
                         elsewhere, save these with `milena schema export --registry URL > schemas.json`, where URL is \
-                        that of this page, and restore them with `milena schema import schemas.json`. Then restart \
+                        that of this page without its path, and restore them with `milena schema import schemas.json`. Then restart \
                         the nodes that show this"
                         .to_owned(),
             });

@@ -161,6 +161,8 @@ pub(crate) struct State {
     pub(crate) claimants: Set<i64>,
     /// How many records have changed what a decision looks at.
     pub(crate) changes: u64,
+    /// Whether records in front of these were deleted.
+    pub(crate) is_trimmed: bool,
 }
 
 impl State {

@@ -81,6 +81,8 @@ pub(crate) struct End {
     pub(crate) topic_id: Uuid,
     pub(crate) offset: Offset,
     pub(crate) leader_epoch: LeaderEpoch,
+    /// Whether the log began after offset 0 when it was first read.
+    pub(crate) is_trimmed: bool,
 }
 
 /// What tells one batch from all others.

@@ -108,28 +108,44 @@ impl Schema {
     }
 
     pub(crate) fn name(&self, message: &[u32]) -> Option<String> {
-        self.at(message).map(|message| message.name.full.clone())
+        self.at(message).ok().map(|message| message.name.full.clone())
     }
 
     pub(crate) fn shape(&self, message: &[u32]) -> Option<Shape> {
-        self.at(message).map(shape::of)
+        self.at(message).ok().map(shape::of)
     }
 
     pub(crate) fn decode(&self, message: &[u32], bytes: &[u8], sink: &mut dyn Sink) -> Result<(), Undecodable> {
-        decode::record(self.at(message).ok_or(Undecodable::NoMessage)?, bytes, sink)
+        decode::record(self.at(message)?, bytes, sink)
     }
 
     pub(crate) fn encode(&self, message: &[u32], value: &Node, out: &mut Vec<u8>) -> Result<(), Unfit> {
-        encode::record(self.at(message).ok_or_else(|| Unfit::new("the schema has no such message"))?, value, out)
+        encode::record(self.at(message).map_err(|why| Unfit::new(why.to_string()))?, value, out)
     }
 
-    /// The message with the indexes of a record. No record is the entry of a map.
-    fn at(&self, indexes: &[u32]) -> Option<MessageIn<'_>> {
-        let (mut level, mut found) = (&self.types.top, None);
-        for index in indexes {
-            level = &found.insert(&self.types.messages[*level.get(*index as usize)?]).nested;
+    /// The message with the indexes of a record. The serializers of Python and Go count the hidden message behind each
+    /// map, and those of Java and JavaScript do not. No record is such an entry, so mostly only one count fits.
+    fn at(&self, indexes: &[u32]) -> Result<MessageIn<'_>, Undecodable> {
+        let messages = &self.types.messages;
+        let find = |counts_entries: bool| {
+            let (mut level, mut found) = (&self.types.top, None);
+            for index in indexes {
+                let mut counted = level.iter().filter(|at| counts_entries || !messages[**at].is_entry);
+                let at = if counts_entries { level.get(*index as usize) } else { counted.nth(*index as usize) };
+                let message = found.insert(&messages[*at?]);
+                level = &message.nested;
+            }
+            found.filter(|message| !message.is_entry)
+        };
+        match (find(true), find(false)) {
+            (Some(one), Some(other)) if one.indexes != other.indexes => Err(Undecodable::Malformed(format!(
+                "some clients mean {} by the index of this message, and others {}; declare nested messages before maps",
+                one.name.full, other.name.full
+            ))),
+            (one, other) => {
+                one.or(other).map(|message| MessageIn { file: self, message }).ok_or(Undecodable::NoMessage)
+            }
         }
-        found.filter(|message| !message.is_entry).map(|message| MessageIn { file: self, message })
     }
 }
 

@@ -83,7 +83,7 @@ impl From<ProduceError> for ImportError {
 pub type Written = SortedMap<i32, (i64, Option<Range<Offset>>)>;
 
 /// What has become of the lines of an import that has ended early. All other lines are not written.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Progress {
     pub written: LineSet,
     /// These were sent, but not confirmed.

@@ -64,7 +64,10 @@ impl SchemaError {
 /// The API has sentences, and our messages follow a colon.
 fn as_clause(sentence: &str) -> String {
     let mut clause = sentence.trim_end_matches('.').to_owned();
-    if clause.get(1..2).is_some_and(|second| second == second.to_lowercase()) && !clause.starts_with("Milena") {
+    if clause.get(1..2).is_some_and(|second| second == second.to_lowercase())
+        && !clause.starts_with("Milena")
+        && !clause.starts_with("User:")
+    {
         clause[..1].make_ascii_lowercase();
     }
     clause
@@ -115,11 +118,25 @@ pub fn own(options: &ClusterOptions) -> Client {
 pub async fn encoder(
     client: &Client,
     part: Part,
-    (subject, version): (&str, &str),
+    (topic, subject, version): (&str, &str, &str),
     message: Option<&str>,
     is_in_header: bool,
 ) -> Result<Encoder, SchemaError> {
     let stored = client.version(subject, version, false).await?;
+    // Each context counts its own ids, and a reader knows only the topic.
+    if !is_in_header && !registry::subject::split(subject).0.is_empty() {
+        let of_topic = registry::subject::of_topic(topic, part == Part::Key);
+        match client.by_id(schema::framing::SchemaId::Id(stored.id()), &of_topic).await {
+            Ok(other) if other.text() != stored.text() => {
+                return Err(SchemaError::Input(format!(
+                    "readers of {topic} would take the id {} for another schema, of another context; add --id-in header",
+                    stored.id()
+                )));
+            }
+            Err(error) if !error.is_absent() => return Err(error.into()),
+            _ => {}
+        }
+    }
     let schema = client.parse(&stored).await?;
     let indexes = match message {
         Some(_) if schema.format() != Format::Protobuf => {
@@ -131,6 +148,12 @@ pub async fn encoder(
         Some(name) => schema.message(name),
         None => Some(vec![0]),
     };
+    if let (Some(indexes), Some(name)) = (&indexes, message)
+        && schema.name(indexes).is_none()
+    {
+        let why = "is declared after a map, so clients would take it for different messages; declare it before";
+        return Err(SchemaError::Input(format!("{name} {why}")));
+    }
     let indexes = indexes.filter(|indexes| schema.format() != Format::Protobuf || schema.name(indexes).is_some());
     let lacks = || format!("version {} of {subject} has no message {}", stored.version(), message.unwrap_or("at all"));
     let indexes = indexes.ok_or_else(|| SchemaError::Input(lacks()))?;

@@ -95,7 +95,7 @@ impl Api {
             request.header("user-agent").is_some_and(|it| it.starts_with("Mozilla/") && !it.contains("PowerShell"));
         let may_be_site = origin.is_some()
             || is_browser
-                && request.header("authorization").is_none()
+                && (options.users.is_none() || request.header("authorization").is_none())
                 && options.anonymous.schemas
                 && request.path != "/";
         if origin.is_some_and(|origin| origin != request.header("host"))

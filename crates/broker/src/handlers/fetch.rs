@@ -125,6 +125,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
                 let (offset, log_start) = (wanted.offset, wanted.log_start);
                 let fetched = Fetched { replica, offset, log_start, broker_epoch, at: now.mono };
                 let (read, follows) = partition.read_for_follower(read, &fetched, standing)?;
+                follows.suspect.into_iter().for_each(|from| node.replicas.scrubber.prefer(partition, from));
                 node.follow(partition, follows);
                 Ok(read)
             })

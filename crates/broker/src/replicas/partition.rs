@@ -158,6 +158,8 @@ struct Inner {
     /// empty.
     was_always_in_sync: bool,
     cleaned: CleanedOffsets,
+    /// For each follower, the offset from which it last got records, and how often.
+    served: Vec<(protocol::types::BrokerId, Offset, u8)>,
     /// As in the configuration.
     remote: Option<Arc<RemoteLogManager>>,
 }
@@ -373,6 +375,7 @@ impl Partition {
             saved_start: None,
             was_always_in_sync,
             cleaned: CleanedOffsets::default(),
+            served: Vec::new(),
             remote: config.remote.clone(),
         };
         // Records that survived a kill in the page cache may have been committed. Sync them now, or readers see the

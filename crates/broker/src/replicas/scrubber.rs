@@ -5,6 +5,8 @@
 //! `milena.scrub.bytes.per.second`. That leaves the disk to clients, and keeps data that no client asked for out of the
 //! page cache. The next pass begins `milena.scrub.interval.ms` after the last one began. Damaged records are fenced off
 //! ([`storage::Damage`]), reported in the node's log and metrics, and remembered over restarts.
+//!
+//! A segment whose records a follower does not take comes first.
 
 use std::{
     collections::VecDeque,
@@ -25,11 +27,15 @@ use crate::{
 const STEP_BYTES: u64 = 1 << 20;
 /// How soon to check again if there is nothing to do: the settings may have changed.
 const IDLE_MS: u64 = 1000;
+/// A follower with a full disk takes no records of any partition, and the pass must not wait for all of those.
+const SUSPECTS_MAX: usize = 16;
 
 /// The progress of the scrubbing.
 #[derive(Debug, Default)]
 pub struct Scrubber {
     pass: Mutex<Pass>,
+    /// The segments that come first, with where to continue in them.
+    suspects: Mutex<VecDeque<(Weak<Partition>, ScrubCursor)>>,
     /// Bytes that were checked.
     pub bytes: Counter,
     /// Passes that were completed.
@@ -51,6 +57,14 @@ struct Pass {
 }
 
 impl Scrubber {
+    /// Scrubs one segment before it goes on with the pass.
+    pub(crate) fn prefer(&self, partition: &Arc<Partition>, from: ScrubCursor) {
+        let mut suspects = self.suspects.lock();
+        if suspects.len() < SUSPECTS_MAX {
+            suspects.push_back((Arc::downgrade(partition), from));
+        }
+    }
+
     /// How much of the current pass is done, in percent; 100 between two passes.
     #[must_use]
     pub fn percent(&self) -> i64 {
@@ -76,6 +90,11 @@ impl Replicas {
         if let Some(until) = self.scrubber.pace.owes(now.mono) {
             return until;
         }
+        let suspect = self.scrubber.suspects.lock().pop_front();
+        if let Some((partition, from)) = suspect {
+            let bytes = self.scrub_suspect(&partition, from, STEP_BYTES.min(bytes_per_second)).unwrap_or(0);
+            return self.scrubber.pace.pay(bytes, bytes_per_second as f64, now.mono).unwrap_or(now.mono);
+        }
         let Some((partition, cursor)) = self.scrubber.next(self, now, interval_ms) else { return later };
         let was_open = partition.is_open();
         let scrub = if partition.open() { partition.scrub(cursor) } else { None };
@@ -96,6 +115,22 @@ impl Replicas {
         pass.done += bytes;
         pass.cursor = Some(next);
         self.scrubber.pace.pay(bytes, bytes_per_second as f64, now.mono).unwrap_or(now.mono)
+    }
+
+    /// Returns how many bytes it has read.
+    fn scrub_suspect(&self, weak: &Weak<Partition>, from: ScrubCursor, budget: u64) -> Option<u64> {
+        let partition = weak.upgrade().filter(|partition| partition.is_open())?;
+        let mut scrub = partition.scrub(Some(from))?;
+        let (bytes, next) = scrub.run(budget);
+        if !scrub.is_clean() {
+            partition.scrubbed(&scrub);
+            self.tell_damage();
+        }
+        if next.continues(&from) {
+            self.scrubber.suspects.lock().push_front((Weak::clone(weak), next));
+        }
+        self.scrubber.bytes.add(bytes);
+        Some(bytes)
     }
 
     /// Scrubs the rest of one segment at once. Returns whether it is damaged.

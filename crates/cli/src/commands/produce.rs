@@ -201,7 +201,9 @@ async fn encoders(context: &Context, command: &Produce) -> Result<Vec<Encoder>> 
     for (part, version, subject, message) in key.into_iter().chain(value) {
         let subject = subject.clone().unwrap_or_else(|| registry::subject::of_topic(&command.topic, part == Part::Key));
         let is_in_header = command.id_in == Some(IdIn::Header);
-        encoders.push(tools::schemas::encoder(&client, part, (&subject, version), message, is_in_header).await?);
+        encoders.push(
+            tools::schemas::encoder(&client, part, (&command.topic, &subject, version), message, is_in_header).await?,
+        );
     }
     Ok(encoders)
 }

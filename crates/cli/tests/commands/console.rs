@@ -43,8 +43,12 @@ impl Console {
     }
 
     pub(super) fn with(options: &[&str]) -> Self {
+        Self::run_by(&mut Command::new(MILENA), options)
+    }
+
+    fn run_by(program: &mut Command, options: &[&str]) -> Self {
         let args = ["console", "--listen", "127.0.0.1:0"];
-        let mut process = Command::new(MILENA).args(args).args(options).stdout(Stdio::piped()).spawn().unwrap();
+        let mut process = program.args(args).args(options).stdout(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
         BufReader::new(process.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let address = line.trim().rsplit_once("http://").unwrap().1.replace("localhost", "127.0.0.1");
@@ -344,7 +348,9 @@ fn a_name_cannot_reverse_the_text_of_a_page() {
 #[test]
 fn silent_connections_keep_no_browser_out() {
     let node = Node::start();
-    let console = Console::of(&node);
+    // An eighth of that many connections may be open.
+    let limited = ["-c", "ulimit -n 512 && exec \"$0\" \"$@\"", MILENA];
+    let console = Console::run_by(Command::new("sh").args(limited), &["-b", &node.address]);
     let mut silent = (0..64).map(|_| TcpStream::connect(&console.address).unwrap()).collect::<Vec<_>>();
     assert!(console.page("/console/console.css", "localhost").starts_with("HTTP/1.1 200"));
     // Only the oldest one has gone.

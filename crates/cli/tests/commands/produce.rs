@@ -43,6 +43,25 @@ fn records_are_there_when_the_command_ends_whatever_the_acks() {
 }
 
 #[test]
+fn lines_that_went_with_their_topic_do_not_count_as_written() {
+    let node = Node::start();
+    node.ok(&words("topic create lines"));
+    let mut command = Command::new(MILENA);
+    command.args(["produce", "lines", "-b", &node.address]).stdin(Stdio::piped()).stderr(Stdio::piped());
+    let mut process = command.spawn().unwrap();
+    let mut input = process.stdin.take().unwrap();
+    input.write_all(b"a\n").unwrap();
+    eventually(|| (node.ok(&words("consume lines")) == "a\n").then_some(()));
+    node.ok(&words("topic delete lines --yes"));
+    node.ok(&words("topic create lines"));
+    input.write_all(b"b\n").unwrap();
+    drop(input);
+    let output = process.wait_with_output().unwrap();
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert!(!output.status.success() && said.contains("created again") && said.contains("without --skip"), "{said}");
+}
+
+#[test]
 fn what_consume_prints_as_json_is_written_back_without_loss() {
     let node = Node::start();
     node.ok(&words("topic create orders copy -p 3 -c retention.ms=-1"));

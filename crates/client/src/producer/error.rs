@@ -30,6 +30,11 @@ pub enum ProduceError {
         /// The leader.
         leader: protocol::types::BrokerId,
     },
+    /// The topic that has taken the earlier records is gone, and another has its name.
+    Recreated {
+        /// The name.
+        topic: String,
+    },
     /// There is no producer id.
     NoProducerId {
         /// The error.
@@ -55,6 +60,13 @@ pub enum ProduceError {
 }
 
 impl ProduceError {
+    /// Whether a broker has said that there is no such topic.
+    #[must_use]
+    pub fn is_unknown_topic(&self) -> bool {
+        let (Self::Refused { code, .. } | Self::Cluster(ClusterError::Topic { code, .. })) = self else { return false };
+        [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::UNKNOWN_TOPIC_ID].contains(code)
+    }
+
     /// Whether a retry may succeed.
     #[must_use]
     pub fn is_retriable(&self) -> bool {
@@ -65,6 +77,7 @@ impl ProduceError {
             }
             Self::Unanswered { .. }
             | Self::Unconfirmed { .. }
+            | Self::Recreated { .. }
             | Self::Fenced { .. }
             | Self::IdempotenceNeedsAcksAll => false,
         }
@@ -90,6 +103,9 @@ impl fmt::Display for ProduceError {
                 f,
                 "broker {leader} has refused records, or has gone. With acks=0 it does not say which or why; try acks=1"
             ),
+            Self::Recreated { topic } => {
+                write!(f, "the topic {topic} was deleted and created again, so the records so far are gone")
+            }
             Self::NoProducerId { code } => write!(f, "cannot get a producer id: {} ({code})", code.message()),
             Self::Fenced { transactional_id } => {
                 write!(

@@ -61,6 +61,13 @@ PROTOBUF: dict[str, object] = {
 }
 SHELF: dict[str, object] = {"level": 2, "first_stop": {"city": "Bern"}}
 RAMP: dict[str, object] = {"level": 2}
+DOOR: dict[str, object] = {"open": True}
+
+# Node does not count the entry of a map among the nested messages, and Python and Go do. No record suits all three.
+UNREADABLE = {("Node", "protobuf-behind-map")}
+
+# Go registers a text with all maps in front of the nested messages, and takes the index from the original file.
+IN_ORDER = ("Python", "Node")
 
 CASES = [
     Case("avro", "AVRO", "parcel.avsc", ALL, AVRO, None),
@@ -79,5 +86,6 @@ CASES = [
         message="post.Parcel",
     ),
     Case("protobuf-nested", "PROTOBUF", "parcel.proto", NOT_JAVA, SHELF, SHELF, message="post.Van.Shelf"),
-    Case("protobuf-before-map", "PROTOBUF", "depot.proto", NOT_JAVA, RAMP, RAMP, message="post.Depot.Ramp"),
+    Case("protobuf-before-map", "PROTOBUF", "depot.proto", IN_ORDER, RAMP, RAMP, message="post.Depot.Ramp"),
+    Case("protobuf-behind-map", "PROTOBUF", "depot.proto", IN_ORDER, DOOR, DOOR, message="post.Depot.Door"),
 ]

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from cases import CASES, ENDINGS, SCHEMAS, Case
+from cases import CASES, ENDINGS, SCHEMAS, UNREADABLE, Case
 from programs import Cluster, Serializers, Wrong, dev, expect
 
 
@@ -79,8 +79,9 @@ def main(milena: str, scratch: str, *commands: str) -> None:
     clients = [Serializers(name, command.split("\t"), compiled) for name, command in named]
     for client in clients:
         cases = [case for case in CASES if client.name in case.clients]
+        readable = [case for case in cases if (client.name, case.name) not in UNREADABLE]
         judge(milena, f"{client.name} writes", cases, partial(writes, client))
-        judge(milena, f"{client.name} reads", cases, partial(reads, client))
+        judge(milena, f"{client.name} reads", readable, partial(reads, client))
         judge(milena, f"{client.name} is refused", cases, partial(is_refused, client))
     judge(milena, "one id for one schema", [case for case in CASES if case.file], partial(one_id, clients))
     for client in clients:

@@ -90,6 +90,10 @@ impl Request {
                     (_, false) => json!({ "mode": state.own_mode(&subject)?.key() }),
                 }
             }
+            // Milena's own: a context without schemas has no id to ask `fetchMaxId` with.
+            ["contexts"] if self.flag("withMaxIds") => {
+                return self.page(state.contexts().map(|it| Ok(json!({ "context": it, "maxId": state.max_id(it) }))));
+            }
             ["contexts"] => {
                 let contexts = state.contexts().chain([""]).map(shown);
                 return self.names(contexts.filter(|context| context.starts_with(self.get("contextPrefix"))));

@@ -217,7 +217,9 @@ impl State {
                 (number, id, self.imported(subject, (number, id), draft, new)?)
             }
             (Mode::Import, None) => {
-                let why = format!("Subject '{subject}' is in the mode IMPORT, so the request needs an id.");
+                let why = format!(
+                    "Subject '{subject}' is in the mode IMPORT, so the request needs an id. If an import has stopped halfway, run it again."
+                );
                 return Err(Code::NOT_PERMITTED.because(why));
             }
             (_, Some(_)) => {
@@ -225,6 +227,13 @@ impl State {
                 return Err(Code::NOT_PERMITTED.because(why));
             }
             (_, None) => {
+                // An import sets that mode too.
+                if self.is_trimmed && !self.modes.contains_key("") {
+                    return Err(Code::NOT_PERMITTED.because(
+                        "The first records of _schemas were deleted, so a new id may be that of a lost schema. Restore \
+                         them with `milena schema import FILE`. To go on without, run `milena schema alter --mode READWRITE`.",
+                    ));
+                }
                 let (new, number) = (new?, next?);
                 self.check_new(subject, number, draft, &new)?;
                 let (id, content) = self.identified(subject::split(subject).0, new.content)?;

@@ -344,8 +344,9 @@ impl Topic for Kafka {
         self.noting(async |this| {
             let Some(Route { topic_id, epoch, .. }) = this.locate(is_thorough).await? else { return Ok(None) };
             let mut offset = this.offset(LATEST).await?;
-            if read.offset == Offset::ZERO && this.offset(EARLIEST).await? >= offset {
-                offset = Offset::ZERO;
+            if read.offset == Offset::ZERO {
+                this.start = this.offset(EARLIEST).await?;
+                offset = if this.start >= offset { Offset::ZERO } else { offset };
             }
             // A fetch would show it too, but nothing is fetched until the next change.
             if read.offset > Offset::ZERO && read.topic_id == topic_id && this.start_is_due <= Instant::now() {
@@ -354,7 +355,7 @@ impl Topic for Kafka {
                 }
                 this.start_is_due = Instant::now() + START_PERIOD;
             }
-            Ok(Some(End { topic_id, offset, leader_epoch: epoch }))
+            Ok(Some(End { topic_id, offset, leader_epoch: epoch, is_trimmed: this.start > Offset::ZERO }))
         })
         .await
     }

@@ -60,7 +60,7 @@ impl<T: Topic> Reader<T> {
                 return Err(self.lost("was deleted and created again"));
             }
             Some(end) => {
-                self.position.topic_id = end.topic_id;
+                (self.position.topic_id, self.state.is_trimmed) = (end.topic_id, end.is_trimmed);
                 // The log of a new leader may be as long as ours, and still another one.
                 if (end.offset, end.leader_epoch) != (self.position.offset, self.confirmed_in) {
                     self.read_to(end.offset).await?;

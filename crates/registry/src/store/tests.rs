@@ -79,7 +79,8 @@ impl Network {
 impl Topic for Network {
     async fn end(&mut self, _: Position, _: bool) -> Result<Option<End>, Failure> {
         let topic_id = Uuid([1; 16]);
-        self.call(move |it| Ok(Some(End { topic_id, offset: it.end, leader_epoch: LeaderEpoch(0) }))).await
+        self.call(move |it| Ok(Some(End { topic_id, offset: it.end, leader_epoch: LeaderEpoch(0), is_trimmed: false })))
+            .await
     }
 
     async fn fetch(&mut self, from: Position) -> Result<(Vec<Batch>, Offset), Failure> {

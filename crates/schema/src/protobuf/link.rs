@@ -104,8 +104,6 @@ impl Linked {
         }
         let mut pool = pool_for(&file, &imports)?;
         let written = file.clone();
-        let of_maps = written.all_messages().filter(|(_, message)| places.is_text() && message.is_entry());
-        let of_maps = of_maps.map(|(name, _)| name).collect::<Set<_>>();
         // No import has an empty name.
         pool.decode_file_descriptor_proto(&*for_linker(file, "", imports.visible.keys().map(|name| &**name)))
             .map_err(|error| places.invalid(error.path().unwrap_or_default(), shortened(&error)))?;
@@ -113,10 +111,6 @@ impl Linked {
         let mut file = from_linker(File::decode(&*bytes).map_err(|error| Invalid::new(shortened(&error)))?, written);
         // Only now is `option map_entry = true` in a text known as such.
         source::check(&file)?;
-        // A record names its message by position, and there Java's clients do not count what `map<…>` declares.
-        file.each_message_mut(|name, message| {
-            message.messages.sort_by_cached_key(|one| of_maps.contains(&join(name, &one.name)))
-        });
         file.each_options_mut(|of, bytes| options::tidy(&pool, of, bytes));
         tidy_defaults(&mut file, &pool);
         Ok(Self { file, imports, pool })

@@ -62,20 +62,16 @@ struct Scope<'a> {
 impl<'a> Scope<'a> {
     fn new(name: &'a str, messages: &'a [Message], extensions: &'a [Field], fields: &'a [Field]) -> Self {
         let by_name: Map<_, _> = messages.iter().map(|one| format!(".{}", join(name, &one.name))).zip(0..).collect();
-        let (mut declares, mut declared) = (Map::default(), Map::default());
-        // `map<…>` puts its entry behind all other messages. Entries in other positions are printed as the messages that
-        // they are, and so keep them.
-        let entry =
-            |field: &Field| by_name.get(&field.type_name).copied().filter(|at: &usize| is_map(field, &messages[*at]));
-        let entries = fields.iter().filter_map(entry).collect::<Vec<_>>();
-        let has_maps = entries.iter().copied().eq(messages.len().saturating_sub(entries.len())..messages.len());
+        let (mut declares, mut declared, mut last) = (Map::default(), Map::default(), None);
         let of_extensions = extensions.iter().enumerate().map(|(at, field)| (Some(at), field));
         for (extension, field) in fields.iter().map(|field| (None, field)).chain(of_extensions) {
             let Some(&index) = by_name.get(&field.type_name) else { continue };
-            let is_map = has_maps && extension.is_none() && is_map(field, &messages[index]);
+            // An entry that is out of order is printed as the message that it is, and so keeps its position.
+            let is_map = extension.is_none() && last < Some(index) && is_map(field, &messages[index]);
             if (is_map || field.kind() == Type::Group) && !declared.contains_key(&index) {
                 declares.insert(&*field.name, index);
                 declared.insert(index, extension);
+                last = Some(index);
             }
         }
         Self { name, messages, extensions, declares, declared, next_message: 0, next_extension: 0 }
@@ -216,12 +212,7 @@ impl Printer<'_> {
         let mut scope = Scope::new(&name, &message.messages, &message.extensions, &message.fields);
         for (oneof, fields) in runs {
             if let Some(&index) = fields.iter().find_map(|field| scope.declares.get(&*field.name)) {
-                // A later group declares its message where it stands.
-                let mut groups = (scope.next_message..index)
-                    .filter(|at| scope.declared.get(at) == Some(&None) && !scope.messages[*at].is_entry());
-                let end = groups.next().unwrap_or(index);
-                self.add_messages(&mut scope, end, &mut body);
-                scope.next_message += usize::from(end == index);
+                self.add_messages(&mut scope, index, &mut body);
             }
             let Some(oneof) = oneof.ok().and_then(|index| message.oneofs.get(index)) else {
                 body.add("field", &self.field(&scope, fields[0]));

@@ -35,10 +35,6 @@ pub(super) struct Places<'a> {
 }
 
 impl Places<'_> {
-    pub(super) fn is_text(&self) -> bool {
-        !self.text.is_empty()
-    }
-
     /// A fault in the part with this path of field numbers and indexes.
     pub(super) fn invalid(&self, path: &[i32], why: String) -> Invalid {
         let around = self.locations.iter().filter(|place| !place.path.is_empty() && path.starts_with(&place.path));

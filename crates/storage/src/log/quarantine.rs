@@ -254,6 +254,13 @@ impl Log {
         Ok(None)
     }
 
+    /// Where a scrub of the segment with an offset begins.
+    #[must_use]
+    pub fn scrub_cursor(&self, offset: Offset) -> Option<ScrubCursor> {
+        let base = self.segments[self.segment_of(offset)?].base;
+        Some(ScrubCursor { base, inside: Some((0, base)), rewritten: self.rewritten })
+    }
+
     /// The scrub of `segment` from a position on, where the batch with the offset `next` should be.
     pub(super) fn scrub_of(
         &self,
@@ -300,6 +307,14 @@ pub struct ScrubCursor {
     /// Where to continue in the segment, and with which offset; `None` if the segment is done.
     inside: Option<(u64, Offset)>,
     rewritten: u64,
+}
+
+impl ScrubCursor {
+    /// Whether it has not left the segment of an earlier one.
+    #[must_use]
+    pub fn continues(&self, earlier: &Self) -> bool {
+        self.inside.is_some() && self.base == earlier.base
+    }
 }
 
 /// A part of a segment whose bytes will all be checked, without the log's lock.

@@ -134,7 +134,8 @@ pub(super) fn of_dirs(snapshot: &ClusterSnapshot) -> impl Iterator<Item = Proble
         let mut helps = say![format!(
             "if only meta.properties is gone, keep the directory and leave the node running: it writes that file \
              again within seconds, if all partitions there still have segments. If the files were moved, put them \
-             back. Otherwise, run `milena cluster can-stop {id}`: partitions there without another replica lose their \
+             back. If the disk is not mounted, mount it, and restart the node. Otherwise, \
+             run `milena cluster can-stop {id}`: partitions there without another replica lose their \
              records"
         )];
         let others = snapshot.quorum.iter().flat_map(|quorum| &quorum.voters).filter(|voter| voter.id != *id);

@@ -27,6 +27,10 @@ impl Decoding {
         for (part, (text, decoded)) in Part::BOTH.into_iter().zip(&mut self.parts) {
             text.clear();
             *decoded = self.decoder.to_json(record, part, text);
+            // JSON allows DEL and the C1 controls in strings, and terminals obey them.
+            if text.bytes().fold(false, |has, byte| has | (byte == 0x7f) | (byte == 0xc2)) {
+                *text = client::escape::controls(text).into_owned();
+            }
             let Some(Decoded { result: Err(why), .. }) = decoded else { continue };
             self.failures += 1;
             let ConsumedRecord { topic, partition, offset, .. } = record;

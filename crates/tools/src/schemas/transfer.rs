@@ -34,6 +34,11 @@ pub async fn export(client: &Client) -> Result<Value, ApiError> {
             client.get(&["schemas", "ids", &id.to_string()], &query[..1 + usize::from(!scope.is_empty())]).await?;
         max_ids.extend(found.get("maxId").map(|max| (scope.clone(), max.clone())));
     }
+    let contexts = client.find(&["contexts"], &[("withMaxIds", "true")]).await?.unwrap_or_default();
+    for one in contexts.as_array().into_iter().flatten() {
+        let scope = one["context"].as_str().map(|it| if it.is_empty() { String::new() } else { format!(":{it}:") });
+        max_ids.extend(scope.map(|scope| (scope, one["maxId"].clone())));
+    }
     // Else an import would retire the id of a schema that was registered in between, and refuse it from then on.
     if client.is_remote() {
         versions = describe::versions(client, "", true).await?;
@@ -132,7 +137,10 @@ pub(super) async fn restore(
     let mut before = SortedMap::new();
     let scopes = versions.iter().map(|one| scope_of(one.subject())).chain([String::new()]);
     let written = async {
-        for scope in scopes.chain(entries("modes").map(|(scope, _)| scope.clone())).collect::<SortedSet<_>>() {
+        for scope in scopes
+            .chain(entries("modes").chain(entries("max_ids")).map(|(scope, _)| scope.clone()))
+            .collect::<SortedSet<_>>()
+        {
             // An import that has failed may have left that mode behind.
             let mode = client.find(&["mode", &scope], &[]).await?.map(|it| it["mode"].clone());
             before.insert(scope.clone(), mode.filter(|mode| mode != "IMPORT"));
@@ -168,6 +176,12 @@ pub(super) async fn restore(
     }
 }
 
+fn is_same(a: &Stored, b: &Stored) -> bool {
+    (a.id(), a.kind(), a.text()) == (b.id(), b.kind(), b.text())
+        && a.references().eq(b.references())
+        && ["metadata", "ruleSet"].iter().all(|key| a.0[key] == b.0[key])
+}
+
 /// Returns how many were there already.
 async fn write(
     client: &Client,
@@ -184,8 +198,7 @@ async fn write(
         progress(index, versions.len());
         let is_deleted = one.0["deleted"] == true;
         let old = there.get(&(one.subject(), one.version()));
-        let old =
-            old.filter(|(old, _)| (old.id(), old.text()) == (one.id(), one.text())).map(|(_, is_deleted)| *is_deleted);
+        let old = old.filter(|(old, _)| is_same(old, one)).map(|(_, is_deleted)| *is_deleted);
         known += usize::from(old.is_some());
         to_delete.extend((is_deleted && old != Some(true)).then_some(one));
         if old.is_none() || old == Some(true) && !is_deleted {

@@ -88,7 +88,10 @@ impl TrimPlan {
         let configs = admin.describe_topic_configs(&[name], ["cleanup.policy"]).await.unwrap_or_default();
         let is_tiered = tiered_among(admin, &[name]).await.contains(name);
         if configs.get(name).is_some_and(|[policy]| policy.contains("compact") && !policy.contains("delete")) {
-            return rejected("it is only compacted; records can be deleted with cleanup.policy=compact,delete");
+            return rejected(
+                "it is only compacted. To trim it, set retention.ms=-1, retention.bytes=-1 and cleanup.policy=compact,delete \
+                 together; with the policy alone, retention deletes all old records",
+            );
         }
         let leaderless = topic.partitions.iter().filter(|one| one.leader.is_none()).map(|one| one.index);
         let leaderless = leaderless.collect::<Vec<_>>();

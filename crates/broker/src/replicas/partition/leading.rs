@@ -63,6 +63,21 @@ pub fn standing(image: &Image, broker: BrokerId) -> Option<Standing> {
     Some(Standing { broker_epoch: broker.epoch, is_active: broker.is_active() })
 }
 
+/// A follower that asks for the same records so often does not take them. Their checksum may be wrong.
+const REPEATS: u8 = 4;
+
+impl super::Inner {
+    /// Returns `true` once, when a follower has got the records at an offset [`REPEATS`] times in a row.
+    fn note_served(&mut self, follower: BrokerId, offset: Offset) -> bool {
+        let Some((_, last, count)) = self.served.iter_mut().find(|(id, ..)| *id == follower) else {
+            self.served.push((follower, offset, 1));
+            return false;
+        };
+        (*count, *last) = (if *last == offset { count.saturating_add(1) } else { 1 }, offset);
+        *count == REPEATS
+    }
+}
+
 impl Partition {
     /// Checks whether a producer may write `records`. Returns the start of the log.
     ///
@@ -201,7 +216,9 @@ impl Partition {
         let (is_moved, proposes) =
             noted.map_err(|(FetchRefused::NotAReplica | FetchRefused::StaleBroker)| ReadError::NotLeader)?;
         inner.note_cleaned(fetched.replica, request.cleaned_offset);
-        let follows = Follows { proposes, ..inner.after(is_moved) };
+        let is_stuck = read.range.is_some() && inner.note_served(fetched.replica, request.offset);
+        let suspect = is_stuck.then(|| inner.log.scrub_cursor(request.offset)).flatten();
+        let follows = Follows { proposes, suspect, ..inner.after(is_moved) };
         // This fetch may have moved the high watermark. Return the new one, so that the follower learns it at once.
         let (is_awaited, cleaned_by_all) = (inner.awaits(request), inner.cleaned_by_all());
         Ok((Read { high_watermark: inner.role.high_watermark(), is_awaited, cleaned_by_all, ..read }, follows))

@@ -75,7 +75,11 @@ pub(super) fn written(out: &mut Out, command: &Produce, written: &Written) -> Re
 
 /// Says which lines are written, and how to go on.
 pub(super) fn failed(context: &mut Context, command: &Produce, import: &Import, error: &Error) {
-    let Progress { written, unknown, skip } = import.progress();
+    let cause = error.chain().find_map(|cause| cause.downcast_ref::<client::producer::ProduceError>());
+    let Progress { written, unknown, skip } = match cause {
+        Some(client::producer::ProduceError::Recreated { .. }) => Progress::default(),
+        _ => import.progress(),
+    };
     let bad_line = match error.downcast_ref() {
         Some(ImportError::Line { number, .. } | ImportError::TooLarge { number, .. }) => Some(*number),
         _ => None,
@@ -102,7 +106,9 @@ pub(super) fn failed(context: &mut Context, command: &Produce, import: &Import, 
         let program = &context.out.program;
         lines.push(format!("  `{program} topic alter --set max.message.bytes={limit} {topic}` allows this size."));
     }
-    if written.is_empty() && unknown.is_empty() {
+    if matches!(cause, Some(client::producer::ProduceError::Recreated { .. })) {
+        return lines.push("To write all lines to the new topic, run the command again without --skip.".to_owned());
+    } else if written.is_empty() && unknown.is_empty() {
         lines.push("This run has written nothing.".to_owned());
     } else {
         lines.push(String::new());
@@ -112,6 +118,9 @@ pub(super) fn failed(context: &mut Context, command: &Produce, import: &Import, 
         }
         lines.push("  not written  all other lines".to_owned());
         lines.push(String::new());
+    }
+    if !written.is_empty() && cause.is_some_and(client::producer::ProduceError::is_unknown_topic) {
+        lines.push("If the topic was deleted, these lines went with it: then begin again without --skip.".to_owned());
     }
     // Lines that were typed do not come again.
     if command.file.is_none() && io::stdin().is_terminal() {

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::site::{BROKER, COMBINED, CONTROLLER, Site, free_port, run, succeeds};
+use super::site::{BROKER, COMBINED, CONTROLLER, Site, free_port, run, shell, succeeds};
 
 /// The lines for a broker that replicates over a listener of its own, at which users log in.
 fn with_logins(site: &Site, id: i32, port: u16, user: &str, password: &str) -> String {
@@ -83,7 +83,14 @@ fn a_broker_whose_directory_was_deleted_holds_no_replicas_until_it_has_a_new_one
     fs::create_dir(site.path(2, "data")).unwrap();
     let said = String::from_utf8(run(&site.server_command(2), "").stderr).unwrap();
     let cluster = site.until(|| Some(site.describe()?["cluster_id"].as_str()?.to_owned()));
-    succeeds(&said.split('`').nth(1).expect(&said).replace(" ID ", &format!(" {cluster} ")), "");
+    succeeds(
+        &said
+            .split('`')
+            .find(|part| part.starts_with("milena format"))
+            .expect(&said)
+            .replace(" ID ", &format!(" {cluster} ")),
+        "",
+    );
     site.start(2);
     site.recovers_from("disk_failed");
     site.ok("cluster can-stop 1 --wait");
@@ -133,6 +140,18 @@ fn with_records(options: &str) -> Site {
     site.create("orders", &format!("--replica-assignment {options}"));
     ["a\n", "b\n", "c\n"].iter().for_each(|line| site.produce("orders", line));
     site
+}
+
+#[test]
+fn damage_that_stops_a_new_follower_is_found_at_once() {
+    let site = with_records("2 -c internal.segment.bytes=1");
+    let segment = fs::OpenOptions::new().write(true).open(site.path(2, OLDEST)).unwrap();
+    std::os::unix::fs::FileExt::write_all_at(&segment, b"?", segment.metadata().unwrap().len() - 2).unwrap();
+    let mut moving =
+        shell(&format!("exec {}", site.line("topic replicas orders -p 0 --brokers 2,1 --yes"))).spawn().unwrap();
+    site.problem("records_damaged", "orders-0");
+    _ = moving.kill();
+    moving.wait().unwrap();
 }
 
 #[test]

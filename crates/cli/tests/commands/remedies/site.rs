@@ -199,7 +199,7 @@ impl Site {
         self.start(id);
     }
 
-    fn line(&self, words: &str) -> String {
+    pub(crate) fn line(&self, words: &str) -> String {
         format!("milena -b {} {words}", self.address(self.entry))
     }
 

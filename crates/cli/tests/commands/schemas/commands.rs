@@ -122,6 +122,8 @@ fn an_export_restores_ids_deletes_and_settings_and_never_half_of_a_conflict() {
         &format!("add :.eu:a {extra}"),
         &format!("add gone {extra}"),
         "delete gone --permanent --yes",
+        &format!("add :.us:gone {extra}"),
+        "delete :.us:gone --permanent --yes",
     ] {
         old.ok(&format!("schema {words}"));
     }
@@ -132,8 +134,32 @@ fn an_export_restores_ids_deletes_and_settings_and_never_half_of_a_conflict() {
         assert_eq!(new.ok("schema export"), export);
     }
     assert_eq!(web.add(&new, "next", &avro("y"))["id"], 8, "7 was deleted for good, and stays unused");
+    assert_eq!(web.add(&new, ":.us:next", &avro("y"))["id"], 2, "also in a context that has no schema left");
     let before = new.ok("schema export");
+    let mut ruled = serde_json::from_str::<Value>(&export).unwrap();
+    ruled["schemas"][0]["ruleSet"] = json!({ "domainRules": [{ "name": "r" }] });
+    assert!(refusal(&new, "schema import -", &ruled.to_string()).contains("stands for another schema"));
     let clashing = json!([{ "subject": "a", "version": 1, "id": 20, "schema": "\"int\"" }, { "subject": "b", "version": 1, "id": 8, "schema": "\"int\"" }]);
     assert!(refusal(&new, "schema import -", &clashing.to_string()).contains("the id 8 stands for another schema"));
     assert_eq!(new.ok("schema export"), before);
+}
+
+#[test]
+fn a_file_far_away_is_not_published_unasked() {
+    let ((site, _), far) = (cluster::<1>(""), tempfile::tempdir().unwrap());
+    let private = far.path().join("private.json");
+    fs::write(&private, "{}").unwrap();
+    let schema = file(&site, "a.json", json!({ "$ref": private }).to_string());
+    assert!(refusal(&site, &format!("schema add a {schema}"), "").contains("--include"));
+    site.ok(&format!("schema add a {schema} --include {} --timeout 60", far.path().display()));
+}
+
+#[test]
+fn an_id_that_readers_would_take_for_another_is_not_written() {
+    let (site, [web]) = cluster::<1>("");
+    assert_eq!(web.add(&site, "a-value", &avro("a")), web.add(&site, ":.eu:b-value", &avro("b")));
+    let words = "c --schema latest --subject :.eu:b-value";
+    assert!(refusal(&site, &format!("produce {words}"), "{\"b\":1}\n").contains("--id-in header"));
+    site.produce(&format!("{words} --id-in header"), "{\"b\":1}\n");
+    assert_eq!(site.ok("consume c --decode"), "{\"b\":1}\n");
 }

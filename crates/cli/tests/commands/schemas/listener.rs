@@ -99,6 +99,7 @@ fn serializers_use_any_name_and_other_websites_none() {
     for (line, headers, status) in [
         ("GET /subjects", "Host: registry.internal\r\n", 200),
         ("GET /subjects", "Host: evil.example\r\nUser-Agent: Mozilla/5.0\r\n", 403),
+        ("GET /subjects", "Host: evil.example\r\nUser-Agent: Mozilla/5.0\r\nAuthorization: x\r\n", 403),
         ("GET /console", "Host: registry.internal\r\n", 403),
         ("GET /subjects", "Host: localhost:1\r\nOrigin: http://localhost:1\r\n", 200),
         ("DELETE /config", "Host: localhost:1\r\nOrigin: http://localhost:2\r\n", 403),

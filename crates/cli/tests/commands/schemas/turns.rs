@@ -109,6 +109,13 @@ fn a_registry_whose_topic_is_trimmed_only_reads() {
     site.until(|| web.page("/console").find("has lost records"));
     assert_eq!(web.ask("POST /subjects/c/versions", &avro("c"))["error_code"], 50001);
     assert_eq!(web.get("/schemas/ids/1"), avro("a"));
+
+    // The command reads the topic anew.
+    let export = site.ok(&format!("schema export --registry {}", web.url()));
+    let (add, text) = ("schema add c - --format avro --timeout 60", r#""int""#);
+    assert!(refusal(&site, add, text).contains("schema import"));
+    assert!(site.run("schema import - --timeout 60", &export).status.success());
+    assert!(String::from_utf8(site.run(add, text).stdout).unwrap().contains("id 3"));
 }
 
 #[test]

@@ -53,14 +53,14 @@ message Order {
   ];
 
   message Line {}
-  message Note {
-    repeated State states = 1 [packed = false];
-  }
 
   map<string, Line> lines = 5;
   google.protobuf.Timestamp at = 6;
   string ID = 7;
 
+  message Note {
+    repeated State states = 1 [packed = false];
+  }
   enum State {
     option allow_alias = true;
 
@@ -156,23 +156,23 @@ fn a_hidden_name_is_written_out() {
 }
 
 #[test]
-fn indexes_count_an_entry_only_where_the_text_shows_it() {
-    let text = "syntax = 'proto3'; message M { map<bool, M> a = 1; message N {} }";
-    let schema = parse(text);
-    assert!(schema.text().ends_with("  message N {}\n\n  map<bool, M> a = 1;\n}\n"), "all clients count alike");
-    assert_eq!([schema.message("M.N"), schema.message("M.AEntry")], [Some(vec![0, 0]), None]);
-    assert_eq!([schema.name(&[]), schema.name(&[1]), schema.name(&[0, 1])], [None, None, None]);
+fn indexes_count_the_entries_of_maps() {
+    let schema = parse(PROTO3);
+    assert_eq!(schema.message("Order.Line"), Some(vec![0, 0]));
+    assert_eq!(schema.message("shop.v1.Order.Note"), Some(vec![0, 2]));
+    assert_eq!(schema.message("Order.LinesEntry"), None);
+    for indexes in [[0, 2], [0, 1]] {
+        assert_eq!(schema.name(&indexes).as_deref(), Some("shop.v1.Order.Note"));
+    }
+    assert_eq!([schema.name(&[]), schema.name(&[1]), schema.name(&[0, 3])], [None, None, None]);
+}
 
-    // As protoc orders them.
-    let mut file = descriptor(text);
-    file.messages[0].messages.reverse();
-    let schema = parse(parse(&base64(&file)).text());
-    assert!(schema.text().contains("message AEntry {"), "{}", schema.text());
-    assert_eq!([schema.name(&[0, 0]), schema.name(&[0, 1])], [None, Some("M.N".to_owned())]);
-
-    let mixed =
-        "message M { message A {} map<bool, M> m = 1; optional group G = 2 {} message B {} map<bool, M> n = 3; }";
-    assert_eq!(["M.A", "M.G", "M.B"].map(|name| parse(mixed).message(name).unwrap()[1]), [0, 1, 2]);
+#[test]
+fn an_index_with_two_meanings_is_not_guessed() {
+    let schema = proto3("message M { map<bool, M> a = 1; message Door {} message Gate {} }");
+    let why = schema.decode_to_json(&[0, 1], &[], &mut String::new()).unwrap_err().to_string();
+    assert!(why.contains("M.Door") && why.contains("M.Gate"), "{why}");
+    assert_eq!([0, 2].map(|index| schema.name(&[0, index]).unwrap()), ["M.Door", "M.Gate"]);
 }
 
 #[test]
@@ -181,8 +181,7 @@ fn entries_in_another_order_than_their_maps_keep_their_position() {
     let mut file = descriptor(text);
     file.messages[0].fields.reverse();
     let schema = parse(&base64(&file));
-    assert_eq!(parse(schema.text()).serialized(), schema.serialized());
-    assert!(schema.text().find("message AEntry") < schema.text().find("message BEntry"), "{}", schema.text());
+    assert_eq!(parse(schema.text()).message("M.N"), Some(vec![0, 1]));
     let mut json = String::new();
     schema.decode_to_json(&[0], &[], &mut json).unwrap();
     assert_eq!(json, r#"{"b":{},"a":{}}"#);
