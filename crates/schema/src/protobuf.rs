@@ -123,29 +123,24 @@ impl Schema {
         encode::record(self.at(message).map_err(|why| Unfit::new(why.to_string()))?, value, out)
     }
 
-    /// The message with the indexes of a record. The serializers of Python and Go count the hidden message behind each
-    /// map, and those of Java and JavaScript do not. No record is such an entry, so mostly only one count fits.
+    /// The message with the indexes of a record. Of the hidden messages behind the maps in front of it, Python counts
+    /// all, Java and JavaScript none, and Go those that stood there in its own file. Mostly only one message fits.
     fn at(&self, indexes: &[u32]) -> Result<MessageIn<'_>, Undecodable> {
-        let messages = &self.types.messages;
-        let find = |counts_entries: bool| {
-            let (mut level, mut found) = (&self.types.top, None);
-            for index in indexes {
-                let mut counted = level.iter().filter(|at| counts_entries || !messages[**at].is_entry);
-                let at = if counts_entries { level.get(*index as usize) } else { counted.nth(*index as usize) };
-                let message = found.insert(&messages[*at?]);
-                level = &message.nested;
+        let (mut level, mut found) = (&self.types.top, None);
+        for index in indexes.iter().map(|index| *index as usize) {
+            let all = level.iter().map(|at| &self.types.messages[*at]).enumerate();
+            let real = all.filter(|(_, message)| !message.is_entry).enumerate().take(index.saturating_add(1));
+            let mut fitting = real.filter(|(_, (most, _))| index <= *most).map(|(_, (_, message))| message);
+            let message = found.insert(fitting.next().ok_or(Undecodable::NoMessage)?);
+            if let Some(other) = fitting.next() {
+                return Err(Undecodable::Malformed(format!(
+                    "some clients mean {} by the index of this message, and others {}; send only messages from the top of a file",
+                    message.name.full, other.name.full
+                )));
             }
-            found.filter(|message| !message.is_entry)
-        };
-        match (find(true), find(false)) {
-            (Some(one), Some(other)) if one.indexes != other.indexes => Err(Undecodable::Malformed(format!(
-                "some clients mean {} by the index of this message, and others {}; declare nested messages before maps",
-                one.name.full, other.name.full
-            ))),
-            (one, other) => {
-                one.or(other).map(|message| MessageIn { file: self, message }).ok_or(Undecodable::NoMessage)
-            }
+            level = &message.nested;
         }
+        found.map(|message| MessageIn { file: self, message }).ok_or(Undecodable::NoMessage)
     }
 }
 

@@ -126,15 +126,15 @@ pub async fn encoder(
     // Each context counts its own ids, and a reader knows only the topic.
     if !is_in_header && !registry::subject::split(subject).0.is_empty() {
         let of_topic = registry::subject::of_topic(topic, part == Part::Key);
-        match client.by_id(schema::framing::SchemaId::Id(stored.id()), &of_topic).await {
-            Ok(other) if other.text() != stored.text() => {
-                return Err(SchemaError::Input(format!(
-                    "readers of {topic} would take the id {} for another schema, of another context; add --id-in header",
-                    stored.id()
-                )));
-            }
-            Err(error) if !error.is_absent() => return Err(error.into()),
-            _ => {}
+        let is_found = registry::subject::split(subject).1 == of_topic && {
+            let found = client.by_id(schema::framing::SchemaId::Id(stored.id()), &of_topic).await?;
+            found.text() == stored.text() && (found.subject().is_empty() || found.subject() == stored.subject())
+        };
+        if !is_found {
+            return Err(SchemaError::Input(format!(
+                "readers of {topic} may take the id {} for a schema of another context; add --id-in header",
+                stored.id()
+            )));
         }
     }
     let schema = client.parse(&stored).await?;

@@ -10,7 +10,10 @@
 
 use std::{
     collections::VecDeque,
-    sync::{Arc, Weak},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use parking_lot::Mutex;
@@ -36,6 +39,7 @@ pub struct Scrubber {
     pass: Mutex<Pass>,
     /// The segments that come first, with where to continue in them.
     suspects: Mutex<VecDeque<(Weak<Partition>, ScrubCursor)>>,
+    was_suspect: AtomicBool,
     /// Bytes that were checked.
     pub bytes: Counter,
     /// Passes that were completed.
@@ -60,7 +64,8 @@ impl Scrubber {
     /// Scrubs one segment before it goes on with the pass.
     pub(crate) fn prefer(&self, partition: &Arc<Partition>, from: ScrubCursor) {
         let mut suspects = self.suspects.lock();
-        if suspects.len() < SUSPECTS_MAX {
+        let is_queued = suspects.iter().any(|(other, _)| std::ptr::eq(other.as_ptr(), Arc::as_ptr(partition)));
+        if suspects.len() < SUSPECTS_MAX && !is_queued {
             suspects.push_back((Arc::downgrade(partition), from));
         }
     }
@@ -90,12 +95,16 @@ impl Replicas {
         if let Some(until) = self.scrubber.pace.owes(now.mono) {
             return until;
         }
-        let suspect = self.scrubber.suspects.lock().pop_front();
+        // A throttled follower asks again and again too, so the pass keeps every other step.
+        let is_turn = !self.scrubber.was_suspect.fetch_not(Ordering::Relaxed);
+        let suspect = is_turn.then(|| self.scrubber.suspects.lock().pop_front()).flatten();
         if let Some((partition, from)) = suspect {
             let bytes = self.scrub_suspect(&partition, from, STEP_BYTES.min(bytes_per_second)).unwrap_or(0);
             return self.scrubber.pace.pay(bytes, bytes_per_second as f64, now.mono).unwrap_or(now.mono);
         }
-        let Some((partition, cursor)) = self.scrubber.next(self, now, interval_ms) else { return later };
+        let Some((partition, cursor)) = self.scrubber.next(self, now, interval_ms) else {
+            return if self.scrubber.suspects.lock().is_empty() { later } else { now.mono };
+        };
         let was_open = partition.is_open();
         let scrub = if partition.open() { partition.scrub(cursor) } else { None };
         if !was_open && partition.is_open() {

@@ -92,6 +92,7 @@ impl Request {
             }
             // Milena's own: a context without schemas has no id to ask `fetchMaxId` with.
             ["contexts"] if self.flag("withMaxIds") => {
+                state.check_whole()?;
                 return self.page(state.contexts().map(|it| Ok(json!({ "context": it, "maxId": state.max_id(it) }))));
             }
             ["contexts"] => {

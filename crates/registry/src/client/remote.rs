@@ -105,7 +105,17 @@ impl Remote {
         };
         let stream = TcpStream::connect(format!("{}:{}", url.host, url.port)).await?;
         stream.set_nodelay(true)?;
-        Ok(Connection::over(Stream::begin(stream, tls.as_ref(), &url.host).await?).await?)
+        let mut connection = Connection::over(Stream::begin(stream, tls.as_ref(), &url.host).await?).await?;
+        // The kernel takes connections for a process that is frozen. Any answer will do.
+        if self.urls.len() > 1 {
+            let (host, root) = (format!("{}:{}", url.host, url.port), format!("{}/", url.path));
+            connection.send(("GET", &root), &[("host", &host)], String::new(), ANSWER_BYTES_MAX).await?;
+            if !connection.is_ready().await {
+                let stream = TcpStream::connect(&host).await?;
+                connection = Connection::over(Stream::begin(stream, tls.as_ref(), &url.host).await?).await?;
+            }
+        }
+        Ok(connection)
     }
 
     async fn connect(&self) -> Result<(usize, Connection), ApiError> {

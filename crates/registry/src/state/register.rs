@@ -227,13 +227,7 @@ impl State {
                 return Err(Code::NOT_PERMITTED.because(why));
             }
             (_, None) => {
-                // An import sets that mode too.
-                if self.is_trimmed && !self.modes.contains_key("") {
-                    return Err(Code::NOT_PERMITTED.because(
-                        "The first records of _schemas were deleted, so a new id may be that of a lost schema. Restore \
-                         them with `milena schema import FILE`. To go on without, run `milena schema alter --mode READWRITE`.",
-                    ));
-                }
+                self.check_whole()?;
                 let (new, number) = (new?, next?);
                 self.check_new(subject, number, draft, &new)?;
                 let (id, content) = self.identified(subject::split(subject).0, new.content)?;

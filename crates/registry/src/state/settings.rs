@@ -102,6 +102,18 @@ impl State {
         self.configs.keys().chain(self.modes.keys()).map(String::as_str)
     }
 
+    /// Refuses new ids and exports after a trim, until someone has set the mode of the registry. An import does that
+    /// too.
+    pub(crate) fn check_whole(&self) -> Result<(), ApiError> {
+        if !self.is_trimmed || self.modes.contains_key("") {
+            return Ok(());
+        }
+        Err(Code::NOT_PERMITTED.because(
+            "The first records of _schemas were deleted, so schemas may be lost, and a new one may get their ids. Restore \
+             them with `milena schema import FILE`. To go on without, run `milena schema alter --global --mode READWRITE`.",
+        ))
+    }
+
     pub(super) fn check_writable(&self, subject: &str) -> Result<Mode, ApiError> {
         match self.mode(subject) {
             mode @ (Mode::ReadOnly | Mode::ReadOnlyOverride) => {

@@ -127,14 +127,10 @@ impl Files {
         let home = std::path::absolute(path).ok().and_then(|path| Some(tidy(path.parent()?))).unwrap_or_default();
         let above = home.ancestors().take(if format == Format::Protobuf { usize::MAX } else { 1 });
         let dirs = includes.iter().cloned().chain(above.map(Path::to_owned)).collect::<Vec<_>>();
-        let whole = |path: &Path| std::path::absolute(path).map(|path| tidy(&path)).unwrap_or_default();
-        // A path without `..` cannot leave the directory in which it was found.
         let own =
-            includes.iter().map(|dir| whole(dir)).chain([home.clone(), whole(Path::new("."))]).collect::<Vec<_>>();
-        let is_near = |subject: &str, found: &Path| {
-            Path::new(subject).components().all(|part| matches!(part, Component::Normal(_)))
-                || own.iter().any(|dir| whole(found).starts_with(dir))
-        };
+            dirs.iter().map(PathBuf::as_path).chain([Path::new(".")]).flat_map(fs::canonicalize).collect::<Vec<_>>();
+        let is_near =
+            |found: &Path| fs::canonicalize(found).is_ok_and(|real| own.iter().any(|dir| real.starts_with(dir)));
         let mut types = None;
         let mut find = |subject: &str| match format {
             Format::Avro => types.get_or_insert_with(|| avro_types(&dirs)).get(subject).cloned(),
@@ -172,9 +168,8 @@ impl Files {
             if given.iter().all(|one| one.name != name) && seen.insert(subject.clone()) {
                 let found = find(&subject);
                 // Every user of the registry could read it.
-                if let Some(far) = found.as_ref().filter(|found| !is_near(&subject, found)) {
-                    let why =
-                        "is outside the current directory; if it may be published, name its directory with --include";
+                if let Some(far) = found.as_ref().filter(|found| !is_near(found)) {
+                    let why = "is or leads outside the current directory; if it may be published, name its directory with --include";
                     return Err(SchemaError::Input(format!("{} {why}", far.display())));
                 }
                 stack.extend(found.map(|path| source(path, subject)).transpose()?.map(|found| (found, 0)));

@@ -76,18 +76,28 @@ impl ToJson for Imported {
 /// Restores an export. `progress` gets how many versions are done, and of how many.
 ///
 /// # Errors
-/// It is no export, or an id or version stands for another schema. With the cluster's own registry, nothing has
-/// changed then. After any other error, it can be run again.
+/// It is no export, or an id or version stands for another schema. Nothing has changed then.
+/// After any other error, it can be run again.
 pub async fn import(
     client: &Client,
     export: &Value,
     progress: &mut dyn FnMut(usize, usize),
 ) -> Result<Imported, SchemaError> {
-    if !client.is_remote() {
-        let tried = restore(&client.scratch().await?, export, &mut |_, _| {}).await;
-        tried.map_err(|why| SchemaError::Input(format!("nothing has changed: {why}")))?;
+    let scratch = client.scratch().await?;
+    // What a remote registry does not tell, such as its retired ids, shows only in the real run.
+    if client.is_remote()
+        && let Ok(there) = self::export(client).await
+    {
+        _ = restore(&scratch, &there["schemas"], &mut |_, _| {}).await;
     }
-    restore(client, export, progress).await
+    let tried = restore(&scratch, export, &mut |_, _| {}).await;
+    tried.map_err(|why| SchemaError::Input(format!("nothing has changed: {why}")))?;
+    restore(client, export, progress).await.map_err(|why| {
+        SchemaError::Input(format!(
+            "{why}\nThe registry may stay in the mode IMPORT, and then takes no new schemas. Run this again, or give up \
+             with `milena schema alter --global --mode READWRITE`, and the same for each context of the file"
+        ))
+    })
 }
 
 /// Each behind those that it refers to.
@@ -156,7 +166,9 @@ pub(super) async fn restore(
         Ok::<_, SchemaError>(known)
     };
     let written = written.await;
+    // After a failure, a new schema could take an id that is still to come.
     let mut modes = before;
+    modes.retain(|scope, _| written.is_ok() || !subject::split(scope).1.is_empty());
     modes.extend(entries("modes").filter(|_| written.is_ok()).map(|(scope, mode)| (scope.clone(), Some(mode.clone()))));
     let mut reset = Ok(());
     for (scope, mode) in modes.iter().rev() {
@@ -167,13 +179,9 @@ pub(super) async fn restore(
         }
     }
     let mode = modes.get("").and_then(|mode| mode.as_ref()?.as_str()).unwrap_or("READWRITE").to_owned();
-    match (written, reset) {
-        (written, Ok(())) => written.map(|known| Imported { versions: versions.len(), known, mode }),
-        (written, Err(error)) => Err(SchemaError::Input(format!(
-            "{}; the registry may still be in the mode IMPORT, so run this again",
-            written.err().unwrap_or(error.into())
-        ))),
-    }
+    let known = written?;
+    reset?;
+    Ok(Imported { versions: versions.len(), known, mode })
 }
 
 fn is_same(a: &Stored, b: &Stored) -> bool {
@@ -199,7 +207,7 @@ async fn write(
         let is_deleted = one.0["deleted"] == true;
         let old = there.get(&(one.subject(), one.version()));
         let old = old.filter(|(old, _)| is_same(old, one)).map(|(_, is_deleted)| *is_deleted);
-        known += usize::from(old.is_some());
+        known += usize::from(old == Some(is_deleted));
         to_delete.extend((is_deleted && old != Some(true)).then_some(one));
         if old.is_none() || old == Some(true) && !is_deleted {
             let mut body = one.0.clone();

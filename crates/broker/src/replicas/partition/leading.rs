@@ -67,13 +67,14 @@ pub fn standing(image: &Image, broker: BrokerId) -> Option<Standing> {
 const REPEATS: u8 = 4;
 
 impl super::Inner {
-    /// Returns `true` once, when a follower has got the records at an offset [`REPEATS`] times in a row.
+    /// Returns `true` when a follower has got the records at an offset [`REPEATS`] times in a row, and now and then
+    /// after.
     fn note_served(&mut self, follower: BrokerId, offset: Offset) -> bool {
         let Some((_, last, count)) = self.served.iter_mut().find(|(id, ..)| *id == follower) else {
             self.served.push((follower, offset, 1));
             return false;
         };
-        (*count, *last) = (if *last == offset { count.saturating_add(1) } else { 1 }, offset);
+        (*count, *last) = (if *last == offset { count.wrapping_add(1) } else { 1 }, offset);
         *count == REPEATS
     }
 }

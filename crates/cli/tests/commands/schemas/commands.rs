@@ -140,7 +140,9 @@ fn an_export_restores_ids_deletes_and_settings_and_never_half_of_a_conflict() {
     ruled["schemas"][0]["ruleSet"] = json!({ "domainRules": [{ "name": "r" }] });
     assert!(refusal(&new, "schema import -", &ruled.to_string()).contains("stands for another schema"));
     let clashing = json!([{ "subject": "a", "version": 1, "id": 20, "schema": "\"int\"" }, { "subject": "b", "version": 1, "id": 8, "schema": "\"int\"" }]);
-    assert!(refusal(&new, "schema import -", &clashing.to_string()).contains("the id 8 stands for another schema"));
+    for words in ["schema import -".to_owned(), format!("schema import - --registry {}", web.url())] {
+        assert!(refusal(&new, &words, &clashing.to_string()).contains("the id 8 stands for another schema"));
+    }
     assert_eq!(new.ok("schema export"), before);
 }
 
@@ -162,4 +164,12 @@ fn an_id_that_readers_would_take_for_another_is_not_written() {
     assert!(refusal(&site, &format!("produce {words}"), "{\"b\":1}\n").contains("--id-in header"));
     site.produce(&format!("{words} --id-in header"), "{\"b\":1}\n");
     assert_eq!(site.ok("consume c --decode"), "{\"b\":1}\n");
+}
+
+#[test]
+fn a_registry_that_takes_connections_and_says_nothing_is_passed_over() {
+    let ((site, [web]), silent) = (cluster::<1>(""), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    web.add(&site, "orders-value", &avro("a"));
+    let words = format!("schema list --timeout 4 --registry http://{},{}", silent.local_addr().unwrap(), web.url());
+    site.until(|| String::from_utf8(site.run(&words, "").stdout).unwrap().find("orders-value"));
 }

@@ -114,6 +114,7 @@ fn a_registry_whose_topic_is_trimmed_only_reads() {
     let export = site.ok(&format!("schema export --registry {}", web.url()));
     let (add, text) = ("schema add c - --format avro --timeout 60", r#""int""#);
     assert!(refusal(&site, add, text).contains("schema import"));
+    assert!(refusal(&site, "schema export", "").contains("schemas may be lost"));
     assert!(site.run("schema import - --timeout 60", &export).status.success());
     assert!(String::from_utf8(site.run(add, text).stdout).unwrap().contains("id 3"));
 }

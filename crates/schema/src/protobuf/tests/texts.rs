@@ -173,6 +173,8 @@ fn an_index_with_two_meanings_is_not_guessed() {
     let why = schema.decode_to_json(&[0, 1], &[], &mut String::new()).unwrap_err().to_string();
     assert!(why.contains("M.Door") && why.contains("M.Gate"), "{why}");
     assert_eq!([0, 2].map(|index| schema.name(&[0, index]).unwrap()), ["M.Door", "M.Gate"]);
+    let of_go = proto3("message M { map<bool, M> a = 1; map<bool, M> b = 2; message Door {} message Gate {} }");
+    assert_eq!([1, 2].map(|index| of_go.name(&[0, index])), [None, None]);
 }
 
 #[test]

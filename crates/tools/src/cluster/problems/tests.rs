@@ -337,7 +337,7 @@ fn records_are_neither_given_up_nor_copied_again_while_their_other_replica_is_un
         }
         problems(&snapshot).into_iter().find(|problem| problem.kind == Kind::RecordsDamaged).unwrap().helps.to_string()
     };
-    assert!(helps("t", "").contains("replicas are intact"));
+    assert!(helps("t", "").contains("replica is intact"));
     let unchecked = helps("t", "\tunchecked logs");
     assert!(unchecked.contains("broker 2 may have these records") && !unchecked.contains('`'), "{unchecked}");
     assert!(helps("t", "\tdamaged t 0 5 9\tunchecked logs").contains("topic trim"));
