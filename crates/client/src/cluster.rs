@@ -66,7 +66,7 @@ pub struct ClusterOptions {
     pub registry: RegistryOptions,
 }
 
-/// The `schema.registry.*` configs of a client. They are checked only by whoever uses them.
+/// The `schema.registry.*` configs of a client. Only the commands that use them check them.
 #[derive(Clone, Debug, Default)]
 pub struct RegistryOptions {
     /// Separated by commas. A URL may have a password.

@@ -1,4 +1,4 @@
-//! Who asks for a change, and what they may change. The registry writes with a login of its own.
+//! The user behind a change, and that user's rights. The registry writes with a login of its own.
 
 use std::{fmt, sync::Arc};
 

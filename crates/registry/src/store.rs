@@ -10,7 +10,7 @@
 //!        └──────────────── refused, or no answer ──────────────────────┘
 //! ```
 //!
-//! A batch is either in front of the next claim, and so seen by whoever decides next, or refused. That also settles one
+//! A batch is either in front of the next claim, so that the next writer sees it, or refused. That also settles one
 //! whose answer was lost: the node claims again, and looks whether it is there.
 //!
 //! - `reader`, `writer`: the two tasks. They know the topic only as a [`Topic`], so tests can put faults into it.

@@ -1,6 +1,6 @@
 //! How a new version of a schema differs from an old one.
 
-/// Who reads whose records.
+/// Which schema reads the records of the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Direction {
     /// Readers with the new schema get records that were written with the old one.

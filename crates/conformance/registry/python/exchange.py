@@ -58,7 +58,7 @@ def one_id(clients: list[Serializers], cluster: Cluster, case: Case) -> None:
 
 
 def judge(milena: str, question: str, cases: list[Case], check: Callable[[Cluster, Case], None]) -> None:
-    """Each question has its own node, so that the registry holds the text of whoever the question lets go first."""
+    """Each question has its own node, so the registry holds the text of the client that goes first."""
     faults = []
     with dev(milena) as cluster:
         for case in cases:

@@ -165,7 +165,7 @@ impl State {
         is_forced: bool,
         caller: &Caller,
     ) -> Result<Decision, ApiError> {
-        // Whoever may import can use up the ids of all others.
+        // A user who may import can use up the ids of all others.
         caller.check(None)?;
         let (key, old) = (Key::Mode(subject.to_owned()), self.modes.get(subject).copied());
         let (records, told) = match new {

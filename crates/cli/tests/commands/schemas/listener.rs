@@ -1,4 +1,4 @@
-//! Who reaches the registry, and how.
+//! Access to the registry: logins, rights and host names.
 
 use std::fs;
 
