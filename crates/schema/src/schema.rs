@@ -124,6 +124,13 @@ impl Schema {
         of_any_format!(self, schema => schema.normalized())
     }
 
+    /// Whether it is Protobuf with `option map_entry = true` in front of another message. The indexes of its records
+    /// count these entries, so they do not fit the normalized text, which has a `map` in their place.
+    #[must_use]
+    pub fn has_explicit_entries(&self) -> bool {
+        matches!(&self.0, Parsed::Protobuf(schema) if schema.has_explicit_entries())
+    }
+
     /// The text for people.
     #[must_use]
     pub fn indented(&self) -> String {

@@ -110,6 +110,6 @@ fn build(name: &str) -> Option<Schema> {
     // These are linked already, and nobody asks for their text.
     let file = File::decode(&*DescriptorPool::global().get_file_by_name(name)?.encode_to_vec()).ok()?;
     let imports = Imports::new(&file, &[]).ok()?;
-    let (descriptor, types) = (file.encode_to_vec(), Types::new(&file, &imports));
+    let (descriptor, types) = (file.encode_to_vec(), Types::new(&file, &imports, &crate::Set::default()));
     Some(Schema { text: String::new(), normalized: String::new(), descriptor, imports, types })
 }

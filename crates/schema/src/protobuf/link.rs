@@ -89,6 +89,9 @@ pub(super) struct Linked {
     pub(super) imports: Imports,
     /// Knows the options.
     pub(super) pool: DescriptorPool,
+    /// The full names of the entries that its text declares as messages, and in front of another message. Java's
+    /// serializer sends such texts. As a `map`, they would no longer count for it in the index of that message.
+    pub(super) explicit_entries: Set<String>,
 }
 
 impl Linked {
@@ -104,6 +107,7 @@ impl Linked {
         }
         let mut pool = pool_for(&file, &imports)?;
         let written = file.clone();
+        let hidden: Set<_> = file.all_messages().filter(|(_, one)| one.is_entry()).map(|(name, _)| name).collect();
         // No import has an empty name.
         pool.decode_file_descriptor_proto(&*for_linker(file, "", imports.visible.keys().map(|name| &**name)))
             .map_err(|error| places.invalid(error.path().unwrap_or_default(), shortened(&error)))?;
@@ -113,8 +117,18 @@ impl Linked {
         source::check(&file)?;
         file.each_options_mut(|of, bytes| options::tidy(&pool, of, bytes));
         tidy_defaults(&mut file, &pool);
-        Ok(Self { file, imports, pool })
+        let explicit_entries = entries_before_messages(&file).filter(|name| !hidden.contains(name)).collect();
+        Ok(Self { file, imports, pool, explicit_entries })
     }
+}
+
+/// The full names of the entries on which the index of another message depends.
+fn entries_before_messages(file: &File) -> impl Iterator<Item = String> {
+    let nested = file.all_messages().map(|(name, one)| (name, &one.messages));
+    [(file.package.clone(), &file.messages)].into_iter().chain(nested).flat_map(|(scope, messages)| {
+        let before = messages.iter().rev().skip_while(|one| one.is_entry());
+        before.filter(|one| one.is_entry()).map(move |one| join(&scope, &one.name))
+    })
 }
 
 /// Encodes a file with another name and other imports, none of them public.

@@ -16,7 +16,7 @@ use crate::{Map, Set};
 pub(super) enum Style {
     /// Names are short, for people.
     Stored,
-    /// Imports are sorted, and names are complete.
+    /// Imports are sorted, names are complete, and explicit entries become maps.
     Normalized,
 }
 
@@ -60,14 +60,24 @@ struct Scope<'a> {
 }
 
 impl<'a> Scope<'a> {
-    fn new(name: &'a str, messages: &'a [Message], extensions: &'a [Field], fields: &'a [Field]) -> Self {
+    /// The entries in `explicit` stay messages.
+    fn new(
+        name: &'a str,
+        messages: &'a [Message],
+        extensions: &'a [Field],
+        fields: &'a [Field],
+        explicit: &Set<String>,
+    ) -> Self {
         let by_name: Map<_, _> = messages.iter().map(|one| format!(".{}", join(name, &one.name))).zip(0..).collect();
         let (mut declares, mut declared, mut last) = (Map::default(), Map::default(), None);
         let of_extensions = extensions.iter().enumerate().map(|(at, field)| (Some(at), field));
         for (extension, field) in fields.iter().map(|field| (None, field)).chain(of_extensions) {
             let Some(&index) = by_name.get(&field.type_name) else { continue };
             // An entry that is out of order is printed as the message that it is, and so keeps its position.
-            let is_map = extension.is_none() && last < Some(index) && is_map(field, &messages[index]);
+            let is_map = extension.is_none()
+                && last < Some(index)
+                && is_map(field, &messages[index])
+                && !explicit.contains(field.type_name.trim_start_matches('.'));
             if (is_map || field.kind() == Type::Group) && !declared.contains_key(&index) {
                 declares.insert(&*field.name, index);
                 declared.insert(index, extension);
@@ -92,7 +102,8 @@ fn is_map(field: &Field, entry: &Message) -> bool {
 pub(super) fn file(linked: &Linked, style: Style) -> String {
     let Linked { file, pool, .. } = linked;
     let symbols = if style == Style::Stored { symbols(linked) } else { Set::default() };
-    let printer = Printer { pool, package: &file.package, is_proto3: file.is_proto3(), style, symbols };
+    let explicit = if style == Style::Stored { linked.explicit_entries.clone() } else { Set::default() };
+    let printer = Printer { pool, package: &file.package, is_proto3: file.is_proto3(), style, symbols, explicit };
     let mut body = Body::default();
     body.add("head", if file.is_proto3() { "syntax = \"proto3\";" } else { "syntax = \"proto2\";" });
     if !file.package.is_empty() {
@@ -107,7 +118,8 @@ pub(super) fn file(linked: &Linked, style: Style) -> String {
     }
     imports.iter().for_each(|(name, word)| body.add("import", &format!("import {word}{};", quoted(name))));
     printer.add_options(&file.package, "File", &file.options, &mut body);
-    printer.add_rest(Scope::new(&file.package, &file.messages, &file.extensions, &[]), &file.enums, &mut body);
+    let scope = Scope::new(&file.package, &file.messages, &file.extensions, &[], &printer.explicit);
+    printer.add_rest(scope, &file.enums, &mut body);
     file.services.iter().for_each(|service| body.add("service", &printer.service(service)));
     body.text
 }
@@ -135,6 +147,7 @@ struct Printer<'a> {
     is_proto3: bool,
     style: Style,
     symbols: Set<String>,
+    explicit: Set<String>,
 }
 
 impl Printer<'_> {
@@ -209,7 +222,7 @@ impl Printer<'_> {
             .iter()
             .enumerate()
             .for_each(|(at, one)| runs.entry(one.oneof().ok_or(at)).or_default().push(one));
-        let mut scope = Scope::new(&name, &message.messages, &message.extensions, &message.fields);
+        let mut scope = Scope::new(&name, &message.messages, &message.extensions, &message.fields, &self.explicit);
         for (oneof, fields) in runs {
             if let Some(&index) = fields.iter().find_map(|field| scope.declares.get(&*field.name)) {
                 self.add_messages(&mut scope, index, &mut body);

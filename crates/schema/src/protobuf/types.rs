@@ -9,7 +9,7 @@ use super::{
     link::Imports,
     wire::Wire,
 };
-use crate::Map;
+use crate::{Map, Set};
 
 /// By their full names.
 pub(super) struct Types {
@@ -45,6 +45,8 @@ pub(super) struct Message {
     pub(super) by_name: Map<String, usize>,
     pub(super) required: Vec<usize>,
     pub(super) is_entry: bool,
+    /// Whether the indexes of records always count it. Clients disagree about the hidden entry of a map.
+    pub(super) is_counted: bool,
     pub(super) known: Option<Known>,
 }
 
@@ -137,7 +139,7 @@ impl<'a> MessageIn<'a> {
 }
 
 impl Types {
-    pub(super) fn new(file: &File, imports: &Imports) -> Self {
+    pub(super) fn new(file: &File, imports: &Imports, explicit_entries: &Set<String>) -> Self {
         let name = |full: &str| Name { full: full.to_owned(), package_length: file.package.len() };
         let declared: Map<_, _> = file.all_messages().collect();
         let scopes = declared.iter().map(|(name, message)| (name, &message.enums));
@@ -163,7 +165,9 @@ impl Types {
             let fields = one.fields.iter().map(|field| {
                 Field::new(field, targets.get(field.type_name.trim_start_matches('.')).copied(), file.is_proto3())
             });
-            messages.insert(full.clone(), Message::new(name(full), one, fields.collect(), inside(full, &one.messages)));
+            let mut message = Message::new(name(full), one, fields.collect(), inside(full, &one.messages));
+            message.is_counted |= explicit_entries.contains(full);
+            messages.insert(full.clone(), message);
         }
 
         let top = inside(&file.package, &file.messages);
@@ -203,6 +207,7 @@ impl Message {
             by_name: by_name.collect(),
             required: (0..fields.len()).filter(|index| fields[*index].label == Label::Required).collect(),
             is_entry: declared.is_entry(),
+            is_counted: !declared.is_entry(),
             fields,
         }
     }

@@ -178,6 +178,30 @@ fn an_index_with_two_meanings_is_not_guessed() {
 }
 
 #[test]
+fn an_explicit_entry_in_front_of_a_message_stays_and_counts() {
+    let entry = "repeated .M.TagsEntry tags = 1;
+        message TagsEntry { option map_entry = true; string key = 1; string value = 2; }";
+    let (map, others) = ("map<string, string> tags = 1;", "message Door {} message Gate {}");
+    let [of_java, with_map] = [entry, map].map(|tags| proto3(&format!("message M {{ {tags} {others} }}")));
+    let stored = parse(of_java.text());
+    assert!(stored.text() == of_java.text() && stored.text().contains("option map_entry = true;"), "{stored:?}");
+    assert_eq!([0, 1, 2].map(|index| stored.name(&[0, index]).unwrap_or_default()), ["", "M.Door", "M.Gate"]);
+    assert_eq!(stored.message("M.Door"), Some(vec![0, 1]));
+    let mut json = String::new();
+    stored.decode_to_json(&[0], b"\x0a\x03\x0a\x01a", &mut json).unwrap();
+    assert_eq!(json, r#"{"tags":{"a":""}}"#);
+
+    assert_eq!(stored.normalized(), with_map.normalized());
+    assert_eq!(
+        parse(&stored.serialized().unwrap()).text(),
+        with_map.text(),
+        "a descriptor has no other way to say map"
+    );
+    let [last, last_map] = [entry, map].map(|tags| proto3(&format!("message M {{ {others} {tags} }}")));
+    assert_eq!(last.text(), last_map.text(), "no index depends on it");
+}
+
+#[test]
 fn entries_in_another_order_than_their_maps_keep_their_position() {
     let text = "syntax = 'proto3'; message M { map<bool, M> a = 1; message N {} map<int32, M> b = 2; }";
     let mut file = descriptor(text);
