@@ -71,9 +71,20 @@ impl Url {
     }
 }
 
+fn is_failure(reply: &Reply) -> bool {
+    reply.status >= 500
+}
+
+/// The errors of TLS name the configs for the cluster, and the registry has its own.
+fn with_own_configs(error: &str) -> String {
+    error
+        .replace(" ssl.truststore.", " schema.registry.ssl.truststore.")
+        .replace(" ssl.keystore.", " schema.registry.ssl.keystore.")
+}
+
 #[derive(Debug)]
 pub struct Remote {
-    /// The first that takes a connection is used.
+    /// The first that answers is used.
     urls: Vec<Url>,
     /// `user:password` for the registry.
     login: Option<Secret>,
@@ -106,10 +117,14 @@ impl Remote {
         let stream = TcpStream::connect(format!("{}:{}", url.host, url.port)).await?;
         stream.set_nodelay(true)?;
         let mut connection = Connection::over(Stream::begin(stream, tls.as_ref(), &url.host).await?).await?;
-        // The kernel takes connections for a process that is frozen. Any answer will do.
+        // The kernel takes connections for a process that is frozen, and a proxy answers for one that is gone. The
+        // request has no login, so a refusal will do.
         if self.urls.len() > 1 {
             let (host, root) = (format!("{}:{}", url.host, url.port), format!("{}/", url.path));
-            connection.send(("GET", &root), &[("host", &host)], String::new(), ANSWER_BYTES_MAX).await?;
+            let reply = connection.send(("GET", &root), &[("host", &host)], String::new(), ANSWER_BYTES_MAX).await?;
+            if is_failure(&reply) {
+                return Err(format!("it answers with status {}", reply.status).into());
+            }
             if !connection.is_ready().await {
                 let stream = TcpStream::connect(&host).await?;
                 connection = Connection::over(Stream::begin(stream, tls.as_ref(), &url.host).await?).await?;
@@ -123,7 +138,7 @@ impl Remote {
         for (index, url) in self.urls.iter().enumerate() {
             match timeout(self.timeout / self.urls.len() as u32, self.connect_to(url)).await {
                 Ok(Ok(connection)) => return Ok((index, connection)),
-                Ok(Err(error)) => errors.push(format!("{url}: {error}")),
+                Ok(Err(error)) => errors.push(format!("{url}: {}", with_own_configs(&error.to_string()))),
                 Err(_) => errors.push(format!("{url}: it does not answer")),
             }
         }
@@ -154,7 +169,8 @@ impl Remote {
         let sent = timeout(self.timeout, connection.send((method, &target), &headers, body.into(), ANSWER_BYTES_MAX));
         let why = match sent.await {
             Ok(Ok(reply)) => {
-                *open = Some((index, connection));
+                // After a failure, the next request chooses among the URLs again.
+                *open = (!is_failure(&reply)).then_some((index, connection));
                 return Ok((url, reply));
             }
             Ok(Err(error)) => error.to_string(),
@@ -205,6 +221,12 @@ impl Remote {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_error_of_tls_names_the_trust_store_of_the_registry() {
+        let said = with_own_configs(&tls::TlsError::NoTrustStore.to_string());
+        assert!(said.contains("set schema.registry.ssl.truststore.location"), "{said}");
+    }
 
     #[test]
     fn a_url_is_shown_without_its_login() {
