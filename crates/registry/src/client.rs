@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::{
     ApiError, Call, Caller, Code, Registry,
     api::Request,
+    error::IN_OTHER_CONTEXT,
     state::{Guid, REFERENCES_MAX, State},
     subject,
 };
@@ -200,7 +201,11 @@ impl Client {
                 let path = ["schemas", "ids", &id.to_string()];
                 let mut found = match self.get(&path, &[("subject", subject)]).await {
                     // Other registries want the id to be one of that subject.
-                    Err(error) if error.is_absent() && self.is_remote() => self.get(&path, &[]).await?,
+                    Err(error)
+                        if error.is_absent() && self.is_remote() && !error.message.ends_with(IN_OTHER_CONTEXT) =>
+                    {
+                        self.get(&path, &[]).await?
+                    }
                     found => found?,
                 };
                 found.as_object_mut().map(|found| found.insert("id".to_owned(), json!(id)));

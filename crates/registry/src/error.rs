@@ -75,6 +75,9 @@ impl fmt::Display for ApiError {
 
 impl std::error::Error for ApiError {}
 
+/// Ends the error for an id that a client must not ask for again without its subject.
+pub(crate) const IN_OTHER_CONTEXT: &str = "The schema with this id in the default context is not that of the subject.";
+
 /// As much of a client's text as a message repeats.
 pub(crate) fn excerpt(text: &str) -> &str {
     &text[..text.floor_char_boundary(300)]

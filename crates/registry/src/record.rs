@@ -7,9 +7,10 @@
 //! {"keytype":"DELETE_SUBJECT","subject":"a","magic":0}      {"subject":"a","version":3}
 //! {"keytype":"NOOP","magic":0}                              {"producerId":7,"fenced":false}
 //! {"keytype":"NOOP","magic":0}                              {"retiredId":41,"context":"","guid":"…","fingerprint":"…"}
+//! {"keytype":"NOOP","magic":0}                              {"formerId":41,"subject":":.eu:a"}
 //! ```
 //!
-//! The last two are Milena's own; other registries do not read the value of a NOOP. Compaction keeps one value for each
+//! The last three are Milena's own; other registries do not read the value of a NOOP. Compaction keeps one value for each
 //! spelling of a key, so their keys end with their number, written in spaces and tabs.
 
 use serde_json::{Map, Value, json};
@@ -92,6 +93,13 @@ impl Record {
         let (guid, fingerprint) = (guid.to_string(), fingerprint.to_string());
         let value = json!({ "retiredId": id, "context": context, "guid": guid, "fingerprint": fingerprint });
         Self::numbered(&[&id.to_be_bytes()[..], &Guid::of([context.as_bytes()]).0].concat(), &value)
+    }
+
+    /// Says that a subject has had an id, so that its readers keep looking for it in that context.
+    pub(crate) fn former(id: i32, subject: &str) -> Self {
+        // The first byte sets it apart from the key of a retired id.
+        let number = [&[0][..], &id.to_be_bytes(), &Guid::of([subject.as_bytes()]).0].concat();
+        Self::numbered(&number, &json!({ "formerId": id, "subject": subject }))
     }
 
     fn numbered(number: &[u8], value: &Value) -> Self {

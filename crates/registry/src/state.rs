@@ -150,6 +150,8 @@ pub(crate) struct State {
     /// The fingerprints of ids whose last version is gone, and the same by their GUIDs.
     retired: Map<Id, Guid>,
     retired_guids: Map<Guid, Guid>,
+    /// Subjects with the ids of their permanently deleted versions.
+    former_ids: Set<(String, i32)>,
     /// The largest id that each context has had.
     max_ids: Map<Arc<str>, i32>,
     configs: Map<String, Object>,
@@ -244,6 +246,10 @@ impl State {
             Some(id) if value["fenced"] == true => _ = self.claimants.remove_mut(&id),
             Some(id) => self.claimants.insert_mut(id),
             None => {}
+        }
+        if let Some((id, subject)) = int(&value["formerId"]).zip(value["subject"].as_str()) {
+            self.note_id(subject::split(subject).0, id);
+            self.former_ids.insert_mut((subject.to_owned(), id));
         }
         let Some((id, context)) = int(&value["retiredId"]).zip(value["context"].as_str()) else { return };
         let hash = |key| value[key].as_str().and_then(Guid::parse).unwrap_or_default();

@@ -28,7 +28,8 @@ pub(crate) fn join(context: &str, name: &str) -> String {
 }
 
 /// The one spelling of a subject. Without a context of its own, it is in `context`.
-pub(crate) fn qualified(context: &str, subject: &str) -> String {
+#[must_use]
+pub fn qualified(context: &str, subject: &str) -> String {
     match split(subject) {
         (".__GLOBAL", "") => String::new(),
         _ if !subject.starts_with(":.") => join(context, subject),

@@ -11,10 +11,11 @@ use client::ClusterOptions;
 pub use registry::codec::{Decoder, Encoder, Filter, Part};
 use registry::{
     ApiError, Client, Code, Options, Registry,
-    client::{Remote, Url},
+    client::{Remote, Stored, Url},
     codec::Known,
+    subject,
 };
-use schema::Format;
+use schema::{Format, framing::SchemaId};
 
 mod add;
 mod describe;
@@ -111,10 +112,25 @@ pub fn own(options: &ClusterOptions) -> Client {
     Client::here(Registry::new(move || Ok(options.clone()), Options { is_eager: false, timeout }))
 }
 
+/// Whether readers get this schema for its id. Each context counts its own ids, and a reader knows only the subject of
+/// its topic.
+async fn is_found_by_id(client: &Client, stored: &Stored, of_topic: &str) -> Result<bool, ApiError> {
+    let found = match client.by_id(SchemaId::Id(stored.id()), of_topic).await {
+        Err(error) if error.is_absent() => return Ok(false),
+        found => found?,
+    };
+    let (context, name) = subject::split(stored.subject());
+    Ok(match found.subject() {
+        // Other registries do not tell where they have found it.
+        "" => found.text() == stored.text() && (context.is_empty() || name == of_topic),
+        other => subject::split(other).0 == context,
+    })
+}
+
 /// Encodes keys or values with a version of a subject.
 ///
 /// # Errors
-/// There is no such version or message, or it cannot be parsed.
+/// There is no such version or message, it cannot be parsed, or readers would get another schema for its id.
 pub async fn encoder(
     client: &Client,
     part: Part,
@@ -123,19 +139,14 @@ pub async fn encoder(
     is_in_header: bool,
 ) -> Result<Encoder, SchemaError> {
     let stored = client.version(subject, version, false).await?;
-    // Each context counts its own ids, and a reader knows only the topic.
-    if !is_in_header && !registry::subject::split(subject).0.is_empty() {
-        let of_topic = registry::subject::of_topic(topic, part == Part::Key);
-        let is_found = registry::subject::split(subject).1 == of_topic && {
-            let found = client.by_id(schema::framing::SchemaId::Id(stored.id()), &of_topic).await?;
-            found.text() == stored.text() && (found.subject().is_empty() || found.subject() == stored.subject())
-        };
-        if !is_found {
-            return Err(SchemaError::Input(format!(
-                "readers of {topic} may take the id {} for a schema of another context; add --id-in header",
-                stored.id()
-            )));
-        }
+    // Without a GUID, a header has the id too.
+    let has_guid = is_in_header && stored.guid().is_some();
+    if !has_guid && !is_found_by_id(client, &stored, &subject::of_topic(topic, part == Part::Key)).await? {
+        let helps = if stored.guid().is_some() { "add --id-in header" } else { "use the subject of the topic" };
+        return Err(SchemaError::Input(format!(
+            "readers of {topic} may take the id {} for a schema of another context; {helps}",
+            stored.id()
+        )));
     }
     let schema = client.parse(&stored).await?;
     let indexes = match message {

@@ -220,7 +220,8 @@ enum Action {
     Export,
     /// Restore what `export` has printed, with the same ids
     ///
-    /// Nobody else can register a schema meanwhile. After an interruption, run it again.
+    /// What the file lacks stays, such as later schemas and settings. Meanwhile, Milena's registry gives out no ids in
+    /// the contexts of the file. After an interruption, run it again.
     #[command(after_help = "Examples:\n  milena schema import schemas.json")]
     Import {
         /// The file; - is standard input

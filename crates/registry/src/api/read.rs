@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{Request, which};
 use crate::{
     ApiError, Code,
-    error::excerpt,
+    error::{IN_OTHER_CONTEXT, excerpt},
     record::Object,
     state::{Guid, State, Version, Which, no_subject},
     subject::ANY_CONTEXT,
@@ -177,7 +177,11 @@ impl Request {
 
     fn with_id<'a>(&self, state: &'a State, id: &str) -> Result<&'a Arc<Version>, ApiError> {
         let subject = state.aliased(&self.subject(self.get("subject")));
-        id.parse().ok().and_then(|id| state.find_id(id, &subject)).ok_or_else(|| no_schema(id))
+        let id = id.parse().map_err(|_| no_schema(id))?;
+        state.find_id(id, &subject).ok_or_else(|| match state.with_id("", id).next() {
+            Some(_) => Code::NO_SCHEMA.because(format!("Schema {id} not found. {IN_OTHER_CONTEXT}")),
+            None => no_schema(&id.to_string()),
+        })
     }
 
     /// The newest version whose metadata have all pairs of `key` and `value`.
@@ -230,7 +234,7 @@ impl Request {
         Ok(Value::Object(object))
     }
 
-    /// Without a version, it judges as a registration would.
+    /// Without a version, it judges as a registration would, but also in a subject whose mode takes none.
     fn compatibility(&self, state: &State, subject: &str, version: Option<&&str>) -> Item {
         let (draft, which) = (self.draft()?, version.copied().map(which).transpose()?);
         let named = match which.map(|which| (which, state.version(subject, which, false))) {
@@ -238,12 +242,17 @@ impl Request {
             Some((Which::Latest, found)) => Some(found.into_iter().collect()),
             None => None,
         };
-        let messages = match (state.candidate(subject, &draft), named) {
-            (Err(error), _) if self.flag("verbose") => vec![error.message],
-            (Err(error), _) => return Err(error),
-            (Ok(new), Some(versions)) => state.objections(subject, &new, &versions),
-            (Ok(new), None) if state.has(subject, &draft, &new) => Vec::new(),
-            (Ok(new), None) => state.objections(subject, &new, &state.rivals(subject, &new)),
+        let judged = state.candidate(subject, &draft).and_then(|new| match named {
+            Some(versions) => Ok(state.objections(subject, &new, &versions)),
+            None if state.has(subject, &draft, &new) => Ok(Vec::new()),
+            None => {
+                state.check_possible(subject, &new)?;
+                Ok(state.objections(subject, &new, &state.rivals(subject, &new)))
+            }
+        });
+        let messages = match judged {
+            Err(error) if self.flag("verbose") => vec![error.message],
+            judged => judged?,
         };
         Ok(match self.flag("verbose") {
             true => json!({ "is_compatible": messages.is_empty(), "messages": messages }),

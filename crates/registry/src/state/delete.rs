@@ -92,10 +92,24 @@ impl State {
     /// The tombstones of versions, behind what has to be remembered of the ids that go with them.
     fn removals(&self, versions: &[&Arc<Version>], goes: impl Fn(&Version) -> bool) -> Vec<Record> {
         let by_id = versions.iter().map(|version| (version.id, version)).collect::<SortedMap<_, _>>();
-        let last = by_id.into_values().filter(|one| self.with_id(one.context(), one.id).all(|other| goes(other)));
-        let retired = last.map(|one| {
-            Record::retired(one.id, one.context(), one.content.guid, self.fingerprint(&one.content, one.context()))
-        });
-        retired.chain(versions.iter().flat_map(|version| self.tombstones(&version.key()))).collect()
+        let mut records = Vec::new();
+        for one in by_id.into_values() {
+            let context = one.context();
+            let is_last = self.with_id(context, one.id).all(|other| goes(other));
+            if is_last {
+                records.push(Record::retired(
+                    one.id,
+                    context,
+                    one.content.guid,
+                    self.fingerprint(&one.content, context),
+                ));
+            }
+            // An id that is retired in the default context stops all readers who name no context.
+            if !is_last || !context.is_empty() {
+                records.push(Record::former(one.id, &one.subject));
+            }
+        }
+        records.extend(versions.iter().flat_map(|version| self.tombstones(&version.key())));
+        records
     }
 }

@@ -35,17 +35,21 @@ impl State {
         self.with_hash(guid).filter(move |version| version.content.guid == guid)
     }
 
-    /// A version with an id, as a reader of this subject means it. A subject without a context may be in any.
+    /// A version with an id, as a reader of this subject means it. A subject without a context is in the first one in
+    /// which it has the id or has had it: old records would otherwise be read with a stranger's schema.
     pub(crate) fn find_id(&self, id: i32, subject: &str) -> Option<&Arc<Version>> {
         let (context, name) = subject::split(subject);
         let of_subject = |context: &str| {
             let subject = subject::join(context, name);
             self.with_id_from(context, id, &subject).next().filter(|version| *version.subject == subject)
         };
-        // Old records with a retired id would be read with a stranger's schema.
-        let is_open = || context.is_empty() && !name.is_empty() && !self.retired.contains_key(&(Arc::default(), id));
-        let elsewhere = || is_open().then(|| self.contexts().find_map(of_subject)).flatten();
-        of_subject(context).or_else(elsewhere).or_else(|| self.with_id(context, id).next())
+        let is_meant = |context: &&str| {
+            of_subject(context).is_some() || self.former_ids.contains(&(subject::join(context, name), id))
+        };
+        let is_open = context.is_empty() && !name.is_empty() && !self.retired.contains_key(&(Arc::default(), id));
+        // The default context is the first.
+        let context = is_open.then(|| self.contexts().find(is_meant)).flatten().unwrap_or(context);
+        of_subject(context).or_else(|| self.with_id(context, id).next())
     }
 
     /// Whether the keys or values of a topic may have an id. Nothing is parsed here, so a subject counts as the name of

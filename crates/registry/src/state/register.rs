@@ -130,7 +130,9 @@ impl State {
     pub(crate) fn candidate(&self, subject: &str, draft: &Draft) -> Result<Candidate, ApiError> {
         let mut content = self.completed(subject, draft)?;
         let schema = self.parse(&content, subject::split(subject).0).map_err(invalid)?;
-        let normalizes = draft.normalizes || self.config(subject).get("normalize").is_some_and(|value| *value == true);
+        // A serializer does not know the config, and counts the entries of the text that it has sent.
+        let is_configured = self.config(subject).get("normalize").is_some_and(|value| *value == true);
+        let normalizes = draft.normalizes || is_configured && !schema.has_explicit_entries();
         content.text = if normalizes { schema.normalized() } else { schema.text().to_owned() };
         if normalizes {
             content.references.sort();
@@ -151,7 +153,8 @@ impl State {
         };
         let is_alike = |own: &Value, old: &Value, new: &Value| own.is_null() || contract::is_same(old, new);
         let prints_alike = |old: Schema| match new.normalizes {
-            true => old.normalized() == new.content.text,
+            // A serializer that normalizes counts no entries, and the readers of that version do.
+            true => !old.has_explicit_entries() && old.normalized() == new.content.text,
             // Karapace stores JSON Schema with sorted keys.
             false if new.content.kind == Format::Json.key() && old.text() == new.schema.normalized() => true,
             false => old.text() == new.content.text,
@@ -227,7 +230,6 @@ impl State {
                 return Err(Code::NOT_PERMITTED.because(why));
             }
             (_, None) => {
-                self.check_whole()?;
                 let (new, number) = (new?, next?);
                 self.check_new(subject, number, draft, &new)?;
                 let (id, content) = self.identified(subject::split(subject).0, new.content)?;
@@ -240,15 +242,32 @@ impl State {
         Ok(Decision { records: vec![version.record(false)], answer: answer(&version), event: Some(event) })
     }
 
-    fn check_new(&self, subject: &str, number: i32, draft: &Draft, new: &Candidate) -> Result<(), ApiError> {
-        if let Some(asked) = draft.version.into_iter().chain(draft.numbered()).find(|asked| *asked != number) {
-            return Err(invalid(format!("the next version is {number}, not {asked}")));
+    /// Refuses a new version for what neither the level nor the mode of its subject shows.
+    pub(crate) fn check_possible(&self, subject: &str, new: &Candidate) -> Result<(), ApiError> {
+        subject::check(subject, false)?;
+        self.check_whole()?;
+        let context = subject::split(subject).0;
+        // All subjects of a context draw from the same ids.
+        if self.mode(subject) == Mode::ReadWrite && self.mode(&subject::join(context, "")) == Mode::Import {
+            let scope = if context.is_empty() { "The registry" } else { "Its context" };
+            return Err(Code::NOT_PERMITTED.because(format!(
+                "{scope} is in the mode IMPORT, so '{subject}' could take an id that is still to come. If an import has \
+                 stopped halfway, run it again."
+            )));
         }
         for reference in &new.content.references {
-            let target = self.target(reference, subject::split(subject).0).map_err(invalid)?;
+            let target = self.target(reference, context).map_err(invalid)?;
             if target.is_deleted {
                 return Err(invalid(format!("version {} of '{}' is deleted", target.number, target.subject)));
             }
+        }
+        Ok(())
+    }
+
+    fn check_new(&self, subject: &str, number: i32, draft: &Draft, new: &Candidate) -> Result<(), ApiError> {
+        self.check_possible(subject, new)?;
+        if let Some(asked) = draft.version.into_iter().chain(draft.numbered()).find(|asked| *asked != number) {
+            return Err(invalid(format!("the next version is {number}, not {asked}")));
         }
         match self.objections(subject, new, &self.rivals(subject, new)) {
             lines if lines.is_empty() => Ok(()),

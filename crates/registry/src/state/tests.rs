@@ -159,6 +159,62 @@ fn neither_an_id_nor_a_guid_comes_back_with_another_meaning() {
 }
 
 #[test]
+fn a_permanent_delete_does_not_send_readers_to_another_context() {
+    let mut bench = Bench::default();
+    for (subject, fields) in
+        [("Order", "x"), ("moved", "x"), (":.eu:a", "y"), (":.us:a", "z"), (":.us:b", "z"), (":.us:moved", "z")]
+    {
+        assert_eq!(bench.add(subject, avro(fields)), 1);
+    }
+    ["moved", ":.eu:a", ":.us:b"].into_iter().for_each(|subject| bench.purge(subject));
+    bench.compact();
+    let mut read = |subject| bench.ask(&format!("GET /schemas/ids/1?subject={subject}"));
+    assert_eq!(read("a"), 40403, "neither the schema of the default context, nor that of .us");
+    assert_eq!([read("b"), read("moved")], [avro("z"), avro("x")], "other subjects of their contexts keep the id");
+    assert_eq!(read("other"), avro("x"), "a topic whose subjects are the names of records");
+}
+
+#[test]
+fn no_subject_gets_an_id_while_its_context_imports() {
+    let mut bench = Bench::default();
+    for (scope, mode) in [("a", "READWRITE"), (":.eu:a", "READWRITE"), (":.us:", "READWRITE"), ("", "IMPORT")] {
+        bench.send(&format!("PUT /mode/{scope}"), json!({ "mode": mode }));
+    }
+    assert_eq!(["a", ":.eu:a", ":.us:a"].map(|subject| bench.add(subject, avro("x"))), [42205, 42205, 1]);
+    assert_eq!(bench.send("POST /compatibility/subjects/a/versions", avro("x")), 42205);
+}
+
+#[test]
+fn a_check_refuses_what_a_registration_refuses() {
+    let mut bench = Bench::default();
+    bench.add("order", avro("x"));
+    bench.ask("DELETE /subjects/order");
+    let references = json!([{ "name": "Order", "subject": "order", "version": 1 }]);
+    let list = json!({ "schema": r#"{"type":"array","items":"Order"}"#, "references": references });
+    for (subject, body, is_trimmed, why) in [
+        ("list", list, false, "'order' is deleted"),
+        ("__GLOBAL", avro("y"), false, "the name is reserved"),
+        ("a", avro("y"), true, "schemas may be lost"),
+    ] {
+        bench.state.is_trimmed = is_trimmed;
+        let answer = bench.send(&format!("POST /compatibility/subjects/{subject}/versions?verbose=true"), body);
+        assert!(answer["is_compatible"] == false && answer["messages"].to_string().contains(why), "{answer}");
+    }
+}
+
+#[test]
+fn a_serializer_gets_a_text_with_the_entries_that_it_counts() {
+    let text = "syntax = 'proto3'; message M { repeated TagsEntry tags = 1;
+        message TagsEntry { option map_entry = true; string key = 1; string value = 2; } message Door {} }";
+    let (mut bench, body) = (Bench::default(), json!({ "schemaType": "PROTOBUF", "schema": text }));
+    bench.send("PUT /config/b", json!({ "normalize": true }));
+    assert_eq!([bench.add("a", body.clone()), bench.add("b", body.clone())], [1, 1]);
+    assert_eq!(bench.send("POST /subjects/a/versions?normalize=true", body)["id"], 2);
+    let has_map = |id| bench.ask(&format!("GET /schemas/ids/{id}")).to_string().contains("map<");
+    assert_eq!([1, 2].map(has_map), [false, true]);
+}
+
+#[test]
 fn only_an_id_that_cannot_move_is_answered_from_memory() {
     let mut bench = Bench::default();
     assert_eq!([bench.add("a", avro("x")), bench.add(":.eu:b", avro("y"))], [1, 1]);

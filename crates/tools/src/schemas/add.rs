@@ -186,7 +186,11 @@ impl Addition<'_> {
                 Some(stored) => _ = done.insert(source.subject.as_str(), stored.version()),
                 None if !source.subject.is_empty() => return Ok(None),
                 None => {
-                    let mode = client.find(&["mode", &subject], &[("defaultToGlobal", "true")]).await?;
+                    // A registration goes by the mode of the subject behind an alias.
+                    let config = client.find(&["config", &subject], &[]).await.ok().flatten().unwrap_or_default();
+                    let alias = config["alias"].as_str().filter(|alias| !alias.is_empty());
+                    let meant = subject::qualified(subject::split(&subject).0, alias.unwrap_or(&subject));
+                    let mode = client.find(&["mode", &meant], &[("defaultToGlobal", "true")]).await?;
                     if let Some(mode) = mode.as_ref().and_then(|it| it["mode"].as_str()).filter(|it| *it != "READWRITE")
                     {
                         return Ok(Some(Verdict::refused(&subject, [&*format!("Its mode is {mode}")].into_iter())));
@@ -217,7 +221,9 @@ impl Addition<'_> {
         };
         for source in &self.files.sources {
             let subject = self.subject_of(source);
-            scratch.call("PUT", (&["mode", &subject], &[]), Some(&json!({ "mode": "READWRITE" }))).await?;
+            for scope in [&transfer::scope_of(&subject), &subject] {
+                scratch.call("PUT", (&["mode", scope], &[]), Some(&json!({ "mode": "READWRITE" }))).await?;
+            }
             scratch.call("PUT", (&["config", &subject], &[]), Some(&json!({ "compatibility": "NONE" }))).await?;
         }
         let (scratch, added) = self.tried(&scratch).await?;

@@ -51,7 +51,7 @@ pub async fn export(client: &Client) -> Result<Value, ApiError> {
 }
 
 /// The name under which the context of a subject has its settings.
-fn scope_of(subject: &str) -> String {
+pub(super) fn scope_of(subject: &str) -> String {
     match subject::split(subject).0 {
         "" => String::new(),
         context => format!(":{context}:"),
@@ -73,7 +73,7 @@ impl ToJson for Imported {
     }
 }
 
-/// Restores an export. `progress` gets how many versions are done, and of how many.
+/// Restores an export. What it lacks stays as it is. `progress` gets how many versions are done, and of how many.
 ///
 /// # Errors
 /// It is no export, or an id or version stands for another schema. Nothing has changed then.
@@ -92,12 +92,27 @@ pub async fn import(
     }
     let tried = restore(&scratch, export, &mut |_, _| {}).await;
     tried.map_err(|why| SchemaError::Input(format!("nothing has changed: {why}")))?;
-    restore(client, export, progress).await.map_err(|why| {
-        SchemaError::Input(format!(
-            "{why}\nThe registry may stay in the mode IMPORT, and then takes no new schemas. Run this again, or give up \
-             with `milena schema alter --global --mode READWRITE`, and the same for each context of the file"
-        ))
-    })
+    let hint = how_to_go_on(&scopes(export, &ordered(export)?));
+    restore(client, export, progress).await.map_err(|why| SchemaError::Input(format!("{why}\n{hint}")))
+}
+
+fn how_to_go_on(scopes: &SortedSet<String>) -> String {
+    let names = scopes.iter().map(String::as_str).filter(|scope| !scope.is_empty()).collect::<Vec<_>>().join(", ");
+    let more = if names.is_empty() {
+        names
+    } else {
+        format!(". These may stay in that mode too, and need the same with their name in place of --global: {names}")
+    };
+    format!(
+        "The registry may stay in the mode IMPORT, and then takes no new schemas. Run this again, or give up with \
+         `milena schema alter --global --mode READWRITE`{more}"
+    )
+}
+
+/// All that an import puts into the mode IMPORT: the registry, the contexts, and the subjects with a mode of their own.
+fn scopes(export: &Value, versions: &[Stored]) -> SortedSet<String> {
+    let named = ["modes", "max_ids"].into_iter().filter_map(|key| export.get(key)?.as_object()).flat_map(Map::keys);
+    versions.iter().map(|one| scope_of(one.subject())).chain([String::new()]).chain(named.cloned()).collect()
 }
 
 /// Each behind those that it refers to.
@@ -145,12 +160,8 @@ pub(super) async fn restore(
     let entries = |key| export.get(key).and_then(Value::as_object).into_iter().flatten();
     // In that mode nobody else registers, and takes an id that is still to come.
     let mut before = SortedMap::new();
-    let scopes = versions.iter().map(|one| scope_of(one.subject())).chain([String::new()]);
     let written = async {
-        for scope in scopes
-            .chain(entries("modes").chain(entries("max_ids")).map(|(scope, _)| scope.clone()))
-            .collect::<SortedSet<_>>()
-        {
+        for scope in scopes(export, &versions) {
             // An import that has failed may have left that mode behind.
             let mode = client.find(&["mode", &scope], &[]).await?.map(|it| it["mode"].clone());
             before.insert(scope.clone(), mode.filter(|mode| mode != "IMPORT"));
@@ -252,4 +263,17 @@ async fn configure(client: &Client, scope: &str, config: &Value) -> Result<(), S
     configured
         .map(drop)
         .map_err(|error| SchemaError::Input(format!("the config of {name}: {}", SchemaError::from(error))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_hint_for_giving_up_names_all_that_may_stay_in_the_mode_import() {
+        let schemas = json!([{ "subject": ":.eu:a", "version": 1, "id": 1, "schema": "\"int\"" }]);
+        let export = json!({ "schemas": schemas, "modes": { "": "READWRITE", "b": "READONLY" } });
+        let hint = how_to_go_on(&scopes(&export, &ordered(&export).unwrap()));
+        assert!(hint.ends_with("--global: :.eu:, b"), "{hint}");
+    }
 }

@@ -164,6 +164,59 @@ fn an_id_that_readers_would_take_for_another_is_not_written() {
     assert!(refusal(&site, &format!("produce {words}"), "{\"b\":1}\n").contains("--id-in header"));
     site.produce(&format!("{words} --id-in header"), "{\"b\":1}\n");
     assert_eq!(site.ok("consume c --decode"), "{\"b\":1}\n");
+
+    site.ok("schema alter other-name --set alias=:.eu:b-value");
+    for words in ["b --subject a-value", "c --subject other-name"] {
+        assert!(refusal(&site, &format!("produce {words} --schema latest"), "").contains("--id-in header"), "{words}");
+    }
+    site.ok("schema alter d-value --set alias=:.eu:b-value");
+    site.produce("d --schema latest", "{\"b\":1}\n");
+    assert_eq!(site.ok("consume d --decode"), "{\"b\":1}\n");
+}
+
+#[test]
+fn a_record_whose_schema_is_gone_is_not_read_with_that_of_another_context() {
+    let (site, [web]) = cluster::<1>("");
+    assert_eq!(web.add(&site, "Order", &avro("a")), web.add(&site, ":.us:t-value", &avro("b")));
+    site.produce("t --schema latest --subject :.us:t-value", "{\"b\":1}\n");
+    site.ok("schema delete :.us:t-value --permanent --yes --timeout 60");
+    for place in [String::new(), format!("--registry {}", web.url())] {
+        let output = site.run(&format!("consume t --decode {place}"), "");
+        assert_eq!(output.stdout, b"\0\0\0\0\x01\x02\n", "{place}");
+        assert!(String::from_utf8(output.stderr).unwrap().contains("Schema 1 not found"));
+    }
+}
+
+#[test]
+fn a_check_at_a_url_says_no_where_add_is_refused() {
+    let (site, [web]) = cluster::<1>("");
+    web.add(&site, "ref", &avro("a"));
+    for words in ["delete ref --yes", "alter closed --mode READONLY", "alter other-name --set alias=closed"] {
+        site.ok(&format!("schema {words} --registry {}", web.url()));
+    }
+    let (list, int) = (file(&site, "list.avsc", r#"{"type":"array","items":"A"}"#), file(&site, "int.avsc", "\"int\""));
+    for (words, why) in
+        [(format!("w {list} --reference A=ref:1"), "is deleted"), (format!("other-name {int}"), "READONLY")]
+    {
+        for command in ["check", "add"] {
+            let said = refusal(&site, &format!("schema {command} {words} --registry {}", web.url()), "");
+            assert!(said.contains(why), "{said}");
+        }
+    }
+}
+
+#[test]
+fn a_proxy_without_a_registry_behind_it_is_passed_over() {
+    let ((site, [web]), proxy) = (cluster::<1>(""), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    web.add(&site, "orders-value", &avro("a"));
+    let words = format!("schema list --timeout 60 --registry http://{},{}", proxy.local_addr().unwrap(), web.url());
+    std::thread::spawn(move || {
+        for mut stream in proxy.incoming().flatten() {
+            _ = stream.read(&mut [0; 4096]);
+            _ = stream.write_all(b"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
+        }
+    });
+    assert!(site.ok(&words).contains("orders-value"));
 }
 
 #[test]
