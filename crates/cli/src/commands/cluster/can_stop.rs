@@ -289,8 +289,11 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
     let own_dir = findings::lost_dir(&handshakes, id).map(|words| {
         format!("It may not come back with its records: its {words}. `milena cluster describe` says what helps")
     });
+    // A restart does not help here, whereas it is part of the remedy for a directory that is gone.
+    let own_files = findings::unusable_files(&handshakes, id)
+        .map(|words| format!("it may not start again, because its {words}. `milena cluster describe` says what helps"));
     Ok(Losses {
-        obstacle: expired.or(shown).or(unusable).or(unconnected).or(apart).or(gone).or(disk).or(unclean),
+        obstacle: expired.or(shown).or(unusable).or(own_files).or(unconnected).or(apart).or(gone).or(disk).or(unclean),
         warnings: own
             .into_iter()
             .chain(expiring)

@@ -162,6 +162,9 @@ fn a_node_that_cannot_use_its_metadata_log_says_so_before_it_needs_it() {
     site.until(|| site.describe().filter(|found| found.to_string().contains(obstacle.to_str().unwrap())));
     site.problem("disk_failed", "No restart is needed");
     assert!(!site.run("cluster can-stop 1", "").status.success());
+    let own = site.run("cluster can-stop 2", "");
+    let said = String::from_utf8(own.stderr).unwrap();
+    assert!(own.status.code() == Some(1) && said.contains(obstacle.to_str().unwrap()), "{said}");
     fs::rename(&obstacle, obstacle.with_extension("log.bak")).unwrap();
     site.recovers_from("disk_failed");
     site.ok("cluster can-stop 1 --wait");
@@ -178,9 +181,11 @@ fn a_node_that_cannot_open_a_segment_does_not_count_until_it_can() {
     let problem = site.problem("records_damaged", "Broker 2 cannot open files");
     let (words, log) = (problem.text.split('"').nth(1).unwrap(), site.log(2));
     assert!(log.lines().any(|line| line.contains(words) && line.contains(segment.to_str().unwrap())), "{log}");
-    let refused = site.run("cluster can-stop 1", "");
-    let said = String::from_utf8(refused.stderr).unwrap();
-    assert!(!refused.status.success() && said.contains("files of orders-0 cannot be opened"), "{said}");
+    for id in [1, 2] {
+        let refused = site.run(&format!("cluster can-stop {id}"), "");
+        let said = String::from_utf8(refused.stderr).unwrap();
+        assert!(!refused.status.success() && said.contains("files of orders-0 cannot be opened"), "{id}: {said}");
+    }
     fs::remove_dir(&segment).unwrap();
     fs::rename(&aside, &segment).unwrap();
     site.recovers_from("records_damaged");

@@ -80,10 +80,15 @@ pub(super) fn with_lost_dirs(handshakes: &Handshakes) -> SortedSet<BrokerId> {
 
 /// Says which directory a node has lost, or loses as soon as it opens a file.
 pub(super) fn lost_dir(handshakes: &Handshakes, id: BrokerId) -> Option<String> {
+    let dir = handshakes.findings.get(&id)?.lost_dirs.first();
+    let gone = dir.map(|dir| format!("directory {dir} is gone, or has lost its meta.properties"));
+    gone.or_else(|| unusable_files(handshakes, id))
+}
+
+/// Says which files of a node are there, but cannot be opened. It may run only because it opened them earlier.
+pub(super) fn unusable_files(handshakes: &Handshakes, id: BrokerId) -> Option<String> {
     let found = handshakes.findings.get(&id)?;
-    let gone = found.lost_dirs.first().map(|dir| format!("directory {dir} is gone, or has lost its meta.properties"));
-    let own = || found.obstacle.as_ref().map(|obstacle| format!("files cannot be opened: {obstacle}"));
-    gone.or_else(own).or_else(|| {
+    found.obstacle.as_ref().map(|obstacle| format!("files cannot be opened: {obstacle}")).or_else(|| {
         let log = found.flawed_logs.iter().find(|log| log.flaw == tls::findings::Flaw::Unusable)?;
         Some(format!("files of {}-{} cannot be opened", log.topic, log.partition))
     })
