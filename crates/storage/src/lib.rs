@@ -41,9 +41,9 @@ pub use config::{LocalRetention, LogConfig};
 pub use disk::{Disk, DiskError, FileRange, OsDisk};
 pub use log::{
     AppendError, Appended, ColdLookup, CopyEnd, CopyError, CopyStep, Damage, DeletedDir, EndCheck, FutureLog,
-    Installed, Log, LogRead, Obstacle, OpenError, OpenWarning, QuarantineFile, ReadError, RetiredSegments, Scrub,
-    ScrubCursor, SealedSegment, SegmentInfo, SmallSync, StoppedLog, Switch, SwitchError, SyncJob, SyncScope,
-    TimestampOffset, TruncateError, WalkError, walk,
+    Installed, Log, LogRead, Obstacle, OpenError, OpenWarning, QuarantineFile, ReadError, RetentionReason,
+    RetiredSegments, Scrub, ScrubCursor, SealedSegment, SegmentInfo, SmallSync, StoppedLog, Switch, SwitchError,
+    SyncJob, SyncScope, TimestampOffset, TruncateError, WalkError, walk,
 };
 pub use log_dir::{
     Assigned, Holding, LogDir, LogDirError, LogDirLimits, MetaProperties, SettledMoves, UnfinishedMove, settle_moves,

@@ -76,7 +76,7 @@ pub use moving::{CopyStep, Switch, SwitchError};
 pub use quarantine::{Damage, QUARANTINE_FILE, QuarantineFile, Scrub, ScrubCursor};
 pub use read::{LogRead, ReadError, TimestampOffset};
 pub use recovery::{OpenError, OpenWarning};
-pub use retention::{DeletedDir, TruncateError};
+pub use retention::{DeletedDir, RetentionReason, TruncateError};
 pub use retired::RetiredSegments;
 pub use segment_ends::EndCheck;
 pub use sync::{SmallSync, StoppedLog, SyncJob, SyncScope};

@@ -196,6 +196,18 @@ impl Replicas {
         let has_others = topic.partitions[&index].replicas.len() > 1;
         let place = self.dirs.place(&id, topic.id, wanted, is_new, has_others);
         let is_empty = matches!(place, Some((_, Holding::Nothing)));
+        let is_gone = || {
+            let is_named = !matches!(assigned, directory::MIGRATING | directory::UNASSIGNED);
+            is_named && self.dirs.are_all_online() && self.dirs.online().all(|dir| dir.id != assigned)
+        };
+        // The controller has no line for this, because no election could have chosen a better replica.
+        if is_empty && !has_others && is_gone() {
+            tracing::warn!(
+                partition = %id, directory = %assigned,
+                "the only replica was in a log directory that is gone, and begins empty: its records are lost, unless \
+                 the remote store has them"
+            );
+        }
         let log = place.map(|(dir, _)| {
             dir.add_partition();
             if dir.id != assigned {

@@ -93,6 +93,7 @@ impl Replicas {
             tracing::info!(
                 partition = %format_args!("{}-{}", partition.topic(), partition.index()),
                 segments = retired.count(),
+                reason = retired.reasons.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
                 old_local_start = old_start.0,
                 local_start = partition.local_start().0.0,
                 start = partition.log_start().0,

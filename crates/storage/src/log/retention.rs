@@ -33,6 +33,27 @@ use crate::{
 /// Why a deleted log cannot be used.
 const DELETED: &str = "it was deleted";
 
+/// Why retention removes a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RetentionReason {
+    /// All its records are below the start of the log.
+    StartOffset,
+    /// The log is too large.
+    Size,
+    /// Its newest record is too old.
+    Time,
+}
+
+impl fmt::Display for RetentionReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::StartOffset => "start offset",
+            Self::Size => "size",
+            Self::Time => "time",
+        })
+    }
+}
+
 /// The directory of a former partition, with its files.
 #[derive(Debug)]
 #[must_use = "the directory stays until it is removed"]
@@ -161,8 +182,9 @@ impl Log {
         high_watermark: Offset,
     ) -> Result<Option<RetiredSegments>, AppendError> {
         self.check_open().map_err(AppendError::Offline)?;
-        let count = self.count_retired(now, high_watermark, self.found);
-        let mut count = count.map_err(|error| self.shared.refusal(&error))?;
+        let reasons = self.reasons_to_retire(now, high_watermark, self.found);
+        let mut reasons = reasons.map_err(|error| self.shared.refusal(&error))?;
+        let mut count = reasons.len();
         if count > 0 && count == self.segments.len() {
             let base = self.end.plus(-i64::from(bugs::on("empty-log-goes-back")));
             match self.roll_with_reserve(base, now) {
@@ -185,7 +207,10 @@ impl Log {
         }
         // Until the renamed segments are durable, this says which records must not come back.
         self.shared.set_checkpoint(Checkpoint::LogStart, &self.partition, Some(self.start));
-        Ok(Some(self.retire_files(bases, is_tiered.then_some(first))))
+        reasons.truncate(count);
+        reasons.sort_unstable();
+        reasons.dedup();
+        Ok(Some(self.retire_files(bases, is_tiered.then_some(first), reasons)))
     }
 
     /// Whether [`retire_segments`](Self::retire_segments) has left segments that are due: they wait for a sync, or for
@@ -218,6 +243,17 @@ impl Log {
         high_watermark: Offset,
         copied: Offset,
     ) -> Result<usize, DiskError> {
+        Ok(self.reasons_to_retire(now, high_watermark, copied)?.len())
+    }
+
+    /// The reason for each segment that [`count_retired`](Self::count_retired) counts.
+    fn reasons_to_retire(
+        &self,
+        now: Timestamp,
+        high_watermark: Offset,
+        copied: Offset,
+    ) -> Result<Vec<RetentionReason>, DiskError> {
+        let mut reasons = Vec::new();
         let next = |at: usize| self.segments.get(at + 1).map_or(self.end, |next| next.base);
         let config = &self.config;
         let retention = config.local_retention();
@@ -225,17 +261,20 @@ impl Log {
         for (at, segment) in self.segments.iter().enumerate() {
             let last = at + 1 == self.segments.len();
             if next(at) > high_watermark && !bugs::on("retention-passes-watermark") || last && segment.size == 0 {
-                return Ok(at);
+                break;
             }
             let limits = config.delete_old_segments && (config.tiers.is_none() || next(at) <= copied.max(self.start));
             let oversized = limits && segment.size <= excess && segment.size > 0;
             let below_start = !last && next(at) <= self.start.plus(i64::from(bugs::on("retires-one-too-many")));
-            if !(oversized || below_start || limits && self.is_too_old(segment, retention.ms, now)?) {
-                return Ok(at);
-            }
+            reasons.push(match () {
+                () if below_start => RetentionReason::StartOffset,
+                () if oversized => RetentionReason::Size,
+                () if limits && self.is_too_old(segment, retention.ms, now)? => RetentionReason::Time,
+                () => break,
+            });
             excess = excess.saturating_sub(segment.size);
         }
-        Ok(self.segments.len())
+        Ok(reasons)
     }
 
     pub(super) fn is_too_old(&self, segment: &Segment, retention_ms: i64, now: Timestamp) -> Result<bool, DiskError> {

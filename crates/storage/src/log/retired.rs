@@ -17,7 +17,7 @@ use std::{
 use parking_lot::Mutex;
 use protocol::{bugs, types::Offset};
 
-use super::{DiskError, Log, snapshots};
+use super::{DiskError, Log, RetentionReason, snapshots};
 use crate::{
     checkpoint::Checkpoint,
     disk::{Disk, pass_missing, wait_in_shortage},
@@ -33,6 +33,8 @@ pub struct RetiredSegments {
     files: Arc<Files>,
     /// How long to wait between [`rename`](Self::rename) and [`remove`](Self::remove): `file.delete.delay.ms`.
     pub delay_ms: u64,
+    /// Why retention removes them, each reason once. It is empty for the segments that compaction has replaced.
+    pub reasons: Vec<RetentionReason>,
 }
 
 #[derive(Debug)]
@@ -75,17 +77,22 @@ impl Log {
     }
 
     /// Hands over the files of its oldest segments.
-    pub(super) fn retire_files(&mut self, bases: Vec<Offset>, tiered_from: Option<Offset>) -> RetiredSegments {
+    pub(super) fn retire_files(
+        &mut self,
+        bases: Vec<Offset>,
+        tiered_from: Option<Offset>,
+        reasons: Vec<RetentionReason>,
+    ) -> RetiredSegments {
         let files = Files::new(self.shared.clone(), self.dir.clone(), bases);
         let files = Arc::new(Files { tiered_from, is_marked: !is_metadata(&self.partition), ..files });
         self.retiring = Retiring(Arc::downgrade(&files));
-        RetiredSegments { files, delay_ms: self.config.file_delete_delay_ms }
+        RetiredSegments { files, delay_ms: self.config.file_delete_delay_ms, reasons }
     }
 }
 
 impl RetiredSegments {
     pub(crate) fn new(shared: Arc<Shared>, dir: PathBuf, bases: Vec<Offset>, delay_ms: u64) -> Self {
-        Self { files: Arc::new(Files::new(shared, dir, bases)), delay_ms }
+        Self { files: Arc::new(Files::new(shared, dir, bases)), delay_ms, reasons: Vec::new() }
     }
 
     /// The number of segments.
