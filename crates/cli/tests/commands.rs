@@ -75,6 +75,8 @@ mod tiers;
 mod transactions;
 #[path = "commands/unknowns.rs"]
 mod unknowns;
+#[path = "commands/warnings.rs"]
+mod warnings;
 
 const MILENA: &str = env!("CARGO_BIN_EXE_milena");
 

@@ -394,7 +394,7 @@ impl Consumer {
                     if self.follow_divergence(partition, *offset, data) {
                         continue;
                     }
-                    match read_records(partition, *offset, data, &mut records) {
+                    match read_records(partition, fetched.leader, *offset, data, &mut records) {
                         Ok(next) if next.offset != *offset => {
                             self.turns.end(partition);
                             self.positions.insert(partition.clone(), next.offset);
@@ -483,12 +483,13 @@ async fn resolve(
 /// once all before it are read.
 fn read_records(
     partition: &TopicPartition,
+    broker: BrokerId,
     from: Offset,
     data: &PartitionData<'_>,
     records: &mut Vec<ConsumedRecord>,
 ) -> Result<OffsetAndEpoch, ConsumeError> {
     let mut next = OffsetAndEpoch::from(from);
-    match read_batches(partition, data, records, &mut next) {
+    match read_batches(partition, broker, data, records, &mut next) {
         Err(error) if next.offset == from => Err(error),
         _ => Ok(next),
     }
@@ -497,12 +498,17 @@ fn read_records(
 /// Appends the records of whole batches, and moves `next` behind each.
 fn read_batches(
     partition: &TopicPartition,
+    broker: BrokerId,
     data: &PartitionData<'_>,
     records: &mut Vec<ConsumedRecord>,
     next: &mut OffsetAndEpoch,
 ) -> Result<(), ConsumeError> {
-    let unreadable =
-        |offset: Offset, problem: String| ConsumeError::Unreadable { partition: partition.clone(), offset, problem };
+    let unreadable = |offset: Offset, problem: String| ConsumeError::Unreadable {
+        partition: partition.clone(),
+        broker,
+        offset,
+        problem,
+    };
     let from = next.offset;
     let mut aborted = Aborted::new(data.aborted_transactions.as_deref().unwrap_or_default());
     let mut bytes = data.records.as_ref().map_or(&[][..], |records| records.as_bytes());
@@ -591,7 +597,7 @@ mod tests {
     fn read(from: i64, bytes: Vec<u8>) -> Result<(Offset, Vec<String>), ConsumeError> {
         let data = PartitionData { records: Some(Records::Bytes(bytes.into())), ..PartitionData::default() };
         let mut records = Vec::new();
-        let next = read_records(&TopicPartition::new("t", 0), Offset(from), &data, &mut records)?;
+        let next = read_records(&TopicPartition::new("t", 0), BrokerId(1), Offset(from), &data, &mut records)?;
         let value = |r: ConsumedRecord| format!("{}={}", r.offset, String::from_utf8(r.value.unwrap()).unwrap());
         Ok((next.offset, records.into_iter().map(value).collect()))
     }

@@ -14,6 +14,7 @@ use client::{
 
 mod brokers;
 mod certificates;
+mod faults;
 mod findings;
 pub(crate) mod flawed_logs;
 mod groups;
@@ -36,6 +37,7 @@ mod verdict;
 
 pub use brokers::Brokers;
 pub use certificates::{Handshakes, Unconnected};
+pub use faults::Faults;
 pub use findings::{cannot, failures};
 pub use groups::{Group, Offsets, Place};
 pub use groups_behind::{Groups, MissedRecords, SlowGroup, Uncommitted};

@@ -19,16 +19,39 @@ pub fn converted(name: &str, value: &str) -> String {
     number.map_or_else(|| value.to_owned(), |number| number.to_string())
 }
 
-fn number(name: &str, value: &str) -> Option<u128> {
-    let unit = match name.rsplit('.').next()? {
-        "ms" => 1,
-        "seconds" | "secs" => 1000,
-        "minutes" => 60_000,
-        "hours" => 3_600_000,
-        _ if name.split('.').any(|word| word == "bytes") || ENDINGS_OF_SIZES.iter().any(|end| name.ends_with(end)) => {
-            return units::size(value, 1).ok().map(u128::from);
+/// Which units the value of a config can have, for a user whose value was refused.
+pub(crate) fn hint(name: &str) -> Option<String> {
+    const DURATIONS: &str = "with the unit ms, s, m, h, d or w, such as 7d or 1h30m. The unit m means minutes";
+    Some(match milliseconds_of(name) {
+        Some(1) => format!("Write a number of milliseconds, or a duration {DURATIONS}."),
+        Some(_) => {
+            format!("Write a number, or a duration {DURATIONS}. It must be a whole number in the config's unit.")
         }
-        _ => return None,
+        None if is_size(name) => {
+            "Write a number of bytes, or a size with the unit kB, MB, GB, TB, KiB, MiB, GiB or TiB.".to_owned()
+        }
+        None => return None,
+    })
+}
+
+/// The unit of a config that is a duration.
+fn milliseconds_of(name: &str) -> Option<u128> {
+    match name.rsplit('.').next()? {
+        "ms" => Some(1),
+        "seconds" | "secs" => Some(1000),
+        "minutes" => Some(60_000),
+        "hours" => Some(3_600_000),
+        _ => None,
+    }
+}
+
+fn is_size(name: &str) -> bool {
+    name.split('.').any(|word| word == "bytes") || ENDINGS_OF_SIZES.iter().any(|end| name.ends_with(end))
+}
+
+fn number(name: &str, value: &str) -> Option<u128> {
+    let Some(unit) = milliseconds_of(name) else {
+        return units::size(value, 1).ok().filter(|_| is_size(name)).map(u128::from);
     };
     let milliseconds = units::duration(value, Duration::ZERO).ok()?.as_millis();
     // Rounded down, `log.retention.hours=30m` would delete everything.

@@ -8,7 +8,7 @@ use client::{
 use metadata::topic_name::CONSUMER_OFFSETS;
 use protocol::{
     sorted::SortedMap,
-    types::{LeaderEpoch, Offset, TopicPartition},
+    types::{BrokerId, LeaderEpoch, Offset, TopicPartition},
 };
 use serde_json::{Value, json};
 
@@ -32,25 +32,51 @@ pub struct GroupList {
     pub leaderless: usize,
     /// Whether ACLs may have left some out.
     pub may_hide: bool,
+    /// The coordinators that did not answer. Their groups are missing.
+    pub unanswered: Vec<(BrokerId, AdminError)>,
 }
 
 impl GroupList {
     #[must_use]
     pub fn may_be_incomplete(&self) -> bool {
-        self.leaderless > 0 || self.may_hide
+        self.leaderless > 0 || self.may_hide || !self.unanswered.is_empty()
     }
 }
 
-/// All groups, as far as they are known.
+/// All groups, as far as they are known. It fails if a coordinator does not answer.
 pub async fn list(admin: &Admin) -> Result<GroupList, AdminError> {
-    let items = admin.list_groups().await?;
+    with_gaps(admin, admin.list_groups().await?, Vec::new()).await
+}
+
+/// The groups of the coordinators that answer.
+pub async fn list_reachable(admin: &Admin) -> Result<GroupList, AdminError> {
+    let mut unanswered = Vec::new();
+    let note = |id, error| {
+        unanswered.push((id, error));
+        Ok(())
+    };
+    let items = admin.list_groups_or(note).await?;
+    with_gaps(admin, items, unanswered).await
+}
+
+/// Adds the other reasons why groups may be missing.
+async fn with_gaps(
+    admin: &Admin,
+    items: Vec<GroupListing>,
+    unanswered: Vec<(BrokerId, AdminError)>,
+) -> Result<GroupList, AdminError> {
     let may_hide = hidden::may_hide_groups(admin).await;
-    Ok(GroupList { items, may_hide, leaderless: topic::leaderless_partitions(admin, CONSUMER_OFFSETS).await? })
+    let leaderless = topic::leaderless_partitions(admin, CONSUMER_OFFSETS).await?;
+    Ok(GroupList { items, leaderless, may_hide, unanswered })
 }
 
 impl ToJson for GroupList {
     fn to_json(&self) -> Value {
-        json!({ "groups": self.items.to_json(), "may_be_incomplete": self.may_be_incomplete() })
+        json!({
+            "groups": self.items.to_json(),
+            "may_be_incomplete": self.may_be_incomplete(),
+            "unanswered_brokers": self.unanswered.iter().map(|(id, _)| id.0).collect::<Value>(),
+        })
     }
 }
 

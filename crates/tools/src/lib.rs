@@ -5,6 +5,7 @@
 //! and the plan's `apply` carries it out.
 
 pub mod base64;
+pub mod cleanup_policy;
 pub mod cluster;
 pub mod command_config;
 pub mod config;

@@ -4,13 +4,18 @@ use std::str::FromStr;
 
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand, ValueEnum};
-use client::admin::{ConfigChange, ConfigEntry, ConfigOp, ResourceType};
+use client::{
+    Admin,
+    admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ResourceType},
+};
 use tools::config::{self, AlterPlan, Altered, Configs, Selection};
 
 use super::strs;
 use crate::{
+    ask,
     context::{Context, Out, Shared},
     failure::Usage,
+    terminal::note,
     text::{self, Table},
 };
 
@@ -71,6 +76,9 @@ enum Action {
         /// Only check whether the change is possible
         #[arg(long)]
         dry_run: bool,
+        /// Do not ask before retention may delete the records of a compacted topic
+        #[arg(short, long)]
+        yes: bool,
     },
 }
 
@@ -140,6 +148,22 @@ pub(super) fn resets(names: &[String]) -> Vec<ConfigChange> {
     names.iter().map(|name| ConfigChange { name: name.clone(), op: ConfigOp::Delete, value: None }).collect()
 }
 
+/// Warns if retention would begin to delete in a compacted topic. At a terminal it also asks, unless `yes` is the
+/// answer already: afterwards there is no time to take the change back.
+pub(super) async fn confirm_policy(
+    admin: &Admin,
+    resource: &ConfigResource,
+    changes: &[ConfigChange],
+    yes: bool,
+) -> Result<()> {
+    let Some(warning) = tools::cleanup_policy::warning(admin, resource, changes).await else { return Ok(()) };
+    note!("warning: {warning}");
+    if !yes && ask::is_anyone_there() && !ask::agrees("Change the policy?")? {
+        bail!("nothing has changed");
+    }
+    Ok(())
+}
+
 /// Runs the command.
 pub(crate) async fn run(context: &mut Context, command: &Config) -> Result<()> {
     match &command.action {
@@ -149,14 +173,17 @@ pub(crate) async fn run(context: &mut Context, command: &Config) -> Result<()> {
             let configs = config::describe(&context.admin().await?, resource, selection).await?;
             context.out.print(&configs, print_configs)
         }
-        Action::Alter { kind, name, set, unset, append, subtract, dry_run } => {
+        Action::Alter { kind, name, set, unset, append, subtract, dry_run, yes } => {
             let (append, subtract) = (changes(append, ConfigOp::Append), changes(subtract, ConfigOp::Subtract));
             let changes = [changes(set, ConfigOp::Set), resets(unset), append, subtract].concat();
             if changes.is_empty() {
                 bail!(Usage("say what to change: --set, --unset, --append or --subtract".to_owned()));
             }
-            let plan = AlterPlan::new(config::resource((*kind).into(), name)?, changes)?;
-            let altered = plan.apply(&context.admin().await?, *dry_run).await?;
+            let resource = config::resource((*kind).into(), name)?;
+            let plan = AlterPlan::new(resource.clone(), changes.clone())?;
+            let admin = context.admin().await?;
+            confirm_policy(&admin, &resource, &changes, *yes || *dry_run).await?;
+            let altered = plan.apply(&admin, *dry_run).await?;
             context.out.print(&altered, |out, Altered { resource, changes, dry_run, note }| {
                 print_changed(out, &config::label(resource), changes, None, *dry_run, note.as_deref())
             })

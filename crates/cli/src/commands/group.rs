@@ -1,6 +1,6 @@
 //! `milena group`: list, describe and delete groups, and move their offsets.
 
-use anyhow::Result;
+use anyhow::{Error, Result};
 use clap::{Args, Subcommand};
 use client::{
     Admin,
@@ -9,6 +9,7 @@ use client::{
 use metadata::topic_name::CONSUMER_OFFSETS;
 use tools::{
     List, ToJson as _,
+    cluster::Part,
     deletion::DeletePlan,
     group::{self, GroupList, GroupReport, Progress},
 };
@@ -61,8 +62,12 @@ pub(crate) async fn run(context: &mut Context, command: &Group) -> Result<()> {
     let (admin, out) = (context.admin().await?, &mut context.out);
     match &command.action {
         Action::List => {
-            let (groups, none) = list(&admin, &out.program).await?;
-            out.print(&groups, |out, groups| print_list(out, groups, none))
+            let groups = group::list_reachable(&admin).await?;
+            let none = warn_of_gaps(&admin, &groups, &out.program).await;
+            out.print(&groups, |out, groups| print_list(out, groups, none))?;
+            let brokers = Part::Brokers(groups.unanswered.iter().map(|(id, _)| *id).collect());
+            let Some((_, error)) = groups.unanswered.into_iter().next() else { return Ok(()) };
+            Err(Error::from(error).context(format!("groups may be missing, because {brokers} did not answer")))
         }
         Action::Describe { groups } => describe(out, &admin, groups).await,
         Action::Delete { groups } => {
@@ -78,16 +83,14 @@ const NO_GROUPS: [&str; 2] = [
     "There are no groups that this user may see. An administrator can look at the ACLs with `acl list`.",
 ];
 
-/// All groups, and what to say if there are none. Warns if some may be missing.
-async fn list(admin: &Admin, program: &str) -> Result<(GroupList, &'static str)> {
-    let groups = group::list(admin).await?;
+/// Warns if groups may be missing, and returns what to say if there are none.
+async fn warn_of_gaps(admin: &Admin, groups: &GroupList, program: &str) -> &'static str {
     warn_of_offline(groups.leaderless, program, CONSUMER_OFFSETS, "groups");
     note_hidden(groups.may_hide, &groups.items, "groups");
-    let none = match groups.leaderless {
+    match groups.leaderless + groups.unanswered.len() {
         0 => if_empty(admin, &groups.items, NO_GROUPS).await,
         _ => "It is not known whether there are groups.",
-    };
-    Ok((groups, none))
+    }
 }
 
 fn print_list(out: &mut Out, groups: &GroupList, if_none: &str) -> Result<()> {
@@ -107,7 +110,8 @@ async fn describe(out: &mut Out, admin: &Admin, groups: &[String]) -> Result<()>
     let mut may_be_incomplete = None;
     let (ids, none) = match groups {
         [] => {
-            let (all, none) = list(admin, &out.program).await?;
+            let all = group::list(admin).await?;
+            let none = warn_of_gaps(admin, &all, &out.program).await;
             may_be_incomplete = Some(all.may_be_incomplete());
             (all.items.into_iter().map(|group| group.id).collect(), none)
         }

@@ -249,7 +249,7 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
             }
             return Err(error);
         }
-        warn_of_no_tombstone(command, &import);
+        warn_of_short_input(command, &import);
         import.finish().1
     } else {
         let mut interrupted = std::pin::pin!(async {
@@ -269,7 +269,7 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
             };
         }
         if result.is_ok() {
-            warn_of_no_tombstone(command, &import);
+            warn_of_short_input(command, &import);
         }
         let (producer, written) = import.finish();
         match result {
@@ -281,7 +281,14 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
     if command.quiet { Ok(()) } else { report::written(&mut context.out, command, &written) }
 }
 
-fn warn_of_no_tombstone(command: &Produce, import: &Import) {
+fn warn_of_short_input(command: &Produce, import: &Import) {
+    let last_skipped = command.skip.as_ref().and_then(|skip| skip.ranges().last()).map(|range| range.end - 1);
+    if let Some(last) = last_skipped.filter(|last| *last > import.lines()) {
+        let lines = crate::text::counted(import.lines() as i64, "line");
+        note!(
+            "warning: --skip reaches to line {last}, but the input has only {lines}; check that it is the same input"
+        );
+    }
     if command.may_mean_delete() && import.lines() == 0 {
         note!("warning: the input has no lines, so --tombstone has deleted nothing; to delete a key, use --delete KEY");
     }

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
 use client::{
-    admin::{ConfigOp, NewTopic},
+    admin::{ConfigOp, ConfigResource, NewTopic, ResourceType},
     escape,
 };
 use protocol::types::BrokerId;
@@ -108,6 +108,9 @@ enum Action {
         /// Only check whether the change is possible
         #[arg(long)]
         dry_run: bool,
+        /// Do not ask before retention may delete the records of a compacted topic
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Delete topics and all their records; this cannot be undone
     #[command(after_help = "Examples:\n  milena topic delete orders\n  milena topic delete tmp-1 tmp-2 --if-exists")]
@@ -118,7 +121,7 @@ enum Action {
         /// Do not fail if a topic does not exist
         #[arg(long)]
         if_exists: bool,
-        /// Do not ask before an internal topic is deleted
+        /// Do not ask before an internal topic or _schemas is deleted
         #[arg(short, long)]
         yes: bool,
     },
@@ -182,12 +185,14 @@ pub(crate) async fn run(context: &mut Context, command: &Topic) -> Result<()> {
             let none = if_empty(&admin, &topics.items, NO_TOPICS).await;
             out.print(&topics, |out, topics| print_descriptions(out, topics, none))
         }
-        Action::Alter { name, partitions, set, unset, dry_run } => {
+        Action::Alter { name, partitions, set, unset, dry_run, yes } => {
             let changes = [config::changes(set, ConfigOp::Set), config::resets(unset)].concat();
             if partitions.is_none() && changes.is_empty() {
                 bail!(Usage("say what to change: --partitions, --set or --unset".to_owned()));
             }
-            let plan = AlterPlan::new(&admin, name, *partitions, changes).await?;
+            let plan = AlterPlan::new(&admin, name, *partitions, changes.clone()).await?;
+            let resource = ConfigResource { kind: ResourceType::Topic, name: name.clone() };
+            config::confirm_policy(&admin, &resource, &changes, *yes || *dry_run).await?;
             out.print(&plan.apply(&admin, *dry_run).await?, print_altered)
         }
         Action::Trim(command) => trim::run(out, &admin, command).await,
@@ -345,6 +350,10 @@ fn print_description(out: &mut Out, described: &TopicDescription) -> Result<()> 
             let brokers = Part::Brokers(one.on_full_disks.clone());
             problems.push(format!("  partition {} {effect}: {disks} of {brokers} {are} full", partition.index));
         }
+        if let Some(ids) = one.damaged.clone().filter(|ids| !ids.is_empty()) {
+            let (index, brokers) = (partition.index, Part::Brokers(ids));
+            problems.push(format!("  partition {index} has damaged, missing or unusable files on {brokers}"));
+        }
         let slow = health.slow();
         if !slow.is_empty() {
             problems.push(format!("  producers with acks=all wait for partition {}: {slow}", partition.index));
@@ -366,6 +375,9 @@ fn print_description(out: &mut Out, described: &TopicDescription) -> Result<()> 
         out.line("")?;
     }
     problems.into_iter().try_for_each(|line| out.line(line))?;
+    if partitions.iter().any(|one| one.damaged.as_ref().is_some_and(|ids| !ids.is_empty())) {
+        out.advice("  `milena cluster describe` says what is wrong with these files, and what helps.")?;
+    }
     let is_electable =
         described.iter().any(|(partition, one)| partition.leader.is_none() && one.health.has_unclean_candidate());
     if !described.has_controller {

@@ -3,9 +3,9 @@
 use std::{error::Error, ffi::OsString, sync::OnceLock, time::Duration};
 
 use clap::{ArgMatches, CommandFactory as _};
-use client::{Cluster, ClusterOptions, cluster::ClusterError};
+use client::{Admin, Cluster, ClusterOptions, cluster::ClusterError};
 use metadata::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
-use protocol::ErrorCode;
+use protocol::{ErrorCode, sorted::SortedSet};
 use tools::{
     consume::Topics,
     failure::{Origin, cluster_error, is_denied, refused_with},
@@ -33,7 +33,7 @@ pub(super) struct Attempt {
     /// The bootstrap servers, with commas between them.
     pub(super) servers: String,
     pub(super) origin: Origin,
-    /// The topics that the patterns of `--regex` match, if the hint needs them.
+    /// The topics that the patterns of `--regex` match, or that `--all-topics` means, if the hint needs them.
     matches: Vec<String>,
     /// The user who has logged in by SASL.
     pub(super) user: Option<String>,
@@ -63,6 +63,13 @@ impl Attempt {
         if self.has_patterns() && is_denied(error) {
             self.matches = self.find_matches(cluster).await.unwrap_or_default();
         }
+        if self.means_all_topics() && is_denied(error) {
+            self.matches = self.find_topics_of_group(cluster).await.unwrap_or_default();
+        }
+        // The error knows at least one of them.
+        if let Some(ClusterError::Topic { topic, .. }) = cluster_error(error).filter(|_| self.matches.is_empty()) {
+            self.matches.push(topic.clone());
+        }
         let topic = match (cluster_error(error), refused_with(error)) {
             (Some(ClusterError::Coordinator { .. }), Some(ErrorCode::COORDINATOR_NOT_AVAILABLE)) => {
                 Some(CONSUMER_OFFSETS)
@@ -85,6 +92,19 @@ impl Attempt {
         self.value("regex") == Some("true")
     }
 
+    fn means_all_topics(&self) -> bool {
+        self.value("all_topics") == Some("true")
+    }
+
+    async fn find_topics_of_group(&self, cluster: &Cluster) -> Option<Vec<String>> {
+        // A file has topics of its own. It may be a pipe, which cannot be read again.
+        let group = self.value("to_group").or(self.value("group")).filter(|_| self.value("from_file").is_none())?;
+        let admin = Admin::new(cluster.clone());
+        let found = tokio::time::timeout(LOOK_TIMEOUT, admin.committed_offsets(group, None)).await.ok()?.ok()?;
+        let topics = found.into_keys().map(|partition| partition.topic).collect::<SortedSet<_>>();
+        (topics.len() <= MATCHES_MAX).then(|| topics.iter().cloned().collect())
+    }
+
     async fn find_matches(&self, cluster: &Cluster) -> Option<Vec<String>> {
         let patterns = self.values(&["topics"]).into_iter().map(str::to_owned).collect::<Vec<_>>();
         let topics = Topics::matching(&patterns).ok()?;
@@ -104,7 +124,7 @@ impl Attempt {
 
     /// The topics that the command names.
     pub(super) fn topics(&self) -> Vec<&str> {
-        if self.has_patterns() {
+        if self.has_patterns() || self.means_all_topics() {
             return self.matches.iter().map(String::as_str).collect();
         }
         let is_of_topics = self.command.starts_with("topic ") || self.value("kind") == Some("topic");

@@ -32,6 +32,13 @@ pub(super) fn of(error: &Error, attempt: &Attempt) -> Option<String> {
     if error.chain().any(|cause| matches!(cause.downcast_ref(), Some(ConsumeError::OutOfRange { .. }))) {
         return Some("Use --offset beginning for the first record, or --offset end --follow for new ones.".into());
     }
+    if error.chain().any(|cause| matches!(cause.downcast_ref(), Some(ConsumeError::Unreadable { .. }))) {
+        return Some(
+            "The replica on that broker may be damaged, and another one may be intact. Once the broker has found the \
+             damage, `milena cluster describe` says what helps. A later --offset reads the records behind this batch."
+                .to_owned(),
+        );
+    }
     if let Some(GroupError::Refused {
         what: "join",
         code: ErrorCode::INCONSISTENT_GROUP_PROTOCOL | ErrorCode::GROUP_ID_NOT_FOUND,

@@ -142,10 +142,13 @@ fn programs_get_what_the_commands_print() {
         ("/console/topic?name=orders", &["topic", "describe", "orders"]),
         ("/console/groups", &["group", "list"]),
     ] {
-        let page = console.page(path, FOR_JSON);
-        let (head, body) = page.split_once("\r\n\r\n").unwrap();
-        assert!(head.contains("content-type: application/json"), "{head}");
-        assert_eq!(body, node.ok(&[command, &["--output", "json"]].concat()));
+        // The console's snapshot may be from before the node had checked its logs.
+        eventually(|| {
+            let page = console.page(path, FOR_JSON);
+            let (head, body) = page.split_once("\r\n\r\n").unwrap();
+            assert!(head.contains("content-type: application/json"), "{head}");
+            (body == node.ok(&[command, &["--output", "json"]].concat())).then_some(())
+        });
     }
     for path in ["/console/topic?name=--help", "/console/group?id=none"] {
         // The first request for a group has to wait for the topic of offsets.

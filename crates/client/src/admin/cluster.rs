@@ -153,32 +153,42 @@ impl Admin {
         topic: &str,
         ask: impl AsyncFn(Connection) -> Result<(ErrorCode, T), ClusterError>,
     ) -> Result<Vec<(BrokerId, T)>, AdminError> {
+        self.ask_coordinators_or(topic, ask, |_, error| Err(error)).await
+    }
+
+    /// The same, but once there is no time for another attempt, `silent` decides whether to do without a broker that
+    /// does not answer.
+    pub(super) async fn ask_coordinators_or<T>(
+        &self,
+        topic: &str,
+        ask: impl AsyncFn(Connection) -> Result<(ErrorCode, T), ClusterError>,
+        mut silent: impl FnMut(BrokerId, AdminError) -> Result<(), AdminError>,
+    ) -> Result<Vec<(BrokerId, T)>, AdminError> {
         let mut retry = self.cluster.retry();
-        loop {
+        'attempt: loop {
             let mut answers = Vec::new();
-            let mut failure = None;
             for id in self.coordinators(topic).await? {
                 let answer = match self.cluster.connection(Node::Broker(id)).await {
                     Ok(connection) => ask(connection).await,
                     Err(error) => Err(error),
                 };
-                match answer {
-                    Ok((ErrorCode::NONE, answer)) => answers.push((id, answer)),
-                    Ok((code, _)) => {
-                        let refusal = Refusal { code, message: String::new() };
-                        failure = Some((code.is_retriable(), AdminError::from(refusal)));
-                        break;
+                let (may_pass, error) = match answer {
+                    Ok((ErrorCode::NONE, answer)) => {
+                        answers.push((id, answer));
+                        continue;
                     }
-                    Err(error) => {
-                        failure = Some((error.is_retriable(), error.into()));
-                        break;
-                    }
+                    Ok((code, _)) => (code.is_retriable(), AdminError::from(Refusal { code, message: String::new() })),
+                    Err(error) => (error.is_retriable(), error.into()),
+                };
+                if may_pass && retry.again().await {
+                    continue 'attempt;
                 }
+                if !error.is_of_lost_broker() {
+                    return Err(error);
+                }
+                silent(id, error)?;
             }
-            let Some((may_pass, error)) = failure else { return Ok(answers) };
-            if !may_pass || !retry.again().await {
-                return Err(error);
-            }
+            return Ok(answers);
         }
     }
 

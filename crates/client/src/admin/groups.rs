@@ -11,7 +11,7 @@ use protocol::{
         },
     },
     sorted::SortedMap,
-    types::{LeaderEpoch, Offset, TopicPartition},
+    types::{BrokerId, LeaderEpoch, Offset, TopicPartition},
 };
 
 use super::{Admin, AdminError, Refusal, cluster::FAILOVER_TIMEOUT};
@@ -82,6 +82,17 @@ impl Admin {
     /// # Errors
     /// A broker did not respond, or refused the request.
     pub async fn list_groups(&self) -> Result<Vec<GroupListing>, AdminError> {
+        self.list_groups_or(|_, error| Err(error)).await
+    }
+
+    /// The same, but `silent` decides whether to do without the groups of a broker that does not respond in time.
+    ///
+    /// # Errors
+    /// A broker refused the request, or `silent` returned the error.
+    pub async fn list_groups_or(
+        &self,
+        silent: impl FnMut(BrokerId, AdminError) -> Result<(), AdminError>,
+    ) -> Result<Vec<GroupListing>, AdminError> {
         let ask = async |connection: Connection| {
             let version = connection.version::<ListGroupsRequest<'_>>()?;
             let answer = connection.call_at(&ListGroupsRequest::default(), version, FAILOVER_TIMEOUT).await?;
@@ -94,7 +105,7 @@ impl Admin {
             });
             Ok((response.error_code, listed.collect::<Vec<_>>()))
         };
-        let listed = self.ask_coordinators("__consumer_offsets", ask).await?;
+        let listed = self.ask_coordinators_or("__consumer_offsets", ask, silent).await?;
         let groups = listed.into_iter().flat_map(|(_, groups)| groups).map(|group| (group.id.clone(), group));
         let groups = groups.collect::<SortedMap<_, _>>();
         Ok(groups.into_values().collect())

@@ -4,7 +4,7 @@ use std::{fmt, ops::Range};
 
 use protocol::{
     ErrorCode,
-    types::{Offset, TopicPartition},
+    types::{BrokerId, Offset, TopicPartition},
 };
 
 use crate::cluster::ClusterError;
@@ -44,6 +44,8 @@ pub enum ConsumeError {
     Unreadable {
         /// The partition.
         partition: TopicPartition,
+        /// The broker that has sent it.
+        broker: BrokerId,
         /// The offset of the batch.
         offset: Offset,
         /// The error.
@@ -78,8 +80,8 @@ impl fmt::Display for ConsumeError {
             }
             Self::Fetch { code } => write!(f, "the broker refused the fetch: {} ({code})", code.message()),
             Self::Recreated { topic } => write!(f, "topic '{topic}' was deleted and created again"),
-            Self::Unreadable { partition, offset, problem } => {
-                write!(f, "the batch at offset {offset} of {partition} is invalid: {problem}")
+            Self::Unreadable { partition, broker, offset, problem } => {
+                write!(f, "the batch at offset {offset} of {partition} from broker {broker} is invalid: {problem}")
             }
         }
     }

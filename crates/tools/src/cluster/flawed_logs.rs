@@ -82,7 +82,7 @@ pub(crate) async fn of_new_leaders(admin: &Admin, leaders: &[(&TopicPartition, B
 }
 
 /// Whether the node knows of more flawed logs than it names.
-fn is_cut(found: &Findings) -> bool {
+pub(super) fn is_cut(found: &Findings) -> bool {
     found.more_flawed_logs > 0 || !found.lost_dirs.is_empty()
 }
 

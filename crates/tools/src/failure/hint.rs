@@ -68,6 +68,9 @@ fn of_message(error: &(dyn Error + 'static)) -> Option<String> {
         let kind = if kind == "topic" { ResourceType::Topic } else { ResourceType::Group };
         return Some(format!("Did you mean {}?", meant(kind, name)?));
     }
+    if let Some((start, _)) = message.split_once(": Not a number of type ") {
+        return crate::config_units::hint(start.rsplit_once(" for configuration ")?.1);
+    }
     if message.contains(" collides with existing topic") {
         return Some("In the names of topics, . and _ count as the same. Choose a name that differs in more.".into());
     }

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use super::replication_factor;
 use crate::{
     List, ToJson,
-    cluster::{Brokers, Handshakes, LagQuery, explain, health::Health, json::replicas},
+    cluster::{Brokers, Faults, Handshakes, LagQuery, explain, health::Health, json::replicas},
     offsets, tiered_storage,
 };
 
@@ -51,6 +51,8 @@ pub struct PartitionDescription {
     pub on_full_disks: Vec<BrokerId>,
     /// Whether it needs one of them to take records.
     pub needs_full_disk: bool,
+    /// The replicas with damaged, missing or unusable files; `None` if none is known, and one in sync may have some.
+    pub damaged: Option<Vec<BrokerId>>,
     pub start: Option<Offset>,
     pub end: Option<Offset>,
     /// The bytes on the leader's disk.
@@ -70,13 +72,14 @@ impl PartitionDescription {
 }
 
 impl TopicDescription {
-    fn new(topic: Topic, mut configs: Vec<ConfigEntry>, brokers: &Brokers) -> Self {
+    fn new(topic: Topic, mut configs: Vec<ConfigEntry>, brokers: &Brokers, faults: &Faults) -> Self {
         let min_isr = configs.iter().find(|entry| entry.name == "min.insync.replicas");
         let min_isr = min_isr.and_then(|entry| entry.value.as_ref()?.parse().ok()).unwrap_or(1);
         let describe = |partition: &Partition| PartitionDescription {
             health: Health::of(&topic.name, partition, min_isr, brokers),
             on_full_disks: brokers.on_full_disks(&topic.name, partition),
             needs_full_disk: brokers.needs_full_disk(&topic, partition, min_isr),
+            damaged: faults.flawed_replicas(&place(&topic, partition), partition),
             start: None,
             end: None,
             size: partition.leader.and_then(|leader| brokers.replica_size(leader, &place(&topic, partition))),
@@ -108,11 +111,12 @@ pub async fn describe(admin: &Admin, names: &[&str]) -> Result<List<TopicDescrip
     let nodes = admin.describe_cluster().await?.nodes;
     let mut brokers = Brokers::of(&nodes, instant::now());
     let holders = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas);
-    brokers.look_at(admin, holders.copied()).await;
+    brokers.look_at(admin, holders.clone().copied()).await;
     for (id, _) in brokers.look_for_offline_logs(admin, &topics, Instant::now() + EXPLAIN_TIMEOUT).await {
         brokers.note_silence(id);
     }
     brokers.look_for_full_disks(admin).await;
+    let faults = Faults::of(admin, &holders.copied().filter(|id| brokers.state(*id) == "up").collect()).await;
     let unreachable = Handshakes::why_unreachable(admin, &nodes, &brokers).await;
     // Only reading all records would show whether a transaction has written to a topic.
     let state = admin.topics(Some(&[TRANSACTION_STATE])).await?;
@@ -121,7 +125,7 @@ pub async fn describe(admin: &Admin, names: &[&str]) -> Result<List<TopicDescrip
     let mut all = Vec::new();
     for topic in topics {
         let configs = configs(admin, &topic).await?;
-        let mut one = TopicDescription::new(topic, configs, &brokers);
+        let mut one = TopicDescription::new(topic, configs, &brokers, &faults);
         one.unreachable = unreachable.clone();
         one.unreachable.retain(|id, _| one.topic.partitions.iter().any(|partition| partition.replicas.contains(id)));
         all.push(TopicDescription { may_have_gaps: one.may_have_gaps || has_transactions, has_controller, ..one });
@@ -157,7 +161,7 @@ pub async fn describe_briefly(
     let topic = find(admin, &[name]).await?.pop().ok_or_else(unknown)?;
     let configs = configs(admin, &topic).await;
     let error = configs.as_ref().err().cloned();
-    let mut described = TopicDescription::new(topic, configs.unwrap_or_default(), brokers);
+    let mut described = TopicDescription::new(topic, configs.unwrap_or_default(), brokers, &Faults::of_logs(brokers));
     let range = add_range(admin, std::slice::from_mut(&mut described), brokers).await;
     Ok((described, error.or(range.err())))
 }
@@ -226,6 +230,7 @@ impl ToJson for TopicDescription {
                 "awaited_brokers": health.awaited.to_json(),
                 "slow_replicas": replicas(health, &health.slow),
                 "replicas_on_full_disks": described.on_full_disks.to_json(),
+                "damaged_replicas": described.damaged.as_ref().map(|ids| ids.to_json()),
                 "start_offset": number(described.start),
                 "local_start_offset": number(described.local_start),
                 "next_copy_offset": number(described.next_copy),

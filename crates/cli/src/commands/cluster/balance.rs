@@ -63,7 +63,7 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Balance)
     let plan = balance::plan(&survey.cluster);
     let dirs_plans = dirs::plans(&survey);
     if context.out.is_json() {
-        survey.warn_of_down(&SortedSet::new());
+        survey.warn_of_down(&SortedSet::new(), None);
         about_unhealthy(&survey, &context.out.program).iter().for_each(|line| note!("{line}"));
         let mut shown = plan_json(&plan, &dirs_plans);
         if options.dry_run {

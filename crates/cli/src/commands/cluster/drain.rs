@@ -11,6 +11,7 @@ use protocol::{
     types::{BrokerId, TopicPartition},
 };
 use serde_json::json;
+use tools::cluster::Faults;
 
 use super::{
     balance::plan_json,
@@ -89,8 +90,9 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Drain) -
     if let Some(unknown) = ids.iter().find(|id| !survey.cluster.brokers.contains_key(*id)) {
         bail!("there is no broker {unknown}; `milena cluster describe` shows all");
     }
-    survey.warn_of_down(&SortedSet::new());
+    survey.warn_of_down(&SortedSet::new(), None);
     survey.warn_of_unopened();
+    warn_of_stores(admin, &survey, &context.out.program).await;
     let written = Written::take(admin, &survey).await?;
     written.add_to(&mut survey.cluster);
     let plan = too_few::plan(&survey)?;
@@ -162,6 +164,18 @@ pub(super) async fn run(context: &mut Context, admin: &Admin, options: &Drain) -
     Ok(context
         .out
         .advice(format!("To use {it} again, run `milena cluster drain {} --undo`.", list.replace(',', " ")))?)
+}
+
+/// A new replica of a tiered topic copies only what its leader has on the disk, and relies on the store for the rest.
+async fn warn_of_stores(admin: &Admin, survey: &Survey, program: &str) {
+    let stores = Faults::of(admin, &survey.up).await.stores;
+    let Some((id, failure)) = stores.iter().next() else { return };
+    let others = match stores.len() - 1 {
+        0 => String::new(),
+        more => format!(" and {}", text::counted(more as i64, "other broker")),
+    };
+    note!("Warning: tiered storage fails on broker {id}{others}: {}.", failure.reason.trim_end_matches('.'));
+    note!("Moves of tiered topics may stand still until it works. `{program} cluster describe` says what helps.");
 }
 
 /// Lets the new replicas lead partitions that other brokers have only stood in for.

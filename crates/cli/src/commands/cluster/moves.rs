@@ -21,6 +21,7 @@ use protocol::{
     types::{BrokerId, TopicPartition},
 };
 use tokio::time::{Instant, sleep};
+use tools::cluster::Faults;
 
 use super::{
     limit::{self, Limit},
@@ -28,7 +29,7 @@ use super::{
     progress::{Progress, STANDS_STILL},
     survey::Survey,
     too_few::{self, BrokersDown},
-    waits::Waits,
+    waits::{self, Waits},
     written::Written,
 };
 use crate::{terminal::note, text};
@@ -45,6 +46,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// Brokers hear of a change a little later than the controller. Only after this time, a partition that is not where it
 /// should be counts as changed by somebody else.
 const HEARD_AFTER: Duration = Duration::from_secs(5);
+/// After this time without progress, the leader of a copy is asked whether its log is intact.
+const ASKED_AFTER: Duration = Duration::from_secs(2);
 /// How long a move takes at least, for estimates.
 const EACH_MS: u64 = 1000;
 /// How many partitions to name that could not be moved.
@@ -212,7 +215,7 @@ impl<'a> Moves<'a> {
         let mut survey = Survey::take(self.admin, self.drained).await?;
         if !survey.down().is_subset(&self.down) {
             self.progress.clear();
-            survey.warn_of_down(&self.down);
+            survey.warn_of_down(&self.down, if let Goal::Planned(plan) = self.goal { Some(plan) } else { None });
             self.down.append(&mut survey.down());
         }
         if let Goal::Planned(_) = self.goal {
@@ -222,10 +225,11 @@ impl<'a> Moves<'a> {
             cordoned.for_each(|broker| broker.role = Role::Drained);
         }
         self.written.add_to(&mut survey.cluster);
-        self.explain_waits(&survey);
+        let flawed = self.with_flawed_leader(&survey).await;
+        self.explain_waits(&survey, &flawed);
         let is_doubtful = self.settle(&mut survey)?;
         let unled = self.elect_leaders(&survey.cluster).await?;
-        self.give_up(&survey.cluster).await?;
+        self.give_up(&survey.cluster, &flawed).await?;
         self.note_offline(&mut survey.cluster);
         for name in self.given_up.keys() {
             if let Some(partition) = survey.cluster.partitions.get_mut(name) {
@@ -259,9 +263,20 @@ impl<'a> Moves<'a> {
         Ok(self.started.len() + waiting.count() + elsewhere.count() + self.offline.len() + unled)
     }
 
-    fn explain_waits(&mut self, survey: &Survey) {
+    /// The partitions whose copy stands still, and whose leader reports damaged, missing or unusable files. Some such
+    /// logs can still be copied, so the report alone is no reason for a warning.
+    async fn with_flawed_leader(&self, survey: &Survey) -> SortedMap<TopicPartition, BrokerId> {
+        let standing = self.progress.standing(ASKED_AFTER).filter(|(name, _)| self.is_concerned(name));
+        let led = standing.filter_map(|(name, _)| Some((name.clone(), survey.cluster.partitions.get(name)?.leader?)));
+        let mut led = led.filter(|(_, leader)| survey.up.contains(leader)).collect::<SortedMap<_, _>>();
+        let faults = Faults::of(self.admin, &led.values().copied().collect()).await;
+        led.retain(|name, leader| faults.is_flawed(*leader, name));
+        led
+    }
+
+    fn explain_waits(&mut self, survey: &Survey, flawed: &SortedMap<TopicPartition, BrokerId>) {
         let moving = survey.moving.iter().filter(|name| self.is_concerned(name)).collect::<Vec<_>>();
-        for line in self.waits.news(survey, &moving, self.limit, &self.program) {
+        for line in self.waits.news(survey, &moving, flawed, self.limit, &self.program) {
             self.progress.clear();
             note!("{line}");
         }
@@ -404,16 +419,18 @@ impl<'a> Moves<'a> {
     }
 
     /// Cancels copies that cannot end.
-    async fn give_up(&mut self, cluster: &Cluster) -> Result<()> {
+    async fn give_up(&mut self, cluster: &Cluster, flawed: &SortedMap<TopicPartition, BrokerId>) -> Result<()> {
         let full = batch::without_room(cluster).into_iter().map(|name| (name, "the disk of its new broker is full"));
         let mut hopeless = full.map(|(name, why)| (name.clone(), why.to_owned())).collect::<SortedMap<_, _>>();
         for (name, id) in self.progress.hopeless(cluster) {
             let why = format!("the copy on broker {id} has come no closer for {}", text::duration(STANDS_STILL));
-            let helps = match cluster.brokers.get(&id).is_none_or(|broker| broker.role == Role::Down) {
-                true => "That broker is down; run the command again",
-                false => "A higher --max helps if producers are faster",
+            let is_down = cluster.brokers.get(&id).is_none_or(|broker| broker.role == Role::Down);
+            let why = match flawed.get(&name) {
+                _ if is_down => format!("{why}. That broker is down; run the command again"),
+                Some(leader) => format!("{why}: {}", waits::of_flawed_leader(*leader, &self.program)),
+                None => format!("{why}. A higher --max helps if producers are faster"),
             };
-            hopeless.insert(name, format!("{why}. {helps}"));
+            hopeless.insert(name, why);
         }
         hopeless.retain(|name, _| self.is_concerned(name));
         cancel(self.admin, hopeless.keys()).await?;

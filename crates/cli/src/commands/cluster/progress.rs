@@ -65,7 +65,8 @@ impl Progress {
         self.standing(Duration::from_millis(STANDS_STILL)).cloned().collect()
     }
 
-    fn standing(&self, time: Duration) -> impl Iterator<Item = &(TopicPartition, BrokerId)> {
+    /// The copies that have come no closer for this time.
+    pub(super) fn standing(&self, time: Duration) -> impl Iterator<Item = &(TopicPartition, BrokerId)> {
         self.copies.iter().filter(move |(_, (_, since))| since.elapsed() >= time).map(|(copy, _)| copy)
     }
 

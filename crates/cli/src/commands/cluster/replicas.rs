@@ -68,8 +68,9 @@ pub(crate) async fn run(out: &mut Out, admin: &Admin, options: &ChangeReplicas) 
     };
     let mut survey = Survey::take(admin, &[]).await?;
     survey.let_unhealthy_ones_move();
-    survey.warn_of_down(&SortedSet::new());
-    let mut plan = ReplicasPlan::new(admin, &survey.cluster, &options.topic, wanted).await?;
+    let plan = ReplicasPlan::new(admin, &survey.cluster, &options.topic, wanted).await;
+    let mut plan = plan.inspect_err(|_| survey.name_down())?;
+    survey.warn_of_down(&SortedSet::new(), Some(&plan.plan));
     if plan.plan.changes.is_empty() && plan.election.is_none() {
         return out.print(&plan, |out, plan| Ok(out.line(format!("{} has these replicas already.", plan.topic))?));
     }

@@ -15,7 +15,7 @@ use crate::{context::Out, failure::Listed, terminal::note, text};
 /// Shows what [`run`] would cancel.
 pub(super) async fn show(out: &mut Out, admin: &Admin) -> Result<()> {
     let survey = Survey::take(admin, &[]).await?;
-    survey.warn_of_down(&SortedSet::new());
+    survey.warn_of_down(&SortedSet::new(), None);
     let moving = survey.moving.iter().map(ToString::to_string).collect::<Vec<_>>();
     let replicas = survey.dirs.values().flatten().flat_map(|dir| &dir.replicas);
     let copies = replicas.filter(|replica| replica.is_future).count();

@@ -6,7 +6,7 @@ use client::{
     admin::{AdminError, ClusterNode, LogDir},
     cluster::{ClusterError, Topic},
 };
-use metadata::balance::{self, Broker, Described, Disk, Role};
+use metadata::balance::{self, Broker, Described, Disk, Plan, Role};
 use protocol::{
     ErrorCode,
     sorted::{SortedMap, SortedSet},
@@ -33,6 +33,8 @@ pub(super) struct Survey {
     pub(super) held: SortedMap<BrokerId, usize>,
     /// The partitions that are being moved.
     pub(super) moving: SortedSet<TopicPartition>,
+    /// Those of them that lose more replicas than they get. Such a move ends only once all that stay are in sync.
+    shrinking: SortedSet<TopicPartition>,
     /// The log directories of the brokers that have several.
     pub(super) dirs: SortedMap<BrokerId, Vec<LogDir>>,
     /// The partitions whose leader cannot open the log, with that leader. They look empty, and cannot be copied.
@@ -122,6 +124,8 @@ impl Survey {
             }
         }
         let unopened = unopened(admin, &partitions, &sizes, &up).await;
+        let shrinking = moves.iter().filter(|(_, one)| one.adding.len() < one.removing.len());
+        let shrinking = shrinking.map(|(name, _)| name.clone()).collect();
         let moving = moves.into_keys().collect();
         Ok(Self {
             cluster: balance::Cluster { brokers, partitions },
@@ -130,6 +134,7 @@ impl Survey {
             cordoned,
             held,
             moving,
+            shrinking,
             dirs,
             unopened,
         })
@@ -163,12 +168,33 @@ impl Survey {
         }
     }
 
-    /// Names the brokers that are down, except those that have been named before.
-    pub(super) fn warn_of_down(&self, named: &SortedSet<BrokerId>) {
+    /// Whether the move of a partition, or the change that `plan` has left for it, cannot end without a broker. A
+    /// command with a plan waits for no other partition.
+    fn waits_for(&self, id: BrokerId, name: &TopicPartition, plan: Option<&Plan>) -> bool {
+        let partition = &self.cluster.partitions[name];
+        let has_replica = partition.replicas.contains(&id);
+        let holds_up_move =
+            partition.arriving.iter().any(|(to, _)| *to == id) || has_replica && self.shrinking.contains(name);
+        let Some(plan) = plan else { return holds_up_move };
+        plan.changes.get(name).is_some_and(|change| {
+            holds_up_move || change.to.contains(&id) && (!has_replica || change.to.len() < partition.replicas.len())
+        })
+    }
+
+    /// Names the brokers that are down, without a word on what follows from that.
+    pub(super) fn name_down(&self) {
+        for id in self.down().iter() {
+            note!("Warning: broker {id} {}.", self.closed.get(id).unwrap_or(&"is down"));
+        }
+    }
+
+    /// Names the brokers that are down and the moves that wait for them, except brokers that have been named before.
+    /// `plan` is that of a command that does not plan again.
+    pub(super) fn warn_of_down(&self, named: &SortedSet<BrokerId>, plan: Option<&Plan>) {
         for id in self.down().difference(named) {
             let state = self.closed.get(id).unwrap_or(&"is down");
-            let copied = self.cluster.partitions.iter().filter(|(_, one)| one.arriving.iter().any(|(to, _)| to == id));
-            match &copied.map(|(name, _)| name).collect::<Vec<_>>()[..] {
+            let waiting = self.cluster.partitions.keys().filter(|name| self.waits_for(*id, name, plan));
+            match &waiting.collect::<Vec<_>>()[..] {
                 [] => note!("Warning: broker {id} {state}, so this goes on without it."),
                 [name] => note!("Warning: broker {id} {state}, and the move of {name} waits for it."),
                 names => note!("Warning: broker {id} {state}, and the moves of {} wait for it.", some_of(names)),

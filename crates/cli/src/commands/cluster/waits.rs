@@ -35,16 +35,20 @@ pub(super) struct Waits(SortedMap<Cause, Option<Instant>>);
 
 impl Waits {
     /// The lines about each new cause that holds up some of these partitions. Commands begin with `program`.
+    /// `flawed` has the leaders that report damaged, missing or unusable files.
     pub(super) fn news(
         &mut self,
         survey: &Survey,
         moving: &[&TopicPartition],
+        flawed: &SortedMap<TopicPartition, BrokerId>,
         limit: u64,
         program: &str,
     ) -> Vec<String> {
         let mut held_up = SortedMap::<Cause, Vec<&TopicPartition>>::new();
         for name in moving {
-            if let Some(cause) = survey.cluster.partitions.get(*name).and_then(|one| cause(survey, name, one, limit)) {
+            let shown = survey.cluster.partitions.get(*name).and_then(|one| cause(survey, name, one, limit));
+            let of_leader = |id: &BrokerId| Cause { why: of_flawed_leader(*id, program), down: None, is_copy: true };
+            if let Some(cause) = shown.or_else(|| flawed.get(*name).map(of_leader)) {
                 held_up.entry(cause).or_default().push(*name);
             }
         }
@@ -70,6 +74,13 @@ impl Waits {
         }
         news
     }
+}
+
+/// Why nothing can be copied from this leader.
+pub(super) fn of_flawed_leader(id: BrokerId, program: &str) -> String {
+    format!(
+        "the leader, broker {id}, has damaged, missing or unusable files. `{program} cluster describe` says what helps"
+    )
 }
 
 /// The first few names, and how many more there are.

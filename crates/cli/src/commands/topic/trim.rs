@@ -70,6 +70,8 @@ pub(super) async fn run(out: &mut Out, admin: &Admin, command: &Trim) -> Result<
         Which { before: Some(time), .. } => Before::Time(time),
         _ => Before::End,
     };
+    // Before the plan, because the refusal of a compacted topic says how to get around it.
+    super::internal::warn_of_trim(&command.topic);
     let is_json = out.is_json();
     let mut plan = TrimPlan::new(admin, &command.topic, &command.partitions, before).await.inspect_err(|error| {
         if !is_json && !matches!(error, OperationError::Rejected(_)) && !is_denied(error) {

@@ -49,6 +49,14 @@ fn the_acls_that_a_hint_names_are_all_that_the_command_needs() {
     admin.follow(&said.replace("ADMIN_FILE", "admin.properties"), "consume orders");
     app.ok("consume --regex 'ord.*'");
 
+    // The offsets of a group show which topics it has.
+    admin.ok("acl remove User:app --all");
+    admin.ok("consume orders --group all");
+    admin.ok("acl add User:app describe topic orders");
+    admin.ok("acl add User:app describe group all");
+    let said = app.fails("group reset-offsets all --all-topics --to-earliest --execute");
+    assert!(said.contains("acl add User:app consume orders --group all"), "{said}");
+
     // A plan that fails still prints its object.
     admin.ok("consume orders --group kept");
     admin.ok("acl add User:app describe group kept");

@@ -220,6 +220,14 @@ fn a_reduction_that_could_not_end_is_refused_and_a_wait_says_why() {
     let why = said.find(|line| line.contains("stands still")).unwrap();
     assert!(why.contains("orders-0") && why.contains("broker 2 is not in sync"), "{why}");
     kill(waiting);
+
+    // The same move also waits for that broker while it is down.
+    cluster.end(2, "-TERM");
+    let mut waiting = cluster.spawn("topic replicas orders -p 0 --brokers 1,2 --yes");
+    let mut said = BufReader::new(waiting.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let warning = said.find(|line| line.contains("broker 2")).unwrap();
+    kill(waiting);
+    assert!(warning.contains("the move of orders-0 waits for it"), "{warning}");
 }
 
 #[test]
