@@ -89,6 +89,8 @@ pub struct GroupOptions {
     pub heartbeat_interval: Duration,
     /// Where to start in a partition without a committed offset.
     pub start: OffsetSpec,
+    /// Whether to commit that place at once. Otherwise, the next member may begin at a later end, and skip records.
+    pub commits_start: bool,
     /// The settings for reading.
     pub consumer: ConsumerOptions,
 }
@@ -106,6 +108,7 @@ impl GroupOptions {
             rebalance_timeout: Duration::from_secs(300),
             heartbeat_interval: Duration::from_secs(3),
             start: OffsetSpec::Latest,
+            commits_start: false,
             consumer: ConsumerOptions::default(),
         }
     }
@@ -227,10 +230,8 @@ impl GroupConsumer {
                     self.rejoin().await?;
                     continue;
                 }
-                // It may have no partition of that topic, and then no fetch would show that the topic is back.
-                if self.recreated.is_any_missing {
-                    _ = self.look_at_topics().await;
-                }
+                // No fetch shows that a topic is back, or has more partitions.
+                _ = self.look_at_topics().await;
             }
             if !self.recreated.unreported.is_empty() {
                 return Ok(Vec::new());
@@ -611,8 +612,7 @@ impl GroupConsumer {
         let starts = partitions
             .into_iter()
             .map(|partition| {
-                let usual =
-                    if self.recreated.has(&partition.topic) { OffsetSpec::Earliest } else { self.options.start };
+                let usual = if self.recreated.is_new(&partition) { OffsetSpec::Earliest } else { self.options.start };
                 let start = committed.get(&partition).map_or(usual, |c| OffsetSpec::Offset(c.offset));
                 (partition, start)
             })
@@ -624,7 +624,15 @@ impl GroupConsumer {
             self.consumer.note_epoch(&partition, position);
             self.committed.insert(partition, position);
         }
-        self.unstable.clear();
+        let begun = std::mem::take(&mut self.unstable);
+        if self.options.commits_start {
+            let is_known =
+                |one: &&TopicPartition| !self.committed.contains_key(*one) && !self.consumer.has_set_aside(one);
+            let start = |one: &TopicPartition| Some((one.clone(), (*self.consumer.positions().get(one)?).into()));
+            let starts = begun.iter().filter(is_known).filter_map(start).collect::<Vec<_>>();
+            self.processed.extend(starts);
+            self.commit().await?;
+        }
         Ok(true)
     }
 }

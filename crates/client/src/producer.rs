@@ -429,23 +429,30 @@ impl Producer {
         }
         let mut round = Vec::new();
         for (leader, (_, partitions)) in by_leader {
-            match self.submit(leader, &partitions).await {
-                Ok(submitted) => {
-                    partitions.iter().for_each(|partition| self.note_attempt(partition));
-                    round.push((partitions, submitted));
-                }
+            let submitted = match self.submit(leader, &partitions).await {
+                Ok(submitted) => submitted,
                 Err(error) => {
                     if matches!(error, ProduceError::Unconfirmed { .. }) {
                         partitions.iter().for_each(|partition| self.note_attempt(partition));
                     }
                     keep_worse(troubled, error);
+                    continue;
                 }
+            };
+            // Before any wait, because the caller may give up during it.
+            partitions.iter().for_each(|partition| self.note_attempt(partition));
+            if self.options.acks != Acks::None {
+                round.push((partitions, Some(submitted)));
+            } else if submitted.answer(self.answer_timeout()).await.is_ok() {
+                round.push((partitions, None));
+            } else {
+                keep_worse(troubled, ProduceError::Unconfirmed { leader });
             }
         }
         round
     }
 
-    async fn submit(&self, leader: BrokerId, partitions: &[TopicPartition]) -> Result<Option<Submitted>, ProduceError> {
+    async fn submit(&self, leader: BrokerId, partitions: &[TopicPartition]) -> Result<Submitted, ProduceError> {
         let mut topics: SortedMap<&str, TopicProduceData<'_>> = SortedMap::new();
         for partition in partitions {
             let topic_id = self.cluster.topic_id(&partition.topic).await?;
@@ -479,10 +486,9 @@ impl Producer {
         if self.options.acks == Acks::None {
             connection.submit_unanswered(&request, version).await.map_err(ClusterError::from)?;
             // The frame is only queued, and would end with this process. A broker takes requests in order.
-            let behind = connection.call_at(&ApiVersionsRequest::default(), 0, self.answer_timeout()).await;
-            behind.map(|_| None).map_err(|_| ProduceError::Unconfirmed { leader })
+            connection.submit(&ApiVersionsRequest::default(), 0).await.map_err(|_| ProduceError::Unconfirmed { leader })
         } else {
-            Ok(Some(connection.submit(&request, version).await.map_err(ClusterError::from)?))
+            Ok(connection.submit(&request, version).await.map_err(ClusterError::from)?)
         }
     }
 

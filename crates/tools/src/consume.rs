@@ -41,6 +41,7 @@ pub enum ReadError {
     /// No topic matches these patterns.
     NoMatch(Vec<String>),
     Consume(ConsumeError),
+    Schema(crate::schemas::SchemaError),
     /// These partitions cannot be read. All others were.
     Unavailable {
         partitions: Vec<TopicPartition>,
@@ -59,6 +60,7 @@ impl fmt::Display for ReadError {
                 patterns.join("' or '")
             ),
             Self::Consume(error) => error.fmt(f),
+            Self::Schema(error) => error.fmt(f),
             Self::Unavailable { partitions, .. } => {
                 let named: Vec<String> = partitions.iter().take(NAMED_MAX).map(ToString::to_string).collect();
                 write!(f, "the output lacks records of {}", named.join(", "))?;
@@ -77,6 +79,7 @@ impl Error for ReadError {
             Self::Usage(error) => Some(error),
             Self::NoMatch(_) => None,
             Self::Consume(error) => Some(error),
+            Self::Schema(error) => Some(error),
             Self::Unavailable { cause, .. } => Some(&**cause),
         }
     }

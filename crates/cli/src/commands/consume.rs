@@ -18,7 +18,6 @@ use client::{
     consumer::{ConsumeError, ConsumedRecord, ConsumerOptions, Filter, Isolation, OffsetAndEpoch},
     group::{GroupError, GroupOptions, GroupProtocol},
 };
-use protocol::{sorted::SortedSet, types::TopicPartition};
 use tools::{
     consume::{
         End, Format, POLL, Printer, ReadError, Reader, Selection, Span, Start, Topics, by_partition, has_reached,
@@ -250,6 +249,7 @@ struct Run<'a> {
     topics: Topics,
     out: &'a mut Out,
     printer: Printer,
+    registry: Option<registry::Client>,
     /// Whether it reads all its partitions, so that a time without records means that there were none.
     is_reading: bool,
 }
@@ -287,10 +287,9 @@ pub(crate) async fn run(context: &mut Context, command: &Consume) -> Result<()> 
         },
     };
     let mut printer = Printer::new((!is_json).then(|| command.format.clone()), command.filter(), command.max_records);
-    if command.decode {
-        printer.decode_with(tools::schemas::Decoder::new(Some(command.place.client(context).await?)));
-    }
-    let mut run = Run { command, cluster, topics, out: &mut context.out, printer, is_reading: false };
+    let registry = if command.decode { Some(command.place.client(context).await?) } else { None };
+    registry.iter().for_each(|client| printer.decode_with(tools::schemas::Decoder::new(Some(client.clone()))));
+    let mut run = Run { command, cluster, topics, out: &mut context.out, printer, registry, is_reading: false };
     let ending = match &command.group {
         Some(group) => run.in_group(group, stop).await?,
         None => tokio::select! {
@@ -322,6 +321,7 @@ fn of_output(error: io::Error) -> io::Error {
 fn plain(error: ReadError) -> Error {
     match error {
         ReadError::Consume(error) => error.into(),
+        ReadError::Schema(error) => error.into(),
         error => error.into(),
     }
 }
@@ -340,7 +340,9 @@ impl Run<'_> {
     async fn alone(&mut self, span: Span) -> Result<()> {
         let command = self.command;
         let (topics, partitions) = (self.topics.clone(), command.partitions.clone());
-        let selection = Selection { topics, partitions, span, filter: command.filter(), follows: command.follow };
+        let mut filter = Printer::new(None, command.filter(), None);
+        self.registry.iter().for_each(|client| filter.decode_with(tools::schemas::Decoder::new(Some(client.clone()))));
+        let selection = Selection { topics, partitions, span, filter, follows: command.follow };
         let options = command.consumer_options(&self.cluster);
         let reader = Reader::new(self.cluster.clone(), options, selection).await;
         self.warn_of_hidden(&reader).await;
@@ -391,6 +393,7 @@ impl Run<'_> {
         } else {
             OffsetSpec::Earliest
         };
+        options.commits_start = options.start == OffsetSpec::Latest;
         // The committed records may be gone.
         options.consumer.reset = Some(options.start);
         let mut member = GroupConsumer::new(self.cluster.clone(), options);
@@ -407,13 +410,10 @@ impl Run<'_> {
 
     async fn read_in_group(&mut self, group: &str, member: &mut GroupConsumer) -> Result<()> {
         let (mut ends, mut committed) = (PartitionOffsets::new(), Instant::now());
-        // The partitions in which the group has got further.
-        let mut moved = SortedSet::<TopicPartition>::new();
         loop {
             let records = match member.poll(POLL).await {
                 Err(GroupError::Consume(ConsumeError::Recreated { topic })) if self.command.follow => {
                     note!("warning: {}", recreated(&topic));
-                    moved.retain(|partition| partition.topic != topic);
                     continue;
                 }
                 records => records?,
@@ -422,7 +422,6 @@ impl Run<'_> {
                 note!("warning: {}", rewound(&format!("group '{group}'"), &one));
                 member.processed(one.partition.clone(), member.consumer().with_epoch(&one.partition, one.to));
                 ends.remove(&one.partition);
-                moved.insert(one.partition);
             }
             for (partition, missed) in member.take_missed() {
                 let offsets = match (missed.start.0, missed.end.0 - 1) {
@@ -430,23 +429,18 @@ impl Run<'_> {
                     (first, last) => format!("offsets {first}-{last} of {partition} were"),
                 };
                 note!("warning: {offsets} deleted before group '{group}' got there; it goes on at {}", missed.end);
-                member.processed(partition.clone(), missed.end.into());
-                moved.insert(partition);
+                member.processed(partition, missed.end.into());
             }
             let handled = self.print(&records).await?;
             for (partition, run) in by_partition(handled) {
                 let last = &run[run.len() - 1];
-                member.processed(
-                    partition.clone(),
-                    OffsetAndEpoch { offset: last.offset.plus(1), epoch: last.leader_epoch },
-                );
-                moved.insert(partition);
+                member.processed(partition, OffsetAndEpoch { offset: last.offset.plus(1), epoch: last.leader_epoch });
             }
             if handled.len() == records.len() {
                 // A transaction ends with a marker, which is not a record. Without this, the group would seem to lag
                 // behind it forever.
                 let mut passed = member.positions().clone();
-                passed.retain(|partition, next| moved.contains(partition) && next.0 >= 0);
+                passed.retain(|partition, next| !member.consumer().has_set_aside(partition) && next.0 >= 0);
                 for (partition, next) in passed {
                     let next = member.consumer().with_epoch(&partition, next);
                     member.processed(partition, next);

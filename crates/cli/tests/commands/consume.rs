@@ -267,3 +267,29 @@ fn a_classic_member_reads_all_of_a_topic_that_was_created_again() {
 fn a_member_that_has_lost_a_deleted_topic_reads_all_of_the_one_that_was_created_again() {
     reads_the_new_topic(GroupProtocol::Consumer, false, true);
 }
+
+#[test]
+fn a_follower_skips_neither_a_new_partition_nor_what_came_between_two_runs_of_its_group() {
+    for options in ["--from-beginning", "-g classic", "-g new --group-protocol consumer"] {
+        let node = Node::start();
+        node.ok(&words("topic create orders -p 2"));
+        let follow = format!("consume orders {options} -f -n 2 --timeout 2m --max-time 2m -b {}", node.address);
+        let mut consumer = Command::new(MILENA).args(words(&follow)).stdout(Stdio::piped()).spawn().unwrap();
+        let mut printed = BufReader::new(consumer.stdout.take().unwrap()).lines().map(Result::unwrap);
+        let group = options.strip_prefix("-g ").map(|rest| rest.split(' ').next().unwrap());
+        if let Some(group) = group {
+            let described = || outcome(&node, &format!("group describe {group} -o json"), "").1;
+            eventually(|| (described().matches("\"committed_offset\": 0").count() == 2).then_some(()));
+        }
+        node.ok_with(&words("produce orders -p 0"), "a\n");
+        assert_eq!(printed.next().unwrap(), "a", "{options}");
+        node.ok(&words("topic alter orders --partitions 3"));
+        node.ok_with(&words("produce orders -p 2"), "b\n");
+        assert_eq!(printed.next().unwrap(), "b", "{options}");
+        assert!(consumer.wait().unwrap().success());
+        if group.is_some() {
+            node.ok_with(&words("produce orders -p 1"), "c\nd\n");
+            assert_eq!(node.ok(&words(&format!("consume orders {options} -f -n 2 --max-time 2m"))), "c\nd\n");
+        }
+    }
+}

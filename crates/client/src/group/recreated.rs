@@ -1,4 +1,4 @@
-//! Topics that are deleted and created again while a member reads them.
+//! Topics that get more partitions, or are deleted and created again, while a member reads them.
 //!
 //! A member may learn of that from a fetch, from a rebalance or from a new assignment, and may have no partition of the
 //! topic at that time. So it keeps the ids of all its topics, whatever it is assigned.
@@ -14,15 +14,16 @@ pub(super) struct Recreated {
     topics: SortedSet<String>,
     /// Those of them that the caller does not know about yet.
     pub(super) unreported: Vec<String>,
-    /// Whether a topic that it knew was missing at the last look.
-    pub(super) is_any_missing: bool,
+    /// How many partitions each topic had at the first look, and at the last.
+    counts: SortedMap<String, [usize; 2]>,
     /// Whether a classic group has to assign its partitions again.
     pub(super) needs_rebalance: bool,
 }
 
 impl Recreated {
-    pub(super) fn has(&self, topic: &str) -> bool {
-        self.topics.contains(topic)
+    /// Whether all records of a partition are newer than the member.
+    pub(super) fn is_new(&self, TopicPartition { topic, partition }: &TopicPartition) -> bool {
+        self.topics.contains(topic) || self.counts.get(topic).is_some_and(|[first, _]| *partition as usize >= *first)
     }
 
     /// The user data of a subscription. A member that is not the leader starts a rebalance only if that has changed.
@@ -42,11 +43,15 @@ impl GroupConsumer {
     }
 
     pub(super) fn compare_ids(&mut self, topics: &[Topic]) {
-        self.recreated.is_any_missing = false;
         for topic in topics {
+            if topic.error.is_none() {
+                let count = topic.partitions.len();
+                let [_, last] = self.recreated.counts.entry(topic.name.clone()).or_insert([count; 2]);
+                let has_grown = std::mem::replace(last, count) < count;
+                self.recreated.needs_rebalance |= has_grown && self.options.protocol == GroupProtocol::Classic;
+            }
             match self.recreated.ids.get(&topic.name) {
                 Some(_) if topic.error == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
-                    self.recreated.is_any_missing = true;
                     // A commit for it would fail.
                     self.processed.retain(|partition, _| partition.topic != topic.name);
                 }

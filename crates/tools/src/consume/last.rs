@@ -6,14 +6,14 @@
 use client::{
     Cluster, Consumer,
     admin::OffsetSpec,
-    consumer::{ConsumedRecord, ConsumerOptions, Filter},
+    consumer::{ConsumedRecord, ConsumerOptions},
 };
 use protocol::{
     sorted::SortedMap,
     types::{Offset, TopicPartition},
 };
 
-use super::{POLL, ReadError, by_partition, has_reached};
+use super::{POLL, Printer, ReadError, by_partition, has_reached};
 use crate::offsets::PartitionOffsets;
 
 /// The largest step after the first, in offsets. It keeps the offsets of a step's records in memory.
@@ -23,7 +23,7 @@ const STEP_MAX: i64 = 1 << 20;
 pub(super) async fn starts(
     cluster: &Cluster,
     options: &ConsumerOptions,
-    filter: &Filter,
+    filter: &mut Printer,
     count: i64,
     [firsts, ends]: [&PartitionOffsets; 2],
 ) -> Result<PartitionOffsets, ReadError> {
@@ -46,7 +46,9 @@ pub(super) async fn starts(
         consumer.assign(uptos.keys().map(|partition| (partition.clone(), from(partition))).collect());
         let mut found: SortedMap<TopicPartition, Vec<Offset>> = SortedMap::new();
         while !has_reached(&consumer, &uptos, false)? {
-            note(&consumer.poll(POLL).await?, filter, &uptos, &mut found);
+            let records = consumer.poll(POLL).await?;
+            filter.prepare(&records).await.map_err(ReadError::Schema)?;
+            note(&records, filter, &uptos, &mut found);
             for (partition, upto) in &uptos {
                 if consumer.positions().get(partition).is_some_and(|at| at >= upto) {
                     consumer.unassign(partition);
@@ -68,7 +70,7 @@ pub(super) async fn starts(
 /// Adds the offsets of the records that count.
 fn note(
     records: &[ConsumedRecord],
-    filter: &Filter,
+    filter: &mut Printer,
     uptos: &PartitionOffsets,
     found: &mut SortedMap<TopicPartition, Vec<Offset>>,
 ) {

@@ -60,6 +60,13 @@ impl Printer {
         self.max == Some(self.printed)
     }
 
+    /// Decodes a record, and returns whether the filter takes it, as it is or decoded.
+    pub(super) fn takes(&mut self, record: &ConsumedRecord) -> bool {
+        self.decoding.iter_mut().for_each(|decoding| decoding.decode(record));
+        let decoding = self.decoding.as_ref();
+        self.filter.takes(record) || decoding.is_some_and(|it| self.filter.takes_parts(it.for_filter(record)))
+    }
+
     /// Prints records and flushes. Returns the first ones, which it has printed or filtered out.
     ///
     /// # Errors
@@ -75,9 +82,8 @@ impl Printer {
                 break;
             }
             handled += 1;
-            self.decoding.iter_mut().for_each(|decoding| decoding.decode(record));
-            let decoding = self.decoding.as_ref();
-            if self.filter.takes(record) || decoding.is_some_and(|it| self.filter.takes_parts(it.for_filter(record))) {
+            if self.takes(record) {
+                let decoding = self.decoding.as_ref();
                 self.printed += 1;
                 match (&self.format, decoding) {
                     (Some(format), None) => {

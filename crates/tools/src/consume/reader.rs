@@ -9,7 +9,7 @@ use client::{
     Cluster, Consumer,
     admin::OffsetSpec,
     cluster::Topic,
-    consumer::{ConsumeError, ConsumedRecord, ConsumerOptions, Filter, Isolation},
+    consumer::{ConsumeError, ConsumedRecord, ConsumerOptions, Isolation},
 };
 use protocol::{
     sorted::{SortedMap, SortedSet},
@@ -17,7 +17,8 @@ use protocol::{
 };
 
 use super::{
-    End, LOOK_INTERVAL, POLL, ReadError, Span, Start, Topics, by_partition, has_reached, last, recreated, rewound,
+    End, LOOK_INTERVAL, POLL, Printer, ReadError, Span, Start, Topics, by_partition, has_reached, last, recreated,
+    rewound,
 };
 use crate::{error::Usage, human, offsets::PartitionOffsets};
 
@@ -28,8 +29,8 @@ pub struct Selection {
     /// All partitions if this is empty.
     pub partitions: Vec<i32>,
     pub span: Span,
-    /// The records that count for [`Start::Last`].
-    pub filter: Filter,
+    /// The records that this would print count for [`Start::Last`].
+    pub filter: Printer,
     /// Whether to go on after the end.
     pub follows: bool,
 }
@@ -129,7 +130,7 @@ impl Reader {
 
     async fn read(&mut self) -> Result<Option<Vec<ConsumedRecord>>, ReadError> {
         let follows = self.selection.follows;
-        if follows && self.selection.topics.is_pattern() && self.looked.elapsed() >= LOOK_INTERVAL {
+        if follows && self.looked.elapsed() >= LOOK_INTERVAL {
             self.look_for_topics().await?;
         }
         self.plan().await?;
@@ -170,7 +171,8 @@ impl Reader {
         if ready.is_empty() {
             return Ok(());
         }
-        let at = async |spec| self.consumer.locate(&all_at(&ready, spec)).await;
+        let consumer = &self.consumer;
+        let at = async |spec| consumer.locate(&all_at(&ready, spec)).await;
         // First, or records that are written in between would seem to be held back.
         let high_watermarks = self.high_watermarks(&ready).await?;
         let latest = at(OffsetSpec::Latest).await?;
@@ -182,7 +184,7 @@ impl Reader {
             Start::At(spec) => at(spec).await?,
             Start::Last(count) => {
                 let firsts = at(OffsetSpec::Earliest).await?;
-                last::starts(&self.cluster, &self.options, &self.selection.filter, count, [&firsts, &ends]).await?
+                last::starts(&self.cluster, &self.options, &mut self.selection.filter, count, [&firsts, &ends]).await?
             }
         };
         // A short partition beside longer ones has no such records. An offset that none has is a mistake.
@@ -228,6 +230,11 @@ impl Reader {
             Err(ReadError::Consume(error)) if error.is_retriable() => return Ok(()),
             topics => topics?,
         };
+        // A fetch says what has become of a topic that was named.
+        let is_same = |topic: &Topic| topic.error.is_none() && self.ids.get(&topic.name) == Some(&topic.id);
+        if !self.selection.topics.is_pattern() && !topics.iter().all(is_same) {
+            return Ok(());
+        }
         topics.iter().for_each(|topic| self.note_id(topic));
         let (wanted, positions) = (self.selection.partitions_of(&topics), self.consumer.positions());
         if wanted.iter().eq(positions.keys()) {

@@ -82,6 +82,10 @@ impl Topics {
     }
 
     pub(super) async fn matches(&self, cluster: &Cluster) -> Result<Vec<Topic>, ReadError> {
+        if !self.is_pattern() {
+            let names = self.words.iter().map(String::as_str).collect::<Vec<_>>();
+            return Ok(cluster.metadata(Some(&names), false).await?.topics);
+        }
         let mut topics = cluster.metadata(None, false).await?.topics;
         self.retain_matches(&mut topics);
         Ok(topics)

@@ -63,7 +63,9 @@ fn a_member_that_is_stuck_is_found_whether_it_has_committed_or_not() {
     assert!(metrics.contains("uncommitted_records{consumergroup=\"workers\",topic=\"jobs\"} 1000\n"), "{metrics}");
     assert!(console.answered("/console/topic?name=jobs").contains("id=workers"));
     member.stop();
-    site.ok("consume jobs --group workers --from-beginning");
+    problem.follow("group reset-offsets");
+    // Like most consumers, this one begins at the end where its group has no commit.
+    assert_eq!(site.ok("consume jobs --group workers --follow -n 1000").lines().count(), 1000);
     site.recovers_from("groups_without_commits");
 
     site.produce("jobs", "late\n");

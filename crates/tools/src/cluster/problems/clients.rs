@@ -102,6 +102,20 @@ fn uncommitted(snapshot: &ClusterSnapshot, severity: Severity, groups: &[&Uncomm
     let has = verb(groups, " has committed nothing in ", " have committed nothing in ");
     let mut what = groups_in("", groups.iter().map(|group| &group.id), has);
     let topics = topics_of(all().map(|partition| partition.topic.as_str()));
+    // A reset of a whole topic would also move back the partitions that have a commit.
+    let reset = |of_topic: &[protocol::types::TopicPartition]| {
+        let (topic, indexes) =
+            (client::escape::for_shell(&of_topic[0].topic), of_topic.iter().map(|it| format!(" -p {}", it.partition)));
+        format!(
+            "`milena group reset-offsets --topic={topic}{} --to-earliest --execute {first}`",
+            indexes.collect::<String>()
+        )
+    };
+    let mut resets = groups[0].partitions.chunk_by(|one, other| one.topic == other.topic).map(reset);
+    let resets = match (resets.next()?, resets.next().is_some() || groups.len() > 1) {
+        (reset, true) => format!("{reset} and the same for the others"),
+        (reset, false) => reset,
+    };
     // Several groups may read the same partitions, so a sum would count them twice.
     what.0.extend(match groups {
         [one] => {
@@ -119,8 +133,8 @@ fn uncommitted(snapshot: &ClusterSnapshot, severity: Severity, groups: &[&Uncomm
             overdue(snapshot)
         )],
         helps: say![format!(
-            "restart a member that is stuck, and let it commit. `milena group describe {first}` shows what each one \
-             reads"
+            "`milena group describe {first}` shows what each member reads. Without a commit, a member that restarts \
+             may skip these records. If the group needs them, stop its members, run {resets}, and start them again"
         )],
         since: None,
     })
