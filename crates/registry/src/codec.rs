@@ -9,7 +9,7 @@ use std::{
 use client::{consumer::ConsumedRecord, producer::NewRecord};
 use protocol::sorted::SortedMap;
 use schema::{
-    Format, Schema, Sink, Unfit,
+    Dialect, Format, Schema, Sink, Unfit,
     framing::{self, KEY_HEADER, SchemaId, VALUE_HEADER},
 };
 
@@ -198,6 +198,7 @@ pub struct Encoder {
     /// The id, and for Protobuf the indexes.
     frame: Vec<u8>,
     is_in_header: bool,
+    dialect: Dialect,
 }
 
 impl Encoder {
@@ -209,7 +210,14 @@ impl Encoder {
         if schema.format() == Format::Protobuf {
             framing::write_indexes(&message, &mut frame);
         }
-        Self { part, schema, message, frame, is_in_header }
+        Self { part, schema, message, frame, is_in_header, dialect: Dialect::Plain }
+    }
+
+    /// Makes it read Avro's own JSON in place of plain JSON. Returns `false` if its schema is not Avro.
+    pub fn take_avro_json(&mut self) -> bool {
+        let is_avro = self.schema.format() == Format::Avro;
+        self.dialect = if is_avro { Dialect::Avro } else { Dialect::Plain };
+        is_avro
     }
 
     #[must_use]
@@ -225,12 +233,12 @@ impl Encoder {
         let Some(bytes) = (if self.part == Part::Key { &mut record.key } else { &mut record.value }) else {
             return Ok(());
         };
-        // Keys are typed without quotes.
-        let is_bare = self.part == Part::Key && !bytes.starts_with(b"\"");
+        // Keys are typed without quotes. In Avro's JSON, that would turn the number 2 into the bytes of another decimal.
+        let is_bare = self.part == Part::Key && self.dialect == Dialect::Plain && !bytes.starts_with(b"\"");
         let not_text = |_| Unfit { path: String::new(), why: "not JSON: it is not UTF-8".to_owned() };
         let mut out = if self.is_in_header { Vec::new() } else { self.frame.clone() };
         let text = str::from_utf8(bytes).map_err(not_text)?;
-        self.schema.encode(&self.message, text, &mut out).or_else(|unfit| {
+        self.schema.encode_from(self.dialect, &self.message, text, &mut out).or_else(|unfit| {
             let mut quoted = String::new();
             schema::json::write_text(text, &mut quoted);
             let is_bare =

@@ -27,7 +27,7 @@ pub use change::{Change, Direction, Policy};
 pub use decimal::compare_numbers;
 pub use error::{Invalid, Undecodable, Unfit};
 pub use plain::PlainJson;
-pub use schema::{Format, Schema};
+pub use schema::{Dialect, Format, Schema};
 pub use shape::{Field, Shape};
 pub use sink::{Full, Nested, Scalar, Sink};
 

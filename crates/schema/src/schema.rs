@@ -56,6 +56,15 @@ impl fmt::Display for Format {
     }
 }
 
+/// How JSON writes a record of Avro. The other formats ignore it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dialect {
+    /// What [`PlainJson`] writes.
+    Plain,
+    /// *JSON Encoding* in Avro's specification: bytes and decimals in ISO-8859-1, and unions with wrappers.
+    Avro,
+}
+
 /// A schema with all that it refers to. Clones share it.
 ///
 /// `message` is the path to a message of Protobuf, as in [`framing`](crate::framing). The other formats ignore it.
@@ -212,14 +221,22 @@ impl Schema {
         self.decode(message, bytes, &mut PlainJson::new(out)).inspect_err(|_| out.truncate(length))
     }
 
-    /// Appends the record for plain JSON, or nothing. Avro and Protobuf also take their own JSON.
+    /// Appends the record for plain JSON, or nothing. Protobuf also takes its own JSON.
     ///
     /// # Errors
     /// It is not JSON, or does not fit the schema.
     pub fn encode(&self, message: &[u32], json: &str, out: &mut Vec<u8>) -> Result<(), Unfit> {
+        self.encode_from(Dialect::Plain, message, json, out)
+    }
+
+    /// The same for either dialect.
+    ///
+    /// # Errors
+    /// As [`Self::encode`].
+    pub fn encode_from(&self, dialect: Dialect, message: &[u32], json: &str, out: &mut Vec<u8>) -> Result<(), Unfit> {
         let (value, length) = (Node::parse(json)?, out.len());
         let encoded = match &self.0 {
-            Parsed::Avro(schema) => schema.encode(&value, out),
+            Parsed::Avro(schema) => schema.encode(&value, dialect, out),
             Parsed::Json(schema) => schema.encode(&value, out),
             Parsed::Protobuf(schema) => schema.encode(message, &value, out),
         };

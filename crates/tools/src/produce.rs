@@ -88,7 +88,7 @@ pub struct Progress {
     pub written: LineSet,
     /// These were sent, but not confirmed.
     pub unknown: LineSet,
-    /// What the next run has to skip: the lines that are written, and those that this run was to skip.
+    /// What the next run has to skip: the lines that are written or empty, and those that this run was to skip.
     pub skip: LineSet,
 }
 
@@ -102,6 +102,8 @@ pub struct Import {
     topic: String,
     layout: Layout,
     skip: LineSet,
+    /// The empty lines that made no record.
+    ignored: Vec<Range<u64>>,
     /// How many lines it has skipped, or passed to the producer.
     taken: u64,
     /// The bytes of all lines so far.
@@ -123,7 +125,20 @@ impl Import {
     ) -> Result<Self, ProduceError> {
         let (acks, compression, admin) = (options.acks, options.compression, Admin::new(cluster.clone()));
         let (producer, written) = (Producer::new(cluster, options).await?, Written::new());
-        Ok(Self { admin, producer, acks, compression, topic, layout, skip, taken: 0, bytes: 0, limit: None, written })
+        Ok(Self {
+            admin,
+            producer,
+            acks,
+            compression,
+            topic,
+            layout,
+            skip,
+            ignored: Vec::new(),
+            taken: 0,
+            bytes: 0,
+            limit: None,
+            written,
+        })
     }
 
     /// Takes the next lines, and sends the batches that are full.
@@ -170,7 +185,15 @@ impl Import {
         let limit = self.limit.flatten();
         for line in lines {
             let number = self.taken + 1;
-            if self.skip.contains(number) || self.layout.ignores(&line) {
+            if self.skip.contains(number) {
+                self.taken = number;
+                continue;
+            }
+            if self.layout.ignores(&line) {
+                match self.ignored.last_mut() {
+                    Some(last) if last.end == number => last.end += 1,
+                    _ => self.ignored.push(number..number + 1),
+                }
                 self.taken = number;
                 continue;
             }
@@ -252,7 +275,9 @@ impl Import {
         // Without acks, no broker confirms anything.
         let unknown = if self.acks == Acks::None { sent.clone() } else { LineSet::of(unwritten.perhaps) };
         let written = sent.without(&unknown);
-        Progress { skip: written.with(&self.skip), written, unknown }
+        // Empty lines stay in what to skip, which would otherwise have a gap for each.
+        let (skip, ignored) = (written.with(&self.skip), LineSet::of(self.ignored.clone()));
+        Progress { skip, written: written.without(&ignored), unknown: unknown.without(&ignored) }
     }
 
     /// The producer, to end its transaction, and what it has written.

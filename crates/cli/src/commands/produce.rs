@@ -79,7 +79,9 @@ pub(crate) struct Produce {
     /// The key of every record
     #[arg(long, value_name = "KEY", conflicts_with = "key_separator")]
     key: Option<String>,
-    /// The text between key and value in each line, \t for a tab; without this option, empty lines are records too
+    /// The text between key and value in each line, \t for a tab
+    ///
+    /// An empty line is a record only without this option, --schema and --input json.
     #[arg(short, short_alias = 'K', long, value_name = "TEXT")]
     key_separator: Option<Separator>,
     /// Write each empty value in the input as null, which deletes its key from a compacted topic
@@ -128,7 +130,9 @@ pub(crate) struct Produce {
     #[arg(long, value_name = "DURATION", default_value = "60s", requires = "transactional_id")]
     #[arg(value_parser = units::transaction_timeout)]
     transaction_timeout: Duration,
-    /// Take each value as JSON, and encode it with this version of the subject TOPIC-value, or 'latest'
+    /// Take each value as plain JSON, and encode it with this version of the subject TOPIC-value, or 'latest'
+    ///
+    /// Plain JSON is what `consume --decode` prints. An empty line is left out, unless --tombstone makes it a null value.
     #[arg(long, value_name = "VERSION", conflicts_with = "delete", value_parser = version)]
     schema: Option<String>,
     /// The same for each key, with TOPIC-key; a string needs no quotes
@@ -143,6 +147,11 @@ pub(crate) struct Produce {
     /// The message of the values, if it is not the first one in the schema
     #[arg(long, value_name = "NAME", requires = "schema")]
     message: Option<String>,
+    /// Keys and values of Avro are in Avro's own JSON, as avro-tools and fastavro write it, in place of plain JSON
+    ///
+    /// Bytes and decimals are then strings in ISO-8859-1, unions have wrappers, and a key that is a string needs quotes.
+    #[arg(long)]
+    avro_json: bool,
     /// Where a record names its schema [default: payload]
     #[arg(long, value_name = "PLACE")]
     id_in: Option<IdIn>,
@@ -192,8 +201,8 @@ async fn encoders(context: &Context, command: &Produce) -> Result<Vec<Encoder>> 
     let key = command.key_schema.as_ref().map(|version| (Part::Key, version, &command.key_subject, None));
     let value = command.schema.as_ref().map(|it| (Part::Value, it, &command.subject, command.message.as_deref()));
     if key.is_none() && value.is_none() {
-        return match command.id_in.is_some() || command.place.is_given() {
-            true => Err(Usage("--id-in and --registry need --schema or --key-schema".to_owned()).into()),
+        return match command.avro_json || command.id_in.is_some() || command.place.is_given() {
+            true => Err(Usage("--avro-json, --id-in and --registry need --schema or --key-schema".to_owned()).into()),
             false => Ok(Vec::new()),
         };
     }
@@ -204,6 +213,9 @@ async fn encoders(context: &Context, command: &Produce) -> Result<Vec<Encoder>> 
         encoders.push(
             tools::schemas::encoder(&client, part, (&command.topic, &subject, version), message, is_in_header).await?,
         );
+    }
+    if command.avro_json && !encoders.iter_mut().fold(false, |any, encoder| any | encoder.take_avro_json()) {
+        return Err(Usage("--avro-json needs a schema in Avro".to_owned()).into());
     }
     Ok(encoders)
 }
@@ -309,6 +321,9 @@ fn layout(command: &Produce) -> Result<Layout, Usage> {
             return Err(Usage("--keep-partitions needs --input json".to_owned()));
         }
         (InputArg::Text, key) => Input::Lines { key, tombstones: command.tombstone },
+        (InputArg::Json, _) if command.avro_json => {
+            return Err(Usage("with --input json, decoded records are plain JSON: leave out --avro-json".to_owned()));
+        }
         (InputArg::Json, Key::None) if !command.tombstone => Input::Json { keeps_partitions: command.keep_partitions },
         (InputArg::Json, _) => {
             let problem = "with --input json, lines have their keys and values: leave out --key, -k and --tombstone";

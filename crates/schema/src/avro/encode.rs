@@ -1,25 +1,23 @@
 //! From plain JSON, or Avro's own JSON, to the binary encoding.
 //!
-//! Where the two could mean different things, plain JSON wins:
+//! The same string is other bytes in each of the two, so the caller names the [`Dialect`], and nothing is guessed. In
+//! plain JSON, the value of a union is read in this order:
 //!
-//! - A string for bytes is base64. It is ISO-8859-1 only if it is not valid base64, or has the wrong size for a fixed.
-//!   For a decimal, a string that spells a number is that number, and bytes outside its range must be as decoded.
-//! - An object whose only key names a branch of a union is read as the decoder would have meant it (see `union`), and
-//!   in the other way only if that does not fit.
-//! - A bare value that several branches could take goes to the first that it fits, with double and then float last,
-//!   because they round.
+//! - An object whose only key names a branch is a wrapper, unless the decoder prints such an object bare (see `union`).
+//! - A bare value goes to the branch that has its sort of JSON.
+//! - If several have that sort, it has to fit only one. A number means the same in int, long, double and float, so the
+//!   first that it fits will do, with double and then float last, because they round.
 //!
 //! Defaults are as the specification has them: bytes in ISO-8859-1, and bare values of the first branch that fits.
 
 use super::{
     Schema,
-    logical::{Logical, whole},
+    logical::{Logical, STORED_PREFIX, whole},
     types::{Kind, Record, Ty},
     union::{Sort, Union},
 };
 use crate::{
-    DECODED_BYTES_MAX, Map, Unfit, VALUE_DEPTH_MAX,
-    decimal::Decimal,
+    DECODED_BYTES_MAX, Dialect, Map, Unfit, VALUE_DEPTH_MAX,
     error::excerpt,
     json::{Json, Node},
     plain::{parse_bytes, parse_not_finite},
@@ -29,10 +27,15 @@ use crate::{
 const STEPS_FREE: usize = 1 << 20;
 const STEPS_PER_VALUE: usize = 256;
 
+/// Ends the refusal of what may be Avro's own JSON.
+const OTHER_DIALECT: &str = ". If the input is Avro's own JSON, add --avro-json";
+
+const WRAPPER: &str = r#"{"type's name": value}"#;
+
 impl Schema {
-    pub(crate) fn encode(&self, value: &Node, out: &mut Vec<u8>) -> Result<(), Unfit> {
+    pub(crate) fn encode(&self, value: &Node, dialect: Dialect, out: &mut Vec<u8>) -> Result<(), Unfit> {
         let (steps_left, end) = (STEPS_FREE + STEPS_PER_VALUE * size(value), out.len() + DECODED_BYTES_MAX);
-        let mut encoder = Encoder { out, end, steps_left, limit: None, tried: Map::default() };
+        let mut encoder = Encoder { dialect, out, end, steps_left, limit: None, tried: Map::default() };
         let encoded = encoder.value(self.root(), value, Place { depth: 0, is_default: false });
         encoder.limit.map_or(encoded, Err)
     }
@@ -75,13 +78,14 @@ struct Place {
 type Reading<'a> = (usize, &'a Node);
 
 struct Encoder<'a, 'o> {
+    dialect: Dialect,
     out: &'o mut Vec<u8>,
     /// The length that `out` may reach.
     end: usize,
     steps_left: usize,
     /// Why it gave up. No other branch is tried after that.
     limit: Option<Unfit>,
-    /// What came of each object whose first reading failed. Without it, nested unions would take exponential time.
+    /// What came of each object for which several branches were tried. Without it, nested unions would take exponential time.
     tried: Map<(Ty<'a>, *const Node), Result<Reading<'a>, Unfit>>,
 }
 
@@ -102,8 +106,24 @@ impl<'a> Encoder<'a, '_> {
                 write_bytes(key.as_bytes(), this.out);
                 this.value(ty.part(*part), member, inner).map_err(|unfit| unfit.in_field(key))
             }),
-            _ => self.scalar(ty, node, place).ok_or_else(|| expected(&expectation(ty), node)),
+            _ => self.scalar(ty, node, place).ok_or_else(|| self.mismatch(ty, node, place)),
         }
+    }
+
+    fn mismatch(&self, ty: Ty<'_>, node: &Node, place: Place) -> Unfit {
+        let count = match ty.kind() {
+            Kind::Bytes => "bytes".to_owned(),
+            Kind::Fixed(size) => format!("{size} bytes"),
+            _ => return expected(&expectation(ty), node),
+        };
+        if place.is_default || self.dialect == Dialect::Avro {
+            let of =
+                if ty.logical.is_some_and(Logical::is_decimal) { " of a decimal within its precision" } else { "" };
+            return expected(&format!("{count}{of} as a string in ISO-8859-1"), node);
+        }
+        let mut unfit = expected(&expectation(ty), node);
+        unfit.why.push_str(if node.text().is_some() { OTHER_DIALECT } else { "" });
+        unfit
     }
 
     fn block<T>(
@@ -152,47 +172,81 @@ impl<'a> Encoder<'a, '_> {
     }
 
     fn union(&mut self, ty: Ty<'a>, union: &'a Union, node: &'a Node, place: Place) -> Result<(), Unfit> {
+        if place.is_default {
+            return self.search(ty, union, node, place);
+        }
+        let sort = Sort::of_json(&node.value);
+        let bare = union.owner(sort).map(|index| (index, node));
+        let wrapped = match node.members() {
+            Some([(name, inner)]) => union.branches.get_index_of(name).map(|index| (name, (index, inner))),
+            _ => None,
+        };
+        let may_have = |name: &str, (index, _): Reading<'_>| match ty.part(union.branches[index]).kind() {
+            Kind::Record(record) => record.fields.contains_key(name),
+            _ => true,
+        };
+        let is_plain = self.dialect == Dialect::Plain;
+        match (wrapped, bare) {
+            (Some((name, _)), Some(bare)) if is_plain && !union.wraps && may_have(name, bare) => {
+                self.branch(ty, union, bare, place).map_err(|mut unfit| {
+                    unfit.why.push_str(if unfit.why.ends_with(OTHER_DIALECT) { "" } else { OTHER_DIALECT });
+                    unfit
+                })
+            }
+            (Some((_, wrapped)), _) => self.branch(ty, union, wrapped, place),
+            (None, Some(bare)) if is_plain || sort == Sort::Null => self.branch(ty, union, bare, place),
+            _ if is_plain => self.search(ty, union, node, place),
+            _ => Err(expected(&format!("{WRAPPER} with one of the types {}", listed(union.branches.keys())), node)),
+        }
+    }
+
+    /// Tries the branches for a value that does not tell its own.
+    fn search(&mut self, ty: Ty<'a>, union: &'a Union, node: &'a Node, place: Place) -> Result<(), Unfit> {
         let (key, sort) = ((ty, std::ptr::from_ref(node)), Sort::of_json(&node.value));
         if let Some(known) = self.tried.get(&key) {
             return self.branch(ty, union, known.clone()?, place);
         }
-        let wrapped = match node.members() {
-            Some([(name, inner)]) if !place.is_default => union.branches.get_index_of(name).map(|index| (index, inner)),
-            _ => None,
-        };
-        let owner = union.owner(sort).filter(|_| !place.is_default).map(|index| (index, node));
-        let likely = if union.wraps { [wrapped, owner] } else { [owner, wrapped] };
         let rank = move |branch: Ty<'_>| match branch.kind {
             Kind::Double if !place.is_default => 1,
             Kind::Float if !place.is_default => 2,
             _ => 0,
         };
-        let others = (0..3).flat_map(|turn| {
-            let is_next = move |branch: Ty<'_>| sort.may_be(&branch) && rank(branch) == turn;
-            ty.branches().enumerate().filter(move |(_, branch)| is_next(*branch)).map(|(index, _)| (index, node))
+        let candidates = (0..3).flat_map(|turn| {
+            ty.branches().enumerate().filter(move |(_, branch)| sort.may_be(branch) && rank(*branch) == turn)
         });
-        let others = others.filter(|(index, _)| owner.is_none_or(|(owner, _)| owner != *index));
-
-        let (start, mut failures, mut telling, mut found) = (self.out.len(), 0, None, None);
-        for reading in likely.into_iter().flatten().chain(others) {
-            let Err(unfit) = self.branch(ty, union, reading, place) else {
-                found = Some(reading);
-                break;
-            };
-            self.spend(0)?;
-            self.out.truncate(start);
-            failures += 1;
-            // A wrapper says which branch was meant.
-            if wrapped.is_none_or(|(_, inner)| std::ptr::eq(inner, reading.1)) {
-                telling = Some(unfit);
+        let is_number = |branch: Ty<'_>| {
+            branch.logical.is_none() && matches!(branch.kind, Kind::Int | Kind::Long | Kind::Float | Kind::Double)
+        };
+        let (mut attempts, mut failure, mut found, mut rival) = (0, None, None, None);
+        for (index, branch) in candidates {
+            if found.is_some_and(|(_, first)| place.is_default || is_number(first) && is_number(branch)) {
+                continue;
+            }
+            attempts += 1;
+            let start = self.out.len();
+            match self.branch(ty, union, (index, node), place) {
+                Ok(()) if found.is_none() => found = Some((index, branch)),
+                Ok(()) => {
+                    rival = Some(branch);
+                    break;
+                }
+                Err(unfit) => {
+                    self.out.truncate(start);
+                    self.spend(0)?;
+                    failure = Some(unfit);
+                }
             }
         }
-        if failures > 0 || likely.iter().all(Option::is_none) {
-            self.spend(union.branches.len() / 16)?;
-        }
-        let telling = telling.filter(|_| failures == 1 || wrapped.is_some());
-        let outcome = found.ok_or_else(|| telling.unwrap_or_else(|| no_branch(union, node, failures > 1)));
-        if failures > 0 && sort == Sort::Object {
+        self.spend(union.branches.len() / 16)?;
+        let outcome = match (found, rival) {
+            (Some((_, first)), Some(second)) => {
+                let (first, second) = (excerpt(first.name()), excerpt(second.name()));
+                Err(Unfit::new(format!("it fits both {first} and {second}. Write {WRAPPER}")))
+            }
+            (Some((index, _)), None) => Ok((index, node)),
+            (None, _) => Err(failure.filter(|_| attempts == 1).unwrap_or_else(|| no_branch(union, node, attempts > 1))),
+        };
+        if attempts > 1 && sort == Sort::Object {
             self.tried.insert(key, outcome.clone());
         }
         outcome.map(drop)
@@ -226,9 +280,9 @@ impl<'a> Encoder<'a, '_> {
             (Kind::Double, _) => self.out.extend(not_finite()?.to_le_bytes()),
             (Kind::String, Json::Text(text)) => write_bytes(text.as_bytes(), self.out),
             (Kind::Enum(of), Json::Text(text)) => write_long(of.symbols.get_index_of(text)? as i64, self.out),
-            (Kind::Bytes, _) => write_bytes(&bytes_of(ty, node, place)?, self.out),
+            (Kind::Bytes, _) => write_bytes(&bytes_of(ty, node, self.dialect, place)?, self.out),
             (Kind::Fixed(size), _) if *size <= DECODED_BYTES_MAX => {
-                let bytes = bytes_of(ty, node, place)?;
+                let bytes = bytes_of(ty, node, self.dialect, place)?;
                 // Only a decimal can be shorter.
                 let sign = if bytes.first().is_some_and(|byte| *byte >= 0x80) { 0xff } else { 0 };
                 self.out.resize(self.out.len() + size.checked_sub(bytes.len())?, sign);
@@ -256,19 +310,24 @@ impl<'a> Encoder<'a, '_> {
     }
 }
 
-fn bytes_of(ty: Ty<'_>, node: &Node, place: Place) -> Option<Vec<u8>> {
+fn bytes_of(ty: Ty<'_>, node: &Node, dialect: Dialect, place: Place) -> Option<Vec<u8>> {
     let decimal = ty.logical.filter(|logical| logical.is_decimal());
-    let Json::Text(text) = &node.value else { return decimal?.read_bytes(node.number()?) };
     let has_size = |bytes: &Vec<u8>| !matches!(ty.kind, Kind::Fixed(size) if size != bytes.len());
-    let latin = || text.chars().map(|char| u8::try_from(char).ok()).collect::<Option<_>>().filter(has_size);
-    let logical = || ty.logical?.read_bytes(text);
-    if place.is_default {
-        latin().or_else(logical)
-    } else if decimal.is_some() && Decimal::parse(text).is_some() {
-        logical()
-    } else {
-        let is_meant = |bytes: &Vec<u8>| ty.logical.is_none_or(|logical| logical.may_mean(text, bytes));
-        logical().or_else(|| parse_bytes(text).filter(has_size).filter(is_meant)).or_else(|| latin().filter(is_meant))
+    let latin = |text: &str| text.chars().map(|char| u8::try_from(char).ok()).collect::<Option<_>>().filter(has_size);
+    match (&node.value, dialect) {
+        // Registries hold defaults such as 0 for a decimal, which the specification does not allow.
+        (Json::Text(text), _) if place.is_default => latin(text).or_else(|| ty.logical?.read_bytes(text)),
+        (Json::Number(text), _) if place.is_default || dialect == Dialect::Plain => decimal?.read_bytes(text),
+        (Json::Text(text), Dialect::Avro) => {
+            latin(text).filter(|bytes| decimal.is_none_or(|decimal| decimal.decimal_in(bytes).is_some()))
+        }
+        // Never a number in quotes: "2" is 0.50 in Avro's own JSON.
+        (Json::Text(text), Dialect::Plain) => match ty.logical {
+            Some(_) if decimal.is_some() => parse_bytes(text.strip_prefix(STORED_PREFIX)?).filter(has_size),
+            Some(logical) => logical.read_bytes(text),
+            None => parse_bytes(text).filter(has_size),
+        },
+        _ => None,
     }
 }
 
@@ -298,7 +357,7 @@ fn expectation(ty: Ty<'_>) -> String {
 fn no_branch(union: &Union, node: &Node, is_ambiguous: bool) -> Unfit {
     let mut unfit = expected(&format!("one of the types {}", listed(union.branches.keys())), node);
     if is_ambiguous {
-        unfit.why.push_str(r#". Write {"type's name": value} to learn why it does not fit"#);
+        unfit.why.push_str(&format!(". Write {WRAPPER} to learn why it does not fit"));
     }
     unfit
 }

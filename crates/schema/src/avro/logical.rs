@@ -1,7 +1,7 @@
 //! Logical types, between what is stored and what plain JSON shows.
 //!
 //! A `duration` is text in ISO 8601, always with the same three parts: `P1M2DT0.003S`. A value outside the range of its
-//! logical type is shown as what is stored.
+//! logical type is shown as what is stored: a time as its number, and a decimal as `base64:` and its bytes.
 
 use std::fmt::Write as _;
 
@@ -18,6 +18,9 @@ use crate::{
 };
 
 const SECOND_NANOS: i64 = 1_000_000_000;
+
+/// Marks the bytes of a decimal. Without it, "1234" and "none" would pass for base64.
+pub(super) const STORED_PREFIX: &str = "base64:";
 
 /// `unit` is in nanoseconds.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,9 +70,12 @@ impl Logical {
         let digits = |unit: i64| format!("with at most {} digits after the point", 9 - unit.ilog10());
         match self {
             Self::Decimal { precision, scale } => {
-                format!("a number with at most {} digits before the point and {scale} after it", precision - scale)
+                format!(
+                    "a number with at most {} digits before the point and {scale} after it, without quotes",
+                    precision - scale
+                )
             }
-            Self::BigDecimal => format!("a number with at most {DIGITS_MAX} digits"),
+            Self::BigDecimal => format!("a number with at most {DIGITS_MAX} digits, without quotes"),
             Self::Uuid => "a UUID".to_owned(),
             Self::Duration => r#"a duration like "P1M2DT0.003S""#.to_owned(),
             Self::Date => r#"a date like "2024-01-31""#.to_owned(),
@@ -130,18 +136,14 @@ impl Logical {
                 if let Some((unscaled, scale)) = self.decimal_in(bytes) {
                     return Scalar::Decimal { unscaled, scale };
                 }
-                // Base64 such as "1234" would be read back as a number. Avro's own way to write the bytes would not.
+                text.push_str(STORED_PREFIX);
                 Scalar::Bytes(bytes).write(text);
-                if Decimal::parse(text).is_none() {
-                    return Scalar::Bytes(bytes);
-                }
-                *text = bytes.iter().copied().map(char::from).collect();
             }
         }
         Scalar::Text(text)
     }
 
-    fn decimal_in(self, bytes: &[u8]) -> Option<(&[u8], u32)> {
+    pub(super) fn decimal_in(self, bytes: &[u8]) -> Option<(&[u8], u32)> {
         let (unscaled, precision, scale) = if let Self::Decimal { precision, scale } = self {
             (bytes, DIGITS_MAX.min(precision as usize), scale)
         } else {
@@ -150,16 +152,6 @@ impl Logical {
             input.0.is_empty().then_some((unscaled, DIGITS_MAX, scale))?
         };
         (decimal::fits(unscaled, scale) && digits(unscaled)? <= precision).then_some((unscaled, scale))
-    }
-
-    /// Whether a text is these bytes, and not a mistake: nearly any text can be read as ISO-8859-1.
-    pub(super) fn may_mean(self, text: &str, bytes: &[u8]) -> bool {
-        if !self.is_decimal() {
-            return !(self == Self::Duration && bytes.starts_with(b"P") && bytes.iter().all(u8::is_ascii_graphic));
-        }
-        let mut shown = String::new();
-        self.show_bytes(bytes, &mut String::new()).write(&mut shown);
-        shown == text || self.decimal_in(bytes).is_some()
     }
 
     pub(super) fn is_decimal(self) -> bool {

@@ -157,6 +157,10 @@ impl<'a> Decoder<'a, '_> {
             if own.is_empty() && field.label == Label::Required {
                 return Err(malformed(message, Some(field), "it is required, and missing"));
             }
+            // Null would say that it is set.
+            if own.is_empty() && field.has_presence && message.holds_null(field) {
+                continue;
+            }
             match self.sink.field(&field.name)? {
                 true if own.is_empty() && field.has_presence => self.sink.scalar(Scalar::Null)?,
                 true => self.field(message, field, own)?,

@@ -176,13 +176,7 @@ fn given<'m, 'n>(
         let index =
             message.by_name.get(key).ok_or_else(|| unfit(format!("{} has no such field", message.name.local())))?;
         let field = &message.message.fields[*index];
-        let holds_null = match message.target(field) {
-            _ if field.is_repeated() => false,
-            Target::Enum(symbols) => symbols.is_null,
-            Target::Message(inner) => inner.known == Some(Known::Value),
-            _ => false,
-        };
-        if matches!(node.value, Json::Null) && !holds_null {
+        if matches!(node.value, Json::Null) && !message.holds_null(field) {
             continue;
         }
         if let Some(oneof) = field.oneof

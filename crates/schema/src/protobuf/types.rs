@@ -125,6 +125,16 @@ pub(super) enum Target<'a> {
 }
 
 impl<'a> MessageIn<'a> {
+    /// Whether null is a value of a field, and so cannot say that the field is absent.
+    pub(super) fn holds_null(self, field: &Field) -> bool {
+        match self.target(field) {
+            _ if field.is_repeated() => false,
+            Target::Enum(symbols) => symbols.is_null,
+            Target::Message(inner) => inner.known == Some(Known::Value),
+            _ => false,
+        }
+    }
+
     #[inline]
     pub(super) fn target(self, field: &Field) -> Target<'a> {
         let Some((import, index)) = field.target else { return Target::Scalar };
@@ -192,10 +202,15 @@ impl Message {
                 *fields = if fields.end == 0 { index } else { fields.start }..index + 1;
             }
         }
-        // Of equal names, the later one counts.
         let indexed = || declared.fields.iter().zip(0..);
-        let by_name = (indexed().map(|(field, index)| (camel_case(&field.name, false), index)))
-            .chain(indexed().filter_map(|(field, index)| Some((field.json_name.clone()?, index))))
+        // A name of Protobuf's JSON that two fields share means neither.
+        let mut json_names = Map::<_, Option<usize>>::default();
+        for (field, index) in indexed() {
+            let name = field.json_name.clone().unwrap_or_else(|| camel_case(&field.name, false));
+            json_names.entry(name).and_modify(|shared| *shared = None).or_insert(Some(index));
+        }
+        // The names that the decoder prints come last, and so replace equal ones.
+        let by_name = (json_names.into_iter().filter_map(|(name, index)| Some((name, index?))))
             .chain(indexed().map(|(field, index)| (field.name.clone(), index)));
         Self {
             known: Known::of(&name.full, declared),

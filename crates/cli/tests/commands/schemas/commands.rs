@@ -226,3 +226,34 @@ fn a_registry_that_takes_connections_and_says_nothing_is_passed_over() {
     let words = format!("schema list --timeout 4 --registry http://{},{}", silent.local_addr().unwrap(), web.url());
     site.until(|| String::from_utf8(site.run(&words, "").stdout).unwrap().find("orders-value"));
 }
+
+#[test]
+fn the_json_of_avro_is_read_only_if_the_user_names_it() {
+    let (site, [web]) = cluster::<1>("");
+    let decimal = json!({ "type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2 });
+    let fields = json!([{ "name": "b", "type": "bytes" }, { "name": "d", "type": decimal }]);
+    let record = json!({ "type": "record", "name": "R", "fields": fields });
+    web.add(&site, "t-value", &json!({ "schema": record.to_string() }));
+    web.add(&site, "t-key", &json!({ "schema": decimal.to_string() }));
+    web.add(&site, "json-value", &json!({ "schemaType": "JSON", "schema": "{}" }));
+    let line = "{\"b\": \"test\", \"d\": \"2\"}\n";
+    site.produce("t --schema latest --avro-json", line);
+    for words in ["t", "t --input json --avro-json", "json --avro-json"] {
+        let said = refusal(&site, &format!("produce {words} --schema latest"), line);
+        assert!(said.contains("--avro-json"), "{said}");
+    }
+    let said = refusal(&site, "produce t --schema latest --key-schema latest --key 2 --avro-json", line);
+    assert!(said.contains("the key does not fit"), "{said}");
+    assert_eq!(site.ok("consume t --decode"), "{\"b\":\"dGVzdA==\",\"d\":0.50}\n");
+}
+
+#[test]
+fn an_empty_line_that_makes_no_record_does_not_count_as_written() {
+    let (site, [web]) = cluster::<1>("");
+    web.add(&site, "t-value", &avro("a"));
+    let output = site.run("produce t --schema latest --timeout 60 -o json", "{\"a\":1}\n\n\n{\"a\":2}\nx\n");
+    let progress = serde_json::from_slice::<Value>(&output.stdout).unwrap();
+    assert_eq!(progress["skip_written"], "4");
+    let said = refusal(&site, "produce t --schema latest --timeout 60", "{\"a\":1}\n\n\n{\"a\":2}\nx\n");
+    assert!(said.contains("written      lines 1,4\n"), "{said}");
+}

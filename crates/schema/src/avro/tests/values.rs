@@ -1,7 +1,7 @@
 //! Decoding and encoding.
 
 use super::*;
-use crate::{Full, Nested, PlainJson, Scalar, Sink};
+use crate::{Dialect, Full, Nested, PlainJson, Scalar, Sink};
 
 const PRICE: &str = "{'type':'bytes','logicalType':'decimal','precision':4,'scale':2}";
 const MILLIS: &str = "{'type':'long','logicalType':'timestamp-millis'}";
@@ -21,8 +21,8 @@ fn bytes_and_plain_json_stand_for_each_other() {
         (MILLIS, &[1], "'1969-12-31T23:59:59.999Z'"),
         ("{'type':'long','logicalType':'local-timestamp-nanos'}", &[2], "'1970-01-01T00:00:00.000000001'"),
         (PRICE, &[4, 4, 226], "12.50"),
-        (PRICE, &[4, 39, 16], "'JxA='"),
-        (PRICE, &[6, 0xd7, 0x6d, 0xf8], "'×mø'"),
+        (PRICE, &[4, 39, 16], "'base64:JxA='"),
+        (PRICE, &[6, 0xd7, 0x6d, 0xf8], "'base64:1234'"),
         ("{'type':'fixed','name':'F','size':3,'logicalType':'decimal','precision':5}", &[255, 255, 254], "-2"),
         ("{'type':'bytes','logicalType':'big-decimal'}", &[6, 2, 10, 6], "0.010"),
         (DURATION, &[1, 0, 0, 0, 2, 0, 0, 0, 3, 0, 0, 0], "'P1M2DT0.003S'"),
@@ -52,19 +52,59 @@ fn other_ways_to_write_a_value() {
     let defaults = ["a ['null','int'],'default':1", "b 'bytes','default':'AAAA'", "c ['float','long'],'default':1"];
     for (schema, written, plain) in [
         ("'int'", "1.20e2", "120"),
-        ("'bytes'", "'ÿ'", "'/w=='"),
-        ("{'type':'fixed','name':'F','size':4}", "'AAAA'", "'QUFBQQ=='"),
         (MILLIS, "1000", "'1970-01-01T00:00:01Z'"),
         (MILLIS, "'1970-01-01T01:00:00+01:00'", "'1970-01-01T00:00:00Z'"),
-        (PRICE, "'12.5'", "12.50"),
-        (PRICE, "'\\u0004â'", "12.50"),
+        (PRICE, "12.5", "12.50"),
+        ("['bytes','string']", "'a b'", "{'string':'a b'}"),
         ("['null','string']", "{'string':'a'}", "'a'"),
-        (&format!("['null',{INTS}]"), "{'map':{'a':1}}", "{'a':1}"),
         ("['float','int','long']", "4000000001", "{'long':4000000001}"),
         (&record("R", &defaults), "{}", "{'a':1,'b':'QUFBQQ==','c':{'float':1.0}}"),
     ] {
         let schema = parse(schema);
         assert_eq!(decode(&schema, &encode(&schema, written).unwrap()), Ok(json(plain)));
+    }
+}
+
+#[test]
+fn the_json_of_avro_has_one_reading_too() {
+    let maps = format!("['null',{{'type':'map','values':{INTS}}}]");
+    for (schema, written, plain) in [
+        ("'bytes'", "'test'", Some("'dGVzdA=='")),
+        ("'bytes'", "'ÿ'", Some("'/w=='")),
+        ("{'type':'fixed','name':'F','size':4}", "'AAAA'", Some("'QUFBQQ=='")),
+        (PRICE, "'2'", Some("0.50")),
+        (PRICE, "'\\u0004â'", Some("12.50")),
+        (&maps, "{'map':{}}", Some("{}")),
+        (&maps, "null", Some("null")),
+        (&maps, "{'a':{}}", None),
+        ("{'type':'fixed','name':'F','size':3}", "'AAAA'", None),
+        (PRICE, "'12.50'", None),
+        (PRICE, "12.50", None),
+    ] {
+        let (schema, mut bytes) = (parse(schema), Vec::new());
+        let encoded = schema.encode_from(Dialect::Avro, &[], &json(written), &mut bytes);
+        assert_eq!(encoded.ok().map(|()| decode(&schema, &bytes).unwrap()), plain.map(json), "{written}");
+    }
+}
+
+#[test]
+fn plain_json_is_never_read_in_a_second_way() {
+    let records = format!("[{},{}]", record("R", &["a 'int'"]), record("S", &["a 'long'"]));
+    for (schema, value, helps) in [
+        ("'bytes'", "'ÿ'", "--avro-json"),
+        ("{'type':'fixed','name':'F','size':4}", "'AAAA'", "--avro-json"),
+        (PRICE, "'2'", "--avro-json"),
+        (PRICE, "'none'", "--avro-json"),
+        (DURATION, "'AAAAAAAAAAAAAAAA'", "--avro-json"),
+        (&format!("['null',{INTS}]"), "{'map':{'a':1}}", "--avro-json"),
+        ("['int',{'type':'map','values':'string'}]", "{'int':'a'}", "expected a whole number"),
+        (&format!("['int',{MILLIS}]"), "4000000001", "expected a whole number of 32 bits"),
+        ("['bytes','string']", "'test'", "fits both bytes and string"),
+        (&format!("['double',{PRICE}]"), "1.5", "fits both"),
+        (&records, "{'a':1}", "fits both R and S"),
+    ] {
+        let found = encode(&parse(schema), value).unwrap_err();
+        assert!(found.contains(helps), "{found}");
     }
 }
 

@@ -93,6 +93,22 @@ fn proto2_has_groups_and_required_fields() {
 }
 
 #[test]
+fn a_field_that_can_hold_null_is_left_out_if_it_is_absent() {
+    for (fields, set) in [("*Value a = 1;", &b"\x0a\x02\x08\0"[..]), ("optional *NullValue a = 1;", b"\x08\0")] {
+        for (bytes, json) in [(&b""[..], "{}"), (set, r#"{"a":null}"#)] {
+            assert_eq!(decode(&with(fields), bytes).unwrap(), json, "{fields}");
+            assert_eq!(encode(&with(fields), json).unwrap(), bytes, "{fields}");
+        }
+    }
+}
+
+#[test]
+fn a_json_name_of_two_fields_is_refused() {
+    let schema = parse("message M { optional int32 a_b = 1; optional int32 a__b = 2; }");
+    assert_eq!(encode(&schema, r#"{"aB":1}"#).unwrap_err(), "aB: M has no such field");
+}
+
+#[test]
 fn the_json_of_protobuf_is_taken_too() {
     let schema = with("int64 unit_price = 1; E e = 2 [json_name = 'kind']; *Any any = 3; repeated float f = 4;");
     let own = r#"{"unitPrice":"1e3","kind":1,"any":{"@type":"t/P","y":2},"f":["1.5"]}"#;
