@@ -199,9 +199,16 @@ impl Request {
             }
             ("config", _) => Change::Config { subject, config: is_put.then(|| self.body()).transpose()? },
             _ => {
-                Change::Mode { subject, mode: is_put.then(|| self.mode()).transpose()?, is_forced: self.flag("force") }
+                let mode = is_put.then(|| self.mode()).transpose()?;
+                Change::Mode { subject, mode, is_forced: self.flag("force"), max_id: self.max_id()? }
             }
         })
+    }
+
+    /// Milena's own: an import reserves its ids before it writes a schema.
+    fn max_id(&self) -> Result<Option<i32>, ApiError> {
+        let invalid = || Code::BAD_REQUEST.because("maxId must be a number from 1 to 2^31-1.");
+        self.all("maxId").next().map(|text| text.parse().ok().filter(|id| *id > 0).ok_or_else(invalid)).transpose()
     }
 
     fn mode(&self) -> Result<Mode, ApiError> {

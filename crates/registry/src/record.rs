@@ -8,9 +8,10 @@
 //! {"keytype":"NOOP","magic":0}                              {"producerId":7,"fenced":false}
 //! {"keytype":"NOOP","magic":0}                              {"retiredId":41,"context":"","guid":"…","fingerprint":"…"}
 //! {"keytype":"NOOP","magic":0}                              {"formerId":41,"subject":":.eu:a"}
+//! {"keytype":"NOOP","magic":0}                              {"reservedId":2000,"context":""}
 //! ```
 //!
-//! The last three are Milena's own; other registries do not read the value of a NOOP. Compaction keeps one value for each
+//! The last four are Milena's own; other registries do not read the value of a NOOP. Compaction keeps one value for each
 //! spelling of a key, so their keys end with their number, written in spaces and tabs.
 
 use serde_json::{Map, Value, json};
@@ -100,6 +101,12 @@ impl Record {
         // The first byte sets it apart from the key of a retired id.
         let number = [&[0][..], &id.to_be_bytes(), &Guid::of([subject.as_bytes()]).0].concat();
         Self::numbered(&number, &json!({ "formerId": id, "subject": subject }))
+    }
+
+    /// Says that the new schemas of a context get higher ids than this one.
+    pub(crate) fn reserved(id: i32, context: &str) -> Self {
+        // Its length sets the key apart from the others. A context only raises its id, so one value is enough.
+        Self::numbered(&Guid::of([context.as_bytes()]).0, &json!({ "reservedId": id, "context": context }))
     }
 
     fn numbered(number: &[u8], value: &Value) -> Self {

@@ -112,6 +112,8 @@ pub(crate) enum Change {
         subject: String,
         mode: Option<Mode>,
         is_forced: bool,
+        /// The highest id that an import will bring.
+        max_id: Option<i32>,
     },
 }
 
@@ -152,7 +154,7 @@ pub(crate) struct State {
     retired_guids: Map<Guid, Guid>,
     /// Subjects with the ids of their permanently deleted versions.
     former_ids: Set<(String, i32)>,
-    /// The largest id that each context has had.
+    /// The largest id that each context has had, or that an import has reserved.
     max_ids: Map<Arc<str>, i32>,
     configs: Map<String, Object>,
     modes: Map<String, Mode>,
@@ -179,7 +181,9 @@ impl State {
                 self.delete(&self.aliased(subject), *version, *is_permanent, caller)
             }
             Change::Config { subject, config } => self.configure(subject, config.as_ref(), caller),
-            Change::Mode { subject, mode, is_forced } => self.set_mode(subject, *mode, *is_forced, caller),
+            Change::Mode { subject, mode, is_forced, max_id } => {
+                self.set_mode(subject, *mode, *is_forced, *max_id, caller)
+            }
         }
     }
 
@@ -250,6 +254,9 @@ impl State {
         if let Some((id, subject)) = int(&value["formerId"]).zip(value["subject"].as_str()) {
             self.note_id(subject::split(subject).0, id);
             self.former_ids.insert_mut((subject.to_owned(), id));
+        }
+        if let Some((id, context)) = int(&value["reservedId"]).zip(value["context"].as_str()) {
+            self.note_id(context, id);
         }
         let Some((id, context)) = int(&value["retiredId"]).zip(value["context"].as_str()) else { return };
         let hash = |key| value[key].as_str().and_then(Guid::parse).unwrap_or_default();

@@ -116,7 +116,7 @@ struct New {
 enum Action {
     /// Register a schema as the next version of a subject
     ///
-    /// The files that it imports are registered first, each under the name by which it is imported.
+    /// The files that it imports are registered first, each under its path or the name of its type.
     #[command(after_help = "Examples:
   milena schema add orders-value order.avsc
   milena schema add orders-value shop/order.proto --include vendor")]
@@ -145,7 +145,7 @@ enum Action {
         /// Show this version's schema
         #[arg(long, value_name = "N", default_value = "latest")]
         version: String,
-        /// Show the schema that records with this id have
+        /// Show the schema with this id in the default context
         #[arg(long, value_name = "ID", conflicts_with_all = ["subject", "version"])]
         id: Option<i32>,
         /// Print nothing but the schema
@@ -178,7 +178,7 @@ enum Action {
         /// A subject, or a context such as :.eu:
         #[arg(required_unless_present = "global", value_parser = clap::builder::NonEmptyStringValueParser::new())]
         subject: Option<String>,
-        /// Change what holds for all subjects without a setting of their own
+        /// Change what holds where neither a subject nor its context has a setting of its own
         #[arg(long, conflicts_with = "subject")]
         global: bool,
         /// NONE, BACKWARD, FORWARD or FULL; the last three also with _TRANSITIVE
@@ -187,7 +187,7 @@ enum Action {
         /// READWRITE, READONLY, READONLY_OVERRIDE or IMPORT
         #[arg(long, value_name = "MODE", group = "change")]
         mode: Option<String>,
-        /// Another config: normalize, alias, compatibilityPolicy, compatibilityGroup, or metadata as JSON
+        /// Another config: normalize, alias, compatibilityPolicy, compatibilityGroup, or one such as defaultMetadata as JSON
         #[arg(long = "set", value_name = "NAME=VALUE", group = "change")]
         configs: Vec<Assignment>,
         /// First remove its own level, configs and mode
@@ -199,7 +199,7 @@ enum Action {
     },
     /// Delete a subject or a version
     ///
-    /// Their ids still answer, so that old records can be read. The command shows what goes, and asks.
+    /// Without --permanent, their ids still answer, so that old records can be read. The command shows what goes, and asks.
     #[command(after_help = "Examples:
   milena schema delete orders-value --version 3
   milena schema delete orders-value --permanent --yes")]
@@ -209,19 +209,21 @@ enum Action {
         /// Only this version, or 'latest'
         #[arg(long, value_name = "N", value_parser = clap::builder::NonEmptyStringValueParser::new())]
         version: Option<String>,
-        /// Remove them for good: nobody can decode the records with their ids any more
+        /// Remove them for good: nobody can decode the records with their ids any more, unless another version has them
         #[arg(long)]
         permanent: bool,
         #[command(flatten)]
         consent: Consent,
     },
     /// Print all schemas with their ids, configs and modes, as JSON
+    ///
+    /// Another registry than Milena's does not list the settings of subjects without versions, such as aliases.
     #[command(after_help = "Examples:\n  milena schema export > schemas.json")]
     Export,
     /// Restore what `export` has printed, with the same ids
     ///
-    /// What the file lacks stays, such as later schemas and settings. Meanwhile, Milena's registry gives out no ids in
-    /// the contexts of the file. After an interruption, run it again.
+    /// What the file lacks stays, such as later schemas and settings. Milena's registry first reserves the ids of the
+    /// file, and gives out no ids in its contexts meanwhile. After an interruption, run it again.
     #[command(after_help = "Examples:\n  milena schema import schemas.json")]
     Import {
         /// The file; - is standard input
@@ -266,7 +268,9 @@ pub(crate) async fn run(context: &mut Context, command: &Schema) -> Result<()> {
         (Action::Delete { subject, version, permanent, consent }, _) => {
             change::delete(out, &client, (subject, version.as_deref()), *permanent, consent).await
         }
-        (Action::Export, _) => Ok(out.json(&schemas::export(&client).await.map_err(SchemaError::from)?)?),
+        (Action::Export, _) => {
+            Ok(out.json(&schemas::export(&client, &mut progress("subject")).await.map_err(SchemaError::from)?)?)
+        }
         (Action::Import { file }, _) => import(out, &client, file).await,
     }
 }
@@ -310,19 +314,23 @@ fn print_verdict(out: &mut Out, asked: &str, verdict: &Verdict) -> Result<()> {
     Ok(())
 }
 
+/// Says from time to time how many things are done, and of how many.
+fn progress(noun: &'static str) -> impl FnMut(usize, usize) {
+    let (mut told, pause) = (Instant::now(), Duration::from_secs(if io::stderr().is_terminal() { 2 } else { 10 }));
+    move |done, all| {
+        if told.elapsed() > pause {
+            note!("{} of {}", text::count(done as i64), text::counted(all as i64, noun));
+            told = Instant::now();
+        }
+    }
+}
+
 async fn import(out: &mut Out, client: &Client, file: &Path) -> Result<()> {
     let export = match serde_json::from_str(&schemas::read_text(file, EXPORT_BYTES_MAX)?) {
         Ok(export) => export,
         Err(why) => bail!("{} is not JSON: {why}", file.display()),
     };
-    let (mut told, pause) = (Instant::now(), Duration::from_secs(if io::stderr().is_terminal() { 2 } else { 10 }));
-    let progress = &mut |done: usize, all: usize| {
-        if told.elapsed() > pause {
-            note!("{} of {}", text::count(done as i64), text::counted(all as i64, "version"));
-            told = Instant::now();
-        }
-    };
-    out.print(&schemas::import(client, &export, progress).await?, |out, imported| {
+    out.print(&schemas::import(client, &export, &mut progress("version")).await?, |out, imported| {
         let known = match imported.known {
             0 => String::new(),
             known => format!(" It had {} of them already.", text::count(known as i64)),

@@ -145,9 +145,11 @@ impl Request {
             let live = names(false).collect::<SortedSet<_>>();
             return self.names(names(true).filter(|name| !live.contains(name)));
         }
-        // Milena's own: an export would otherwise lack aliases, which have no versions.
-        let others = state.with_settings().filter(|name| self.flag("withSettings") && !name.is_empty());
-        self.names(names(self.flag("deleted")).chain(others))
+        // Milena's own: an export would otherwise ask each subject, and lack aliases, which have no versions.
+        if self.flag("settingsOnly") {
+            return self.names(state.with_settings().filter(|name| !name.is_empty()));
+        }
+        self.names(names(self.flag("deleted")))
     }
 
     fn schemas(

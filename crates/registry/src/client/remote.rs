@@ -6,7 +6,11 @@ use http::client::{Connection, Reply, basic};
 use security::{Credentials, secret::Secret, ssl::SslConfig};
 use serde_json::Value;
 use tls::{Connector, Stream};
-use tokio::{net::TcpStream, sync::Mutex, time::timeout};
+use tokio::{
+    net::TcpStream,
+    sync::Mutex,
+    time::{Instant, sleep, timeout},
+};
 
 use crate::{ApiError, CONTENT_TYPE, Code, error::excerpt};
 
@@ -15,6 +19,9 @@ pub const REALM: &str = r#"Basic realm="Milena", charset="UTF-8""#;
 
 /// All schemas of a large registry fit.
 const ANSWER_BYTES_MAX: usize = 1 << 30;
+
+/// The pause before a request is sent again.
+const RETRY_BACKOFF: Duration = Duration::from_millis(250);
 
 /// `http[s]://[user:password@]host[:port][/path]`. It is shown without the login.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,6 +93,8 @@ fn with_own_configs(error: &str) -> String {
 pub struct Remote {
     /// The first that answers is used.
     urls: Vec<Url>,
+    /// Where the search for it begins: behind the one that has failed last.
+    first: Cell<usize>,
     /// `user:password` for the registry.
     login: Option<Secret>,
     /// The login to the cluster. It goes only to a registry of Milena that asks for it, and never in the clear.
@@ -106,7 +115,8 @@ impl Remote {
         tls: Option<Connector>,
         timeout: Duration,
     ) -> Self {
-        Self { urls, login, cluster_login, asked_by: Cell::default(), tls, timeout, open: Mutex::default() }
+        let (first, asked_by) = Default::default();
+        Self { urls, first, login, cluster_login, asked_by, tls, timeout, open: Mutex::default() }
     }
 
     async fn connect_to(&self, url: &Url) -> Result<Connection, Box<dyn std::error::Error>> {
@@ -135,7 +145,7 @@ impl Remote {
 
     async fn connect(&self) -> Result<(usize, Connection), ApiError> {
         let mut errors = Vec::new();
-        for (index, url) in self.urls.iter().enumerate() {
+        for (index, url) in self.urls.iter().enumerate().cycle().skip(self.first.get()).take(self.urls.len()) {
             match timeout(self.timeout / self.urls.len() as u32, self.connect_to(url)).await {
                 Ok(Ok(connection)) => return Ok((index, connection)),
                 Ok(Err(error)) => errors.push(format!("{url}: {}", with_own_configs(&error.to_string()))),
@@ -170,7 +180,10 @@ impl Remote {
         let why = match sent.await {
             Ok(Ok(reply)) => {
                 // After a failure, the next request chooses among the URLs again.
-                *open = (!is_failure(&reply)).then_some((index, connection));
+                match is_failure(&reply) {
+                    true => self.first.set(index + 1),
+                    false => *open = Some((index, connection)),
+                }
                 return Ok((url, reply));
             }
             Ok(Err(error)) => error.to_string(),
@@ -189,10 +202,24 @@ impl Remote {
     ) -> Result<Value, ApiError> {
         let query = query.iter().map(|(name, value)| format!("{name}={}", http::encoded(value))).collect::<Vec<_>>();
         let target = if query.is_empty() { path.to_owned() } else { format!("{path}?{}", query.join("&")) };
-        let (mut url, mut reply) = self.send(method, &target, &body).await?;
+        let began = Instant::now();
+        loop {
+            let answer = self.ask(method, &target, &body).await;
+            // The registry cannot use its topic for now. A change may have taken effect all the same, which is harmless
+            // except for a delete: a second one would be refused, or remove the next version.
+            let is_retriable = answer.as_ref().is_err_and(|error| [Code::STORE, Code::TIMEOUT].contains(&error.code));
+            if !is_retriable || method == "DELETE" || began.elapsed() + RETRY_BACKOFF >= self.timeout {
+                return answer;
+            }
+            sleep(RETRY_BACKOFF).await;
+        }
+    }
+
+    async fn ask(&self, method: &str, target: &str, body: &str) -> Result<Value, ApiError> {
+        let (mut url, mut reply) = self.send(method, target, body).await?;
         let index = self.urls.iter().position(|one| std::ptr::eq(one, url));
         if reply.challenge == REALM && self.cluster_login.is_some() && self.asked_by.replace(index) != index {
-            (url, reply) = self.send(method, &target, &body).await?;
+            (url, reply) = self.send(method, target, body).await?;
         }
         let answer = serde_json::from_slice::<Value>(&reply.body);
         let code = answer.as_ref().ok().and_then(|answer| u32::try_from(answer["error_code"].as_u64()?).ok());

@@ -6,7 +6,7 @@ use super::{Decision, Event, State, contract, no_subject};
 use crate::{
     ApiError, Caller, Code, Right,
     error::excerpt,
-    record::{Key, Object},
+    record::{Key, Object, Record},
     subject,
 };
 
@@ -163,12 +163,17 @@ impl State {
         subject: &str,
         new: Option<Mode>,
         is_forced: bool,
+        max_id: Option<i32>,
         caller: &Caller,
     ) -> Result<Decision, ApiError> {
         // A user who may import can use up the ids of all others.
         caller.check(None)?;
         let (key, old) = (Key::Mode(subject.to_owned()), self.modes.get(subject).copied());
-        let (records, told) = match new {
+        let (context, name) = subject::split(subject);
+        if max_id.is_some() && (new != Some(Mode::Import) || !name.is_empty()) {
+            return Err(Code::BAD_REQUEST.because("maxId needs the mode IMPORT, for the registry or a context."));
+        }
+        let (mut records, told) = match new {
             None => (self.tombstones(&key), self.own_mode(subject).map_err(|_| no_subject(subject))?),
             Some(mode) => {
                 subject::check(subject, true)?;
@@ -176,8 +181,15 @@ impl State {
                 (vec![key.with(&with_subject(subject, value))], mode)
             }
         };
-        let answer = json!({ "mode": told.key() });
-        if old == new {
+        let mut answer = json!({ "mode": told.key() });
+        // Other registries ignore the parameter, and a client sees that here.
+        if let Some(id) = max_id {
+            answer["maxId"] = json!(id);
+        }
+        // The mode is written with it even if it stays: the writer does not count a NOOP as a change.
+        let raised = max_id.filter(|id| self.max_id(context).is_none_or(|max| max < *id));
+        records.extend(raised.map(|id| Record::reserved(id, context)));
+        if old == new && raised.is_none() {
             return Ok(Decision::nothing(answer));
         }
         if new == Some(Mode::Import) && !is_forced && self.mode(subject) != Mode::Import && self.has_versions(subject) {
@@ -185,6 +197,7 @@ impl State {
             return Err(Code::NOT_PERMITTED.because(format!("{} {why}", named(subject))));
         }
         let [old, new] = [old, new].map(|mode| mode.map_or("(not set)", Mode::key).to_owned());
+        let new = raised.map(|id| format!("{new}, with the ids up to {id}")).unwrap_or(new);
         let event = Event { what: "changed a mode of schemas", subject: subject.to_owned(), old, new };
         Ok(Decision { records, answer, event: Some(event) })
     }

@@ -384,3 +384,26 @@ fn a_topic_admits_only_the_ids_of_its_subjects() {
     assert_eq!(admitted(Strategy::TopicRecordName), [5]);
     assert_eq!(admitted(Strategy::RecordName), [4, 5]);
 }
+
+#[test]
+fn reserved_ids_go_only_to_an_import() {
+    let (mut bench, import) = (Bench::default(), json!({ "mode": "IMPORT" }));
+    for (address, expected) in [
+        ("/mode?maxId=5", json!({ "mode": "IMPORT", "maxId": 5 })),
+        ("/mode?maxId=9", json!({ "mode": "IMPORT", "maxId": 9 })),
+        ("/mode?maxId=2", json!({ "mode": "IMPORT", "maxId": 2 })),
+        ("/mode?maxId=0", json!(400)),
+        ("/mode/a?maxId=20", json!(400)),
+    ] {
+        assert_eq!(bench.send(&format!("PUT {address}"), import.clone()), expected, "{address}");
+    }
+    assert_eq!(bench.send("POST /subjects/a/versions", with(avro("a"), json!({ "id": 5 })))["id"], 5);
+    bench.send("PUT /mode", json!({ "mode": "READWRITE" }));
+    let mut compacted = Bench::default();
+    for (at, record) in bench.log.iter().enumerate() {
+        if bench.log[at + 1..].iter().all(|later| later.key != record.key) {
+            compacted.append(record.clone());
+        }
+    }
+    assert_eq!(compacted.send("POST /subjects/b/versions", avro("b"))["id"], 10);
+}

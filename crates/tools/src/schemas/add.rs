@@ -98,9 +98,13 @@ impl Addition<'_> {
                     let subject = named.references().map(|(_, (subject, _))| subject).collect::<String>();
                     let found = client.find(&["subjects", &subject, "versions", "latest"], &[]).await?;
                     found.map(|found| Stored(found).version()).ok_or_else(|| {
+                        let (why, helps) = match one.name.contains("://") {
+                            true => ("is a URL. Milena follows no URL", "write a relative path, or add"),
+                            false => ("is in no file beside it", "add --include DIRECTORY, or"),
+                        };
                         SchemaError::Input(format!(
-                            "{} needs {}, which is in no file beside it, and the registry has no subject {subject}; \
-                             add --include DIRECTORY, or --reference NAME=SUBJECT",
+                            "{} needs {}, which {why}, and the registry has no subject {subject}; \
+                             {helps} --reference NAME=SUBJECT",
                             source.path.display(),
                             one.name
                         ))
@@ -234,7 +238,7 @@ impl Addition<'_> {
 async fn copy(client: &Client) -> Result<Client, SchemaError> {
     let scratch = client.scratch().await?;
     if client.is_remote() {
-        transfer::restore(&scratch, &transfer::export(client).await?, &mut |_, _| {}).await?;
+        transfer::restore(&scratch, &transfer::export(client, &mut |_, _| {}).await?).await?;
     }
     Ok(scratch)
 }

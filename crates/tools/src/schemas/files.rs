@@ -4,7 +4,7 @@
 //! |---|---|---|---|
 //! | Protobuf | an import | that path, below an include directory, or the directory of the file or one above it | the path |
 //! | JSON Schema | the document of a `$ref` | that path, from the file that has the `$ref` | the path, from the first file |
-//! | Avro | a type | the `.avsc` in these directories or beside the file that defines it | the full name |
+//! | Avro | a type | the `.avsc` in an include directory or beside the file that defines it | the full name |
 //!
 //! What is in no file is looked for in the registry, under that subject.
 

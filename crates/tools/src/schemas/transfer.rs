@@ -14,17 +14,22 @@ use serde_json::{Map, Value, json};
 use super::{SchemaError, describe};
 use crate::ToJson;
 
+/// `progress` gets how many subjects it has asked for their settings, and of how many.
+///
 /// # Errors
 /// The registry does not answer.
-pub async fn export(client: &Client) -> Result<Value, ApiError> {
+pub async fn export(client: &Client, progress: &mut dyn FnMut(usize, usize)) -> Result<Value, ApiError> {
     // One state, however long it takes.
     let client = &if client.is_remote() { client.clone() } else { client.scratch().await? };
     let mut versions = describe::versions(client, "", true).await?;
-    let subjects = client.list(&["subjects"], &[("deleted", "true"), ("withSettings", "true")]).await?;
+    // Other registries ignore the last parameter, and list all subjects.
+    let subjects = client.list(&["subjects"], &[("deleted", "true"), ("settingsOnly", "true")]).await?;
     let of_contexts = versions.iter().map(|(one, _)| (scope_of(one.subject()), one.id())).collect::<SortedMap<_, _>>();
     let scopes = subjects.iter().filter_map(Value::as_str).chain(of_contexts.keys().map(String::as_str)).chain([""]);
     let (mut configs, mut modes, mut max_ids) = (Map::new(), Map::new(), Map::new());
-    for scope in scopes.collect::<SortedSet<_>>() {
+    let scopes = scopes.collect::<SortedSet<_>>();
+    for (index, &scope) in scopes.iter().enumerate() {
+        progress(index, scopes.len());
         configs.extend(client.find(&["config", scope], &[]).await?.map(|config| (scope.to_owned(), config)));
         modes.extend(client.find(&["mode", scope], &[]).await?.map(|mode| (scope.to_owned(), mode["mode"].clone())));
     }
@@ -43,11 +48,15 @@ pub async fn export(client: &Client) -> Result<Value, ApiError> {
     if client.is_remote() {
         versions = describe::versions(client, "", true).await?;
     }
-    let schemas = versions.into_iter().map(|(Stored(mut one), is_deleted)| {
+    Ok(json!({ "schemas": listed(versions), "configs": configs, "modes": modes, "max_ids": max_ids }))
+}
+
+fn listed(versions: Vec<(Stored, bool)>) -> Value {
+    let with_flag = |(Stored(mut one), is_deleted): (Stored, bool)| {
         one.as_object_mut().map(|one| one.insert("deleted".to_owned(), json!(is_deleted)));
         one
-    });
-    Ok(json!({ "schemas": schemas.collect::<Value>(), "configs": configs, "modes": modes, "max_ids": max_ids }))
+    };
+    versions.into_iter().map(with_flag).collect()
 }
 
 /// The name under which the context of a subject has its settings.
@@ -86,26 +95,34 @@ pub async fn import(
     let scratch = client.scratch().await?;
     // What a remote registry does not tell, such as its retired ids, shows only in the real run.
     if client.is_remote()
-        && let Ok(there) = self::export(client).await
+        && let Ok(there) = describe::versions(client, "", true).await
     {
-        _ = restore(&scratch, &there["schemas"], &mut |_, _| {}).await;
+        _ = restore(&scratch, &listed(there)).await;
     }
-    let tried = restore(&scratch, export, &mut |_, _| {}).await;
+    let tried = restore(&scratch, export).await;
     tried.map_err(|why| SchemaError::Input(format!("nothing has changed: {why}")))?;
-    let hint = how_to_go_on(&scopes(export, &ordered(export)?));
-    restore(client, export, progress).await.map_err(|why| SchemaError::Input(format!("{why}\n{hint}")))
+    let (scopes, mut is_reserved) = (scopes(export, &ordered(export)?), false);
+    let restored = restore_and_tell(client, export, progress, &mut is_reserved).await;
+    restored.map_err(|why| SchemaError::Input(format!("{why}. {}", how_to_go_on(&scopes, is_reserved))))
 }
 
-fn how_to_go_on(scopes: &SortedSet<String>) -> String {
+fn how_to_go_on(scopes: &SortedSet<String>, is_reserved: bool) -> String {
     let names = scopes.iter().map(String::as_str).filter(|scope| !scope.is_empty()).collect::<Vec<_>>().join(", ");
     let more = if names.is_empty() {
         names
     } else {
         format!(". These may stay in that mode too, and need the same with their name in place of --global: {names}")
     };
+    let risk = if is_reserved {
+        "The ids of the file are reserved, but its versions are not: a new version of one of its subjects may keep the \
+         import from being finished"
+    } else {
+        "The ids of the file are not reserved: a new schema may take one, and old records are then decoded with the \
+         wrong schema"
+    };
     format!(
-        "The registry may stay in the mode IMPORT, and then takes no new schemas. Run this again, or give up with \
-         `milena schema alter --global --mode READWRITE`{more}"
+        "The registry may stay in the mode IMPORT, and then takes no new schemas. Run this again. {risk}. To give up \
+         all the same, run `milena schema alter --global --mode READWRITE`{more}"
     )
 }
 
@@ -115,9 +132,27 @@ fn scopes(export: &Value, versions: &[Stored]) -> SortedSet<String> {
     versions.iter().map(|one| scope_of(one.subject())).chain([String::new()]).chain(named.cloned()).collect()
 }
 
+fn invalid(why: &str) -> SchemaError {
+    SchemaError::Input(format!("this is not what `milena schema export` prints: {why}"))
+}
+
+/// The highest id of each context. A file may lack `max_ids`.
+fn highest_ids(export: &Value, versions: &[Stored]) -> Result<SortedMap<String, i32>, SchemaError> {
+    let mut highest = SortedMap::new();
+    for (scope, max) in export.get("max_ids").and_then(Value::as_object).into_iter().flatten() {
+        let max = max.as_i64().and_then(|max| i32::try_from(max).ok());
+        highest.insert(scope.clone(), max.ok_or_else(|| invalid("each of max_ids has to be a number of 32 bits"))?);
+    }
+    for one in versions {
+        let max = highest.entry(scope_of(one.subject())).or_insert(0);
+        *max = one.id().max(*max);
+    }
+    highest.retain(|_, max| *max > 0);
+    Ok(highest)
+}
+
 /// Each behind those that it refers to.
 fn ordered(export: &Value) -> Result<Vec<Stored>, SchemaError> {
-    let invalid = |why: &str| SchemaError::Input(format!("this is not what `milena schema export` prints: {why}"));
     // The answer to `GET /schemas` will do, too.
     let all = export.as_array().or(export["schemas"].as_array()).ok_or_else(|| invalid("it has no list of schemas"))?;
     let mut waiting = all.iter().cloned().map(Stored).collect::<Vec<_>>();
@@ -151,24 +186,41 @@ async fn set_mode(client: &Client, scope: &str, mode: Option<&Value>) -> Result<
     client.call(method, (&["mode", scope], &[("force", "true")]), body.as_ref()).await.map(drop)
 }
 
-pub(super) async fn restore(
+/// Sets the mode IMPORT. Returns whether the registry has also promised to give new schemas ids above `max_id`.
+async fn begin(client: &Client, scope: &str, max_id: Option<i32>) -> Result<bool, ApiError> {
+    let text = max_id.map(|id| id.to_string());
+    let query = [("force", "true")].into_iter().chain(text.as_deref().map(|id| ("maxId", id))).collect::<Vec<_>>();
+    let answer = client.call("PUT", (&["mode", scope], &query), Some(&json!({ "mode": "IMPORT" }))).await?;
+    Ok(max_id.is_none_or(|id| answer["maxId"] == id))
+}
+
+pub(super) async fn restore(client: &Client, export: &Value) -> Result<Imported, SchemaError> {
+    restore_and_tell(client, export, &mut |_, _| {}, &mut false).await
+}
+
+/// `is_reserved` says, also after an error, whether no new schema can take an id of the export.
+async fn restore_and_tell(
     client: &Client,
     export: &Value,
     progress: &mut dyn FnMut(usize, usize),
+    is_reserved: &mut bool,
 ) -> Result<Imported, SchemaError> {
     let versions = ordered(export)?;
+    let highest = highest_ids(export, &versions)?;
     let entries = |key| export.get(key).and_then(Value::as_object).into_iter().flatten();
     // In that mode nobody else registers, and takes an id that is still to come.
     let mut before = SortedMap::new();
     let written = async {
+        let mut has_all = true;
         for scope in scopes(export, &versions) {
             // An import that has failed may have left that mode behind.
             let mode = client.find(&["mode", &scope], &[]).await?.map(|it| it["mode"].clone());
             before.insert(scope.clone(), mode.filter(|mode| mode != "IMPORT"));
-            set_mode(client, &scope, Some(&json!("IMPORT"))).await?;
+            has_all &= begin(client, &scope, highest.get(&scope).copied()).await?;
         }
+        *is_reserved = has_all;
         let known = write(client, &versions, progress).await?;
-        for (scope, max) in entries("max_ids") {
+        for (scope, max) in entries("max_ids").filter(|_| !has_all) {
             retire(client, scope, max).await?;
         }
         for (scope, config) in entries("configs") {
@@ -240,7 +292,8 @@ async fn write(
     Ok(known)
 }
 
-/// Keeps a context from giving out the ids of schemas that were deleted permanently, by using the last one up.
+/// Keeps a context from giving out the ids of schemas that were deleted permanently, by using the last one up. That is
+/// for other registries, which cannot reserve ids.
 async fn retire(client: &Client, scope: &str, max: &Value) -> Result<(), ApiError> {
     let subject = format!("{scope}milena-import");
     let body = json!({ "id": max, "schema": r#"{"type":"fixed","name":"Retired","size":1}"# });
@@ -273,7 +326,7 @@ mod tests {
     fn the_hint_for_giving_up_names_all_that_may_stay_in_the_mode_import() {
         let schemas = json!([{ "subject": ":.eu:a", "version": 1, "id": 1, "schema": "\"int\"" }]);
         let export = json!({ "schemas": schemas, "modes": { "": "READWRITE", "b": "READONLY" } });
-        let hint = how_to_go_on(&scopes(&export, &ordered(&export).unwrap()));
+        let hint = how_to_go_on(&scopes(&export, &ordered(&export).unwrap()), true);
         assert!(hint.ends_with("--global: :.eu:, b"), "{hint}");
     }
 }

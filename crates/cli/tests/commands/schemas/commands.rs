@@ -1,6 +1,6 @@
 //! `milena schema`, `produce --schema`, `consume --decode`, and the console's pages.
 
-use std::fs;
+use std::{fs, io::BufRead as _, sync::mpsc};
 
 use super::*;
 
@@ -227,6 +227,79 @@ fn a_registry_that_takes_connections_and_says_nothing_is_passed_over() {
     site.until(|| String::from_utf8(site.run(&words, "").stdout).unwrap().find("orders-value"));
 }
 
+/// Passes requests on to a registry, and returns its own URL. `judge` may change the method and address of each, or
+/// refuse it with an error code.
+fn proxy(web: Web, mut judge: impl FnMut(String) -> Result<String, u32> + Send + 'static) -> String {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let mut reader = io::BufReader::new(&stream);
+            let head = reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+            let head = head.collect::<Vec<_>>();
+            let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+            let body = serde_json::from_reader(reader.take(length.unwrap_or(0))).unwrap_or_default();
+            let (status, body) = match judge(head[0].trim_end_matches(" HTTP/1.1").to_owned()) {
+                Ok(line) => web.send(&line, "Confluent-Accept-Unknown-Properties: true\r\n", &body),
+                Err(code) => ((code / 100) as u16, json!({ "error_code": code, "message": "Not now." }).to_string()),
+            };
+            _ = write!(
+                &stream,
+                "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+                body.len()
+            );
+        }
+    });
+    url
+}
+
+#[test]
+fn no_new_schema_takes_an_id_of_an_import_that_was_given_up() {
+    let (site, [web]) = cluster::<1>("");
+    let one = |subject, id| json!({ "subject": subject, "version": 1, "id": id, "schema": avro(&format!("f{id}"))["schema"] });
+    let export = json!({ "schemas": [one("a", 1), one("b", 2), one(":.eu:c", 7)], "max_ids": { "": 2 } }).to_string();
+    for (parameter, advice) in [("ignored", "are not reserved"), ("maxId", "are reserved")] {
+        let url = proxy(web, move |line| match line.starts_with("POST /subjects/b/") {
+            true => Err(42205),
+            false => Ok(line.replace("maxId", parameter)),
+        });
+        let said = refusal(&site, &format!("schema import - --timeout 60 --registry {url}"), &export);
+        assert!(said.contains(advice) && !said.contains("\\n"), "{said}");
+    }
+    site.ok("schema alter --global --mode READWRITE --timeout 60");
+    site.ok("schema alter :.eu: --mode READWRITE --timeout 60");
+    assert_eq!(web.add(&site, "new", &avro("x"))["id"], 3);
+    assert_eq!(web.add(&site, ":.eu:new", &avro("x"))["id"], 8);
+    succeeds(&site.line("schema import - --timeout 60"), &export);
+    assert_eq!(web.get("/subjects/b/versions/1")["id"], 2);
+}
+
+#[test]
+fn a_request_is_sent_again_while_the_topic_is_away_but_a_delete_is_not() {
+    let ((site, [web]), mut seen) = (cluster::<1>(""), Vec::new());
+    let url = proxy(web, move |line| match seen.contains(&line) {
+        true => Ok(line),
+        false => {
+            seen.push(line);
+            Err(50001 + seen.len() as u32 % 2)
+        }
+    });
+    let path = file(&site, "int.avsc", "\"int\"");
+    assert_eq!(site.ok(&format!("schema add a {path} --timeout 60 --registry {url}")), "a has version 1, id 1.\n");
+    assert!(refusal(&site, &format!("schema delete a --yes --timeout 60 --registry {url}"), "").contains("not now"));
+    assert_eq!(web.get("/subjects"), json!(["a"]));
+}
+
+#[test]
+fn an_export_asks_only_for_the_settings_that_exist() {
+    let ((site, [web]), (sender, lines)) = (cluster::<1>(""), mpsc::channel());
+    web.add(&site, "usual", &avro("a"));
+    site.ok("schema alter strict --level FULL --timeout 60");
+    let url = proxy(web, move |line| sender.send(line.clone()).map(|()| line).map_err(|_| 50003));
+    assert_eq!(site.ok(&format!("schema export --timeout 60 --registry {url}")), site.ok("schema export"));
+    assert_eq!(lines.try_iter().find(|line| line.contains("usual")), None);
+}
+
 #[test]
 fn the_json_of_avro_is_read_only_if_the_user_names_it() {
     let (site, [web]) = cluster::<1>("");
@@ -256,4 +329,12 @@ fn an_empty_line_that_makes_no_record_does_not_count_as_written() {
     assert_eq!(progress["skip_written"], "4");
     let said = refusal(&site, "produce t --schema latest --timeout 60", "{\"a\":1}\n\n\n{\"a\":2}\nx\n");
     assert!(said.contains("written      lines 1,4\n"), "{said}");
+}
+
+#[test]
+fn a_reference_that_is_a_url_is_refused_as_one() {
+    let (site, _) = cluster::<1>("");
+    file(&site, "x.json", "{}");
+    let schema = file(&site, "a.json", json!({ "$ref": "file://x.json" }).to_string());
+    assert!(refusal(&site, &format!("schema add a {schema} --timeout 60"), "").contains("follows no URL"));
 }
