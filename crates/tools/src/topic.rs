@@ -34,6 +34,8 @@ pub use describe::{PartitionDescription, TopicDescription, describe, describe_br
 #[derive(Debug)]
 pub struct TopicListing {
     pub topic: Topic,
+    /// See [`min_replication_factor`].
+    pub min_replication_factor: usize,
     /// Those without a leader who answers and can open the log.
     pub leaderless: usize,
     /// Those of them whose leader answers, but cannot open the log.
@@ -103,6 +105,7 @@ pub async fn list(admin: &Admin, internal: bool) -> Result<List<TopicListing>, A
     };
     let listing = |((topic, leaderless), full): ((Topic, usize), usize)| TopicListing {
         leaderless,
+        min_replication_factor: min_replication_factor(&topic, &brokers),
         unopened: unopened(&topic, &brokers),
         on_full_disks: (full > 0 || is_seen(&topic)).then_some(full),
         needing_full_disks: needing_full_disks(&topic),
@@ -125,6 +128,19 @@ pub async fn leaderless_partitions(admin: &Admin, name: &str) -> Result<usize, A
 #[must_use]
 pub fn replication_factor(topic: &Topic) -> usize {
     topic.partitions.iter().map(|partition| partition.replicas.len()).max().unwrap_or(0)
+}
+
+/// The fewest replicas that one of its partitions has. Those that are still being copied do not count.
+#[must_use]
+pub fn min_replication_factor(topic: &Topic, brokers: &Brokers) -> usize {
+    topic.partitions.iter().map(|partition| Health::of(&topic.name, partition, 1, brokers).replicas).min().unwrap_or(0)
+}
+
+/// The replicas of its partitions, for people: `3`, or `1-3` if some have only `least`.
+#[must_use]
+pub fn replication_factors(topic: &Topic, least: usize) -> String {
+    let most = replication_factor(topic);
+    if least == most { most.to_string() } else { format!("{least}-{most}") }
 }
 
 fn leaderless(topic: &Topic) -> usize {
@@ -150,6 +166,7 @@ impl ToJson for TopicListing {
             "internal": topic.internal,
             "partitions": topic.partitions.len(),
             "replication_factor": replication_factor(topic),
+            "min_replication_factor": self.min_replication_factor,
             "leaderless": leaderless,
             "under_replicated": under_replicated,
             "under_min_isr": under_min_isr,

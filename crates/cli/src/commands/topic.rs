@@ -237,8 +237,8 @@ fn print_list(out: &mut Out, topics: &List<TopicListing>, if_none: &str) -> Resu
     }
     let mut table = Table::new(&["TOPIC", ">PARTITIONS", ">REPLICAS", "HEALTH"]);
     for listing @ TopicListing { topic, .. } in &topics.items {
-        let (partitions, replicas) = (topic.partitions.len(), topic::replication_factor(topic));
-        table.row([topic.name.clone(), partitions.to_string(), replicas.to_string(), health(listing)]);
+        let replicas = topic::replication_factors(topic, listing.min_replication_factor);
+        table.row([topic.name.clone(), topic.partitions.len().to_string(), replicas, health(listing)]);
     }
     Ok(out.table(&table, 0)?)
 }

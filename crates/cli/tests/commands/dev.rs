@@ -95,9 +95,9 @@ fn every_node_has_the_configs_and_topics_when_the_line_comes() {
             ),
         );
         let topics = json!([
-            { "name": "orders", "partitions": 3, "replication_factor": nodes },
-            { "name": "clicks", "partitions": 2, "replication_factor": nodes },
-            { "name": "users", "partitions": 1, "replication_factor": 1 },
+            { "name": "orders", "partitions": 3, "replication_factor": nodes, "min_replication_factor": nodes },
+            { "name": "clicks", "partitions": 2, "replication_factor": nodes, "min_replication_factor": nodes },
+            { "name": "users", "partitions": 1, "replication_factor": 1, "min_replication_factor": 1 },
         ]);
         assert_eq!(dev.ready["topics"], topics);
         assert_eq!(dev.ready["pid"], dev.process.id());

@@ -212,7 +212,9 @@ fn effects(snapshot: &ClusterSnapshot, unhealthy: &[&UnhealthyPartition]) -> (Se
         unhealthy.iter().copied().filter(|one| states.contains(&one.health.state)).collect::<Vec<_>>()
     };
     let (offline, refused) = (in_state(&[State::Offline]), in_state(&[State::UnderMinIsr]));
-    let at_limit = in_state(&[State::AtMinIsr]).len();
+    // A partition that needs a full disk does not work until another broker fails: it fails now.
+    let at_limit = in_state(&[State::AtMinIsr]);
+    let at_limit = at_limit.iter().filter(|one| !disks::needs_full_disk(snapshot, &one.partition)).count();
     let mut what = Sentence::default();
     if !offline.is_empty() {
         // Other clients may reach a leader that we cannot.

@@ -30,7 +30,7 @@ const SLOW_MS: i64 = 1000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lag {
     pub records: i64,
-    /// `None` if the size of a replica is not known.
+    /// `None` if the size of a replica is not known, or may include deleted records.
     pub bytes: Option<i64>,
     /// How long ago the first of these records was written.
     pub age_ms: Option<i64>,
@@ -141,15 +141,33 @@ async fn measure(admin: &Admin, brokers: &mut Brokers, queries: &mut [LagQuery<'
         }
     }
     let read = next.into_iter().map(async |(id, next)| (id, ages_ms(admin.cluster().clone(), next, by).await));
-    let ages = join_all(read).await.into_iter().collect::<SortedMap<_, _>>();
+    let (ages, whole) = tokio::join!(join_all(read), whole_logs(admin, &queries, by));
+    let ages = ages.into_iter().collect::<SortedMap<_, _>>();
     for LagQuery { partition, health, .. } in queries {
         let Health { slow, lags, .. } = &mut **health;
         for (id, lag) in lags.iter_mut() {
             lag.age_ms = ages.get(id).and_then(|ages| ages.get(&*partition).copied());
+            lag.bytes = lag.bytes.filter(|_| whole.contains(&*partition));
         }
         // A younger record is still on its way.
         slow.retain(|id, _| lags.get(id).is_some_and(|lag| lag.age_ms >= Some(SLOW_MS)));
     }
+}
+
+/// The partitions with a lag whose leader has deleted no records. Deleted ones stay on its disk for a while and count in
+/// the size of its log, but no follower copies them.
+async fn whole_logs(admin: &Admin, queries: &[&mut LagQuery<'_>], by: Instant) -> SortedSet<TopicPartition> {
+    let mut led = SortedMap::<BrokerId, SortedSet<TopicPartition>>::new();
+    for query in queries.iter().filter(|query| !query.health.lags.is_empty()) {
+        if let Some(leader) = query.leader {
+            led.entry(leader).or_default().insert(query.partition.clone());
+        }
+    }
+    let asked = led.into_iter().map(async |(id, partitions)| {
+        timeout_at(by, admin.intended_starts(id, &partitions)).await.ok().and_then(Result::ok).unwrap_or_default()
+    });
+    let starts = join_all(asked).await.into_iter().flatten();
+    starts.filter(|(_, start)| *start == Offset(0)).map(|(partition, _)| partition).collect()
 }
 
 /// The brokers that have to come back before partitions can have a leader.

@@ -128,8 +128,14 @@ impl Brokers {
 
     /// Whether a partition needs such a replica to take records. Internal topics use the reserve of the disk.
     pub(crate) fn needs_full_disk(&self, topic: &Topic, partition: &Partition, min_isr: usize) -> bool {
-        let full = self.on_full_disks(&topic.name, partition).len();
-        !topic.internal && full > 0 && partition.isr.len() - full < min_isr
+        !topic.internal && self.cannot_give_way(partition, self.on_full_disks(&topic.name, partition).len(), min_isr)
+    }
+
+    /// Whether one of the `full` replicas in sync has to stay. Only one replica of a partition leaves its place to the
+    /// others, and only if these are enough.
+    pub(super) fn cannot_give_way(&self, partition: &Partition, full: usize, min_isr: usize) -> bool {
+        let has_left = |id: &BrokerId| self.is_up(*id) && !partition.isr.contains(id);
+        full > 0 && (full > 1 || partition.isr.len() - full < min_isr || partition.offline.iter().any(has_left))
     }
 
     /// The free space on all disks of a broker. Brokers do not say which directories share a disk, so those count as

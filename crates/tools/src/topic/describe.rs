@@ -244,6 +244,7 @@ impl ToJson for TopicDescription {
             "id": self.topic.id.to_string(),
             "internal": self.topic.internal,
             "replication_factor": replication_factor(&self.topic),
+            "min_replication_factor": self.partitions.iter().map(|one| one.health.replicas).min(),
             "configs": self.configs.iter().map(|config| (&config.name, config.value.as_deref())).collect::<Value>(),
             "partitions": partitions.collect::<Value>(),
             "unreachable_brokers": unreachable.collect::<Value>(),

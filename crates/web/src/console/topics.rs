@@ -61,7 +61,10 @@ pub(super) async fn list(of: &Arc<State>, request: &Request) -> Result<Page, Fai
             topic(&one.name),
             state(snapshot, worst.get(one.name.as_str()).copied().unwrap_or(Health::Good), &one.name, &one.partitions),
             html!("{}", human::count(one.partitions.len() as i64)),
-            html!("{}", tools::topic::replication_factor(one)),
+            html!(
+                "{}",
+                tools::topic::replication_factors(one, tools::topic::min_replication_factor(one, &snapshot.brokers))
+            ),
             html!(
                 "{}",
                 cached.rates.get(&one.name).map_or_else(|| "–".to_owned(), |rate| human::count(rate.round() as i64))

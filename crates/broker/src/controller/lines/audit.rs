@@ -45,7 +45,9 @@ impl Decided {
         let change = |what| Change::of(what, "topic", &topic.name);
         let count = topic.partitions.len();
         let whole = || {
-            let factor = topic.partitions.values().next().map_or(0, |first| target(first).len());
+            let counts = || topic.partitions.values().map(|partition| target(partition).len());
+            let (least, most) = (counts().min().unwrap_or(0), counts().max().unwrap_or(0));
+            let factor = if least == most { most.to_string() } else { format!("{least} to {most}") };
             let plural = if count == 1 { "" } else { "s" };
             format!("{count} partition{plural}, replication factor {factor}, id {id}")
         };

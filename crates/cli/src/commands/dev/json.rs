@@ -82,6 +82,7 @@ fn topic(topic: &Topic) -> Value {
         "name": topic.name,
         "partitions": topic.partitions.len(),
         "replication_factor": tools::topic::replication_factor(topic),
+        "min_replication_factor": topic.partitions.iter().map(|partition| partition.replicas.len()).min(),
     })
 }
 

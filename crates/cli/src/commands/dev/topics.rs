@@ -98,9 +98,12 @@ pub(super) async fn ensure(admin: &Admin, topics: &[NewTopic]) -> Result<()> {
 async fn adapt(admin: &Admin, wanted: &NewTopic) -> Result<()> {
     let name = &wanted.name;
     let found = admin.cluster().topic(name, false).await?;
-    let (partitions, replicas) = (i32::try_from(found.partitions.len())?, topic::replication_factor(&found));
+    let counts = || found.partitions.iter().map(|partition| partition.replicas.len());
+    let partitions = i32::try_from(found.partitions.len())?;
+    let replicas = topic::replication_factors(&found, counts().min().unwrap_or(0));
     let lacks_partitions = wanted.partitions.filter(|wanted| *wanted > partitions);
-    let has_other_replicas = wanted.replication_factor.is_some_and(|wanted| usize::try_from(wanted) != Ok(replicas));
+    let has_other_replicas =
+        wanted.replication_factor.is_some_and(|wanted| counts().any(|count| usize::try_from(wanted) != Ok(count)));
     if has_other_replicas || wanted.partitions.is_some_and(|wanted| wanted < partitions) {
         bail!(
             "topic '{name}' exists with {} and replication factor {replicas}; write --topic {name}:{partitions}, or \

@@ -122,6 +122,8 @@ fn print_plan(out: &mut Out, plan: &TrimPlan, before: Before) -> Result<()> {
         true => "Only segments without any later record leave the disk, so this may free no space.",
         false => "A segment that gets a new record meanwhile stays on the disk.",
     })?;
+    out.line("Space is free only after log.retention.check.interval.ms and file.delete.delay.ms,")?;
+    out.line("by default within 6 minutes. On a nearly full disk, Milena frees it sooner.")?;
     if plan.is_tiered {
         out.line("The remote store keeps a copy until all its records are deleted. They come back")?;
         out.line("after a restore, or if a partition loses all its disks.")?;

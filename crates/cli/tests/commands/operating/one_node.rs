@@ -16,7 +16,11 @@ fn records_are_deleted_only_after_a_plan_and_a_yes() {
     cluster.ok("group reset-offsets fast --topic orders --to-latest --execute");
 
     let trim = "topic trim orders -p 0 --before-offset 3";
-    cluster.says(2, trim, &["up to 3 records of orders", "Group slow has not read 2 of them", "needs --yes"]);
+    cluster.says(
+        2,
+        trim,
+        &["up to 3 records of orders", "Group slow has not read 2 of them", "file.delete.delay.ms", "needs --yes"],
+    );
     let plan = cluster.json("topic trim orders --all --dry-run");
     assert_eq!((&plan["records"], &plan["groups"]), (&json!(7), &json!([{ "group": "slow", "unread_records": 6 }])));
     cluster.says(1, "topic trim orders --before-offset 3 --yes", &["partition 1 ends at offset 2"]);

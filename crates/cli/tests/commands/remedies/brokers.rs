@@ -105,7 +105,14 @@ fn a_replica_that_is_behind_catches_up_by_itself_or_without_its_limit() {
     site.stop(2);
     site.produce("limited", &large_lines(40));
     site.start(2);
-    site.problem("replicas_missing", "Broker 2 is throttled").follow("topic alter");
+    site.problem("replicas_missing", "iB");
+    site.stop(2);
+    site.ok("topic trim limited --before-offset 1 --yes");
+    site.produce("limited", &large_lines(40));
+    site.start(2);
+    let problem = site.problem("replicas_missing", "Broker 2 is throttled");
+    assert!(!problem.text.contains("iB"), "the leader's size has records that nobody copies: {}", problem.text);
+    problem.follow("topic alter");
     site.recovers_from("replicas_missing");
 
     site.create("orders", "--replica-assignment 1:2");

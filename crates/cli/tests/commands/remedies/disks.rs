@@ -272,6 +272,27 @@ fn with_mounts_a_full_disk_is_one_problem_and_stops_only_what_has_no_other_repli
 
 #[test]
 #[ignore = "needs the right to mount"]
+fn with_mounts_two_full_disks_stop_a_topic_to_which_nobody_has_written_since() {
+    let mut site = with_small_disk();
+    add_with_disk(&mut site, 3, BROKER, "16m", "");
+    site.wait_for_brokers(3);
+    site.create("idle", "--replica-assignment 2:3:1 -c min.insync.replicas=2");
+    site.produce("idle", "a\n");
+    let other = PathBuf::from(format!("/proc/{}/root{}", site.pid(3), site.path(3, "data/filler").display()));
+    let _ = fs::File::create(&other).unwrap().write_all(&vec![0; 16 << 20]);
+    let filler = fill(&site, 16);
+    let problem = site.problem("disk_full", "Disks of brokers 2 and 3 are full");
+    assert!(problem.text.starts_with("■ stopped") && problem.json["topics"][0] == "idle", "{}", problem.text);
+    assert!(!problem.page.contains("another broker fails"), "{}", problem.page);
+    for path in [filler, other] {
+        fs::remove_file(path).unwrap();
+    }
+    has_room_again(&site);
+    site.produce("idle", "b\n");
+}
+
+#[test]
+#[ignore = "needs the right to mount"]
 fn with_mounts_a_trim_lets_producers_write_again() {
     let site = with_small_disk();
     site.create("orders", "--replica-assignment 2");

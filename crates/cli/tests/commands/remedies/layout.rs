@@ -47,3 +47,17 @@ fn a_wrong_advertised_address_is_named() {
     site.restart(2);
     site.recovers_from("broker_down");
 }
+
+#[test]
+fn one_partition_with_more_replicas_does_not_speak_for_its_topic() {
+    let site = Site::of(&[1], &[2]);
+    site.create("mix", "--replica-assignment 1,1");
+    site.ok("topic replicas mix -p 0 --brokers 1,2 --yes");
+    site.until(|| site.ok("topic list").split_whitespace().any(|word| word == "1-2").then_some(()));
+    for command in ["topic list -o json", "topic describe mix -o json"] {
+        let said = site.ok(command);
+        assert!(said.contains("\"replication_factor\": 2") && said.contains("\"min_replication_factor\": 1"), "{said}");
+    }
+    site.ok("topic delete mix --yes");
+    site.until(|| site.log(1).find("2 partitions, replication factor 1 to 2"));
+}

@@ -112,48 +112,80 @@ fn find<'a>(snapshot: &'a ClusterSnapshot, name: &TopicPartition) -> Option<(&'a
     Some((&snapshot.topics[topic], &snapshot.topics[topic].partitions[partition]))
 }
 
+fn min_isr(snapshot: &ClusterSnapshot, topic: &Topic) -> usize {
+    snapshot.topic_settings.get(&topic.name).map_or(1, |settings| settings.min_isr)
+}
+
+/// Whether a partition can take records only if a full disk does.
+pub(super) fn needs_full_disk(snapshot: &ClusterSnapshot, name: &TopicPartition) -> bool {
+    find(snapshot, name)
+        .is_some_and(|(topic, partition)| snapshot.brokers.needs_full_disk(topic, partition, min_isr(snapshot, topic)))
+}
+
+/// What full disks do to the producers of a partition, the worst first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Harm {
+    /// No replica in sync has any room.
+    Refused,
+    /// None has room for a large batch, but a small one may still fit.
+    SoonRefused,
+    /// All are close to the reserve.
+    Slowed,
+    /// Another replica has room, and the leader may change.
+    LeaderFull,
+    FollowerFull,
+}
+
 /// One problem for all full disks and all that suffers from them.
 fn full_disks(snapshot: &ClusterSnapshot, dirs: &[Dir<'_>], causes: &[Cause<'_>]) -> Option<Problem> {
     let reserve = |(id, dir): Dir<'_>| snapshot.brokers.limits.get(&id)?.reserve_in(dir).filter(|bytes| *bytes > 0);
     let remark = reserve(fullest(dirs)?).map(|bytes| format!(", and the broker keeps {} free", human::size(bytes)));
     let (why, helps) = explain(snapshot, fullest(dirs)?, &remark.unwrap_or_default());
+    let room = |dir: &Dir<'_>| dir.1.usable_bytes.map_or(i64::MAX, |free| free - reserve(*dir).unwrap_or(0));
     // Just above the reserve, a broker only slows producers down, unless it has been below it before.
-    let has_no_room =
-        |dir: &Dir<'_>| dir.1.usable_bytes.is_some_and(|free| free < reserve(*dir).unwrap_or(0) + BATCH_BYTES);
-    let is_certain = dirs.iter().any(has_no_room);
+    let is_certain = dirs.iter().any(|dir| room(dir) < BATCH_BYTES);
     let unhealthy = causes.iter().flat_map(|cause| &cause.unhealthy).copied().collect::<Vec<_>>();
     let stopped = snapshot.unhealthy.iter().filter(|one| one.health.state >= State::UnderMinIsr);
     let stopped = stopped.map(|one| &one.partition).collect::<SortedSet<_>>();
-    // A broker leaves a partition to the other replicas in sync, if these are enough. Internal topics use the reserve.
-    let (mut refused, mut shared, mut held_up) = (SortedSet::new(), SortedSet::new(), SortedSet::new());
-    for (id, dir) in dirs {
-        for name in dir.replicas.iter().map(|replica| &replica.partition).filter(|name| !stopped.contains(name)) {
-            let Some((topic, partition)) = find(snapshot, name) else { continue };
-            let min_isr = snapshot.topic_settings.get(&topic.name).map_or(1, |settings| settings.min_isr);
-            if !topic.internal && partition.isr.contains(id) && partition.isr.len() <= min_isr {
-                match (partition.leader == Some(*id), partition.isr.len()) {
-                    (true, 1) => refused.insert(name),
-                    (true, _) => shared.insert(name),
-                    (false, _) => held_up.insert(name),
-                };
-            }
+    // The replicas on these disks, and what producers may still write there.
+    let mut rooms = SortedMap::<&TopicPartition, SortedMap<BrokerId, i64>>::new();
+    for dir in dirs {
+        for replica in dir.1.replicas.iter().filter(|one| !one.is_future && !stopped.contains(&&one.partition)) {
+            rooms.entry(&replica.partition).or_default().insert(dir.0, room(dir));
         }
     }
-    let held_up = held_up.iter().copied().filter(|name| !shared.contains(name)).collect::<SortedSet<_>>();
+    let mut suffering = SortedMap::<Harm, Vec<&str>>::new();
+    for (name, rooms) in &rooms {
+        // Internal topics use the reserve.
+        let Some((topic, partition)) = find(snapshot, name).filter(|(topic, _)| !topic.internal) else { continue };
+        let full = partition.isr.iter().filter_map(|id| rooms.get(id).copied()).collect::<Vec<_>>();
+        if !snapshot.brokers.cannot_give_way(partition, full.len(), min_isr(snapshot, topic)) {
+            continue;
+        }
+        let harm = match full.iter().max().filter(|_| full.len() == partition.isr.len()) {
+            Some(..=0) => Harm::Refused,
+            Some(room) if *room < BATCH_BYTES => Harm::SoonRefused,
+            Some(_) => Harm::Slowed,
+            None if partition.leader.is_some_and(|id| rooms.contains_key(&id)) => Harm::LeaderFull,
+            None => Harm::FollowerFull,
+        };
+        suffering.entry(harm).or_default().push(&topic.name);
+    }
     let (mut severity, effects) = effects(snapshot, &unhealthy);
     let mut what = disks(dirs, verb(dirs, " is full", " are full"));
-    // With other replicas in sync, the leader may change, and a follower may have room for a few more records.
-    let words = [
-        if is_certain { "producers are refused in " } else { "producers may be slowed down or refused in " },
-        "producers may be refused in ",
-        "producers with acks=all may time out in ",
-    ];
-    for (names, words) in [refused, shared, held_up].into_iter().zip(words) {
-        if !names.is_empty() {
-            severity = severity.min(if is_certain { Severity::Stopped } else { Severity::AtRisk });
-            let topics = topics_of(names.iter().map(|name| name.topic.as_str()));
-            what.add(say![words, partitions(names.len()), " of ", topics]);
+    for (harm, topics) in suffering {
+        severity = severity.min(if is_certain { Severity::Stopped } else { Severity::AtRisk });
+        let words = match harm {
+            Harm::Refused | Harm::SoonRefused => "producers are refused in ",
+            Harm::Slowed => "producers may be slowed down or refused in ",
+            Harm::LeaderFull => "producers may be refused in ",
+            Harm::FollowerFull => "producers with acks=all may time out in ",
+        };
+        let mut sentence = say![words, partitions(topics.len()), " of ", topics_of(topics)];
+        if harm == Harm::SoonRefused {
+            sentence.0.extend(say![", or will be after less than 1 MiB more"].0);
         }
+        what.add(sentence);
     }
     what.add(effects);
     Some(Problem { severity, kind: Kind::DiskFull, what, why, helps, since: None })

@@ -186,6 +186,39 @@ fn a_full_disk_stops_producers_only_if_its_broker_cannot_give_way() {
 }
 
 #[test]
+fn several_full_disks_stop_producers_before_any_write_has_failed() {
+    let said = |isr: &[i32], free: [i64; 3]| {
+        let mut snapshot = snapshot(&[], &[("idle", &[(1, isr), (3, isr)])]);
+        let replica = |index| ReplicaSize {
+            partition: TopicPartition::new("idle", index),
+            size: 7,
+            offset_lag: 0,
+            is_future: false,
+        };
+        let dir = |free| LogDir {
+            path: "/data".to_owned(),
+            error: None,
+            is_cordoned: false,
+            total_bytes: Some(64 << 20),
+            usable_bytes: Some(free),
+            replicas: vec![replica(0), replica(1)],
+        };
+        snapshot.brokers.dirs = (1..).map(BrokerId).zip(free.map(|free| vec![dir(free)])).collect();
+        snapshot.brokers.limits = (1..=3).map(|id| (BrokerId(id), crate::cluster::Limits::ASSUMED)).collect();
+        let told = told(&snapshot);
+        assert_eq!((told[0].0, told[0].1), (Severity::Stopped, Kind::DiskFull));
+        told.into_iter().map(|(.., what)| what).collect::<Vec<_>>().join(". ")
+    };
+    let (roomy, little) = (60 << 20, (2 << 20) + 100_000);
+    let what = "Disks of brokers 1 and 2 are full. Producers may be refused in 1 partition of idle. Producers with \
+                acks=all may time out in 1 partition of idle";
+    assert_eq!(said(&[1, 2, 3], [0, 0, roomy]), what);
+    assert!(said(&[1, 2, 3], [0; 3]).ends_with("Producers are refused in 2 partitions of idle"));
+    assert!(said(&[1, 2, 3], [little; 3]).ends_with("of idle, or will be after less than 1 MiB more"));
+    assert!(!said(&[1, 3], [0, roomy, roomy]).contains("another broker fails"));
+}
+
+#[test]
 fn what_does_not_answer_is_a_problem_even_if_the_cluster_does_not_know_yet() {
     let mut snapshot = snapshot(&[], &[]);
     snapshot.brokers.unreachable.insert(BrokerId(2));
