@@ -112,6 +112,10 @@ impl Lines {
         };
         let mut mark = Vec::new();
         self.input.by_ref().take(mark_len).read_to_end(&mut mark)?;
+        // The mark of UTF-32 begins like that of UTF-16.
+        if mark == [0xff, 0xfe] && self.input.fill_buf()?.starts_with(&[0, 0]) {
+            self.input.by_ref().take(2).read_to_end(&mut mark)?;
+        }
         let rest = std::mem::replace(&mut self.input, BufReader::with_capacity(0, Box::new(io::empty())));
         let source: Source = match mark[..] {
             [0xef, 0xbb, 0xbf] => Box::new(rest),

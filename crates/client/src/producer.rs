@@ -587,12 +587,16 @@ async fn init_producer_id(cluster: &Cluster) -> Result<(ProducerId, ProducerEpoc
     };
     let (code, id, epoch) = cluster
         .retrying(Node::Any, async |connection| {
-            let answer = connection.call(&request).await?;
+            let answer = match connection.call(&request).await {
+                // A broker may be waiting for a controller. An id that nobody uses does no harm.
+                Err(error) if error.is_retriable() => return Ok(Attempt::Again(Err(ClusterError::from(error)))),
+                answer => answer?,
+            };
             let response = answer.read::<InitProducerIdRequest<'_>>()?;
             let code = response.error_code;
-            Ok(Attempt::of((code, response.producer_id, response.producer_epoch), [code]))
+            Ok(Attempt::of(Ok((code, response.producer_id, response.producer_epoch)), [code]))
         })
-        .await?;
+        .await??;
     if code.is_error() { Err(ProduceError::NoProducerId { code }) } else { Ok((id, epoch)) }
 }
 

@@ -72,7 +72,7 @@ UTF-8. With --as-is, only \\n has a meaning.
 pub(crate) struct Produce {
     #[command(flatten)]
     pub(crate) shared: Shared,
-    /// The topic; created if it does not exist and the cluster allows it
+    /// The topic; created if it does not exist and the cluster allows it, except with --delete
     topic: String,
     /// The file to read instead of standard input; - is standard input
     file: Option<PathBuf>,
@@ -248,10 +248,13 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
         transactional_id: command.transactional_id.clone(),
         transaction_timeout: command.transaction_timeout,
         delivery_timeout: cluster.options().retry_for,
+        // A new topic has no key to delete, so its name is a mistake.
+        create_topics: command.delete.is_empty(),
         ..ProducerOptions::default()
     };
     let (is_idempotent, skip) = (options.idempotent, command.skip.clone().unwrap_or_default());
-    let mut import = Import::new(cluster, options, command.topic.clone(), layout, skip).await?;
+    let import = Import::new(cluster, options, command.topic.clone(), layout, skip).await;
+    let mut import = import.inspect_err(|_| context.epilogue.push(report::NOTHING_WRITTEN.to_owned()))?;
     let written = if command.transactional_id.is_none() {
         if let Err(error) = write_until_signal(command, input, &mut import, is_idempotent).await {
             if command.delete.is_empty() {

@@ -14,6 +14,8 @@ pub(super) fn about(start: &[u8]) -> Option<&'static str> {
         Some("the input is compressed, and is written as it is; pipe it through `unzstd` first")
     } else if start.starts_with(b"PK\x03\x04") {
         Some("the input is a ZIP archive or a spreadsheet, and is written as it is; unpack or export it first")
+    } else if start.starts_with(b"\xff\xfe\0\0") || start.starts_with(b"\0\0\xfe\xff") {
+        Some("the input looks like UTF-32, and is written as it is; pipe it through `iconv -f UTF-32 -t UTF-8` first")
     } else if is_utf16(start, 1) {
         Some("the input looks like UTF-16, and is written as it is; pipe it through `iconv -f UTF-16LE -t UTF-8` first")
     } else if is_utf16(start, 0) {

@@ -293,3 +293,17 @@ fn a_follower_skips_neither_a_new_partition_nor_what_came_between_two_runs_of_it
         }
     }
 }
+
+#[test]
+fn a_follower_waits_until_a_short_partition_has_reached_its_offset() {
+    let node = Node::start();
+    node.ok(&words("topic create orders -p 2"));
+    node.ok_with(&words("produce orders -p 0"), "a\nb\nc\n");
+    let follow = format!("consume orders --offset 2 -f -n 2 --max-time 2m -b {}", node.address);
+    let mut consumer = Command::new(MILENA).args(words(&follow)).stdout(Stdio::piped()).spawn().unwrap();
+    let mut printed = BufReader::new(consumer.stdout.take().unwrap()).lines().map(Result::unwrap);
+    assert_eq!(printed.next().unwrap(), "c");
+    node.ok_with(&words("produce orders -p 1"), "x\ny\nz\n");
+    assert_eq!(printed.next().unwrap(), "z");
+    assert!(consumer.wait().unwrap().success());
+}

@@ -21,6 +21,9 @@ fn a_given_key_and_a_tombstone_are_written() {
     node.ok_with(&words("produce users -k : -Z"), "user2:b\nuser2:\n");
     assert_eq!(node.ok(&words("consume users --format %k=%V;")), "user1=7;user1=-1;user2=1;user2=-1;");
 
+    let (code, _, said) = outcome(&node, "produce loop --delete a", "");
+    assert!(code == 1 && said.contains("no topic 'loop'"), "{said}");
+    node.ok(&words("topic create loop"));
     // In a loop of a shell, standard input has the next keys.
     node.ok_with(&words("produce loop --delete a --delete b"), "b\nc\n");
     node.ok_with(&words("produce loop --key d -Z"), "x\n\n");
@@ -153,6 +156,9 @@ fn an_import_that_one_partition_refuses_goes_on_without_duplicates() {
 fn lines_without_an_answer_are_unknown() {
     let (_, said) = interrupted_without_an_answer(&[]);
     assert!(said.contains("written      lines 1-2") && said.contains("unknown      line 3"), "{said}");
+    let (_, said) = interrupted_without_an_answer(&["--acks", "0"]);
+    let unknown = said.lines().find(|line| line.starts_with("  unknown"));
+    assert!(unknown.is_some_and(|line| line.contains("3: sent")), "{said}");
     let json: Value = serde_json::from_str(&interrupted_without_an_answer(&["-o", "json"]).0).unwrap();
     assert!(json["skip_written"] == "2" && json["skip_written_and_unknown"] == "3", "{json}");
 }
@@ -200,6 +206,8 @@ fn input_that_is_no_lines_of_text_gets_a_warning() {
     for (bytes, warning) in [
         (&b"a\rb\rc\r"[..], "tr '"),
         (b"a\0\r\0\n\0b\0", "UTF-16LE"),
+        (b"\xff\xfe\0\0a\0\0\0b\0\0\0", "-f UTF-32 "),
+        (b"\0\0\xfe\xff\0\0\0a\0\0\0b", "-f UTF-32 "),
         (b"\x1f\x8b\x08\0abc", "gunzip"),
         (b"{\r\n  \"a\": 1\r\n}\r\n", "jq -c"),
         (b"{\"a\":1}\r\n[\n", ""),
@@ -208,4 +216,17 @@ fn input_that_is_no_lines_of_text_gets_a_warning() {
         let (code, _, said) = outcome(&node, &format!("produce orders {}", file.path().display()), "");
         assert!(code == 0 && said.contains(warning) && said.is_empty() == warning.is_empty(), "{bytes:?}: {said}");
     }
+}
+
+#[test]
+fn input_that_is_cut_short_has_to_be_repaired() {
+    let node = Node::start();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let produce = format!("produce orders {}", file.path().display());
+    std::fs::write(&file, b"\xff\xfea\0\n\0b").unwrap();
+    let (code, _, said) = outcome(&node, &produce, "");
+    assert!(code == 1 && said.contains("repair the rest") && !said.contains("same input"), "{said}");
+    std::fs::write(&file, b"\xff\xfea\0\n\0b\0").unwrap();
+    node.ok(&words(&format!("{produce} --skip {}", skip_of(&said, "To go on without duplicates"))));
+    assert_eq!(node.ok(&words("consume orders")), "a\nb\n");
 }

@@ -44,6 +44,8 @@ pub struct Reader {
     /// The partitions whose start and end are not known yet.
     unplanned: SortedSet<TopicPartition>,
     ends: PartitionOffsets,
+    /// The starts that lay beyond the ends of their partitions. A broker would refuse to fetch from there.
+    late_starts: PartitionOffsets,
     looked: Instant,
     /// The latest id of each topic that it has read.
     ids: SortedMap<String, Uuid>,
@@ -66,8 +68,9 @@ impl Reader {
         let mut consumer = Consumer::new(cluster.clone(), options.clone());
         // `plan` replaces these positions before the first fetch.
         consumer.assign_at(&all_at(&unplanned, OffsetSpec::Offset(Offset(0)))).await?;
-        let (ends, looked) = (SortedMap::new(), Instant::now());
-        let mut reader = Self { cluster, options, consumer, selection, unplanned, ends, looked, ids, warnings };
+        let (ends, late_starts, looked) = (SortedMap::new(), SortedMap::new(), Instant::now());
+        let mut reader =
+            Self { cluster, options, consumer, selection, unplanned, ends, late_starts, looked, ids, warnings };
         reader.plan().await?;
         Ok(reader)
     }
@@ -125,6 +128,7 @@ impl Reader {
     fn note_id(&mut self, topic: &Topic) {
         if topic.id != Uuid::ZERO && self.ids.insert(topic.name.clone(), topic.id).is_some_and(|old| old != topic.id) {
             self.warnings.push(recreated(&topic.name));
+            self.late_starts.retain(|partition, _| partition.topic != topic.name);
         }
     }
 
@@ -138,7 +142,8 @@ impl Reader {
             return Ok(None);
         }
         if follows {
-            return Ok(Some(self.poll().await?));
+            let records = self.poll().await?;
+            return Ok(Some(self.after_the_starts(records)));
         }
         self.drop_finished();
         let records = self.poll().await?;
@@ -151,6 +156,19 @@ impl Reader {
                 self.consumer.unassign(partition);
             }
         }
+    }
+
+    fn after_the_starts(&self, mut records: Vec<ConsumedRecord>) -> Vec<ConsumedRecord> {
+        let mut first = records.len();
+        let mut early = Vec::new();
+        for (partition, run) in by_partition(&records).into_iter().rev() {
+            first -= run.len();
+            if let Some(start) = self.late_starts.get(&partition) {
+                early.push(first..first + run.partition_point(|record| record.offset < *start));
+            }
+        }
+        early.into_iter().for_each(|range| drop(records.drain(range)));
+        records
     }
 
     fn before_the_ends(&self, mut records: Vec<ConsumedRecord>) -> Vec<ConsumedRecord> {
@@ -208,7 +226,13 @@ impl Reader {
                 latest[first]
             ));
         }
-        starts.into_iter().for_each(|(partition, start)| self.consumer.seek(partition, start));
+        for (partition, start) in starts {
+            let end = latest.get(&partition).copied().filter(|end| self.selection.follows && *end < start);
+            if end.is_some() {
+                self.late_starts.insert(partition.clone(), start);
+            }
+            self.consumer.seek(partition, end.unwrap_or(start));
+        }
         self.ends.extend(ends);
         self.unplanned.retain(|partition| !ready.contains(partition));
         Ok(())

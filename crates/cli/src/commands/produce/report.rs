@@ -25,6 +25,8 @@ const NAMED_MAX: usize = 4;
 /// The longest value of `--skip` that is printed. A longer one goes into a file.
 const ARGUMENT_MAX: usize = 200;
 
+pub(super) const NOTHING_WRITTEN: &str = "This run has written nothing.";
+
 /// Reads the value of `--skip`.
 pub(super) fn lines_to_skip(text: &str) -> Result<LineSet, String> {
     match text.strip_prefix('@') {
@@ -109,7 +111,7 @@ pub(super) fn failed(context: &mut Context, command: &Produce, import: &Import, 
     if matches!(cause, Some(client::producer::ProduceError::Recreated { .. })) {
         return lines.push("To write all lines to the new topic, run the command again without --skip.".to_owned());
     } else if written.is_empty() && unknown.is_empty() {
-        lines.push("This run has written nothing.".to_owned());
+        lines.push(NOTHING_WRITTEN.to_owned());
     } else {
         lines.push(String::new());
         lines.push(format!("  written      {}", named(&written)));
@@ -130,7 +132,11 @@ pub(super) fn failed(context: &mut Context, command: &Produce, import: &Import, 
         lines.push("--skip needs the same lines in the same order. `milena consume` does not".to_owned());
         lines.push("repeat its order if it reads several partitions.".to_owned());
     }
-    let again = "run the command again with the same input and --skip";
+    let again = match error.downcast_ref::<io::Error>().map(io::Error::kind) {
+        // The same input would fail at the same place.
+        Some(io::ErrorKind::InvalidData) => "repair the rest of the input, and run the command again with --skip",
+        _ => "run the command again with the same input and --skip",
+    };
     match (unknown.is_empty(), written.is_empty()) {
         (true, true) => {}
         (true, false) => lines.push(format!("To go on without duplicates, {again} {}", argument(&skip))),

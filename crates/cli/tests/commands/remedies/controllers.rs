@@ -258,3 +258,17 @@ fn the_only_controller_does_not_start_without_its_metadata_log() {
     site.wait_for_brokers(1);
     assert_eq!(site.ok("consume orders"), "a\n");
 }
+
+#[test]
+fn a_producer_waits_for_a_controller_as_long_as_it_may_and_says_that_it_has_written_nothing() {
+    let mut site = Site::of(&[1], &[2]);
+    site.ok("topic create orders --replica-assignment 2");
+    // A controller that is gone refuses connections, and the broker would answer at once.
+    super::site::succeeds(&format!("kill -STOP {}", site.pid(1)), "");
+    let started = std::time::Instant::now();
+    let output = super::site::run(&format!("milena produce orders --timeout 3s -b {}", site.address(2)), "a\n");
+    let (waited, said) = (started.elapsed(), String::from_utf8(output.stderr).unwrap());
+    site.kill(1);
+    assert!(waited.as_secs() >= 2, "it gave up after {waited:?}: {said}");
+    assert!(!output.status.success() && said.contains("This run has written nothing"), "{said}");
+}
