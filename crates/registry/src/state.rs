@@ -175,10 +175,15 @@ impl State {
     /// # Errors
     /// It is refused.
     pub(crate) fn handle(&self, change: &Change, caller: &Caller) -> Result<Decision, ApiError> {
+        // An import restores the versions that a subject had itself, whatever its name stands for now.
+        let meant = |subject: &str| match self.mode(subject) {
+            Mode::Import => subject.to_owned(),
+            _ => self.aliased(subject),
+        };
         match change {
-            Change::Register { subject, draft } => self.register(&self.aliased(subject), draft, caller),
+            Change::Register { subject, draft } => self.register(&meant(subject), draft, caller),
             Change::Delete { subject, version, is_permanent } => {
-                self.delete(&self.aliased(subject), *version, *is_permanent, caller)
+                self.delete(&meant(subject), *version, *is_permanent, caller)
             }
             Change::Config { subject, config } => self.configure(subject, config.as_ref(), caller),
             Change::Mode { subject, mode, is_forced, max_id } => {

@@ -98,7 +98,7 @@ impl Schema {
     }
 
     pub(crate) fn has_explicit_entries(&self) -> bool {
-        self.types.messages.values().any(|message| message.is_entry && message.is_counted)
+        self.types.messages.values().any(|message| message.is_explicit_entry)
     }
 
     pub(crate) fn compare(&self, old: &Self, direction: Direction, changes: &mut Changes) {
@@ -129,14 +129,13 @@ impl Schema {
 
     /// The message with the indexes of a record. Of the hidden messages behind the maps in front of it, Python counts
     /// all, JavaScript none, and Go those that stood there in its own file. Java counts those that its text declares as
-    /// messages, so these always count. Mostly only one message fits.
+    /// messages. Any of them may use the id of another's text. Mostly only one message fits.
     fn at(&self, indexes: &[u32]) -> Result<MessageIn<'_>, Undecodable> {
         let (mut level, mut found) = (&self.types.top, None);
         for index in indexes.iter().map(|index| *index as usize) {
             let all = level.iter().map(|at| &self.types.messages[*at]).enumerate();
-            let counted = all.filter(|(_, message)| message.is_counted).take(index.saturating_add(1));
-            let mut fitting =
-                counted.filter(|(most, message)| index <= *most && !message.is_entry).map(|(_, message)| message);
+            let real = all.filter(|(_, message)| !message.is_entry).take(index.saturating_add(1));
+            let mut fitting = real.filter(|(most, _)| index <= *most).map(|(_, message)| message);
             let message = found.insert(fitting.next().ok_or(Undecodable::NoMessage)?);
             if let Some(other) = fitting.next() {
                 return Err(Undecodable::Malformed(format!(

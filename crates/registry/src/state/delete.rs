@@ -104,10 +104,7 @@ impl State {
                     self.fingerprint(&one.content, context),
                 ));
             }
-            // An id that is retired in the default context stops all readers who name no context.
-            if !is_last || !context.is_empty() {
-                records.push(Record::former(one.id, &one.subject));
-            }
+            records.push(Record::former(one.id, &one.subject));
         }
         records.extend(versions.iter().flat_map(|version| self.tombstones(&version.key())));
         records

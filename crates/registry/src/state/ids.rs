@@ -46,7 +46,7 @@ impl State {
         let is_meant = |context: &&str| {
             of_subject(context).is_some() || self.former_ids.contains(&(subject::join(context, name), id))
         };
-        let is_open = context.is_empty() && !name.is_empty() && !self.retired.contains_key(&(Arc::default(), id));
+        let is_open = context.is_empty() && !name.is_empty();
         // The default context is the first.
         let context = is_open.then(|| self.contexts().find(is_meant)).flatten().unwrap_or(context);
         of_subject(context).or_else(|| self.with_id(context, id).next())

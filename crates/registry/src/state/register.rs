@@ -152,7 +152,10 @@ impl State {
             all
         };
         let is_alike = |own: &Value, old: &Value, new: &Value| own.is_null() || contract::is_same(old, new);
+        let is_descriptor = || draft.text.as_ref().is_some_and(|text| !text.contains('{'));
         let prints_alike = |old: Schema| match new.normalizes {
+            // A descriptor has explicit entries itself, and other registries have printed them so.
+            _ if old.has_explicit_entries() && is_descriptor() => old.normalized() == new.schema.normalized(),
             // A serializer that normalizes counts no entries, and the readers of that version do.
             true => !old.has_explicit_entries() && old.normalized() == new.content.text,
             // Karapace stores JSON Schema with sorted keys.

@@ -407,3 +407,37 @@ fn reserved_ids_go_only_to_an_import() {
     }
     assert_eq!(compacted.send("POST /subjects/b/versions", avro("b"))["id"], 10);
 }
+
+#[test]
+fn a_permanent_delete_in_one_context_leaves_the_readers_of_another_alone() {
+    let mut bench = Bench::default();
+    assert_eq!(bench.send("POST /subjects/users-value/versions", avro("age"))["id"], 1);
+    assert_eq!(bench.send("POST /subjects/:.eu:orders-value/versions", avro("cents"))["id"], 1);
+    bench.send("DELETE /subjects/users-value", json!({}));
+    bench.send("DELETE /subjects/users-value?permanent=true", json!({}));
+    assert!(bench.send("GET /schemas/ids/1?subject=orders-value", json!({})).to_string().contains("cents"));
+    assert_eq!(bench.send("GET /schemas/ids/1?subject=users-value", json!({})), 40403);
+}
+
+#[test]
+fn an_import_follows_no_alias() {
+    let mut bench = Bench::default();
+    bench.send("POST /subjects/new/versions", avro("a"));
+    bench.send("PUT /config/old", json!({ "alias": "new" }));
+    bench.send("PUT /mode?force=true", json!({ "mode": "IMPORT" }));
+    assert_eq!(bench.send("POST /subjects/old/versions", with(avro("b"), json!({ "id": 7, "version": 1 })))["id"], 7);
+    assert_eq!(bench.send("DELETE /subjects/old/versions/1", json!({})), 1);
+    assert_eq!(bench.send("GET /subjects/new/versions", json!({})), json!([1]));
+    assert_eq!(bench.send("GET /subjects?deleted=true", json!({})), json!(["new", "old"]));
+}
+
+#[test]
+fn a_descriptor_finds_a_text_with_explicit_entries() {
+    let mut bench = Bench::default();
+    let text = "syntax = \"proto3\"; message M { repeated .M.TagsEntry tags = 1;
+        message TagsEntry { option map_entry = true; string key = 1; string value = 2; } message Door {} }";
+    let body = |schema: &Value| json!({ "schemaType": "PROTOBUF", "schema": schema });
+    bench.send("POST /subjects/m/versions", body(&json!(text)));
+    let descriptor = bench.send("GET /schemas/ids/1?format=serialized", json!({}))["schema"].clone();
+    assert_eq!(bench.send("POST /subjects/m", body(&descriptor))["id"], 1);
+}

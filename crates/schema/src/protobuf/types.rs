@@ -45,8 +45,8 @@ pub(super) struct Message {
     pub(super) by_name: Map<String, usize>,
     pub(super) required: Vec<usize>,
     pub(super) is_entry: bool,
-    /// Whether the indexes of records always count it. Clients disagree about the hidden entry of a map.
-    pub(super) is_counted: bool,
+    /// Whether it is the entry of a map that the text declares as a message, in front of another message.
+    pub(super) is_explicit_entry: bool,
     pub(super) known: Option<Known>,
 }
 
@@ -176,7 +176,7 @@ impl Types {
                 Field::new(field, targets.get(field.type_name.trim_start_matches('.')).copied(), file.is_proto3())
             });
             let mut message = Message::new(name(full), one, fields.collect(), inside(full, &one.messages));
-            message.is_counted |= explicit_entries.contains(full);
+            message.is_explicit_entry = explicit_entries.contains(full);
             messages.insert(full.clone(), message);
         }
 
@@ -222,7 +222,7 @@ impl Message {
             by_name: by_name.collect(),
             required: (0..fields.len()).filter(|index| fields[*index].label == Label::Required).collect(),
             is_entry: declared.is_entry(),
-            is_counted: !declared.is_entry(),
+            is_explicit_entry: false,
             fields,
         }
     }

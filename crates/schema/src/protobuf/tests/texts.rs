@@ -178,14 +178,14 @@ fn an_index_with_two_meanings_is_not_guessed() {
 }
 
 #[test]
-fn an_explicit_entry_in_front_of_a_message_stays_and_counts() {
+fn an_explicit_entry_in_front_of_a_message_stays() {
     let entry = "repeated .M.TagsEntry tags = 1;
         message TagsEntry { option map_entry = true; string key = 1; string value = 2; }";
     let (map, others) = ("map<string, string> tags = 1;", "message Door {} message Gate {}");
     let [of_java, with_map] = [entry, map].map(|tags| proto3(&format!("message M {{ {tags} {others} }}")));
     let stored = parse(of_java.text());
     assert!(stored.text() == of_java.text() && stored.text().contains("option map_entry = true;"), "{stored:?}");
-    assert_eq!([0, 1, 2].map(|index| stored.name(&[0, index]).unwrap_or_default()), ["", "M.Door", "M.Gate"]);
+    assert_eq!([0, 1, 2].map(|index| stored.name(&[0, index]).unwrap_or_default()), ["M.Door", "", "M.Gate"]);
     assert_eq!(stored.message("M.Door"), Some(vec![0, 1]));
     let mut json = String::new();
     stored.decode_to_json(&[0], b"\x0a\x03\x0a\x01a", &mut json).unwrap();
