@@ -129,6 +129,8 @@ pub struct GroupConsumer {
     recreated: Recreated,
     /// Assigned partitions that it does not read yet, because an open transaction may change their offsets.
     unstable: SortedSet<TopicPartition>,
+    /// See [`Self::take_begun`].
+    begun_at: SortedMap<TopicPartition, Offset>,
     /// The last committed offsets.
     committed: SortedMap<TopicPartition, OffsetAndEpoch>,
     /// The offsets after the last records that the caller has processed.
@@ -150,6 +152,7 @@ impl GroupConsumer {
             heartbeats: Heartbeats::default(),
             recreated: Recreated::default(),
             unstable: SortedSet::new(),
+            begun_at: SortedMap::new(),
             committed: SortedMap::new(),
             processed: SortedMap::new(),
         }
@@ -165,6 +168,11 @@ impl GroupConsumer {
     #[must_use]
     pub fn consumer(&self) -> &Consumer {
         &self.consumer
+    }
+
+    /// The starts that it has committed since the last call, because of [`GroupOptions::commits_start`].
+    pub fn take_begun(&mut self) -> SortedMap<TopicPartition, Offset> {
+        std::mem::take(&mut self.begun_at)
     }
 
     /// See [`Consumer::take_missed`].
@@ -630,6 +638,8 @@ impl GroupConsumer {
                 |one: &&TopicPartition| !self.committed.contains_key(*one) && !self.consumer.has_set_aside(one);
             let start = |one: &TopicPartition| Some((one.clone(), (*self.consumer.positions().get(one)?).into()));
             let starts = begun.iter().filter(is_known).filter_map(start).collect::<Vec<_>>();
+            let at_end = starts.iter().filter(|(one, _)| !self.recreated.is_new(one));
+            self.begun_at.extend(at_end.map(|(one, start): &(_, OffsetAndEpoch)| (one.clone(), start.offset)));
             self.processed.extend(starts);
             self.commit().await?;
         }

@@ -107,7 +107,8 @@ pub(crate) struct Consume {
     #[arg(short, long = "partition", value_name = "N", value_delimiter = ',', conflicts_with = "group", value_parser = clap::value_parser!(i32).range(0..))]
     partitions: Vec<i32>,
     /// Read as a member of this group: continue after its committed offsets, share the partitions with the other
-    /// members, and commit what is read, also the records that a filter leaves out
+    /// members, and commit what is read, also the records that a filter leaves out. Where the group has no commit,
+    /// --follow begins at the end and commits that, unless --from-beginning is given
     #[arg(short, long, value_name = "GROUP", conflicts_with = "offset")]
     group: Option<String>,
     /// How the members of the group get their partitions
@@ -408,6 +409,25 @@ impl Run<'_> {
         Ok(ending)
     }
 
+    /// Once the group has a commit there, nothing shows that it has never read the records before it.
+    async fn warn_of_skipped(&self, group: &str, member: &mut GroupConsumer) -> Result<()> {
+        let mut begun = member.take_begun();
+        let firsts = begun.keys().map(|partition| (partition.clone(), OffsetSpec::Earliest)).collect();
+        let firsts = member.consumer().locate(&firsts).await?;
+        begun.retain(|partition, start| firsts.get(partition).is_some_and(|first| first < start));
+        if let Some(first) = begun.keys().next() {
+            let others = match begun.len() - 1 {
+                0 => String::new(),
+                more => format!(" and {}", text::counted(more as i64, "other partition")),
+            };
+            note!(
+                "warning: group '{group}' had no commit in {first}{others}, so it skips the records there and commits \
+                 the end; `group reset-offsets` goes back"
+            );
+        }
+        Ok(())
+    }
+
     async fn read_in_group(&mut self, group: &str, member: &mut GroupConsumer) -> Result<()> {
         let (mut ends, mut committed) = (PartitionOffsets::new(), Instant::now());
         loop {
@@ -418,6 +438,7 @@ impl Run<'_> {
                 }
                 records => records?,
             };
+            self.warn_of_skipped(group, member).await?;
             for one in member.take_rewound() {
                 note!("warning: {}", rewound(&format!("group '{group}'"), &one));
                 member.processed(one.partition.clone(), member.consumer().with_epoch(&one.partition, one.to));

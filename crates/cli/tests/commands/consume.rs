@@ -290,6 +290,11 @@ fn a_follower_skips_neither_a_new_partition_nor_what_came_between_two_runs_of_it
         if group.is_some() {
             node.ok_with(&words("produce orders -p 1"), "c\nd\n");
             assert_eq!(node.ok(&words(&format!("consume orders {options} -f -n 2 --max-time 2m"))), "c\nd\n");
+            node.ok(&words("topic alter orders --partitions 4"));
+            node.ok_with(&words("produce orders -p 3"), "skipped\n");
+            node.ok_with(&words("produce orders -p 0"), "e\n");
+            let (_, printed, said) = outcome(&node, &format!("consume orders {options} -f -n 1 --max-time 2m"), "");
+            assert!(printed == "e\n" && said.contains("had no commit in orders-3, so it skips"), "{printed}{said}");
         }
     }
 }

@@ -51,7 +51,9 @@ pub struct Uncommitted {
     /// Its id.
     pub id: String,
     pub partitions: Vec<TopicPartition>,
-    /// How many records these hold.
+    /// These, and its other partitions without a commit, whose records are younger or still to come.
+    pub all_partitions: Vec<TopicPartition>,
+    /// How many records the first hold.
     pub records: i64,
     /// Whether it has committed in other partitions that it reads.
     pub commits_elsewhere: bool,
@@ -216,6 +218,7 @@ pub(super) async fn judge(
             judged.uncommitted.push(Uncommitted {
                 id: group.id.clone(),
                 partitions: names(&new),
+                all_partitions: group.uncommitted().map(|place| partition(place, topics)).collect(),
                 records: new.iter().filter_map(|(place, start)| Some(ends.get(*place)?.0 - start.0)).sum(),
                 commits_elsewhere: group.committed().any(|(place, _)| group.is_reading(place)),
             });

@@ -48,7 +48,7 @@ fn impatient() -> Site {
 #[test]
 fn a_member_that_is_stuck_is_found_whether_it_has_committed_or_not() {
     let site = impatient();
-    site.create("jobs", "-p 2");
+    site.create("jobs", "-p 3");
     (0..2).for_each(|at| site.produce(&format!("jobs -p {at}"), &"job\n".repeat(500)));
     let member = Stuck::join(&site, "workers", "jobs");
     let words = "has committed nothing in 2 partitions of jobs, which hold 1,000 records";
@@ -63,9 +63,10 @@ fn a_member_that_is_stuck_is_found_whether_it_has_committed_or_not() {
     assert!(metrics.contains("uncommitted_records{consumergroup=\"workers\",topic=\"jobs\"} 1000\n"), "{metrics}");
     assert!(console.answered("/console/topic?name=jobs").contains("id=workers"));
     member.stop();
+    site.produce("jobs -p 2", "meanwhile\n");
     problem.follow("group reset-offsets");
     // Like most consumers, this one begins at the end where its group has no commit.
-    assert_eq!(site.ok("consume jobs --group workers --follow -n 1000").lines().count(), 1000);
+    assert_eq!(site.ok("consume jobs --group workers --follow -n 1001 --max-time 2m").lines().count(), 1001);
     site.recovers_from("groups_without_commits");
 
     site.produce("jobs", "late\n");

@@ -111,7 +111,7 @@ fn uncommitted(snapshot: &ClusterSnapshot, severity: Severity, groups: &[&Uncomm
             indexes.collect::<String>()
         )
     };
-    let mut resets = groups[0].partitions.chunk_by(|one, other| one.topic == other.topic).map(reset);
+    let mut resets = groups[0].all_partitions.chunk_by(|one, other| one.topic == other.topic).map(reset);
     let resets = match (resets.next()?, resets.next().is_some() || groups.len() > 1) {
         (reset, true) => format!("{reset} and the same for the others"),
         (reset, false) => reset,
