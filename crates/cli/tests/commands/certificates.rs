@@ -257,6 +257,30 @@ fn a_certificate_is_named_before_and_after_its_end_and_a_new_file_is_enough() {
 }
 
 #[test]
+fn a_node_whose_certificate_has_expired_may_restart_with_one_that_has_other_names() {
+    let mut site = Site::new(in_days(900));
+    [1, 2, 3, CONTROLLER].into_iter().for_each(|id| site.certify(id, in_days(if id == 2 { 10 } else { 400 })));
+    site.start_all();
+    // A node takes no certificate that others would refuse, so this one has to be in use before it ends.
+    let is_in_use = |end: &u64| {
+        site.certify(2, *end);
+        eventually(|| (site.health(2).contains(&date(*end)) || now() > end + 1).then_some(()));
+        site.health(2).contains(&date(*end))
+    };
+    assert!((0..8).map(|attempt| now() + (7 << attempt)).any(|end| is_in_use(&end)));
+    site.problem("certificate_expired", &[&format!("Replace {} on broker 2", site.store(2))]);
+    assert_eq!(site.run("cluster can-stop 2").status.code(), Some(1));
+
+    site.write("2.pem", &site.root.certify("renamed", in_days(400)));
+    let problems = Value::from(site.problem("certificate_expired", &["has other names", "can-stop 2"])).to_string();
+    assert!(!problems.contains("Replace") && !problems.contains("needs no restart"), "{problems}");
+    eventually(|| said(&site.run("cluster can-stop 1")).find("only after a restart"));
+    eventually(|| site.run("cluster can-stop 2").status.success().then_some(()));
+    site.restart(2);
+    site.problems(<[Value]>::is_empty);
+}
+
+#[test]
 fn no_node_may_stop_beside_a_frozen_broker_or_with_a_broken_key_store() {
     let mut site = Site::new(in_days(900));
     [1, 2, 3, CONTROLLER].into_iter().for_each(|id| site.certify(id, in_days(400)));

@@ -155,6 +155,8 @@ pub(super) struct Kept {
     pub(super) refused: Option<String>,
     /// Why the node would not work after a restart with them.
     pub(super) flaw: Option<Verdict>,
+    /// When their certificates end, if only a restart takes them.
+    pub(super) pending_end: Option<i64>,
     /// The same as `refused` for its file of revoked certificates.
     pub(super) refused_lists: Option<String>,
     /// Whether newer lists make other nodes refuse this one.
@@ -359,7 +361,7 @@ impl Certificates {
             let old = kept.lock().clone();
             let is_same = |current: SslConfig| current == old.config && Stamps::of(&current) == old.stamps;
             if ssl(node, configs, name).is_ok_and(is_same) {
-                *kept.lock() = Kept { refused: None, flaw: None, is_closed: false, ..old };
+                *kept.lock() = Kept { refused: None, flaw: None, pending_end: None, is_closed: false, ..old };
                 continue;
             }
             match old.next(node, configs, name, how) {
@@ -370,13 +372,14 @@ impl Certificates {
                 }
                 Err(error) => {
                     let flaw = old.flaw_of_refused(node, configs, name, &error);
+                    let pending_end = old.end_of_refused(node, configs, name, &error);
                     let (error, is_closed) = (error.to_string(), old.is_closed || how == Renew::Starting);
                     match is_closed {
                         _ if old.refused.as_ref() == Some(&error) && is_closed == old.is_closed => {}
                         true => tracing::error!(error, "a listener stays closed until its dynamic configs can be used"),
                         false => tracing::error!(error, "the old certificates stay in use"),
                     }
-                    *kept.lock() = Kept { refused: Some(error), flaw, is_closed, ..old };
+                    *kept.lock() = Kept { refused: Some(error), flaw, pending_end, is_closed, ..old };
                 }
             }
         }
@@ -503,6 +506,7 @@ impl Kept {
             connector,
             refused: None,
             flaw: None,
+            pending_end: None,
             refused_lists: None,
             is_revoked: false,
             proven,

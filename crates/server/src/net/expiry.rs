@@ -2,7 +2,8 @@
 //!
 //! Tools reach only brokers, and not a broker whose certificate has expired. So each broker also keeps the last report
 //! of the next [`NEIGHBOURS`] brokers, and of the controllers that are no brokers. Of these controllers, it also passes
-//! on what they have found in their stores, and their [findings](super::findings).
+//! on what they have found in their stores, and their [findings](super::findings). Of a broker, it passes on the former
+//! only while a certificate has expired, and a new one waits for a restart.
 
 use std::{future::poll_fn, path::Path, sync::Arc, task::Poll, time::Duration};
 
@@ -143,7 +144,7 @@ impl Said {
 struct Neighbour {
     /// `None` until it has answered.
     reports: Option<Vec<Report>>,
-    /// Empty, unless it is a controller that answers.
+    /// What tools cannot ask it themselves. Empty, unless it answers.
     said: Said,
     asked: Option<(PendingResponse, Monotonic)>,
     due: Monotonic,
@@ -157,7 +158,9 @@ impl Neighbour {
             let text = answer.as_ref().ok().and_then(read);
             let lines = || text.iter().flat_map(|text| text.lines());
             let is_controller = matches!(destination, Destination::Voters(_));
-            let look = lines().filter_map(Look::parse).find(|look| is_controller && look.node == id.0);
+            let has_expired = lines().filter_map(Report::parse).any(|it| it.node == id.0 && it.is_over(now.wall.0));
+            let is_passed_on = |look: &Look| is_controller || has_expired && !look.pending.is_empty();
+            let look = lines().filter_map(Look::parse).find(|look| look.node == id.0 && is_passed_on(look));
             let findings = lines().filter_map(Findings::parse).find(|found| is_controller && found.node == id.0);
             self.said = Said { look: look.map(|look| (look, *at)), findings: findings.map(|found| (found, *at)) };
             self.asked = None;

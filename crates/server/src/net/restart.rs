@@ -19,7 +19,7 @@ use metadata::config::{
 use security::ssl::{CRL, ClientAuth, SslConfig};
 use tls::{
     Acceptor, Connector,
-    stores::{Flaw, Look},
+    stores::{Flaw, Look, first_end},
 };
 
 use super::certificates::{CertificateError, Certificates, Kept, Reason, Renew};
@@ -44,7 +44,8 @@ impl Certificates {
             Some(Verdict::Unknown) => return None,
             None => None,
         };
-        Some(Look { node, age_ms: began.mono().0.div_ceil(1_000_000), flaw })
+        let pending = self.of.iter().filter_map(|(name, kept)| Some((name.to_string(), kept.lock().pending_end?)));
+        Some(Look { node, age_ms: began.mono().0.div_ceil(1_000_000), flaw, pending: pending.collect() })
     }
 
     /// A start reads the stores that the file names, even where dynamic configs replace them.
@@ -108,6 +109,18 @@ impl Kept {
             _ => (error.to_string(), "correct that, or put the old stores back".to_owned()),
         };
         Some(Verdict::Flaw(Flaw { why, helps }))
+    }
+
+    /// When the certificates end that may not replace these only because they have other names.
+    pub(super) fn end_of_refused(
+        &self,
+        node: &ServerConfig,
+        configs: &Resolved,
+        listener: &str,
+        error: &CertificateError,
+    ) -> Option<i64> {
+        let Reason::Changed { .. } = error.reason else { return None };
+        first_end(&self.next(node, configs, listener, Renew::Starting).ok()?.reports)
     }
 
     fn flaw_at_restart(&self, listener: &str) -> Option<Verdict> {

@@ -26,6 +26,9 @@ use crate::human;
 /// How long to wait for the handshake of a broker that is probably down.
 const SILENT_TIMEOUT: Duration = Duration::from_millis(700);
 
+/// An older look at the stores says nothing about the files of now.
+const LOOK_MS_MAX: u64 = 30_000;
+
 /// How many certificates a problem describes.
 const DESCRIBED_MAX: usize = 6;
 
@@ -102,6 +105,12 @@ impl Handshakes {
     #[must_use]
     pub fn cutting_off(&self, id: BrokerId, now: Timestamp) -> Option<&Report> {
         self.certificates.iter().find(|report| report.node == id.0 && report.cuts_off(now.0))
+    }
+
+    /// Whether a restart of its node would replace a certificate by one that is still valid at that time.
+    #[must_use]
+    pub fn is_renewed_by_restart(&self, report: &Report, at: Timestamp) -> bool {
+        is_renewed_by_restart(&self.looks, report, at)
     }
 
     /// Whether a broker runs, and has just shown a certificate that has expired.
@@ -243,11 +252,24 @@ fn ids_of(reports: &[&Report]) -> Vec<BrokerId> {
     reports.iter().map(|report| BrokerId(report.node)).collect::<SortedSet<_>>().iter().copied().collect()
 }
 
-/// Which files to replace on which nodes.
+fn is_renewed_by_restart(looks: &SortedMap<BrokerId, Look>, report: &Report, at: Timestamp) -> bool {
+    looks.get(&BrokerId(report.node)).is_some_and(|look| look.age_ms < LOOK_MS_MAX && look.renews(report, at.0))
+}
+
+/// Which files to replace on which nodes, and which nodes have a new one already and need a restart.
 fn replace(snapshot: &ClusterSnapshot, reports: &[&Report]) -> Sentence {
+    let is_renewed = |report: &&Report| is_renewed_by_restart(&snapshot.looks, report, snapshot.taken_at);
+    let (renewed, reports): (Vec<_>, Vec<_>) = reports.iter().copied().partition(is_renewed);
     let mut by_place = SortedMap::<&str, Vec<&Report>>::new();
     reports.iter().for_each(|report| by_place.entry(&report.place).or_default().push(report));
     let mut helps = Sentence::default();
+    for id in ids_of(&renewed) {
+        let restart = format!(
+            " is valid, but has other names than the old one, so it takes a restart. If that is meant, and `milena \
+             cluster can-stop {id}` agrees, restart the node"
+        );
+        helps.add(around("the new certificate of ", nodes(snapshot, &[id]), &restart));
+    }
     for (place, reports) in by_place {
         helps.add(say!["replace ", Part::Name(place.to_owned()), " on "]);
         helps.0.extend(nodes(snapshot, &ids_of(&reports)));
@@ -286,7 +308,9 @@ fn problem(snapshot: &ClusterSnapshot, reports: &[&Report]) -> Problem {
         )]);
     }
     let mut helps = replace(snapshot, reports);
-    helps.add(say![NO_RESTART]);
+    if !reports.iter().all(|report| is_renewed_by_restart(&snapshot.looks, report, snapshot.taken_at)) {
+        helps.add(say![NO_RESTART]);
+    }
     let (severity, kind) = if is_over {
         (Severity::Stopped, Kind::CertificateExpired)
     } else {

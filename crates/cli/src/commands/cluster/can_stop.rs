@@ -40,6 +40,8 @@ const VOTER_PAUSE: Duration = Duration::from_millis(100);
 const PAUSE: Duration = Duration::from_millis(500);
 /// A node whose last look at its files is older than this may never finish another one.
 const LOOK_OVERDUE: Duration = Duration::from_secs(30);
+/// A node whose certificate has expired may be unable to tell anyone what its files have now.
+const IF_REPLACED: &str = "If you have done so, `milena server --check` on that node says whether it starts";
 /// How many partitions to name.
 const NAMED: usize = 3;
 
@@ -186,25 +188,33 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
     let names = topics.iter().map(|topic| topic.name.as_str()).collect::<Vec<_>>();
     let min_isr = admin.describe_topic_configs(&names, ["min.insync.replicas"]).await?;
     let min_isr = min_isr.into_iter().filter_map(|(topic, [value])| Some((topic, value.parse().ok()?))).collect();
-    let handshakes = Handshakes::of(admin, &cluster.nodes).await;
+    let mut handshakes = Handshakes::of(admin, &cluster.nodes).await;
+    let is_renewed = findings::forget_what_a_restart_renews(&mut handshakes, id, now());
     let is_up = |other: &BrokerId| *other != id && cluster.nodes.iter().any(|node| node.id == *other && !node.fenced);
     let silent = handshakes.unconnected.keys().copied().filter(is_up).collect::<Vec<_>>();
     let needed = needed(&topics, quorum.as_ref(), id);
     // After a restart, all its connections are new.
     let expired = needed.iter().filter(|other| is_up(other) || cluster.nodes.iter().all(|node| node.id != **other));
     let expired = expired.chain([&id]).find_map(|other| handshakes.cutting_off(*other, now())).map(|report| {
-        let effect = if report.node == id.0 { "it would not start again" } else { "it could not connect to that node" };
-        format!("the certificate of node {} has expired, so {effect}: replace {}", report.node, report.place)
+        let (node, helps) = (report.node, renewal(&handshakes, report));
+        match node == id.0 {
+            true => format!(
+                "the certificate of node {id} has expired, and it would not start with it: {helps}. {IF_REPLACED}"
+            ),
+            false => {
+                format!("the certificate of node {node} has expired, so it could not connect to that node: {helps}")
+            }
+        }
     });
     let in_an_hour = Timestamp(now().0 + 3_600_000);
     let expiring = needed.iter().chain([&id]).find_map(|other| handshakes.cutting_off(*other, in_an_hour));
     let expiring = expiring.filter(|_| expired.is_none()).map(|report| {
-        let (node, place) = (report.node, &report.place);
-        format!("It cannot come back once the certificate of node {node} expires, within an hour: replace {place}")
+        let (node, helps) = (report.node, renewal(&handshakes, report));
+        format!("It cannot come back once the certificate of node {node} expires, within an hour: {helps}")
     });
     // The others may know only its former certificate.
-    let shown = handshakes.unconnected.get(&id).filter(|why| why.has_expired).map(|_| {
-        format!("the certificate of node {id} has expired, so it would not start again: replace its key store")
+    let shown = handshakes.unconnected.get(&id).filter(|why| why.has_expired && !is_renewed).map(|_| {
+        format!("the certificate of node {id} has expired, and it would not start with it: replace its key store. {IF_REPLACED}")
     });
     let look = handshakes.looks.get(&id);
     let unusable = look.and_then(|look| look.flaw.as_ref()).map(|flaw| {
@@ -306,6 +316,14 @@ async fn losses(admin: &Admin, id: BrokerId) -> Result<Losses> {
         has_unknown_stores,
         ..losses
     })
+}
+
+/// What gives a node another certificate than this one.
+fn renewal(handshakes: &Handshakes, report: &tls::expiry::Report) -> String {
+    match handshakes.is_renewed_by_restart(report, now()) {
+        true => format!("node {} has a new one with other names, which it uses only after a restart", report.node),
+        false => format!("replace {}", report.place),
+    }
 }
 
 /// The partitions whose logs a node has failed to open, and whether they keep their committed records without it.

@@ -1,12 +1,30 @@
 //! What the findings of nodes mean for a stop: new connections that fail, and directories that are gone.
 
 use client::cluster::Topic;
-use protocol::{sorted::SortedSet, types::BrokerId};
+use protocol::{
+    sorted::SortedSet,
+    types::{BrokerId, Timestamp},
+};
 use tls::findings::{Failure, Findings, Step};
 use tools::cluster::{Handshakes, cannot, failures};
 
 fn in_words(from: BrokerId, Failure { to, step, listener, reason, .. }: &Failure) -> String {
     format!("node {from}{}node {to} at listener {listener}: {reason}", cannot(*step))
+}
+
+/// Leaves out the certificates that node `id` would no longer have after a restart, and the failures that they cause.
+/// Returns whether one of them has expired.
+pub(super) fn forget_what_a_restart_renews(handshakes: &mut Handshakes, id: BrokerId, now: Timestamp) -> bool {
+    let (renewed, kept): (Vec<_>, Vec<_>) = std::mem::take(&mut handshakes.certificates)
+        .into_iter()
+        .partition(|report| report.node == id.0 && handshakes.is_renewed_by_restart(report, now));
+    handshakes.certificates = kept;
+    if renewed.iter().any(|report| report.cuts_off(now.0)) {
+        for (from, found) in handshakes.findings.iter_mut() {
+            found.failures.retain(|failure| failure.step != Step::Tls || (*from != id && failure.to != id.0));
+        }
+    }
+    renewed.iter().any(|report| report.is_over(now.0))
 }
 
 /// The failures that a restart of node `id` would meet, each with the node that reports it. `topics` are its topics.
