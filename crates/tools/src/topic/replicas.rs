@@ -2,26 +2,27 @@
 //! hand.
 //!
 //! A new replica goes to the rack that has the fewest of its partition, and there to the broker with the fewest
-//! replicas of the topic. Replicas that cannot work go first, then those that share a rack. The leader stays if it can.
+//! replicas of the topic. Replicas that cannot work go first, then damaged ones, those on full disks, and those that
+//! share a rack. The leader stays if it can.
 
 use std::cmp::Reverse;
 
-use client::{Admin, admin::ElectionType};
+use client::{Admin, admin::ElectionType, cluster::Topic};
 use metadata::{
     balance::{Change, Cluster, Partition, Plan, Role},
     topic_name::has_state_of_brokers,
 };
 use protocol::{
     ErrorCode,
-    sorted::SortedMap,
-    types::{BrokerId, TopicPartition},
+    sorted::{SortedMap, SortedSet},
+    types::{BrokerId, Timestamp, TopicPartition},
 };
 use serde_json::{Value, json};
 
 use super::select::select_one;
 use crate::{
     ToJson,
-    cluster::flawed_logs,
+    cluster::{Brokers, DiskTrouble, flawed_logs},
     error::{OperationError, about},
     human,
 };
@@ -56,7 +57,25 @@ impl ReplicasPlan {
         let configs = configs.await.map_err(about("topic", name))?;
         let min_isr = configs.get(name).and_then(|[value]| value.trim().parse().ok()).unwrap_or(1);
         let names = topic.partitions.iter().map(|one| TopicPartition::new(name, one.index)).collect::<Vec<_>>();
-        let plan = plan(cluster, &names, wanted, min_isr);
+        let count = match wanted {
+            Wanted::Factor(factor) => factor,
+            Wanted::Brokers { brokers, .. } => brokers.len(),
+        };
+        let partitions = names.iter().filter_map(|name| cluster.partitions.get(name));
+        let reduced = partitions.filter(|one| one.stays || one.replicas.len() > count);
+        let is_up = |id: &BrokerId| cluster.brokers.get(id).is_some_and(|it| it.role != Role::Down);
+        let holders = reduced.flat_map(|one| one.replicas.iter().copied().chain(before_move(one))).filter(is_up);
+        let mut flawed = SortedMap::new();
+        for id in holders.collect::<SortedSet<_>>().iter() {
+            flawed.insert(*id, flawed_logs::of_broker(admin, *id).await);
+        }
+        let mut harms = harms_of_disks(admin, &topic, &flawed.keys().copied().collect::<Vec<_>>()).await?;
+        for (id, (logs, _)) in &flawed {
+            for log in logs.iter().filter(|log| log.topic == name) {
+                harms.insert((log.partition, *id), Harm::Damaged);
+            }
+        }
+        let plan = plan(cluster, &names, wanted, min_isr, &harms);
         let rejected = |why| OperationError::Rejected(format!("topic '{name}': {why}"));
         let plan = plan.map_err(rejected)?;
         // A log that cannot be opened looks empty, and its copy would never end.
@@ -73,13 +92,11 @@ impl ReplicasPlan {
                 return Err(rejected(why));
             }
         }
-        let (mut flawed, mut at_risk) = (SortedMap::new(), SortedMap::<_, Vec<_>>::new());
+        let (mut on_full_disks, mut at_risk) = (SortedMap::<_, Vec<_>>::new(), SortedMap::<_, Vec<_>>::new());
         let mut staying = SortedMap::<_, Vec<_>>::new();
         for (name, change) in plan.changes.iter().filter(|(_, it)| it.to.len() < it.from.len()) {
-            for id in change.from.iter().filter(|id| cluster.brokers.get(id).is_some_and(|it| it.role != Role::Down)) {
-                if !flawed.contains_key(id) {
-                    flawed.insert(*id, flawed_logs::of_broker(admin, *id).await);
-                }
+            for id in change.to.iter().filter(|id| harms.get(&(name.partition, **id)) == Some(&Harm::FullDisk)) {
+                on_full_disks.entry(*id).or_default().push(name.partition);
             }
             let is_flawed = |id: &BrokerId| flawed.get(id).is_some_and(|(all, _)| all.contains(name));
             if change.to.iter().all(is_flawed) && !change.from.iter().all(is_flawed) {
@@ -102,6 +119,12 @@ impl ReplicasPlan {
             let (indexes, more) = (human::ranges(indexes), flawed_logs::SEE_DESCRIBE);
             warnings
                 .push(format!("in partition {indexes}, the replica on broker {id} stays, but lacks records or cannot open them; {more}"));
+        }
+        for (id, indexes) in &on_full_disks {
+            let (indexes, more) = (human::ranges(indexes), flawed_logs::SEE_DESCRIBE);
+            warnings.push(format!(
+                "in partition {indexes}, the replica on broker {id} stays, but its disk is full, so producers may stop; {more}"
+            ));
         }
         for (why, at_risk) in &at_risk {
             warnings.push(format!(
@@ -134,6 +157,38 @@ impl ReplicasPlan {
             None => Ok(()),
         }
     }
+}
+
+/// Why a replica is of little use, although it may count as in sync. The worse one is the greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Harm {
+    /// It takes no new records, but has the old ones.
+    FullDisk,
+    Damaged,
+}
+
+/// By partition and broker.
+type Harms = SortedMap<(i32, BrokerId), Harm>;
+
+/// The replicas to which these brokers cannot write, as far as they say.
+async fn harms_of_disks(admin: &Admin, topic: &Topic, ids: &[BrokerId]) -> Result<Harms, OperationError> {
+    let mut harms = Harms::new();
+    if ids.is_empty() {
+        return Ok(harms);
+    }
+    let cluster = admin.repeating(async || admin.describe_cluster().await).await?;
+    // The time tells only for how long brokers are down.
+    let mut brokers = Brokers::of(&cluster.nodes, Timestamp(0));
+    brokers.look_at_disks(admin, ids, std::slice::from_ref(topic)).await;
+    for partition in &topic.partitions {
+        for id in &partition.replicas {
+            if let Some(trouble) = brokers.trouble_of_replica(*id, &topic.name, partition.index) {
+                let harm = if trouble == DiskTrouble::Full { Harm::FullDisk } else { Harm::Damaged };
+                harms.insert((partition.index, *id), harm);
+            }
+        }
+    }
+    Ok(harms)
 }
 
 /// The election that named brokers need, or why the first one cannot lead.
@@ -175,20 +230,27 @@ fn before_move(partition: &Partition) -> Vec<BrokerId> {
 /// What the brokers have while a plan grows.
 struct Placer<'a> {
     cluster: &'a Cluster,
+    harms: &'a Harms,
     /// How many bytes each open broker still has room for.
     room: SortedMap<BrokerId, u64>,
     /// How many replicas each broker has: of the topic, and of all topics.
     held: SortedMap<BrokerId, (i64, i64)>,
 }
 
-fn plan(cluster: &Cluster, names: &[TopicPartition], wanted: Wanted<'_>, min_isr: usize) -> Result<Plan, String> {
+fn plan(
+    cluster: &Cluster,
+    names: &[TopicPartition],
+    wanted: Wanted<'_>,
+    min_isr: usize,
+    harms: &Harms,
+) -> Result<Plan, String> {
     let mut partitions = Vec::new();
     for name in names {
         let partition = cluster.partitions.get(name).ok_or("it has just been changed; run the command again")?;
         partitions.push((name, partition));
     }
     let held = cluster.loads().into_iter().map(|(id, load)| (id, (0, load.replicas as i64))).collect();
-    let mut placer = Placer { cluster, room: cluster.room(), held };
+    let mut placer = Placer { cluster, harms, room: cluster.room(), held };
     for id in partitions.iter().flat_map(|(_, partition)| &partition.replicas) {
         placer.held.entry(*id).or_default().0 += 1;
     }
@@ -249,7 +311,13 @@ impl Placer<'_> {
             let spare = |id: &BrokerId| {
                 let is_working = self.role(*id) == Some(Role::Open) && partition.in_sync.contains(id);
                 let leads = partition.leader == Some(*id) || partition.replicas[0] == *id;
-                (!is_working, self.in_rack_of(*id, &to), !leads, self.held.get(id).copied())
+                (
+                    !is_working,
+                    self.harms.get(&(index, *id)).copied(),
+                    self.in_rack_of(*id, &to),
+                    !leads,
+                    self.held.get(id).copied(),
+                )
             };
             let spare = to.iter().copied().max_by_key(spare);
             to.retain(|id| Some(*id) != spare);
@@ -386,7 +454,9 @@ mod tests {
     #[test]
     fn a_new_replica_goes_to_another_rack_if_that_has_room() {
         let (mut cluster, names) = cluster();
-        let third = |cluster: &Cluster| Ok(plan(cluster, &names, Wanted::Factor(3), 1)?.changes[&names[0]].to[2].0);
+        let third = |cluster: &Cluster| {
+            Ok(plan(cluster, &names, Wanted::Factor(3), 1, &Harms::new())?.changes[&names[0]].to[2].0)
+        };
         assert_eq!(third(&cluster), Ok(4));
         let full = Some(Disk { total: 1000, free: 150 });
         cluster.brokers.get_mut(&BrokerId(4)).unwrap().disk = full;
@@ -396,9 +466,21 @@ mod tests {
     }
 
     #[test]
+    fn a_damaged_replica_goes_before_one_on_a_full_disk_and_that_before_a_healthy_one() {
+        let (cluster, names) = cluster();
+        let kept = |harms| plan(&cluster, &names, Wanted::Factor(1), 1, &harms).unwrap().changes[&names[0]].to[0].0;
+        let on = |id, harm| ((0, BrokerId(id)), harm);
+        assert_eq!(kept(Harms::from([on(1, Harm::FullDisk)])), 2);
+        assert_eq!(kept(Harms::from([on(1, Harm::Damaged), on(2, Harm::FullDisk)])), 2);
+        assert_eq!(kept(Harms::from([on(1, Harm::FullDisk), on(2, Harm::Damaged)])), 1);
+    }
+
+    #[test]
     fn the_replica_on_a_broker_that_is_down_goes_first() {
         let (mut cluster, names) = cluster();
-        let kept = |cluster: &Cluster| plan(cluster, &names, Wanted::Factor(1), 1).unwrap().changes[&names[0]].to[0].0;
+        let kept = |cluster: &Cluster| {
+            plan(cluster, &names, Wanted::Factor(1), 1, &Harms::new()).unwrap().changes[&names[0]].to[0].0
+        };
         assert_eq!(kept(&cluster), 1);
         cluster.brokers.get_mut(&BrokerId(1)).unwrap().role = Role::Down;
         assert_eq!(kept(&cluster), 2);

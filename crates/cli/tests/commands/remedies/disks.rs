@@ -501,6 +501,22 @@ fn cannot_stop(site: &Site, id: i32) -> String {
 
 #[test]
 #[ignore = "needs the right to mount"]
+fn with_mounts_the_replica_on_a_full_disk_is_the_one_that_goes() {
+    let site = with_small_disk();
+    site.create("orders", "--replica-assignment 2:1");
+    site.produce("orders", "a\n");
+    fill(&site, 16);
+    site.problem("disk_full", "A disk of broker 2 is full");
+    let plan = site.ok("topic replicas orders --partition 0 --brokers 2 --dry-run --output json");
+    assert!(plan.contains("the replica on broker 2 stays, but its disk is full"), "{plan}");
+    site.ok("topic replicas orders --replication-factor 1 --yes");
+    let topics: serde_json::Value = serde_json::from_str(&site.ok("topic describe orders --output json")).unwrap();
+    assert_eq!(topics["topics"][0]["partitions"][0]["replicas"], serde_json::json!([1]));
+    site.produce("orders", "b\n");
+}
+
+#[test]
+#[ignore = "needs the right to mount"]
 fn with_mounts_an_idle_replica_on_a_full_disk_does_not_let_another_stop() {
     let site = with_small_disk();
     site.create("orders", "--replica-assignment 1:2");
