@@ -76,6 +76,8 @@ pub(crate) struct Context {
     pub(crate) epilogue: Vec<String>,
     /// Whether the answer that it has printed is a no, so that it exits with 1.
     pub(crate) has_said_no: bool,
+    /// Whether the command is about the cluster, so that its error says which one that is.
+    pub(crate) is_about_cluster: bool,
 }
 
 /// The end of a command that has not finished although nothing has failed. It has an exit code of its own.
@@ -145,6 +147,7 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
         out,
         epilogue: vec![],
         has_said_no: false,
+        is_about_cluster: true,
     };
     let mut cut = None;
     let result = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
@@ -156,7 +159,8 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
             let Err(error) = result else { return Ok(flushed?) };
             let error = failure::with_doubt(error, &context.options);
             cut = error.downcast_ref::<Cut>().map(|cut| cut.exit_code);
-            let error = if target.is_implied() { error.context(target.to_string()) } else { error };
+            let error =
+                if target.is_implied() && context.is_about_cluster { error.context(target.to_string()) } else { error };
             Err(failure::explain(error, &context.options, &target.origin, context.connected.take()).await)
         }),
     };

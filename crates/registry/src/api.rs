@@ -144,6 +144,11 @@ impl Request {
         self.kind
     }
 
+    /// Milena's own: an export must not take the memory of a node for the topic, unless the operator wants that.
+    pub(crate) fn reads_from(&self, source: &str) -> bool {
+        self.get("readFrom") == source
+    }
+
     pub(crate) fn is_registration(&self) -> bool {
         self.kind == Kind::Change && self.method() == "POST"
     }

@@ -24,6 +24,8 @@ pub struct Client {
     place: Rc<Place>,
     /// By subject and version.
     referenced: Rc<RefCell<SortedMap<(String, i32), Schema>>>,
+    /// The value of Milena's parameter `readFrom`.
+    source: Option<&'static str>,
 }
 
 #[derive(Debug)]
@@ -114,7 +116,28 @@ impl Client {
     }
 
     fn new(place: Place) -> Self {
-        Self { place: Rc::new(place), referenced: Rc::default() }
+        Self { place: Rc::new(place), referenced: Rc::default(), source: None }
+    }
+
+    /// The same, but a remote registry of Milena fails if it cannot read its topic, and does not answer from memory.
+    #[must_use]
+    pub fn reading_topic(&self) -> Self {
+        Self { source: Some("topic"), ..self.clone() }
+    }
+
+    /// The same, but a remote registry of Milena answers from its memory alone, also that something does not exist.
+    #[must_use]
+    pub fn reading_memory(&self) -> Self {
+        Self { source: Some("memory"), ..self.clone() }
+    }
+
+    /// Lets the commands `milena schema` that a text suggests between backticks reach this registry.
+    #[must_use]
+    pub fn advice(&self, text: &str) -> String {
+        match &*self.place {
+            Place::At(remote) => remote.advice(text),
+            Place::Here(_) | Place::Copy(_) => text.to_owned(),
+        }
     }
 
     /// Sends a request. The parts of its path are not encoded yet, and empty ones are left out.
@@ -135,7 +158,10 @@ impl Client {
         };
         let caller = Caller::trusted("", "");
         let text = match &*self.place {
-            Place::At(remote) => return remote.call(method, &path, query, body).await,
+            Place::At(remote) => {
+                let query = query.iter().copied().chain(self.source.map(|source| ("readFrom", source)));
+                return remote.call(method, &path, &query.collect::<Vec<_>>(), body).await;
+            }
             Place::Here(registry) => registry.call(call(path, body), &caller).await?,
             Place::Copy(state) => Request::of(call(path, body))?.apply(&mut state.borrow_mut(), &caller)?.0,
         };

@@ -24,6 +24,8 @@ impl Code {
     pub const NO_MODE: Self = Self(40409);
     pub const METHOD_NOT_ALLOWED: Self = Self(405);
     pub const INCOMPATIBLE: Self = Self(409);
+    /// Milena's own, only for `readFrom=topic`: the topic no longer has all that the registry has read.
+    pub const TOPIC_LOST: Self = Self(41001);
     pub const REQUEST_TOO_LARGE: Self = Self(413);
     pub const INVALID_SCHEMA: Self = Self(42201);
     pub const INVALID_VERSION: Self = Self(42202);

@@ -190,9 +190,16 @@ impl Registry {
         if let Some(known) = known.filter(|known| !known.as_ref().is_err_and(ApiError::is_absent)) {
             return known;
         }
+        if request.reads_from("memory") && self.0.shared.status().is_loaded {
+            return read().await;
+        }
         match self.read_to_end().await {
             Ok(()) => read().await,
             Err(why) if self.0.options.timeout.is_some() || !self.0.shared.status().is_loaded => Err(why),
+            Err(why) if request.reads_from("topic") => {
+                let loss = self.0.shared.status().loss;
+                Err(loss.map_or(why, |what| Code::TOPIC_LOST.because(format!("The topic {TOPIC} {what}."))))
+            }
             // What is not in memory may be in the topic.
             Err(why) => read().await.map_err(|error| match error.code {
                 // An export has to work then, and no topic is left that could have more.

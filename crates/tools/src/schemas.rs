@@ -7,7 +7,7 @@
 
 use std::{error::Error, fmt, str::FromStr};
 
-use client::ClusterOptions;
+use client::{ClusterOptions, escape};
 pub use registry::codec::{Decoder, Encoder, Filter, Part};
 use registry::{
     ApiError, Client, Code, Options, Registry,
@@ -86,6 +86,13 @@ impl FromStr for Urls {
     }
 }
 
+/// Without their logins.
+impl fmt::Display for Urls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.iter().map(Url::to_string).collect::<Vec<_>>().join(","))
+    }
+}
+
 /// The registry at `urls`, else the one that the client's file names. `None` if there is neither.
 ///
 /// # Errors
@@ -94,13 +101,15 @@ pub fn remote(options: &ClusterOptions, urls: Option<&Urls>) -> Result<Option<Cl
     let invalid = |name: &str, why: &str| SchemaError::Input(format!("{name}: {why}"));
     let of_file = options.registry.urls.as_ref().map(|urls| urls.reveal().parse::<Urls>());
     let of_file = of_file.transpose().map_err(|why| invalid("schema.registry.url", why))?;
+    let option = urls.map(|urls| escape::for_shell(&urls.to_string()));
     let Some(Urls(urls)) = urls.or(of_file.as_ref()) else { return Ok(None) };
     // A login goes only to the registry with which it was named.
     let is_named = |url: &Url| of_file.iter().all(|named| named.0.iter().any(|it| it.to_string() == url.to_string()));
     let login = options.registry.login.clone().filter(|_| urls.iter().all(is_named));
     let tls = options.registry.tls.clone().filter(|_| urls.iter().any(Url::has_tls));
     let tls = tls.transpose().map_err(|why| invalid("schema.registry.ssl", &why))?.or(options.connect.tls.clone());
-    Ok(Some(Client::at(Remote::new(urls.clone(), (login, options.connect.login.clone()), tls, options.retry_for))))
+    let remote = Remote::new(urls.clone(), (login, options.connect.login.clone()), tls, options.retry_for);
+    Ok(Some(Client::at(remote.named_by(option))))
 }
 
 /// A registry in this process, which uses `_schemas` with the login of the command.

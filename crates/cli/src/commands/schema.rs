@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand, ValueEnum};
-use registry::Client;
+use registry::{Client, Code};
 use schema::Format;
 use tools::{
     List, ToJson as _,
@@ -18,8 +18,9 @@ use tools::{
 use super::config::Assignment;
 use crate::{
     ask::Consent,
-    context::{Context, Out, Shared},
-    terminal::note,
+    context::{Context, Out, Shared, stopped},
+    failure::Usage,
+    terminal::{self, note},
     text,
 };
 
@@ -57,11 +58,13 @@ impl Place {
         self.registry.is_some()
     }
 
-    pub(crate) async fn client(&self, context: &Context) -> Result<Client> {
+    fn urls(&self) -> Result<Option<Urls>, Usage> {
         // Clap would repeat a wrong value, which may have a password.
-        let urls = self.registry.as_deref().map(str::parse::<Urls>).transpose();
-        let urls = urls.map_err(|why| crate::failure::Usage(format!("--registry: {why}")))?;
-        match schemas::remote(context.options(), urls.as_ref())? {
+        self.registry.as_deref().map(str::parse).transpose().map_err(|why| Usage(format!("--registry: {why}")))
+    }
+
+    pub(crate) async fn client(&self, context: &Context) -> Result<Client> {
+        match schemas::remote(context.options(), self.urls()?.as_ref())? {
             Some(remote) => Ok(remote),
             // Only the errors of a connection have hints.
             None => context.cluster().await.map(|_| schemas::own(context.options())),
@@ -122,6 +125,8 @@ enum Action {
   milena schema add orders-value shop/order.proto --include vendor")]
     Add(New),
     /// Say whether `add` would work, and exit with 1 if not; registers nothing
+    ///
+    /// It does not check whether you have the right to register the schema.
     #[command(after_help = "Examples:\n  milena schema check orders-value order.avsc")]
     Check(New),
     /// List the subjects
@@ -217,9 +222,14 @@ enum Action {
     },
     /// Print all schemas with their ids, configs and modes, as JSON
     ///
-    /// Another registry than Milena's does not list the settings of subjects without versions, such as aliases.
+    /// Another registry than Milena's does not list the settings of subjects without versions, such as aliases. If a
+    /// node of Milena cannot read the topic _schemas, the command fails, because that node may lack newer schemas.
     #[command(after_help = "Examples:\n  milena schema export > schemas.json")]
-    Export,
+    Export {
+        /// Take what the node at --registry has in its memory, even if it cannot read the topic _schemas
+        #[arg(long)]
+        from_memory: bool,
+    },
     /// Restore what `export` has printed, with the same ids
     ///
     /// What the file lacks stays, such as later schemas and settings. Milena's registry first reserves the ids of the
@@ -232,6 +242,10 @@ enum Action {
 }
 
 pub(crate) async fn run(context: &mut Context, command: &Schema) -> Result<()> {
+    context.is_about_cluster = !command.place.is_given();
+    if let Some(urls) = command.place.urls()? {
+        terminal::before_a_question(format!("Registry: {urls}"));
+    }
     let files = match &command.action {
         Action::Add(new) | Action::Check(new) => Some(new.reading.read(&new.file)?),
         _ => None,
@@ -268,9 +282,7 @@ pub(crate) async fn run(context: &mut Context, command: &Schema) -> Result<()> {
         (Action::Delete { subject, version, permanent, consent }, _) => {
             change::delete(out, &client, (subject, version.as_deref()), *permanent, consent).await
         }
-        (Action::Export, _) => {
-            Ok(out.json(&schemas::export(&client, &mut progress("subject")).await.map_err(SchemaError::from)?)?)
-        }
+        (Action::Export { from_memory }, _) => export(out, &client, *from_memory).await,
         (Action::Import { file }, _) => import(out, &client, file).await,
     }
 }
@@ -279,9 +291,16 @@ async fn add(context: &mut Context, client: &Client, addition: Addition<'_>) -> 
     let mut added = Vec::new();
     let result = addition.add(client, &mut added).await;
     let out = &mut context.out;
-    for one in added.iter().filter(|_| !out.is_json()).collect::<Vec<_>>() {
+    let shown = if out.is_json() { &[][..] } else { &added[..] };
+    for one in shown {
         let (stored, already) = (&one.stored, if one.is_new { "" } else { " Nothing has changed there." });
         out.line(format!("{} has version {}, id {}.{already}", stored.subject(), stored.version(), stored.id()))?;
+    }
+    if let Some(one) = shown.last().filter(|one| result.is_ok() && !one.is_new)
+        && let Ok(latest) = client.version(one.stored.subject(), "latest", false).await
+        && latest.version() > one.stored.version()
+    {
+        out.line(format!("Version {} stays the latest.", latest.version()))?;
     }
     if let Err(error) = result {
         let Some(Verdict::Refused { subject, messages }) = Verdict::of(addition.subject, &error) else { bail!(error) };
@@ -307,7 +326,7 @@ fn print_verdict(out: &mut Out, asked: &str, verdict: &Verdict) -> Result<()> {
         Verdict::Compatible => out.line(format!("yes: it can be the next version of {asked}."))?,
         Verdict::Refused { subject, messages } => {
             let place = if subject == asked { String::new() } else { format!("in {subject}, ") };
-            out.line(format!("no: {place}{}.", messages.first().map_or("it is incompatible", String::as_str)))?;
+            out.advice(format!("no: {place}{}.", messages.first().map_or("it is incompatible", String::as_str)))?;
             messages.iter().skip(1).try_for_each(|cause| out.line(format!("  {cause}")))?;
         }
     }
@@ -325,12 +344,45 @@ fn progress(noun: &'static str) -> impl FnMut(usize, usize) {
     }
 }
 
+async fn export(out: &mut Out, client: &Client, from_memory: bool) -> Result<()> {
+    let why = if from_memory {
+        if !client.is_remote() {
+            bail!(Usage("--from-memory needs --registry".to_owned()));
+        }
+        String::new()
+    } else {
+        match schemas::export(&client.reading_topic(), &mut progress("subject")).await.map_err(SchemaError::from) {
+            Ok(export) => return Ok(out.json(&export)?),
+            // No topic is left that could have more.
+            Err(error) if error.is(&[Code::TOPIC_LOST]) => format!("{error}, so "),
+            Err(error) if client.is_remote() && error.is(&[Code::STORE]) => bail!(
+                "{error}. Ask another node, or try again later. If only this node of Milena is left, do not restart it: \
+                 {} saves what it knows, which may lack newer schemas",
+                client.advice("`milena schema export --from-memory`")
+            ),
+            Err(error) => bail!(error),
+        }
+    };
+    let export = schemas::export(&client.reading_memory(), &mut progress("subject")).await;
+    out.json(&export.map_err(SchemaError::from)?)?;
+    note!(
+        "warning: {why}this export comes from the memory of one node. If other nodes have registered schemas that it \
+         has not read, the export lacks them; then raise its max_ids before an import, or their ids are given out again"
+    );
+    Ok(())
+}
+
 async fn import(out: &mut Out, client: &Client, file: &Path) -> Result<()> {
     let export = match serde_json::from_str(&schemas::read_text(file, EXPORT_BYTES_MAX)?) {
         Ok(export) => export,
         Err(why) => bail!("{} is not JSON: {why}", file.display()),
     };
-    out.print(&schemas::import(client, &export, &mut progress("version")).await?, |out, imported| {
+    let stop = async {
+        if stopped().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    };
+    out.print(&schemas::import(client, &export, &mut progress("version"), stop).await?, |out, imported| {
         let known = match imported.known {
             0 => String::new(),
             known => format!(" It had {} of them already.", text::count(known as i64)),
@@ -340,7 +392,7 @@ async fn import(out: &mut Out, client: &Client, file: &Path) -> Result<()> {
             text::counted(imported.versions as i64, "version")
         ))?;
         if imported.mode != "READWRITE" {
-            let command = "`milena schema alter --global --mode READWRITE`";
+            let command = client.advice("`milena schema alter --global --mode READWRITE`");
             out.advice(format!("Its mode is {}. {command} lets clients register schemas.", imported.mode))?;
         }
         Ok(())

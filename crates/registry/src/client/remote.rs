@@ -89,6 +89,15 @@ fn with_own_configs(error: &str) -> String {
         .replace(" ssl.keystore.", " schema.registry.ssl.keystore.")
 }
 
+/// Adds `--registry` to each `milena schema` between backticks that lacks it.
+fn with_registry(text: &str, urls: &str) -> String {
+    let with_option = |part: &str| match part.starts_with("milena schema ") && !part.contains(" --registry ") {
+        true => format!("{part} --registry {urls}"),
+        false => part.to_owned(),
+    };
+    text.split('`').map(with_option).collect::<Vec<_>>().join("`")
+}
+
 #[derive(Debug)]
 pub struct Remote {
     /// The first that answers is used.
@@ -104,6 +113,8 @@ pub struct Remote {
     tls: Option<Connector>,
     timeout: Duration,
     open: Mutex<Option<(usize, Connection)>>,
+    /// The value of `--registry` for a shell, if that option has named the URLs.
+    option: Option<String>,
 }
 
 impl Remote {
@@ -116,7 +127,17 @@ impl Remote {
         timeout: Duration,
     ) -> Self {
         let (first, asked_by) = Default::default();
-        Self { urls, first, login, cluster_login, asked_by, tls, timeout, open: Mutex::default() }
+        Self { urls, first, login, cluster_login, asked_by, tls, timeout, open: Mutex::default(), option: None }
+    }
+
+    /// The same, for a registry that a suggested command reaches only with this value of `--registry`.
+    #[must_use]
+    pub fn named_by(self, option: Option<String>) -> Self {
+        Self { option, ..self }
+    }
+
+    pub(super) fn advice(&self, text: &str) -> String {
+        self.option.as_ref().map_or_else(|| text.to_owned(), |urls| with_registry(text, urls))
     }
 
     async fn connect_to(&self, url: &Url) -> Result<Connection, Box<dyn std::error::Error>> {
@@ -232,8 +253,8 @@ impl Remote {
                 } else {
                     ""
                 };
-                Err(Code(code)
-                    .because(format!("{}{more}", answer["message"].as_str().unwrap_or("It gives no reason."))))
+                let message = self.advice(answer["message"].as_str().unwrap_or("It gives no reason."));
+                Err(Code(code).because(format!("{message}{more}")))
             }
             _ => {
                 let text = String::from_utf8_lossy(&reply.body);

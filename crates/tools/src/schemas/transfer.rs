@@ -86,11 +86,12 @@ impl ToJson for Imported {
 ///
 /// # Errors
 /// It is no export, or an id or version stands for another schema. Nothing has changed then.
-/// After any other error, it can be run again.
+/// After any other error, it can be run again. So it can if `stop` ends before the import.
 pub async fn import(
     client: &Client,
     export: &Value,
     progress: &mut dyn FnMut(usize, usize),
+    stop: impl Future<Output = ()>,
 ) -> Result<Imported, SchemaError> {
     let scratch = client.scratch().await?;
     // What a remote registry does not tell, such as its retired ids, shows only in the real run.
@@ -102,8 +103,13 @@ pub async fn import(
     let tried = restore(&scratch, export).await;
     tried.map_err(|why| SchemaError::Input(format!("nothing has changed: {why}")))?;
     let (scopes, mut is_reserved) = (scopes(export, &ordered(export)?), false);
-    let restored = restore_and_tell(client, export, progress, &mut is_reserved).await;
-    restored.map_err(|why| SchemaError::Input(format!("{why}. {}", how_to_go_on(&scopes, is_reserved))))
+    let restored = tokio::select! {
+        // `stop` has to listen before the first change.
+        biased;
+        () = stop => Err(SchemaError::Input("interrupted before the end of the import".to_owned())),
+        restored = restore_and_tell(client, export, progress, &mut is_reserved) => restored,
+    };
+    restored.map_err(|why| SchemaError::Input(format!("{why}. {}", client.advice(&how_to_go_on(&scopes, is_reserved)))))
 }
 
 fn how_to_go_on(scopes: &SortedSet<String>, is_reserved: bool) -> String {

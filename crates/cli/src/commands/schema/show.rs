@@ -21,6 +21,7 @@ pub(super) async fn list(out: &mut Out, client: &Client, prefix: &str, with_dele
         "" => "There are no schemas. `milena schema add SUBJECT FILE` registers one.",
         _ => "No subject begins with that.",
     };
+    let if_none = &client.advice(if_none);
     out.print(&schemas::list(client, prefix, with_deleted).await.map_err(SchemaError::from)?, |out, list| {
         print_or(out, list, if_none, |all| {
             let mut table = Table::new(&["SUBJECT", "FORMAT", ">VERSIONS", ">LATEST", ">ID", ""]);

@@ -1,8 +1,9 @@
 //! `milena schema`, `produce --schema`, `consume --decode`, and the console's pages.
 
-use std::{fs, io::BufRead as _, sync::mpsc};
+use std::{fs, io::BufRead as _, process::Stdio, sync::mpsc};
 
 use super::*;
+use crate::remedies::site::{run, shell};
 
 /// Writes a file for the test, and returns its path.
 fn file(site: &Site, name: &str, content: impl AsRef<[u8]>) -> String {
@@ -337,4 +338,66 @@ fn a_reference_that_is_a_url_is_refused_as_one() {
     file(&site, "x.json", "{}");
     let schema = file(&site, "a.json", json!({ "$ref": "file://x.json" }).to_string());
     assert!(refusal(&site, &format!("schema add a {schema} --timeout 60"), "").contains("follows no URL"));
+}
+
+#[test]
+fn a_hint_leads_to_the_registry_that_was_named() {
+    let (site, [web]) = cluster::<1>("");
+    let (url, other) = (web.url(), "MILENA_BOOTSTRAP_SERVER=127.0.0.1:1 milena schema");
+    let named = format!("--timeout 60 --registry {}", url.replace("//", "//ann:sesame@"));
+    let said = succeeds(&format!("{other} list {named}"), "");
+    assert!(said.contains(&format!("FILE --registry {url}`")), "{said}");
+    let said = String::from_utf8(run(&format!("{other} describe absent {named}"), "").stderr).unwrap();
+    assert!(said.starts_with("error: ") && !said.contains("127.0.0.1:1 "), "{said}");
+    let said = succeeds(&format!("{other} import - {named}"), r#"{"schemas":[],"modes":{"":"READONLY"}}"#);
+    assert!(!said.contains("sesame"), "{said}");
+    succeeds(said.split('`').nth(1).unwrap(), "");
+    assert_eq!(site.until(|| Some(web.get("/mode")).filter(is_final))["mode"], "READWRITE");
+}
+
+#[test]
+fn an_import_that_is_interrupted_says_how_to_go_on() {
+    let ((site, [web]), (sender, reached), (_release, held)) =
+        (cluster::<1>(""), mpsc::channel(), mpsc::channel::<()>());
+    let url = proxy(web, move |line| {
+        if line.starts_with("POST /subjects/") {
+            _ = (sender.send(()), held.recv());
+        }
+        Ok(line)
+    });
+    let path = file(&site, "all.json", r#"[{"subject":"a","version":1,"id":1,"schema":"\"int\""}]"#);
+    let line = format!("exec {}", site.line(&format!("schema import {path} --timeout 600 --registry {url}")));
+    let import = shell(&line).stderr(Stdio::piped()).spawn().unwrap();
+    reached.recv_timeout(Duration::from_secs(120)).unwrap();
+    succeeds(&format!("kill {}", import.id()), "");
+    let output = import.wait_with_output().unwrap();
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.code() == Some(1) && said.contains("are reserved"), "{said}");
+    assert!(said.contains(&format!("--mode READWRITE --registry {url}`")), "{said}");
+}
+
+#[test]
+fn a_node_that_cannot_read_the_topic_exports_its_memory_only_on_demand() {
+    let (mut site, [web]) = cluster::<1>("");
+    site.add(2, BROKER, "");
+    site.wait_for_brokers(2);
+    site.create("_schemas", "--replica-assignment 2 -c cleanup.policy=compact");
+    web.add(&site, "a", &avro("a"));
+    // With these settings, memory has an answer to each request of an export.
+    site.ok("schema alter --global --level FULL --mode READWRITE --timeout 60");
+    let export = format!("schema export --registry {}", web.url());
+    let whole = site.ok(&format!("{export} --timeout 60"));
+    site.kill(2);
+    site.until(|| refusal(&site, &format!("{export} --timeout 5"), "").find("--from-memory"));
+    let output = site.run(&format!("{export} --from-memory --timeout 60"), "");
+    assert_eq!(String::from_utf8(output.stdout).unwrap(), whole);
+    assert!(String::from_utf8(output.stderr).unwrap().contains("the memory of one node"));
+}
+
+#[test]
+fn an_old_version_that_is_added_again_does_not_become_the_latest() {
+    let (site, _) = cluster::<1>("");
+    let add = |schema| succeeds(&site.line("schema add a - --format avro --timeout 60"), schema);
+    let said = [r#""int""#, r#""long""#, r#""long""#, r#""int""#].map(add);
+    assert_eq!(said.map(|said| said.contains("stays the latest")), [false, false, false, true]);
 }
