@@ -59,7 +59,7 @@ enum Action {
     ///
     /// It is healthy if `describe` finds nothing that has stopped or is at risk, and gets all its answers. Notes do not
     /// count. The command also waits for a cluster that does not answer yet. After --timeout, it shows the problems
-    /// that remain, and fails.
+    /// that remain, and fails. If the login fails, it exits with 3 at once.
     #[command(after_help = "Examples:
   milena cluster wait
   milena cluster wait --timeout 2m --ignore groups_behind")]

@@ -70,7 +70,7 @@ Exit codes:
   0  success, or interrupted
   1  the command failed
   2  the command line is wrong
-  3  no broker could be reached
+  3  no broker could be reached, or the login failed
   4  --max-time has passed before the end, or before -n records")]
 pub(crate) struct Consume {
     #[command(flatten)]

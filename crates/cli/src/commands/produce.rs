@@ -68,7 +68,7 @@ UTF-8. With --as-is, only \\n has a meaning.
   0  all records are written
   1  the command failed; it says which lines are written, and what to --skip
   2  the command line is wrong
-  3  no broker could be reached"))]
+  3  no broker could be reached, or the login failed"))]
 pub(crate) struct Produce {
     #[command(flatten)]
     pub(crate) shared: Shared,

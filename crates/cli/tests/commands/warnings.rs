@@ -111,6 +111,15 @@ fn the_groups_of_other_brokers_are_listed_while_one_is_frozen() {
 }
 
 #[test]
+fn the_plan_of_a_trim_says_that_keys_lose_their_last_values() {
+    let site = Site::of(&[1], &[]);
+    site.create("prices", "-c cleanup.policy=compact,delete");
+    site.produce("prices --key-separator :", "a:1\n");
+    let plan = site.ok("topic trim prices --all --dry-run");
+    assert!(plan.contains("loses its last value"), "{plan}");
+}
+
+#[test]
 fn the_schemas_are_not_trimmed_or_deleted_without_a_warning() {
     let site = Site::of(&[1], &[]);
     site.create("_schemas", "");

@@ -116,7 +116,7 @@ pub(super) fn of_obstacles(snapshot: &ClusterSnapshot) -> impl Iterator<Item = P
         let why = say!["it cannot open ", Part::Name(found.obstacle.clone()?)];
         let helps = say![
             "remove the cause, such as a wrong owner, or a directory in the place of a file. No \
-             restart is needed, unless the disk has failed"
+             restart is needed, unless the file system is read-only or the disk has failed"
         ];
         Some(Problem { severity: Severity::AtRisk, kind: Kind::DiskFailed, what, why, helps, since: None })
     })

@@ -91,7 +91,7 @@ fn name(log: &FlawedLog) -> TopicPartition {
 }
 
 const MAKE_USABLE: &str = "look for \"cannot be used\" in the broker's server log, and remove the cause, such as a wrong \
-                           owner. No restart is needed";
+                           owner. No restart is needed, unless the file system is read-only or the disk has failed";
 
 /// What can be done about a flawed log.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

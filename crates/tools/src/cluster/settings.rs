@@ -35,6 +35,8 @@ pub(crate) struct TopicSettings {
     pub(crate) min_isr: usize,
     /// Whether `cleanup.policy` lets records be deleted by their age or offset.
     pub(super) can_delete: bool,
+    /// Whether an old record may be the last value of its key.
+    pub(super) is_compacted: bool,
     /// Whether a remote store may have its old segments.
     pub(super) is_tiered: bool,
     /// `remote.log.copy.disable`.
@@ -48,7 +50,10 @@ impl TopicSettings {
         let settings = found.into_iter().filter_map(|(topic, [min_isr, policy, is_tiered, is_disabled])| {
             let [is_tiered, is_copy_disabled] = [is_tiered, is_disabled].map(|flag| flag.eq_ignore_ascii_case("true"));
             let (min_isr, can_delete) = (min_isr.parse().ok()?, policy.contains("delete"));
-            Some((topic, Self { min_isr, can_delete, is_tiered, is_copy_disabled }))
+            Some((
+                topic,
+                Self { min_isr, can_delete, is_compacted: policy.contains("compact"), is_tiered, is_copy_disabled },
+            ))
         });
         Ok(settings.collect())
     }

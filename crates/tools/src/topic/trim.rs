@@ -73,6 +73,8 @@ pub struct TrimPlan {
     pub absent: Vec<BrokerId>,
     /// Whether the remote store has records of the topic; `false` if the user may not see its configs.
     pub is_tiered: bool,
+    /// Whether an old record may be the last value of its key; `false` if the user may not see its configs.
+    pub is_compacted: bool,
     is_applied: bool,
 }
 
@@ -87,10 +89,13 @@ impl TrimPlan {
         // Without the right to see the config, the brokers still have the same guard.
         let configs = admin.describe_topic_configs(&[name], ["cleanup.policy"]).await.unwrap_or_default();
         let is_tiered = tiered_among(admin, &[name]).await.contains(name);
-        if configs.get(name).is_some_and(|[policy]| policy.contains("compact") && !policy.contains("delete")) {
+        let has_policy = |word: &str| configs.get(name).is_some_and(|[policy]| policy.contains(word));
+        let is_compacted = has_policy("compact");
+        if is_compacted && !has_policy("delete") {
             return rejected(
                 "it is only compacted. To trim it, set retention.ms=-1, retention.bytes=-1 and cleanup.policy=compact,delete \
-                 together; with the policy alone, retention deletes all old records",
+                 together; with the policy alone, retention deletes all old records. A trim also deletes the last \
+                 values of keys",
             );
         }
         let leaderless = topic.partitions.iter().filter(|one| one.leader.is_none()).map(|one| one.index);
@@ -160,8 +165,17 @@ impl TrimPlan {
         let unread = groups.into_iter().map(|(group, offsets)| (group, unread(&cuts, &offsets)));
         let unread = unread.filter(|(_, records)| *records > 0).collect();
         let (absent, is_applied) = (Vec::new(), false);
-        let mut plan =
-            Self { topic: name.to_owned(), id: topic.id, cuts, unread, unknown, absent, is_tiered, is_applied };
+        let mut plan = Self {
+            topic: name.to_owned(),
+            id: topic.id,
+            cuts,
+            unread,
+            unknown,
+            absent,
+            is_tiered,
+            is_compacted,
+            is_applied,
+        };
         plan.note_absent(&topic);
         Ok(plan)
     }

@@ -117,6 +117,9 @@ fn print_plan(out: &mut Out, plan: &TrimPlan, before: Before) -> Result<()> {
         text::counted(plan.records(), "record"),
         plan.topic
     ))?;
+    if plan.is_compacted {
+        out.line("The topic is compacted, so a key without a later record loses its last value.")?;
+    }
     let is_left = |cut: &Cut| cut.records() > 0 && cut.new_start < cut.end;
     out.line(match plan.cuts.iter().any(is_left) {
         true => "Only segments without any later record leave the disk, so this may free no space.",

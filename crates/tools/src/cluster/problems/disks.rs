@@ -272,7 +272,11 @@ fn explain(snapshot: &ClusterSnapshot, (id, dir): Dir<'_>, remark: &str) -> (Sen
     let command = if follows { "trim --before TIME" } else { "alter --set retention.ms=MS" };
     let name = operands(&[&topic.name]);
     let whole = "Only whole segments leave the disk, and a small, young partition may have just one";
-    (why, say![format!("{ways}, or delete old records: `milena topic {command} {name}`. {whole}")])
+    let mut helps = say![format!("{ways}, or delete old records: `milena topic {command} {name}`. {whole}")];
+    if snapshot.topic_settings.get(&topic.name).is_some_and(|settings| settings.is_compacted) {
+        helps.add(say!["that topic is compacted, so a key without a later record loses its last value"]);
+    }
+    (why, helps)
 }
 
 /// Whether another log directory of the broker could take all partitions of this one, and would not be crowded then.

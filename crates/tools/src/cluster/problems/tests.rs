@@ -50,7 +50,8 @@ fn snapshot(down: &[i32], topics: &[OfTopic<'_>]) -> ClusterSnapshot {
     };
     let topics = topics.iter().map(topic).collect::<Vec<_>>();
     let brokers = Brokers::of(&nodes, NOW);
-    let settings = TopicSettings { min_isr: 2, can_delete: true, is_tiered: false, is_copy_disabled: false };
+    let settings =
+        TopicSettings { min_isr: 2, can_delete: true, is_compacted: false, is_tiered: false, is_copy_disabled: false };
     let topic_settings = topics.iter().map(|topic| (topic.name.clone(), settings)).collect();
     ClusterSnapshot {
         taken_at: NOW,
@@ -179,7 +180,7 @@ fn a_full_disk_stops_producers_only_if_its_broker_cannot_give_way() {
     assert_eq!(told(&snapshot), expected.map(|(severity, kind, what)| (severity, kind, what.to_owned())));
     snapshot.topic_settings.insert(
         "orders".to_owned(),
-        TopicSettings { min_isr: 3, can_delete: true, is_tiered: false, is_copy_disabled: false },
+        TopicSettings { min_isr: 3, can_delete: true, is_compacted: false, is_tiered: false, is_copy_disabled: false },
     );
     let what = "A disk of broker 1 is full. Producers may be refused in 1 partition of orders";
     assert_eq!(told(&snapshot)[0], (Severity::Stopped, Kind::DiskFull, what.to_owned()));
@@ -329,7 +330,13 @@ fn a_topic_is_trimmed_only_if_that_frees_space() {
         let mut snapshot = snapshot(&[], &[("compacted", &[(1, &[1, 2, 3])]), ("events", &[(1, &[1, 2, 3])])]);
         snapshot.topic_settings.insert(
             "compacted".to_owned(),
-            TopicSettings { min_isr: 2, can_delete: false, is_tiered: false, is_copy_disabled: false },
+            TopicSettings {
+                min_isr: 2,
+                can_delete: false,
+                is_compacted: true,
+                is_tiered: false,
+                is_copy_disabled: false,
+            },
         );
         let dir = dir_with(Some(100_000_000), &[("compacted", 600_000_000), ("events", size)]);
         snapshot.brokers.dirs.insert(BrokerId(1), vec![dir]);
