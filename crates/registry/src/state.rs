@@ -176,9 +176,9 @@ impl State {
     /// It is refused.
     pub(crate) fn handle(&self, change: &Change, caller: &Caller) -> Result<Decision, ApiError> {
         // An import restores the versions that a subject had itself, whatever its name stands for now.
-        let meant = |subject: &str| match self.mode(subject) {
-            Mode::Import => subject.to_owned(),
-            _ => self.aliased(subject),
+        let meant = |subject: &str| match self.aliased(subject) {
+            other if [subject, &other].iter().any(|one| self.mode(one) == Mode::Import) => subject.to_owned(),
+            other => other,
         };
         match change {
             Change::Register { subject, draft } => self.register(&meant(subject), draft, caller),

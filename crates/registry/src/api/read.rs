@@ -28,6 +28,11 @@ impl Request {
             false => !self.flag("deletedOnly"),
         };
         let subject = |name: &str| state.aliased(&self.subject(name));
+        // Clients get references this way, and an alias must not change what an id means.
+        let numbered = |name: &str, which: Which| match state.version(&self.subject(name), which, true) {
+            Ok(own) if which != Which::Latest && state.referrers(own).next().is_some() => self.subject(name),
+            _ => subject(name),
+        };
         let answer = match self.parts()[..] {
             [] => json!({}),
             ["schemas", "types"] => json!([Format::Json, Format::Protobuf, Format::Avro].map(Format::key)),
@@ -66,15 +71,15 @@ impl Request {
                 return self.page(state.versions_of(&subject, true).filter(is_listed).map(|it| Ok(json!(it.number))));
             }
             ["subjects", name, "versions", version] => {
-                self.entity(state, state.version(&subject(name), which(version)?, with_deleted)?)?
+                self.entity(state, state.version(&numbered(name, which(version)?), which(version)?, with_deleted)?)?
             }
             ["subjects", name, "versions", version, "schema"] => {
-                let version = state.version(&subject(name), which(version)?, with_deleted)?;
+                let version = state.version(&numbered(name, which(version)?), which(version)?, with_deleted)?;
                 return Ok(self.text(state, version)?.into_owned());
             }
             ["subjects", name, "versions", version, _] => {
                 let which = which(version)?;
-                let version = state.version(&subject(name), which, which != Which::Latest)?;
+                let version = state.version(&numbered(name, which), which, which != Which::Latest)?;
                 let ids = state.referrers(version).filter(is_listed).map(|it| it.id).collect::<SortedSet<_>>();
                 return self.page(ids.iter().map(|id| Ok(json!(id))));
             }

@@ -52,6 +52,17 @@ impl State {
         of_subject(context).or_else(|| self.with_id(context, id).next())
     }
 
+    /// An id of a subject that its readers would take for another schema if they went by another subject.
+    pub(super) fn id_changed_by_alias(&self, subject: &str, other: &str) -> Option<i32> {
+        let (context, name) = subject::split(subject);
+        let contexts = self.contexts().filter(|one| context.is_empty() || *one == context);
+        let names = contexts.map(|context| subject::join(context, name)).collect::<Vec<_>>();
+        let live = names.iter().flat_map(|name| self.versions_of(name, true)).map(|version| version.id);
+        let former = self.former_ids.iter().filter(|(own, _)| names.contains(own)).map(|(_, id)| *id);
+        let meant = |id, subject| self.find_id(id, subject).map(|version| version.content.guid);
+        live.chain(former).find(|id| meant(*id, other).is_some_and(|new| Some(new) != meant(*id, subject)))
+    }
+
     /// Whether the keys or values of a topic may have an id. Nothing is parsed here, so a subject counts as the name of
     /// a record if it looks like one.
     pub(crate) fn admits(&self, topic: &str, is_key: bool, strategy: Strategy, id: SchemaId) -> bool {

@@ -153,6 +153,16 @@ impl State {
         if old == new.as_ref() || asked.is_some() && answer.is_empty() {
             return Ok(Decision::nothing(Value::Object(answer)));
         }
+        let alias = answer.get("alias").and_then(Value::as_str).filter(|alias| asked.is_some() && !alias.is_empty());
+        let other = alias.map(|alias| subject::qualified(subject::split(subject).0, alias));
+        if let Some(id) = other.and_then(|other| self.id_changed_by_alias(subject, &other))
+            && self.mode(subject) != Mode::Import
+        {
+            let why = format!(
+                "With this alias, the records of '{subject}' with the id {id} would be read with another schema."
+            );
+            return Err(Code::NOT_PERMITTED.because(why));
+        }
         let (old, new) = (shown(old), shown(new.as_ref()));
         let event = Event { what: "changed a config of schemas", subject: subject.to_owned(), old, new };
         Ok(Decision { records, answer: Value::Object(answer), event: Some(event) })

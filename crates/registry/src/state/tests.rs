@@ -429,6 +429,24 @@ fn an_import_follows_no_alias() {
     assert_eq!(bench.send("DELETE /subjects/old/versions/1", json!({})), 1);
     assert_eq!(bench.send("GET /subjects/new/versions", json!({})), json!([1]));
     assert_eq!(bench.send("GET /subjects?deleted=true", json!({})), json!(["new", "old"]));
+    bench.send("PUT /mode/old", json!({ "mode": "READONLY" }));
+    assert_eq!(bench.send("DELETE /subjects/old/versions/1", json!({})), 42205, "and not a version of the other");
+}
+
+#[test]
+fn an_alias_does_not_change_what_an_id_means() {
+    let mut bench = Bench::default();
+    bench.send("POST /subjects/part/versions", avro("cents"));
+    let references = json!([{ "name": "Order", "subject": "part", "version": 1 }]);
+    let whole = json!({ "schema": r#"{"type":"array","items":"Order"}"#, "references": references });
+    assert_eq!(bench.send("POST /subjects/whole/versions", whole)["id"], 2);
+    bench.send("POST /subjects/renamed/versions", avro("fee"));
+    bench.send("POST /subjects/:.eu:part/versions", avro("age"));
+    assert_eq!(bench.send("PUT /config/part", json!({ "alias": ":.eu:part" })), 42205);
+    bench.send("PUT /config/part", json!({ "alias": "renamed" }));
+    let ids = ["1", "latest"]
+        .map(|version| bench.send(&format!("GET /subjects/part/versions/{version}"), json!({}))["id"].clone());
+    assert_eq!(ids, [1, 3]);
 }
 
 #[test]

@@ -190,22 +190,26 @@ impl Addition<'_> {
                 Some(stored) => _ = done.insert(source.subject.as_str(), stored.version()),
                 None if !source.subject.is_empty() => return Ok(None),
                 None => {
-                    // A registration goes by the mode of the subject behind an alias.
+                    // A registration goes by the mode of the subject behind an alias, unless the alias is in IMPORT.
                     let config = client.find(&["config", &subject], &[]).await.ok().flatten().unwrap_or_default();
                     let alias = config["alias"].as_str().filter(|alias| !alias.is_empty());
                     let meant = subject::qualified(subject::split(&subject).0, alias.unwrap_or(&subject));
-                    let mode = client.find(&["mode", &meant], &[("defaultToGlobal", "true")]).await?;
-                    if let Some(mode) = mode.as_ref().and_then(|it| it["mode"].as_str()).filter(|it| *it != "READWRITE")
-                    {
-                        return Ok(Some(Verdict::refused(&subject, [&*format!("Its mode is {mode}")].into_iter())));
+                    for one in [Some(&meant), alias.map(|_| &subject)].into_iter().flatten() {
+                        let mode = client.find(&["mode", one], &[("defaultToGlobal", "true")]).await?;
+                        let refuses =
+                            |mode: &&str| if *one == meant { *mode != "READWRITE" } else { *mode == "IMPORT" };
+                        if let Some(mode) = mode.as_ref().and_then(|it| it["mode"].as_str()).filter(refuses) {
+                            return Ok(Some(Verdict::refused(&subject, [&*format!("Its mode is {mode}")].into_iter())));
+                        }
                     }
                     let query = [&self.query()[..], &[("verbose", "true")]].concat();
                     let path = ["compatibility", "subjects", &subject, "versions"];
                     let answer = client.call("POST", (&path, &query), Some(&body)).await?;
                     let messages = answer["messages"].as_array().into_iter().flatten().filter_map(Value::as_str);
+                    let messages = messages.map(|message| client.advice(message)).collect::<Vec<_>>();
                     return Ok(Some(match answer["is_compatible"] == true {
                         true => Verdict::Compatible,
-                        false => Verdict::refused(&subject, messages),
+                        false => Verdict::refused(&subject, messages.iter().map(String::as_str)),
                     }));
                 }
             }
