@@ -129,8 +129,8 @@ pub struct GroupConsumer {
     recreated: Recreated,
     /// Assigned partitions that it does not read yet, because an open transaction may change their offsets.
     unstable: SortedSet<TopicPartition>,
-    /// See [`Self::take_begun`].
-    begun_at: SortedMap<TopicPartition, Offset>,
+    /// See [`Self::take_skipping`].
+    skipping: SortedSet<TopicPartition>,
     /// The last committed offsets.
     committed: SortedMap<TopicPartition, OffsetAndEpoch>,
     /// The offsets after the last records that the caller has processed.
@@ -152,7 +152,7 @@ impl GroupConsumer {
             heartbeats: Heartbeats::default(),
             recreated: Recreated::default(),
             unstable: SortedSet::new(),
-            begun_at: SortedMap::new(),
+            skipping: SortedSet::new(),
             committed: SortedMap::new(),
             processed: SortedMap::new(),
         }
@@ -170,9 +170,9 @@ impl GroupConsumer {
         &self.consumer
     }
 
-    /// The starts that it has committed since the last call, because of [`GroupOptions::commits_start`].
-    pub fn take_begun(&mut self) -> SortedMap<TopicPartition, Offset> {
-        std::mem::take(&mut self.begun_at)
+    /// With [`GroupOptions::commits_start`]: the partitions since the last call in which it may begin behind records.
+    pub fn take_skipping(&mut self) -> SortedSet<TopicPartition> {
+        std::mem::take(&mut self.skipping)
     }
 
     /// See [`Consumer::take_missed`].
@@ -637,9 +637,12 @@ impl GroupConsumer {
             let is_known =
                 |one: &&TopicPartition| !self.committed.contains_key(*one) && !self.consumer.has_set_aside(one);
             let start = |one: &TopicPartition| Some((one.clone(), (*self.consumer.positions().get(one)?).into()));
-            let starts = begun.iter().filter(is_known).filter_map(start).collect::<Vec<_>>();
-            let at_end = starts.iter().filter(|(one, _)| !self.recreated.is_new(one));
-            self.begun_at.extend(at_end.map(|(one, start): &(_, OffsetAndEpoch)| (one.clone(), start.offset)));
+            let starts = begun.iter().filter(is_known).filter_map(start).collect::<Vec<(_, OffsetAndEpoch)>>();
+            let is_empty =
+                |one| !self.consumer.has_set_aside(one) && self.consumer.positions().get(one) == Some(&Offset::ZERO);
+            let skips = |one| !self.committed.contains_key(one) && !self.recreated.is_new(one) && !is_empty(one);
+            let skipping = begun.iter().filter(|one| skips(one)).cloned().collect::<Vec<_>>();
+            self.skipping.extend(skipping);
             self.processed.extend(starts);
             self.commit().await?;
         }

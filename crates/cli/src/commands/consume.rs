@@ -402,30 +402,12 @@ impl Run<'_> {
             read = self.read_in_group(group, &mut member) => read.map(|()| Ending::Asked),
             ending = stop => ending.map_err(Error::from),
         };
+        warn_of_skipped(group, &mut member);
         // Whatever has ended it: otherwise, the group would keep the partitions for this member until its session ends.
         let closed = member.close().await;
         let ending = read?;
         closed?;
         Ok(ending)
-    }
-
-    /// Once the group has a commit there, nothing shows that it has never read the records before it.
-    async fn warn_of_skipped(&self, group: &str, member: &mut GroupConsumer) -> Result<()> {
-        let mut begun = member.take_begun();
-        let firsts = begun.keys().map(|partition| (partition.clone(), OffsetSpec::Earliest)).collect();
-        let firsts = member.consumer().locate(&firsts).await?;
-        begun.retain(|partition, start| firsts.get(partition).is_some_and(|first| first < start));
-        if let Some(first) = begun.keys().next() {
-            let others = match begun.len() - 1 {
-                0 => String::new(),
-                more => format!(" and {}", text::counted(more as i64, "other partition")),
-            };
-            note!(
-                "warning: group '{group}' had no commit in {first}{others}, so it skips the records there and commits \
-                 the end; `group reset-offsets` goes back"
-            );
-        }
-        Ok(())
     }
 
     async fn read_in_group(&mut self, group: &str, member: &mut GroupConsumer) -> Result<()> {
@@ -438,7 +420,7 @@ impl Run<'_> {
                 }
                 records => records?,
             };
-            self.warn_of_skipped(group, member).await?;
+            warn_of_skipped(group, member);
             for one in member.take_rewound() {
                 note!("warning: {}", rewound(&format!("group '{group}'"), &one));
                 member.processed(one.partition.clone(), member.consumer().with_epoch(&one.partition, one.to));
@@ -489,4 +471,18 @@ impl Run<'_> {
             }
         }
     }
+}
+
+/// Once the group has a commit there, nothing shows that it has never read the records before it.
+fn warn_of_skipped(group: &str, member: &mut GroupConsumer) {
+    let partitions = member.take_skipping();
+    let Some(first) = partitions.first() else { return };
+    let others = match partitions.len() - 1 {
+        0 => String::new(),
+        more => format!(" and {}", text::counted(more as i64, "other partition")),
+    };
+    note!(
+        "warning: group '{group}' had no commit in {first}{others}, so it skips any records there and commits the \
+         end; `group reset-offsets` goes back"
+    );
 }

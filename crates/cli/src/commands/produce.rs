@@ -110,7 +110,7 @@ pub(crate) struct Produce {
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE")]
     headers: Vec<Assignment>,
     /// The partition to write to; by default the key decides, as in the Java client, and records without a key go to
-    /// all partitions in turn
+    /// all partitions in turn, a batch at a time
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
     /// Which replicas must have a record before it counts as written

@@ -62,7 +62,9 @@ impl ReplicasPlan {
             Wanted::Brokers { brokers, .. } => brokers.len(),
         };
         let partitions = names.iter().filter_map(|name| cluster.partitions.get(name));
-        let reduced = partitions.filter(|one| one.stays || one.replicas.len() > count);
+        let is_left_out = |id| matches!(wanted, Wanted::Brokers { brokers, .. } if !brokers.contains(id));
+        let reduced =
+            partitions.filter(|one| one.stays || one.replicas.len() > count || one.replicas.iter().any(is_left_out));
         let is_up = |id: &BrokerId| cluster.brokers.get(id).is_some_and(|it| it.role != Role::Down);
         let holders = reduced.flat_map(|one| one.replicas.iter().copied().chain(before_move(one))).filter(is_up);
         let mut flawed = SortedMap::new();
@@ -94,7 +96,7 @@ impl ReplicasPlan {
         }
         let (mut on_full_disks, mut at_risk) = (SortedMap::<_, Vec<_>>::new(), SortedMap::<_, Vec<_>>::new());
         let mut staying = SortedMap::<_, Vec<_>>::new();
-        for (name, change) in plan.changes.iter().filter(|(_, it)| it.to.len() < it.from.len()) {
+        for (name, change) in plan.changes.iter().filter(|(_, it)| it.from.iter().any(|id| !it.to.contains(id))) {
             for id in change.to.iter().filter(|id| harms.get(&(name.partition, **id)) == Some(&Harm::FullDisk)) {
                 on_full_disks.entry(*id).or_default().push(name.partition);
             }

@@ -21,7 +21,8 @@ impl Stuck {
     fn join(site: &Site, group: &str, topic: &str) -> Self {
         let mut options = ClusterOptions::bootstrap(&site.address(1)).unwrap();
         "stuck".clone_into(&mut options.connect.client_id);
-        let (group, (stop, stopped)) = (GroupOptions::new(group, vec![topic.to_owned()]), channel());
+        let (group, (stop, stopped)) =
+            (GroupOptions::new(group, topic.split(' ').map(str::to_owned).collect()), channel());
         let run = async move || {
             let mut member = GroupConsumer::new(Cluster::connect(options).await.unwrap(), group);
             while stopped.try_recv() == Err(TryRecvError::Empty) {
@@ -50,7 +51,8 @@ fn a_member_that_is_stuck_is_found_whether_it_has_committed_or_not() {
     let site = impatient();
     site.create("jobs", "-p 3");
     (0..2).for_each(|at| site.produce(&format!("jobs -p {at}"), &"job\n".repeat(500)));
-    let member = Stuck::join(&site, "workers", "jobs");
+    site.create("alerts", "-p 1");
+    let member = Stuck::join(&site, "workers", "alerts jobs");
     let words = "has committed nothing in 2 partitions of jobs, which hold 1,000 records";
     let problem = site.problem("groups_without_commits", words);
     assert_eq!(problem.json["severity"], "at_risk");
@@ -65,6 +67,7 @@ fn a_member_that_is_stuck_is_found_whether_it_has_committed_or_not() {
     member.stop();
     site.produce("jobs -p 2", "meanwhile\n");
     problem.follow("group reset-offsets");
+    problem.follow("--topic=alerts");
     // Like most consumers, this one begins at the end where its group has no commit.
     assert_eq!(site.ok("consume jobs --group workers --follow -n 1001 --max-time 2m").lines().count(), 1001);
     site.recovers_from("groups_without_commits");

@@ -96,6 +96,9 @@ fn slow_groups(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     some.map(problem).collect()
 }
 
+/// For how many topics a hint has a command.
+const RESETS_MAX: usize = 5;
+
 fn uncommitted(snapshot: &ClusterSnapshot, severity: Severity, groups: &[&Uncommitted]) -> Option<Problem> {
     let first = operands(&[&groups.first()?.id]);
     let all = || groups.iter().flat_map(|group| &group.partitions);
@@ -111,11 +114,13 @@ fn uncommitted(snapshot: &ClusterSnapshot, severity: Severity, groups: &[&Uncomm
             indexes.collect::<String>()
         )
     };
-    let mut resets = groups[0].all_partitions.chunk_by(|one, other| one.topic == other.topic).map(reset);
-    let resets = match (resets.next()?, resets.next().is_some() || groups.len() > 1) {
-        (reset, true) => format!("{reset} and the same for the others"),
-        (reset, false) => reset,
-    };
+    let mut by_topic = groups[0].all_partitions.chunk_by(|one, other| one.topic == other.topic).collect::<Vec<_>>();
+    by_topic.sort_by_key(|of_topic| !groups[0].partitions.iter().any(|late| late.topic == of_topic[0].topic));
+    let mut resets = by_topic.iter().take(RESETS_MAX).map(|of_topic| reset(of_topic)).collect::<Vec<_>>();
+    if by_topic.len() > RESETS_MAX || groups.len() > 1 {
+        resets.push("the same for each other partition in which `milena group describe` shows no commit".to_owned());
+    }
+    let resets = resets.join(" and ");
     // Several groups may read the same partitions, so a sum would count them twice.
     what.0.extend(match groups {
         [one] => {
