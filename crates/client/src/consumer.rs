@@ -11,7 +11,7 @@ use std::{ops::Range, sync::Arc, time::Duration};
 use protocol::{
     ErrorCode,
     messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData},
-    records::{RecordBatch, TimestampType, batch::BatchError, next_stored},
+    records::TimestampType,
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, LeaderEpoch, Offset, ProducerId, Timestamp, TopicPartition, Uuid},
 };
@@ -27,27 +27,28 @@ use crate::{
 };
 
 mod aside;
+mod batches;
 mod epochs;
 mod error;
 mod filter;
 mod isolation;
+mod range;
 mod topic_ids;
 mod turns;
 
 use aside::Aside;
+pub use batches::{Batch, Batches};
 use epochs::Epochs;
 pub use epochs::{OffsetAndEpoch, Rewound};
 pub use error::ConsumeError;
 pub use filter::Filter;
-use isolation::Aborted;
 pub use isolation::Isolation;
+pub use range::{Chunk, RangeReader};
 use topic_ids::TopicIds;
 use turns::Turns;
 
 /// The epoch of a Fetch without a session.
 const NO_SESSION: i32 = -1;
-/// The most that a compressed batch may decompress to, in bytes.
-const DECOMPRESSED_SIZE_MAX: usize = 256 * 1024 * 1024;
 
 /// The settings of a consumer.
 #[derive(Clone, Debug)]
@@ -503,76 +504,32 @@ fn read_batches(
     records: &mut Vec<ConsumedRecord>,
     next: &mut OffsetAndEpoch,
 ) -> Result<(), ConsumeError> {
-    let unreadable = |offset: Offset, problem: String| ConsumeError::Unreadable {
-        partition: partition.clone(),
-        broker,
-        offset,
-        problem,
-    };
     let from = next.offset;
-    let mut aborted = Aborted::new(data.aborted_transactions.as_deref().unwrap_or_default());
-    let mut bytes = data.records.as_ref().map_or(&[][..], |records| records.as_bytes());
     let topic: Arc<str> = partition.topic.as_str().into();
-    loop {
-        let stored = match next_stored(bytes) {
-            Ok(Some((batch, rest))) => {
-                bytes = rest;
-                batch
-            }
-            // A response may end with an incomplete batch, if there was a complete one before.
-            Ok(None) | Err(BatchError::Short { .. }) => return Ok(()),
-            Err(error) => return Err(unreadable(next.offset, error.to_string())),
-        };
-        let base = stored.header().base_offset;
-        if !stored.crc_is_valid() {
-            return Err(unreadable(base, "the checksum is wrong".to_owned()));
-        }
-        // Topics from before Apache Kafka 0.11 may have batches in an old format.
-        let current = stored.to_current(DECOMPRESSED_SIZE_MAX).map_err(|error| unreadable(base, error.to_string()))?;
-        let batch = RecordBatch::new(&current).expect("it is one of v2 now");
-        if batch.attributes.is_control() {
-            let body = batch.decompress(DECOMPRESSED_SIZE_MAX).map_err(|error| unreadable(base, error.to_string()))?;
-            let first = batch.records(&body).next().transpose().map_err(|error| unreadable(base, error.to_string()))?;
-            aborted.includes(&batch, first.and_then(|record| record.key));
-        } else if !aborted.includes(&batch, None) {
-            let before = records.len();
-            if let Err(problem) = read_batch(partition.partition, &topic, &batch, from, records) {
-                records.truncate(before);
-                return Err(unreadable(base, problem));
-            }
-        }
-        if batch.next_offset() > next.offset {
-            *next = OffsetAndEpoch { offset: batch.next_offset(), epoch: batch.partition_leader_epoch };
-        }
-    }
-}
-
-fn read_batch(
-    partition: i32,
-    topic: &Arc<str>,
-    batch: &RecordBatch<'_>,
-    from: Offset,
-    records: &mut Vec<ConsumedRecord>,
-) -> Result<(), String> {
-    let body = batch.decompress(DECOMPRESSED_SIZE_MAX).map_err(|e| e.to_string())?;
-    for record in batch.records(&body) {
-        let record = record.map_err(|e| e.to_string())?;
+    let bytes = data.records.as_ref().map_or(&[][..], |records| records.as_bytes());
+    for batch in
+        Batches::new((partition, broker), from, bytes, data.aborted_transactions.as_deref().unwrap_or_default())
+    {
+        let (batch, before) = (batch?, records.len());
         // A batch may begin before the requested offset.
-        if record.offset < from {
-            continue;
+        for record in batch.records(from..Offset(i64::MAX)) {
+            let record = record.inspect_err(|_| records.truncate(before))?;
+            records.push(ConsumedRecord {
+                topic: Arc::clone(&topic),
+                partition: partition.partition,
+                offset: record.offset,
+                timestamp: record.timestamp,
+                timestamp_type: batch.header.attributes.timestamp_type(),
+                leader_epoch: batch.header.partition_leader_epoch,
+                producer_id: batch.header.producer_id,
+                key: record.key.map(<[u8]>::to_vec),
+                value: record.value.map(<[u8]>::to_vec),
+                headers: record.headers.map(|h| (h.key.to_vec(), h.value.map(<[u8]>::to_vec))).collect(),
+            });
         }
-        records.push(ConsumedRecord {
-            topic: Arc::clone(topic),
-            partition,
-            offset: record.offset,
-            timestamp: record.timestamp,
-            timestamp_type: batch.attributes.timestamp_type(),
-            leader_epoch: batch.partition_leader_epoch,
-            producer_id: batch.producer_id,
-            key: record.key.map(<[u8]>::to_vec),
-            value: record.value.map(<[u8]>::to_vec),
-            headers: record.headers.map(|h| (h.key.to_vec(), h.value.map(<[u8]>::to_vec))).collect(),
-        });
+        if batch.header.next_offset() > next.offset {
+            *next = OffsetAndEpoch { offset: batch.header.next_offset(), epoch: batch.header.partition_leader_epoch };
+        }
     }
     Ok(())
 }

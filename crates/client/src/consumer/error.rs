@@ -40,6 +40,20 @@ pub enum ConsumeError {
         /// Its name.
         topic: String,
     },
+    /// The log has lost records that it had when the reading began.
+    Truncated {
+        /// The partition.
+        partition: TopicPartition,
+        /// The position.
+        offset: Offset,
+    },
+    /// The leader has the records, but sends none.
+    Stalled {
+        /// The partition.
+        partition: TopicPartition,
+        /// The position.
+        offset: Offset,
+    },
     /// A batch is invalid.
     Unreadable {
         /// The partition.
@@ -60,7 +74,10 @@ impl ConsumeError {
         match self {
             Self::Cluster(error) => error.is_retriable(),
             Self::Partition { code, .. } | Self::Fetch { code } => code.is_retriable(),
-            Self::OutOfRange { .. } | Self::Recreated { .. } | Self::Unreadable { .. } => false,
+            Self::Stalled { .. } => true,
+            Self::OutOfRange { .. } | Self::Recreated { .. } | Self::Truncated { .. } | Self::Unreadable { .. } => {
+                false
+            }
         }
     }
 }
@@ -80,6 +97,12 @@ impl fmt::Display for ConsumeError {
             }
             Self::Fetch { code } => write!(f, "the broker refused the fetch: {} ({code})", code.message()),
             Self::Recreated { topic } => write!(f, "topic '{topic}' was deleted and created again"),
+            Self::Truncated { partition, offset } => {
+                write!(f, "{partition} lost records near offset {offset} while it was read")
+            }
+            Self::Stalled { partition, offset } => {
+                write!(f, "the leader of {partition} sends no records from offset {offset} on, although it has some")
+            }
             Self::Unreadable { partition, broker, offset, problem } => {
                 write!(f, "the batch at offset {offset} of {partition} from broker {broker} is invalid: {problem}")
             }
