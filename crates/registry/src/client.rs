@@ -241,7 +241,7 @@ impl Client {
     }
 
     /// After a permanent delete, a subject and version may be another schema.
-    pub(crate) fn forget_references(&self) {
+    pub fn forget_references(&self) {
         self.referenced.borrow_mut().clear();
     }
 

@@ -39,7 +39,9 @@ impl Part {
         if self == Self::Key { "key" } else { "value" }
     }
 
-    fn header(self) -> &'static [u8] {
+    /// The name of the header that may have its id.
+    #[must_use]
+    pub fn header(self) -> &'static [u8] {
         (if self == Self::Key { KEY_HEADER } else { VALUE_HEADER }).as_bytes()
     }
 
@@ -50,8 +52,9 @@ impl Part {
 }
 
 /// A key or value that names a schema.
-struct Framed<'a> {
-    id: SchemaId,
+#[derive(Clone, Copy, Debug)]
+pub struct Framed<'a> {
+    pub id: SchemaId,
     /// What follows the id in its header, if it is in one.
     in_header: Option<&'a [u8]>,
     bytes: &'a [u8],
@@ -59,15 +62,31 @@ struct Framed<'a> {
 
 impl<'a> Framed<'a> {
     fn of(record: &'a ConsumedRecord, part: Part) -> Option<Self> {
-        let bytes = part.of(record)?;
         let header = record.headers.iter().rfind(|(name, _)| name == part.header());
-        match header.and_then(|(_, value)| SchemaId::read(value.as_deref()?)) {
+        Self::new(part.of(record)?, header.and_then(|(_, value)| value.as_deref()))
+    }
+
+    /// `header` is the value of the last [`Part::header`] of the record.
+    #[must_use]
+    pub fn new(bytes: &'a [u8], header: Option<&'a [u8]>) -> Option<Self> {
+        match header.and_then(SchemaId::read) {
             Some((id, rest)) => Some(Self { id, in_header: Some(rest), bytes }),
             // No registry gives out the id 0, and small numbers of eight bytes begin with it.
             None => {
                 let (id, bytes) = SchemaId::read(bytes).filter(|(id, _)| !matches!(id, SchemaId::Id(..=0)))?;
                 Some(Self { id, in_header: None, bytes })
             }
+        }
+    }
+
+    /// What its schema decodes. For Protobuf, `indexes` gets the path to the message; `None` if it has none.
+    pub fn payload(&self, format: Format, indexes: &mut Vec<u32>) -> Option<&'a [u8]> {
+        match (format, self.in_header) {
+            (Format::Protobuf, None) => framing::read_indexes(self.bytes, indexes),
+            (Format::Protobuf, Some(rest)) => {
+                framing::read_indexes(if rest.is_empty() { &[0] } else { rest }, indexes).map(|_| self.bytes)
+            }
+            _ => Some(self.bytes),
         }
     }
 }
@@ -155,7 +174,7 @@ impl Decoder {
 
     /// Passes a key or value to a sink, after [`Self::prepare`]. `None` if it names no schema.
     pub fn decode(&mut self, record: &ConsumedRecord, part: Part, sink: &mut dyn Sink) -> Option<Decoded> {
-        let Framed { id, in_header, bytes } = Framed::of(record, part)?;
+        let framed @ Framed { id, .. } = Framed::of(record, part)?;
         let known = match self.known.get(&(id, part, Arc::clone(&record.topic))) {
             Some(Ok(known)) => Rc::clone(known),
             unknown => {
@@ -163,13 +182,7 @@ impl Decoder {
                 return Some(Decoded { id, result: Err(why.unwrap_or_else(|| "its schema was not asked for".into())) });
             }
         };
-        let bytes = match (known.schema.format(), in_header) {
-            (Format::Protobuf, None) => framing::read_indexes(bytes, &mut self.indexes),
-            (Format::Protobuf, Some(rest)) => {
-                framing::read_indexes(if rest.is_empty() { &[0] } else { rest }, &mut self.indexes).map(|_| bytes)
-            }
-            _ => Some(bytes),
-        };
+        let bytes = framed.payload(known.schema.format(), &mut self.indexes);
         let result = match bytes.map(|bytes| known.schema.decode(&self.indexes, bytes, sink)) {
             Some(Ok(())) => Ok(known),
             Some(Err(why)) => Err(format!("it does not fit schema {}: {why}", shown(id))),

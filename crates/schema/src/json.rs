@@ -2,9 +2,11 @@
 
 use std::{borrow::Cow, fmt};
 
+pub use self::events::decode;
 use self::lexer::{Lexer, Token};
-use crate::{Invalid, Map, Nested, Scalar, Sink, Undecodable, VALUE_DEPTH_MAX, sink::Discard};
+use crate::{Invalid, Map, Scalar};
 
+mod events;
 mod lexer;
 
 /// A level of an Avro schema takes three or four of JSON.
@@ -196,51 +198,10 @@ pub fn write_text(text: &str, out: &mut String) {
     out.push('"');
 }
 
-/// Passes JSON to a sink, without building a tree. Objects are records.
-///
-/// # Errors
-/// It is not JSON, nests too deep, or the sink is full.
-pub fn decode(bytes: &[u8], sink: &mut dyn Sink) -> Result<(), Undecodable> {
-    let text = str::from_utf8(bytes).map_err(|_| Undecodable::Malformed("not JSON: it is not UTF-8".to_owned()))?;
-    let mut lexer = Lexer::new(text, false);
-    walk(&mut lexer, sink, 0)?;
-    lexer.finish().map_err(malformed)
-}
-
-fn malformed(invalid: Invalid) -> Undecodable {
-    Undecodable::Malformed(crate::Unfit::from(invalid).why)
-}
-
-fn walk(lexer: &mut Lexer<'_>, sink: &mut dyn Sink, depth: usize) -> Result<(), Undecodable> {
-    let mut is_first = true;
-    match lexer.value().map_err(malformed)?.1 {
-        Token::List | Token::Object if depth == VALUE_DEPTH_MAX => return Err(Undecodable::TooDeep),
-        Token::Null => sink.scalar(Scalar::Null)?,
-        Token::Bool(value) => sink.scalar(Scalar::Bool(value))?,
-        Token::Number(text) => sink.scalar(Scalar::Number(text))?,
-        Token::Text(text) => sink.scalar(Scalar::Text(&text))?,
-        Token::List => {
-            sink.begin(Nested::List)?;
-            while lexer.has_item(std::mem::take(&mut is_first)).map_err(malformed)? {
-                walk(lexer, sink, depth + 1)?;
-            }
-            sink.end(Nested::List)?;
-        }
-        Token::Object => {
-            sink.begin(Nested::Record)?;
-            while let Some(key) = lexer.key(std::mem::take(&mut is_first)).map_err(malformed)? {
-                if sink.field(&key)? { walk(lexer, sink, depth + 1)? } else { walk(lexer, &mut Discard, depth + 1)? }
-            }
-            sink.end(Nested::Record)?;
-        }
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::PlainJson;
+    use crate::{Discard, PlainJson, Undecodable};
 
     #[test]
     fn numbers_and_the_order_of_keys_stay() {

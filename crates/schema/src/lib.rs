@@ -29,7 +29,7 @@ pub use error::{Invalid, Undecodable, Unfit};
 pub use plain::PlainJson;
 pub use schema::{Dialect, Format, Schema};
 pub use shape::{Field, Shape};
-pub use sink::{Full, Nested, Scalar, Sink};
+pub use sink::{Discard, Full, Nested, Scalar, Sink};
 
 /// How deep the types of a schema may nest in its text.
 pub const SCHEMA_DEPTH_MAX: usize = 100;

@@ -56,7 +56,8 @@ pub trait Sink {
 }
 
 /// Takes what another sink does not want.
-pub(crate) struct Discard;
+#[derive(Debug)]
+pub struct Discard;
 
 impl Sink for Discard {
     fn scalar(&mut self, _: Scalar<'_>) -> Result<(), Full> {

@@ -21,7 +21,8 @@ struct Shaper<'a> {
 
 impl<'a> Shaper<'a> {
     fn any(&mut self, ty: Ty<'a>) -> Shape {
-        let Some(ty) = only(ty.branches()) else { return Shape::Any };
+        let not_null = only(ty.branches().filter(|branch| !matches!(branch.kind, Kind::Null)));
+        let Some(ty) = not_null.or_else(|| only(ty.branches())) else { return Shape::Any };
         if self.open.len() == VALUE_DEPTH_MAX || self.open.contains(&ty) {
             return Shape::Any;
         }
@@ -58,8 +59,7 @@ impl<'a> Shaper<'a> {
                 Kind::Union(union) => union.branches.contains_key("null"),
                 kind => matches!(kind, Kind::Null),
             };
-            let single = only(ty.branches().filter(|branch| !matches!(branch.kind, Kind::Null)));
-            Field { name: name.clone(), shape: self.any(single.unwrap_or(ty)), is_optional }
+            Field { name: name.clone(), shape: self.any(ty), is_optional }
         });
         Shape::Record(fields.collect())
     }

@@ -25,6 +25,12 @@ impl<'a> Lexer<'a> {
         Self { text, at: text.len() - text.strip_prefix('\u{feff}').unwrap_or(text).len(), has_comments }
     }
 
+    /// The string whose quote is at this byte, and the byte after it.
+    pub(super) fn string_at(text: &'a str, at: usize) -> Option<(Cow<'a, str>, usize)> {
+        let mut lexer = Self { text, at, has_comments: false };
+        Some((lexer.string().ok()?, lexer.at))
+    }
+
     pub(super) fn invalid(&self, at: usize, why: impl Into<String>) -> Invalid {
         Invalid::at(self.text, at, why)
     }
