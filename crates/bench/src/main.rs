@@ -23,18 +23,22 @@ mod cluster;
 mod commits;
 mod compaction;
 mod consume;
+mod dev;
 mod durable;
 mod floor;
 mod groups;
+mod http;
 mod idle;
 mod neighbours;
 mod options;
+mod pairs;
 mod payload;
 mod produce;
 mod recovery;
 mod registry;
 mod rows;
 mod shipped;
+mod sql;
 mod stored;
 mod system;
 mod table;
@@ -130,6 +134,7 @@ fn main() -> Result<()> {
             Row::Tiers => tiers::run(&mut launches, cli.rounds, cli.volume(), home.path())?,
             Row::Objects => tiers::objects::run(&mut launches, cli.rounds, cli.volume())?,
             Row::Registry => registry::run(&mut launches, cli.rounds)?,
+            Row::Sql => sql::run(&mut launches, cli.rounds, cli.volume.unwrap_or(200) << 20)?,
             Row::Recovery => {
                 let volume = cli.volume.unwrap_or(8192) << 20;
                 costs.push(recovery::run(&mut launches, cli.rounds, volume, cli.floor)?);

@@ -149,6 +149,7 @@ impl Cli {
         ensure!(matches!(cli.nodes, 1 | 3), "--nodes must be 1 or 3");
         ensure!(cli.nodes == 3 || !cli.case.contains(&Case::Moves), "--case moves needs --nodes 3");
         ensure!(!cli.rows.contains(&Row::Registry) || !cli.milena.is_empty(), "the row registry needs --milena PATH");
+        ensure!(!cli.rows.contains(&Row::Sql) || !cli.milena.is_empty(), "the row sql needs --milena PATH");
         if let Some(row) = cli.rows.iter().find(|row| !cli.can_run(**row)).and_then(Row::to_possible_value) {
             bail!("the row {} starts its own brokers and needs --milena PATH or --kafka", row.get_name());
         }
@@ -181,6 +182,7 @@ impl Cli {
         let has_load = row.is_data() || matches!(row, Row::Cluster | Row::Replication);
         match option {
             "kafka" | "floor" | "tls" | "volume" if row == Row::Registry => false,
+            "kafka" | "floor" | "tls" if row == Row::Sql => false,
             "case" | "nodes" | "rate" | "seconds" => row == Row::Neighbours,
             "address" => row.is_data() || row == Row::Neighbours,
             "floor" if row == Row::Neighbours => !self.milena.is_empty(),

@@ -3,18 +3,14 @@
 
 mod checks;
 mod decode;
-mod dev;
-mod http;
 mod orders;
 mod reads;
-mod report;
 mod series;
 mod start;
 
 use anyhow::{Context, Result};
 
-use self::dev::Dev;
-use crate::system::Launch;
+use crate::{dev::Dev, pairs, system::Launch};
 
 /// Measures each binary of Milena, and prints a table for it.
 pub(crate) fn run(launches: &mut [Launch], rounds: usize) -> Result<()> {
@@ -26,7 +22,7 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize) -> Result<()> {
         lines.extend(start::run(&binary, &launch.new_home(), rounds).context("starting with many versions")?);
         lines.extend(decode::run(&dev, rounds).context("decoding records")?);
         lines.extend(checks::run(&dev, rounds).context("checking ids")?);
-        report::print(&launch.name, &lines);
+        pairs::print(&format!("Schema registry of {}", launch.name), &lines);
     }
     Ok(())
 }

@@ -49,6 +49,8 @@ pub(crate) enum Row {
     Objects,
     /// The schema registry, `consume --decode` and topics that check ids, each next to the same work without schemas
     Registry,
+    /// `milena sql` over 200 MiB of JSON, next to kcat into DuckDB; needs milena-lake beside the binary
+    Sql,
     /// Time until a node accepts records again after kill -9, with a log of 8 GiB
     Recovery,
     /// Produce, requests of 1 MiB

@@ -29,6 +29,7 @@ pub(crate) mod random_uuid;
 mod restore;
 pub(crate) mod schema;
 pub(crate) mod server;
+pub(crate) mod sql;
 pub(crate) mod storage;
 pub(crate) mod topic;
 pub(crate) mod transaction;

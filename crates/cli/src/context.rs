@@ -4,67 +4,20 @@ use std::{
     cell::RefCell,
     fmt,
     io::{self, BufWriter, IsTerminal, StdoutLock, Write},
-    path::PathBuf,
     process::ExitCode,
-    time::Duration,
 };
 
 use anyhow::{Context as _, Result};
-use clap::{Args, ValueEnum};
 use client::{Admin, Cluster, ClusterOptions, escape};
+pub(crate) use options::{OutputKind, Shared};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tools::{
     List, ToJson,
     error::{Batch, BatchError},
-    profile::Profiles,
-    target::{Naming, Target},
 };
 
-use crate::{failure, terminal, text::Table, units};
-
-/// The options of every command that talks to a cluster.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct Shared {
-    /// The address of a broker; separate several with commas, and the first that answers is used [default: the
-    /// bootstrap.servers of --command-config, MILENA_BOOTSTRAP_SERVER, the current profile, or localhost:9092]
-    #[arg(short, long, value_name = "HOST:PORT,…", value_parser = ClusterOptions::bootstrap, global = true)]
-    bootstrap_server: Option<ClusterOptions>,
-    /// A properties file that says how to connect and log in, as for Kafka's tools [default: MILENA_COMMAND_CONFIG]
-    #[arg(long, value_name = "FILE", global = true)]
-    command_config: Option<PathBuf>,
-    /// The cluster and the login of this profile, or 'none' [default: MILENA_PROFILE, or the current profile]
-    #[arg(long, value_name = "NAME", global = true)]
-    profile: Option<String>,
-    #[command(flatten)]
-    output: OutputKind,
-    /// How long to keep trying, such as 500ms or 2m; a number alone means seconds
-    #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = units::timeout, global = true)]
-    timeout: Duration,
-}
-
-/// The option of every command that prints something.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct OutputKind {
-    /// The output format
-    #[arg(short, long, value_name = "KIND", default_value = "text", global = true)]
-    output: Output,
-}
-
-impl OutputKind {
-    /// Whether JSON is wanted.
-    pub(crate) fn is_json(&self) -> bool {
-        self.output == Output::Json
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Output {
-    /// Tables and sentences, for people
-    Text,
-    /// JSON, for programs; its keys stay the same from release to release
-    Json,
-}
+use crate::{failure, terminal, text::Table};
 
 /// The state of a running command.
 pub(crate) struct Context {
@@ -135,7 +88,7 @@ impl Context {
 /// Runs a command, reports an error if it fails, and returns the exit code.
 pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Result<()>) -> ExitCode {
     let json = shared.output.is_json();
-    let target = match target(shared) {
+    let target = match shared.target(&mut |warning| terminal::note!("warning: {warning}")).map_err(Into::into) {
         Ok(target) => target,
         Err(error) => return if json { failure::report(Err(error), json) } else { failure::report_lines(Err(error)) },
     };
@@ -171,21 +124,6 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
     };
     context.epilogue.iter().filter(|_| !json).for_each(|line| terminal::note!("{line}"));
     exit_code
-}
-
-fn target(shared: &Shared) -> Result<Target> {
-    let mut options = ClusterOptions::bootstrap("localhost").expect("it is an address");
-    options.retry_for = shared.timeout;
-    options.connect.connect_timeout = options.connect.connect_timeout.min(shared.timeout);
-    options.connect.request_timeout = shared.timeout;
-    options.connect.client_id = "milena-cli".to_owned();
-    let flags = Naming {
-        servers: shared.bootstrap_server.as_ref().map(|options| options.bootstrap.join(",")),
-        file: shared.command_config.clone(),
-        profile: shared.profile.clone(),
-    };
-    let warn = &mut |warning| terminal::note!("warning: {warning}");
-    Ok(Target::find(&flags, &Naming::of_environment(), &Profiles::of_user(), options, warn)?)
 }
 
 fn report_cut(error: &anyhow::Error, exit_code: u8, json: bool) -> ExitCode {

@@ -19,21 +19,13 @@ mod image;
 mod input;
 mod terminal;
 mod text;
-mod units;
 mod usage;
 
 use std::{ffi::OsString, process::ExitCode};
 
 use clap::{Parser, Subcommand};
 pub(crate) use client::instant;
-
-/// The end of the help of every command.
-const EXIT_CODES: &str = "\
-Exit codes:
-  0  success
-  1  the command failed; standard error says why
-  2  the command line is wrong
-  3  no broker could be reached";
+use options::{EXIT_CODES, units};
 
 /// A Rust implementation of Apache Kafka: broker, controller and command line
 #[derive(Debug, Parser)]
@@ -49,6 +41,7 @@ Examples:
   milena topic create orders --partitions 3
   echo 'hello' | milena produce orders
   milena consume orders
+  milena sql 'SELECT count(*) FROM orders'
   milena group list
 
 Commands that connect to a cluster use localhost:9092, unless --bootstrap-server (-b), MILENA_BOOTSTRAP_SERVER or a \
@@ -59,7 +52,7 @@ Exit codes:
   0  success
   1  the command failed; standard error says why
   2  the command line is wrong
-  3  no broker could be reached";
+  3  no broker could be reached, or the login failed";
 
 #[derive(Debug, Subcommand)]
 enum Command {
@@ -71,6 +64,7 @@ enum Command {
     Config(commands::config::Config),
     Produce(commands::produce::Produce),
     Consume(commands::consume::Consume),
+    Sql(options::Sql),
     Schema(commands::schema::Schema),
     Group(commands::group::Group),
     Transaction(commands::transaction::Transaction),
@@ -156,6 +150,7 @@ fn run(typed: Vec<OsString>) -> ExitCode {
         Command::Config(command) => context::run(&command.shared, async |c| commands::config::run(c, &command).await),
         Command::Produce(command) => context::run(&command.shared, async |c| commands::produce::run(c, &command).await),
         Command::Consume(command) => context::run(&command.shared, async |c| commands::consume::run(c, &command).await),
+        Command::Sql(command) => failure::report(commands::sql::run(&words), command.shared.output.is_json()),
         Command::Schema(command) => context::run(&command.shared, async |c| commands::schema::run(c, &command).await),
         Command::Group(command) => context::run(&command.shared, async |c| commands::group::run(c, &command).await),
         Command::Transaction(command) => {

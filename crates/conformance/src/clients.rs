@@ -318,7 +318,7 @@ pub(crate) fn python() -> Result<Option<PathBuf>> {
 ///
 /// # Errors
 /// Fails if the installation fails.
-pub(crate) fn python_with(name: &str, packages: &str) -> Result<Option<PathBuf>> {
+pub fn python_with(name: &str, packages: &str) -> Result<Option<PathBuf>> {
     if !process::there_is("python3", &["-c", "import venv, ensurepip"]) {
         return Ok(None);
     }

@@ -15,6 +15,7 @@ pub mod numbers;
 pub mod objects;
 pub mod recorded;
 pub mod registry;
+pub mod sql;
 pub mod streams;
 pub mod tiers;
 pub mod wire;

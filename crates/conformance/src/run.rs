@@ -14,7 +14,7 @@ use crate::clients::{self, CLIENTS, Client, Installed, Outcome, Phase, Program, 
 use crate::judges::disks::{Disks, Verdict};
 use crate::judges::{
     application_tests, configs, connect, console, coordinators, directories, dump_log, kill_9, logins, moves, objects,
-    recorded, registry, streams, tiers, wire,
+    recorded, registry, sql, streams, tiers, wire,
 };
 use crate::kafka::{self, Kafka};
 use crate::kafka_tests;
@@ -41,13 +41,14 @@ const CONFIGS: &str = "configs";
 const CONSOLE: &str = "console";
 const APPLICATION_TESTS: &str = "application-tests";
 const REGISTRY: &str = "registry";
+const SQL: &str = "sql";
 const KAFKA_TESTS: &str = "kafka-tests";
 const STREAMS: &str = "streams";
 const CONNECT: &str = "connect";
 const OBJECTS: &str = "objects";
 /// They only run if somebody names them, because they take too long for every run.
 const ON_REQUEST: [&str; 3] = [STREAMS, CONNECT, OBJECTS];
-const JUDGES: [&str; 15] = [
+const JUDGES: [&str; 16] = [
     DUMP_LOG,
     KILL_9,
     LOGINS,
@@ -62,6 +63,7 @@ const JUDGES: [&str; 15] = [
     CONSOLE,
     APPLICATION_TESTS,
     REGISTRY,
+    SQL,
     KAFKA_TESTS,
 ];
 
@@ -86,6 +88,9 @@ pub struct Options {
     /// The program `fault-disk`; without it, the checks of disks do not run
     #[arg(long)]
     fault_disk: Option<PathBuf>,
+    /// The program `milena-lake`; without it, the check `sql` does not run
+    #[arg(long)]
+    lake: Option<PathBuf>,
     /// Where the tests of the coordinator left the logs they wrote; without it only those of nodes are loaded.
     #[arg(long)]
     coordinator_logs: Option<PathBuf>,
@@ -193,6 +198,16 @@ impl Options {
                 }),
                 Ok(Err(missing)) => table.leave_out(REGISTRY, missing),
                 Err(error) => judged(REGISTRY, "its programs", begin, Err(error), table),
+            }
+        }
+        if let Some((milena, lake)) = self.milena.as_ref().zip(self.lake.as_ref()).filter(|_| self.wants(SQL)) {
+            let begin = Instant::now();
+            match sql::judge(milena, lake, &folder.join(SQL)) {
+                Ok(Ok(verdicts)) => verdicts.into_iter().for_each(|(question, verdict)| {
+                    judged(SQL, question, begin, verdict.map_err(anyhow::Error::msg), table);
+                }),
+                Ok(Err(missing)) => table.leave_out(SQL, &missing),
+                Err(error) => judged(SQL, "its programs", begin, Err(error), table),
             }
         }
         let mut judges = Vec::new();

@@ -93,6 +93,12 @@ impl Acceptor {
         ServerConfigs { usual: Arc::clone(&self.config), slow: Arc::clone(&self.slow) }
     }
 
+    /// Whether it asks clients for their certificates.
+    #[must_use]
+    pub fn asks_for_certificates(&self) -> bool {
+        self.verifier.is_some()
+    }
+
     /// Whether its certificate is for this host.
     #[must_use]
     pub fn is_for(&self, host: &str) -> bool {

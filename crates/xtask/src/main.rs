@@ -115,6 +115,9 @@ fn lint_if_wanted(build: &mut Command) -> &mut Command {
     build.envs(wrapper.map(|wrapper| ("RUSTC_WORKSPACE_WRAPPER", wrapper)))
 }
 
+/// All crates but the lake. Its libraries would turn on features in those of `milena`, which no release has.
+const WORKSPACE: [&str; 2] = ["--workspace", "--exclude=milena-lake"];
+
 /// A cargo command in the root of the repository.
 fn cargo() -> Command {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
@@ -140,7 +143,7 @@ fn conformance() -> Result<Command> {
 /// With `--workspace` it picks them for all crates, and with a test among the targets also for their tests.
 fn tool(name: &str) -> Result<Command> {
     let mut build = cargo();
-    build.args(["build", "-q", "--workspace", "--bin", name, "--test", "layering"]);
+    build.args(["build", "-q"]).args(WORKSPACE).args(["--bin", name, "--test", "layering"]);
     let built = lint_if_wanted(&mut build).status();
     ensure!(built.context("starting cargo")?.success(), "{name} does not compile");
     let mut tool = Command::new(target_directory()?.join("debug").join(name));

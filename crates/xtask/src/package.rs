@@ -23,12 +23,14 @@ pub(crate) struct Options {
     out: Option<PathBuf>,
 }
 
-/// Builds the binary and packs it.
+/// Builds both programs and packs them.
 pub(crate) fn run(options: &Options) -> Result<()> {
     ensure!(cargo().args(["build", "--release", "--features", "full"]).status()?.success(), "the build failed");
+    // Together, the lake's libraries would turn on features in those of the broker.
+    ensure!(cargo().args(["build", "--release", "--package", "milena-lake"]).status()?.success(), "the build failed");
     let target = target_directory()?;
     let out = options.out.clone().unwrap_or_else(|| target.join("package"));
-    for package in make(&target.join("release/milena"), &out)?.all() {
+    for package in make(&target.join("release/milena"), &target.join("release/milena-lake"), &out)?.all() {
         println!("{} ({:.1} MB)", package.display(), fs::metadata(package)?.len() as f64 / 1e6);
     }
     Ok(())
@@ -52,6 +54,9 @@ impl Packages {
 struct Product {
     path: PathBuf,
     binary: Vec<u8>,
+    /// The second program.
+    lake_path: PathBuf,
+    lake: Vec<u8>,
     version: String,
     /// The least version of glibc it runs with.
     glibc: String,
@@ -60,18 +65,26 @@ struct Product {
 }
 
 impl Product {
-    fn read(path: &Path) -> Result<Self> {
+    fn programs(&self) -> [Entry; 2] {
+        [("milena", &self.binary), ("milena-lake", &self.lake)]
+            .map(|(name, bytes)| Entry::file(format!("usr/bin/{name}"), 0o755, bytes.clone()))
+    }
+
+    fn read(path: &Path, lake_path: &Path) -> Result<Self> {
+        let lake = fs::read(lake_path).with_context(|| format!("reading {}", lake_path.display()))?;
         let binary = fs::read(path).with_context(|| format!("reading {}", path.display()))?;
         let said = output_of(Command::new(path).arg("--version"))?;
         let version = said.split_whitespace().nth(1).context("milena --version names no version")?.to_owned();
         let seconds = fs::metadata(path)?.modified()?.duration_since(UNIX_EPOCH)?.as_secs();
-        let glibc = glibc(&binary).context("the binary names no version of glibc")?;
-        Ok(Self { path: path.to_owned(), binary, version, glibc, seconds })
+        let glibc = format!("2.{}", glibc(&binary).max(glibc(&lake)).context("the binary names no version of glibc")?);
+        Ok(Self { path: path.to_owned(), binary, lake_path: lake_path.to_owned(), lake, version, glibc, seconds })
     }
 }
 
-/// The newest version of glibc whose symbols a binary names, as in `GLIBC_2.34`.
-fn glibc(binary: &[u8]) -> Option<String> {
+/// The newest minor version of glibc whose symbols a binary names, as in `GLIBC_2.34`.
+fn glibc(binary: &[u8]) -> Option<u32> {
+    // The linker puts the names of dynamic symbols first.
+    let binary = &binary[..binary.len().min(1 << 20)];
     const PREFIX: &[u8] = b"GLIBC_2.";
     let minor = |at: usize| {
         let digits: String =
@@ -79,12 +92,12 @@ fn glibc(binary: &[u8]) -> Option<String> {
         digits.parse::<u32>().ok()
     };
     let named = binary.windows(PREFIX.len()).enumerate().filter(|(_, window)| *window == PREFIX);
-    named.filter_map(|(at, _)| minor(at + PREFIX.len())).max().map(|minor| format!("2.{minor}"))
+    named.filter_map(|(at, _)| minor(at + PREFIX.len())).max()
 }
 
-/// Packs `binary` into the folder `out`.
-pub(crate) fn make(binary: &Path, out: &Path) -> Result<Packages> {
-    let product = Product::read(binary)?;
+/// Packs the two programs into the folder `out`.
+pub(crate) fn make(binary: &Path, lake: &Path, out: &Path) -> Result<Packages> {
+    let product = Product::read(binary, lake)?;
     fs::create_dir_all(out)?;
     let files = files(&product, out)?;
     let name = format!("milena-{}-{}", product.version, std::env::consts::ARCH);
@@ -106,7 +119,7 @@ pub(crate) fn make(binary: &Path, out: &Path) -> Result<Packages> {
 
 /// All that is installed, by its path without the first slash.
 fn files(product: &Product, scratch: &Path) -> Result<Vec<Entry>> {
-    let mut files = vec![Entry::file("usr/bin/milena", 0o755, product.binary.clone())];
+    let mut files = product.programs().to_vec();
     for (from, to) in [
         ("packaging/server.properties", "etc/milena/server.properties"),
         ("packaging/milena.service", "usr/lib/systemd/system/milena.service"),

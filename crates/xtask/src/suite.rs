@@ -25,13 +25,15 @@ use clap::ValueEnum;
 use crate::{LINTS_DEBUG_BUILDS, cargo, conformance, niced, root, target_directory, tool};
 
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Steps: fmt, lint, rust, build, packages, clients. With --only, any other name is a client \
+#[command(
+    after_help = "Steps: fmt, lint, rust, lake, build, packages, clients. With --only, any other name is a client \
                         or a check\n(kcat, confluent-kafka, kafka-python, kafkajs, kafka-go, java, \
                         kafka-tools, dump-log, kill-9, moves, directories, tiers, power-cut, failing-disk, wire, \
-                        coordinators, configs, console, application-tests, registry, kafka-tests). Only by name: \
+                        coordinators, configs, console, application-tests, registry, sql, kafka-tests). Only by name: \
                         streams (Kafka Streams applications), connect, objects (tiered topics in object stores).\n\n\
                         Examples:\n  cargo xtask test --quick\n  cargo xtask test --only fmt,lint\n  \
-                        cargo xtask test --only kafkajs\n  cargo xtask test --against kafka")]
+                        cargo xtask test --only kafkajs\n  cargo xtask test --against kafka"
+)]
 pub(crate) struct Options {
     /// Run only the Rust tests, without the few that take minutes, and lint what they are made of
     #[arg(long)]
@@ -68,7 +70,7 @@ enum Against {
     Kafka,
 }
 
-const STEPS: [&str; 6] = ["fmt", "lint", "rust", "build", "packages", "clients"];
+const STEPS: [&str; 7] = ["fmt", "lint", "rust", "lake", "build", "packages", "clients"];
 
 #[derive(Debug, Default)]
 struct Count {
@@ -117,11 +119,12 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     LINTS_DEBUG_BUILDS.store(lints_tests, Ordering::Relaxed);
     let judges: Vec<&str> = options.only.iter().map(String::as_str).filter(|name| !STEPS.contains(name)).collect();
     let wanted = |step: &str| match step {
-        "build" | "packages" | "clients" if options.quick => false,
+        "lake" | "build" | "packages" | "clients" if options.quick => false,
         "lint" if lints_tests => false,
         _ if options.against == Against::Kafka => step == "clients",
         "build" | "clients" if !judges.is_empty() => true,
-        "build" if options.only.iter().any(|name| name == "packages") => true,
+        "lake" if judges.contains(&"sql") => true,
+        "lake" | "build" if options.only.iter().any(|name| name == "packages") => true,
         _ => options.only.is_empty() || options.only.iter().any(|name| name == step),
     };
     let mut count = Count::default();
@@ -141,6 +144,9 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     if let Some(meanwhile) = meanwhile {
         count.timed("early build", |_| meanwhile.join().map_err(|_| anyhow!("a thread failed")))?;
     }
+    if wanted("lake") {
+        count.timed("lake", rust::run_lake)?;
+    }
     let binary = target_directory()?.join("release/milena");
     if wanted("build") {
         // The check of object stores needs them in the binary.
@@ -148,7 +154,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         count.command("build", cargo().args(["build", "-q", "--release"]).args(features))?;
     }
     if wanted("packages") {
-        count.timed("packages", |count| packages::run(&binary, count))?;
+        count.timed("packages", |count| packages::run(&binary, &rust::lake()?, count))?;
     }
     if wanted("clients") {
         let asks_coordinators = judges.is_empty() || judges.contains(&"coordinators");
@@ -199,6 +205,9 @@ fn clients(options: &Options, judges: &[&str], binary: &Path, logs: Option<&Path
     if options.against == Against::Milena && asks_disks {
         // A debug build is fast enough.
         runner.arg("--fault-disk").arg(tool("fault-disk")?.get_program());
+    }
+    if options.against == Against::Milena && (judges.is_empty() || judges.contains(&"sql")) {
+        runner.arg("--lake").arg(rust::lake()?);
     }
     if let (Against::Milena, Some(logs)) = (options.against, logs) {
         runner.arg("--coordinator-logs").arg(logs);

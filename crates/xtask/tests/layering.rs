@@ -67,6 +67,11 @@ const LAYERS: &[Layer] = &[
             "objects",
         ],
     ),
+    shell("options", &["client", "tools"]),
+    shell(
+        "lake",
+        &["protocol", "security", "tls", "metadata", "providers", "client", "schema", "registry", "tools", "options"],
+    ),
     shell("web", &["protocol", "metadata", "tls", "http", "client", "schema", "registry", "tools"]),
     shell(
         "cli",
@@ -80,6 +85,7 @@ const LAYERS: &[Layer] = &[
             "broker",
             "client",
             "tools",
+            "options",
             "server",
             "web",
             "schema",

@@ -4,12 +4,14 @@
 use anyhow::{Result, ensure};
 use protocol::records::{Compression, CompressionType, RecordBatch};
 
-use super::{
+use super::orders::{self, BATCH, Format};
+use crate::{
     dev::{Dev, append},
-    orders::{self, BATCH, Format},
-    report::{Aim, Line, Rounds, Side},
+    pairs::{Aim, Line, Rounds, Side},
+    payload::Payload,
+    produce,
+    usage::warm_pages,
 };
-use crate::{payload::Payload, produce, usage::warm_pages};
 
 /// `/proc` counts CPU time in steps of 10 ms, so a pass has to take a few dozen of them.
 const BATCHES: u64 = 6_000;

@@ -3,10 +3,10 @@
 use anyhow::Result;
 use protocol::records::Compression;
 
-use super::{
+use super::orders::{self, BATCH, Format, Order};
+use crate::{
     dev::{Dev, append},
-    orders::{self, BATCH, Format, Order},
-    report::{Aim, Line, Rounds, Side},
+    pairs::{Aim, Line, Rounds, Side},
 };
 
 /// 400,000 records, so that the start of the command hardly counts.

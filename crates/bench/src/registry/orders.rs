@@ -8,7 +8,7 @@ use protocol::{
     types::Timestamp,
 };
 
-use super::http::quoted;
+use crate::http::quoted;
 
 /// The records of a batch. In Avro they fill about 16 KiB, which is the default of Java's producer.
 pub(super) const BATCH: Range<u64> = 0..200;

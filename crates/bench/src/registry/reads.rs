@@ -9,11 +9,11 @@ use std::{
 use anyhow::{Result, ensure};
 use protocol::records::Compression;
 
-use super::{
+use super::orders::{self, BATCH, Format, Order};
+use crate::{
     dev::{Dev, append},
     http::{Http, quoted},
-    orders::{self, BATCH, Format, Order},
-    report::{Aim, Line, Rounds, Side},
+    pairs::{Aim, Line, Rounds, Side},
 };
 
 const CONNECTIONS: usize = 4;

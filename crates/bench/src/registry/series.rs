@@ -4,11 +4,11 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 
-use super::{
+use super::orders::{avro_schema, keyed_batch, stored_version};
+use crate::{
     dev::{Dev, append},
     http::{field, quoted},
-    orders::{avro_schema, keyed_batch, stored_version},
-    report::{Aim, Line, Rounds, Side},
+    pairs::{Aim, Line, Rounds, Side},
 };
 
 const SCHEMAS: u32 = 300;

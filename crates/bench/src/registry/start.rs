@@ -7,11 +7,11 @@ use std::{
 
 use anyhow::{Result, ensure};
 
-use super::{
+use super::orders::{avro_schema, keyed_batch, stored_version};
+use crate::{
     dev::{Dev, append},
     http::quoted,
-    orders::{avro_schema, keyed_batch, stored_version},
-    report::{Aim, Line, Rounds, Side},
+    pairs::{Aim, Line, Rounds, Side},
 };
 
 const SUBJECTS: u32 = 10_000;

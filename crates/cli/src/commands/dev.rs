@@ -406,11 +406,13 @@ impl Single<'_> {
             text.push_str(&secure.lesson(&program, &topic, &at, tiered));
             return text;
         }
+        let query = format!("  {program} sql 'SELECT * FROM {topic}'{at}\n");
+        let query = if super::sql::is_installed() { query.as_str() } else { "" };
         text.push_str(&format!(
             "\nTry, in another terminal:\n  \
              {program} topic create {topic} --partitions 3{tiered}{at}\n  \
              echo 'hello' | {program} produce {topic}{at}\n  \
-             {program} consume {topic} --from-beginning -n 1{at}\n\n\
+             {program} consume {topic} --from-beginning -n 1{at}\n{query}\n\
              Ctrl-C stops it.\n"
         ));
         text

@@ -1,7 +1,7 @@
 //! A container image as an OCI archive, which `podman load`, `docker load` and `skopeo` take. No daemon makes it: it is
 //! three JSON files and a layer, each named by its checksum.
 //!
-//! The layer has the binary, the libraries it is linked with and certificates, and no other program. What looks
+//! The layer has our two programs, the libraries they are linked with and certificates, and nothing else. What looks
 //! like a shell or a tool of Apache Kafka is a link to the binary, which then does the health check of a compose file,
 //! or says what to write instead.
 
@@ -108,19 +108,22 @@ fn root(product: &Product) -> Result<Vec<Entry>> {
         Entry::file("etc/nsswitch.conf", 0o644, "hosts: files dns\n"),
         Entry::directory("tmp", 0o1777),
         Entry::file("etc/milena/image", 0o644, "This file tells Milena that it runs in its container image.\n"),
-        Entry::file("usr/bin/milena", 0o755, product.binary.clone()),
         Entry::link("bin", "usr/bin"),
         Entry::link("opt/kafka/bin", "../../usr/bin"),
         Entry::link("opt/bitnami/kafka/bin", "../../../usr/bin"),
     ];
+    root.extend(product.programs());
     root.extend(VOLUMES.map(|path| Entry { owner: USER, ..Entry::directory(path, 0o777) }));
     let tools = TOOLS.iter().flat_map(|tool| [format!("kafka-{tool}"), format!("kafka-{tool}.sh")]);
     let programs = PROGRAMS.into_iter().map(str::to_owned).chain(tools);
     root.extend(programs.map(|name| Entry::link(format!("usr/bin/{name}"), "milena")));
     root.extend(SCRIPTS.map(|path| Entry::link(path, "/usr/bin/milena")));
     // `libc.so.6 => /lib/x86_64-linux-gnu/libc.so.6 (0x…)`; the loader comes without a name in front.
-    for line in output_of(Command::new("ldd").arg(&product.path))?.lines() {
-        let Some(path) = line.split_whitespace().find(|word| word.starts_with('/')) else { continue };
+    let linked =
+        output_of(Command::new("ldd").arg(&product.path))? + &output_of(Command::new("ldd").arg(&product.lake_path))?;
+    for path in
+        linked.split_whitespace().filter(|word| word.starts_with('/')).collect::<std::collections::BTreeSet<_>>()
+    {
         let library = fs::read(path).with_context(|| format!("reading {path}"))?;
         root.push(Entry::file(path.trim_start_matches('/'), 0o755, library));
     }

@@ -34,6 +34,7 @@ mount -t overlay overlay -o "lowerdir=/,upperdir=$1/upper,workdir=$1/work" "$1/r
 mount --bind /dev "$1/root/dev"
 cp "$2" "$1/root/milena.deb"
 chroot "$1/root" dpkg -i /milena.deb >&2
+chroot "$1/root" milena-lake --version >&2
 if command -v systemd-analyze >/dev/null; then
     chroot "$1/root" systemd-analyze verify --man=no /usr/lib/systemd/system/milena.service >&2
 fi
@@ -47,10 +48,13 @@ type Start = fn(&Packages, &Path, u16) -> Result<Command>;
 /// A check that starts containers.
 type Scene = fn(&mut Engine<'_>) -> Result<()>;
 
-/// Packs `binary`, and tries what came of it.
-pub(super) fn run(binary: &Path, count: &mut Count) -> Result<()> {
+/// Packs the two programs, and tries what came of it.
+pub(super) fn run(binary: &Path, lake: &Path, count: &mut Count) -> Result<()> {
     let folder = binary.with_file_name("package");
-    let packages = package::make(binary, &folder)?;
+    // It is a debug build, of which most is symbols.
+    let stripped = lake.with_extension("stripped");
+    output_of(Command::new("strip").arg("-o").arg(&stripped).arg(lake))?;
+    let packages = package::make(binary, &stripped, &folder)?;
     let may_mount = succeeds("unshare", &["-m", "mount", "-t", "tmpfs", "tmpfs", "/tmp"]);
     let has_dpkg = succeeds("dpkg", &["--version"]);
     let is_root = succeeds("chroot", &["/", "true"]);
@@ -67,7 +71,7 @@ pub(super) fn run(binary: &Path, count: &mut Count) -> Result<()> {
         }
         attempt(name, &folder, count, |scratch| {
             let port = free_ports()?;
-            works(&mut start(&packages, scratch, port)?, port, binary)
+            works(&mut start(&packages, scratch, port)?, port, binary, || query(scratch, port))
         })?;
     }
     let scenes: [(&str, Scene); 3] = [
@@ -119,14 +123,33 @@ fn free_ports() -> Result<u16> {
     bail!("there are no two free ports in a row")
 }
 
+/// Asks for that record in SQL, with the programs that a package has left in `scratch`.
+fn query(scratch: &Path, port: u16) -> Result<()> {
+    let mut milena =
+        match ["bin/milena", "usr/bin/milena", "root/usr/bin/milena"].map(|path| scratch.join(path).exists()) {
+            [true, ..] => Command::new(scratch.join("bin/milena")),
+            [_, true, _] => Command::new(scratch.join("usr/bin/milena")),
+            [.., true] => {
+                let mut chroot = Command::new("chroot");
+                chroot.arg(scratch.join("root")).arg("/usr/bin/milena").env("PATH", "/usr/bin:/usr/sbin");
+                chroot
+            }
+            // Only the namespace of the installation has its files.
+            _ => return Ok(()),
+        };
+    let read = output_of(milena.args(["sql", "SELECT value FROM orders LIMIT 1", "-b", &format!("127.0.0.1:{port}")]))?;
+    ensure!(read == "value\nhello\n", "the answer is {read:?}");
+    Ok(())
+}
+
 /// Runs a node, sends a record through it, and stops it.
-fn works(node: &mut Command, port: u16, client: &Path) -> Result<()> {
+fn works(node: &mut Command, port: u16, client: &Path, then: impl Fn() -> Result<()>) -> Result<()> {
     let begin = Instant::now();
     let mut child = node.stdout(Stdio::null()).spawn().with_context(|| format!("starting {node:?}"))?;
     let said = loop {
         let said = round_trip(client, port);
         if said.is_ok() || begin.elapsed() > WAIT_TIMEOUT || child.try_wait()?.is_some() {
-            break said;
+            break said.and_then(|()| then());
         }
         std::thread::sleep(Duration::from_millis(100));
     };

@@ -2,13 +2,13 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use super::{Count, packages::succeeds};
-use crate::{cargo, lint_if_wanted};
+use crate::{WORKSPACE, cargo, lint_if_wanted, target_directory};
 
 /// The packages ship this feature. A full run compiles its libraries anyway, for the tests of `objects`.
 pub(super) const FULL: &str = "--features=milena/full";
@@ -46,7 +46,7 @@ pub(super) fn run(is_quick: bool, logs: Option<&Path>, count: &mut Count) -> Res
     if let Some(logs) = logs {
         keep_logs_in(logs, &mut tests)?;
     }
-    count_tests(tests, if is_quick { QUICK } else { &[FULL] }, count)?;
+    count_tests(tests, &[&WORKSPACE, if is_quick { QUICK } else { &[FULL] }].concat(), count)?;
     if is_quick {
         return Ok(());
     }
@@ -55,12 +55,30 @@ pub(super) fn run(is_quick: bool, logs: Option<&Path>, count: &mut Count) -> Res
         count.impossible.push("the advice for full disks: needs the right to mount (unshare -Urm)".to_owned());
         return Ok(());
     }
-    count_tests(cargo(), &[FULL, "--test=commands", "--", "--ignored", "::with_mounts_"], count)
+    count_tests(
+        cargo(),
+        &[&WORKSPACE[..], &[FULL, "--test=commands", "--", "--ignored", "::with_mounts_"]].concat(),
+        count,
+    )
+}
+
+const LAKE: &str = "--package=milena-lake";
+
+pub(super) fn run_lake(count: &mut Count) -> Result<()> {
+    count_tests(cargo(), &[LAKE], count)
+}
+
+/// The program `milena-lake`, built if necessary. Tests never optimise it, which would take four times as long.
+pub(super) fn lake() -> Result<PathBuf> {
+    // With its tests among the targets, it has the libraries that they have built.
+    let built = lint_if_wanted(cargo().args(["build", "-q", LAKE, "--bins", "--tests"])).status();
+    ensure!(built.context("starting cargo")?.success(), "milena-lake does not compile");
+    Ok(target_directory()?.join("debug/milena-lake"))
 }
 
 fn count_tests(mut tests: Command, args: &[&str], count: &mut Count) -> Result<()> {
     let mut tests = lint_if_wanted(&mut tests)
-        .args(["test", "--workspace", "--no-fail-fast"])
+        .args(["test", "--no-fail-fast"])
         .args(args)
         .stdout(Stdio::piped())
         .spawn()
@@ -104,7 +122,7 @@ pub(super) fn keep_coordinator_logs(logs: &Path, count: &mut Count) -> Result<()
     keep_logs_in(logs, &mut tests)?;
     // Not `-p milena-coordinator`, for the reason that `tool` has for `--workspace`. Only the coordinator has such
     // tests.
-    tests.args(["test", "-q", "--workspace", FULL, "--lib", "--"]);
+    tests.args(["test", "-q"]).args(WORKSPACE).args([FULL, "--lib", "--"]);
     tests.args(["group::tests::", "transaction::tests::", "share_state::tests::"]);
     let status = lint_if_wanted(&mut tests).stdout(Stdio::null()).status().context("starting cargo")?;
     count.add("the logs of the coordinator's tests", status.success());

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 /// `--timeout`.
-pub(crate) fn timeout(text: &str) -> Result<Duration, String> {
+pub fn timeout(text: &str) -> Result<Duration, String> {
     at_most(text, Duration::from_secs(3600), "1h")
 }
 
 /// `--transaction-timeout`. The protocol has 31 bits for its milliseconds.
-pub(crate) fn transaction_timeout(text: &str) -> Result<Duration, String> {
+pub fn transaction_timeout(text: &str) -> Result<Duration, String> {
     at_most(text, Duration::from_millis(i32::MAX as u64), "24d")
 }
 
 /// A time limit.
-pub(crate) fn limit(text: &str) -> Result<Duration, String> {
+pub fn limit(text: &str) -> Result<Duration, String> {
     at_most(text, Duration::from_secs(365 * 86_400), "365d")
 }
 

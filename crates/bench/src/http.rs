@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use crate::wire::connect;
 
 #[derive(Debug)]
-pub(super) struct Http {
+pub(crate) struct Http {
     address: String,
     stream: BufReader<TcpStream>,
     line: String,
@@ -18,20 +18,20 @@ pub(super) struct Http {
 }
 
 impl Http {
-    pub(super) fn open(address: &str) -> Result<Self> {
+    pub(crate) fn open(address: &str) -> Result<Self> {
         let stream = BufReader::new(connect(address)?);
         Ok(Self { address: address.to_owned(), stream, line: String::new(), body: Vec::new() })
     }
 
     /// The body of the answer, whose status has to be 200.
-    pub(super) fn get(&mut self, path: &str) -> Result<&str> {
+    pub(crate) fn get(&mut self, path: &str) -> Result<&str> {
         let (status, body) = self.call("GET", path, "")?;
         ensure!(status == 200, "GET {path}: {status} {body}");
         Ok(body)
     }
 
     /// Registers a schema of a `schemaType`; returns its id.
-    pub(super) fn register(&mut self, subject: &str, kind: &str, schema: &str) -> Result<u32> {
+    pub(crate) fn register(&mut self, subject: &str, kind: &str, schema: &str) -> Result<u32> {
         let request = format!(r#"{{"schemaType":"{kind}","schema":{}}}"#, quoted(schema));
         let (status, body) = self.call("POST", &format!("/subjects/{subject}/versions"), &request)?;
         let id = field(body, "id").and_then(|id| id.parse().ok()).filter(|_| status == 200);
@@ -39,7 +39,7 @@ impl Http {
     }
 
     /// The status and the body of the answer.
-    pub(super) fn call(&mut self, method: &str, path: &str, body: &str) -> Result<(u16, &str)> {
+    pub(crate) fn call(&mut self, method: &str, path: &str, body: &str) -> Result<(u16, &str)> {
         // `GET /` with plain JSON would ask the console for the health of the cluster.
         let accept = if path.starts_with("/console") { "json" } else { "vnd.schemaregistry.v1+json" };
         let address = &self.address;
@@ -68,12 +68,12 @@ impl Http {
 }
 
 /// A text without control characters as a string of JSON.
-pub(super) fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
 /// The first value of this name in compact JSON. It has to be a number, or a string without commas and escapes.
-pub(super) fn field<'a>(json: &'a str, name: &str) -> Option<&'a str> {
+pub(crate) fn field<'a>(json: &'a str, name: &str) -> Option<&'a str> {
     let (_, rest) = json.split_once(&format!("\"{name}\":"))?;
     Some(rest.split([',', '}']).next()?.trim_matches('"'))
 }

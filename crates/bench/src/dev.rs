@@ -11,18 +11,18 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use conformance::node::tail;
 
-use super::http::{Http, field};
 use crate::{
+    http::{Http, field},
     usage::{children_cpu_seconds, cpu_seconds},
     wire::{Connection, Target, Topic},
 };
 
 /// A node with its registry and its console. It stops when we drop this.
 #[derive(Debug)]
-pub(super) struct Dev {
+pub(crate) struct Dev {
     binary: PathBuf,
-    pub(super) home: PathBuf,
-    pub(super) target: Target,
+    pub(crate) home: PathBuf,
+    pub(crate) target: Target,
     web: String,
     process: Process,
 }
@@ -39,12 +39,18 @@ impl Drop for Process {
 
 impl Dev {
     /// Starts a node with the data in `home`, if there are any.
-    pub(super) fn start(binary: &Path, home: &Path) -> Result<Self> {
+    pub(crate) fn start(binary: &Path, home: &Path) -> Result<Self> {
+        Self::start_with(binary, home, &[])
+    }
+
+    /// The same with more options. Their paths begin in `home`.
+    pub(crate) fn start_with(binary: &Path, home: &Path, options: &[&str]) -> Result<Self> {
         fs::create_dir_all(home)?;
         let log = home.join("node.log");
         let mut command = Command::new(binary);
         command.args(["dev", "--port", "0", "--until-input-ends", "--output", "json", "--data-dir"]);
-        command.arg(home.join("data")).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(File::create(&log)?);
+        command.arg(home.join("data")).args(options).current_dir(home);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(File::create(&log)?);
         let mut process = Process(command.spawn().with_context(|| format!("starting {}", binary.display()))?);
         let mut ready = String::new();
         BufReader::new(process.0.stdout.as_mut().context("the node has no standard output")?).read_line(&mut ready)?;
@@ -55,23 +61,30 @@ impl Dev {
         Ok(Self { binary: binary.to_owned(), home: home.to_owned(), target, web, process })
     }
 
-    pub(super) fn http(&self) -> Result<Http> {
+    pub(crate) fn http(&self) -> Result<Http> {
         Http::open(&self.web)
     }
 
-    pub(super) fn connect(&self) -> Result<Connection> {
+    pub(crate) fn connect(&self) -> Result<Connection> {
         Connection::open(&self.target)
     }
 
-    pub(super) fn cpu_seconds(&self) -> Result<f64> {
+    pub(crate) fn cpu_seconds(&self) -> Result<f64> {
         cpu_seconds(&self.process.0.id().to_string())
     }
 
-    /// Runs `milena consume`, which has to print `expected` so many times. Returns its seconds and its CPU seconds.
-    pub(super) fn consume(&self, words: &[&str], expected: &[u8], times: usize) -> Result<[f64; 2]> {
+    /// A command of `milena` for this node.
+    pub(crate) fn command(&self, name: &str) -> Command {
         let mut command = Command::new(&self.binary);
-        command.args(["consume", "--profile", "none", "-b", &self.target.address]).args(words);
-        command.env_remove("MILENA_COMMAND_CONFIG").stdin(Stdio::null()).stdout(Stdio::piped());
+        command.args([name, "--profile", "none", "-b", &self.target.address]);
+        command.env_remove("MILENA_COMMAND_CONFIG").stdin(Stdio::null());
+        command
+    }
+
+    /// Runs `milena consume`, which has to print `expected` so many times. Returns its seconds and its CPU seconds.
+    pub(crate) fn consume(&self, words: &[&str], expected: &[u8], times: usize) -> Result<[f64; 2]> {
+        let mut command = self.command("consume");
+        command.args(words).stdout(Stdio::piped());
         let (cpu, begin) = (children_cpu_seconds()?, Instant::now());
         let mut child = command.spawn()?;
         let output = child.stdout.take().context("the command has no standard output")?;
@@ -85,7 +98,7 @@ impl Dev {
 }
 
 /// Writes a batch to the only partition of a topic.
-pub(super) fn append(connection: &mut Connection, topic: &Topic, batch: &[u8]) -> Result<()> {
+pub(crate) fn append(connection: &mut Connection, topic: &Topic, batch: &[u8]) -> Result<()> {
     ensure!(connection.produce(&vec![(topic, vec![0])], batch)?.is_empty(), "{} refuses a batch", topic.name);
     Ok(())
 }

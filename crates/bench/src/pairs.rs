@@ -9,14 +9,14 @@ use crate::{
 
 /// Which of the two a pass measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Side {
+pub(crate) enum Side {
     Measured,
     Baseline,
 }
 
 /// What the median ratio should be.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Aim {
+pub(crate) enum Aim {
     AtLeast(f64),
     AtMost(f64),
     /// The line is only for information.
@@ -35,7 +35,7 @@ impl Aim {
 }
 
 #[derive(Debug)]
-pub(super) struct Line {
+pub(crate) struct Line {
     what: String,
     aim: Aim,
     /// The measured figure and that of the baseline, for each round.
@@ -43,25 +43,25 @@ pub(super) struct Line {
 }
 
 impl Line {
-    pub(super) fn new(what: &str, aim: Aim, pairs: impl Iterator<Item = (f64, f64)>) -> Self {
+    pub(crate) fn new(what: &str, aim: Aim, pairs: impl Iterator<Item = (f64, f64)>) -> Self {
         Self { what: what.to_owned(), aim, pairs: pairs.collect() }
     }
 }
 
 /// The `N` figures of the measured side and of the baseline, for each round.
 #[derive(Debug)]
-pub(super) struct Rounds<const N: usize>(pub(super) Vec<[[f64; N]; 2]>);
+pub(crate) struct Rounds<const N: usize>(pub(crate) Vec<[[f64; N]; 2]>);
 
 impl<const N: usize> Rounds<N> {
     /// Lets the two sides take turns.
-    pub(super) fn measure(what: &str, rounds: usize, mut pass: impl FnMut(Side) -> Result<[f64; N]>) -> Result<Self> {
+    pub(crate) fn measure(what: &str, rounds: usize, mut pass: impl FnMut(Side) -> Result<[f64; N]>) -> Result<Self> {
         let mut all = Vec::new();
         for round in 0..=rounds {
             let mut both = [[0.0; N]; 2];
             for at in turns(round, 2) {
                 both[at] = pass([Side::Measured, Side::Baseline][at])?;
             }
-            eprintln!("Registry {round}/{rounds} {what}: {:.2?}, baseline {:.2?}", both[0], both[1]);
+            eprintln!("Round {round}/{rounds} {what}: {:.2?}, baseline {:.2?}", both[0], both[1]);
             // The first round only warms up.
             if round > 0 {
                 all.push(both);
@@ -71,12 +71,12 @@ impl<const N: usize> Rounds<N> {
     }
 
     /// Compares the sides by one of their figures.
-    pub(super) fn line(&self, figure: usize, what: &str, aim: Aim) -> Line {
+    pub(crate) fn line(&self, figure: usize, what: &str, aim: Aim) -> Line {
         Line::new(what, aim, self.0.iter().map(|[measured, baseline]| (measured[figure], baseline[figure])))
     }
 }
 
-pub(super) fn print(name: &str, lines: &[Line]) {
+pub(crate) fn print(title: &str, lines: &[Line]) {
     let cells = |line: &Line| {
         let median = |side: fn(&(f64, f64)) -> f64| {
             let median = Spread::of(line.pairs.iter().map(side)).median;
@@ -87,7 +87,7 @@ pub(super) fn print(name: &str, lines: &[Line]) {
         vec![line.what.clone(), measured, baseline, ratio.to_string(), line.aim.verdict(ratio.median)]
     };
     let lines: Vec<_> = lines.iter().map(cells).collect();
-    table::print(&format!("Schema registry of {name}"), &["", "measured", "baseline", "ratio", "aim"], &lines);
+    table::print(title, &["", "measured", "baseline", "ratio", "aim"], &lines);
 }
 
 #[cfg(test)]

@@ -1,0 +1,34 @@
+//! `milena sql`: hands over to `milena-lake`, which has the engine. So the first build of a broker does not wait for it.
+
+use std::{env, ffi::OsString, io, os::unix::process::CommandExt as _, path::PathBuf, process::Command};
+
+use anyhow::{Context as _, Result};
+
+use crate::failure::Listed;
+
+const PROGRAM: &str = "milena-lake";
+
+fn beside() -> Option<PathBuf> {
+    env::current_exe().ok().map(|own| own.with_file_name(PROGRAM)).filter(|path| path.exists())
+}
+
+pub(crate) fn is_installed() -> bool {
+    beside().is_some()
+        || env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|dir| dir.join(PROGRAM).exists())
+}
+
+/// Replaces this process. `words` is the command line in Milena's spelling.
+pub(crate) fn run(words: &[OsString]) -> Result<()> {
+    let beside = beside();
+    let program = beside.clone().unwrap_or_else(|| PROGRAM.into());
+    let error = Command::new(&program).args(&words[1..]).exec();
+    if beside.is_some() || error.kind() != io::ErrorKind::NotFound {
+        return Err(error).with_context(|| format!("cannot run {}", program.display()));
+    }
+    let items = [
+        "The packages have it. From a clone, `cargo install --locked --path crates/lake` installs it.",
+        "That compiles for about 20 minutes on two cores.",
+    ];
+    let title = format!("SQL needs the program {PROGRAM}, which is neither beside milena nor in PATH");
+    Err(Listed { title, items: items.map(str::to_owned).into() }.into())
+}

@@ -1,0 +1,231 @@
+"""Is each committed record one row? DuckDB answers the same queries over the same records."""
+
+import json
+import random
+import re
+import urllib.request
+from decimal import Decimal
+from typing import Any
+
+import duckdb
+from programs import Record, Row, Site, Wrong, expect, expect_in, plain, send, until
+
+START = 1_700_000_000_000
+PARTITIONS = 3
+
+QUERIES = [
+    "SELECT country, sum(amount) AS total, count(*) AS n, min(id) AS low FROM orders GROUP BY country",
+    "SELECT sum(big) AS total, max(huge) AS high, sum(huge) AS all_huge, avg(amount) AS mean FROM orders",
+    "SELECT customer.address.city AS city, count(customer.name) AS n FROM orders GROUP BY 1",
+    "SELECT items[1]['sku'] AS sku, sum(items[1]['price']) AS total FROM orders GROUP BY 1",
+    "SELECT item['sku'] AS sku, count(*) AS n FROM (SELECT unnest(items) AS item FROM orders) GROUP BY 1",
+    "SELECT id, note, paid, customer, items FROM orders WHERE id % 97 = 0",
+    "SELECT id, sum(amount) OVER (PARTITION BY country ORDER BY id) AS so_far FROM orders WHERE id % 50 = 0",
+    "SELECT count(*) AS n FROM orders a JOIN orders b ON a.id = b.id + 1 WHERE a.country = b.country",
+    "SELECT count(DISTINCT note) AS notes, count(paid) AS n FROM orders WHERE amount > (SELECT avg(amount) FROM orders)",
+    "SELECT country, sum(amount * 2 - 1) AS total FROM orders GROUP BY country HAVING sum(amount) > 10",
+    "SELECT sum(CASE WHEN paid THEN 1 ELSE 0.5 END * amount) AS total, count(DISTINCT round(amount / 999e0)) AS n FROM orders",
+    "SELECT amount % 3 + 1 AS k, count(*) AS n FROM orders WHERE round(amount / 999e0) = 0 GROUP BY ROLLUP (amount % 3 + 1)",
+    "SELECT count(*) AS n FROM orders WHERE (amount / 10e0)::DECIMAL(9, 1)::DECIMAL(9, 0) = 3",
+    "SELECT id, avg(CASE id WHEN 0 THEN 1e20 ELSE id END) OVER (ORDER BY id ROWS 2 PRECEDING) AS m FROM orders WHERE id < 9",
+    "SELECT count(*) AS n FROM orders WHERE id NOT IN (SELECT amount FROM orders WHERE amount > 9) AND (paid OR id IN (SELECT 1))",
+]
+
+COLUMNS = """{id: 'BIGINT', country: 'VARCHAR', amount: 'BIGINT', big: 'BIGINT', huge: 'HUGEINT', paid: 'BOOLEAN',
+    note: 'VARCHAR', customer: 'STRUCT(name VARCHAR, address STRUCT(city VARCHAR))',
+    items: 'STRUCT(sku VARCHAR, price DOUBLE)[]'}"""
+
+
+def order(number: int) -> Row:
+    draw = random.Random(number)
+    fields = {
+        "id": number,
+        "country": draw.choice(["DE", "FR", "日本", None]),
+        "amount": draw.randrange(-50, 500),
+        "big": 2**63 - 1 - number,
+        "huge": 10**30 + number,
+        "paid": draw.random() < 0.5,
+        "note": draw.choice(["", 'a "quote"', "line\nbreak", "tab\t\\", "😀", "2026-01-01"]),
+        "customer": {"name": f"c{number % 13}", "address": {"city": draw.choice(["Köln", "Lyon", None])}},
+        "items": [{"sku": f"s{draw.randrange(9)}", "price": draw.randrange(99) / 4} for _ in range(draw.randrange(3))],
+    }
+    return {name: value for name, value in fields.items() if name == "id" or number < 9 or draw.random() < 0.9}
+
+
+def normal(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: normal(inner) for name, inner in value.items()}
+    if isinstance(value, list):
+        return [normal(inner) for inner in value]
+    return round(float(value), 6) if isinstance(value, float | Decimal) else value
+
+
+def same_rows(what: str, found: list[Row], due: list[Row]) -> None:
+    def lines(rows: list[Row]) -> list[str]:
+        return sorted(json.dumps(normal(row), sort_keys=True) for row in rows)
+
+    expect(f"the number of rows of {what}", len(found), len(due))
+    for one, other in zip(lines(found), lines(due), strict=True):
+        expect(what, one, other)
+
+
+def ask(judge: duckdb.DuckDBPyConnection, sql: str) -> list[Row]:
+    answer = judge.execute(sql)
+    return [dict(zip([column[0] for column in answer.description], row, strict=True)) for row in answer.fetchall()]
+
+
+def duckdb_agrees(site: Site) -> str:
+    """Transactions of which every third is aborted, in all codecs. A cluster of Milena has the oldest in its store."""
+    tiered = ["remote.storage.enable=true", "local.retention.ms=1"] if site.metrics else []
+    site.create("orders", PARTITIONS, *tiered)
+    committed: list[Row] = []
+    for step, codec in enumerate(["none", "gzip", "snappy", "lz4", "zstd", "none"]):
+        producer = site.producer(transactional_id="orders", compression_type=codec)
+        producer.init_transactions(120)
+        producer.begin_transaction()
+        orders = [order(number) for number in range(step * 1500, (step + 1) * 1500)]
+        send(producer, "orders", (plain(it, None, it["id"] % PARTITIONS, START + it["id"]) for it in orders))
+        if step % 3 == 2:
+            producer.abort_transaction(120)
+        else:
+            producer.commit_transaction(120)
+            committed += orders
+        if tiered and step == 2:
+            first = site.home / "data/orders-0" / f"{0:020}.log"
+            until("the first segment leaves the disk", lambda first=first: not first.exists())
+    until("the last marker is written", lambda: site.values("SELECT count(*) FROM raw.orders") == [len(committed)])
+    file = site.home / "orders.json"
+    file.write_text("".join(json.dumps(it) + "\n" for it in committed))
+    judge = duckdb.connect()
+    judge.execute(f"CREATE TABLE orders AS FROM read_json('{file}', columns = {COLUMNS})")
+    for sql in QUERIES:
+        same_rows(sql, site.rows(sql), ask(judge, sql))
+
+    fields = "id, note, amount, paid, customer, items"
+    for name, reader in [("o.parquet", "read_parquet"), ("o.json", "read_json"), ("o.csv", "read_csv")]:
+        columns = "id, note, amount, paid" if name == "o.csv" else fields
+        expect(name, site.rows(f"COPY (SELECT {columns} FROM orders) TO '{name}'")[0]["rows"], len(committed))
+        options = ", allow_quoted_nulls = false" if name == "o.csv" else ""
+        copied = ask(judge, f"FROM {reader}('{site.home / name}'{options})")
+        same_rows(name, copied, ask(judge, f"SELECT {columns} FROM orders"))
+    return f"{len(QUERIES)} queries and three files, over {len(committed)} records"
+
+
+def bytes_out(site: Site) -> float:
+    with urllib.request.urlopen(site.metrics) as response:
+        text = response.read().decode()
+    return sum(float(figure) for figure in re.findall(r'bytesout\w*\{topic="events"\} (\S+)', text))
+
+
+def push_down(site: Site) -> str:
+    """Timestamps are out of order, and one partition is long enough for several threads."""
+    draw = random.Random(1)
+    site.create("events", PARTITIONS)
+    rows = [
+        (partition, offset, START + offset * 10 + draw.randrange(-3000, 3000))
+        for partition, count in enumerate([40_000, 700, 0])
+        for offset in range(count)
+    ]
+    site.write("events", (plain({"n": it[1]}, None, it[0], it[2]) for it in rows), batch_num_messages="200")
+
+    def condition(depth: int) -> str:
+        if depth > 0 and draw.random() < 0.7:
+            return f"({condition(depth - 1)} {draw.choice(['AND', 'AND', 'OR'])} {condition(depth - 1)})"
+        operator, offset = draw.choice(["<", "<=", "=", ">=", ">", "<>"]), draw.choice([0, 699, 700, 20_000, 39_999])
+        time = draw.choice(rows)[2]
+        return draw.choice(
+            [
+                f"kafka_partition {operator} {draw.randrange(4)}",
+                f"{offset} {operator} kafka_offset",
+                f"kafka_offset BETWEEN {offset} AND {offset + 50}",
+                f"kafka_offset NOT IN (1, 2, 3, {offset})",
+                f"kafka_timestamp {operator} TIMESTAMP '1970-01-01' + INTERVAL '{time} milliseconds'",
+            ]
+        )
+
+    judge = duckdb.connect()
+    file = site.home / "events.csv"
+    file.write_text("".join(f"{partition},{offset},{time}\n" for partition, offset, time in rows))
+    judge.execute(
+        "CREATE TABLE events AS SELECT column0 AS kafka_partition, column1 AS kafka_offset, column1 AS n, "
+        f"epoch_ms(column2) AS kafka_timestamp FROM read_csv('{file}', header = false)"
+    )
+    queries = [f"SELECT count(*) AS rows, sum(n) AS total FROM events WHERE {condition(2)}" for _ in range(40)]
+    for sql, found in zip(queries, site.rows(";".join(queries)), strict=True):
+        expect(sql, found, ask(judge, sql)[0])
+
+    def read(sql: str) -> float:
+        before = bytes_out(site)
+        site.rows(sql)
+        return bytes_out(site) - before
+
+    whole = read("SELECT count(*) FROM raw.events")
+    last = f"kafka_timestamp > to_timestamp_millis({START + 399_000})"
+    for rest in ["LIMIT 10", "WHERE kafka_partition = 1", "WHERE kafka_offset < 99", f"WHERE {last}"]:
+        if (part := read(f"SELECT kafka_offset FROM raw.events {rest}")) >= whole / 4:
+            raise Wrong(f"{rest} reads {part} of {whole} bytes")
+    plan = site.run("sql", "EXPLAIN SELECT n FROM events WHERE kafka_offset BETWEEN 5 AND 9")
+    expect_in("the plan", "offsets=[0: 5..10, 1: 5..10], threads=1, columns=[n, kafka_offset]", plan)
+    return f"{len(queries)} conditions"
+
+
+def bad_records(site: Site) -> str:
+    site.create("mixed")
+    good = [plain({"a": number, "b": {"c": "x"}}) for number in range(20)]
+    bad = [b'{"a": "seven", "b": {"c": "y"}}', b'{"a": 1, "b": {"c": "z"', b"\xff\xfe", b"", b"\0\0\0\0\x07x", b"[1]"]
+    headers = (("h", b"first"), ("bin", b"\xff"), ("h", b"last"), ("none", None))
+    site.write("mixed", [*good, *map(Record, bad), Record(None, b"\0\0\0\x01", 0, 1234, headers)])
+    rows, said = site.answer("SELECT a, b.c AS c, kafka_error IS NULL AS fits, kafka_value FROM mixed OFFSET 20")
+    due = [(None, "y", False), *[(None, None, False)] * 5, (None, None, True)]
+    expect("the rows", [(row["a"], row["c"], row["fits"]) for row in rows], due)
+    expect("the bytes of a value", rows[2]["kafka_value"], "//4=")
+    expect_in("the warning", "6 records of topic 'mixed'", said)
+    rows, said = site.answer("SELECT count(b) AS n FROM mixed")
+    expect_in("a field that the query does not use", "5 records of topic 'mixed'", said)
+    expect_in("its first record", "offset 21 of partition 0", said)
+    expect("without the values", site.values("SELECT count(*) FROM mixed"), [27])
+    found = site.values("SELECT kafka_key, kafka_headers, kafka_timestamp FROM mixed WHERE kafka_tombstone")
+    expect(
+        "a tombstone", found, ["\\x00000001", {"bin": "\\xff", "h": "last", "none": None}, "1970-01-01T00:00:01.234Z"]
+    )
+
+    site.create("prices")
+    site.write(
+        "prices", (plain({"p": 0.5 if at == 24_000 else 1, "rare": 7 if at == 9000 else None}) for at in range(26_000))
+    )
+    expect("a late fraction", site.values("SELECT sum(p), sum(rare) FROM prices", "--sample", "all"), [25_999.5, 7])
+    expect("without a sample of it", site.values("SELECT sum(p), max(rare) FROM prices"), [25_999.5, 7])
+    site.refuses("SELECT p FROM prices", "--sample all")
+    site.refuses("SELECT 9223372036854775807 + a FROM mixed", "too large")
+    site.refuses("SELECT x + 1 FROM (SELECT NULL AS x UNION ALL SELECT 9223372036854775807)", "too large")
+    site.refuses(f"SELECT x + x FROM (SELECT '6{'0' * 37}'::DECIMAL(38, 0) AS x)", "too large")
+    site.refuses("VALUES (1)" + " UNION VALUES (1)" * 5000, "at most 1000")
+    site.refuses("SELECT NULL::INT" + "[]" * 50_000, "at most 1000")
+    for rest in [
+        "WHERE a > ALL (SELECT a FROM mixed)",
+        "WHERE a NOT IN (SELECT a FROM mixed) OR a = 5",
+        "WHERE EXISTS (SELECT count(*) FROM mixed o WHERE o.a = m.a + 100)",
+        "WHERE EXISTS (SELECT 1 FROM mixed o WHERE o.a = m.a OFFSET 1)",
+        "WHERE b.c SIMILAR TO 'x%'",
+        "EXCEPT ALL SELECT 1",
+        "TABLESAMPLE (10 PERCENT)",
+    ]:
+        site.refuses(f"SELECT a FROM mixed m {rest}", "is not supported; use")
+    for cast, due_count in [
+        ("TIMESTAMPTZ(6) BETWEEN to_timestamp_seconds(0) AND to_timestamp_seconds(1)", 0),
+        ("TIMESTAMP(0) = '1970-01-01 00:00:01'", 1),
+        ("TIMESTAMP AT TIME ZONE '-05:00' < '1970-01-01T01:00:00Z'", 0),
+    ]:
+        expect(cast, site.values(f"SELECT count(*) FROM mixed WHERE kafka_timestamp::{cast}"), [due_count])
+    site.refuses("SELECT A FROM mixed", "Did you mean a?")
+    site.create("shop.orders-v1")
+    site.refuses("SELECT * FROM latest.shop.orders-v1", '"shop.orders-v1"')
+    site.refuses("SELECT * FROM nothing", "there is no topic 'nothing'")
+    for sql in ["CREATE EXTERNAL TABLE f STORED AS CSV LOCATION 'node.log'", "SELECT 1 INTO t", "DELETE FROM mixed"]:
+        site.refuses(sql, "only queries")
+    site.refuses("SELECT " + "+".join("1" * 50_000), "at most 1000")
+    named = site.answer("SELECT x.a, y.a, x.b.c, x.a + 1 FROM mixed x, mixed y WHERE x.a = 0 AND y.a = 1")[0]
+    expect("the names of columns", named, [{"a": 0, "a_2": 1, "c": "x", "x.a + 1": 1}])
+    expect("a file from Windows", site.run("sql", "-ojson", given="SELECT 1 AS a;\r\n".encode("utf-16")), '{"a":1}\n')
+    expect("a query creates no topic", "nothing" in site.values("SHOW TABLES"), False)
+    return "each is one row"

@@ -1,0 +1,164 @@
+"""The programs that the questions start: a node, `milena sql`, and its server."""
+
+import json
+import re
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+
+from confluent_kafka import KafkaError, Message, Producer
+
+# Only so that a program that hangs ends the check.
+LIMIT = 300
+
+Row = dict[str, Any]
+
+
+class Wrong(Exception):
+    """Milena has not done what it should."""
+
+
+def expect(what: str, found: object, due: object) -> None:
+    if found != due:
+        raise Wrong(f"{what}: {str(found)[:600]}, not {str(due)[:600]}")
+
+
+def expect_in(what: str, part: str, text: str) -> None:
+    if part not in text:
+        raise Wrong(f"{what}: no '{part}' in {text[:600]!r}")
+
+
+def until(what: str, is_so: Callable[[], bool]) -> None:
+    end = time.monotonic() + LIMIT
+    while not is_so():
+        if time.monotonic() > end:
+            raise Wrong(f"it does not happen that {what}")
+        time.sleep(0.1)
+
+
+def rows_of(lines: str) -> list[Row]:
+    return [json.loads(line, parse_float=Decimal) for line in lines.split("\n") if line]
+
+
+@dataclass(frozen=True)
+class Record:
+    value: bytes | None
+    key: bytes | None = None
+    partition: int = 0
+    timestamp: int = 0
+    headers: tuple[tuple[str, bytes | None], ...] = ()
+
+
+def plain(value: object, key: str | None = None, partition: int = 0, timestamp: int = 0) -> Record:
+    """A record with a value in JSON, or a tombstone."""
+    encoded = None if value is None else json.dumps(value).encode()
+    return Record(encoded, None if key is None else key.encode(), partition, timestamp)
+
+
+def send(producer: Producer, topic: str, records: Iterable[Record]) -> None:
+    errors: list[KafkaError] = []
+
+    def note(error: KafkaError | None, _: Message) -> None:
+        errors.extend([error] if error else [])
+
+    for number, it in enumerate(records):
+        headers: list[tuple[str, str | bytes | None]] = list(it.headers)
+        producer.produce(
+            topic, it.value, it.key, it.partition, on_delivery=note, timestamp=it.timestamp, headers=headers
+        )
+        if number % 20_000 == 19_999:
+            producer.flush(LIMIT)
+    expect(f"records left for {topic}", (producer.flush(LIMIT), errors), (0, []))
+
+
+@dataclass
+class Site:
+    """A cluster, and a directory for files."""
+
+    milena: str
+    home: Path
+    address: str
+    registry: str = ""
+    metrics: str = ""
+    options: tuple[str, ...] = ()
+
+    def command(self, *words: str) -> list[str]:
+        return [self.milena, *words, "-b", self.address, "--timeout", "2m", *self.options]
+
+    def attempt(self, *words: str, given: bytes = b"") -> tuple[int, str, str]:
+        command = self.command(*words)
+        done = subprocess.run(command, input=given, capture_output=True, timeout=LIMIT, cwd=self.home, check=False)
+        return done.returncode, done.stdout.decode(), done.stderr.decode()
+
+    def run(self, *words: str, given: bytes = b"") -> str:
+        code, printed, said = self.attempt(*words, given=given)
+        expect(f"{' '.join(words)}: {said}", code, 0)
+        return printed
+
+    def create(self, topic: str, partitions: int = 1, *configs: str) -> None:
+        settings = [f"--set={config}" for config in ("retention.ms=-1", *configs)]
+        self.run("topic", "create", topic, "-p", str(partitions), *settings)
+
+    def producer(self, **configs: str) -> Producer:
+        named = {name.replace("_", "."): value for name, value in configs.items()}
+        return Producer({"bootstrap.servers": self.address, "enable.idempotence": "true", **named})
+
+    def write(self, topic: str, records: Iterable[Record], **configs: str) -> None:
+        send(self.producer(**configs), topic, records)
+
+    def answer(self, sql: str, *options: str) -> tuple[list[Row], str]:
+        """The rows of statements, and their warnings."""
+        code, printed, said = self.attempt("sql", "-o", "json", *options, given=sql.encode())
+        expect(f"{sql[:300]}: {said}", code, 0)
+        return rows_of(printed), said
+
+    def rows(self, sql: str, *options: str) -> list[Row]:
+        rows, said = self.answer(sql, *options)
+        expect(f"the warnings of {sql[:300]}", said, "")
+        return rows
+
+    def values(self, sql: str, *options: str) -> list[Any]:
+        return [value for row in self.rows(sql, *options) for value in row.values()]
+
+    def refuses(self, sql: str, words: str, *options: str) -> None:
+        code, _, said = self.attempt("sql", sql, *options)
+        expect(f"the exit code of {sql[:300]}", code, 1)
+        expect_in(sql[:300], words, said)
+
+    @contextmanager
+    def server(self, *options: str) -> Iterator[int]:
+        """Yields the port of `milena sql --listen`."""
+        command = self.command("sql", "--listen", "127.0.0.1:0", *options)
+        with subprocess.Popen(command, stderr=subprocess.PIPE, encoding="utf-8", cwd=self.home) as process:
+            try:
+                assert process.stderr
+                line = process.stderr.readline()
+                port = re.search(r"Listening on [\d.]+:(\d+)", line)
+                if not port:
+                    raise Wrong(f"the server has not started: {line}")
+                said: list[str] = []
+                threading.Thread(target=said.extend, args=[process.stderr], daemon=True).start()
+                yield int(port[1])
+            finally:
+                process.terminate()
+            expect("the exit code of the server", process.wait(LIMIT), 0)
+            expect("its panics", [line for line in said if "panicked" in line], [])
+
+
+@contextmanager
+def dev(milena: str, home: Path, *options: str) -> Iterator[Site]:
+    home.mkdir(parents=True)
+    command = [milena, "dev", "--port", "0", "--until-input-ends", "-o", "json", "--data-dir", "data", *options]
+    with (
+        (home / "node.log").open("w") as log,
+        subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, cwd=home) as node,
+    ):
+        assert node.stdout
+        ready = json.loads(node.stdout.readline())
+        yield Site(milena, home, ready["bootstrap_servers"], ready["schema_registry_url"], ready["nodes"][0]["metrics"])

@@ -1,0 +1,53 @@
+"""Asks all questions about SQL, and prints a line for each: the question, `ok` or `fail`, and a detail.
+
+Usage: questions.py MILENA HOME CLASS_PATH KAFKA [QUESTION…]. KAFKA is the address of an empty Apache Kafka.
+"""
+
+import sys
+import traceback
+from collections.abc import Callable
+from pathlib import Path
+
+import answers
+import server
+import states
+from programs import Site, dev
+
+
+def main() -> None:
+    milena, home, class_path, kafka, *wanted = sys.argv[1:]
+
+    def on_kafka(site: Site) -> str:
+        (site.home / "kafka").mkdir()
+        return answers.duckdb_agrees(Site(milena, site.home / "kafka", kafka))
+
+    questions: dict[str, Callable[[Site], str]] = {
+        "DuckDB agrees": answers.duckdb_agrees,
+        "the same on Apache Kafka": on_kafka,
+        "push-down": answers.push_down,
+        "bad records": answers.bad_records,
+        "latest": states.latest,
+        "follow": states.follow,
+        "schemas": states.schemas,
+        "psql": server.psql,
+        "psycopg": server.with_psycopg,
+        "JDBC": lambda site: server.jdbc(site, class_path),
+        "logins": server.logins,
+        "memory": states.memory,
+    }
+    often = ["remote.log.manager.task.interval.ms", "log.retention.check.interval.ms", "log.cleaner.backoff.ms"]
+    options = [f"--override={name}=200" for name in often]
+    with dev(milena, Path(home) / "site", "--remote", "store", *options) as site:
+        for name, ask in questions.items():
+            if wanted and name not in wanted:
+                continue
+            try:
+                verdict = f"ok\t{ask(site)}"
+            except Exception as error:  # noqa: BLE001 - whatever it is, the other questions go on
+                traceback.print_exc()
+                verdict = f"fail\t{error!r}"
+            print(f"{name}\t{verdict}", flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,117 @@
+//! `milena-lake`: SQL over topics. `milena sql` hands its command line to this program.
+//!
+//! It is a Kafka client, so it cannot take a broker's memory, ACLs hold, and it works with Apache Kafka.
+//!
+//! - [`rows`]: from records to Arrow's arrays.
+//! - [`sql`]: the engine, and topics as its tables.
+//! - [`shell`]: the command line and the prompt. [`output`]: tables, JSON and files.
+//! - [`postgres`]: the server for psql, Grafana and JDBC.
+
+// `eprintln!` would let a record control the terminal: use `shell::note`.
+#![warn(clippy::print_stderr)]
+
+mod output;
+mod postgres;
+mod rows;
+mod shell;
+mod sql;
+
+use std::{io, process::ExitCode, sync::Arc};
+
+use anyhow::{Context as _, Result};
+use clap::{Parser, Subcommand};
+use client::escape;
+use options::Sql;
+use tools::{ToJson as _, error::Usage, failure::Failure, schemas::Urls, target::Target};
+
+use crate::sql::{Engine, SqlError};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Statements and plans are trees, and code walks them by recursion. Only the pages that it touches count.
+const STACK_BYTES: usize = 256 << 20;
+
+/// The second program of Milena; `milena sql` starts it
+#[derive(Debug, Parser)]
+#[command(name = "milena-lake", bin_name = "milena", version, disable_help_subcommand = true)]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    Sql(Sql),
+}
+
+fn main() -> ExitCode {
+    let Command::Sql(command) = Cli::parse().command;
+    let is_json = command.shared.output.is_json();
+    let target = match command.shared.target(&mut shell::warn) {
+        Ok(target) => Arc::new(target),
+        Err(error) => return report(&error.into(), None, is_json),
+    };
+    let own = Arc::clone(&target);
+    let start = move || {
+        let mut runtime = tokio::runtime::Builder::new_multi_thread();
+        let runtime = runtime.enable_all().thread_stack_size(STACK_BYTES).build().context("cannot start")?;
+        let result = runtime.block_on(run(&command, &own));
+        // A scan that nobody reads any more may be waiting for its broker.
+        runtime.shutdown_background();
+        result
+    };
+    let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(start).context("cannot start");
+    match thread.map(std::thread::JoinHandle::join) {
+        Ok(Ok(Ok(()))) => ExitCode::SUCCESS,
+        Ok(Ok(Err(error))) | Err(error) => report(&error, Some(&target), is_json),
+        Ok(Err(_)) => ExitCode::FAILURE,
+    }
+}
+
+async fn run(command: &Sql, target: &Target) -> Result<()> {
+    // Clap would repeat a wrong value, which may have a password.
+    let registry = command.registry.as_deref().map(str::parse::<Urls>).transpose();
+    let registry = registry.map_err(|why| Usage(format!("--registry: {why}")))?;
+    let keeps_maps = command.statements.is_none() || command.follow;
+    let engine = Arc::new(Engine::new(command.memory, command.sample, keeps_maps)?);
+    match &command.listen {
+        Some(address) => postgres::serve(address, command, (engine, target.options.clone(), registry)).await,
+        None => shell::run(command, target, sql::User::connect(engine, target.options.clone(), registry).await?).await,
+    }
+}
+
+/// Prints an error with its hint, and returns the exit code.
+fn report(error: &anyhow::Error, target: Option<&Target>, is_json: bool) -> ExitCode {
+    // The reader has closed the pipe, as `head` does.
+    if error
+        .chain()
+        .filter_map(|cause| cause.downcast_ref::<io::Error>())
+        .any(|it| it.kind() == io::ErrorKind::BrokenPipe)
+    {
+        return ExitCode::SUCCESS;
+    }
+    let mut failure = match target {
+        Some(target) => Failure::with_origin(error.as_ref(), &target.origin),
+        None => Failure::of(error.as_ref()),
+    };
+    let own = error.chain().find_map(|cause| cause.downcast_ref::<SqlError>()?.hint());
+    let program = target.map_or_else(|| "milena".to_owned(), Target::program);
+    failure.hint = own.or(failure.hint).map(|hint| escape::with_program(&hint, &program));
+    if is_json {
+        shell::note(&failure.to_json().to_string());
+    } else {
+        shell::note(&format!("error: {}", failure.message));
+        failure.hint.iter().flat_map(|hint| hint.lines()).for_each(|line| shell::note(&format!("  {line}")));
+    }
+    ExitCode::from(failure.status as u8)
+}
+
+/// Waits for Ctrl-C or SIGTERM. It notices the signals that come after this call.
+fn stopped() -> io::Result<impl Future<Output = ()>> {
+    use tokio::signal::unix::{SignalKind, signal};
+    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    Ok(async move {
+        tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
+    })
+}

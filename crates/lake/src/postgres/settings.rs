@@ -1,0 +1,146 @@
+//! The settings of a connection. Drivers set some by themselves; one is accepted only if this server acts that way.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use super::error::{INVALID_VALUE, NOT_SUPPORTED, PgError, error};
+
+/// The version of Postgres whose catalog this one has.
+pub(super) const VERSION: &str = "16.0";
+
+/// How long a value may be.
+const VALUE_MAX: usize = 1000;
+
+#[derive(Clone, Copy)]
+enum Takes {
+    /// Any value, because nothing that this server does depends on it.
+    Any,
+    /// Only its own value, in one of these spellings.
+    Same(&'static [&'static str]),
+    Timeout,
+}
+
+/// The name, the value at first, what `SET` takes, and whether clients get it without asking.
+const ALL: [(&str, &str, Takes, bool); 27] = [
+    ("application_name", "", Takes::Any, true),
+    ("bytea_output", "hex", Takes::Same(&[]), false),
+    ("client_encoding", "UTF8", Takes::Same(&["utf-8", "unicode", "sql_ascii"]), true),
+    ("client_min_messages", "notice", Takes::Same(&["warning", "log", "debug"]), false),
+    ("DateStyle", "ISO, MDY", Takes::Same(&["iso", "iso,mdy", "iso, ymd", "iso, dmy"]), true),
+    ("default_transaction_isolation", "read committed", Takes::Same(&["read uncommitted"]), false),
+    ("default_transaction_read_only", "on", Takes::Same(&["true"]), true),
+    ("extra_float_digits", "1", Takes::Same(&["2", "3"]), false),
+    ("idle_in_transaction_session_timeout", "0", Takes::Same(&[]), false),
+    ("in_hot_standby", "off", Takes::Same(&[]), true),
+    ("integer_datetimes", "on", Takes::Same(&[]), true),
+    ("IntervalStyle", "postgres", Takes::Same(&[]), true),
+    ("is_superuser", "off", Takes::Same(&[]), true),
+    ("jit", "off", Takes::Same(&[]), false),
+    ("lock_timeout", "0", Takes::Any, false),
+    ("max_identifier_length", "249", Takes::Same(&[]), false),
+    ("max_index_keys", "32", Takes::Same(&[]), false),
+    ("search_path", "public", Takes::Same(&["$user, public", "public, $user", "pg_catalog, public"]), false),
+    ("server_encoding", "UTF8", Takes::Same(&[]), true),
+    ("server_version", VERSION, Takes::Same(&[]), true),
+    ("server_version_num", "160000", Takes::Same(&[]), false),
+    ("session_authorization", "", Takes::Same(&[]), true),
+    ("standard_conforming_strings", "on", Takes::Same(&["true"]), true),
+    ("statement_timeout", "0", Takes::Timeout, false),
+    ("TimeZone", "UTC", Takes::Same(&["gmt", "etc/utc", "etc/gmt", "z", "+00:00", "0", "local"]), true),
+    ("transaction_isolation", "read committed", Takes::Same(&["read uncommitted"]), false),
+    ("transaction_read_only", "on", Takes::Same(&["true"]), false),
+];
+
+#[derive(Clone, Debug)]
+pub(super) struct Settings {
+    values: BTreeMap<&'static str, String>,
+    /// The values after the login, which `RESET` goes back to.
+    first: BTreeMap<&'static str, String>,
+}
+
+fn find(name: &str) -> Result<(&'static str, &'static str, Takes, bool), PgError> {
+    let name = match name.to_ascii_lowercase().as_str() {
+        "time zone" | "time.zone" => "timezone".to_owned(),
+        "transaction isolation level" => "transaction_isolation".to_owned(),
+        name => name.to_owned(),
+    };
+    let found = ALL.into_iter().find(|(own, ..)| own.eq_ignore_ascii_case(&name));
+    found.ok_or_else(|| error("42704", format!("there is no setting '{name}'; SHOW ALL lists them")))
+}
+
+fn timeout(text: &str) -> Option<Duration> {
+    let text = text.replace(' ', "").replace("min", "m");
+    tools::units::duration(&text, Duration::from_millis(1)).ok().filter(|time| time.as_millis() <= i32::MAX as u128)
+}
+
+impl Settings {
+    /// `parameters` are those of the first message. The answer to it says which values hold.
+    pub(super) fn new(user: &str, parameters: &BTreeMap<&str, &str>) -> Result<Self, PgError> {
+        let mut settings =
+            Self { values: ALL.map(|(name, value, ..)| (name, value.to_owned())).into(), first: BTreeMap::new() };
+        settings.values.insert("session_authorization", user.to_owned());
+        let options = parameters.get("options").into_iter().flat_map(|options| options.split_whitespace());
+        let options = options.filter_map(|word| word.trim_start_matches("-c").trim_start_matches("--").split_once('='));
+        for (name, value) in
+            parameters.iter().map(|(name, value)| (*name, *value)).filter(|it| it.0 != "options").chain(options)
+        {
+            // JDBC sends the zone of its machine, and libpq the encoding of its terminal.
+            if !find(name)?.3 || name == "application_name" {
+                settings.set(name, Some(value))?;
+            }
+        }
+        settings.first = settings.values.clone();
+        Ok(settings)
+    }
+
+    /// `None` resets it.
+    pub(super) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), PgError> {
+        let (name, own, takes, _) = find(name)?;
+        let Some(value) = value.or(self.first.get(name).map(String::as_str)).map(str::to_owned) else { return Ok(()) };
+        let is = |other: &str| other.eq_ignore_ascii_case(&value);
+        match takes {
+            Takes::Same(spellings) if is(&self.values[name]) || spellings.iter().copied().any(is) => return Ok(()),
+            Takes::Same(_) => {
+                let hint = (name == "TimeZone")
+                    .then(|| "to_local_time(t AT TIME ZONE 'Europe/Berlin') converts a time.".to_owned());
+                let own = if own.is_empty() { &self.values[name] } else { own };
+                return Err(PgError::Sent {
+                    code: NOT_SUPPORTED,
+                    message: format!("{name} is always '{own}' here"),
+                    hint,
+                });
+            }
+            Takes::Timeout if timeout(&value).is_none() => {
+                return Err(error(INVALID_VALUE, format!("write {name} in milliseconds, or as '30s' or '5min'")));
+            }
+            Takes::Timeout | Takes::Any => {
+                self.values.insert(name, value[..value.floor_char_boundary(VALUE_MAX)].to_owned())
+            }
+        };
+        Ok(())
+    }
+
+    pub(super) fn reset_all(&mut self) {
+        self.values = self.first.clone();
+    }
+
+    /// Its name in the usual spelling, and its value.
+    pub(super) fn get(&self, name: &str) -> Result<(&'static str, &str), PgError> {
+        find(name).map(|(name, ..)| (name, self.values[name].as_str()))
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        ALL.iter().map(|(name, ..)| (*name, self.values[name].as_str()))
+    }
+
+    pub(super) fn reported(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        self.all().zip(ALL).filter(|(_, (.., is_reported))| *is_reported).map(|(setting, _)| setting)
+    }
+
+    pub(super) fn user(&self) -> &str {
+        &self.values["session_authorization"]
+    }
+
+    pub(super) fn statement_timeout(&self) -> Option<Duration> {
+        timeout(&self.values["statement_timeout"]).filter(|time| !time.is_zero())
+    }
+}

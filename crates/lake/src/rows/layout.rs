@@ -1,0 +1,136 @@
+//! The columns of a table: the fields of the value, and then those of the record itself.
+
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
+
+use super::columns::{Type, Widening, arrow_fields};
+
+/// How values become columns.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Values {
+    /// They stay bytes, and so do keys and headers.
+    Raw,
+    /// One column `value`.
+    Text,
+    Bytes,
+    /// A column for each field of a struct. Any other type is one column `value`.
+    Decoded(Type),
+}
+
+/// A column that every table has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Meta {
+    Partition,
+    Offset,
+    Timestamp,
+    Key,
+    Headers,
+    Tombstone,
+    Error,
+    Value,
+}
+
+impl Meta {
+    const ALL: [Self; 8] = [
+        Self::Partition,
+        Self::Offset,
+        Self::Timestamp,
+        Self::Key,
+        Self::Headers,
+        Self::Tombstone,
+        Self::Error,
+        Self::Value,
+    ];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Partition => "kafka_partition",
+            Self::Offset => "kafka_offset",
+            Self::Timestamp => "kafka_timestamp",
+            Self::Key => "kafka_key",
+            Self::Headers => "kafka_headers",
+            Self::Tombstone => "kafka_tombstone",
+            Self::Error => "kafka_error",
+            Self::Value => "kafka_value",
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Column {
+    Field(usize),
+    Meta(Meta),
+}
+
+#[derive(Debug)]
+pub(crate) struct Layout {
+    pub(crate) values: Values,
+    meta: Vec<Meta>,
+    schema: SchemaRef,
+}
+
+impl Layout {
+    pub(crate) fn new(values: Values) -> Self {
+        let single = |of: &Type| vec![Field::new("value", of.arrow(), true)];
+        let mut fields = match &values {
+            Values::Raw => Vec::new(),
+            Values::Text => single(&Type::Text),
+            Values::Bytes => single(&Type::Bytes),
+            Values::Decoded(Type::Struct(fields)) => arrow_fields(fields, &Meta::ALL.map(Meta::name)),
+            Values::Decoded(other) => single(other),
+        };
+        let meta = Meta::ALL.into_iter().filter(|meta| values != Values::Raw || *meta != Meta::Error).collect();
+        let mut layout = Self { values, meta, schema: Arc::new(Schema::empty()) };
+        fields.extend(layout.meta.iter().map(|meta| {
+            let is_optional = !matches!(meta, Meta::Partition | Meta::Offset | Meta::Tombstone);
+            Field::new(meta.name(), layout.type_of(*meta).arrow(), is_optional)
+        }));
+        layout.schema = Arc::new(Schema::new(fields));
+        layout
+    }
+
+    pub(crate) fn widened(&self, widenings: &[Widening]) -> Self {
+        let mut values = self.values.clone();
+        if let Values::Decoded(whole) = &mut values {
+            widenings.iter().for_each(|Widening { path, to }| whole.widen(path, to));
+        }
+        Self::new(values)
+    }
+
+    pub(crate) fn schema(&self) -> SchemaRef {
+        Arc::clone(&self.schema)
+    }
+
+    pub(crate) fn is_raw(&self) -> bool {
+        matches!(self.values, Values::Raw)
+    }
+
+    pub(crate) fn is_decoded(&self) -> bool {
+        matches!(self.values, Values::Decoded(_))
+    }
+
+    pub(super) fn column(&self, index: usize) -> Column {
+        match index.checked_sub(self.schema.fields().len() - self.meta.len()) {
+            Some(index) => Column::Meta(self.meta[index]),
+            None => Column::Field(index),
+        }
+    }
+
+    pub(super) fn type_of(&self, meta: Meta) -> Type {
+        match meta {
+            Meta::Partition => Type::Int,
+            Meta::Offset => Type::Long,
+            Meta::Timestamp => Type::Timestamp { is_local: false },
+            Meta::Key if self.is_raw() => Type::Bytes,
+            Meta::Key | Meta::Error => Type::Text,
+            Meta::Headers if self.is_raw() => {
+                let header = [("name".to_owned(), Type::Text), ("value".to_owned(), Type::Bytes)];
+                Type::List(Box::new(Type::Struct(header.into_iter().collect())))
+            }
+            Meta::Headers => Type::Map(Box::new(Type::Text)),
+            Meta::Tombstone => Type::Bool,
+            Meta::Value => Type::Bytes,
+        }
+    }
+}

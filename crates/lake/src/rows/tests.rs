@@ -1,0 +1,168 @@
+use proptest::prelude::*;
+use serde_json::{Value, json};
+
+use super::{sample::Sample, *};
+use crate::output::values::{Cells, write_object};
+
+fn record(value: &[u8]) -> Record<'_, std::iter::Empty<Header<'_>>> {
+    Record { partition: 0, offset: 0, timestamp: -1, key: None, value: Some(value), headers: std::iter::empty() }
+}
+
+fn layout_of(values: &[&str]) -> Arc<Layout> {
+    let mut sample = Sample::new(&[]);
+    values.iter().for_each(|value| sample.push(&record(value.as_bytes()), &mut Decoder::default()));
+    Arc::new(Layout::new(sample.finish()))
+}
+
+/// The columns before those of the record itself.
+fn columns(values: &[&str]) -> String {
+    let schema = layout_of(values).schema();
+    let own = schema.fields().iter().take(schema.fields().len() - 8);
+    own.map(|field| format!("{} {}", field.name(), crate::sql::type_name(field.data_type())))
+        .collect::<Vec<_>>()
+        .join(", ")
+}
+
+/// The rows of some columns as JSON, and what has become of each record.
+fn rows(layout: &Arc<Layout>, names: &[&str], values: &[&[u8]]) -> (Vec<Value>, Vec<Pushed>) {
+    let projection = names.iter().map(|name| layout.schema().index_of(name).unwrap()).collect::<Vec<_>>();
+    let mut rows = Rows::new(Arc::clone(layout), &projection).unwrap();
+    // A builder goes on after a batch.
+    rows.push(&record(values[0]), &mut Decoder::default());
+    rows.finish().unwrap();
+    let pushed = values.iter().map(|value| rows.push(&record(value), &mut Decoder::default())).collect();
+    let batch = rows.finish().unwrap();
+    batch.columns().iter().for_each(|array| array.to_data().validate_full().unwrap());
+    let cells = Cells::of_batch(&batch).unwrap();
+    let row = |row| {
+        let mut text = String::new();
+        write_object(batch.schema_ref().fields(), &cells, row, &mut text);
+        serde_json::from_str(&text).unwrap()
+    };
+    ((0..batch.num_rows()).map(row).collect(), pushed)
+}
+
+#[test]
+fn a_sample_decides_the_columns() {
+    let wide = format!("{{\"m\":{{{}}}}}", (0..201).map(|key| format!("\"k{key}\":1")).collect::<Vec<_>>().join(","));
+    let deep = format!("{}1{}", "{\"a\":".repeat(40), "}".repeat(40));
+    for (values, due) in [
+        (
+            &[r#"{"a":1,"b":1,"c":"2026-01-01"}"#, r#"{"a":1.5,"b":9223372036854775808}"#][..],
+            "a double, b decimal(38, 0), c text",
+        ),
+        (&[r#"{"a":"x"}"#, r#"{"a":1}"#, r#"{"a":2}"#], "a bigint"),
+        (&[r#"{"a":null,"b":[],"c":{},"d":[{"e":true}]}"#], "a text, b text[], c text, d struct(e boolean)[]"),
+        (
+            &[r#"{"id":1,"ID":2,"id_2":3,"kafka_key":4,"":5}"#],
+            "id bigint, ID_3 bigint, id_2 bigint, kafka_key_2 bigint, _2 bigint",
+        ),
+        (&["\u{feff}{\"a\":1}\r\n", r#"{"damaged":1"#], "a bigint"),
+        (&["one", "2", r#"{"a":1}"#], "value text"),
+        (&["\0\0\0\x01"], "value bytea"),
+        (&[&wide], "m text"),
+        (&[], ""),
+    ] {
+        assert_eq!(columns(values), due);
+    }
+    assert_eq!(columns(&[&deep]).matches("struct").count(), columns::DEPTH_MAX - 1);
+}
+
+#[test]
+fn what_does_not_fit_is_null_and_the_rest_stays() {
+    let layout = layout_of(&[r#"{"a":1,"b":{"c":["x"]},"any":{}}"#]);
+    for (value, a, b, error) in [
+        (r#"{"a":"x","b":{"c":["y"]}}"#, json!(null), json!({ "c": ["y"] }), "'a' is text, not a number"),
+        (r#"{"b":{"c":[{"d":[1]},"y"]},"a":2}"#, json!(2), json!({ "c": [null, "y"] }), "'b.c' is an object, not text"),
+        (r#"{"a":2,"new":1}"#, json!(2), json!(null), "'new' has no column"),
+        (r#"{"a":2,"b":{"c":["y""#, json!(null), json!(null), "not JSON"),
+        (r#"[{"a":2}]"#, json!(null), json!(null), "the value is a list, not an object"),
+    ] {
+        let (rows, _) = rows(&layout, &["a", "b", "kafka_error", "kafka_value"], &[value.as_bytes()]);
+        assert_eq!((&rows[0]["a"], &rows[0]["b"]), (&a, &b), "{value}");
+        assert!(rows[0]["kafka_error"].as_str().unwrap().contains(error), "{}", rows[0]);
+        assert_eq!(rows[0]["kafka_value"], tools::base64::encode(value.as_bytes()));
+    }
+    let twice = br#"{"b":{"c":["1","2"]},"a":1,"b":{"c":["3"]},"a":4,"any":[1.10,{"x":null},[]]}"#;
+    let due = json!({ "a": 4, "b": { "c": ["3"] }, "any": r#"[1.10,{"x":null},[]]"#, "kafka_error": null });
+    assert_eq!(rows(&layout, &["a", "b", "any", "kafka_error"], &[twice]), (vec![due], vec![Pushed::Fits]));
+}
+
+#[test]
+fn a_column_widens_until_it_holds_each_number() {
+    let mut layout = layout_of(&[r#"{"a":[{"n":1}],"late":null}"#]);
+    for (value, due) in [
+        (r#"{"a":[{"n":9223372036854775808}]}"#, "decimal(38, 0)"),
+        (r#"{"a":[{"n":0.5}]}"#, "double"),
+        (r#"{"late":true}"#, "boolean"),
+    ] {
+        let [Pushed::Needs(widening)] = &rows(&layout, &["a", "late"], &[value.as_bytes()]).1[..] else {
+            panic!("{value}")
+        };
+        layout = Arc::new(layout.widened(std::slice::from_ref(widening)));
+        assert_eq!(rows(&layout, &["a", "late"], &[value.as_bytes()]).1, [Pushed::Fits]);
+        assert!(layout.schema().fields().iter().any(|field| crate::sql::type_name(field.data_type()).contains(due)));
+    }
+    assert!(matches!(rows(&layout, &["a"], &[br#"{"a":[{"n":1e999}]}"#]).1[..], [Pushed::Misfit(_)]));
+}
+
+#[test]
+fn a_decimal_is_exact_or_null() {
+    for (text, due) in
+        [("12.30", Some(1230)), ("-1e2", Some(-10_000)), ("0e99", Some(0)), ("0.001", None), ("1000", None)]
+    {
+        assert_eq!(numbers::decimal(Scalar::Number(text), 5, 2), due, "{text}");
+    }
+    assert_eq!(numbers::decimal(Scalar::Decimal { unscaled: &[0xff, 0x85], scale: 1 }, 5, 2), Some(-1230));
+}
+
+#[test]
+fn a_small_record_cannot_stand_for_gigabytes_of_nulls() {
+    let item = (0..200).map(|key| format!("\"k{key}\":1")).collect::<Vec<_>>().join(",");
+    let layout = layout_of(&[&format!("{{\"a\":[{{{item}}}]}}")]);
+    let many = format!("{{\"a\":[{}{{}}]}}", "{},".repeat(300_000));
+    let (rows, pushed) = rows(&layout, &["a"], &[many.as_bytes()]);
+    assert!(rows == [json!({ "a": null })] && matches!(&pushed[..], [Pushed::Misfit(why)] if why.contains("MiB")));
+}
+
+fn damaged() -> impl Strategy<Value = Vec<u8>> {
+    const WHOLE: &str = r#"{"a":1,"b":[{"c":"x","d":[true,null]},{}],"e":{"f":{"g":2.5}},"m":{"k":[1],"l":[2],"k":[3]},"j":[{}],"a":2}"#;
+    (0..WHOLE.len(), 0..12_usize, 0..WHOLE.len(), 0..12_usize).prop_map(|(at, cut, from, len)| {
+        let (mut value, end) = (WHOLE.as_bytes().to_vec(), |at: usize, len| WHOLE.len().min(at + len));
+        // Half of them stay JSON.
+        let is_whole = cut % 2 == 0;
+        let added = if is_whole { &b""[..] } else { &WHOLE.as_bytes()[from..end(from, len)] };
+        value.splice(at..end(at, if is_whole { 0 } else { cut }), added.iter().copied());
+        if is_whole && let Some(key) = value[at..].iter().position(u8::is_ascii_lowercase) {
+            value[at + key] = b"abcdefgjklm"[len % 11];
+        }
+        value
+    })
+}
+
+proptest! {
+    #[test]
+    fn a_row_depends_neither_on_its_neighbours_nor_on_the_other_columns(values in prop::collection::vec(damaged(), 1..8)) {
+        let Values::Decoded(Type::Struct(mut fields)) =
+            layout_of(&[r#"{"a":1,"b":[{"c":"x","d":[true]}],"e":{"f":{"g":2.5}},"j":{}}"#]).values.clone()
+        else {
+            unreachable!()
+        };
+        fields.insert("m".to_owned(), Type::Map(Box::new(Type::List(Box::new(Type::Long)))));
+        let (layout, names) = (Arc::new(Layout::new(Values::Decoded(Type::Struct(fields)))), ["a", "b", "e", "j", "m"]);
+        let values = values.iter().map(Vec::as_slice).collect::<Vec<_>>();
+        let (together, _) = rows(&layout, &[&names[..], &["kafka_error"]].concat(), &values);
+        prop_assert_eq!(together.len(), values.len());
+        for (row, value) in together.iter().zip(&values) {
+            for name in names {
+                prop_assert_eq!(&row[name], &rows(&layout, &[name], &[value]).0[0][name]);
+            }
+            let parsed = serde_json::from_slice::<Value>(value);
+            if row["kafka_error"].is_null() {
+                prop_assert_eq!([&row["a"], &row["m"]], [&parsed.as_ref().unwrap()["a"], &parsed.as_ref().unwrap()["m"]]);
+            } else if parsed.is_err() {
+                prop_assert!(names.iter().all(|name| row[name].is_null()));
+            }
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! SQL over topics, by DataFusion.
+//!
+//! - [`Engine`]: the memory and the functions of the process. [`User`]: a login, and what it has learned about topics.
+//! - [`statement`]: parses, and lets through only what reads.
+//! - [`Answer`]: plans a statement and runs it. A [`run::Run`] is one attempt, with its fixed ends and its warnings.
+//! - `topics`: topics as tables. `sampling` finds their columns, `ranges` what a condition needs, and `scan` reads that.
+//! - `latest`: the last record of each key. [`follow`]: a query on each range of new records.
+//! - `exact`: guards against wrong answers. `memory`: the share of each operator.
+
+mod answer;
+mod engine;
+mod error;
+mod exact;
+pub(crate) mod follow;
+mod latest;
+mod memory;
+mod names;
+mod ranges;
+mod run;
+mod sampling;
+mod scan;
+mod schemas;
+pub(crate) mod statement;
+mod topics;
+mod user;
+
+pub(crate) use answer::{Answer, plan};
+pub(crate) use engine::{DATABASE, Engine};
+pub(crate) use error::SqlError;
+pub(crate) use names::named;
+pub(crate) use run::Progress;
+pub(crate) use topics::{View, quoted, type_name};
+pub(crate) use user::User;

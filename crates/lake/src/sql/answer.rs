@@ -1,0 +1,278 @@
+//! Plans a statement and runs it.
+//!
+//! A sample may miss the first fraction in a column of integers. The query then starts again with the wider type, so
+//! an answer holds its first rows back: until they have left, nobody notices. It also starts again if its rows turn out
+//! to be wide.
+
+use std::{collections::VecDeque, sync::Arc, time::Instant};
+
+use datafusion::{
+    arrow::{
+        array::{ArrayRef, RecordBatch, RecordBatchOptions, StringArray},
+        datatypes::SchemaRef,
+    },
+    catalog::{
+        CatalogProvider as _, CatalogProviderList as _, MemoryCatalogProvider, MemoryCatalogProviderList,
+        MemorySchemaProvider, TableProvider as _,
+    },
+    common::TableReference,
+    execution::{SendableRecordBatchStream, SessionState},
+    logical_expr::LogicalPlan,
+    physical_plan::{EmptyRecordBatchStream, execute_stream},
+    prelude::SQLOptions,
+    sql::{parser, planner::object_name_to_table_reference, sqlparser::ast},
+};
+use futures::StreamExt as _;
+
+use super::{
+    DATABASE, Progress, SqlError, User, View,
+    engine::BATCH_ROWS,
+    exact, named, quoted,
+    run::{Round, Run},
+    statement::{Statement, only_reads},
+    topics::Table,
+    type_name,
+};
+
+/// How much an answer holds back.
+const HELD_ROWS: usize = 10_000;
+const HELD_BYTES: usize = 4 << 20;
+
+/// Each is a clause, perhaps with a hint on a second line.
+pub(crate) type Warnings = Vec<String>;
+
+pub(crate) struct Answer {
+    schema: SchemaRef,
+    held: VecDeque<RecordBatch>,
+    stream: SendableRecordBatchStream,
+    run: Option<Arc<Run>>,
+    has_ended: bool,
+    is_plan: bool,
+}
+
+impl Answer {
+    /// Runs a statement up to its first rows. `state` is the engine's, perhaps with more functions.
+    pub(crate) async fn start(
+        user: &Arc<User>,
+        state: &SessionState,
+        statement: &Statement,
+        progress: &Arc<Progress>,
+    ) -> Result<Self, SqlError> {
+        match statement {
+            Statement::Query(query) | Statement::Copy { query, .. } => {
+                Self::of_query(user, state, query, (progress, None), &Ok).await
+            }
+            Statement::ShowTables => Self::of_texts([("topic", user.topics().await?)]),
+            Statement::Describe(name) => {
+                let run = Arc::new(Run::new(Arc::clone(user), Arc::clone(progress)));
+                let schema = table(&run, &object_name_to_table_reference(name.clone(), false)?).await?.schema();
+                let names = schema.fields().iter().map(|field| field.name().clone()).collect();
+                let types = schema.fields().iter().map(|field| type_name(field.data_type())).collect();
+                Ok(Self { run: Some(run), ..Self::of_texts([("column", names), ("type", types)])? })
+            }
+            Statement::Other(_) => Err(only_reads()),
+        }
+    }
+
+    pub(crate) fn of_texts<const N: usize>(columns: [(&str, Vec<String>); N]) -> Result<Self, SqlError> {
+        let batch = RecordBatch::try_from_iter(
+            columns.map(|(name, values)| (name, Arc::new(StringArray::from(values)) as ArrayRef)),
+        )?;
+        let stream = Box::pin(EmptyRecordBatchStream::new(batch.schema()));
+        Ok(Self { held: [batch].into(), ..Self::of_stream(stream) })
+    }
+
+    pub(crate) fn of_stream(stream: SendableRecordBatchStream) -> Self {
+        Self { schema: stream.schema(), held: VecDeque::new(), stream, run: None, has_ended: false, is_plan: false }
+    }
+
+    /// `adapt` gets each plan before it runs.
+    pub(super) async fn of_query(
+        user: &Arc<User>,
+        state: &SessionState,
+        query: &ast::Statement,
+        (progress, round): (&Arc<Progress>, Option<&Round>),
+        adapt: &(dyn Fn(LogicalPlan) -> Result<LogicalPlan, SqlError> + Sync),
+    ) -> Result<Self, SqlError> {
+        let (mut widened, mut batch_rows) = (Vec::new(), BATCH_ROWS);
+        loop {
+            let (run, mut state, plan) = plan_for(user, state, query, (progress, round)).await?;
+            state.config_mut().options_mut().execution.batch_size = batch_rows;
+            let mut fitting = run.rows_per_batch.subscribe();
+            let attempt = async {
+                let stream = execute_stream(state.create_physical_plan(&adapt(plan)?).await?, state.task_ctx())?;
+                let is_plan = matches!(query, ast::Statement::Explain { .. });
+                let schema = named(&stream.schema(), query);
+                Self { schema, run: Some(Arc::clone(&run)), is_plan, ..Self::of_stream(stream) }.hold().await
+            };
+            // The engine fills its own batches by rows, so wide ones would take any amount of memory.
+            let answer = tokio::select! {
+                biased;
+                Ok(rows) = async { fitting.wait_for(|rows| *rows <= batch_rows / 2).await.map(|rows| *rows) } => {
+                    batch_rows = rows;
+                    None
+                }
+                answer = attempt => Some(answer),
+            };
+            match answer {
+                Some(Err(SqlError::Narrow { topic, widening }))
+                    if !widened.contains(&(topic.clone(), widening.clone())) =>
+                {
+                    widened.push((topic, widening));
+                }
+                Some(answer) => return answer,
+                None => {}
+            }
+            progress.reset();
+        }
+    }
+
+    async fn hold(mut self) -> Result<Self, SqlError> {
+        let (mut rows, mut bytes) = (0, 0);
+        while rows < HELD_ROWS && bytes < HELD_BYTES {
+            let Some(batch) = self.read().await? else { break };
+            (rows, bytes) = (rows + batch.num_rows(), bytes + batch.get_array_memory_size());
+            self.held.push_back(batch);
+        }
+        Ok(self)
+    }
+
+    pub(crate) fn schema(&self) -> SchemaRef {
+        Arc::clone(&self.schema)
+    }
+
+    /// Whether it is that of `EXPLAIN`.
+    pub(crate) fn is_plan(&self) -> bool {
+        self.is_plan
+    }
+
+    /// The rows that it has at hand.
+    pub(crate) fn held(&self) -> impl Iterator<Item = &RecordBatch> {
+        self.held.iter()
+    }
+
+    pub(crate) async fn next(&mut self) -> Result<Option<RecordBatch>, SqlError> {
+        match self.held.pop_front() {
+            Some(batch) => Ok(Some(batch)),
+            None => self.read().await,
+        }
+    }
+
+    async fn read(&mut self) -> Result<Option<RecordBatch>, SqlError> {
+        if self.has_ended {
+            return Ok(None);
+        }
+        let batch = self.stream.next().await.map(|batch| {
+            let (_, columns, rows) = batch?.into_parts();
+            let options = RecordBatchOptions::new().with_row_count(Some(rows)).with_match_field_names(false);
+            Ok(RecordBatch::try_new_with_options(self.schema(), columns, &options)?)
+        });
+        let batch = batch.transpose();
+        self.has_ended = matches!(batch, Ok(None));
+        if let (Err(SqlError::Narrow { topic, widening }), Some(run)) = (&batch, &self.run) {
+            run.user.widen(topic, widening);
+        }
+        batch
+    }
+
+    /// What the rows so far do not show.
+    pub(crate) fn warnings(&self) -> Warnings {
+        self.run.as_ref().map(|run| run.warnings()).unwrap_or_default()
+    }
+}
+
+/// Plans a query without running it.
+pub(crate) async fn plan(
+    user: &Arc<User>,
+    state: &SessionState,
+    query: &ast::Statement,
+) -> Result<LogicalPlan, SqlError> {
+    Ok(plan_for(user, state, query, (&Arc::default(), None)).await?.2)
+}
+
+async fn plan_for(
+    user: &Arc<User>,
+    state: &SessionState,
+    query: &ast::Statement,
+    (progress, round): (&Arc<Progress>, Option<&Round>),
+) -> Result<(Arc<Run>, SessionState, LogicalPlan), SqlError> {
+    let (begun, mut columns_since) = (Instant::now(), None);
+    loop {
+        let mut run = Run::new(Arc::clone(user), Arc::clone(progress));
+        (run.columns_since, run.round) = (columns_since, round.cloned());
+        let run = Arc::new(run);
+        match plan_once(&run, state.clone(), query).await {
+            // Kept columns may lack a new field.
+            Err(SqlError::NoColumn { .. }) if columns_since.is_none() => columns_since = Some(begun),
+            planned => return planned.map(|(state, plan)| (run, state, plan)),
+        }
+    }
+}
+
+async fn plan_once(
+    run: &Arc<Run>,
+    mut state: SessionState,
+    query: &ast::Statement,
+) -> Result<(SessionState, LogicalPlan), SqlError> {
+    let statement = parser::Statement::Statement(Box::new(query.clone()));
+    exact::check_statement(query)?;
+    let catalog = MemoryCatalogProvider::new();
+    for reference in state.resolve_table_references(&statement)? {
+        if reference.schema().is_none() && is_function(query, reference.table()) {
+            continue;
+        }
+        let name = reference.schema().unwrap_or(View::Public.name());
+        let schema = catalog.schema(name).unwrap_or_else(|| Arc::new(MemorySchemaProvider::new()));
+        if reference.catalog().is_some_and(|catalog| catalog != DATABASE) || !schema.table_exist(reference.table()) {
+            schema.register_table(reference.table().to_owned(), Arc::new(table(run, &reference).await?))?;
+        }
+        catalog.register_schema(name, schema)?;
+    }
+    let catalogs = MemoryCatalogProviderList::new();
+    catalogs.register_catalog(DATABASE.to_owned(), Arc::new(catalog));
+    state.register_catalog_list(Arc::new(catalogs));
+    state.mark_start_execution();
+    let plan = state.statement_to_plan(statement).await?;
+    let reads = SQLOptions::new().with_allow_ddl(false).with_allow_dml(false).with_allow_statements(false);
+    reads.verify_plan(&plan).map_err(|_| only_reads())?;
+    exact::check_plan(&plan)?;
+    Ok((state, plan))
+}
+
+/// Whether this name in `FROM` only ever has arguments, as `generate_series(1, 9)` has.
+fn is_function(query: &ast::Statement, name: &str) -> bool {
+    struct Finder<'a>(&'a str);
+    impl ast::Visitor for Finder<'_> {
+        type Break = ();
+
+        fn pre_visit_table_factor(&mut self, factor: &ast::TableFactor) -> std::ops::ControlFlow<()> {
+            match factor {
+                ast::TableFactor::Table { name, args: None, .. }
+                    if name.0.last().and_then(|part| part.as_ident()).is_some_and(|last| last.value == self.0) =>
+                {
+                    std::ops::ControlFlow::Break(())
+                }
+                _ => std::ops::ControlFlow::Continue(()),
+            }
+        }
+    }
+    ast::Visit::visit(query, &mut Finder(name)).is_continue()
+}
+
+async fn table(run: &Arc<Run>, reference: &TableReference) -> Result<Table, SqlError> {
+    let view = reference.schema().map_or(Some(View::Public), View::of);
+    let view = view.filter(|_| reference.catalog().is_none_or(|catalog| catalog == DATABASE));
+    if let Some(view) = view
+        && let Some(topic) = run.user.topic(reference.table()).await?
+    {
+        return Table::new(run, topic, view).await;
+    }
+    // A name with dots that has no quotes looks like a schema and a table.
+    let mut parts = reference.to_vec();
+    let prefix = View::of(&parts[0]).filter(|_| parts.len() > 1).map(|_| parts.remove(0) + ".").unwrap_or_default();
+    let name = parts.join(".");
+    let simple = |name: &str| name.to_lowercase().replace(['.', '-'], "_");
+    let like = run.user.topics().await?.into_iter().filter(|topic| simple(topic) == simple(&name));
+    let like = like.max_by_key(|topic| *topic == name).map(|topic| format!("{prefix}{}", quoted(&topic)));
+    Err(SqlError::NoTopic { name, like })
+}

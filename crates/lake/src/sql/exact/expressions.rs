@@ -1,0 +1,198 @@
+//! Rewrites expressions once their types are known.
+
+use std::sync::Arc;
+
+use datafusion::{
+    arrow::{
+        array::{ArrayRef, AsArray as _},
+        compute::kernels::numeric,
+        datatypes::{DataType, Decimal128Type, Decimal256Type, Field, FieldRef, Float32Type, Float64Type, TimeUnit},
+        error::ArrowError,
+    },
+    common::{
+        DFSchema, DataFusionError, Result, ScalarValue,
+        config::ConfigOptions,
+        exec_err,
+        tree_node::{Transformed, TreeNode as _},
+    },
+    logical_expr::{
+        BinaryExpr, Cast, ColumnarValue, Expr, ExprSchemable as _, LogicalPlan, Operator, ReturnFieldArgs,
+        ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TryCast, Volatility, cast,
+        expr_rewriter::{FunctionRewrite, NamePreserver},
+        lit,
+        utils::merge_schema,
+    },
+    optimizer::AnalyzerRule,
+    physical_expr_common::datum,
+};
+
+use crate::rows::columns::UTC;
+
+/// The engine compares two timestamps in the coarser unit, so half a second later would not be later. This runs before
+/// it adds its casts.
+#[derive(Debug)]
+pub(super) struct FinerTimes;
+
+impl FunctionRewrite for FinerTimes {
+    fn name(&self) -> &str {
+        "finer_times"
+    }
+
+    fn rewrite(&self, expr: Expr, schema: &DFSchema, _: &ConfigOptions) -> Result<Transformed<Expr>> {
+        if !matches!(expr, Expr::BinaryExpr(_) | Expr::Between(_) | Expr::InList(_)) {
+            return Ok(Transformed::no(expr));
+        }
+        expr.map_children(|operand| match operand.get_type(schema) {
+            Ok(DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone)) => {
+                Ok(Transformed::yes(cast(operand, DataType::Timestamp(TimeUnit::Microsecond, zone))))
+            }
+            _ => Ok(Transformed::no(operand)),
+        })
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Rule;
+
+impl AnalyzerRule for Rule {
+    fn name(&self) -> &str {
+        "exact_expressions"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        let rewrite_plan = |plan: LogicalPlan| {
+            let (schema, names) = (merge_schema(&plan.inputs()), NamePreserver::new(&plan));
+            let named = |expr: Expr| {
+                let name = names.save(&expr);
+                Ok(expr.transform_up(|expr| rewrite(expr, &schema))?.update_data(|expr| name.restore(expr)))
+            };
+            plan.map_expressions(
+                |expr| if let Expr::GroupingSet(_) = expr { expr.map_children(named) } else { named(expr) },
+            )
+        };
+        Ok(plan.transform_up_with_subqueries(rewrite_plan)?.data)
+    }
+}
+
+fn rewrite(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    use Operator::{Divide, Minus, Modulo, Multiply, Plus};
+    let computes = matches!(
+        expr,
+        Expr::BinaryExpr(_) | Expr::Negative(_) | Expr::Cast(_) | Expr::TryCast(_) | Expr::ScalarFunction(_)
+    );
+    let Some(Ok(result)) = computes.then(|| expr.get_type(schema)) else { return Ok(Transformed::no(expr)) };
+    let call = |operator, operands| {
+        let function =
+            Exact { operator, result: result.clone(), signature: Signature::variadic_any(Volatility::Immutable) };
+        Ok(Transformed::yes(ScalarUDF::from(function).call(operands)))
+    };
+    // A decimal gets more digits from each operation, until it has all that there are.
+    let is_full = matches!(result, DataType::Decimal128(38, _) | DataType::Decimal256(76, _));
+    match expr {
+        Expr::BinaryExpr(BinaryExpr { left, op: op @ (Plus | Minus | Multiply), right })
+            if result.is_integer() && left.get_type(schema)?.is_integer() =>
+        {
+            call(Some(op), vec![*left, *right])
+        }
+        Expr::BinaryExpr(BinaryExpr { left, op: op @ (Plus | Minus | Multiply | Divide), right }) if is_full => {
+            call(Some(op), vec![*left, *right])
+        }
+        Expr::Negative(operand) if result.is_integer() => {
+            call(Some(Minus), vec![lit(ScalarValue::new_zero(&result)?), *operand])
+        }
+        Expr::Cast(Cast { expr: ref inner, .. }) | Expr::TryCast(TryCast { expr: ref inner, .. })
+            if changes_values(&inner.get_type(schema)?, &result) =>
+        {
+            call(None, vec![expr])
+        }
+        Expr::BinaryExpr(BinaryExpr { op: Multiply | Divide | Modulo, .. })
+        | Expr::Negative(_)
+        | Expr::ScalarFunction(_)
+            if result.is_floating() =>
+        {
+            call(None, vec![expr])
+        }
+        _ => Ok(Transformed::no(expr)),
+    }
+}
+
+/// Whether two values may come out of a cast as one, or as others. The optimiser moves a cast from one side of a
+/// comparison to the other all the same. Text may also become the negative zero.
+fn changes_values(from: &DataType, to: &DataType) -> bool {
+    match (from, to) {
+        (DataType::Timestamp(old, None), DataType::Timestamp(new, Some(zone))) => new < old || &**zone != UTC,
+        (DataType::Timestamp(old, _), DataType::Timestamp(new, _)) => new < old,
+        (DataType::Decimal128(_, old), DataType::Decimal128(_, new)) => new < old,
+        (from, to) if to.is_floating() => !from.is_integer(),
+        (from, to) => from != to && (from.is_temporal() || from.is_decimal()),
+    }
+}
+
+/// An operator that fails if its result is too large. Without one, it is its argument, at which the optimiser cannot
+/// look. Then it also turns the negative zero, which the engine takes for less than 0, into 0.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Exact {
+    operator: Option<Operator>,
+    result: DataType,
+    signature: Signature,
+}
+
+impl ScalarUDFImpl for Exact {
+    fn name(&self) -> &str {
+        match self.operator {
+            Some(Operator::Plus) => "checked_add",
+            Some(Operator::Minus) => "checked_sub",
+            Some(Operator::Multiply) => "checked_mul",
+            Some(_) => "checked_div",
+            None => "exact",
+        }
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
+        Ok(self.result.clone())
+    }
+
+    fn return_field_from_args(&self, args: ReturnFieldArgs<'_>) -> Result<FieldRef> {
+        let is_optional = args.arg_fields.iter().any(|field| field.is_nullable());
+        Ok(Arc::new(Field::new(self.name(), self.result.clone(), is_optional)))
+    }
+
+    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let kernel = match self.operator {
+            Some(Operator::Plus) => numeric::add,
+            Some(Operator::Minus) => numeric::sub,
+            Some(Operator::Multiply) => numeric::mul,
+            Some(_) => numeric::div,
+            None => return datum::apply(&args.args[0], &args.args[0], |one, _| Ok(with_one_zero(one.get().0))),
+        };
+        match datum::apply(&args.args[0], &args.args[1], |left, right| kernel(left, right).and_then(within_precision)) {
+            Err(DataFusionError::ArrowError(ref error, _)) if let ArrowError::ArithmeticOverflow(_) = **error => {
+                let (operator, of) = (self.operator.unwrap_or(Operator::Plus), crate::sql::type_name(&self.result));
+                exec_err!("a result of {operator} is too large for {of}; CAST(… AS DOUBLE) holds more")
+            }
+            result => result,
+        }
+    }
+}
+
+fn with_one_zero(array: &dyn datafusion::arrow::array::Array) -> ArrayRef {
+    match array.data_type() {
+        DataType::Float32 => Arc::new(array.as_primitive::<Float32Type>().unary::<_, Float32Type>(|value| value + 0.0)),
+        DataType::Float64 => Arc::new(array.as_primitive::<Float64Type>().unary::<_, Float64Type>(|value| value + 0.0)),
+        _ => array.slice(0, array.len()),
+    }
+}
+
+/// Its bits hold a digit more than a decimal may have, and its text would lose that digit.
+fn within_precision(array: ArrayRef) -> Result<ArrayRef, ArrowError> {
+    let checked = match *array.data_type() {
+        DataType::Decimal128(digits, _) => array.as_primitive::<Decimal128Type>().validate_decimal_precision(digits),
+        DataType::Decimal256(digits, _) => array.as_primitive::<Decimal256Type>().validate_decimal_precision(digits),
+        _ => Ok(()),
+    };
+    checked.map(|()| array).map_err(|error| ArrowError::ArithmeticOverflow(error.to_string()))
+}

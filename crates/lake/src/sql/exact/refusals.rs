@@ -1,0 +1,116 @@
+//! SQL that DataFusion takes, and answers wrongly.
+
+use std::ops::ControlFlow;
+
+use datafusion::{
+    common::tree_node::{TreeNode as _, TreeNodeRecursion},
+    logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Subquery},
+    sql::sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, TableFactor, Visit as _, Visitor},
+};
+
+use crate::sql::SqlError;
+
+/// What is refused, and what to write in its place.
+type Refusal = (&'static str, &'static str);
+
+fn refused((what, instead): Refusal) -> SqlError {
+    SqlError::Refused(format!("{what} is not supported; use {instead}"))
+}
+
+pub(in crate::sql) fn check_statement(statement: &ast::Statement) -> Result<(), SqlError> {
+    statement.visit(&mut Clauses).break_value().map_or(Ok(()), |refusal| Err(refused(refusal)))
+}
+
+struct Clauses;
+
+impl Visitor for Clauses {
+    type Break = Refusal;
+
+    fn pre_visit_query(&mut self, query: &ast::Query) -> ControlFlow<Refusal> {
+        let mut bodies = vec![&*query.body];
+        while let Some(body) = bodies.pop() {
+            if let SetExpr::SetOperation { left, op, set_quantifier, right } = body {
+                if *op != SetOperator::Union && *set_quantifier == SetQuantifier::All {
+                    return ControlFlow::Break(("ALL with EXCEPT or INTERSECT", "them without ALL, or count the rows"));
+                }
+                bodies.extend([&**left, &**right]);
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<Refusal> {
+        match factor {
+            TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => {
+                ControlFlow::Break(("TABLESAMPLE", "WHERE random() < 0.1"))
+            }
+            _ => ControlFlow::Continue(()),
+        }
+    }
+
+    fn pre_visit_expr(&mut self, expr: &ast::Expr) -> ControlFlow<Refusal> {
+        match expr {
+            ast::Expr::SimilarTo { .. } => ControlFlow::Break(("SIMILAR TO", "LIKE, or ~ with a regular expression")),
+            _ => ControlFlow::Continue(()),
+        }
+    }
+}
+
+pub(in crate::sql) fn check_plan(plan: &LogicalPlan) -> Result<(), SqlError> {
+    let mut found = None;
+    plan.apply_with_subqueries(|plan| {
+        let place = if let LogicalPlan::Filter(_) | LogicalPlan::Join(_) = plan { Place::And } else { Place::Value };
+        found = found.or_else(|| plan.expressions().iter().find_map(|expr| of_subqueries(expr, place)));
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    found.map_or(Ok(()), |refusal| Err(refused(refusal)))
+}
+
+/// What is between an expression and the top of its condition.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Place {
+    And,
+    /// Null and false still mean the same.
+    Or,
+    Value,
+}
+
+fn of_subqueries(expr: &Expr, place: Place) -> Option<Refusal> {
+    let inner = match expr {
+        Expr::SetComparison(_) => {
+            return Some(("ANY or ALL with a subquery", "IN, or compare with its min() or max()"));
+        }
+        Expr::InSubquery(within) if place == Place::Value || within.negated && place == Place::Or => {
+            return Some(("IN with a subquery as a value, or NOT IN below OR,", "EXISTS or NOT EXISTS"));
+        }
+        Expr::InSubquery(within) => return of_correlated(&within.subquery, true),
+        Expr::Exists(exists) => return of_correlated(&exists.subquery, true),
+        Expr::ScalarSubquery(subquery) => return of_correlated(subquery, false),
+        Expr::BinaryExpr(BinaryExpr { op: Operator::And, .. }) => place,
+        Expr::BinaryExpr(BinaryExpr { op: Operator::Or, .. }) => place.max(Place::Or),
+        _ => Place::Value,
+    };
+    let mut found = None;
+    _ = expr.apply_children(|child| {
+        found = found.or_else(|| of_subqueries(child, inner));
+        Ok(TreeNodeRecursion::Continue)
+    });
+    found
+}
+
+/// Such a subquery becomes a join, which has no row where nothing matches, and no limit for each outer row.
+fn of_correlated(Subquery { subquery, outer_ref_columns, .. }: &Subquery, is_test: bool) -> Option<Refusal> {
+    let mut found = None;
+    _ = subquery.apply(|plan| {
+        found = found.or(match plan {
+            _ if outer_ref_columns.is_empty() || plan.all_out_ref_exprs().is_empty() => None,
+            LogicalPlan::Limit(limit) if limit.skip.is_some() => Some(("OFFSET in a correlated subquery", "count(*)")),
+            LogicalPlan::Aggregate(aggregate) if is_test && aggregate.group_expr.is_empty() => {
+                Some(("an aggregate in a correlated EXISTS or IN", "a comparison, as in (SELECT count(*) …) > 2"))
+            }
+            _ => None,
+        });
+        Ok(TreeNodeRecursion::Continue)
+    });
+    found
+}

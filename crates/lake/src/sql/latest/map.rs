@@ -1,0 +1,257 @@
+//! A map from each key of a partition to the bytes of its last record.
+//!
+//! Keys are equal if their bytes are, as for compaction. A query names them as `kafka_key` shows them.
+
+use std::{
+    collections::BTreeSet,
+    hash::BuildHasher as _,
+    sync::{Arc, LazyLock},
+};
+
+use hashbrown::HashTable;
+use protocol::records::Header;
+
+use crate::rows::{
+    Headers,
+    decode::{Record, parse_hex},
+};
+
+/// Beside its bytes, an entry has a count of references, the allocator's header and rounding, and its place in the
+/// sorted list of a query.
+const ENTRY_OVERHEAD: usize = 16 + 16 + 32;
+
+/// Passes end here: a share of keys this small that does not fit has no chance.
+const HALVINGS_MAX: u32 = 16;
+
+fn hash(bytes: &[u8]) -> u64 {
+    // Producers choose the keys, so they must not know the hashes.
+    static STATE: LazyLock<foldhash::quality::RandomState> = LazyLock::new(Default::default);
+    STATE.hash_one(bytes)
+}
+
+/// A record in one allocation: its offset and timestamp, and then the key, the value and the headers' names and values,
+/// each behind its length. A length of `u32::MAX` is null.
+#[derive(Clone, Debug)]
+pub(super) struct Entry(Arc<[u8]>);
+
+#[derive(Clone)]
+struct Parts<'a>(&'a [u8]);
+
+impl<'a> Iterator for Parts<'a> {
+    type Item = Option<&'a [u8]>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let (len, rest) = self.0.split_first_chunk()?;
+        let len = Some(u32::from_le_bytes(*len)).filter(|len| *len != u32::MAX);
+        let (part, rest) = rest.split_at(len.unwrap_or(0) as usize);
+        self.0 = rest;
+        Some(len.map(|_| part))
+    }
+}
+
+impl Entry {
+    fn new<'a>(record: &Record<'a, impl Headers<'a>>, room: &mut Vec<u8>) -> Self {
+        room.clear();
+        room.extend([record.offset, record.timestamp].map(i64::to_le_bytes).as_flattened());
+        let headers = record.headers.clone().flat_map(|header| [Some(header.key), header.value]);
+        for part in [record.key, record.value].into_iter().chain(headers) {
+            room.extend(part.map_or(u32::MAX, |part| part.len() as u32).to_le_bytes());
+            room.extend_from_slice(part.unwrap_or_default());
+        }
+        Self(room[..].into())
+    }
+
+    fn number(&self, at: usize) -> i64 {
+        self.0[at..].first_chunk().copied().map_or(0, i64::from_le_bytes)
+    }
+
+    pub(super) fn offset(&self) -> i64 {
+        self.number(0)
+    }
+
+    fn key(&self) -> &[u8] {
+        Parts(&self.0[16..]).next().flatten().unwrap_or_default()
+    }
+
+    fn bytes(&self) -> usize {
+        self.0.len() + ENTRY_OVERHEAD
+    }
+
+    pub(super) fn record(&self, partition: i32) -> Record<'_, impl Headers<'_>> {
+        let mut parts = Parts(&self.0[16..]);
+        let (key, value) = (parts.next().flatten(), parts.next().flatten());
+        let headers = std::iter::from_fn(move || Some(Header { key: parts.next()??, value: parts.next()? }));
+        Record { partition, offset: self.offset(), timestamp: self.number(8), key, value, headers }
+    }
+}
+
+/// The keys that a query asks for.
+#[derive(Debug)]
+pub(crate) struct Keys {
+    texts: BTreeSet<String>,
+    /// The keys without a schema that are shown as one of the texts.
+    bytes: BTreeSet<Vec<u8>>,
+}
+
+impl Keys {
+    pub(super) fn new(texts: BTreeSet<String>) -> Self {
+        let bytes =
+            texts.iter().flat_map(|text| [Some(text.clone().into_bytes()), parse_hex(text)]).flatten().collect();
+        Self { texts, bytes }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.texts.len()
+    }
+}
+
+/// The keys whose hashes have `value` in `bits` of their bits.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Hashes {
+    bits: u32,
+    value: u64,
+}
+
+impl Hashes {
+    pub(super) const ALL: Self = Self { bits: 0, value: 0 };
+
+    /// The table uses the lowest and the highest bits.
+    fn contains(self, hash: u64) -> bool {
+        (hash >> 32) & ((1 << self.bits) - 1) == self.value
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Map {
+    entries: HashTable<Entry>,
+    /// For keys with a schema: the hash of the decoded text, and that of the bytes. Some may be outdated.
+    decoded: HashTable<(u64, u64)>,
+    /// Whether a key names a schema that was unknown. It may be known by now, so a lookup could miss it.
+    has_undecoded: bool,
+    hashes: Hashes,
+    start: i64,
+    bytes: usize,
+    room: Vec<u8>,
+}
+
+impl Map {
+    pub(super) fn of(hashes: Hashes) -> Self {
+        Self { hashes, ..Self::default() }
+    }
+
+    /// A table that grows is there twice for a moment.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes + (self.entries.allocation_size() + self.decoded.allocation_size()) / 2 * 3
+    }
+
+    /// Takes the next record. `decoded` is there if its key names a schema, and has the text if that decodes it.
+    pub(super) fn put<'a>(
+        &mut self,
+        record: &Record<'a, impl Headers<'a>>,
+        decoded: Option<Option<&str>>,
+        wanted: Option<&Keys>,
+    ) {
+        let Some(key) = record.key else { return };
+        let own = hash(key);
+        let is_wanted = wanted.is_none_or(|wanted| match decoded {
+            Some(Some(text)) => wanted.texts.contains(text),
+            _ => wanted.bytes.contains(key),
+        });
+        if !self.hashes.contains(own) {
+            return;
+        }
+        if let Ok(old) = self.entries.find_entry(own, |entry| entry.key() == key) {
+            self.bytes -= old.remove().0.bytes();
+        }
+        if record.value.is_none() || !is_wanted {
+            return;
+        }
+        let entry = Entry::new(record, &mut self.room);
+        self.bytes += entry.bytes();
+        self.entries.insert_unique(own, entry, |entry| hash(entry.key()));
+        match decoded {
+            Some(Some(text)) => {
+                let pair = (hash(text.as_bytes()), own);
+                self.decoded.entry(pair.0, |other| *other == pair, |pair| pair.0).or_insert(pair);
+            }
+            Some(None) => self.has_undecoded = true,
+            None => {}
+        }
+    }
+
+    fn retain(&mut self, is_kept: impl Fn(&Entry) -> bool) {
+        self.entries.retain(|entry| is_kept(entry));
+        self.entries.shrink_to_fit(|entry| hash(entry.key()));
+        self.bytes = self.entries.iter().map(Entry::bytes).sum();
+        self.decoded.retain(|(_, own)| self.entries.iter_hash(*own).any(|entry| hash(entry.key()) == *own));
+        self.decoded.shrink_to_fit(|pair| pair.0);
+    }
+
+    /// Forgets the records that the log has deleted.
+    pub(super) fn drop_below(&mut self, start: i64) {
+        if start > self.start {
+            self.start = start;
+            self.retain(|entry| entry.offset() >= start);
+        }
+    }
+
+    /// Gives up half of its keys, and returns them.
+    pub(super) fn halve(&mut self) -> Option<Hashes> {
+        let Hashes { bits, value } = self.hashes;
+        if bits == HALVINGS_MAX {
+            return None;
+        }
+        let own = Hashes { bits: bits + 1, value };
+        self.hashes = own;
+        self.retain(|entry| own.contains(hash(entry.key())));
+        Some(Hashes { value: value | 1 << bits, ..own })
+    }
+
+    /// All entries, or at least those with one of these keys; each once.
+    pub(super) fn entries(&self, keys: Option<&Keys>) -> Vec<Entry> {
+        let Some(keys) = keys.filter(|_| !self.has_undecoded) else { return self.entries.iter().cloned().collect() };
+        let of_texts =
+            keys.texts.iter().flat_map(|text| self.decoded.iter_hash(hash(text.as_bytes())).map(|pair| pair.1));
+        let hashes = keys.bytes.iter().map(|key| hash(key)).chain(of_texts).collect::<BTreeSet<_>>();
+        let found = |own: u64| self.entries.iter_hash(own).filter(move |entry| hash(entry.key()) == own);
+        hashes.into_iter().flat_map(found).cloned().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn passes_together_have_the_last_value_of_each_key_once(
+            records in prop::collection::vec((0..40_u8, prop::option::of(any::<u8>())), 0..200),
+            entries_max in 3..50_usize,
+        ) {
+            let (mut open, mut found) = (vec![Hashes::ALL], Vec::new());
+            while let Some(hashes) = open.pop() {
+                let mut map = Map::of(hashes);
+                for (offset, (key, value)) in (0..).zip(&records) {
+                    let (key, value) = (Some(std::slice::from_ref(key)), value.as_ref().map(std::slice::from_ref));
+                    let headers = [Header { key: b"h", value }].into_iter();
+                    map.put(&Record { partition: 0, offset, timestamp: 7, key, value, headers }, None, None);
+                    while map.entries.len() > entries_max {
+                        open.push(map.halve().unwrap());
+                    }
+                }
+                for entry in map.entries(None) {
+                    let Record { key, value, headers, .. } = entry.record(0);
+                    prop_assert_eq!(headers.collect::<Vec<_>>(), [Header { key: b"h", value }]);
+                    found.push((key.unwrap()[0], value.unwrap()[0]));
+                }
+            }
+            found.sort_unstable();
+            let last = records.into_iter().collect::<BTreeMap<_, _>>().into_iter();
+            prop_assert_eq!(found, last.filter_map(|(key, value)| Some((key, value?))).collect::<Vec<_>>());
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! The names of an answer's columns. The engine would call one `orders.amount + Int64(1)`, and give two the same name,
+//! which no object of JSON can have.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use datafusion::{
+    arrow::datatypes::{Schema, SchemaRef},
+    sql::sqlparser::ast::{self, AccessExpr, Expr, SelectItem, SetExpr},
+};
+
+/// How much of an expression becomes a name.
+const NAME_MAX: usize = 100;
+
+/// A column without `AS` gets the name of its field, or else its own text.
+pub(crate) fn named(schema: &Schema, query: &ast::Statement) -> SchemaRef {
+    let items = if let ast::Statement::Query(query) = query { first_select(&query.body) } else { &[] };
+    let mut names = schema.fields().iter().map(|field| field.name().clone()).collect::<Vec<_>>();
+    // `*` and `unnest` may stand for any number of columns.
+    let is_single = |item: &&SelectItem| match item {
+        SelectItem::UnnamedExpr(Expr::Function(function)) => !function.name.to_string().eq_ignore_ascii_case("unnest"),
+        item => matches!(item, SelectItem::UnnamedExpr(_) | SelectItem::ExprWithAlias { .. }),
+    };
+    names.iter_mut().zip(items.iter().take_while(is_single)).for_each(rename);
+    names.iter_mut().rev().zip(items.iter().rev().take_while(is_single)).for_each(rename);
+    let (own, mut used) = (names.iter().collect::<BTreeSet<_>>(), BTreeSet::new());
+    let fields = schema.fields().iter().zip(&names).map(|(field, name)| {
+        let numbered = (2..).map(|number| format!("{name}_{number}")).filter(|other| !own.contains(other));
+        let unique = [name.clone()].into_iter().chain(numbered).find(|name| used.insert(name.clone()));
+        field.as_ref().clone().with_name(unique.unwrap_or_default()).with_nullable(true)
+    });
+    Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+}
+
+fn first_select(mut body: &SetExpr) -> &[SelectItem] {
+    loop {
+        body = match body {
+            SetExpr::Select(select) => return &select.projection,
+            SetExpr::Query(query) => &query.body,
+            SetExpr::SetOperation { left, .. } => left,
+            _ => return &[],
+        };
+    }
+}
+
+fn rename((name, item): (&mut String, &SelectItem)) {
+    let SelectItem::UnnamedExpr(expr) = item else { return };
+    *name = match expr {
+        Expr::Identifier(last) => last.value.clone(),
+        Expr::CompoundIdentifier(parts) if let Some(last) = parts.last() => last.value.clone(),
+        Expr::CompoundFieldAccess { access_chain, .. }
+            if let Some(AccessExpr::Dot(Expr::Identifier(last))) = access_chain.last() =>
+        {
+            last.value.clone()
+        }
+        other => other.to_string().chars().take(NAME_MAX).collect(),
+    };
+}

@@ -1,0 +1,219 @@
+//! One attempt to run a query: the ends that it has fixed, how far it has come, and what it has to warn of.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicI64, Ordering::Relaxed},
+    },
+    time::{Duration, Instant},
+};
+
+use client::{
+    Cluster,
+    admin::{OffsetSpec, list_offsets},
+    consumer::{Chunk, ConsumeError, Isolation},
+};
+use parking_lot::Mutex;
+use protocol::types::{Offset, Timestamp, TopicPartition, Uuid};
+use tools::human::counted;
+
+use super::{SqlError, User};
+
+/// An open transaction is worth a warning once all records up to its first are this old.
+const OPEN_FOR: Duration = Duration::from_secs(60);
+
+/// The committed records of a partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Log {
+    pub(super) partition: i32,
+    pub(super) offsets: Range<Offset>,
+}
+
+/// How many offsets a query has to read, and has read.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    work: AtomicI64,
+    done: AtomicI64,
+    bytes: AtomicI64,
+}
+
+impl Progress {
+    pub(super) fn reset(&self) {
+        [&self.work, &self.done].into_iter().for_each(|count| count.store(0, Relaxed));
+    }
+
+    pub(super) fn add_work(&self, offsets: i64) {
+        self.work.fetch_add(offsets, Relaxed);
+    }
+
+    pub(super) fn advance(&self, chunk: &Chunk) {
+        self.done.fetch_add(chunk.offsets.end.0 - chunk.missed.start.0, Relaxed);
+        self.bytes.fetch_add(chunk.bytes as i64, Relaxed);
+    }
+
+    /// The percentage, and the bytes that it has read.
+    pub(crate) fn get(&self) -> (i64, i64) {
+        let done = i128::from(self.done.load(Relaxed)) * 100 / i128::from(self.work.load(Relaxed).max(1));
+        (done.min(100) as i64, self.bytes.load(Relaxed))
+    }
+}
+
+/// The records of a topic whose rows lack something.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Misfits {
+    /// The partition and offset of the first, and its reason.
+    pub(super) first: (i32, i64, String),
+    pub(super) count: i64,
+}
+
+impl Misfits {
+    pub(super) fn add(own: &mut Option<Self>, other: Self) {
+        *own = Some(match own.take() {
+            Some(own) => Self { first: own.first.min(other.first), count: own.count + other.count },
+            None => other,
+        });
+    }
+}
+
+/// The ranges of new records that one round of `--follow` reads.
+#[derive(Clone, Debug)]
+pub(super) struct Round {
+    pub(super) topic: (String, Uuid),
+    pub(super) logs: Vec<Log>,
+}
+
+#[derive(Debug)]
+pub(super) struct Run {
+    pub(super) user: Arc<User>,
+    pub(super) progress: Arc<Progress>,
+    /// Columns from before this time do not count.
+    pub(super) columns_since: Option<Instant>,
+    pub(super) round: Option<Round>,
+    /// The fewest rows that have filled the bytes of a batch.
+    pub(super) rows_per_batch: tokio::sync::watch::Sender<usize>,
+    /// All scans of a topic see the same records.
+    logs: tokio::sync::Mutex<BTreeMap<(String, i32), Log>>,
+    /// By topic, and by scan.
+    misfits: Mutex<BTreeMap<(String, usize), Option<Misfits>>>,
+    missed: Mutex<BTreeMap<String, i64>>,
+    notes: Mutex<BTreeSet<String>>,
+}
+
+impl Run {
+    pub(super) fn new(user: Arc<User>, progress: Arc<Progress>) -> Self {
+        let (logs, misfits, missed, notes) = Default::default();
+        let rows_per_batch = tokio::sync::watch::Sender::new(usize::MAX);
+        Self { user, progress, columns_since: None, round: None, rows_per_batch, logs, misfits, missed, notes }
+    }
+
+    /// Fixes the ends of these partitions, unless an earlier scan has done so.
+    pub(super) async fn logs(&self, cluster: &Cluster, topic: &str, partitions: &[i32]) -> Result<Vec<Log>, SqlError> {
+        let mut fixed = self.logs.lock().await;
+        let key = |partition: &i32| (topic.to_owned(), *partition);
+        let new = partitions.iter().copied().filter(|it| !fixed.contains_key(&key(it))).collect::<Vec<_>>();
+        let found = logs(cluster, topic, &new).await?;
+        self.note(held_back(cluster, topic, &found).await?);
+        fixed.extend(found.into_iter().map(|log| (key(&log.partition), log)));
+        Ok(partitions.iter().filter_map(|partition| fixed.get(&key(partition)).cloned()).collect())
+    }
+
+    pub(super) fn note(&self, warning: Option<String>) {
+        self.notes.lock().extend(warning);
+    }
+
+    /// `scan` tells the scans of one topic apart.
+    pub(super) fn add_misfits(&self, topic: &str, scan: usize, misfits: Misfits) {
+        Misfits::add(self.misfits.lock().entry((topic.to_owned(), scan)).or_default(), misfits);
+    }
+
+    pub(super) fn add_missed(&self, topic: &str, offsets: &Range<Offset>) {
+        if !offsets.is_empty() {
+            *self.missed.lock().entry(topic.to_owned()).or_default() += offsets.end.0 - offsets.start.0;
+        }
+    }
+
+    /// Each is a clause, perhaps with a hint on a second line.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let mut warnings = self.notes.lock().clone();
+        for ((topic, _), misfits) in &*self.misfits.lock() {
+            let Some(Misfits { first: (partition, offset, why), count }) = misfits else { continue };
+            warnings.insert(format!(
+                "{} of topic '{topic}' did not fit the columns that the query uses. The first is offset {offset} of \
+                 partition {partition}: {why}\n\
+                 What does not fit is null or left out. kafka_error says why, and kafka_value has the whole value.",
+                counted(*count, "record"),
+            ));
+        }
+        for (topic, count) in &*self.missed.lock() {
+            let count = counted(*count, "offset");
+            warnings
+                .insert(format!("the answer lacks {count} of topic '{topic}' that were deleted before it was read"));
+        }
+        warnings.into_iter().collect()
+    }
+}
+
+/// The offset of each partition at a place. A time after the last record has none.
+pub(super) async fn offsets(
+    cluster: &Cluster,
+    topic: &str,
+    places: impl IntoIterator<Item = (i32, OffsetSpec)>,
+    isolation: Isolation,
+) -> Result<BTreeMap<i32, Offset>, SqlError> {
+    let places = places.into_iter().map(|(index, place)| (TopicPartition::new(topic, index), place)).collect();
+    let listed = list_offsets(cluster, &places, isolation).await.map_err(|error| SqlError::of_topic(topic, error))?;
+    let mut found = BTreeMap::new();
+    for partition in places.keys() {
+        match listed.get(partition).copied().unwrap_or(Err(protocol::ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)) {
+            Ok(listed) => found.extend((listed.offset != Offset::NONE).then_some((partition.partition, listed.offset))),
+            Err(code) => {
+                return Err(SqlError::of_topic(topic, ConsumeError::Partition { partition: partition.clone(), code }));
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn all(partitions: &[i32], place: OffsetSpec) -> Vec<(i32, OffsetSpec)> {
+    partitions.iter().map(|partition| (*partition, place)).collect()
+}
+
+/// From the first record to the last stable offset.
+pub(super) async fn logs(cluster: &Cluster, topic: &str, partitions: &[i32]) -> Result<Vec<Log>, SqlError> {
+    let starts = offsets(cluster, topic, all(partitions, OffsetSpec::Earliest), Isolation::ReadCommitted).await?;
+    let ends = offsets(cluster, topic, all(partitions, OffsetSpec::Latest), Isolation::ReadCommitted).await?;
+    let log = |&partition: &i32| match (starts.get(&partition), ends.get(&partition)) {
+        (Some(&start), Some(&end)) => Ok(Log { partition, offsets: start..end.max(start) }),
+        _ => {
+            let (partition, code) = (TopicPartition::new(topic, partition), protocol::ErrorCode::OFFSET_NOT_AVAILABLE);
+            Err(SqlError::Read(ConsumeError::Partition { partition, code }))
+        }
+    };
+    partitions.iter().map(log).collect()
+}
+
+/// A warning if an old transaction hides the records behind its first.
+pub(super) async fn held_back(cluster: &Cluster, topic: &str, logs: &[Log]) -> Result<Option<String>, SqlError> {
+    let partitions = logs.iter().map(|log| log.partition).collect::<Vec<_>>();
+    let ends = offsets(cluster, topic, all(&partitions, OffsetSpec::Latest), Isolation::ReadUncommitted).await?;
+    let mut open = logs.iter().filter(|log| ends.get(&log.partition) > Some(&log.offsets.end)).collect::<Vec<_>>();
+    // Records may also have come since the end was fixed.
+    let partitions = open.iter().map(|log| log.partition).collect::<Vec<_>>();
+    let stable = offsets(cluster, topic, all(&partitions, OffsetSpec::Latest), Isolation::ReadCommitted).await?;
+    open.retain(|log| stable.get(&log.partition) == Some(&log.offsets.end));
+    let partitions = open.iter().map(|log| log.partition).collect::<Vec<_>>();
+    let recently = OffsetSpec::Timestamp(Timestamp(client::instant::now().0 - OPEN_FOR.as_millis() as i64));
+    let recent = offsets(cluster, topic, all(&partitions, recently), Isolation::ReadUncommitted).await?;
+    open.retain(|log| recent.get(&log.partition).is_none_or(|recent| *recent > log.offsets.end));
+    let hidden = open.iter().map(|log| ends[&log.partition].0 - log.offsets.end.0).sum();
+    Ok(open.first().map(|Log { partition, offsets }| {
+        format!(
+            "an open transaction hides {} of topic '{topic}', from offset {} of partition {partition} \
+             on\n`milena transaction open` shows whose it is.",
+            counted(hidden, "offset"),
+            offsets.end,
+        )
+    }))
+}

@@ -1,0 +1,181 @@
+//! Reads the sample of a topic, and keeps its columns for a while.
+
+use std::{
+    ops::Range,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use client::{cluster::Topic, consumer::RangeReader};
+use parking_lot::Mutex;
+use protocol::types::{Offset, TopicPartition, Uuid};
+use registry::codec::Part;
+
+use super::{
+    Progress, SqlError, User,
+    run::{Log, logs},
+    schemas::Access,
+};
+use crate::rows::{
+    columns::Widening,
+    decode::{Decoder, Record},
+    layout::Layout,
+    sample::Sample,
+};
+
+/// The records from each end of a topic, from so many of its partitions, and the bytes of all.
+const RECORDS: usize = 1000;
+const PARTITIONS_MAX: usize = 8;
+const BYTES_MAX: usize = 8 << 20;
+
+/// How long columns are used.
+const KEPT_FOR: Duration = Duration::from_secs(60);
+
+/// The columns of a topic, and what its records need to become rows.
+#[derive(Clone, Debug)]
+pub(super) struct Sampled {
+    pub(super) layout: Arc<Layout>,
+    pub(super) decoder: Decoder,
+    pub(super) access: Access,
+    /// Whether the topic has had neither a value nor a schema.
+    pub(super) is_empty: bool,
+    /// Why most values stay undecoded although they begin like a schema id.
+    pub(super) doubt: Option<String>,
+    id: Uuid,
+    at: Instant,
+}
+
+/// What a user knows about one topic.
+#[derive(Debug, Default)]
+pub(super) struct Slot {
+    /// Queries that come together wait for one sample.
+    turn: tokio::sync::Mutex<()>,
+    known: Mutex<(Option<Sampled>, Vec<Widening>)>,
+}
+
+impl User {
+    fn slot(&self, topic: &str) -> Arc<Slot> {
+        Arc::clone(self.columns.lock().entry(topic.to_owned()).or_default())
+    }
+
+    /// The columns of a topic. Kept ones that are older than `since` do not count.
+    pub(super) async fn sampled(
+        &self,
+        topic: &Topic,
+        since: Option<Instant>,
+        progress: &Progress,
+    ) -> Result<Sampled, SqlError> {
+        let slot = self.slot(&topic.name);
+        let _turn = slot.turn.lock().await;
+        let is_fresh = |kept: &Sampled| match since {
+            Some(since) => kept.at >= since,
+            None => kept.at.elapsed() < KEPT_FOR && !kept.is_empty,
+        };
+        let kept = slot.known.lock().0.clone().filter(|kept| kept.id == topic.id);
+        if let Some(kept) = kept.as_ref().filter(|kept| is_fresh(kept)) {
+            return Ok(kept.clone());
+        }
+        let sampled = self.sample(topic, progress).await;
+        let (known, widenings) = &mut *slot.known.lock();
+        if kept.is_none() {
+            widenings.clear();
+        }
+        *known = sampled.as_ref().ok().cloned();
+        let known = known.as_mut().ok_or_else(|| sampled.expect_err("there are no columns"))?;
+        known.layout = Arc::new(known.layout.widened(widenings));
+        Ok(known.clone())
+    }
+
+    /// The last columns of a topic, however old they are.
+    pub(crate) fn last_columns(&self, topic: &str) -> Option<Arc<Layout>> {
+        Some(Arc::clone(&self.columns.lock().get(topic)?.known.lock().0.as_ref()?.layout))
+    }
+
+    /// Gets the columns of a topic for [`Self::last_columns`].
+    pub(crate) async fn learn_columns(&self, topic: &str) -> Result<(), SqlError> {
+        let Some(topic) = self.topic(topic).await? else { return Ok(()) };
+        self.sampled(&topic, None, &Progress::default()).await.map(drop)
+    }
+
+    /// Later samples may lack the record that has needed this.
+    pub(super) fn widen(&self, topic: &str, widening: &Widening) {
+        let slot = self.slot(topic);
+        let (known, widenings) = &mut *slot.known.lock();
+        if !widenings.contains(widening) {
+            widenings.push(widening.clone());
+        }
+        known.iter_mut().for_each(|known| known.layout = Arc::new(known.layout.widened(widenings)));
+    }
+
+    async fn sample(&self, topic: &Topic, progress: &Progress) -> Result<Sampled, SqlError> {
+        let lease = self.lease().await?;
+        let failed = |error| SqlError::of_topic(&topic.name, error);
+        let access = self.schemas.access(&lease.cluster).await?;
+        let versions = self.schemas.versions(access, &topic.name).await?;
+        let (mut sample, mut decoder) = (Sample::new(&versions), Decoder::new(versions.last().cloned()));
+        // A query may leave out the partitions that have no leader.
+        let led = topic.partitions.iter().filter(|partition| partition.leader.is_some()).map(|it| it.index);
+        let is_all = self.engine.sample == options::Sample::All;
+        let mut led = led.collect::<Vec<_>>();
+        if led.is_empty() {
+            led.extend(topic.partitions.iter().map(|partition| partition.index));
+        }
+        let places = places(&logs(&lease.cluster, &topic.name, &led).await?, is_all);
+        let (bytes_max, mut doubts) = (if is_all { usize::MAX } else { BYTES_MAX / places.len().max(1) }, (0, None));
+        progress.add_work(places.iter().filter(|_| is_all).map(|(_, range, _)| range.end.0 - range.start.0).sum());
+        let mut count = 0_usize;
+        for (partition, range, wanted) in places {
+            let of = (TopicPartition::new(&topic.name, partition), topic.id);
+            let range = (range.start.into(), range.end);
+            let mut reader = RangeReader::new(&lease.cluster, of, range, self.engine.limits.fetch_bytes);
+            let (mut records, mut bytes) = (0, 0);
+            'place: while let Some(chunk) = reader.next().await.map_err(failed)? {
+                for batch in chunk.batches().map_err(failed)? {
+                    let batch = batch.map_err(failed)?;
+                    for record in batch.records(chunk.offsets.clone()) {
+                        let record = Record::new(partition, &record.map_err(failed)?);
+                        let Some(value) = record.value else { continue };
+                        self.schemas.prepare((access, &topic.name), &record, Part::Value, &mut decoder).await?;
+                        sample.push(&record, &mut decoder);
+                        if let Some(Err(why)) = record.framed(Part::Value).map(|it| decoder.open(Part::Value, it)) {
+                            doubts = (doubts.0 + 1, doubts.1.or(Some(why)));
+                        }
+                        (count, records, bytes) = (count + 1, records + 1, bytes + value.len());
+                        if records >= wanted || bytes >= bytes_max {
+                            break 'place;
+                        }
+                    }
+                }
+                if is_all {
+                    progress.advance(&chunk);
+                }
+            }
+        }
+        lease.end();
+        let (is_empty, layout) = (sample.is_empty(), Layout::new(sample.finish()));
+        let doubt = doubts.1.filter(|_| doubts.0 > count / 2 && !layout.is_decoded());
+        // An id that is unknown now may be known to the next query.
+        let decoder = Decoder::new(versions.last().cloned());
+        Ok(Sampled { layout: Arc::new(layout), decoder, access, is_empty, doubt, id: topic.id, at: Instant::now() })
+    }
+}
+
+/// Partitions, their ranges, and how many values of each to take.
+fn places(logs: &[Log], is_all: bool) -> Vec<(i32, Range<Offset>, usize)> {
+    let filled = logs.iter().filter(|log| !log.offsets.is_empty()).collect::<Vec<_>>();
+    if filled.is_empty() {
+        // A Fetch for nothing still needs the right to read.
+        return logs.iter().take(1).map(|log| (log.partition, log.offsets.end..log.offsets.end, 0)).collect();
+    }
+    if is_all {
+        return filled.iter().map(|log| (log.partition, log.offsets.clone(), usize::MAX)).collect();
+    }
+    let chosen = filled.iter().step_by(filled.len().div_ceil(PARTITIONS_MAX));
+    let share = RECORDS / chosen.len();
+    let ends = chosen.flat_map(|&&Log { partition, offsets: Range { start, end } }| {
+        // Compaction and markers leave offsets without a record, so the oldest part may take up to all offsets.
+        let middle = Offset(end.0 - share as i64).max(start);
+        [(partition, start..middle, share), (partition, middle..end, share)]
+    });
+    ends.filter(|(_, range, _)| !range.is_empty()).collect()
+}

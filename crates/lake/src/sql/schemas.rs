@@ -1,0 +1,178 @@
+//! Asks the schema registry as one user. Its client stays on one thread, and scans run on any.
+//!
+//! Only an answer may end up in a row: that there is no such schema, or that this user may not have it. If the registry
+//! does not answer, the query fails.
+
+use std::{collections::BTreeMap, sync::OnceLock};
+
+use client::{Cluster, ClusterOptions, consumer::RangeReader};
+use protocol::types::{Offset, TopicPartition};
+use registry::{
+    ApiError, Client, Code, TOPIC,
+    codec::{Part, shown},
+    subject,
+};
+use schema::{Schema, framing::SchemaId};
+use tokio::sync::{mpsc, oneshot};
+use tools::schemas::Urls;
+
+use super::{SqlError, user};
+use crate::rows::{
+    Headers,
+    decode::{Decoder, Found, Record},
+};
+
+/// How many parsed schemas it keeps.
+const PARSED_MAX: usize = 1000;
+
+enum Question {
+    Id(SchemaId, String),
+    Versions(String),
+}
+
+type Job = (Question, oneshot::Sender<Result<Vec<Schema>, ApiError>>);
+
+/// Whether there is a registry to ask.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Access {
+    None,
+    Denied,
+    Open,
+}
+
+#[derive(Debug)]
+pub(super) struct Schemas {
+    options: ClusterOptions,
+    urls: Option<Urls>,
+    jobs: OnceLock<mpsc::UnboundedSender<Job>>,
+}
+
+impl Schemas {
+    pub(super) fn new(options: ClusterOptions, urls: Option<Urls>) -> Self {
+        Self { options, urls, jobs: OnceLock::new() }
+    }
+
+    /// Most clusters have no `_schemas`, and plain JSON needs no right to it.
+    pub(super) async fn access(&self, cluster: &Cluster) -> Result<Access, SqlError> {
+        if self.urls.is_some() || self.options.registry.urls.is_some() {
+            return Ok(Access::Open);
+        }
+        let read = async {
+            let Some(topic) = user::topic(cluster, TOPIC).await? else { return Ok(Access::None) };
+            let nothing = (Offset::ZERO.into(), Offset::ZERO);
+            let mut reader = RangeReader::new(cluster, (TopicPartition::new(TOPIC, 0), topic.id), nothing, 1);
+            reader.next().await.map(|_| Access::Open).map_err(|error| SqlError::of_topic(TOPIC, error))
+        };
+        match read.await {
+            Err(SqlError::Denied { .. }) => Ok(Access::Denied),
+            Err(SqlError::Read(error)) => Err(SqlError::Registry(error.to_string())),
+            access => access,
+        }
+    }
+
+    /// The versions of the subject of a topic's values, the oldest first.
+    pub(super) async fn versions(&self, access: Access, topic: &str) -> Result<Vec<Schema>, SqlError> {
+        if access != Access::Open {
+            return Ok(Vec::new());
+        }
+        match self.ask(Question::Versions(subject::of_topic(topic, false))).await {
+            Err(error) if error.is_absent() || error.code.status() == 403 => Ok(Vec::new()),
+            versions => versions.map_err(failed),
+        }
+    }
+
+    /// Teaches a decoder the schema that a part of a record names.
+    pub(super) async fn prepare<'a>(
+        &self,
+        (access, topic): (Access, &str),
+        record: &Record<'a, impl Headers<'a>>,
+        part: Part,
+        decoder: &mut Decoder,
+    ) -> Result<(), SqlError> {
+        if let Some(id) = decoder.lacks(record, part) {
+            decoder.learn(part, id, self.by_id(access, id, subject::of_topic(topic, part == Part::Key)).await?);
+        }
+        Ok(())
+    }
+
+    async fn by_id(&self, access: Access, id: SchemaId, subject: String) -> Result<Found, SqlError> {
+        let names = |what: &str| Ok(Err(format!("it names schema {}, {what}", shown(id))));
+        match access {
+            Access::None => names(&format!("but the cluster has no {TOPIC}, and no --registry is given")),
+            Access::Denied => names(&format!("but this user may not read {TOPIC}")),
+            Access::Open => match self.ask(Question::Id(id, subject)).await {
+                Ok(mut found) => Ok(found.pop().ok_or_else(String::new)),
+                Err(error) if error.is_absent() => names("which the registry does not have"),
+                Err(error) if error.code.status() == 403 => names("which this user may not read"),
+                Err(error) if error.code == Code::INVALID_SCHEMA => names("which is invalid"),
+                Err(error) => Err(failed(error)),
+            },
+        }
+    }
+
+    async fn ask(&self, question: Question) -> Result<Vec<Schema>, ApiError> {
+        let (reply, answer) = oneshot::channel();
+        _ = self.jobs.get_or_init(|| self.start()).send((question, reply));
+        answer.await.unwrap_or_else(|_| Err(Code::STORE.because("its thread has ended")))
+    }
+
+    /// The thread ends with the user.
+    fn start(&self) -> mpsc::UnboundedSender<Job> {
+        let (jobs, mut queued) = mpsc::unbounded_channel::<Job>();
+        let (options, urls) = (self.options.clone(), self.urls.clone());
+        let mut serve = async move || {
+            let client = tools::schemas::remote(&options, urls.as_ref());
+            let client = client.map(|remote| remote.unwrap_or_else(|| tools::schemas::own(&options)));
+            let mut parsed = BTreeMap::new();
+            while let Some((question, reply)) = queued.recv().await {
+                match &client {
+                    _ if reply.is_closed() => {}
+                    Ok(client) => _ = reply.send(answer(client, question, &mut parsed).await),
+                    Err(error) => _ = reply.send(Err(Code::UNREACHABLE.because(error.to_string()))),
+                }
+            }
+        };
+        _ = std::thread::Builder::new().name("schemas".to_owned()).spawn(move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            runtime.map(|runtime| tokio::task::LocalSet::new().block_on(&runtime, serve()))
+        });
+        jobs
+    }
+}
+
+fn failed(error: ApiError) -> SqlError {
+    SqlError::Registry(error.message.trim_end_matches('.').to_owned())
+}
+
+async fn answer(
+    client: &Client,
+    question: Question,
+    parsed: &mut BTreeMap<(SchemaId, String), Schema>,
+) -> Result<Vec<Schema>, ApiError> {
+    match question {
+        Question::Id(id, subject) => {
+            if let Some(schema) = parsed.get(&(id, subject.clone())) {
+                return Ok(vec![schema.clone()]);
+            }
+            client.forget_references();
+            let schema = client.parse(&client.by_id(id, &subject).await?).await?;
+            if parsed.len() == PARSED_MAX {
+                parsed.clear();
+            }
+            parsed.insert((id, subject), schema.clone());
+            Ok(vec![schema])
+        }
+        Question::Versions(subject) => {
+            client.forget_references();
+            let mut schemas = Vec::new();
+            for version in client.list(&["subjects", &subject, "versions"], &[]).await? {
+                match async { client.parse(&client.version(&subject, &version.to_string(), true).await?).await }.await {
+                    // Records that name this version say so.
+                    Err(error) if error.code == Code::INVALID_SCHEMA || error.is_absent() => {}
+                    schema => schemas.push(schema?),
+                }
+            }
+            Ok(schemas)
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Each topic is a table in three schemas.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use client::{admin::OffsetSpec, cluster::Topic, consumer::Isolation};
+use datafusion::{
+    arrow::datatypes::{DataType, SchemaRef},
+    catalog::{Session, TableProvider},
+    common::Result,
+    logical_expr::{Expr, TableProviderFilterPushDown, TableType},
+    physical_plan::ExecutionPlan,
+    sql::sqlparser::keywords,
+};
+use protocol::types::Timestamp;
+
+use super::{
+    SqlError,
+    ranges::{self, Piece},
+    run::{Run, offsets},
+    scan::{Scan, Source, Work},
+    schemas::Access,
+};
+use crate::rows::{
+    decode::Decoder,
+    layout::{Layout, Values},
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum View {
+    /// All records.
+    Public,
+    /// The last record of each key.
+    Latest,
+    /// All records, as bytes.
+    Raw,
+}
+
+impl View {
+    pub(crate) const ALL: [Self; 3] = [Self::Public, Self::Latest, Self::Raw];
+
+    /// The name of its schema.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Public => "public",
+            Self::Latest => "latest",
+            Self::Raw => "raw",
+        }
+    }
+
+    pub(crate) fn of(schema: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|view| view.name().eq_ignore_ascii_case(schema))
+    }
+}
+
+/// A name as it has to be written in SQL.
+pub(crate) fn quoted(name: &str) -> String {
+    let is_word = name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+    let keyword = keywords::ALL_KEYWORDS.binary_search(&name.to_ascii_uppercase().as_str());
+    let is_reserved =
+        keyword.is_ok_and(|at| keywords::RESERVED_FOR_COLUMN_ALIAS.contains(&keywords::ALL_KEYWORDS_INDEX[at]));
+    if is_word && !is_reserved { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
+}
+
+/// A type in the words of SQL.
+pub(crate) fn type_name(of: &DataType) -> String {
+    match of {
+        DataType::Boolean => "boolean".to_owned(),
+        DataType::Int32 => "int".to_owned(),
+        DataType::Int64 => "bigint".to_owned(),
+        DataType::Float32 => "real".to_owned(),
+        DataType::Float64 => "double".to_owned(),
+        DataType::Decimal128(precision, scale) => format!("decimal({precision}, {scale})"),
+        DataType::Utf8 => "text".to_owned(),
+        DataType::Binary => "bytea".to_owned(),
+        DataType::Date32 => "date".to_owned(),
+        DataType::Time64(_) => "time".to_owned(),
+        DataType::Timestamp(_, zone) => (if zone.is_some() { "timestamptz" } else { "timestamp" }).to_owned(),
+        DataType::List(item) => format!("{}[]", type_name(item.data_type())),
+        DataType::Map(entry, _) if let DataType::Struct(parts) = entry.data_type() => {
+            format!("map({})", parts.iter().map(|part| type_name(part.data_type())).collect::<Vec<_>>().join(", "))
+        }
+        DataType::Struct(fields) => {
+            let fields =
+                fields.iter().map(|field| format!("{} {}", quoted(field.name()), type_name(field.data_type())));
+            format!("struct({})", fields.collect::<Vec<_>>().join(", "))
+        }
+        other => other.to_string(),
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Table {
+    pub(super) view: View,
+    pub(super) source: Arc<Source>,
+}
+
+impl Table {
+    pub(super) async fn new(run: &Arc<Run>, topic: Topic, view: View) -> Result<Self, SqlError> {
+        let (layout, decoder, access) = match view {
+            View::Raw => (Arc::new(Layout::new(Values::Raw)), Decoder::default(), Access::None),
+            _ => {
+                let sampled = run.user.sampled(&topic, run.columns_since, &run.progress).await?;
+                let name = &topic.name;
+                run.note(
+                    sampled
+                        .doubt
+                        .map(|why| format!("most values of topic '{name}' are not decoded; one because {why}")),
+                );
+                (sampled.layout, sampled.decoder, sampled.access)
+            }
+        };
+        Ok(Self { view, source: Arc::new(Source { run: Arc::clone(run), topic, layout, decoder, access }) })
+    }
+
+    /// Fixes the ends, and leaves out what cannot meet the conditions.
+    async fn work(&self, conditions: &[Expr], limit: Option<usize>) -> Result<Vec<Work>, SqlError> {
+        let Source { run, topic, .. } = &*self.source;
+        let bounds = |partition| ranges::bounds(conditions, partition);
+        let wanted = topic.partitions.iter().map(|it| it.index).filter(|index| bounds(*index).is_some());
+        let (mut wanted, lease) = (wanted.collect::<Vec<_>>(), run.user.lease().await?);
+        wanted.sort_unstable();
+        let round = run.round.as_ref().filter(|_| self.view != View::Latest);
+        let logs = match round {
+            Some(round) if round.topic.1 != topic.id => {
+                return Err(SqlError::Read(client::consumer::ConsumeError::Recreated { topic: topic.name.clone() }));
+            }
+            Some(round) => round.logs.clone(),
+            None => run.logs(&lease.cluster, &topic.name, &wanted).await?,
+        };
+        // One thread keeps the order of a partition, and finds the first rows with the least reading.
+        let is_short = limit.is_some_and(|limit| limit <= super::engine::BATCH_ROWS);
+        let workers = if is_short || run.round.is_some() { 1 } else { run.user.engine.limits.workers };
+        if self.view == View::Latest {
+            lease.end();
+            // A condition on anything else would bring an old value back.
+            return Ok(super::latest::share(&self.source, logs, ranges::keys(conditions), workers));
+        }
+        let bounded = logs.iter().filter_map(|log| Some((log, bounds(log.partition)?))).collect::<Vec<_>>();
+        // Times below 0 have other meanings in a request.
+        let times = bounded.iter().filter(|(_, bounds)| bounds.since > 0);
+        let times = times.map(|(log, bounds)| (log.partition, OffsetSpec::Timestamp(Timestamp(bounds.since))));
+        let firsts = offsets(&lease.cluster, &topic.name, times.collect::<Vec<_>>(), Isolation::ReadCommitted).await?;
+        lease.end();
+        let piece = |(log, bounds): (&super::run::Log, ranges::Bounds)| -> Option<Piece> {
+            let first = if bounds.since > 0 { *firsts.get(&log.partition)? } else { log.offsets.start };
+            let start = first.0.max(log.offsets.start.0).max(bounds.offsets.start);
+            Some((log.partition, start..log.offsets.end.0.min(bounds.offsets.end))).filter(|piece| !piece.1.is_empty())
+        };
+        let pieces = bounded.into_iter().filter_map(piece).collect::<Vec<_>>();
+        Ok(ranges::share(&pieces, workers).into_iter().map(Work::Ranges).collect())
+    }
+}
+
+#[async_trait]
+impl TableProvider for Table {
+    fn schema(&self) -> SchemaRef {
+        self.source.layout.schema()
+    }
+
+    fn table_type(&self) -> TableType {
+        TableType::Base
+    }
+
+    fn supports_filters_pushdown(&self, filters: &[&Expr]) -> Result<Vec<TableProviderFilterPushDown>> {
+        Ok(vec![TableProviderFilterPushDown::Inexact; filters.len()])
+    }
+
+    async fn scan(
+        &self,
+        _: &dyn Session,
+        projection: Option<&Vec<usize>>,
+        filters: &[Expr],
+        limit: Option<usize>,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        let projection = projection.cloned().unwrap_or_else(|| (0..self.schema().fields().len()).collect());
+        let limit = limit.filter(|_| filters.is_empty());
+        Ok(Arc::new(Scan::new(Arc::clone(&self.source), projection, self.work(filters, limit).await?, limit)?))
+    }
+}

@@ -1,0 +1,115 @@
+//! A login to the cluster, with its connections and the columns that it has seen. Users share nothing that they have
+//! read, except the maps of `latest`, and each query shows its right to those again.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use client::{
+    Cluster, ClusterOptions,
+    cluster::{ClusterError, Metadata, Topic},
+};
+use parking_lot::Mutex;
+use protocol::ErrorCode;
+use tools::schemas::Urls;
+
+use super::{Engine, SqlError, sampling::Slot, schemas::Schemas};
+
+/// How many sets of connections wait for the next scan.
+const IDLE_MAX: usize = 4;
+
+#[derive(Debug)]
+pub(crate) struct User {
+    pub(crate) engine: Arc<Engine>,
+    options: ClusterOptions,
+    idle: Mutex<Vec<Cluster>>,
+    pub(super) schemas: Schemas,
+    /// By the name of the topic.
+    pub(super) columns: Mutex<BTreeMap<String, Arc<Slot>>>,
+}
+
+impl User {
+    /// Logs in.
+    pub(crate) async fn connect(
+        engine: Arc<Engine>,
+        options: ClusterOptions,
+        registry: Option<Urls>,
+    ) -> Result<Arc<Self>, SqlError> {
+        let schemas = Schemas::new(options.clone(), registry);
+        let options = options.with_failover();
+        let idle = Mutex::new(vec![Cluster::connect(options.clone()).await?]);
+        Ok(Arc::new(Self { engine, options, idle, schemas, columns: Mutex::default() }))
+    }
+
+    /// Lends connections that nobody else uses. After a failure they may still owe an answer, and are closed.
+    pub(super) async fn lease(&self) -> Result<Lease<'_>, SqlError> {
+        if let Some(cluster) = self.idle.lock().pop() {
+            return Ok(Lease { user: self, cluster });
+        }
+        let mut retry = client::cluster::Retry::within(self.options.retry_for);
+        loop {
+            match Cluster::connect(self.options.clone()).await {
+                Err(error) if error.is_retriable() && retry.again().await => {}
+                cluster => return Ok(Lease { user: self, cluster: cluster? }),
+            }
+        }
+    }
+
+    /// The names of the topics that it may see, without those of the cluster itself.
+    pub(crate) async fn topics(&self) -> Result<Vec<String>, SqlError> {
+        let lease = self.lease().await?;
+        let topics = metadata(&lease.cluster, None).await?.topics.into_iter();
+        lease.end();
+        let is_own = |topic: &Topic| topic.internal || topic.name == registry::TOPIC || topic.name.starts_with("__");
+        let mut names = topics.filter(|topic| !is_own(topic)).map(|topic| topic.name).collect::<Vec<_>>();
+        names.sort();
+        Ok(names)
+    }
+
+    /// A topic as it is now. It never creates one.
+    pub(super) async fn topic(&self, name: &str) -> Result<Option<Topic>, SqlError> {
+        if metadata::topic_name::check(name).is_err() {
+            return Ok(None);
+        }
+        let lease = self.lease().await?;
+        let found = topic(&lease.cluster, name).await?;
+        lease.end();
+        Ok(found)
+    }
+}
+
+pub(super) async fn topic(cluster: &Cluster, name: &str) -> Result<Option<Topic>, SqlError> {
+    let mut retry = cluster.retry();
+    loop {
+        let Some(topic) = metadata(cluster, Some(&[name])).await?.topics.pop() else { return Ok(None) };
+        match topic.error {
+            ErrorCode::NONE => return Ok(Some(topic)),
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::INVALID_TOPIC_EXCEPTION => return Ok(None),
+            code if code.is_retriable() && retry.again().await => {}
+            code => return Err(SqlError::of_topic(name, ClusterError::Topic { topic: topic.name, code })),
+        }
+    }
+}
+
+async fn metadata(cluster: &Cluster, topics: Option<&[&str]>) -> Result<Metadata, ClusterError> {
+    let mut retry = cluster.retry();
+    loop {
+        match cluster.metadata(topics, false).await {
+            Err(error) if error.is_retriable() && retry.again().await => {}
+            metadata => return metadata,
+        }
+    }
+}
+
+pub(super) struct Lease<'a> {
+    user: &'a User,
+    pub(super) cluster: Cluster,
+}
+
+impl Lease<'_> {
+    /// Gives the connections back.
+    pub(super) fn end(self) {
+        let mut idle = self.user.idle.lock();
+        if idle.len() < IDLE_MAX {
+            idle.push(self.cluster);
+        }
+    }
+}

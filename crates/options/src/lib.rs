@@ -1,0 +1,17 @@
+//! The options that `milena` and `milena-lake` share. `milena` has the help of all commands, and hands some of them to
+//! the second program.
+
+mod shared;
+mod sql;
+pub mod units;
+
+pub use shared::{OutputKind, Shared};
+pub use sql::{Sample, Sql};
+
+/// The end of the help of every command.
+pub const EXIT_CODES: &str = "\
+Exit codes:
+  0  success
+  1  the command failed; standard error says why
+  2  the command line is wrong
+  3  no broker could be reached, or the login failed";

@@ -1,0 +1,76 @@
+//! The cluster of a command, and the format of its output.
+
+use std::{path::PathBuf, time::Duration};
+
+use clap::{Args, ValueEnum};
+use client::ClusterOptions;
+use tools::{
+    profile::Profiles,
+    target::{Naming, Target, TargetError},
+};
+
+use crate::units;
+
+/// The options of every command that talks to a cluster.
+#[derive(Clone, Debug, Args)]
+pub struct Shared {
+    /// The address of a broker; separate several with commas, and the first that answers is used [default: the
+    /// bootstrap.servers of --command-config, MILENA_BOOTSTRAP_SERVER, the current profile, or localhost:9092]
+    #[arg(short, long, value_name = "HOST:PORT,…", value_parser = ClusterOptions::bootstrap, global = true)]
+    bootstrap_server: Option<ClusterOptions>,
+    /// A properties file that says how to connect and log in, as for Kafka's tools [default: MILENA_COMMAND_CONFIG]
+    #[arg(long, value_name = "FILE", global = true)]
+    command_config: Option<PathBuf>,
+    /// The cluster and the login of this profile, or 'none' [default: MILENA_PROFILE, or the current profile]
+    #[arg(long, value_name = "NAME", global = true)]
+    profile: Option<String>,
+    #[command(flatten)]
+    pub output: OutputKind,
+    /// How long to keep trying, such as 500ms or 2m; a number alone means seconds
+    #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = units::timeout, global = true)]
+    timeout: Duration,
+}
+
+impl Shared {
+    /// The cluster that these options, the environment or a profile name.
+    ///
+    /// # Errors
+    /// A file or a profile cannot be used.
+    pub fn target(&self, warn: &mut dyn FnMut(String)) -> Result<Target, TargetError> {
+        let mut options = ClusterOptions::bootstrap("localhost").expect("it is an address");
+        options.retry_for = self.timeout;
+        options.connect.connect_timeout = options.connect.connect_timeout.min(self.timeout);
+        options.connect.request_timeout = self.timeout;
+        options.connect.client_id = "milena-cli".to_owned();
+        let flags = Naming {
+            servers: self.bootstrap_server.as_ref().map(|options| options.bootstrap.join(",")),
+            file: self.command_config.clone(),
+            profile: self.profile.clone(),
+        };
+        Target::find(&flags, &Naming::of_environment(), &Profiles::of_user(), options, warn)
+    }
+}
+
+/// The option of every command that prints something.
+#[derive(Clone, Debug, Args)]
+pub struct OutputKind {
+    /// The output format
+    #[arg(short, long, value_name = "KIND", default_value = "text", global = true)]
+    output: Output,
+}
+
+impl OutputKind {
+    /// Whether JSON is wanted.
+    #[must_use]
+    pub fn is_json(&self) -> bool {
+        self.output == Output::Json
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Output {
+    /// Tables and sentences, for people
+    Text,
+    /// JSON, for programs; its keys stay the same from release to release
+    Json,
+}
