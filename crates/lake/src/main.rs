@@ -32,6 +32,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Statements and plans are trees, and code walks them by recursion. Only the pages that it touches count.
 const STACK_BYTES: usize = 256 << 20;
 
+/// They read the files of sorts. Each keeps some of the memory that it has used.
+const BLOCKING_THREADS: usize = 2;
+
 /// The second program of Milena; `milena sql` starts it
 #[derive(Debug, Parser)]
 #[command(name = "milena-lake", bin_name = "milena", version, disable_help_subcommand = true)]
@@ -55,6 +58,7 @@ fn main() -> ExitCode {
     let own = Arc::clone(&target);
     let start = move || {
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
+        runtime.max_blocking_threads(BLOCKING_THREADS);
         let runtime = runtime.enable_all().thread_stack_size(STACK_BYTES).build().context("cannot start")?;
         let result = runtime.block_on(run(&command, &own));
         // A scan that nobody reads any more may be waiting for its broker.

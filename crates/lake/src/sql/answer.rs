@@ -162,7 +162,12 @@ impl Answer {
         if self.has_ended {
             return Ok(None);
         }
-        let batch = self.stream.next().await.map(|batch| {
+        let size = self.run.as_ref().map_or(usize::MAX, |run| run.user.engine.limits.memory);
+        let next = tokio::select! {
+            next = self.stream.next() => next,
+            () = super::memory::exceeded(size) => return Err(SqlError::Memory),
+        };
+        let batch = next.map(|batch| {
             let (_, columns, rows) = batch?.into_parts();
             let options = RecordBatchOptions::new().with_row_count(Some(rows)).with_match_field_names(false);
             Ok(RecordBatch::try_new_with_options(self.schema(), columns, &options)?)

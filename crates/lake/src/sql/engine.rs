@@ -32,6 +32,7 @@ const WORKER_BYTES: usize = 32 << 20;
 /// How `--memory` is shared out.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
+    pub(super) memory: usize,
     pub(super) workers: usize,
     pub(super) batch_bytes: usize,
     pub(super) fetch_bytes: usize,
@@ -55,6 +56,7 @@ impl Engine {
         let pool = (memory - OWN_BYTES) / 2;
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
         let limits = Limits {
+            memory,
             workers: cores.min(pool / WORKER_BYTES).max(1),
             batch_bytes: (memory / 512).min(8 << 20),
             fetch_bytes: (memory / 512).min(2 << 20),

@@ -3,13 +3,15 @@
 //! DataFusion's own pools let a sort fill all memory, and then refuse what it needs to merge its rows into a file. Here
 //! those that can spill get half of what is free, in equal shares, and the other half is there for their merges.
 
-use std::fmt;
+use std::{fmt, time::Duration};
 
 use datafusion::{
     common::{Result, resources_err},
     execution::memory_pool::{MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation},
 };
 use parking_lot::Mutex;
+
+const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -118,5 +120,21 @@ impl MemoryPool for Pool {
 
     fn memory_limit(&self) -> MemoryLimit {
         MemoryLimit::Finite(self.size)
+    }
+}
+
+/// Returns once the process has more than `size`, and still grows. The engine does not count the rows of a window, or
+/// single huge values.
+pub(super) async fn exceeded(size: usize) {
+    let mut last = usize::MAX;
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let kib = status.split_once("RssAnon:").and_then(|(_, rest)| rest.split_whitespace().next()?.parse().ok());
+        let now = kib.unwrap_or(0_usize) << 10;
+        if now > size && now > last {
+            return;
+        }
+        last = now;
     }
 }
