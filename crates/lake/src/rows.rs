@@ -3,7 +3,8 @@
 //! - [`columns`]: the types of a topic's values, from schemas, and how they unite and widen.
 //! - [`sample`]: the same from plain JSON.
 //! - [`layout`]: the whole table, with the `kafka_` columns.
-//! - [`Rows`]: takes records and returns Arrow's batches. `builder` fills the arrays of a value, and `arrays` holds them.
+//! - [`Rows`]: takes records and returns Arrow's batches. `builder` fills the arrays of a value, and `arrays` holds
+//!   them.
 //!
 //! Pure: no IO, no clock, no randomness. The caller gets the schemas that a record names before it passes the record.
 

@@ -3,7 +3,8 @@
 //! - [`Engine`]: the memory and the functions of the process. [`User`]: a login, and what it has learned about topics.
 //! - [`statement`]: parses, and lets through only what reads.
 //! - [`Answer`]: plans a statement and runs it. A [`run::Run`] is one attempt, with its fixed ends and its warnings.
-//! - `topics`: topics as tables. `sampling` finds their columns, `ranges` what a condition needs, and `scan` reads that.
+//! - `topics`: topics as tables. `sampling` finds their columns, `ranges` what a condition needs, and `scan` reads
+//!   that.
 //! - `latest`: the last record of each key. [`follow`]: a query on each range of new records.
 //! - `exact`: guards against wrong answers. `memory`: the share of each operator.
 

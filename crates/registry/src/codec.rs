@@ -246,7 +246,8 @@ impl Encoder {
         let Some(bytes) = (if self.part == Part::Key { &mut record.key } else { &mut record.value }) else {
             return Ok(());
         };
-        // Keys are typed without quotes. In Avro's JSON, that would turn the number 2 into the bytes of another decimal.
+        // Keys are typed without quotes. In Avro's JSON, that would turn the number 2 into the bytes of another
+        // decimal.
         let is_bare = self.part == Part::Key && self.dialect == Dialect::Plain && !bytes.starts_with(b"\"");
         let not_text = |_| Unfit { path: String::new(), why: "not JSON: it is not UTF-8".to_owned() };
         let mut out = if self.is_in_header { Vec::new() } else { self.frame.clone() };

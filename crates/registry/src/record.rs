@@ -11,8 +11,8 @@
 //! {"keytype":"NOOP","magic":0}                              {"reservedId":2000,"context":""}
 //! ```
 //!
-//! The last four are Milena's own; other registries do not read the value of a NOOP. Compaction keeps one value for each
-//! spelling of a key, so their keys end with their number, written in spaces and tabs.
+//! The last four are Milena's own; other registries do not read the value of a NOOP. Compaction keeps one value for
+//! each spelling of a key, so their keys end with their number, written in spaces and tabs.
 
 use serde_json::{Map, Value, json};
 

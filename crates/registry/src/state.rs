@@ -11,7 +11,7 @@ use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 use serde_json::{Value, json};
 
 use crate::{
-    ApiError, Caller, Code,
+    ApiError, Caller, Code, Right,
     error::excerpt,
     record::{Key, Object, Record, int},
     subject,
@@ -176,14 +176,20 @@ impl State {
     /// It is refused.
     pub(crate) fn handle(&self, change: &Change, caller: &Caller) -> Result<Decision, ApiError> {
         // An import restores the versions that a subject had itself, whatever its name stands for now.
-        let meant = |subject: &str| match self.aliased(subject) {
-            other if [subject, &other].iter().any(|one| self.mode(one) == Mode::Import) => subject.to_owned(),
-            other => other,
+        let meant = |subject: &str, is_of_import: bool| match is_of_import || self.mode(subject) == Mode::Import {
+            true => subject.to_owned(),
+            false => self.aliased(subject),
         };
         match change {
-            Change::Register { subject, draft } => self.register(&meant(subject), draft, caller),
+            Change::Register { subject, draft } => self.register(&meant(subject, draft.id.is_some()), draft, caller),
             Change::Delete { subject, version, is_permanent } => {
-                self.delete(&meant(subject), *version, *is_permanent, caller)
+                let other = meant(subject, false);
+                if other != *subject && (self.mode(&other) == Mode::Import || self.is_referred_to(subject)) {
+                    caller.check(Some((Right::Write, subject)))?;
+                    let why = format!("'{subject}' is an alias of '{other}', and the request could mean either.");
+                    return Err(Code::NOT_PERMITTED.because(why));
+                }
+                self.delete(&other, *version, *is_permanent, caller)
             }
             Change::Config { subject, config } => self.configure(subject, config.as_ref(), caller),
             Change::Mode { subject, mode, is_forced, max_id } => {
@@ -348,6 +354,10 @@ impl State {
         let to = to.place();
         let all = self.referrers.range((to.clone(), first_place())..).take_while(move |(other, _)| *other == to);
         all.filter_map(|(_, from)| self.versions.get(from))
+    }
+
+    fn is_referred_to(&self, subject: &str) -> bool {
+        self.versions_of(subject, true).any(|version| self.referrers(version).next().is_some())
     }
 
     /// The contexts that have had a schema.

@@ -132,7 +132,8 @@ pub(crate) struct Produce {
     transaction_timeout: Duration,
     /// Take each value as plain JSON, and encode it with this version of the subject TOPIC-value, or 'latest'
     ///
-    /// Plain JSON is what `consume --decode` prints. An empty line is left out, unless --tombstone makes it a null value.
+    /// Plain JSON is what `consume --decode` prints. An empty line is left out, unless --tombstone makes it a null
+    /// value.
     #[arg(long, value_name = "VERSION", conflicts_with = "delete", value_parser = version)]
     schema: Option<String>,
     /// The same for each key, with TOPIC-key; a string needs no quotes
@@ -149,7 +150,8 @@ pub(crate) struct Produce {
     message: Option<String>,
     /// Keys and values of Avro are in Avro's own JSON, as avro-tools and fastavro write it, in place of plain JSON
     ///
-    /// Bytes and decimals are then strings in ISO-8859-1, unions have wrappers, and a key that is a string needs quotes.
+    /// Bytes and decimals are then strings in ISO-8859-1, unions have wrappers, and a key that is a string needs
+    /// quotes.
     #[arg(long)]
     avro_json: bool,
     /// Where a record names its schema [default: payload]

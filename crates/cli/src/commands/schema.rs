@@ -192,7 +192,8 @@ enum Action {
         /// READWRITE, READONLY, READONLY_OVERRIDE or IMPORT
         #[arg(long, value_name = "MODE", group = "change")]
         mode: Option<String>,
-        /// Another config: normalize, alias, compatibilityPolicy, compatibilityGroup, or one such as defaultMetadata as JSON
+        /// Another config: normalize, alias, compatibilityPolicy, compatibilityGroup, or one such as defaultMetadata as
+        /// JSON
         #[arg(long = "set", value_name = "NAME=VALUE", group = "change")]
         configs: Vec<Assignment>,
         /// First remove its own level, configs and mode
@@ -204,7 +205,8 @@ enum Action {
     },
     /// Delete a subject or a version
     ///
-    /// Without --permanent, their ids still answer, so that old records can be read. The command shows what goes, and asks.
+    /// Without --permanent, their ids still answer, so that old records can be read. The command shows what goes, and
+    /// asks.
     #[command(after_help = "Examples:
   milena schema delete orders-value --version 3
   milena schema delete orders-value --permanent --yes")]

@@ -14,7 +14,8 @@ pub(super) const MESSAGE_BYTES_MAX: usize = crate::sql::statement::BYTES_MAX + 4
 /// So much output is sent without waiting for more.
 const SEND_BYTES: usize = 64 << 10;
 
-/// Reads the length and the body of a frame. It keeps only bytes that have arrived, and none of a body that is too long.
+/// Reads the length and the body of a frame. It keeps only bytes that have arrived, and none of a body that is too
+/// long.
 pub(super) async fn read_body(input: &mut (impl AsyncRead + Unpin), len_max: usize) -> Result<Vec<u8>, PgError> {
     let len = u64::from(input.read_u32().await?).checked_sub(4).ok_or(PgError::Closed)?;
     let (mut input, mut body) = (input.take(len), Vec::new());

@@ -52,15 +52,24 @@ impl State {
         of_subject(context).or_else(|| self.with_id(context, id).next())
     }
 
-    /// An id of a subject that its readers would take for another schema if they went by another subject.
-    pub(super) fn id_changed_by_alias(&self, subject: &str, other: &str) -> Option<i32> {
-        let (context, name) = subject::split(subject);
-        let contexts = self.contexts().filter(|one| context.is_empty() || *one == context);
-        let names = contexts.map(|context| subject::join(context, name)).collect::<Vec<_>>();
+    /// An id that records of a subject may have, and that would mean another schema, or none, if the subject stood for
+    /// `new`.
+    pub(super) fn id_changed_by_alias(&self, subject: &str, new: &str) -> Option<i32> {
+        let old = self.aliased(subject);
+        let names = [subject, &old].map(subject::split).into_iter().flat_map(|(context, name)| {
+            let contexts = self.contexts().filter(move |one| context.is_empty() || *one == context);
+            contexts.map(move |context| subject::join(context, name))
+        });
+        let names = names.collect::<Vec<_>>();
         let live = names.iter().flat_map(|name| self.versions_of(name, true)).map(|version| version.id);
         let former = self.former_ids.iter().filter(|(own, _)| names.contains(own)).map(|(_, id)| *id);
-        let meant = |id, subject| self.find_id(id, subject).map(|version| version.content.guid);
-        live.chain(former).find(|id| meant(*id, other).is_some_and(|new| Some(new) != meant(*id, subject)))
+        let meant = |id, subject| self.find_id(id, subject).map(|version| (version.context(), version.id));
+        // An id without a schema may get one in the other context.
+        let is_elsewhere = subject::split(&old).0 != subject::split(new).0;
+        live.chain(former).find(|id| match (meant(*id, &old), meant(*id, new)) {
+            (None, None) => is_elsewhere,
+            (old, new) => old != new,
+        })
     }
 
     /// Whether the keys or values of a topic may have an id. Nothing is parsed here, so a subject counts as the name of

@@ -28,7 +28,7 @@ pub(crate) struct Draft {
     references: Vec<Reference>,
     metadata: Value,
     rule_set: Value,
-    id: Option<i32>,
+    pub(super) id: Option<i32>,
     version: Option<i32>,
     guid: Option<Guid>,
     pub(crate) normalizes: bool,
@@ -259,6 +259,11 @@ impl State {
             )));
         }
         for reference in &new.content.references {
+            let named = reference.place(context).0;
+            let other = self.aliased(&named);
+            if other != *named {
+                return Err(invalid(format!("'{named}' is an alias, so the reference has to name '{other}'")));
+            }
             let target = self.target(reference, context).map_err(invalid)?;
             if target.is_deleted {
                 return Err(invalid(format!("version {} of '{}' is deleted", target.number, target.subject)));

@@ -51,6 +51,15 @@ fn named(subject: &str) -> String {
     if subject.is_empty() { "The registry".to_owned() } else { format!("Subject '{}'", excerpt(subject)) }
 }
 
+/// The subject that a name stands for with a config.
+fn meant_with(subject: &str, config: Option<&Object>) -> String {
+    let alias = config.and_then(|config| config.get("alias")?.as_str());
+    match alias.filter(|alias| !alias.is_empty() && !subject::split(subject).1.is_empty()) {
+        Some(alias) => subject::qualified(subject::split(subject).0, alias),
+        None => subject.to_owned(),
+    }
+}
+
 impl State {
     /// The config that holds for a subject.
     pub(crate) fn config(&self, subject: &str) -> Object {
@@ -74,11 +83,7 @@ impl State {
 
     /// The subject that a name stands for.
     pub(crate) fn aliased(&self, subject: &str) -> String {
-        let alias = self.configs.get(subject).and_then(|config| config.get("alias")?.as_str());
-        match alias.filter(|alias| !alias.is_empty() && !subject::split(subject).1.is_empty()) {
-            Some(alias) => subject::qualified(subject::split(subject).0, alias),
-            None => subject.to_owned(),
-        }
+        meant_with(subject, self.configs.get(subject))
     }
 
     /// The mode that holds for a subject.
@@ -153,15 +158,15 @@ impl State {
         if old == new.as_ref() || asked.is_some() && answer.is_empty() {
             return Ok(Decision::nothing(Value::Object(answer)));
         }
-        let alias = answer.get("alias").and_then(Value::as_str).filter(|alias| asked.is_some() && !alias.is_empty());
-        let other = alias.map(|alias| subject::qualified(subject::split(subject).0, alias));
-        if let Some(id) = other.and_then(|other| self.id_changed_by_alias(subject, &other))
+        let meant = meant_with(subject, new.as_ref());
+        if meant != self.aliased(subject)
             && self.mode(subject) != Mode::Import
+            && let Some(id) = self.id_changed_by_alias(subject, &meant)
         {
-            let why = format!(
-                "With this alias, the records of '{subject}' with the id {id} would be read with another schema."
-            );
-            return Err(Code::NOT_PERMITTED.because(why));
+            return Err(Code::NOT_PERMITTED.because(format!(
+                "With this change of its alias, records of '{subject}' with the id {id} would lose their schema. If \
+                 there are none, put '{subject}' into the mode IMPORT for the change."
+            )));
         }
         let (old, new) = (shown(old), shown(new.as_ref()));
         let event = Event { what: "changed a config of schemas", subject: subject.to_owned(), old, new };

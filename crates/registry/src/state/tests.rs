@@ -439,7 +439,7 @@ fn an_alias_does_not_change_what_an_id_means() {
     bench.send("POST /subjects/part/versions", avro("cents"));
     let references = json!([{ "name": "Order", "subject": "part", "version": 1 }]);
     let whole = json!({ "schema": r#"{"type":"array","items":"Order"}"#, "references": references });
-    assert_eq!(bench.send("POST /subjects/whole/versions", whole)["id"], 2);
+    assert_eq!(bench.send("POST /subjects/whole/versions", whole.clone())["id"], 2);
     bench.send("POST /subjects/renamed/versions", avro("fee"));
     bench.send("POST /subjects/:.eu:part/versions", avro("age"));
     assert_eq!(bench.send("PUT /config/part", json!({ "alias": ":.eu:part" })), 42205);
@@ -447,6 +447,25 @@ fn an_alias_does_not_change_what_an_id_means() {
     let ids = ["1", "latest"]
         .map(|version| bench.send(&format!("GET /subjects/part/versions/{version}"), json!({}))["id"].clone());
     assert_eq!(ids, [1, 3]);
+    assert_eq!(bench.send("DELETE /subjects/part/versions/1", json!({})), 42205, "not that of the other");
+    assert_eq!(bench.send("POST /subjects/second/versions", whole), 42201, "the reference could mean either");
+}
+
+#[test]
+fn an_alias_into_another_context_stays_while_records_may_need_it() {
+    let mut bench = Bench::default();
+    bench.send("POST /subjects/orders/versions", avro("cents"));
+    assert_eq!(bench.send("PUT /config/orders", json!({ "alias": ":.eu:orders" })), 42205, "it has no id 1 yet");
+    bench.send("POST /subjects/:.us:fees/versions", avro("fee"));
+    assert_eq!(bench.send("PUT /config/pay", json!({ "alias": ":.us:fees" }))["alias"], ":.us:fees");
+    for alias in ["", "orders", ":.eu:people"] {
+        assert_eq!(bench.send("PUT /config/pay", json!({ "alias": alias })), 42205, "{alias}");
+    }
+    assert_eq!(bench.send("DELETE /config/pay", json!({})), 42205);
+    bench.send("PUT /mode/:.us:fees?force=true", json!({ "mode": "IMPORT" }));
+    assert_eq!(bench.send("POST /subjects/pay/versions", avro("grams")), 42205);
+    bench.send("PUT /mode/pay?force=true", json!({ "mode": "IMPORT" }));
+    assert_eq!(bench.send("PUT /config/pay", json!({ "alias": "" }))["alias"], "");
 }
 
 #[test]

@@ -85,7 +85,8 @@ struct Encoder<'a, 'o> {
     steps_left: usize,
     /// Why it gave up. No other branch is tried after that.
     limit: Option<Unfit>,
-    /// What came of each object for which several branches were tried. Without it, nested unions would take exponential time.
+    /// What came of each object for which several branches were tried. Without it, nested unions would take exponential
+    /// time.
     tried: Map<(Ty<'a>, *const Node), Result<Reading<'a>, Unfit>>,
 }
 

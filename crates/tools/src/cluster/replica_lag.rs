@@ -154,8 +154,8 @@ async fn measure(admin: &Admin, brokers: &mut Brokers, queries: &mut [LagQuery<'
     }
 }
 
-/// The partitions with a lag whose leader has deleted no records. Deleted ones stay on its disk for a while and count in
-/// the size of its log, but no follower copies them.
+/// The partitions with a lag whose leader has deleted no records. Deleted ones stay on its disk for a while and count
+/// in the size of its log, but no follower copies them.
 async fn whole_logs(admin: &Admin, queries: &[&mut LagQuery<'_>], by: Instant) -> SortedSet<TopicPartition> {
     let mut led = SortedMap::<BrokerId, SortedSet<TopicPartition>>::new();
     for query in queries.iter().filter(|query| !query.health.lags.is_empty()) {

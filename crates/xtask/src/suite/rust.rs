@@ -46,7 +46,7 @@ pub(super) fn run(is_quick: bool, logs: Option<&Path>, count: &mut Count) -> Res
     if let Some(logs) = logs {
         keep_logs_in(logs, &mut tests)?;
     }
-    count_tests(tests, &[&WORKSPACE, if is_quick { QUICK } else { &[FULL] }].concat(), count)?;
+    count_tests(tests, &[&WORKSPACE[..], if is_quick { QUICK } else { &[FULL] }].concat(), count)?;
     if is_quick {
         return Ok(());
     }

@@ -114,6 +114,11 @@ pub(super) async fn delete(
     if plan.versions.is_empty() {
         bail!("that is deleted already; --permanent removes it for good");
     }
+    // The registry would follow this alias too, and delete other versions than the plan shows.
+    let config = client.find(&["config", plan.subject], &[]).await.ok().flatten().unwrap_or_default();
+    if let Some(other) = config["alias"].as_str().filter(|alias| !alias.is_empty()) {
+        bail!("{} is an alias of {other}; delete that, or remove the alias first", plan.subject);
+    }
     let apply = async |client: &Client, plan: &Deletion<'_>| {
         let number = described.shown.version().to_string();
         let path = ["subjects", plan.subject, "versions", &number];

@@ -118,7 +118,10 @@ fn uncommitted(snapshot: &ClusterSnapshot, severity: Severity, groups: &[&Uncomm
     by_topic.sort_by_key(|of_topic| !groups[0].partitions.iter().any(|late| late.topic == of_topic[0].topic));
     let mut resets = by_topic.iter().take(RESETS_MAX).map(|of_topic| reset(of_topic)).collect::<Vec<_>>();
     if by_topic.len() > RESETS_MAX || groups.len() > 1 {
-        resets.push("the same for each other partition in which `milena group describe` shows no commit".to_owned());
+        resets.push(
+            "the same for each other partition that had no commit in `milena group describe` before the stop"
+                .to_owned(),
+        );
     }
     let resets = resets.join(" and ");
     // Several groups may read the same partitions, so a sum would count them twice.
@@ -138,8 +141,9 @@ fn uncommitted(snapshot: &ClusterSnapshot, severity: Severity, groups: &[&Uncomm
             overdue(snapshot)
         )],
         helps: say![format!(
-            "`milena group describe {first}` shows what each member reads. Without a commit, a member that restarts \
-             may skip these records. If the group needs them, stop its members, run {resets}, and start them again"
+            "`milena group describe {first}` shows what each member reads, while it runs. Without a commit, a member \
+             that restarts may skip these records. If the group needs them, stop its members, run {resets}, and start \
+             them again"
         )],
         since: None,
     })
