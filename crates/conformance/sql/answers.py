@@ -28,6 +28,18 @@ QUERIES = [
     "SELECT amount % 3 + 1 AS k, count(*) AS n FROM orders WHERE round(amount / 999e0) = 0 GROUP BY ROLLUP (amount % 3 + 1)",
     "SELECT count(*) AS n FROM orders WHERE (amount / 10e0)::DECIMAL(9, 1)::DECIMAL(9, 0) = 3",
     "SELECT id, avg(CASE id WHEN 0 THEN 1e20 ELSE id END) OVER (ORDER BY id ROWS 2 PRECEDING) AS m FROM orders WHERE id < 9",
+    "SELECT country, count(DISTINCT note) AS notes, sum(amount) AS total FROM orders GROUP BY country",
+    "SELECT items[1].sku AS sku, count(*) AS n FROM orders GROUP BY items[1].sku",
+    "SELECT count(*) AS n FROM orders WHERE (amount / 10)::REAL = 19.9",
+    "SELECT count(*) AS n FROM orders WHERE DATE '2020-01-01' < DATE '2020-01-01' + INTERVAL '12 hours'",
+    "SELECT id / 2 AS half, amount / 7 AS part FROM orders WHERE id < 9",
+    "SELECT amount / 100 AS k, sum(amount) / count(*) AS mean FROM orders GROUP BY amount / 100",
+    "SELECT count(*) AS n FROM orders WHERE TRY_CAST(big AS INT) > 1 OR TRY_CAST(id * 99 AS SMALLINT) > 1",
+    "SELECT count(*) AS n FROM orders WHERE amount IN (1, 2) AND amount NOT IN (1, NULL)",
+    "SELECT count(*) AS n FROM orders WHERE NOT (amount IN (1, 2, 7, 8) AND amount IN (3, 4, 5, 6))",
+    "SELECT count(*) AS n FROM orders WHERE amount NOT IN (1, 2, 7, 8) OR amount NOT IN (3, 4, 5, 6)",
+    "SELECT count(amount IN (1, 2, 7, 8) AND amount IN (3, 4, 5, 6)) AS n, count(country ~ '.*') AS m FROM orders",
+    "SELECT paid AND id > 5 AS k, NOT paid AS l, count(*) AS n FROM orders GROUP BY 1, 2 HAVING NOT count(*) IN (1, 2)",
     "SELECT count(*) AS n FROM orders WHERE id NOT IN (SELECT amount FROM orders WHERE amount > 9) AND (paid OR id IN (SELECT 1))",
 ]
 
@@ -206,6 +218,9 @@ def bad_records(site: Site) -> str:
         "WHERE a NOT IN (SELECT a FROM mixed) OR a = 5",
         "WHERE EXISTS (SELECT count(*) FROM mixed o WHERE o.a = m.a + 100)",
         "WHERE EXISTS (SELECT 1 FROM mixed o WHERE o.a = m.a OFFSET 1)",
+        "WHERE 5 NOT IN (SELECT a FROM mixed)",
+        "WHERE a NOT IN (SELECT o.a FROM mixed o WHERE o.kafka_offset > m.kafka_offset)",
+        "WHERE (a, kafka_offset) < (1, 2)",
         "WHERE b.c SIMILAR TO 'x%'",
         "EXCEPT ALL SELECT 1",
         "TABLESAMPLE (10 PERCENT)",
@@ -217,6 +232,12 @@ def bad_records(site: Site) -> str:
         ("TIMESTAMP AT TIME ZONE '-05:00' < '1970-01-01T01:00:00Z'", 0),
     ]:
         expect(cast, site.values(f"SELECT count(*) FROM mixed WHERE kafka_timestamp::{cast}"), [due_count])
+    coarse = "coalesce(kafka_timestamp, from_unixtime(0))"
+    expect(coarse, site.values(f"SELECT {coarse} FROM mixed WHERE kafka_tombstone"), ["1970-01-01T00:00:01.234Z"])
+    site.create("ids")
+    site.write("ids", [plain({"id": 0.5, "user": {"name": "n"}}), plain({"id": 2**53 + 1}), plain({"id": 2**60})])
+    expect_in("a rounded integer", "1 record of topic 'ids'", site.answer("SELECT id FROM ids")[1])
+    expect("a field named user", site.values("SELECT min(user.name), max(ids.user.name) FROM ids"), ["n", "n"])
     site.refuses("SELECT A FROM mixed", "Did you mean a?")
     site.create("shop.orders-v1")
     site.refuses("SELECT * FROM latest.shop.orders-v1", '"shop.orders-v1"')

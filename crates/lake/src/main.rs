@@ -16,7 +16,7 @@ mod rows;
 mod shell;
 mod sql;
 
-use std::{io, process::ExitCode, sync::Arc};
+use std::{io, process::ExitCode, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result};
 use clap::{Parser, Subcommand};
@@ -61,8 +61,8 @@ fn main() -> ExitCode {
         runtime.max_blocking_threads(BLOCKING_THREADS);
         let runtime = runtime.enable_all().thread_stack_size(STACK_BYTES).build().context("cannot start")?;
         let result = runtime.block_on(run(&command, &own));
-        // A scan that nobody reads any more may be waiting for its broker.
-        runtime.shutdown_background();
+        // The tasks of a failed query remove their files when they end. Some never do.
+        runtime.shutdown_timeout(Duration::from_secs(1));
         result
     };
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(start).context("cannot start");

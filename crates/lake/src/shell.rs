@@ -131,6 +131,8 @@ impl Shell<'_> {
             // Rows on the terminal are progress enough.
             line.is_wanted &= file.is_some() || !io::stdout().is_terminal();
             out.flush().map_err(of_output)?;
+            // Behind a slow terminal the next rows are always ready, and Ctrl-C would never get its turn.
+            tokio::task::yield_now().await;
         }
         drop(line);
         match file.map(output::File::finish).transpose()? {

@@ -80,6 +80,12 @@ impl ConsumeError {
             }
         }
     }
+
+    /// Whether no broker answers at all.
+    #[must_use]
+    pub fn is_unreachable(&self) -> bool {
+        matches!(self, Self::Cluster(ClusterError::Unreachable { .. }))
+    }
 }
 
 impl fmt::Display for ConsumeError {

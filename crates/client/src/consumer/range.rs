@@ -136,7 +136,8 @@ impl<'a> RangeReader<'a> {
                 Ok(None) => {}
                 Err(error) => {
                     self.cluster.forget_topic(&self.partition.topic);
-                    if !(error.is_retriable() && retry.again().await) {
+                    // The only broker may be restarting.
+                    if !((error.is_retriable() || error.is_unreachable()) && retry.again().await) {
                         return Err(error);
                     }
                 }

@@ -49,12 +49,16 @@ impl File {
         if old.as_ref().is_some_and(|old| !old.is_file()) {
             bail!("cannot write {name}: it is not a regular file");
         }
-        let permissions = old.map_or(Permissions::from_mode(0o666), |old| old.permissions());
+        let permissions = old.as_ref().map_or(Permissions::from_mode(0o666), |old| old.permissions());
         let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let temporary = tempfile::Builder::new().prefix(".milena-").permissions(permissions).tempfile_in(dir);
         // The error of `tempfile` names its own file.
         let temporary =
             temporary.map_err(|error| std::io::Error::from(error.kind())).with_context(|| cannot_write(name))?;
+        if let Some(old) = old {
+            // The umask has taken some away.
+            temporary.as_file().set_permissions(old.permissions()).with_context(|| cannot_write(name))?;
+        }
         let lines = || temporary.as_file().try_clone().map(BufWriter::new);
         let writer = match format.as_str() {
             "parquet" => Writer::Parquet(None),

@@ -227,6 +227,15 @@ impl Builder {
     }
 
     #[cold]
+    fn round(&mut self, id: Id) {
+        if self.pushed == Pushed::Fits {
+            let path = &self.arrays.0[id].path;
+            let place = if path.is_empty() { "the value".to_owned() } else { shown(path, None) };
+            self.pushed = Pushed::Misfit(format!("{place} is an integer that a double rounds"));
+        }
+    }
+
+    #[cold]
     fn miss(&mut self, id: Id, name: &str) {
         if self.pushed == Pushed::Fits {
             self.pushed = Pushed::Misfit(format!("{} has no column", shown(&self.arrays.0[id].path, Some(name))));
@@ -261,6 +270,8 @@ impl Sink for Builder {
             self.arrays.resize(id, self.arrays.len(id) + 1);
         } else if !self.push(id, value)? {
             self.refuse(id, type_of(value));
+        } else if matches!(self.arrays.0[id].of, Type::Double) && numbers::is_rounded_integer(value) {
+            self.round(id);
         }
         Ok(())
     }

@@ -219,7 +219,10 @@ async fn plan_once(
     mut state: SessionState,
     query: &ast::Statement,
 ) -> Result<(SessionState, LogicalPlan), SqlError> {
-    let statement = parser::Statement::Statement(Box::new(query.clone()));
+    let mut prepared = query.clone();
+    super::statement::spell_paths(&mut prepared);
+    exact::refine_times(&mut prepared);
+    let statement = parser::Statement::Statement(Box::new(prepared));
     exact::check_statement(query)?;
     let catalog = MemoryCatalogProvider::new();
     for reference in state.resolve_table_references(&statement)? {

@@ -79,6 +79,7 @@ impl Engine {
             .with_config(config(&limits))
             .with_runtime_env(runtime.build_arc()?)
             .with_default_features()
+            .with_optimizer_rules(exact::optimizer_rules())
             .build();
         datafusion_functions_json::register_all(&mut state)?;
         exact::register(&mut state)?;

@@ -99,7 +99,8 @@ impl SqlError {
                 .to_owned(),
             Self::Memory => {
                 "Give it more with --memory. In a join, select fewer columns or rows of the smaller table, \
-                             and name that table first."
+                 and name that table first. \
+                 approx_distinct and approx_median need less than the exact ones."
                     .to_owned()
             }
             Self::Spill(_) => "Set TMPDIR to a directory with more room, or give it more --memory.".to_owned(),

@@ -2,9 +2,13 @@
 //!
 //! - `sums`: a sum of integers is a decimal that is wide enough, as in Postgres.
 //! - `expressions`: arithmetic that overflows fails, a cast counts also in a comparison, and there is only one zero.
+//! - `nulls`: a test that is null stays null.
+//! - `planning`: a division keeps its fraction, and a timestamp its microseconds.
 //! - `refusals`: what it would answer wrongly, and has another way in SQL.
 
 mod expressions;
+mod nulls;
+mod planning;
 mod refusals;
 mod sums;
 
@@ -15,12 +19,17 @@ use datafusion::{
     execution::{FunctionRegistry as _, SessionState},
 };
 
-pub(super) use self::refusals::{check_plan, check_statement};
+pub(super) use self::{
+    planning::refine_times,
+    refusals::{check_plan, check_statement},
+    sums::optimizer_rules,
+};
 
 pub(super) fn register(state: &mut SessionState) -> Result<()> {
     for name in ["sum", "avg"] {
         state.register_udaf(Arc::new(sums::Wide::new(state.udaf(name)?).into()))?;
     }
     state.add_analyzer_rule(Arc::new(expressions::Rule));
-    state.register_function_rewrite(Arc::new(expressions::FinerTimes))
+    state.register_udf(Arc::new(planning::InMicros::new().into()))?;
+    state.register_expr_planner(Arc::new(planning::Operators))
 }

@@ -67,7 +67,14 @@ impl Follower {
     pub(crate) async fn next(&mut self, warn: &mut dyn FnMut(String)) -> Result<Answer, SqlError> {
         let mut has_warned = false;
         for pauses in (1..=QUIET_PAUSES).cycle() {
-            let logs = self.logs().await?;
+            let mut retry = client::cluster::Retry::within(self.user.options.retry_for);
+            let logs = loop {
+                match self.logs().await {
+                    // The only broker may be restarting.
+                    Err(SqlError::Read(error)) if error.is_unreachable() && retry.again().await => {}
+                    logs => break logs?,
+                }
+            };
             let mut new = Vec::new();
             for Log { partition, offsets } in &logs {
                 // A new partition is read from its beginning.

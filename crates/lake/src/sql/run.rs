@@ -142,7 +142,7 @@ impl Run {
             warnings.insert(format!(
                 "{} of topic '{topic}' did not fit the columns that the query uses. The first is offset {offset} of \
                  partition {partition}: {why}\n\
-                 What does not fit is null or left out. kafka_error says why, and kafka_value has the whole value.",
+                 What does not fit is null, rounded or left out. kafka_error says why, and kafka_value has the whole value.",
                 counted(*count, "record"),
             ));
         }
@@ -171,6 +171,28 @@ pub(super) async fn offsets(
             Err(code) => {
                 return Err(SqlError::of_topic(topic, ConsumeError::Partition { partition: partition.clone(), code }));
             }
+        }
+    }
+    Ok(found)
+}
+
+/// The first offset of each log from a time on, if it has one.
+pub(super) async fn first_since(
+    cluster: &Cluster,
+    topic: &str,
+    times: &[(&Log, Timestamp)],
+) -> Result<BTreeMap<i32, Offset>, SqlError> {
+    let places = times.iter().map(|(log, time)| (log.partition, OffsetSpec::Timestamp(*time))).collect::<Vec<_>>();
+    let mut found = offsets(cluster, topic, places, Isolation::ReadCommitted).await?;
+    // Apache Kafka looks into one segment, and finds nothing if the records of that time there are deleted.
+    let doubtful = times.iter().filter(|(log, _)| log.offsets.start.0 > 0 && !found.contains_key(&log.partition));
+    let doubtful =
+        doubtful.map(|(log, time)| (TopicPartition::new(topic, log.partition), log, time)).collect::<Vec<_>>();
+    let places = doubtful.iter().map(|(partition, ..)| (partition.clone(), OffsetSpec::MaxTimestamp)).collect();
+    let newest = list_offsets(cluster, &places, Isolation::ReadUncommitted).await.unwrap_or_default();
+    for (partition, log, time) in doubtful {
+        if !matches!(newest.get(&partition), Some(Ok(newest)) if (0..time.0).contains(&newest.timestamp.0)) {
+            found.insert(log.partition, log.offsets.start);
         }
     }
     Ok(found)

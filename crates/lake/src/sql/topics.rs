@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use client::{admin::OffsetSpec, cluster::Topic, consumer::Isolation};
+use client::cluster::Topic;
 use datafusion::{
     arrow::datatypes::{DataType, SchemaRef},
     catalog::{Session, TableProvider},
@@ -17,7 +17,7 @@ use protocol::types::Timestamp;
 use super::{
     SqlError,
     ranges::{self, Piece},
-    run::{Run, offsets},
+    run::{Run, first_since},
     scan::{Scan, Source, Work},
     schemas::Access,
 };
@@ -140,8 +140,8 @@ impl Table {
         let bounded = logs.iter().filter_map(|log| Some((log, bounds(log.partition)?))).collect::<Vec<_>>();
         // Times below 0 have other meanings in a request.
         let times = bounded.iter().filter(|(_, bounds)| bounds.since > 0);
-        let times = times.map(|(log, bounds)| (log.partition, OffsetSpec::Timestamp(Timestamp(bounds.since))));
-        let firsts = offsets(&lease.cluster, &topic.name, times.collect::<Vec<_>>(), Isolation::ReadCommitted).await?;
+        let times = times.map(|(log, bounds)| (*log, Timestamp(bounds.since))).collect::<Vec<_>>();
+        let firsts = first_since(&lease.cluster, &topic.name, &times).await?;
         lease.end();
         let piece = |(log, bounds): (&super::run::Log, ranges::Bounds)| -> Option<Piece> {
             let first = if bounds.since > 0 { *firsts.get(&log.partition)? } else { log.offsets.start };

@@ -19,7 +19,7 @@ const IDLE_MAX: usize = 4;
 #[derive(Debug)]
 pub(crate) struct User {
     pub(crate) engine: Arc<Engine>,
-    options: ClusterOptions,
+    pub(super) options: ClusterOptions,
     idle: Mutex<Vec<Cluster>>,
     pub(super) schemas: Schemas,
     /// By the name of the topic.

@@ -6,7 +6,7 @@ use datafusion::{
     arrow::{
         array::{ArrayRef, AsArray as _},
         compute::kernels::numeric,
-        datatypes::{DataType, Decimal128Type, Decimal256Type, Field, FieldRef, Float32Type, Float64Type, TimeUnit},
+        datatypes::{DataType, Decimal128Type, Decimal256Type, Field, FieldRef, Float32Type, Float64Type},
         error::ArrowError,
     },
     common::{
@@ -17,9 +17,7 @@ use datafusion::{
     },
     logical_expr::{
         BinaryExpr, Cast, ColumnarValue, Expr, ExprSchemable as _, LogicalPlan, Operator, ReturnFieldArgs,
-        ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TryCast, Volatility, cast,
-        expr_rewriter::{FunctionRewrite, NamePreserver},
-        lit,
+        ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, cast, expr_rewriter::NamePreserver, lit,
         utils::merge_schema,
     },
     optimizer::AnalyzerRule,
@@ -27,29 +25,6 @@ use datafusion::{
 };
 
 use crate::rows::columns::UTC;
-
-/// The engine compares two timestamps in the coarser unit, so half a second later would not be later. This runs before
-/// it adds its casts.
-#[derive(Debug)]
-pub(super) struct FinerTimes;
-
-impl FunctionRewrite for FinerTimes {
-    fn name(&self) -> &str {
-        "finer_times"
-    }
-
-    fn rewrite(&self, expr: Expr, schema: &DFSchema, _: &ConfigOptions) -> Result<Transformed<Expr>> {
-        if !matches!(expr, Expr::BinaryExpr(_) | Expr::Between(_) | Expr::InList(_)) {
-            return Ok(Transformed::no(expr));
-        }
-        expr.map_children(|operand| match operand.get_type(schema) {
-            Ok(DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone)) => {
-                Ok(Transformed::yes(cast(operand, DataType::Timestamp(TimeUnit::Microsecond, zone))))
-            }
-            _ => Ok(Transformed::no(operand)),
-        })
-    }
-}
 
 #[derive(Debug)]
 pub(super) struct Rule;
@@ -62,9 +37,11 @@ impl AnalyzerRule for Rule {
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         let rewrite_plan = |plan: LogicalPlan| {
             let (schema, names) = (merge_schema(&plan.inputs()), NamePreserver::new(&plan));
+            let is_condition = matches!(plan, LogicalPlan::Filter(_) | LogicalPlan::Join(_));
             let named = |expr: Expr| {
                 let name = names.save(&expr);
-                Ok(expr.transform_up(|expr| rewrite(expr, &schema))?.update_data(|expr| name.restore(expr)))
+                let expr = expr.transform_up(|expr| rewrite(expr, &schema))?.data;
+                Ok(Transformed::yes(name.restore(super::nulls::keep(expr, is_condition, &schema)?)))
             };
             plan.map_expressions(
                 |expr| if let Expr::GroupingSet(_) = expr { expr.map_children(named) } else { named(expr) },
@@ -100,11 +77,16 @@ fn rewrite(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         Expr::Negative(operand) if result.is_integer() => {
             call(Some(Minus), vec![lit(ScalarValue::new_zero(&result)?), *operand])
         }
-        Expr::Cast(Cast { expr: ref inner, .. }) | Expr::TryCast(TryCast { expr: ref inner, .. })
-            if changes_values(&inner.get_type(schema)?, &result) =>
+        // The float that prints as 19.99 has to equal the double 19.99.
+        Expr::Cast(Cast { expr: inner, .. })
+            if result == DataType::Float64 && inner.get_type(schema)? == DataType::Float32 =>
         {
+            call(None, vec![cast(cast(*inner, DataType::Utf8), DataType::Float64)])
+        }
+        Expr::Cast(Cast { expr: ref inner, .. }) if changes_values(&inner.get_type(schema)?, &result) => {
             call(None, vec![expr])
         }
+        Expr::TryCast(_) => call(None, vec![expr]),
         Expr::BinaryExpr(BinaryExpr { op: Multiply | Divide | Modulo, .. })
         | Expr::Negative(_)
         | Expr::ScalarFunction(_)
@@ -116,13 +98,23 @@ fn rewrite(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     }
 }
 
-/// Whether two values may come out of a cast as one, or as others. The optimiser moves a cast from one side of a
-/// comparison to the other all the same. Text may also become the negative zero.
+/// A test at which the optimiser cannot look from outside.
+pub(super) fn hidden(test: Expr) -> Expr {
+    let signature = Signature::variadic_any(Volatility::Immutable);
+    ScalarUDF::from(Exact { operator: None, result: DataType::Boolean, signature }).call(vec![test])
+}
+
+/// Whether two values may come out of a cast as one, as others or not at all. The optimiser moves a cast from one side
+/// of a comparison to the other all the same. Text may also become the negative zero.
 fn changes_values(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
         (DataType::Timestamp(old, None), DataType::Timestamp(new, Some(zone))) => new < old || &**zone != UTC,
         (DataType::Timestamp(old, _), DataType::Timestamp(new, _)) => new < old,
         (DataType::Decimal128(_, old), DataType::Decimal128(_, new)) => new < old,
+        (from, DataType::Decimal128(digits, scale)) if from.is_integer() => i16::from(*digits) - i16::from(*scale) < 20,
+        (from, to) if from.is_integer() && to.is_integer() => {
+            from != to && (to.primitive_width() <= from.primitive_width() || to.is_unsigned_integer())
+        }
         (from, to) if to.is_floating() => !from.is_integer(),
         (from, to) => from != to && (from.is_temporal() || from.is_decimal()),
     }

@@ -49,7 +49,13 @@ impl Visitor for Clauses {
     }
 
     fn pre_visit_expr(&mut self, expr: &ast::Expr) -> ControlFlow<Refusal> {
+        use ast::BinaryOperator::{Gt, GtEq, Lt, LtEq, NotEq};
         match expr {
+            ast::Expr::BinaryOp { left, op: Lt | LtEq | Gt | GtEq | NotEq, .. }
+                if matches!(**left, ast::Expr::Tuple(_)) =>
+            {
+                ControlFlow::Break(("a comparison of rows", "one for each column, as in a < 1 OR a = 1 AND b < 2"))
+            }
             ast::Expr::SimilarTo { .. } => ControlFlow::Break(("SIMILAR TO", "LIKE, or ~ with a regular expression")),
             _ => ControlFlow::Continue(()),
         }
@@ -82,6 +88,11 @@ fn of_subqueries(expr: &Expr, place: Place) -> Option<Refusal> {
         }
         Expr::InSubquery(within) if place == Place::Value || within.negated && place == Place::Or => {
             return Some(("IN with a subquery as a value, or NOT IN below OR,", "EXISTS or NOT EXISTS"));
+        }
+        Expr::InSubquery(within)
+            if within.negated && !(within.subquery.outer_ref_columns.is_empty() && within.expr.any_column_refs()) =>
+        {
+            return Some(("NOT IN with a correlated subquery, or behind a constant,", "NOT EXISTS"));
         }
         Expr::InSubquery(within) => return of_correlated(&within.subquery, true),
         Expr::Exists(exists) => return of_correlated(&exists.subquery, true),

@@ -7,11 +7,15 @@ use datafusion::{
         array::{Array as _, ArrayRef, AsArray as _},
         datatypes::{DataType, FieldRef, Float64Type},
     },
-    common::{Result, ScalarValue, internal_err, plan_err},
+    common::{Result, ScalarValue, internal_err, plan_err, tree_node::Transformed},
     logical_expr::{
-        Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, ReversedUDAF, Signature, Volatility,
+        Accumulator, AggregateUDF, AggregateUDFImpl, Expr, GroupsAccumulator, LogicalPlan, ReversedUDAF, Signature,
+        Volatility,
         function::{AccumulatorArgs, StateFieldsArgs},
         utils::AggregateOrderSensitivity,
+    },
+    optimizer::{
+        ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule, single_distinct_to_groupby::SingleDistinctToGroupBy,
     },
 };
 
@@ -55,7 +59,10 @@ impl AggregateUDFImpl for Wide {
             }
             [exact @ (DataType::Decimal128(..) | DataType::Decimal256(..) | DataType::Duration(_))] => exact.clone(),
             [other] if other.is_numeric() || other.is_null() => DataType::Float64,
-            [_] => return plan_err!("{} needs numbers; CAST(… AS DOUBLE) turns text into them", self.name()),
+            [_] => {
+                let helps = "CAST(… AS DOUBLE) turns text into them, and --sample all finds those of a rare field";
+                return plan_err!("{} needs numbers; {helps}", self.name());
+            }
             _ => return plan_err!("{} takes one argument", self.name()),
         }])
     }
@@ -84,6 +91,9 @@ impl AggregateUDFImpl for Wide {
         if *args.return_type() == DataType::Float64 && !args.is_distinct {
             return Ok(Box::new(Sliding { is_mean: self.name() != "sum", ..Sliding::default() }));
         }
+        if args.is_distinct && *args.return_type() != DataType::Int64 {
+            return plan_err!("DISTINCT in a sliding window is not supported for this type; use a join");
+        }
         self.inner.create_sliding_accumulator(args)
     }
 
@@ -93,6 +103,36 @@ impl AggregateUDFImpl for Wide {
 
     fn order_sensitivity(&self) -> AggregateOrderSensitivity {
         AggregateOrderSensitivity::Insensitive
+    }
+}
+
+/// The engine's rules. One of them adds sums up twice, which would make their type wider than the plan says.
+pub(in crate::sql) fn optimizer_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
+    let mut rules = Optimizer::new().rules;
+    let own = Arc::new(SingleDistinct(SingleDistinctToGroupBy::new()));
+    rules.iter_mut().filter(|rule| rule.name() == own.name()).for_each(|rule| *rule = Arc::clone(&own) as _);
+    rules
+}
+
+#[derive(Debug)]
+struct SingleDistinct(SingleDistinctToGroupBy);
+
+impl OptimizerRule for SingleDistinct {
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        self.0.apply_order()
+    }
+
+    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+        let is_sum =
+            |expr: &Expr| matches!(expr, Expr::AggregateFunction(it) if it.func.name() == "sum" && !it.params.distinct);
+        match &plan {
+            LogicalPlan::Aggregate(aggregate) if aggregate.aggr_expr.iter().any(is_sum) => Ok(Transformed::no(plan)),
+            _ => self.0.rewrite(plan, config),
+        }
     }
 }
 

@@ -1,0 +1,41 @@
+//! The optimiser merges lists of `IN` as sets, and takes `~ '.*'` for `IS NOT NULL`. Both forget that a test may be
+//! null.
+
+use datafusion::{
+    common::{
+        DFSchema, Result,
+        tree_node::{Transformed, TreeNode as _},
+    },
+    logical_expr::{BinaryExpr, Expr, ExprSchemable as _, Operator, lit},
+};
+
+use super::expressions::hidden;
+
+/// Hides the tests for which that matters. In a condition, null and false mean the same.
+pub(super) fn keep(expr: Expr, is_condition: bool, schema: &DFSchema) -> Result<Expr> {
+    use Operator::{And, Or, RegexIMatch, RegexMatch, RegexNotIMatch, RegexNotMatch};
+    let may_be_null = |expr: &Expr| expr.nullable(schema).unwrap_or(true);
+    let (is_inner_condition, hides_operands) = match &expr {
+        Expr::BinaryExpr(BinaryExpr { op: And | Or, .. }) if is_condition => (true, false),
+        Expr::BinaryExpr(BinaryExpr { op: And, .. }) | Expr::Not(_) => (false, true),
+        _ => (false, false),
+    };
+    let operand = |operand| {
+        let operand = keep(operand, is_inner_condition, schema)?;
+        Ok(Transformed::yes(if hides_operands && may_be_null(&operand) { hidden(operand) } else { operand }))
+    };
+    Ok(match expr.map_children(operand)?.data {
+        Expr::InList(test) if test.negated && may_be_null(&test.expr) || test.list.iter().any(may_be_null) => {
+            hidden(Expr::InList(test))
+        }
+        Expr::BinaryExpr(mut test) if matches!(test.op, RegexMatch | RegexIMatch | RegexNotMatch | RegexNotIMatch) => {
+            let respell = |part: Expr| match part.as_literal().and_then(|value| value.try_as_str()) {
+                Some(Some(".*")) => Ok(Transformed::yes(lit("(?:.*)"))),
+                _ => Ok(Transformed::no(part)),
+            };
+            *test.right = test.right.transform_up(respell)?.data;
+            Expr::BinaryExpr(test)
+        }
+        other => other,
+    })
+}
