@@ -184,7 +184,9 @@ impl State {
             Change::Register { subject, draft } => self.register(&meant(subject, draft.id.is_some()), draft, caller),
             Change::Delete { subject, version, is_permanent } => {
                 let other = meant(subject, false);
-                if other != *subject && (self.mode(&other) == Mode::Import || self.is_referred_to(subject)) {
+                let scopes = [&*other, &subject::join(subject::split(subject).0, ""), ""];
+                let may_be_import = scopes.iter().any(|scope| self.mode(scope) == Mode::Import);
+                if other != *subject && (may_be_import || self.is_referred_to(subject)) {
                     caller.check(Some((Right::Write, subject)))?;
                     let why = format!("'{subject}' is an alias of '{other}', and the request could mean either.");
                     return Err(Code::NOT_PERMITTED.because(why));

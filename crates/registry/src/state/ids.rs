@@ -35,21 +35,28 @@ impl State {
         self.with_hash(guid).filter(move |version| version.content.guid == guid)
     }
 
-    /// A version with an id, as a reader of this subject means it. A subject without a context is in the first one in
+    /// The context of an id, as a reader of this subject means it. A subject without a context is in the first one in
     /// which it has the id or has had it: old records would otherwise be read with a stranger's schema.
-    pub(crate) fn find_id(&self, id: i32, subject: &str) -> Option<&Arc<Version>> {
+    fn context_of<'a>(&'a self, id: i32, subject: &'a str) -> &'a str {
         let (context, name) = subject::split(subject);
-        let of_subject = |context: &str| {
-            let subject = subject::join(context, name);
-            self.with_id_from(context, id, &subject).next().filter(|version| *version.subject == subject)
-        };
         let is_meant = |context: &&str| {
-            of_subject(context).is_some() || self.former_ids.contains(&(subject::join(context, name), id))
+            self.of_subject(context, id, name).is_some()
+                || self.former_ids.contains(&(subject::join(context, name), id))
         };
         let is_open = context.is_empty() && !name.is_empty();
         // The default context is the first.
-        let context = is_open.then(|| self.contexts().find(is_meant)).flatten().unwrap_or(context);
-        of_subject(context).or_else(|| self.with_id(context, id).next())
+        is_open.then(|| self.contexts().find(is_meant)).flatten().unwrap_or(context)
+    }
+
+    fn of_subject(&self, context: &str, id: i32, name: &str) -> Option<&Arc<Version>> {
+        let subject = subject::join(context, name);
+        self.with_id_from(context, id, &subject).next().filter(|version| *version.subject == subject)
+    }
+
+    /// A version with an id, as a reader of this subject means it.
+    pub(crate) fn find_id(&self, id: i32, subject: &str) -> Option<&Arc<Version>> {
+        let context = self.context_of(id, subject);
+        self.of_subject(context, id, subject::split(subject).1).or_else(|| self.with_id(context, id).next())
     }
 
     /// An id that records of a subject may have, and that would mean another schema, or none, if the subject stood for
@@ -63,11 +70,10 @@ impl State {
         let names = names.collect::<Vec<_>>();
         let live = names.iter().flat_map(|name| self.versions_of(name, true)).map(|version| version.id);
         let former = self.former_ids.iter().filter(|(own, _)| names.contains(own)).map(|(_, id)| *id);
-        let meant = |id, subject| self.find_id(id, subject).map(|version| (version.context(), version.id));
-        // An id without a schema may get one in the other context.
-        let is_elsewhere = subject::split(&old).0 != subject::split(new).0;
+        let meant = |id, subject| self.find_id(id, subject).map(|version| version.content.guid);
         live.chain(former).find(|id| match (meant(*id, &old), meant(*id, new)) {
-            (None, None) => is_elsewhere,
+            // An id without a schema may get one in the other context.
+            (None, None) => self.context_of(*id, &old) != self.context_of(*id, new),
             (old, new) => old != new,
         })
     }

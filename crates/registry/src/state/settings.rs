@@ -160,12 +160,12 @@ impl State {
         }
         let meant = meant_with(subject, new.as_ref());
         if meant != self.aliased(subject)
-            && self.mode(subject) != Mode::Import
+            && self.modes.get(subject) != Some(&Mode::Import)
             && let Some(id) = self.id_changed_by_alias(subject, &meant)
         {
             return Err(Code::NOT_PERMITTED.because(format!(
                 "With this change of its alias, records of '{subject}' with the id {id} would lose their schema. If \
-                 there are none, put '{subject}' into the mode IMPORT for the change."
+                 there are none, force '{subject}' into the mode IMPORT, make the change, and set its mode back."
             )));
         }
         let (old, new) = (shown(old), shown(new.as_ref()));

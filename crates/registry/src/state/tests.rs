@@ -464,6 +464,12 @@ fn an_alias_into_another_context_stays_while_records_may_need_it() {
     assert_eq!(bench.send("DELETE /config/pay", json!({})), 42205);
     bench.send("PUT /mode/:.us:fees?force=true", json!({ "mode": "IMPORT" }));
     assert_eq!(bench.send("POST /subjects/pay/versions", avro("grams")), 42205);
+    bench.send("PUT /mode?force=true", json!({ "mode": "IMPORT" }));
+    assert_eq!(bench.send("PUT /config/orders", json!({ "alias": ":.us:fees" })), 42205, "also for an import");
+    for subject in ["pay", ":.us:fees"] {
+        bench.send(&format!("PUT /mode/{subject}"), json!({ "mode": "READWRITE" }));
+    }
+    assert_eq!(bench.send("DELETE /subjects/pay", json!({})), 42205, "an import would mean its own versions");
     bench.send("PUT /mode/pay?force=true", json!({ "mode": "IMPORT" }));
     assert_eq!(bench.send("PUT /config/pay", json!({ "alias": "" }))["alias"], "");
 }

@@ -88,16 +88,23 @@ impl Addition<'_> {
     }
 
     /// The body of the request for a source, after those that are `done`.
-    async fn body(&self, client: &Client, source: &Source, done: &SortedMap<&str, i32>) -> Result<Value, SchemaError> {
+    async fn body(
+        &self,
+        client: &Client,
+        source: &Source,
+        done: &SortedMap<&str, Stored>,
+    ) -> Result<Value, SchemaError> {
         let mut references = Vec::new();
         for one in &source.references {
-            let version = match one.version.or_else(|| done.get(one.subject.as_str()).copied()) {
-                Some(version) => version,
+            let known = done.get(one.subject.as_str());
+            let found = match one.version {
+                Some(version) => Stored(json!({ "version": version })),
+                None if let Some(known) = known => known.clone(),
                 None => {
                     let named = Stored(json!({ "subject": self.subject, "references": [{ "subject": one.subject }] }));
                     let subject = named.references().map(|(_, (subject, _))| subject).collect::<String>();
                     let found = client.find(&["subjects", &subject, "versions", "latest"], &[]).await?;
-                    found.map(|found| Stored(found).version()).ok_or_else(|| {
+                    found.map(Stored).ok_or_else(|| {
                         let (why, helps) = match one.name.contains("://") {
                             true => ("is a URL. Milena follows no URL", "write a relative path, or add"),
                             false => ("is in no file beside it", "add --include DIRECTORY, or"),
@@ -111,7 +118,11 @@ impl Addition<'_> {
                     })?
                 }
             };
-            references.push(json!({ "name": one.name, "subject": one.subject, "version": version }));
+            // A reference cannot name an alias, and the answer has the subject behind it.
+            let (context, name) = subject::split(found.subject());
+            let is_renamed = !name.is_empty() && name != subject::split(&one.subject).1;
+            let subject = if is_renamed && context == subject::split(self.subject).0 { name } else { &one.subject };
+            references.push(json!({ "name": one.name, "subject": subject, "version": found.version() }));
         }
         Ok(json!({ "schemaType": self.files.format.key(), "schema": source.text, "references": references }))
     }
@@ -142,7 +153,7 @@ impl Addition<'_> {
                 Ok(Added { stored: stored.unwrap_or(Stored(answer)), is_new: true })
             };
             let one = registered.await.map_err(|error| in_file(source, error))?;
-            done.insert(source.subject.as_str(), one.stored.version());
+            done.insert(source.subject.as_str(), one.stored.clone());
             added.push(one);
         }
         Ok(())
@@ -187,7 +198,7 @@ impl Addition<'_> {
             let (subject, body) = (self.subject_of(source), self.body(client, source, &done).await?);
             match self.look_up(client, &subject, &body).await.map_err(|error| in_file(source, error))? {
                 Some(stored) if source.subject.is_empty() => return Ok(Some(Verdict::Known(stored))),
-                Some(stored) => _ = done.insert(source.subject.as_str(), stored.version()),
+                Some(stored) => _ = done.insert(source.subject.as_str(), stored),
                 None if !source.subject.is_empty() => return Ok(None),
                 None => {
                     // A registration goes by the mode of the subject behind an alias, unless the alias is in IMPORT.

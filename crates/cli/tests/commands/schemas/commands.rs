@@ -401,3 +401,15 @@ fn an_old_version_that_is_added_again_does_not_become_the_latest() {
     let said = [r#""int""#, r#""long""#, r#""long""#, r#""int""#].map(add);
     assert_eq!(said.map(|said| said.contains("stays the latest")), [false, false, false, true]);
 }
+
+#[test]
+fn a_reference_names_the_subject_behind_an_alias() {
+    let (site, [web]) = cluster::<1>("");
+    web.add(&site, "old", &avro("a"));
+    web.add(&site, "new", &avro("b"));
+    site.ok("schema alter old --set alias=new");
+    let list = file(&site, "list.avsc", r#"{"type":"array","items":"A"}"#);
+    site.ok(&format!("schema add t-value {list} --reference A=old"));
+    site.produce("t --schema latest", "[{\"b\":1}]\n");
+    assert_eq!(site.ok("consume t --decode"), "[{\"b\":1}]\n");
+}
