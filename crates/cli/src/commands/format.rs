@@ -22,7 +22,7 @@ mod scram;
 /// `kafka-storage format`, and each program can start on a directory that the other has prepared.
 ///
 /// If the node has run before, first check that its disks are mounted. A start on a new directory gives up the records
-/// that only the old disk has, even if that comes back later.
+/// that only the old disk has, and they may stay lost even if that comes back later.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Format {

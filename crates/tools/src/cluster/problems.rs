@@ -340,8 +340,10 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
         Why::Throttled => unthrottle(cause),
         Why::Behind | Why::Stuck | Why::CaughtUp => {
             let (have, its) = if brokers.len() == 1 { ("has", "its log") } else { ("have", "their logs") };
-            let rest =
-                format!(" {have} copied the rest: `milena cluster wait`. If the lag does not shrink, read {its}");
+            let rest = format!(
+                " {have} copied the rest: `milena cluster wait`. If the lag does not shrink, a disk may lack room for \
+                 the next batch; read {its}"
+            );
             let store = "a replica of a tiered topic cannot catch up until the remote store is back";
             let needs_store = brokers.iter().any(|id| snapshot.stores.contains_key(id));
             let mut helps = say!["wait until ", brokers, rest];

@@ -111,7 +111,7 @@ configs! { pub(super) static LOG, Kafka:
     "log.cleaner.min.compaction.lag.ms", Long, "0", AtLeast(0), ClusterWide, Works,
         "Compaction does not remove a record before this age.";
     "log.cleaner.max.compaction.lag.ms", Long, "9223372036854775807", AtLeast(1), ClusterWide, Works,
-        "A record has to be compacted at this age at the latest.";
+        "At this age a record is due for compaction. The newest segment waits for the next write.";
     "num.recovery.threads.per.data.dir", Int, "2", AtLeast(1), ClusterWide, Works,
         "Threads that open the logs of one directory after a start, and recover them if the last run did not stop \
          cleanly. A change takes effect at the next start.";

@@ -51,7 +51,7 @@ configs! { pub(super) static TOPIC, Kafka:
         "How long tiered segments also stay on the local disk; -2 for as long as `retention.ms`.",
         from [Synonym::same("log.local.retention.ms")];
     "max.compaction.lag.ms", Long, "9223372036854775807", AtLeast(1), Resource, Works,
-        "A record has to be compacted at this age at the latest.",
+        "At this age a record is due for compaction. The newest segment waits for the next write.",
         from [Synonym::same("log.cleaner.max.compaction.lag.ms")];
     "max.message.bytes", Int, "1048588", AtLeast(0), Resource, Works,
         "The largest record batch accepted, after compression.",

@@ -75,7 +75,7 @@ fn slow_groups(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     let (stable, rebalancing) = slow.partition::<Vec<_>, _>(|group| group.state == "Stable");
     let reasons = [
         (rebalancing, "the members are not done with a rebalance, and read nothing meanwhile"),
-        (stable, "the members read too slowly, or one of them has stopped reading"),
+        (stable, "the members read too slowly, or one of them has stopped reading or does not commit"),
     ];
     let some = reasons.into_iter().filter(|(groups, _)| !groups.is_empty());
     let problem = |(groups, why): (Vec<&SlowGroup>, &str)| {
@@ -87,8 +87,8 @@ fn slow_groups(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             what: groups_in("", groups.iter().map(|group| &group.id), &behind),
             why: say![why],
             helps: say![format!(
-                "restart a member that has stopped, or add members. `milena group describe {first}` shows what each \
-                 one reads"
+                "restart a member that has stopped, make one commit that does not, or add members. `milena group \
+                 describe {first}` shows what each one reads"
             )],
             since: None,
         }
