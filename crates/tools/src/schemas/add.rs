@@ -145,10 +145,10 @@ impl Addition<'_> {
                 let path = ["subjects", &subject, "versions"];
                 let mut answer = client.call("POST", (&path, &self.query()), Some(&body)).await?;
                 answer.as_object_mut().map(|answer| answer.insert("subject".to_owned(), json!(subject)));
-                // Older registries tell only the id.
+                // Older registries tell only the id, and a reference needs the subject behind an alias.
                 let stored = match answer.get("version") {
-                    None => self.look_up(client, &subject, &body).await?,
-                    Some(_) => None,
+                    Some(_) if source.subject.is_empty() => None,
+                    _ => self.look_up(client, &subject, &body).await?,
                 };
                 Ok(Added { stored: stored.unwrap_or(Stored(answer)), is_new: true })
             };
@@ -159,11 +159,27 @@ impl Addition<'_> {
         Ok(())
     }
 
+    /// A registry looks for references in the context behind an alias, where other schemas may have their names.
+    async fn check_context(&self, client: &Client) -> Result<(), SchemaError> {
+        for source in self.files.sources.iter().filter(|source| !source.references.is_empty()) {
+            let name = self.subject_of(source);
+            let config = client.find(&["config", &name], &[]).await.ok().flatten().unwrap_or_default();
+            let context = subject::split(&name).0;
+            let meant = subject::qualified(context, config["alias"].as_str().unwrap_or_default());
+            if subject::split(&meant).0 != context {
+                let why = "because the references of a schema are in its own context";
+                return Err(SchemaError::Input(format!("{name} is an alias of {meant}; name that subject, {why}")));
+            }
+        }
+        Ok(())
+    }
+
     /// Registers the files, the first one last. `added` has those that are done, also after an error.
     ///
     /// # Errors
     /// One is refused. With the cluster's own registry, none is registered then.
     pub async fn add(&self, client: &Client, added: &mut Vec<Added>) -> Result<(), SchemaError> {
+        self.check_context(client).await?;
         if self.files.sources.len() > 1 && !client.is_remote() {
             self.register(&client.scratch().await?, &mut Vec::new()).await?;
         }
@@ -179,6 +195,7 @@ impl Addition<'_> {
     /// # Errors
     /// A file is no schema, or the registry does not answer.
     pub async fn check(&self, client: &Client) -> Result<Verdict, SchemaError> {
+        self.check_context(client).await?;
         if client.is_remote()
             && let Some(verdict) = self.ask(client).await?
         {

@@ -229,6 +229,14 @@ async fn restore_and_tell(
         for (scope, max) in entries("max_ids").filter(|_| !has_all) {
             retire(client, scope, max).await?;
         }
+        let aliases = entries("configs").filter(|(_, config)| config["alias"].is_string()).map(|(name, _)| name);
+        for name in unused(client, aliases.collect(), &versions).await? {
+            // In its own mode IMPORT, it gets the alias that the other registry has accepted.
+            if before.get(name).is_none() {
+                before.insert(name.clone(), client.find(&["mode", name], &[]).await?.map(|it| it["mode"].clone()));
+                set_mode(client, name, Some(&json!("IMPORT"))).await?;
+            }
+        }
         for (scope, config) in entries("configs") {
             configure(client, scope, config).await?;
         }
@@ -251,6 +259,28 @@ async fn restore_and_tell(
     let known = written?;
     reset?;
     Ok(Imported { versions: versions.len(), known, mode })
+}
+
+/// The subjects whose records can have no other ids than the export knows: the registry has no alias for them, and no
+/// further version of that name.
+async fn unused<'a>(
+    client: &Client,
+    subjects: Vec<&'a String>,
+    exported: &[Stored],
+) -> Result<Vec<&'a String>, SchemaError> {
+    if subjects.is_empty() {
+        return Ok(subjects);
+    }
+    let exported = exported.iter().map(|one| (one.subject(), one.version())).collect::<SortedSet<_>>();
+    let there = describe::versions(client, "", true).await?;
+    let further = there.iter().map(|(one, _)| (one.subject(), one.version())).filter(|one| !exported.contains(one));
+    let used = further.map(|(name, _)| subject::split(name).1).collect::<SortedSet<_>>();
+    let mut unused = Vec::new();
+    for name in subjects.into_iter().filter(|name| !used.contains(&subject::split(name).1)) {
+        let config = client.find(&["config", name], &[]).await?.unwrap_or_default();
+        unused.extend(config["alias"].as_str().is_none_or(str::is_empty).then_some(name));
+    }
+    Ok(unused)
 }
 
 fn is_same(a: &Stored, b: &Stored) -> bool {

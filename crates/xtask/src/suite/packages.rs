@@ -130,6 +130,9 @@ fn query(scratch: &Path, port: u16) -> Result<()> {
             [true, ..] => Command::new(scratch.join("bin/milena")),
             [_, true, _] => Command::new(scratch.join("usr/bin/milena")),
             [.., true] => {
+                // A container engine would give it this file.
+                fs::create_dir_all(scratch.join("root/etc"))?;
+                fs::write(scratch.join("root/etc/hosts"), "127.0.0.1 localhost\n")?;
                 let mut chroot = Command::new("chroot");
                 chroot.arg(scratch.join("root")).arg("/usr/bin/milena").env("PATH", "/usr/bin:/usr/sbin");
                 chroot

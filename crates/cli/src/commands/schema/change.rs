@@ -116,7 +116,10 @@ pub(super) async fn delete(
     }
     // The registry would follow this alias too, and delete other versions than the plan shows.
     let config = client.find(&["config", plan.subject], &[]).await.ok().flatten().unwrap_or_default();
-    if let Some(other) = config["alias"].as_str().filter(|alias| !["", plan.subject].contains(alias)) {
+    if let Some(other) = config["alias"]
+        .as_str()
+        .filter(|alias| !["", plan.subject, registry::subject::split(plan.subject).1].contains(alias))
+    {
         bail!("{} is an alias of {other}; delete that, or remove the alias first", plan.subject);
     }
     let apply = async |client: &Client, plan: &Deletion<'_>| {

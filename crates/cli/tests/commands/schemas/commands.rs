@@ -121,6 +121,9 @@ fn an_export_restores_ids_deletes_and_settings_and_never_half_of_a_conflict() {
         "alter avro-value --mode READONLY",
         "delete json-value --yes",
         &format!("add :.eu:a {extra}"),
+        // Both ids are 1, so this alias would be refused afterwards.
+        "alter far --set alias=:.eu:a",
+        &format!("add :.ap:far {}", file(&old, "int.avsc", "\"int\"")),
         &format!("add gone {extra}"),
         "delete gone --permanent --yes",
         &format!("add :.us:gone {extra}"),
@@ -412,4 +415,6 @@ fn a_reference_names_the_subject_behind_an_alias() {
     site.ok(&format!("schema add t-value {list} --reference A=old"));
     site.produce("t --schema latest", "[{\"b\":1}]\n");
     assert_eq!(site.ok("consume t --decode"), "[{\"b\":1}]\n");
+    site.ok("schema alter far --set alias=:.us:far");
+    assert!(refusal(&site, &format!("schema add far {list} --reference A=new"), "").contains("name that subject"));
 }
