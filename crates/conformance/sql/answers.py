@@ -8,6 +8,7 @@ from decimal import Decimal
 from typing import Any
 
 import duckdb
+
 from programs import Record, Row, Site, Wrong, expect, expect_in, plain, send, until
 
 START = 1_700_000_000_000

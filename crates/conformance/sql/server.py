@@ -14,8 +14,9 @@ from decimal import Decimal
 from typing import Any
 
 import psycopg
-from programs import LIMIT, Site, Wrong, dev, expect, expect_in, plain
 from psycopg import errors
+
+from programs import LIMIT, Site, Wrong, dev, expect, expect_in, plain
 
 ENDLESS = b"SELECT max(value % 7) FROM generate_series(1, 1000000000000)"
 

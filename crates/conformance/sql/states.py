@@ -16,6 +16,7 @@ from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf.descriptor_pb2 import UninterpretedOption
+
 from programs import LIMIT, Record, Site, Wrong, expect, expect_in, plain, rows_of, send, until
 
 
