@@ -105,9 +105,12 @@ pub async fn describe(client: &Client, subject: &str, version: &str) -> Result<D
     let mode = client.find(&["mode", subject], &inherited).await?.and_then(|it| Some(it["mode"].as_str()?.to_owned()));
     let ids =
         client.find(&["subjects", subject, "versions", &shown.version().to_string(), "referencedby"], &[]).await?;
+    // With its name, a subject of that name in another context could answer.
+    let context = registry::subject::qualified(registry::subject::split(subject).0, "");
+    let query = [("subject", &*context)].into_iter().filter(|_| !context.is_empty()).collect::<Vec<_>>();
     let mut referrers = Vec::new();
     for id in ids.iter().filter_map(Value::as_array).flatten() {
-        let users = client.find(&["schemas", "ids", &id.to_string(), "versions"], &[("subject", subject)]).await?;
+        let users = client.find(&["schemas", "ids", &id.to_string(), "versions"], &query).await?;
         let users = users.iter().filter_map(Value::as_array).flatten().map(|user| Stored(user.clone()));
         referrers.extend(users.map(|user| (user.subject().to_owned(), user.version())));
     }

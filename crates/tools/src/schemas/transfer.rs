@@ -219,9 +219,7 @@ async fn restore_and_tell(
     let written = async {
         let mut has_all = true;
         for scope in scopes(export, &versions) {
-            // An import that has failed may have left that mode behind.
-            let mode = client.find(&["mode", &scope], &[]).await?.map(|it| it["mode"].clone());
-            before.insert(scope.clone(), mode.filter(|mode| mode != "IMPORT"));
+            before.insert(scope.clone(), mode_before(client, &scope).await?);
             has_all &= begin(client, &scope, highest.get(&scope).copied()).await?;
         }
         *is_reserved = has_all;
@@ -230,12 +228,13 @@ async fn restore_and_tell(
             retire(client, scope, max).await?;
         }
         let aliases = entries("configs").filter(|(_, config)| config["alias"].is_string()).map(|(name, _)| name);
-        for name in unused(client, aliases.collect(), &versions).await? {
+        let aliases = aliases.filter(|name| before.get(*name).is_none()).collect::<Vec<_>>();
+        for name in &aliases {
+            before.insert((*name).clone(), mode_before(client, name).await?);
+        }
+        for name in unused(client, aliases, &versions).await? {
             // In its own mode IMPORT, it gets the alias that the other registry has accepted.
-            if before.get(name).is_none() {
-                before.insert(name.clone(), client.find(&["mode", name], &[]).await?.map(|it| it["mode"].clone()));
-                set_mode(client, name, Some(&json!("IMPORT"))).await?;
-            }
+            set_mode(client, name, Some(&json!("IMPORT"))).await?;
         }
         for (scope, config) in entries("configs") {
             configure(client, scope, config).await?;
@@ -259,6 +258,11 @@ async fn restore_and_tell(
     let known = written?;
     reset?;
     Ok(Imported { versions: versions.len(), known, mode })
+}
+
+/// The own mode of a scope, unless it is IMPORT: an import that has failed may have left that behind.
+async fn mode_before(client: &Client, scope: &str) -> Result<Option<Value>, ApiError> {
+    Ok(client.find(&["mode", scope], &[]).await?.map(|it| it["mode"].clone()).filter(|mode| mode != "IMPORT"))
 }
 
 /// The subjects whose records can have no other ids than the export knows: the registry has no alias for them, and no

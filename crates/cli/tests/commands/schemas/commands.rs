@@ -132,6 +132,8 @@ fn an_export_restores_ids_deletes_and_settings_and_never_half_of_a_conflict() {
         old.ok(&format!("schema {words}"));
     }
     let export = old.ok("schema export");
+    // As an interrupted import leaves it.
+    new.ok("schema alter other-name --mode IMPORT --force");
     for place in [format!("--registry {}", web.url()), String::new()] {
         let output = new.run(&format!("schema import - --timeout 60 {place}"), &export);
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
