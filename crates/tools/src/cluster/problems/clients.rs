@@ -87,8 +87,8 @@ fn slow_groups(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             what: groups_in("", groups.iter().map(|group| &group.id), &behind),
             why: say![why],
             helps: say![format!(
-                "restart a member that has stopped, make one commit that does not, or add members. `milena group \
-                 describe {first}` shows what each one reads"
+                "restart a member that has stopped, turn on commits where they are off, or add members. `milena \
+                 group describe {first}` shows what each one reads"
             )],
             since: None,
         }
