@@ -23,12 +23,24 @@ QUERIES = [
     "SELECT id, note, paid, customer, items FROM orders WHERE id % 97 = 0",
     "SELECT id, sum(amount) OVER (PARTITION BY country ORDER BY id) AS so_far FROM orders WHERE id % 50 = 0",
     "SELECT count(*) AS n FROM orders a JOIN orders b ON a.id = b.id + 1 WHERE a.country = b.country",
-    "SELECT count(DISTINCT note) AS notes, count(paid) AS n FROM orders WHERE amount > (SELECT avg(amount) FROM orders)",
+    (
+        "SELECT count(DISTINCT note) AS notes, count(paid) AS n FROM orders WHERE amount > (SELECT "
+        "avg(amount) FROM orders)"
+    ),
     "SELECT country, sum(amount * 2 - 1) AS total FROM orders GROUP BY country HAVING sum(amount) > 10",
-    "SELECT sum(CASE WHEN paid THEN 1 ELSE 0.5 END * amount) AS total, count(DISTINCT round(amount / 999e0)) AS n FROM orders",
-    "SELECT amount % 3 + 1 AS k, count(*) AS n FROM orders WHERE round(amount / 999e0) = 0 GROUP BY ROLLUP (amount % 3 + 1)",
+    (
+        "SELECT sum(CASE WHEN paid THEN 1 ELSE 0.5 END * amount) AS total, count(DISTINCT round(amount "
+        "/ 999e0)) AS n FROM orders"
+    ),
+    (
+        "SELECT amount % 3 + 1 AS k, count(*) AS n FROM orders WHERE round(amount / 999e0) = 0 GROUP BY "
+        "ROLLUP (amount % 3 + 1)"
+    ),
     "SELECT count(*) AS n FROM orders WHERE (amount / 10e0)::DECIMAL(9, 1)::DECIMAL(9, 0) = 3",
-    "SELECT id, avg(CASE id WHEN 0 THEN 1e20 ELSE id END) OVER (ORDER BY id ROWS 2 PRECEDING) AS m FROM orders WHERE id < 9",
+    (
+        "SELECT id, avg(CASE id WHEN 0 THEN 1e20 ELSE id END) OVER (ORDER BY id ROWS 2 PRECEDING) AS m "
+        "FROM orders WHERE id < 9"
+    ),
     "SELECT country, count(DISTINCT note) AS notes, sum(amount) AS total FROM orders GROUP BY country",
     "SELECT items[1].sku AS sku, count(*) AS n FROM orders GROUP BY items[1].sku",
     "SELECT count(*) AS n FROM orders WHERE (amount / 10)::REAL = 19.9",
@@ -41,7 +53,10 @@ QUERIES = [
     "SELECT count(*) AS n FROM orders WHERE amount NOT IN (1, 2, 7, 8) OR amount NOT IN (3, 4, 5, 6)",
     "SELECT count(amount IN (1, 2, 7, 8) AND amount IN (3, 4, 5, 6)) AS n, count(country ~ '.*') AS m FROM orders",
     "SELECT paid AND id > 5 AS k, NOT paid AS l, count(*) AS n FROM orders GROUP BY 1, 2 HAVING NOT count(*) IN (1, 2)",
-    "SELECT count(*) AS n FROM orders WHERE id NOT IN (SELECT amount FROM orders WHERE amount > 9) AND (paid OR id IN (SELECT 1))",
+    (
+        "SELECT count(*) AS n FROM orders WHERE id NOT IN (SELECT amount FROM orders WHERE amount > 9) "
+        "AND (paid OR id IN (SELECT 1))"
+    ),
 ]
 
 COLUMNS = """{id: 'BIGINT', country: 'VARCHAR', amount: 'BIGINT', big: 'BIGINT', huge: 'HUGEINT', paid: 'BOOLEAN',

@@ -84,7 +84,8 @@ pub(crate) async fn serve(
             && options.connect.tls.as_ref().is_some_and(|tls| tls.config.client_auth_cert_resolver.has_certs())
         {
             bail!(Usage(format!(
-                "anybody who reaches {own} would read with the certificate of this process; listen on 127.0.0.1, or log in by SASL"
+                "anybody who reaches {own} would read with the certificate of this process; listen on \
+                 127.0.0.1, or log in by SASL"
             )));
         }
     }

@@ -139,7 +139,8 @@ impl Schema {
             let message = found.insert(fitting.next().ok_or(Undecodable::NoMessage)?);
             if let Some(other) = fitting.next() {
                 return Err(Undecodable::Malformed(format!(
-                    "some clients mean {} by the index of this message, and others {}; send only messages from the top of a file",
+                    "some clients mean {} by the index of this message, and others {}; send only messages \
+                     from the top of a file",
                     message.name.full, other.name.full
                 )));
             }

@@ -15,7 +15,7 @@ pub async fn warning(admin: &Admin, resource: &ConfigResource, changes: &[Config
     if resource.kind != ResourceType::Topic || changes.iter().all(|change| change.name != POLICY) {
         return None;
     }
-    // Whoever may change configs may read them, so the change meets the same error, and reports it.
+    // The right to change configs includes reading them, so the change meets the same error, and reports it.
     let entries = admin.describe_configs(resource, Some(&[POLICY, LIMITS[0], LIMITS[1]]), false).await.ok()?;
     let entry = |name: &str| entries.iter().find(|entry| entry.name == name);
     let change = |name: &str| changes.iter().rev().find(|change| change.name == name);

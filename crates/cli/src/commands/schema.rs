@@ -358,8 +358,8 @@ async fn export(out: &mut Out, client: &Client, from_memory: bool) -> Result<()>
             // No topic is left that could have more.
             Err(error) if error.is(&[Code::TOPIC_LOST]) => format!("{error}, so "),
             Err(error) if client.is_remote() && error.is(&[Code::STORE]) => bail!(
-                "{error}. Ask another node, or try again later. If only this node of Milena is left, do not restart it: \
-                 {} saves what it knows, which may lack newer schemas",
+                "{error}. Ask another node, or try again later. If only this node of Milena is left, do not \
+                 restart it: {} saves what it knows, which may lack newer schemas",
                 client.advice("`milena schema export --from-memory`")
             ),
             Err(error) => bail!(error),

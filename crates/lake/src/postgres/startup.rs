@@ -61,7 +61,7 @@ pub(super) async fn run(server: Arc<Server>, socket: TcpStream, peer: SocketAddr
     }
 }
 
-/// Then nobody gets around it by leaving TLS out.
+/// So a client cannot get around it by leaving TLS out.
 fn wants_certificate(server: &Server) -> bool {
     server.tls.as_ref().is_some_and(tls::Acceptor::asks_for_certificates)
 }

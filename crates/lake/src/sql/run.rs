@@ -142,7 +142,8 @@ impl Run {
             warnings.insert(format!(
                 "{} of topic '{topic}' did not fit the columns that the query uses. The first is offset {offset} of \
                  partition {partition}: {why}\n\
-                 What does not fit is null, rounded or left out. kafka_error says why, and kafka_value has the whole value.",
+                 What does not fit is null, rounded or left out. kafka_error says why, and kafka_value has \
+                 the whole value.",
                 counted(*count, "record"),
             ));
         }

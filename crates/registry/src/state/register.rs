@@ -254,8 +254,8 @@ impl State {
         if self.mode(subject) == Mode::ReadWrite && self.mode(&subject::join(context, "")) == Mode::Import {
             let scope = if context.is_empty() { "The registry" } else { "Its context" };
             return Err(Code::NOT_PERMITTED.because(format!(
-                "{scope} is in the mode IMPORT, so '{subject}' could take an id that is still to come. If an import has \
-                 stopped halfway, run it again."
+                "{scope} is in the mode IMPORT, so '{subject}' could take an id that is still to come. If an \
+                 import has stopped halfway, run it again."
             )));
         }
         for reference in &new.content.references {

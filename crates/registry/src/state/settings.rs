@@ -114,8 +114,9 @@ impl State {
             return Ok(());
         }
         Err(Code::NOT_PERMITTED.because(
-            "The first records of _schemas were deleted, so schemas may be lost, and a new one may get their ids. Restore \
-             them with `milena schema import FILE`. To go on without, run `milena schema alter --global --mode READWRITE`.",
+            "The first records of _schemas were deleted, so schemas may be lost, and a new one may get their \
+             ids. Restore them with `milena schema import FILE`. To go on without, run \
+             `milena schema alter --global --mode READWRITE`.",
         ))
     }
 

@@ -125,7 +125,8 @@ impl ReplicasPlan {
         for (id, indexes) in &on_full_disks {
             let (indexes, more) = (human::ranges(indexes), flawed_logs::SEE_DESCRIBE);
             warnings.push(format!(
-                "in partition {indexes}, the replica on broker {id} stays, but its disk is full, so producers may stop; {more}"
+                "in partition {indexes}, the replica on broker {id} stays, but its disk is full, so producers \
+                 may stop; {more}"
             ));
         }
         for (why, at_risk) in &at_risk {
