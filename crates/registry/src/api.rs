@@ -94,9 +94,7 @@ impl Request {
         let mut parts = parts.ok_or_else(|| Code::BAD_REQUEST.because("The path is not UTF-8."))?;
         let mut context = String::new();
         if parts.len() >= 2 && parts[0] == "contexts" {
-            let name = parts.drain(..2).next_back().unwrap_or_default();
-            let name = name.trim_matches(':');
-            context = subject::split(&format!(":.{}:", name.strip_prefix('.').unwrap_or(name))).0.to_owned();
+            context = subject::context_in_path(&parts.drain(..2).next_back().unwrap_or_default());
         }
         let mut request = Self { call, context, parts, kind: Kind::Read };
         request.kind = request.route(request.method()).ok_or_else(|| {

@@ -140,6 +140,15 @@ impl Client {
         }
     }
 
+    /// A subject with the context that the registry's URL gives it.
+    #[must_use]
+    pub fn qualified(&self, name: &str) -> String {
+        match &*self.place {
+            Place::At(remote) if !name.starts_with(":.") => subject::qualified(&remote.context(), name),
+            _ => name.to_owned(),
+        }
+    }
+
     /// Sends a request. The parts of its path are not encoded yet, and empty ones are left out.
     ///
     /// # Errors

@@ -23,6 +23,12 @@ pub fn split(subject: &str) -> (&str, &str) {
     }
 }
 
+/// The context that `/contexts/NAME` means.
+pub(crate) fn context_in_path(name: &str) -> String {
+    let name = name.trim_matches(':');
+    split(&format!(":.{}:", name.strip_prefix('.').unwrap_or(name))).0.to_owned()
+}
+
 pub(crate) fn join(context: &str, name: &str) -> String {
     if context.is_empty() { name.to_owned() } else { format!(":{context}:{name}") }
 }

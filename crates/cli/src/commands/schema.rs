@@ -256,9 +256,10 @@ pub(crate) async fn run(context: &mut Context, command: &Schema) -> Result<()> {
     let out = &mut context.out;
     match (&command.action, &files) {
         (Action::Add(New { subject, normalize, .. }), Some(files)) => {
-            add(context, &client, Addition { subject, files, normalizes: *normalize }).await
+            add(context, &client, Addition { subject: &client.qualified(subject), files, normalizes: *normalize }).await
         }
         (Action::Check(New { subject, normalize, .. }), Some(files)) => {
+            let subject = &client.qualified(subject);
             let verdict = Addition { subject, files, normalizes: *normalize }.check(&client).await?;
             context.has_said_no = matches!(verdict, Verdict::Refused { .. });
             context.out.print(&verdict, |out, verdict| print_verdict(out, subject, verdict))

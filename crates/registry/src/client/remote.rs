@@ -136,6 +136,12 @@ impl Remote {
         Self { option, ..self }
     }
 
+    /// The context that the URL ends with, as in `/contexts/.eu`.
+    pub(super) fn context(&self) -> String {
+        let name = self.urls.first().and_then(|url| http::decoded_segment(url.path.rsplit_once("/contexts/")?.1));
+        name.as_deref().map(crate::subject::context_in_path).unwrap_or_default()
+    }
+
     pub(super) fn advice(&self, text: &str) -> String {
         self.option.as_ref().map_or_else(|| text.to_owned(), |urls| with_registry(text, urls))
     }

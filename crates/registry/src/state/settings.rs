@@ -242,7 +242,10 @@ fn field<'a>(name: &'a str, value: &Value, subject: &str) -> Result<(&'a str, Va
         "compatibility" | LEVEL => return Ok((LEVEL, one_of(&LEVELS)?)),
         "compatibilityPolicy" => return Ok((name, one_of(&["STRICT", "LENIENT"])?)),
         "alias" if !subject::split(subject).1.is_empty() => {
-            subject::check(value.as_str().unwrap_or_default(), true)?;
+            // The empty one removes the alias.
+            if let Some(alias) = value.as_str().filter(|alias| !alias.is_empty()) {
+                subject::check(&subject::qualified("", alias), false)?;
+            }
             (value.is_string(), "a subject")
         }
         "compatibilityGroup" => (value.is_string(), "the name of a property"),

@@ -10,6 +10,7 @@ use crate::ToJson;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Addition<'a> {
+    /// As [`Client::qualified`] gives it.
     pub subject: &'a str,
     pub files: &'a Files,
     pub normalizes: bool,
@@ -161,14 +162,19 @@ impl Addition<'_> {
 
     /// A registry looks for references in the context behind an alias, where other schemas may have their names.
     async fn check_context(&self, client: &Client) -> Result<(), SchemaError> {
-        for source in self.files.sources.iter().filter(|source| !source.references.is_empty()) {
+        let has_references = self.files.sources.iter().any(|source| !source.references.is_empty());
+        for source in self.files.sources.iter().filter(|_| has_references) {
             let name = self.subject_of(source);
             let config = client.find(&["config", &name], &[]).await.ok().flatten().unwrap_or_default();
             let context = subject::split(&name).0;
             let meant = subject::qualified(context, config["alias"].as_str().unwrap_or_default());
             if subject::split(&meant).0 != context {
+                let helps = match source.subject.is_empty() {
+                    true => "name that subject",
+                    false => "give its file another subject with --reference NAME=SUBJECT",
+                };
                 let why = "because the references of a schema are in its own context";
-                return Err(SchemaError::Input(format!("{name} is an alias of {meant}; name that subject, {why}")));
+                return Err(SchemaError::Input(format!("{name} is an alias of {meant}; {helps}, {why}")));
             }
         }
         Ok(())

@@ -105,15 +105,12 @@ pub async fn describe(client: &Client, subject: &str, version: &str) -> Result<D
     let mode = client.find(&["mode", subject], &inherited).await?.and_then(|it| Some(it["mode"].as_str()?.to_owned()));
     let ids =
         client.find(&["subjects", subject, "versions", &shown.version().to_string(), "referencedby"], &[]).await?;
-    // With its name, a subject of that name in another context could answer.
-    let context = registry::subject::qualified(registry::subject::split(subject).0, "");
-    let query = [("subject", &*context)].into_iter().filter(|_| !context.is_empty()).collect::<Vec<_>>();
-    let mut referrers = Vec::new();
-    for id in ids.iter().filter_map(Value::as_array).flatten() {
-        let users = client.find(&["schemas", "ids", &id.to_string(), "versions"], &query).await?;
-        let users = users.iter().filter_map(Value::as_array).flatten().map(|user| Stored(user.clone()));
-        referrers.extend(users.map(|user| (user.subject().to_owned(), user.version())));
-    }
+    // The ids lack their contexts, so only the references tell which versions are meant.
+    let has_referrers = ids.as_ref().and_then(Value::as_array).is_some_and(|ids| !ids.is_empty());
+    let all = if has_referrers { self::versions(client, "", false).await? } else { Vec::new() };
+    let place = (subject.to_owned(), shown.version());
+    let referrers = all.iter().filter(|(one, _)| one.references().any(|(_, target)| target == place));
+    let referrers = referrers.map(|(one, _)| (one.subject().to_owned(), one.version())).collect();
     Ok(Description { versions, shown, schema, config, mode, referrers })
 }
 

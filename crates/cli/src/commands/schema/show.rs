@@ -113,6 +113,7 @@ async fn side(client: &Client, subject: &str, name: &str, reading: &Reading) -> 
         return Ok((client.parse(&stored).await?, format!("version {}", stored.version())));
     }
     let files = reading.read(Path::new(name))?;
+    let subject = &client.qualified(subject);
     Ok((Addition { subject, files: &files, normalizes: false }.parse(client).await?, name.to_owned()))
 }
 

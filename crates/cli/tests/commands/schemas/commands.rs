@@ -420,3 +420,42 @@ fn a_reference_names_the_subject_behind_an_alias() {
     site.ok("schema alter far --set alias=:.us:far");
     assert!(refusal(&site, &format!("schema add far {list} --reference A=new"), "").contains("name that subject"));
 }
+
+#[test]
+fn a_context_in_the_url_counts_like_one_in_the_subject() {
+    let (site, [web]) = cluster::<1>("");
+    web.add(&site, ":.k:new", &avro("b"));
+    site.ok("schema alter :.k:old --set alias=new");
+    site.ok("schema alter :.k:list --set alias=:.k:lists");
+    let list = file(&site, "list.avsc", r#"{"type":"array","items":"A"}"#);
+    for action in ["check", "add"] {
+        site.ok(&format!("schema {action} list {list} --reference A=old --registry {}/contexts/.k", web.url()));
+    }
+    assert_eq!(web.get("/subjects/:.k:lists/versions/1")["references"][0]["subject"], "new");
+}
+
+#[test]
+fn describe_names_the_dependants_of_all_contexts_and_no_others() {
+    let (site, [web]) = cluster::<1>("");
+    let list = |subject: &str| {
+        let references = [json!({ "name": "A", "subject": subject, "version": 1 })];
+        json!({ "schema": r#"{"type":"array","items":"A"}"#, "references": references })
+    };
+    web.add(&site, ":.eu:part", &avro("a"));
+    // Its id is that of part.
+    assert_eq!(web.add(&site, ":.us:far", &list(":.eu:part"))["id"], 1);
+    web.add(&site, ":.eu:near", &list("part"));
+    let said = site.ok("schema describe :.eu:part");
+    assert!(said.contains("needed by  :.eu:near version 1, :.us:far version 1\n"), "{said}");
+}
+
+#[test]
+fn a_reset_works_whichever_mode_would_refuse_it() {
+    let (site, [web]) = cluster::<1>("");
+    site.ok("schema alter closed --level FULL --mode READONLY");
+    site.ok("schema alter closed --reset");
+    site.ok("schema alter open --set alias=:.:other --mode READWRITE");
+    site.ok("schema alter --global --mode READONLY");
+    site.ok("schema alter open --reset");
+    assert_eq!(web.get("/subjects?settingsOnly=true"), json!([]));
+}
