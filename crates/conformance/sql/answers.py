@@ -57,6 +57,10 @@ QUERIES = [
         "SELECT count(*) AS n FROM orders WHERE id NOT IN (SELECT amount FROM orders WHERE amount > 9) "
         "AND (paid OR id IN (SELECT 1))"
     ),
+    "SELECT a.id, count(b.id) AS n FROM orders a LEFT JOIN orders b ON b.amount > a.id WHERE a.id < 700 GROUP BY 1",
+    "WITH RECURSIVE r(n, m) AS (SELECT 1, 1 UNION ALL SELECT n + 1, m * 2 FROM r WHERE n < 9) SELECT * FROM r",
+    "SELECT id FROM orders ORDER BY id OFFSET 3 ROWS FETCH FIRST 5 ROWS ONLY",
+    "SELECT count(*) AS n FROM (SELECT id, id, id::TEXT, 1, 1 FROM orders) WHERE now() < TIMESTAMP '9999-12-31'",
 ]
 
 COLUMNS = """{id: 'BIGINT', country: 'VARCHAR', amount: 'BIGINT', big: 'BIGINT', huge: 'HUGEINT', paid: 'BOOLEAN',
@@ -128,6 +132,8 @@ def duckdb_agrees(site: Site) -> str:
     judge.execute(f"CREATE TABLE orders AS FROM read_json('{file}', columns = {COLUMNS})")
     for sql in QUERIES:
         same_rows(sql, site.rows(sql), ask(judge, sql))
+    twice = site.rows("SELECT kafka_offset, * FROM raw.orders LIMIT 1")[0]
+    expect("a column beside *", twice["kafka_offset_2"], twice["kafka_offset"])
 
     fields = "id, note, amount, paid, customer, items"
     for name, reader in [("o.parquet", "read_parquet"), ("o.json", "read_json"), ("o.csv", "read_csv")]:

@@ -20,6 +20,13 @@ from programs import LIMIT, Site, Wrong, dev, expect, expect_in, plain
 
 ENDLESS = b"SELECT max(value % 7) FROM generate_series(1, 1000000000000)"
 
+# These neither wait for rows nor produce any.
+BUSY = [
+    b"SELECT count(*) FROM range(3000000) a JOIN range(3000000) b ON a.value * b.value < 0",
+    b"SELECT count(*) FROM range(3000000) a JOIN range(3000000) b ON a.value % 2 = b.value % 2 AND a.value < -b.value",
+    b"WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n FROM r) SELECT count(*) FROM r",
+]
+
 # Dashboards leave out the schema of a table if it is in the search path.
 IN_SEARCH_PATH = "table_schema IN (SELECT trim(unnest(string_to_array(current_setting('search_path'), ','))))"
 
@@ -115,6 +122,9 @@ def with_psycopg(site: Site) -> str:
         expect("files", list(site.home.glob("written*")), [])
         one.execute("ROLLBACK; SET statement_timeout = 1")
         expect_in("a timeout", "timeout", fails("a long query", errors.QueryCanceled, lambda: one.execute(ENDLESS)))
+        one.execute("SET statement_timeout = 1000")
+        for sql in BUSY:
+            fails(sql.decode(), errors.QueryCanceled, lambda sql=sql: one.execute(sql))
         one.execute("RESET statement_timeout")
         is_over = threading.Event()
 

@@ -193,6 +193,7 @@ def memory(site: Site) -> str:
             [count] * 2,
         ),
         ("SELECT count(value), max(n) FROM (SELECT value, count(*) AS n FROM large GROUP BY value)", [count, 1]),
+        ("SELECT left(value, 8) FROM large ORDER BY value LIMIT 1 OFFSET 90000", ["00090000"]),
         ("SELECT count(*), count(DISTINCT kafka_key) FROM latest.large", [count] * 2),
     ]:
         command, peak = site.command("sql", "--memory", str(limit), "-o", "json", sql), 0

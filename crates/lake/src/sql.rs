@@ -1,12 +1,12 @@
 //! SQL over topics, by DataFusion.
 //!
 //! - [`Engine`]: the memory and the functions of the process. [`User`]: a login, and what it has learned about topics.
-//! - [`statement`]: parses, and lets through only what reads.
+//! - [`statement`]: parses, and lets through only what reads. `spelling`: puts it into the engine's words.
 //! - [`Answer`]: plans a statement and runs it. A [`run::Run`] is one attempt, with its fixed ends and its warnings.
 //! - `topics`: topics as tables. `sampling` finds their columns, `ranges` what a condition needs, and `scan` reads
 //!   that.
 //! - `latest`: the last record of each key. [`follow`]: a query on each range of new records.
-//! - `exact`: guards against wrong answers. `memory`: the share of each operator.
+//! - `exact`: guards against wrong answers. `memory`: the share of each operator. `yielding`: their turns.
 
 mod answer;
 mod engine;
@@ -21,9 +21,11 @@ mod run;
 mod sampling;
 mod scan;
 mod schemas;
+mod spelling;
 pub(crate) mod statement;
 mod topics;
 mod user;
+mod yielding;
 
 pub(crate) use answer::{Answer, plan};
 pub(crate) use engine::{DATABASE, Engine};

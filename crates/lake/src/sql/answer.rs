@@ -2,7 +2,7 @@
 //!
 //! A sample may miss the first fraction in a column of integers. The query then starts again with the wider type, so
 //! an answer holds its first rows back: until they have left, nobody notices. It also starts again if its rows turn out
-//! to be wide.
+//! to be wide, or too many for a sort with `LIMIT`.
 
 use std::{collections::VecDeque, sync::Arc, time::Instant};
 
@@ -94,13 +94,17 @@ impl Answer {
         (progress, round): (&Arc<Progress>, Option<&Round>),
         adapt: &(dyn Fn(LogicalPlan) -> Result<LogicalPlan, SqlError> + Sync),
     ) -> Result<Self, SqlError> {
-        let (mut widened, mut batch_rows) = (Vec::new(), BATCH_ROWS);
+        let (mut widened, mut batch_rows, mut spills) = (Vec::new(), BATCH_ROWS, false);
         loop {
             let (run, mut state, plan) = plan_for(user, state, query, (progress, round)).await?;
             state.config_mut().options_mut().execution.batch_size = batch_rows;
             let mut fitting = run.rows_per_batch.subscribe();
+            let mut could_spill = false;
             let attempt = async {
-                let stream = execute_stream(state.create_physical_plan(&adapt(plan)?).await?, state.task_ctx())?;
+                let plan = state.create_physical_plan(&adapt(plan)?).await?;
+                let other = super::memory::with_spilling_sorts(&plan)?;
+                could_spill = other.is_some() && !spills;
+                let stream = execute_stream(other.filter(|_| spills).unwrap_or(plan), state.task_ctx())?;
                 let is_plan = matches!(query, ast::Statement::Explain { .. });
                 let schema = named(&stream.schema(), query);
                 Self { schema, run: Some(Arc::clone(&run)), is_plan, ..Self::of_stream(stream) }.hold().await
@@ -120,6 +124,7 @@ impl Answer {
                 {
                     widened.push((topic, widening));
                 }
+                Some(Err(SqlError::Memory)) if could_spill => spills = true,
                 Some(answer) => return answer,
                 None => {}
             }
@@ -220,7 +225,7 @@ async fn plan_once(
     query: &ast::Statement,
 ) -> Result<(SessionState, LogicalPlan), SqlError> {
     let mut prepared = query.clone();
-    super::statement::spell_paths(&mut prepared);
+    super::spelling::respell(&mut prepared);
     exact::refine_times(&mut prepared);
     let statement = parser::Statement::Statement(Box::new(prepared));
     exact::check_statement(query)?;

@@ -80,6 +80,7 @@ impl Engine {
             .with_runtime_env(runtime.build_arc()?)
             .with_default_features()
             .with_optimizer_rules(exact::optimizer_rules())
+            .with_physical_optimizer_rule(Arc::new(super::yielding::Rule))
             .build();
         datafusion_functions_json::register_all(&mut state)?;
         exact::register(&mut state)?;

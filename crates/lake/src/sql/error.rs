@@ -182,6 +182,9 @@ impl From<DataFusionError> for SqlError {
                 Self::NoColumn { name: field.flat_name(), known }
             }
             DataFusionError::SchemaError(..) | DataFusionError::Plan(_) => Self::Invalid(clause(&root.message())),
+            DataFusionError::NotImplemented(what) if what.contains("Subquery") || what.contains("OuterReference") => {
+                Self::Refused("this correlated subquery is not supported; use a join or a window".to_owned())
+            }
             DataFusionError::NotImplemented(what) => Self::Refused(format!("not supported: {what}")),
             DataFusionError::ResourcesExhausted(_) => Self::Memory,
             DataFusionError::IoError(error) => Self::Spill(error.to_string()),

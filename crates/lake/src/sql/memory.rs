@@ -3,11 +3,15 @@
 //! DataFusion's own pools let a sort fill all memory, and then refuse what it needs to merge its rows into a file. Here
 //! those that can spill get half of what is free, in equal shares, and the other half is there for their merges.
 
-use std::{fmt, time::Duration};
+use std::{fmt, sync::Arc, time::Duration};
 
 use datafusion::{
-    common::{Result, resources_err},
+    common::{
+        Result, resources_err,
+        tree_node::{Transformed, TreeNode as _},
+    },
     execution::memory_pool::{MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation},
+    physical_plan::{ExecutionPlan, limit::LocalLimitExec, sorts::sort::SortExec},
 };
 use parking_lot::Mutex;
 
@@ -121,6 +125,20 @@ impl MemoryPool for Pool {
     fn memory_limit(&self) -> MemoryLimit {
         MemoryLimit::Finite(self.size)
     }
+}
+
+/// A sort with a limit keeps its first rows in memory, however many they are. This is the same plan with sorts of all
+/// rows, which can use files. `None` if it has no such sort.
+pub(super) fn with_spilling_sorts(plan: &Arc<dyn ExecutionPlan>) -> Result<Option<Arc<dyn ExecutionPlan>>> {
+    let plan = Arc::clone(plan).transform_up(|plan| {
+        Ok(match plan.downcast_ref::<SortExec>().and_then(|sort| Some((sort, sort.fetch()?))) {
+            Some((sort, rows)) => {
+                Transformed::yes(Arc::new(LocalLimitExec::new(Arc::new(sort.with_fetch(None)), rows)) as _)
+            }
+            None => Transformed::no(plan),
+        })
+    })?;
+    Ok(plan.transformed.then_some(plan.data))
 }
 
 /// Returns once the process has more than `size`, and still grows. The engine does not count the rows of a window, or

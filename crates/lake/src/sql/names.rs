@@ -15,13 +15,8 @@ const NAME_MAX: usize = 100;
 pub(crate) fn named(schema: &Schema, query: &ast::Statement) -> SchemaRef {
     let items = if let ast::Statement::Query(query) = query { first_select(&query.body) } else { &[] };
     let mut names = schema.fields().iter().map(|field| field.name().clone()).collect::<Vec<_>>();
-    // `*` and `unnest` may stand for any number of columns.
-    let is_single = |item: &&SelectItem| match item {
-        SelectItem::UnnamedExpr(Expr::Function(function)) => !function.name.to_string().eq_ignore_ascii_case("unnest"),
-        item => matches!(item, SelectItem::UnnamedExpr(_) | SelectItem::ExprWithAlias { .. }),
-    };
-    names.iter_mut().zip(items.iter().take_while(is_single)).for_each(rename);
-    names.iter_mut().rev().zip(items.iter().rev().take_while(is_single)).for_each(rename);
+    names.iter_mut().zip(items.iter().take_while(|item| is_single(item))).for_each(rename);
+    names.iter_mut().rev().zip(items.iter().rev().take_while(|item| is_single(item))).for_each(rename);
     let (own, mut used) = (names.iter().collect::<BTreeSet<_>>(), BTreeSet::new());
     let fields = schema.fields().iter().zip(&names).map(|(field, name)| {
         let numbered = (2..).map(|number| format!("{name}_{number}")).filter(|other| !own.contains(other));
@@ -29,6 +24,14 @@ pub(crate) fn named(schema: &Schema, query: &ast::Statement) -> SchemaRef {
         field.as_ref().clone().with_name(unique.unwrap_or_default()).with_nullable(true)
     });
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+}
+
+/// `*` and `unnest` may stand for any number of columns.
+pub(super) fn is_single(item: &SelectItem) -> bool {
+    match item {
+        SelectItem::UnnamedExpr(Expr::Function(function)) => !function.name.to_string().eq_ignore_ascii_case("unnest"),
+        item => matches!(item, SelectItem::UnnamedExpr(_) | SelectItem::ExprWithAlias { .. }),
+    }
 }
 
 fn first_select(mut body: &SetExpr) -> &[SelectItem] {
@@ -43,8 +46,13 @@ fn first_select(mut body: &SetExpr) -> &[SelectItem] {
 }
 
 fn rename((name, item): (&mut String, &SelectItem)) {
-    let SelectItem::UnnamedExpr(expr) = item else { return };
-    *name = match expr {
+    if let SelectItem::UnnamedExpr(expr) = item {
+        *name = name_of(expr);
+    }
+}
+
+pub(super) fn name_of(expr: &Expr) -> String {
+    match expr {
         Expr::Identifier(last) => last.value.clone(),
         Expr::CompoundIdentifier(parts) if let Some(last) = parts.last() => last.value.clone(),
         Expr::CompoundFieldAccess { access_chain, .. }
@@ -53,5 +61,5 @@ fn rename((name, item): (&mut String, &SelectItem)) {
             last.value.clone()
         }
         other => other.to_string().chars().take(NAME_MAX).collect(),
-    };
+    }
 }

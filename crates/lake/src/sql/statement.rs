@@ -153,32 +153,6 @@ fn of_copy(copy: CopyToStatement) -> Result<Statement, SqlError> {
     Ok(Statement::Copy { query, file: copy.target, format: copy.stored_as })
 }
 
-/// Lets `user.name` and `items[1].sku` name fields. The parser takes `user` for a function, and behind an index the
-/// engine only knows a name as a string.
-pub(super) fn spell_paths(statement: &mut ast::Statement) {
-    let as_name = |part: &mut Expr| {
-        if let Expr::Function(ast::Function { name, args: ast::FunctionArguments::None, .. }) = part {
-            *part = Expr::Identifier(ast::Ident::new(name.to_string()));
-        }
-    };
-    _ = ast::visit_expressions_mut(statement, |expr| {
-        if let Expr::CompoundFieldAccess { root, access_chain } = expr {
-            as_name(root);
-            let mut is_name = matches!(**root, Expr::Identifier(_));
-            for step in access_chain {
-                is_name &= matches!(step, ast::AccessExpr::Dot(_));
-                if let ast::AccessExpr::Dot(part) = step {
-                    as_name(part);
-                    if let (Expr::Identifier(name), false) = (&*part, is_name) {
-                        *part = Expr::value(ast::Value::SingleQuotedString(name.value.clone()));
-                    }
-                }
-            }
-        }
-        ControlFlow::<()>::Continue(())
-    });
-}
-
 pub(crate) fn only_reads() -> SqlError {
     SqlError::Refused("only queries run here: topics and files cannot be changed or created in SQL".to_owned())
 }

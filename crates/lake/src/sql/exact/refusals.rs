@@ -44,17 +44,25 @@ impl Visitor for Clauses {
             TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => {
                 ControlFlow::Break(("TABLESAMPLE", "WHERE random() < 0.1"))
             }
+            TableFactor::UNNEST { array_exprs, .. }
+                if let [ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_), ..] = array_exprs[..] =>
+            {
+                ControlFlow::Break(("unnest of a column in FROM", "it in the list of SELECT"))
+            }
             _ => ControlFlow::Continue(()),
         }
     }
 
     fn pre_visit_expr(&mut self, expr: &ast::Expr) -> ControlFlow<Refusal> {
-        use ast::BinaryOperator::{Gt, GtEq, Lt, LtEq, NotEq};
+        use ast::BinaryOperator::{BitwiseXor, Gt, GtEq, Lt, LtEq, NotEq, PGExp};
         match expr {
             ast::Expr::BinaryOp { left, op: Lt | LtEq | Gt | GtEq | NotEq, .. }
                 if matches!(**left, ast::Expr::Tuple(_)) =>
             {
                 ControlFlow::Break(("a comparison of rows", "one for each column, as in a < 1 OR a = 1 AND b < 2"))
+            }
+            ast::Expr::BinaryOp { op: PGExp | BitwiseXor, .. } => {
+                ControlFlow::Break(("^", "power(a, b), or # for bits"))
             }
             ast::Expr::SimilarTo { .. } => ControlFlow::Break(("SIMILAR TO", "LIKE, or ~ with a regular expression")),
             _ => ControlFlow::Continue(()),
