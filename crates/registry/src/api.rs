@@ -230,7 +230,14 @@ impl Request {
     }
 
     /// The answer to a change, as this client takes it.
-    pub(crate) fn changed(&self, answer: Value) -> String {
+    pub(crate) fn changed(&self, mut answer: Value) -> String {
+        // Python's client keeps the schema of the answer, and its deserializer expects the descriptor that it has sent.
+        if answer["schemaType"] == "PROTOBUF"
+            && let Some(sent) = self.body().ok().and_then(|mut body| body.swap_remove("schema"))
+            && sent.as_str().is_some_and(|text| !text.contains([' ', ';', '{']))
+        {
+            answer["schema"] = sent;
+        }
         match self.is_registration() && !self.call.takes_new_fields {
             true => json!({ "id": answer["id"] }).to_string(),
             false => answer.to_string(),

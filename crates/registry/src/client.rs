@@ -140,13 +140,16 @@ impl Client {
         }
     }
 
-    /// A subject with the context that the registry's URL gives it.
+    /// The context that the registry's URL names; empty for the default one.
+    #[must_use]
+    pub fn context(&self) -> &str {
+        if let Place::At(remote) = &*self.place { remote.context() } else { "" }
+    }
+
+    /// A subject as a user has named it, in that context. All methods but [`Self::by_id`] take subjects in this form.
     #[must_use]
     pub fn qualified(&self, name: &str) -> String {
-        match &*self.place {
-            Place::At(remote) if !name.starts_with(":.") => subject::qualified(&remote.context(), name),
-            _ => name.to_owned(),
-        }
+        if self.context().is_empty() { name.to_owned() } else { subject::qualified(self.context(), name) }
     }
 
     /// Sends a request. The parts of its path are not encoded yet, and empty ones are left out.
@@ -183,7 +186,17 @@ impl Client {
         self.call("GET", (path, query), None).await
     }
 
-    /// The same, with `None` for what does not exist.
+    /// The same for a path with an id, which belongs to the context of the URL.
+    ///
+    /// # Errors
+    /// As for [`Self::call`].
+    pub async fn in_context(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Value, ApiError> {
+        let context = self.qualified("");
+        let named = [("subject", context.as_str())].into_iter().filter(|_| !context.is_empty());
+        self.get(path, &named.chain(query.iter().copied()).collect::<Vec<_>>()).await
+    }
+
+    /// As [`Self::get`], with `None` for what does not exist.
     ///
     /// # Errors
     /// Any other.
@@ -234,12 +247,12 @@ impl Client {
             SchemaId::Guid(guid) => self.get(&["schemas", "guids", &Guid(guid).to_string()], &[]).await.map(Stored),
             SchemaId::Id(id) => {
                 let path = ["schemas", "ids", &id.to_string()];
-                let mut found = match self.get(&path, &[("subject", subject)]).await {
+                let mut found = match self.get(&path, &[("subject", &self.qualified(subject))]).await {
                     // Other registries want the id to be one of that subject.
                     Err(error)
                         if error.is_absent() && self.is_remote() && !error.message.ends_with(IN_OTHER_CONTEXT) =>
                     {
-                        self.get(&path, &[]).await?
+                        self.in_context(&path, &[]).await?
                     }
                     found => found?,
                 };

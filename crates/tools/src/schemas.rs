@@ -147,7 +147,7 @@ pub async fn encoder(
     message: Option<&str>,
     is_in_header: bool,
 ) -> Result<Encoder, SchemaError> {
-    let stored = client.version(subject, version, false).await?;
+    let stored = client.version(&client.qualified(subject), version, false).await?;
     // Without a GUID, a header has the id too.
     let has_guid = is_in_header && stored.guid().is_some();
     if !has_guid && !is_found_by_id(client, &stored, &subject::of_topic(topic, part == Part::Key)).await? {

@@ -253,6 +253,15 @@ pub(crate) async fn run(context: &mut Context, command: &Schema) -> Result<()> {
         _ => None,
     };
     let client = command.place.client(context).await?;
+    let is_about_all =
+        matches!(command.action, Action::Export { .. } | Action::Import { .. } | Action::Alter { subject: None, .. });
+    if is_about_all && !client.context().is_empty() {
+        bail!(Usage(format!(
+            "this is about the whole registry, and its URL names the context {0}; leave /contexts/{0} out. The \
+             subject :{0}: has the settings of that context",
+            client.context()
+        )));
+    }
     let out = &mut context.out;
     match (&command.action, &files) {
         (Action::Add(New { subject, normalize, .. }), Some(files)) => {
@@ -265,12 +274,12 @@ pub(crate) async fn run(context: &mut Context, command: &Schema) -> Result<()> {
             context.out.print(&verdict, |out, verdict| print_verdict(out, subject, verdict))
         }
         (Action::Add(_) | Action::Check(_), None) => unreachable!("their files are read"),
-        (Action::List { prefix, deleted }, _) => show::list(out, &client, prefix, *deleted).await,
+        (Action::List { prefix, deleted }, _) => show::list(out, &client, &client.qualified(prefix), *deleted).await,
         (Action::Describe { subject, version, id, schema_only }, _) => {
             show::describe(out, &client, (subject.as_deref(), version), *id, *schema_only).await
         }
         (Action::Diff { subject, old, new, reading }, _) => {
-            show::diff(out, &client, subject, (old.as_deref(), new), reading).await
+            show::diff(out, &client, &client.qualified(subject), (old.as_deref(), new), reading).await
         }
         (Action::Alter { subject, level, mode, configs, reset, force, .. }, _) => {
             let alter = change::Alter {
@@ -280,10 +289,10 @@ pub(crate) async fn run(context: &mut Context, command: &Schema) -> Result<()> {
                 resets: *reset,
                 is_forced: *force,
             };
-            alter.run(context, &client, subject.as_deref().unwrap_or_default()).await
+            alter.run(context, &client, &client.qualified(subject.as_deref().unwrap_or_default())).await
         }
         (Action::Delete { subject, version, permanent, consent }, _) => {
-            change::delete(out, &client, (subject, version.as_deref()), *permanent, consent).await
+            change::delete(out, &client, (&client.qualified(subject), version.as_deref()), *permanent, consent).await
         }
         (Action::Export { from_memory }, _) => export(out, &client, *from_memory).await,
         (Action::Import { file }, _) => import(out, &client, file).await,
@@ -355,7 +364,12 @@ async fn export(out: &mut Out, client: &Client, from_memory: bool) -> Result<()>
         String::new()
     } else {
         match schemas::export(&client.reading_topic(), &mut progress("subject")).await.map_err(SchemaError::from) {
-            Ok(export) => return Ok(out.json(&export)?),
+            Ok(export) => {
+                if export["modes"][""] == "IMPORT" {
+                    note!("warning: the registry is in the mode IMPORT, so it may have only a part of its schemas");
+                }
+                return Ok(out.json(&export)?);
+            }
             // No topic is left that could have more.
             Err(error) if error.is(&[Code::TOPIC_LOST]) => format!("{error}, so "),
             Err(error) if client.is_remote() && error.is(&[Code::STORE]) => bail!(

@@ -164,7 +164,7 @@ async fn answer(
         }
         Question::Versions(subject) => {
             client.forget_references();
-            let mut schemas = Vec::new();
+            let (subject, mut schemas) = (client.qualified(&subject), Vec::new());
             for version in client.list(&["subjects", &subject, "versions"], &[]).await? {
                 match async { client.parse(&client.version(&subject, &version.to_string(), true).await?).await }.await {
                     // Records that name this version say so.

@@ -31,7 +31,10 @@ pub struct Url {
     /// An IPv6 address has its brackets.
     host: String,
     port: u16,
+    /// Without the context. Requests name that in their subjects, because answers have those of other contexts, too.
     path: String,
+    /// From `/contexts/.eu` at its end.
+    context: String,
 }
 
 impl FromStr for Url {
@@ -54,14 +57,18 @@ impl FromStr for Url {
             return Err(EXPECTED);
         }
         let login = login.map(|login| http::decoded_segment(login).ok_or(EXPECTED)).transpose()?;
-        let path = path.trim_end_matches('/').to_owned();
-        Ok(Self { has_tls, login: login.as_deref().map(Secret::from), host: host.to_owned(), port, path })
+        let path = path.trim_end_matches('/');
+        let (path, name) = path.rsplit_once("/contexts/").filter(|(_, name)| !name.contains('/')).unwrap_or((path, ""));
+        let (path, context) =
+            (path.to_owned(), crate::subject::context_in_path(&http::decoded_segment(name).ok_or(EXPECTED)?));
+        Ok(Self { has_tls, login: login.as_deref().map(Secret::from), host: host.to_owned(), port, path, context })
     }
 }
 
 impl fmt::Display for Url {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}://{}:{}{}", if self.has_tls { "https" } else { "http" }, self.host, self.port, self.path)
+        write!(f, "{}://{}:{}{}", if self.has_tls { "https" } else { "http" }, self.host, self.port, self.path)?;
+        if self.context.is_empty() { Ok(()) } else { write!(f, "/contexts/{}", http::encoded(&self.context)) }
     }
 }
 
@@ -136,10 +143,8 @@ impl Remote {
         Self { option, ..self }
     }
 
-    /// The context that the URL ends with, as in `/contexts/.eu`.
-    pub(super) fn context(&self) -> String {
-        let name = self.urls.first().and_then(|url| http::decoded_segment(url.path.rsplit_once("/contexts/")?.1));
-        name.as_deref().map(crate::subject::context_in_path).unwrap_or_default()
+    pub(super) fn context(&self) -> &str {
+        self.urls.first().map_or("", |url| &url.context)
     }
 
     pub(super) fn advice(&self, text: &str) -> String {

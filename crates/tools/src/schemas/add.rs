@@ -98,12 +98,15 @@ impl Addition<'_> {
         let mut references = Vec::new();
         for one in &source.references {
             let known = done.get(one.subject.as_str());
+            let subject = subject::qualified(subject::split(self.subject).0, &one.subject);
             let found = match one.version {
-                Some(version) => Stored(json!({ "version": version })),
+                // The registry says what is wrong with a version that it does not have.
+                Some(version) => {
+                    let found = client.find(&["subjects", &subject, "versions", &version.to_string()], &[]).await;
+                    Stored(found.ok().flatten().unwrap_or_else(|| json!({ "version": version })))
+                }
                 None if let Some(known) = known => known.clone(),
                 None => {
-                    let named = Stored(json!({ "subject": self.subject, "references": [{ "subject": one.subject }] }));
-                    let subject = named.references().map(|(_, (subject, _))| subject).collect::<String>();
                     let found = client.find(&["subjects", &subject, "versions", "latest"], &[]).await?;
                     found.map(Stored).ok_or_else(|| {
                         let (why, helps) = match one.name.contains("://") {
@@ -120,9 +123,12 @@ impl Addition<'_> {
                 }
             };
             // A reference cannot name an alias, and the answer has the subject behind it.
-            let (context, name) = subject::split(found.subject());
-            let is_renamed = !name.is_empty() && name != subject::split(&one.subject).1;
-            let subject = if is_renamed && context == subject::split(self.subject).0 { name } else { &one.subject };
+            let subject = match subject::split(found.subject()) {
+                _ if ["", &subject].contains(&found.subject()) => one.subject.clone(),
+                (context, name) if context == subject::split(self.subject).0 => name.to_owned(),
+                ("", name) => format!(":.:{name}"),
+                _ => found.subject().to_owned(),
+            };
             references.push(json!({ "name": one.name, "subject": subject, "version": found.version() }));
         }
         Ok(json!({ "schemaType": self.files.format.key(), "schema": source.text, "references": references }))
@@ -171,7 +177,7 @@ impl Addition<'_> {
             if subject::split(&meant).0 != context {
                 let helps = match source.subject.is_empty() {
                     true => "name that subject",
-                    false => "give its file another subject with --reference NAME=SUBJECT",
+                    false => "add its file to another subject first, and name that with --reference NAME=SUBJECT",
                 };
                 let why = "because the references of a schema are in its own context";
                 return Err(SchemaError::Input(format!("{name} is an alias of {meant}; {helps}, {why}")));

@@ -95,21 +95,59 @@ pub async fn import(
 ) -> Result<Imported, SchemaError> {
     let scratch = client.scratch().await?;
     // What a remote registry does not tell, such as its retired ids, shows only in the real run.
-    if client.is_remote()
-        && let Ok(there) = describe::versions(client, "", true).await
-    {
-        _ = restore(&scratch, &listed(there)).await;
+    if client.is_remote() {
+        let there = match self::export(client, &mut |_, _| {}).await {
+            Err(_) => describe::versions(client, "", true).await.map(listed),
+            there => there,
+        };
+        if let Ok(there) = there {
+            _ = restore(&scratch, &there).await;
+        }
     }
+    check_locks(&scratch, export).await?;
     let tried = restore(&scratch, export).await;
     tried.map_err(|why| SchemaError::Input(format!("nothing has changed: {why}")))?;
-    let (scopes, mut is_reserved) = (scopes(export, &ordered(export)?), false);
+    let (scopes, mut stage) = (scopes(export, &ordered(export)?), Stage::Untouched);
     let restored = tokio::select! {
         // `stop` has to listen before the first change.
         biased;
         () = stop => Err(SchemaError::Input("interrupted before the end of the import".to_owned())),
-        restored = restore_and_tell(client, export, progress, &mut is_reserved) => restored,
+        restored = restore_and_tell(client, export, progress, &mut stage) => restored,
     };
-    restored.map_err(|why| SchemaError::Input(format!("{why}. {}", client.advice(&how_to_go_on(&scopes, is_reserved)))))
+    restored.map_err(|why| match stage {
+        Stage::Untouched => why,
+        _ => SchemaError::Input(format!("{why}. {}", client.advice(&how_to_go_on(&scopes, stage == Stage::Reserved)))),
+    })
+}
+
+/// How far an import has come.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Untouched,
+    Begun,
+    /// No new schema can take an id of the export.
+    Reserved,
+}
+
+/// An import replaces modes while it runs. After an interruption, nothing would remember one that the export lacks.
+async fn check_locks(client: &Client, export: &Value) -> Result<(), SchemaError> {
+    let aliases = aliases(export).cloned();
+    for scope in scopes(export, &ordered(export)?).into_iter().chain(aliases).filter(|it| export["modes"][it].is_null())
+    {
+        if let Some(Value::String(mode)) = mode_before(client, &scope).await?.filter(|mode| mode != "READWRITE") {
+            let name = if scope.is_empty() { "the registry" } else { &scope };
+            return Err(SchemaError::Input(format!(
+                "nothing has changed: {name} has the mode {mode}, and the file has no mode for it; set READWRITE for \
+                 the import"
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn aliases(export: &Value) -> impl Iterator<Item = &String> {
+    let configs = export.get("configs").and_then(Value::as_object).into_iter().flatten();
+    configs.filter(|(_, config)| config["alias"].is_string()).map(|(name, _)| name)
 }
 
 fn how_to_go_on(scopes: &SortedSet<String>, is_reserved: bool) -> String {
@@ -201,15 +239,14 @@ async fn begin(client: &Client, scope: &str, max_id: Option<i32>) -> Result<bool
 }
 
 pub(super) async fn restore(client: &Client, export: &Value) -> Result<Imported, SchemaError> {
-    restore_and_tell(client, export, &mut |_, _| {}, &mut false).await
+    restore_and_tell(client, export, &mut |_, _| {}, &mut Stage::Untouched).await
 }
 
-/// `is_reserved` says, also after an error, whether no new schema can take an id of the export.
 async fn restore_and_tell(
     client: &Client,
     export: &Value,
     progress: &mut dyn FnMut(usize, usize),
-    is_reserved: &mut bool,
+    stage: &mut Stage,
 ) -> Result<Imported, SchemaError> {
     let versions = ordered(export)?;
     let highest = highest_ids(export, &versions)?;
@@ -220,15 +257,19 @@ async fn restore_and_tell(
         let mut has_all = true;
         for scope in scopes(export, &versions) {
             before.insert(scope.clone(), mode_before(client, &scope).await?);
-            has_all &= begin(client, &scope, highest.get(&scope).copied()).await?;
+            let earlier = std::mem::replace(stage, Stage::Begun);
+            let begun = begin(client, &scope, highest.get(&scope).copied()).await;
+            if begun.as_ref().is_err_and(|error| matches!(error.code.status(), 401 | 403 | 422)) {
+                *stage = earlier;
+            }
+            has_all &= begun?;
         }
-        *is_reserved = has_all;
+        *stage = if has_all { Stage::Reserved } else { Stage::Begun };
         let known = write(client, &versions, progress).await?;
         for (scope, max) in entries("max_ids").filter(|_| !has_all) {
             retire(client, scope, max).await?;
         }
-        let aliases = entries("configs").filter(|(_, config)| config["alias"].is_string()).map(|(name, _)| name);
-        let aliases = aliases.filter(|name| before.get(*name).is_none()).collect::<Vec<_>>();
+        let aliases = aliases(export).filter(|name| before.get(*name).is_none()).collect::<Vec<_>>();
         for name in &aliases {
             before.insert((*name).clone(), mode_before(client, name).await?);
         }
@@ -318,7 +359,17 @@ async fn write(
                 .iter_mut()
                 .for_each(|body| body.retain(|key, _| !["subject", "deleted", "ts"].contains(&key.as_str())));
             let address = (&["subjects", one.subject(), "versions"][..], &[("force", "true")][..]);
-            client.call("POST", address, Some(&body)).await.map_err(|error| about(one, error))?;
+            if let Err(mut error) = client.call("POST", address, Some(&body)).await {
+                if let Ok(Some(mode)) = mode_before(client, one.subject()).await {
+                    let name = client::escape::operands(&[one.subject()]);
+                    error.message = format!(
+                        "It has the mode {} of its own, and the file has none for it. `milena schema alter --reset \
+                         {name}` removes that, with its config",
+                        mode.as_str().unwrap_or_default()
+                    );
+                }
+                return Err(about(one, error));
+            }
         }
     }
     for one in to_delete.into_iter().rev() {

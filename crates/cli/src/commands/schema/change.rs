@@ -33,17 +33,16 @@ impl Alter<'_> {
         let configs = self.configs.iter().map(|one| (one.name.clone(), value(&one.value).unwrap_or(json!(one.value))));
         let config =
             configs.chain(self.level.map(|level| ("compatibility".to_owned(), json!(level)))).collect::<Map<_, _>>();
-        let mut resets = Vec::new();
-        if self.resets {
-            // The config goes under the mode that allows more: its own one, unless that only reads.
+        let config = (!config.is_empty()).then_some(("PUT", "config", Some(Value::Object(config))));
+        let (mut last, mut first) = if is_last { (mode, None) } else { (None, mode) };
+        if self.resets && first.is_none() {
+            // The configs change under the mode that allows more: its own one, unless that only reads.
             let own = client.find(&["mode", subject], &[]).await.map_err(SchemaError::from)?.unwrap_or_default();
             let only_reads = own["mode"].as_str().is_some_and(|mode| mode.starts_with("READONLY"));
-            let order = if only_reads { ["mode", "config"] } else { ["config", "mode"] };
-            resets.extend(order.map(|what| ("DELETE", what, None)));
+            (if only_reads { &mut first } else { &mut last }).get_or_insert(("DELETE", "mode", None));
         }
-        let config = (!config.is_empty()).then_some(("PUT", "config", Some(Value::Object(config))));
-        let (last, first) = if is_last { (mode, None) } else { (None, mode) };
-        let steps = resets.into_iter().chain(first).chain(config).chain(last).collect::<Vec<_>>();
+        let reset = self.resets.then_some(("DELETE", "config", None));
+        let steps = [first, reset, config, last].into_iter().flatten().collect::<Vec<_>>();
         let query = [("force", if self.is_forced { "true" } else { "false" })];
         let apply = async |client: &Client, done: &mut Vec<&str>| {
             for (method, what, body) in &steps {

@@ -48,8 +48,10 @@ pub(super) async fn describe(
     is_schema_only: bool,
 ) -> Result<()> {
     let described = async {
-        let Some(id) = id else { return schemas::describe(client, subject.unwrap_or_default(), version).await };
-        let users = client.get(&["schemas", "ids", &id.to_string(), "versions"], &[("deleted", "true")]).await?;
+        let Some(id) = id else {
+            return schemas::describe(client, &client.qualified(subject.unwrap_or_default()), version).await;
+        };
+        let users = client.in_context(&["schemas", "ids", &id.to_string(), "versions"], &[("deleted", "true")]).await?;
         let first = Stored(users[0].clone());
         schemas::describe(client, first.subject(), &first.version().to_string()).await
     };
@@ -113,7 +115,6 @@ async fn side(client: &Client, subject: &str, name: &str, reading: &Reading) -> 
         return Ok((client.parse(&stored).await?, format!("version {}", stored.version())));
     }
     let files = reading.read(Path::new(name))?;
-    let subject = &client.qualified(subject);
     Ok((Addition { subject, files: &files, normalizes: false }.parse(client).await?, name.to_owned()))
 }
 

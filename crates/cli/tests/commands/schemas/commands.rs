@@ -459,3 +459,39 @@ fn a_reset_works_whichever_mode_would_refuse_it() {
     site.ok("schema alter open --reset");
     assert_eq!(web.get("/subjects?settingsOnly=true"), json!([]));
 }
+
+#[test]
+fn a_context_in_the_url_does_not_capture_the_subjects_of_others() {
+    let (site, [web]) = cluster::<1>("");
+    let within = format!("--registry {}/contexts/.k", web.url());
+    let list = file(&site, "list.avsc", r#"{"type":"array","items":"A"}"#);
+    for name in ["part", "gone"] {
+        web.add(&site, name, &avro("x"));
+        web.add(&site, &format!(":.k:{name}"), &avro("y"));
+    }
+    site.ok(&format!("schema delete :.:gone --permanent --yes {within}"));
+    assert_eq!(web.get("/subjects"), json!([":.k:gone", ":.k:part", "part"]));
+    site.ok(&format!("schema add t-value {list} --reference A=:.:part {within}"));
+    site.produce(&format!("t --schema latest {within}"), "[{\"x\":5}]\n");
+    assert_eq!(site.ok(&format!("consume t --decode {within}")), "[{\"x\":5}]\n");
+    assert!(site.ok(&format!("schema describe --id 1 --schema-only {within}")).contains("\"y\""));
+    assert_eq!(site.ok(&format!("schema list {within}")).matches(":.k:").count(), 3);
+    for words in ["export", "alter --global --mode READONLY"] {
+        assert!(refusal(&site, &format!("schema {words} {within}"), "").contains("whole registry"));
+    }
+}
+
+#[test]
+fn an_import_that_a_mode_would_stop_or_that_could_lose_one_changes_nothing() {
+    let (site, [web]) = cluster::<1>("");
+    web.add(&site, ":.eu:a", &avro("a"));
+    let export = site.ok("schema export");
+    site.ok("schema delete :.eu:a --yes");
+    for (scope, mode) in [(":.eu:", "READONLY"), (":.eu:a", "READWRITE")] {
+        site.ok(&format!("schema alter {scope} --mode {mode}"));
+        let said = refusal(&site, &format!("schema import - --registry {}", web.url()), &export);
+        assert!(said.contains("nothing has changed") && said.contains(mode), "{said}");
+        assert_eq!(web.get("/mode")["mode"], "READWRITE");
+        site.ok(&format!("schema alter {scope} --reset"));
+    }
+}
