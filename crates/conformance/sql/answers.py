@@ -59,6 +59,28 @@ QUERIES = [
     ),
     "SELECT a.id, count(b.id) AS n FROM orders a LEFT JOIN orders b ON b.amount > a.id WHERE a.id < 700 GROUP BY 1",
     "WITH RECURSIVE r(n, m) AS (SELECT 1, 1 UNION ALL SELECT n + 1, m * 2 FROM r WHERE n < 9) SELECT * FROM r",
+    "SELECT * FROM (SELECT id, amount FROM orders) z LEFT JOIN (SELECT id * 2 AS id, paid FROM orders) a USING (id)",
+    "SELECT id, max(amount) AS m FROM orders WHERE id < 99 GROUP BY id ORDER BY m DESC NULLS LAST LIMIT 200",
+    "SELECT id, count(*) OVER (w ORDER BY id) AS n FROM orders WHERE id < 99 WINDOW w AS (PARTITION BY country)",
+    (
+        "SELECT id, min(amount) OVER w AS low, max(note) OVER w AS high, stddev(amount) OVER w AS spread FROM orders "
+        "WINDOW w AS (ORDER BY id ROWS 1 PRECEDING)"
+    ),
+    (
+        "SELECT count(*) AS n FROM orders WHERE id > 99 AND NOT paid IS DISTINCT FROM true AND amount > 99 "
+        "OR country IS NOT DISTINCT FROM 'DE' AND id < 500 OR id = 1"
+    ),
+    (
+        "SELECT count(*) AS n, max(extract(epoch FROM d)) AS s, max(extract(hour FROM d)) AS h FROM (SELECT "
+        "to_timestamp(id * 60.25) - to_timestamp(0) AS d FROM orders) WHERE d > INTERVAL '1 day'"
+    ),
+    "SELECT t FROM (SELECT sum(amount)::TEXT FROM orders GROUP BY id % 700 ORDER BY sum(amount) DESC LIMIT 3) s(t)",
+    "SELECT count(DISTINCT (id / 9)::TEXT) AS a, count(DISTINCT id / 9) AS b FROM orders",
+    "SELECT t FROM (SELECT DISTINCT id::TEXT FROM orders WHERE id < 20 ORDER BY id::TEXT LIMIT 3) s(t)",
+    "SELECT count(*) AS n FROM orders WHERE amount / amount < 0",
+    "SELECT id, amount FROM orders WHERE id < 3 UNION ALL BY NAME SELECT id, paid FROM orders WHERE id < 3",
+    "SELECT id, rank() OVER (ORDER BY amount) - rank() OVER (ORDER BY id) AS d FROM orders WHERE id < 9",
+    "SELECT count(*) AS n FROM generate_series(current_date - INTERVAL '2 days', current_date, INTERVAL '1 day')",
     "SELECT id FROM orders ORDER BY id OFFSET 3 ROWS FETCH FIRST 5 ROWS ONLY",
     "SELECT count(*) AS n FROM (SELECT id, id, id::TEXT, 1, 1 FROM orders) WHERE now() < TIMESTAMP '9999-12-31'",
 ]
@@ -132,6 +154,9 @@ def duckdb_agrees(site: Site) -> str:
     judge.execute(f"CREATE TABLE orders AS FROM read_json('{file}', columns = {COLUMNS})")
     for sql in QUERIES:
         same_rows(sql, site.rows(sql), ask(judge, sql))
+    expect("seconds", site.values("SELECT 1700000000::TIMESTAMP = '2023-11-14 22:13:20'"), [True])
+    site.refuses("SELECT id FROM orders a FULL JOIN orders b USING (id)", "coalesce")
+    site.refuses("SELECT sum(id) OVER (ORDER BY id RANGE BETWEEN 7 PRECEDING AND 1 PRECEDING) FROM orders", "RANGE")
     twice = site.rows("SELECT kafka_offset, * FROM raw.orders LIMIT 1")[0]
     expect("a column beside *", twice["kafka_offset_2"], twice["kafka_offset"])
 

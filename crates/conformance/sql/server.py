@@ -24,6 +24,7 @@ ENDLESS = b"SELECT max(value % 7) FROM generate_series(1, 1000000000000)"
 BUSY = [
     b"SELECT count(*) FROM range(3000000) a JOIN range(3000000) b ON a.value * b.value < 0",
     b"SELECT count(*) FROM range(3000000) a JOIN range(3000000) b ON a.value % 2 = b.value % 2 AND a.value < -b.value",
+    b"SELECT sum(m) FROM (SELECT median(value) OVER (ORDER BY value) AS m FROM range(3000000))",
     b"WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n FROM r) SELECT count(*) FROM r",
 ]
 

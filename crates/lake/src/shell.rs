@@ -27,6 +27,9 @@ use crate::{
 const PROGRESS_AFTER: Duration = Duration::from_secs(1);
 const PROGRESS_EVERY: Duration = Duration::from_millis(250);
 
+/// How many rows a terminal gets before Ctrl-C has its turn.
+const PRINTED_ROWS: usize = 50;
+
 /// Prints a line to standard error, with its control characters escaped.
 pub(crate) fn note(line: &str) {
     _ = io::stderr().write_all(format!("{}\n", escape::controls(line)).as_bytes());
@@ -126,12 +129,19 @@ impl Shell<'_> {
             rows += batch.num_rows();
             match &mut file {
                 Some(file) => file.write(&batch)?,
-                None => printer.print(&batch, &mut out).map_err(of_output)?,
+                None => {
+                    let step = if io::stdout().is_terminal() { PRINTED_ROWS } else { usize::MAX };
+                    for first in (0..batch.num_rows()).step_by(step) {
+                        let part = batch.slice(first, step.min(batch.num_rows() - first));
+                        printer.print(&part, &mut out).map_err(of_output)?;
+                        tokio::task::yield_now().await;
+                    }
+                }
             }
             // Rows on the terminal are progress enough.
             line.is_wanted &= file.is_some() || !io::stdout().is_terminal();
             out.flush().map_err(of_output)?;
-            // Behind a slow terminal the next rows are always ready, and Ctrl-C would never get its turn.
+            // The next rows may always be ready.
             tokio::task::yield_now().await;
         }
         drop(line);

@@ -227,8 +227,8 @@ async fn plan_once(
     let mut prepared = query.clone();
     super::spelling::respell(&mut prepared);
     exact::refine_times(&mut prepared);
+    exact::check_statement(&prepared)?;
     let statement = parser::Statement::Statement(Box::new(prepared));
-    exact::check_statement(query)?;
     let catalog = MemoryCatalogProvider::new();
     for reference in state.resolve_table_references(&statement)? {
         if reference.schema().is_none() && is_function(query, reference.table()) {

@@ -105,5 +105,12 @@ fn config(limits: &Limits) -> SessionConfig {
     options.execution.time_zone = Some(UTC.to_owned());
     options.sql_parser.enable_ident_normalization = false;
     options.sql_parser.map_string_types_to_utf8view = false;
+    // The first drops groups whose aggregate is null. The others are as young, and save little over a scan of a log.
+    options.optimizer.enable_topk_aggregation = false;
+    options.optimizer.enable_window_limits = false;
+    options.optimizer.enable_topk_repartition = false;
+    options.optimizer.enable_topk_dynamic_filter_pushdown = false;
+    options.optimizer.enable_join_dynamic_filter_pushdown = false;
+    options.optimizer.enable_aggregate_dynamic_filter_pushdown = false;
     config
 }

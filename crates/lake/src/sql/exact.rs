@@ -2,14 +2,17 @@
 //!
 //! - `sums`: a sum of integers is a decimal that is wide enough, as in Postgres.
 //! - `expressions`: arithmetic that overflows fails, a cast counts also in a comparison, and there is only one zero.
-//! - `nulls`: a test that is null stays null.
+//! - `nulls`: a test that is null stays null. `intervals`: they compare by their length.
+//! - `sliding`: a row that has left a frame leaves no trace.
 //! - `planning`: a division keeps its fraction, and a timestamp its microseconds.
 //! - `refusals`: what it would answer wrongly, and has another way in SQL.
 
 mod expressions;
+mod intervals;
 mod nulls;
 mod planning;
 mod refusals;
+mod sliding;
 mod sums;
 
 use std::sync::Arc;
@@ -31,5 +34,6 @@ pub(super) fn register(state: &mut SessionState) -> Result<()> {
     }
     state.add_analyzer_rule(Arc::new(expressions::Rule));
     state.register_udf(Arc::new(planning::InMicros::new().into()))?;
+    state.register_udf(Arc::new(super::spelling::CastAs::new().into()))?;
     state.register_expr_planner(Arc::new(planning::Operators))
 }

@@ -13,10 +13,12 @@ const NAME_MAX: usize = 100;
 
 /// A column without `AS` gets the name of its field, or else its own text.
 pub(crate) fn named(schema: &Schema, query: &ast::Statement) -> SchemaRef {
-    let items = if let ast::Statement::Query(query) = query { first_select(&query.body) } else { &[] };
+    let items = if let ast::Statement::Query(query) = query { first_select(query) } else { &[] };
     let mut names = schema.fields().iter().map(|field| field.name().clone()).collect::<Vec<_>>();
     names.iter_mut().zip(items.iter().take_while(|item| is_single(item))).for_each(rename);
-    names.iter_mut().rev().zip(items.iter().rev().take_while(|item| is_single(item))).for_each(rename);
+    if !items.iter().all(is_single) {
+        names.iter_mut().rev().zip(items.iter().rev().take_while(|item| is_single(item))).for_each(rename);
+    }
     let (own, mut used) = (names.iter().collect::<BTreeSet<_>>(), BTreeSet::new());
     let fields = schema.fields().iter().zip(&names).map(|(field, name)| {
         let numbered = (2..).map(|number| format!("{name}_{number}")).filter(|other| !own.contains(other));
@@ -28,17 +30,20 @@ pub(crate) fn named(schema: &Schema, query: &ast::Statement) -> SchemaRef {
 
 /// `*` and `unnest` may stand for any number of columns.
 pub(super) fn is_single(item: &SelectItem) -> bool {
-    match item {
-        SelectItem::UnnamedExpr(Expr::Function(function)) => !function.name.to_string().eq_ignore_ascii_case("unnest"),
-        item => matches!(item, SelectItem::UnnamedExpr(_) | SelectItem::ExprWithAlias { .. }),
-    }
+    let (SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) = item else { return false };
+    !matches!(expr, Expr::Function(function) if function.name.to_string().eq_ignore_ascii_case("unnest"))
 }
 
-fn first_select(mut body: &SetExpr) -> &[SelectItem] {
+/// The list that gives the columns their order, if there is one.
+fn first_select(query: &ast::Query) -> &[SelectItem] {
+    use ast::SetQuantifier::{AllByName, ByName, DistinctByName};
+    let mut body = &*query.body;
     loop {
         body = match body {
+            _ if !query.pipe_operators.is_empty() => return &[],
             SetExpr::Select(select) => return &select.projection,
-            SetExpr::Query(query) => &query.body,
+            SetExpr::Query(inner) => return first_select(inner),
+            SetExpr::SetOperation { set_quantifier: ByName | AllByName | DistinctByName, .. } => return &[],
             SetExpr::SetOperation { left, .. } => left,
             _ => return &[],
         };

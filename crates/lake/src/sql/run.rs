@@ -185,8 +185,8 @@ pub(super) async fn first_since(
 ) -> Result<BTreeMap<i32, Offset>, SqlError> {
     let places = times.iter().map(|(log, time)| (log.partition, OffsetSpec::Timestamp(*time))).collect::<Vec<_>>();
     let mut found = offsets(cluster, topic, places, Isolation::ReadCommitted).await?;
-    // Apache Kafka looks into one segment, and finds nothing if the records of that time there are deleted.
-    let doubtful = times.iter().filter(|(log, _)| log.offsets.start.0 > 0 && !found.contains_key(&log.partition));
+    // Apache Kafka looks into one segment, and finds nothing if its records of that time are deleted or compacted.
+    let doubtful = times.iter().filter(|(log, _)| !log.offsets.is_empty() && !found.contains_key(&log.partition));
     let doubtful =
         doubtful.map(|(log, time)| (TopicPartition::new(topic, log.partition), log, time)).collect::<Vec<_>>();
     let places = doubtful.iter().map(|(partition, ..)| (partition.clone(), OffsetSpec::MaxTimestamp)).collect();

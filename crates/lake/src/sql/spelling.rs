@@ -1,18 +1,55 @@
-//! Ordinary SQL that the engine only takes in other words.
+//! Ordinary SQL that the engine only takes, or only understands, in other words.
+
+mod casts;
+mod conditions;
+mod selects;
 
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    self, Expr, Ident, LimitClause, SelectItem, SetExpr, VisitMut as _, VisitorMut, WildcardAdditionalOptions,
+    self, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, LimitClause, SelectItem, SetExpr,
+    VisitMut as _, VisitorMut,
 };
 
-use super::names::{is_single, name_of};
+pub(super) use self::{casts::CastAs, selects::by_name};
+use super::names::is_single;
 
 pub(super) fn respell(statement: &mut ast::Statement) {
-    _ = statement.visit(&mut Speller);
+    _ = statement.visit(&mut Speller { depth: 0 });
 }
 
-struct Speller;
+/// Makes an expression the first argument of a function.
+pub(super) fn wrap<const N: usize>(expr: &mut Expr, function: &str, more: [Expr; N]) {
+    let inner = std::mem::replace(expr, Expr::value(ast::Value::Null));
+    let args = [inner].into_iter().chain(more).map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).collect();
+    *expr = Expr::Function(ast::Function {
+        name: vec![Ident::new(function)].into(),
+        uses_odbc_syntax: false,
+        parameters: FunctionArguments::None,
+        args: FunctionArguments::List(ast::FunctionArgumentList { duplicate_treatment: None, args, clauses: vec![] }),
+        filter: None,
+        null_treatment: None,
+        over: None,
+        within_group: Vec::new(),
+    });
+}
+
+struct Speller {
+    /// How many queries are around the next node.
+    depth: usize,
+}
+
+fn selects_of(body: &mut SetExpr) -> Vec<&mut ast::Select> {
+    let (mut bodies, mut selects) = (vec![body], Vec::new());
+    while let Some(body) = bodies.pop() {
+        match body {
+            SetExpr::Select(select) => selects.push(&mut **select),
+            SetExpr::SetOperation { left, right, .. } => bodies.extend([&mut **left, &mut **right]),
+            _ => {}
+        }
+    }
+    selects
+}
 
 impl VisitorMut for Speller {
     type Break = ();
@@ -21,13 +58,26 @@ impl VisitorMut for Speller {
         fetch_as_limit(query);
         let recursive = query.with.iter_mut().filter(|with| with.recursive);
         recursive.flat_map(|with| &mut with.cte_tables).for_each(name_columns_inside);
-        let mut bodies = vec![&mut *query.body];
-        while let Some(body) = bodies.pop() {
-            match body {
-                SetExpr::Select(select) => tell_apart(&mut select.projection),
-                SetExpr::SetOperation { left, right, .. } => bodies.extend([&mut **left, &mut **right]),
-                _ => {}
-            }
+        let is_answer = self.depth == 0 && matches!(*query.body, SetExpr::Select(_)) && query.pipe_operators.is_empty();
+        for select in selects_of(&mut query.body) {
+            selects::tell_apart(&mut select.projection, is_answer);
+            selects::expand_wildcard(select);
+        }
+        self.depth += 1;
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, query: &mut ast::Query) -> ControlFlow<()> {
+        self.depth -= 1;
+        for select in selects_of(&mut query.body) {
+            selects::resolve_windows(select, query.order_by.as_mut());
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_table_factor(&mut self, factor: &mut ast::TableFactor) -> ControlFlow<()> {
+        if let ast::TableFactor::Table { name, args: Some(args), .. } = factor {
+            spell_series(name, &mut args.args);
         }
         ControlFlow::Continue(())
     }
@@ -35,15 +85,43 @@ impl VisitorMut for Speller {
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         match expr {
             Expr::CompoundFieldAccess { root, access_chain } => spell_path(root, access_chain),
-            // The engine would take nanoseconds, which end in the year 2262.
-            Expr::Cast { data_type, .. } | Expr::TypedString(ast::TypedString { data_type, .. }) => {
-                if let ast::DataType::Timestamp(digits @ None, _) = data_type {
-                    *digits = Some(6);
-                }
+            Expr::TypedString(ast::TypedString { data_type, value, .. }) => spell_time(data_type, &value.value),
+            Expr::Cast { data_type, expr: inner, .. } if let Expr::Value(value) = &**inner => {
+                spell_time(data_type, &value.value);
             }
-            _ => {}
+            Expr::Cast { .. } => casts::name(expr),
+            Expr::Function(ast::Function { name, args: FunctionArguments::List(list), .. }) => {
+                // That one takes a fraction, which `/` gives.
+                if name.to_string().eq_ignore_ascii_case("from_unixtime") && list.args.len() == 1 {
+                    *name = vec![Ident::new("to_timestamp")].into();
+                }
+                spell_series(name, &mut list.args);
+            }
+            _ => conditions::regroup(expr),
         }
         ControlFlow::Continue(())
+    }
+}
+
+/// The engine would take nanoseconds, which reach from 1678 to 2261.
+fn spell_time(of: &mut ast::DataType, value: &ast::Value) {
+    if let (ast::DataType::Timestamp(digits @ None, _), ast::Value::SingleQuotedString(text)) = (of, value)
+        && !("1678".."2262").contains(&text.trim())
+    {
+        *digits = Some(6);
+    }
+}
+
+/// A series of times takes only nanoseconds.
+fn spell_series(name: &ast::ObjectName, args: &mut [FunctionArg]) {
+    if ["generate_series", "range"].contains(&&*name.to_string().to_ascii_lowercase())
+        && let [from, to, FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Interval(_)))] = args
+    {
+        for arg in [from, to] {
+            let FunctionArg::Unnamed(FunctionArgExpr::Expr(time)) = arg else { continue };
+            let (expr, data_type) = (Box::new(time.clone()), ast::DataType::Timestamp(None, ast::TimezoneInfo::None));
+            *time = Expr::Cast { kind: ast::CastKind::Cast, expr, data_type, array: false, format: None };
+        }
     }
 }
 
@@ -98,33 +176,6 @@ fn name_columns_inside(cte: &mut ast::Cte) {
     for (item, column) in select.projection.iter_mut().zip(&cte.alias.columns) {
         if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item {
             *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: column.name.clone() };
-        }
-    }
-}
-
-/// The engine refuses two columns of one name. For it, a cast has the name of what it casts.
-fn tell_apart(items: &mut [SelectItem]) {
-    let is_plain = |options: &WildcardAdditionalOptions| options.to_string().is_empty();
-    let has_all = items.iter().any(|item| matches!(item, SelectItem::Wildcard(options) if is_plain(options)));
-    let unnamed = |item: &SelectItem| if let SelectItem::UnnamedExpr(expr) = item { Some(expr.clone()) } else { None };
-    let own = items.iter().map(|item| unnamed(item).filter(|_| is_single(item))).collect::<Vec<_>>();
-    let mut counts = std::collections::BTreeMap::<_, usize>::new();
-    // Columns come first, so that they keep their names.
-    let casts = |is_cast| {
-        let all = own.iter().enumerate().filter_map(|(at, expr)| Some((at, expr.as_ref()?)));
-        all.filter(move |(_, expr)| matches!(expr, Expr::Cast { .. }) == is_cast)
-    };
-    for (at, expr) in casts(false).chain(casts(true)) {
-        let mut inner = expr;
-        while let Expr::Cast { expr, .. } | Expr::Nested(expr) = inner {
-            inner = expr;
-        }
-        let is_in_all = has_all && matches!(inner, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
-        let count = counts.entry(inner).or_insert(usize::from(is_in_all));
-        *count += 1;
-        if *count > 1 {
-            let alias = Ident::with_quote('"', format!("{}:{at}", name_of(expr)));
-            items[at] = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Makes joins and recursions give way, so that a query can be cancelled and others go on beside it.
+//! Makes joins, windows and recursions give way, so that a query can be cancelled and others go on beside it.
 //!
 //! The engine gives way only while it waits for rows. A join without `=` compares a whole batch with a whole table in
 //! between, and a recursion never waits.
@@ -23,12 +23,16 @@ use datafusion::{
         joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec},
         recursive_query::RecursiveQueryExec,
         stream::RecordBatchStreamAdapter,
+        windows::BoundedWindowAggExec,
     },
 };
 use futures::StreamExt as _;
 
 /// How long a join should compute at a time.
 const TURN: Duration = Duration::from_millis(10);
+
+/// These functions go through all of a frame for each row.
+const WHOLE_FRAMES: [&str; 4] = ["median(", "percentile_cont(", "array_agg(", "string_agg("];
 
 #[derive(Debug)]
 pub(super) struct Rule;
@@ -44,6 +48,12 @@ impl PhysicalOptimizerRule for Rule {
 
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, _: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
         plan.transform_up(|mut plan| {
+            if let Some(window) = plan.downcast_ref::<BoundedWindowAggExec>() {
+                let slices =
+                    window.window_expr().iter().any(|it| WHOLE_FRAMES.iter().any(|name| it.name().contains(name)));
+                let input = Arc::new(Yielding { input: Arc::clone(window.input()), slices });
+                return plan.with_new_children(vec![input]).map(Transformed::yes);
+            }
             let hash_join = plan.downcast_ref::<HashJoinExec>();
             // These may compute for any time without a row to show for it.
             let filters = plan.is::<NestedLoopJoinExec>() || hash_join.is_some_and(|join| join.filter().is_some());

@@ -6,24 +6,25 @@ use datafusion::{
     arrow::{
         array::{ArrayRef, AsArray as _},
         compute::kernels::numeric,
-        datatypes::{DataType, Decimal128Type, Decimal256Type, Field, FieldRef, Float32Type, Float64Type},
+        datatypes::{DataType, Decimal128Type, Decimal256Type, Field, FieldRef, Float32Type, Float64Type, TimeUnit},
         error::ArrowError,
     },
     common::{
         DFSchema, DataFusionError, Result, ScalarValue,
         config::ConfigOptions,
-        exec_err,
+        exec_err, plan_err,
         tree_node::{Transformed, TreeNode as _},
     },
     logical_expr::{
         BinaryExpr, Cast, ColumnarValue, Expr, ExprSchemable as _, LogicalPlan, Operator, ReturnFieldArgs,
-        ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, cast, expr_rewriter::NamePreserver, lit,
-        utils::merge_schema,
+        ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TryCast, Volatility, cast,
+        expr_rewriter::NamePreserver, lit, utils::merge_schema,
     },
     optimizer::AnalyzerRule,
     physical_expr_common::datum,
 };
 
+use super::{intervals, sliding};
 use crate::rows::columns::UTC;
 
 #[derive(Debug)]
@@ -38,9 +39,11 @@ impl AnalyzerRule for Rule {
         let rewrite_plan = |plan: LogicalPlan| {
             let (schema, names) = (merge_schema(&plan.inputs()), NamePreserver::new(&plan));
             let is_condition = matches!(plan, LogicalPlan::Filter(_) | LogicalPlan::Join(_));
+            let is_sort = matches!(plan, LogicalPlan::Sort(_));
             let named = |expr: Expr| {
                 let name = names.save(&expr);
-                let expr = expr.transform_up(|expr| rewrite(expr, &schema))?.data;
+                let expr = expr.transform_up(|expr| rewrite(intervals::rewrite(expr, &schema)?, &schema))?.data;
+                let expr = if is_sort { intervals::by_length(expr, &schema) } else { expr };
                 Ok(Transformed::yes(name.restore(super::nulls::keep(expr, is_condition, &schema)?)))
             };
             plan.map_expressions(
@@ -51,8 +54,15 @@ impl AnalyzerRule for Rule {
     }
 }
 
-fn rewrite(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     use Operator::{Divide, Minus, Modulo, Multiply, Plus};
+    match &mut expr {
+        Expr::WindowFunction(window) => sliding::replace(window),
+        Expr::Cast(Cast { expr: inner, field }) | Expr::TryCast(TryCast { expr: inner, field }) => {
+            to_time(inner, field.data_type(), schema)?;
+        }
+        _ => {}
+    }
     let computes = matches!(
         expr,
         Expr::BinaryExpr(_) | Expr::Negative(_) | Expr::Cast(_) | Expr::TryCast(_) | Expr::ScalarFunction(_)
@@ -98,6 +108,21 @@ fn rewrite(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     }
 }
 
+/// Prepares what is cast to a timestamp.
+fn to_time(value: &mut Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
+    match (value, to) {
+        // The engine's parser needs the seconds.
+        (Expr::Literal(ScalarValue::Utf8(Some(text)), _), DataType::Timestamp(..)) => {
+            text.push_str(if text.len() == 16 && text.as_bytes()[13] == b':' { ":00" } else { "" });
+        }
+        (value, DataType::Timestamp(unit, _)) if *unit != TimeUnit::Second && value.get_type(schema)?.is_numeric() => {
+            return plan_err!("this number is no time; use to_timestamp(seconds) or to_timestamp_millis(milliseconds)");
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
 /// A test at which the optimiser cannot look from outside.
 pub(super) fn hidden(test: Expr) -> Expr {
     let signature = Signature::variadic_any(Volatility::Immutable);
@@ -121,7 +146,7 @@ fn changes_values(from: &DataType, to: &DataType) -> bool {
 }
 
 /// An operator that fails if its result is too large. Without one, it is its argument, at which the optimiser cannot
-/// look. Then it also turns the negative zero, which the engine takes for less than 0, into 0.
+/// look. Then it also drops the sign of a zero and of NaN, which the engine would take for less than 0.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Exact {
     operator: Option<Operator>,
@@ -173,8 +198,16 @@ impl ScalarUDFImpl for Exact {
 
 fn with_one_zero(array: &dyn datafusion::arrow::array::Array) -> ArrayRef {
     match array.data_type() {
-        DataType::Float32 => Arc::new(array.as_primitive::<Float32Type>().unary::<_, Float32Type>(|value| value + 0.0)),
-        DataType::Float64 => Arc::new(array.as_primitive::<Float64Type>().unary::<_, Float64Type>(|value| value + 0.0)),
+        DataType::Float32 => Arc::new(
+            array
+                .as_primitive::<Float32Type>()
+                .unary::<_, Float32Type>(|it| if it.is_nan() { f32::NAN } else { it + 0.0 }),
+        ),
+        DataType::Float64 => Arc::new(
+            array
+                .as_primitive::<Float64Type>()
+                .unary::<_, Float64Type>(|it| if it.is_nan() { f64::NAN } else { it + 0.0 }),
+        ),
         _ => array.slice(0, array.len()),
     }
 }

@@ -9,7 +9,7 @@ use datafusion::{
         ColumnarValue, Expr, ExprSchemable as _, ScalarFunctionArgs, ScalarUDFImpl, Signature, Volatility, cast,
         planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
     },
-    sql::sqlparser::ast::{self, BinaryOperator, FunctionArg, FunctionArguments},
+    sql::sqlparser::ast::{self, BinaryOperator},
 };
 
 const IN_MICROS: &str = "in_microseconds";
@@ -33,6 +33,10 @@ impl ExprPlanner for Operators {
                 match (expr.left.get_type(schema), expr.right.get_type(schema)) {
                     (Ok(DataType::Date32), Ok(DataType::Interval(_))) => expr.left = cast(expr.left, time),
                     (Ok(DataType::Interval(_)), Ok(DataType::Date32)) => expr.right = cast(expr.right, time),
+                    // These are ranks, whose difference may be negative.
+                    (Ok(DataType::UInt64), Ok(DataType::UInt64)) => {
+                        (expr.left, expr.right) = (cast(expr.left, DataType::Int64), cast(expr.right, DataType::Int64));
+                    }
                     _ => {}
                 }
             }
@@ -47,19 +51,7 @@ impl ExprPlanner for Operators {
 pub(in crate::sql) fn refine_times(statement: &mut ast::Statement) {
     _ = ast::visit_expressions_mut(statement, |expr| {
         if may_be_coarse(expr) {
-            let inner = std::mem::replace(expr, ast::Expr::value(ast::Value::Null));
-            let args = vec![FunctionArg::Unnamed(inner.into())];
-            let args = ast::FunctionArgumentList { duplicate_treatment: None, args, clauses: Vec::new() };
-            *expr = ast::Expr::Function(ast::Function {
-                name: vec![ast::Ident::new(IN_MICROS)].into(),
-                uses_odbc_syntax: false,
-                parameters: FunctionArguments::None,
-                args: FunctionArguments::List(args),
-                filter: None,
-                null_treatment: None,
-                over: None,
-                within_group: Vec::new(),
-            });
+            crate::sql::spelling::wrap(expr, IN_MICROS, []);
         }
         ControlFlow::<()>::Continue(())
     });

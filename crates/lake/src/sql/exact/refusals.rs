@@ -4,11 +4,11 @@ use std::ops::ControlFlow;
 
 use datafusion::{
     common::tree_node::{TreeNode as _, TreeNodeRecursion},
-    logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Subquery},
+    logical_expr::{BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, Operator, Subquery},
     sql::sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, TableFactor, Visit as _, Visitor},
 };
 
-use crate::sql::SqlError;
+use crate::sql::{SqlError, spelling::by_name};
 
 /// What is refused, and what to write in its place.
 type Refusal = (&'static str, &'static str);
@@ -23,6 +23,59 @@ pub(in crate::sql) fn check_statement(statement: &ast::Statement) -> Result<(), 
 
 struct Clauses;
 
+/// The engine takes a key from one table only.
+fn of_joins(from: &ast::TableWithJoins) -> ControlFlow<Refusal> {
+    match from.joins.iter().filter_map(by_name).any(|(_, _, keeps_right)| keeps_right) {
+        true => {
+            ControlFlow::Break(("USING or NATURAL in a RIGHT or FULL JOIN", "ON, and coalesce(a.id, b.id) for the key"))
+        }
+        false => ControlFlow::Continue(()),
+    }
+}
+
+/// That may be the wrong table, unless `*` was spelled out.
+fn of_wildcard(from: &ast::TableWithJoins) -> ControlFlow<Refusal> {
+    for table in [&from.relation].into_iter().chain(from.joins.iter().map(|join| &join.relation)) {
+        if let TableFactor::NestedJoin { table_with_joins, .. } = table {
+            of_wildcard(table_with_joins)?;
+        }
+    }
+    match from.joins.iter().filter_map(by_name).any(|(_, keeps_left, keeps_right)| keeps_left && !keeps_right) {
+        true => ControlFlow::Break(("* over this LEFT JOIN with USING or NATURAL", "the names of the columns, or ON")),
+        false => ControlFlow::Continue(()),
+    }
+}
+
+fn of_window(function: &ast::Function, window: &ast::WindowSpec) -> ControlFlow<Refusal> {
+    use ast::WindowFrameBound::{Following, Preceding};
+    let name = function.name.to_string().to_ascii_lowercase();
+    let (count, clauses) = match &function.args {
+        ast::FunctionArguments::List(list) => (list.args.len(), &list.clauses[..]),
+        _ => (0, &[][..]),
+    };
+    let ignores = ast::NullTreatment::IgnoreNulls;
+    let ignores = function.null_treatment == Some(ignores)
+        || clauses.contains(&ast::FunctionArgumentClause::IgnoreOrRespectNulls(ignores));
+    // After an empty frame, the engine keeps the rows from before it.
+    let may_be_empty = window.window_frame.as_ref().is_some_and(|frame| {
+        frame.units == ast::WindowFrameUnits::Range
+            && matches!(
+                (&frame.start_bound, &frame.end_bound),
+                (Preceding(Some(_)), Some(Preceding(_))) | (Following(_), Some(Following(Some(_))))
+            )
+    });
+    ControlFlow::Break(match () {
+        () if window.window_name.is_some() => ("a window that builds on an unknown one", "a name from WINDOW"),
+        () if may_be_empty => {
+            ("a RANGE that leaves out the current row", "one up to CURRENT ROW and subtract, or a join")
+        }
+        () if ignores && count > 1 && ["lead", "lag"].contains(&&*name) => {
+            ("an offset with IGNORE NULLS", "WHERE … IS NOT NULL in a subquery")
+        }
+        () => return ControlFlow::Continue(()),
+    })
+}
+
 impl Visitor for Clauses {
     type Break = Refusal;
 
@@ -35,6 +88,11 @@ impl Visitor for Clauses {
                 }
                 bodies.extend([&**left, &**right]);
             }
+            let SetExpr::Select(select) = body else { continue };
+            if select.projection.iter().any(|item| matches!(item, ast::SelectItem::Wildcard(_))) {
+                select.from.iter().try_for_each(of_wildcard)?;
+            }
+            select.from.iter().try_for_each(of_joins)?;
         }
         ControlFlow::Continue(())
     }
@@ -44,6 +102,7 @@ impl Visitor for Clauses {
             TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => {
                 ControlFlow::Break(("TABLESAMPLE", "WHERE random() < 0.1"))
             }
+            TableFactor::NestedJoin { table_with_joins, .. } => of_joins(table_with_joins),
             TableFactor::UNNEST { array_exprs, .. }
                 if let [ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_), ..] = array_exprs[..] =>
             {
@@ -64,6 +123,9 @@ impl Visitor for Clauses {
             ast::Expr::BinaryOp { op: PGExp | BitwiseXor, .. } => {
                 ControlFlow::Break(("^", "power(a, b), or # for bits"))
             }
+            ast::Expr::Function(call) if let Some(ast::WindowType::WindowSpec(window)) = &call.over => {
+                of_window(call, window)
+            }
             ast::Expr::SimilarTo { .. } => ControlFlow::Break(("SIMILAR TO", "LIKE, or ~ with a regular expression")),
             _ => ControlFlow::Continue(()),
         }
@@ -75,9 +137,22 @@ pub(in crate::sql) fn check_plan(plan: &LogicalPlan) -> Result<(), SqlError> {
     plan.apply_with_subqueries(|plan| {
         let place = if let LogicalPlan::Filter(_) | LogicalPlan::Join(_) = plan { Place::And } else { Place::Value };
         found = found.or_else(|| plan.expressions().iter().find_map(|expr| of_subqueries(expr, place)));
+        found = found.or_else(|| of_defaults(plan));
         Ok(TreeNodeRecursion::Continue)
     })?;
     found.map_or(Ok(()), |refusal| Err(refused(refusal)))
+}
+
+/// `lag` and `lead` cut their default to the type of the column.
+fn of_defaults(plan: &LogicalPlan) -> Option<Refusal> {
+    let LogicalPlan::Window(window) = plan else { return None };
+    let type_of = |expr: &Expr| expr.get_type(window.input.schema()).ok();
+    let is_cut = |expr: &Expr| {
+        matches!(expr, Expr::WindowFunction(call) if ["lead", "lag"].contains(&call.fun.name())
+            && matches!(&call.params.args[..], [column, _, default]
+                if type_of(column).zip(type_of(default)).is_some_and(|it| it.0.is_integer() && it.1.is_floating())))
+    };
+    window.window_expr.iter().any(is_cut).then_some(("a fraction as the default for integers", "coalesce(lag(…), 0.5)"))
 }
 
 /// What is between an expression and the top of its condition.

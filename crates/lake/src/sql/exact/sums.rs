@@ -91,8 +91,8 @@ impl AggregateUDFImpl for Wide {
         if *args.return_type() == DataType::Float64 && !args.is_distinct {
             return Ok(Box::new(Sliding { is_mean: self.name() != "sum", ..Sliding::default() }));
         }
-        if args.is_distinct && *args.return_type() != DataType::Int64 {
-            return plan_err!("DISTINCT in a sliding window is not supported for this type; use a join");
+        if args.is_distinct {
+            return plan_err!("DISTINCT in a sliding window is not supported; use a join");
         }
         self.inner.create_sliding_accumulator(args)
     }

@@ -1,0 +1,103 @@
+//! Intervals by their length. The engine compares months first, then days, then the rest, so that 25 hours are less
+//! than a day. As in Postgres, a day has 24 hours here, and a month 30 days.
+
+use std::sync::Arc;
+
+use datafusion::{
+    arrow::{
+        array::AsArray as _,
+        datatypes::{DataType, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit, TimeUnit},
+        error::ArrowError,
+    },
+    common::{
+        DFSchema, Result,
+        tree_node::{Transformed, TreeNode as _},
+    },
+    logical_expr::{
+        BinaryExpr, ColumnarValue, Expr, ExprSchemable as _, Operator, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl,
+        Signature, Volatility, cast, lit,
+    },
+    physical_expr_common::datum,
+};
+
+const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
+const DAY_NANOS: i128 = 86_400_000_000_000;
+
+/// An interval as days and less than a day. Anything else stays.
+pub(super) fn by_length(expr: Expr, schema: &DFSchema) -> Expr {
+    match expr.get_type(schema) {
+        Ok(INTERVAL) => ScalarUDF::from(InDays(Signature::any(1, Volatility::Immutable))).call(vec![expr]),
+        _ => expr,
+    }
+}
+
+pub(super) fn rewrite(expr: Expr, schema: &DFSchema) -> Result<Expr> {
+    use Operator::{Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq};
+    let orders = |name: &str| ["min", "max", "least", "greatest"].contains(&name);
+    let compares = match &expr {
+        Expr::BinaryExpr(BinaryExpr { op, .. }) => {
+            matches!(op, Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom)
+        }
+        Expr::Between(_) | Expr::InList(_) => true,
+        Expr::AggregateFunction(call) => orders(call.func.name()),
+        Expr::WindowFunction(call) => orders(call.fun.name()),
+        Expr::ScalarFunction(call) if call.name() == "date_part" => return Ok(part(expr, schema)),
+        Expr::ScalarFunction(call) => orders(call.name()),
+        _ => false,
+    };
+    if !compares {
+        return Ok(expr);
+    }
+    Ok(expr.map_children(|operand| Ok(Transformed::yes(by_length(operand, schema))))?.data)
+}
+
+/// Of a difference of times, the engine gives totals as parts, and seconds without their fraction.
+fn part(mut expr: Expr, schema: &DFSchema) -> Expr {
+    if let Expr::ScalarFunction(call) = &mut expr
+        && let [part, of] = &mut call.args[..]
+        && let Ok(DataType::Duration(unit)) = of.get_type(schema)
+    {
+        let part = part.as_literal().and_then(|name| name.try_as_str()?).unwrap_or_default();
+        if part.trim_matches(['\'', '"']).eq_ignore_ascii_case("epoch") {
+            let per_second = match unit {
+                TimeUnit::Second => 1.0,
+                TimeUnit::Millisecond => 1e3,
+                TimeUnit::Microsecond => 1e6,
+                TimeUnit::Nanosecond => 1e9,
+            };
+            return cast(cast(of.clone(), DataType::Int64), DataType::Float64) / lit(per_second);
+        }
+        *of = by_length(cast(of.clone(), INTERVAL), schema);
+    }
+    expr
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct InDays(Signature);
+
+impl ScalarUDFImpl for InDays {
+    fn name(&self) -> &str {
+        "in_days"
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.0
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
+        Ok(INTERVAL)
+    }
+
+    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let in_days = |it: IntervalMonthDayNano| {
+            let nanos = (i128::from(it.months) * 30 + i128::from(it.days)) * DAY_NANOS + i128::from(it.nanoseconds);
+            let days = i32::try_from(nanos / DAY_NANOS)
+                .map_err(|_| ArrowError::CastError("an interval is too long".into()))?;
+            Ok::<_, ArrowError>(IntervalMonthDayNano::new(0, days, (nanos % DAY_NANOS) as i64))
+        };
+        datum::apply(&args.args[0], &args.args[0], |one, _| {
+            let all = one.get().0.as_primitive::<IntervalMonthDayNanoType>();
+            Ok(Arc::new(all.try_unary::<_, IntervalMonthDayNanoType, _>(in_days)?))
+        })
+    }
+}

@@ -1,0 +1,127 @@
+//! The list of a `SELECT`, and its windows.
+
+use std::{collections::BTreeMap, ops::ControlFlow};
+
+use datafusion::sql::sqlparser::ast::{
+    self, Expr, Ident, JoinConstraint, JoinOperator, NamedWindowExpr, Select, SelectItem,
+    SelectItemQualifiedWildcardKind, TableFactor, VisitMut, WildcardAdditionalOptions, WindowSpec, WindowType,
+};
+
+use crate::sql::names::{is_single, name_of};
+
+fn is_plain_wildcard(item: &SelectItem) -> bool {
+    matches!(item, SelectItem::Wildcard(options) if options.to_string().is_empty())
+}
+
+/// The engine refuses two columns of one name. A cast of a column is named like it, as in Postgres, unless it is a
+/// column of the answer: there, `ORDER BY` would find it under that name.
+pub(super) fn tell_apart(items: &mut [SelectItem], is_answer: bool) {
+    let has_all = items.iter().any(|item| is_plain_wildcard(item) || is_answer && !is_single(item));
+    let unnamed = |item: &SelectItem| if let SelectItem::UnnamedExpr(expr) = item { Some(expr.clone()) } else { None };
+    let own = items.iter().map(|item| unnamed(item).filter(|_| is_single(item))).collect::<Vec<_>>();
+    let mut counts = BTreeMap::<_, usize>::new();
+    // Columns come first, so that they keep their names.
+    let casts = |is_cast| {
+        let all = own.iter().enumerate().filter_map(|(at, expr)| Some((at, expr.as_ref()?)));
+        all.filter(move |(_, expr)| matches!(expr, Expr::Cast { .. }) == is_cast)
+    };
+    for (at, expr) in casts(false).chain(casts(true)) {
+        let mut inner = expr;
+        while let Expr::Cast { expr, .. } | Expr::Nested(expr) = inner {
+            inner = expr;
+        }
+        let is_column = matches!(inner, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
+        let count = counts.entry(inner).or_insert(usize::from(has_all && is_column));
+        *count += 1;
+        let alias = match expr {
+            _ if *count > 1 => format!("{}:{at}", name_of(expr)),
+            Expr::Cast { .. } if is_column && !is_answer => name_of(inner),
+            _ => continue,
+        };
+        items[at] = SelectItem::ExprWithAlias { expr: expr.clone(), alias: Ident::with_quote('"', alias) };
+    }
+}
+
+/// The engine ignores the window on which another builds.
+pub(super) fn resolve_windows(select: &mut Select, order: Option<&mut ast::OrderBy>) {
+    let mut known = BTreeMap::<String, WindowSpec>::new();
+    let built = |known: &BTreeMap<String, WindowSpec>, own: &WindowSpec| {
+        let Some(base) = own.window_name.as_ref().and_then(|name| known.get(&name.value)) else { return own.clone() };
+        let mut whole = base.clone();
+        whole.partition_by.extend(own.partition_by.iter().cloned());
+        whole.order_by.extend(own.order_by.iter().cloned());
+        WindowSpec { window_frame: own.window_frame.clone().or(whole.window_frame), ..whole }
+    };
+    for ast::NamedWindowDefinition(name, window) in &select.named_window {
+        let spec = match window {
+            NamedWindowExpr::WindowSpec(spec) => Some(built(&known, spec)),
+            NamedWindowExpr::NamedWindow(other) => known.get(&other.value).cloned(),
+        };
+        known.extend(spec.map(|spec| (name.value.clone(), spec)));
+    }
+    if known.is_empty() {
+        return;
+    }
+    fn each(node: &mut impl VisitMut, resolve: &impl Fn(&mut WindowType)) {
+        _ = ast::visit_expressions_mut(node, |expr| {
+            if let Expr::Function(ast::Function { over: Some(window), .. }) = expr {
+                resolve(window);
+            }
+            ControlFlow::<()>::Continue(())
+        });
+    }
+    let resolve = |window: &mut WindowType| {
+        let spec = match &*window {
+            WindowType::WindowSpec(own) => Some(built(&known, own)),
+            WindowType::NamedWindow(name) => known.get(&name.value).cloned(),
+        };
+        *window = spec.map_or_else(|| window.clone(), WindowType::WindowSpec);
+    };
+    each(select, &resolve);
+    order.into_iter().for_each(|order| each(order, &resolve));
+}
+
+/// The condition of a join that shows each key once, and whether the join keeps its left and its right rows.
+pub(in crate::sql) fn by_name(join: &ast::Join) -> Option<(&JoinConstraint, bool, bool)> {
+    use JoinOperator::{FullOuter, Inner, Join, Left, LeftOuter, Right, RightOuter};
+    let found = match &join.join_operator {
+        Join(on) | Inner(on) => (on, false, false),
+        Left(on) | LeftOuter(on) => (on, true, false),
+        Right(on) | RightOuter(on) => (on, false, true),
+        FullOuter(on) => (on, true, true),
+        _ => return None,
+    };
+    matches!(found.0, JoinConstraint::Using(_) | JoinConstraint::Natural).then_some(found)
+}
+
+/// With `USING`, `*` takes each key from the table that comes first in the alphabet. It has to be the left one.
+pub(super) fn expand_wildcard(select: &mut Select) {
+    let joins = || select.from.iter().flat_map(|from| &from.joins);
+    let Some(at) = select.projection.iter().position(is_plain_wildcard) else { return };
+    if !joins().any(|join| by_name(join).is_some()) {
+        return;
+    }
+    let all_of = |table: &TableFactor, on: Option<&JoinConstraint>| {
+        let name = match table {
+            TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. } => {
+                vec![alias.name.clone()].into()
+            }
+            TableFactor::Table { name, args: None, .. } => name.clone(),
+            _ => return None,
+        };
+        let opt_exclude = match on {
+            Some(JoinConstraint::Using(keys)) => Some(ast::ExcludeSelectItem::Multiple(keys.clone())),
+            Some(_) => return None,
+            None => None,
+        };
+        let options = WildcardAdditionalOptions { opt_exclude, ..WildcardAdditionalOptions::default() };
+        Some(SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), options))
+    };
+    let tables = select.from.iter().flat_map(|from| {
+        let joined = from.joins.iter().map(|join| all_of(&join.relation, by_name(join).map(|it| it.0)));
+        [all_of(&from.relation, None)].into_iter().chain(joined)
+    });
+    if let Some(tables) = tables.collect::<Option<Vec<_>>>() {
+        select.projection.splice(at..=at, tables);
+    }
+}
