@@ -234,7 +234,7 @@ impl Request {
         // Python's client keeps the schema of the answer, and its deserializer expects the descriptor that it has sent.
         if answer["schemaType"] == "PROTOBUF"
             && let Some(sent) = self.body().ok().and_then(|mut body| body.swap_remove("schema"))
-            && sent.as_str().is_some_and(|text| !text.contains([' ', ';', '{']))
+            && sent.as_str().is_some_and(|text| !text.is_empty() && !text.contains([' ', ';', '{']))
         {
             answer["schema"] = sent;
         }

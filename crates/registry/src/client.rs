@@ -149,7 +149,11 @@ impl Client {
     /// A subject as a user has named it, in that context. All methods but [`Self::by_id`] take subjects in this form.
     #[must_use]
     pub fn qualified(&self, name: &str) -> String {
-        if self.context().is_empty() { name.to_owned() } else { subject::qualified(self.context(), name) }
+        if self.context().is_empty() || name.starts_with(subject::ANY_CONTEXT) {
+            name.to_owned()
+        } else {
+            subject::qualified(self.context(), name)
+        }
     }
 
     /// Sends a request. The parts of its path are not encoded yet, and empty ones are left out.
@@ -257,6 +261,12 @@ impl Client {
                     found => found?,
                 };
                 found.as_object_mut().map(|found| found.insert("id".to_owned(), json!(id)));
+                // Older registries do not name the subject, whose context is that of the references.
+                let lacks_subject = found["subject"].is_null();
+                let references = found.get_mut("references").and_then(Value::as_array_mut).filter(|_| lacks_subject);
+                for name in references.into_iter().flatten().filter_map(|one| one.get_mut("subject")) {
+                    *name = json!(self.qualified(name.as_str().unwrap_or_default()));
+                }
                 Ok(Stored(found))
             }
         }

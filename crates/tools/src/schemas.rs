@@ -82,7 +82,9 @@ impl FromStr for Urls {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        text.split(',').map(str::parse).collect::<Result<_, _>>().map(Self)
+        let urls = text.split(',').map(str::parse).collect::<Result<Vec<Url>, _>>()?;
+        let has_one_context = urls.iter().all(|url| url.context() == urls[0].context());
+        if has_one_context { Ok(Self(urls)) } else { Err("give all URLs the same context") }
     }
 }
 
@@ -104,7 +106,7 @@ pub fn remote(options: &ClusterOptions, urls: Option<&Urls>) -> Result<Option<Cl
     let option = urls.map(|urls| escape::for_shell(&urls.to_string()));
     let Some(Urls(urls)) = urls.or(of_file.as_ref()) else { return Ok(None) };
     // A login goes only to the registry with which it was named.
-    let is_named = |url: &Url| of_file.iter().all(|named| named.0.iter().any(|it| it.to_string() == url.to_string()));
+    let is_named = |url: &Url| of_file.iter().all(|named| named.0.iter().any(|it| it.is_at(url)));
     let login = options.registry.login.clone().filter(|_| urls.iter().all(is_named));
     let tls = options.registry.tls.clone().filter(|_| urls.iter().any(Url::has_tls));
     let tls = tls.transpose().map_err(|why| invalid("schema.registry.ssl", &why))?.or(options.connect.tls.clone());

@@ -365,8 +365,8 @@ async fn export(out: &mut Out, client: &Client, from_memory: bool) -> Result<()>
     } else {
         match schemas::export(&client.reading_topic(), &mut progress("subject")).await.map_err(SchemaError::from) {
             Ok(export) => {
-                if export["modes"][""] == "IMPORT" {
-                    note!("warning: the registry is in the mode IMPORT, so it may have only a part of its schemas");
+                if export["modes"].as_object().is_some_and(|modes| modes.values().any(|mode| mode == "IMPORT")) {
+                    note!("warning: the registry or a part of it is in the mode IMPORT, so schemas may be missing");
                 }
                 return Ok(out.json(&export)?);
             }

@@ -78,6 +78,18 @@ impl Url {
         self.has_tls
     }
 
+    /// The context that it ends with; empty for the default one.
+    #[must_use]
+    pub fn context(&self) -> &str {
+        &self.context
+    }
+
+    /// Whether both are one registry, whatever their contexts are.
+    #[must_use]
+    pub fn is_at(&self, other: &Self) -> bool {
+        (self.has_tls, &self.host, self.port, &self.path) == (other.has_tls, &other.host, other.port, &other.path)
+    }
+
     /// Whether nobody on the way can read a password.
     fn is_private(&self) -> bool {
         let address = self.host.trim_matches(['[', ']']).parse::<IpAddr>();
@@ -144,7 +156,7 @@ impl Remote {
     }
 
     pub(super) fn context(&self) -> &str {
-        self.urls.first().map_or("", |url| &url.context)
+        self.urls.first().map_or("", Url::context)
     }
 
     pub(super) fn advice(&self, text: &str) -> String {

@@ -104,9 +104,9 @@ pub async fn import(
             _ = restore(&scratch, &there).await;
         }
     }
-    check_locks(&scratch, export).await?;
+    check_locks(client, export).await?;
     let tried = restore(&scratch, export).await;
-    tried.map_err(|why| SchemaError::Input(format!("nothing has changed: {why}")))?;
+    tried.map_err(|why| SchemaError::Input(client.advice(&format!("nothing has changed: {why}"))))?;
     let (scopes, mut stage) = (scopes(export, &ordered(export)?), Stage::Untouched);
     let restored = tokio::select! {
         // `stop` has to listen before the first change.
@@ -259,7 +259,10 @@ async fn restore_and_tell(
             before.insert(scope.clone(), mode_before(client, &scope).await?);
             let earlier = std::mem::replace(stage, Stage::Begun);
             let begun = begin(client, &scope, highest.get(&scope).copied()).await;
-            if begun.as_ref().is_err_and(|error| matches!(error.code.status(), 401 | 403 | 422)) {
+            let is_refusal = |error: &ApiError| {
+                (error.code.status() < 500 || !client.is_remote()) && !error.message.contains("may still take effect")
+            };
+            if begun.as_ref().is_err_and(is_refusal) {
                 *stage = earlier;
             }
             has_all &= begun?;
@@ -360,13 +363,11 @@ async fn write(
                 .for_each(|body| body.retain(|key, _| !["subject", "deleted", "ts"].contains(&key.as_str())));
             let address = (&["subjects", one.subject(), "versions"][..], &[("force", "true")][..]);
             if let Err(mut error) = client.call("POST", address, Some(&body)).await {
-                if let Ok(Some(mode)) = mode_before(client, one.subject()).await {
-                    let name = client::escape::operands(&[one.subject()]);
-                    error.message = format!(
-                        "It has the mode {} of its own, and the file has none for it. `milena schema alter --reset \
-                         {name}` removes that, with its config",
-                        mode.as_str().unwrap_or_default()
-                    );
+                if error.code == Code::NOT_PERMITTED
+                    && let Ok(Some(mode)) = mode_before(client, one.subject()).await
+                {
+                    let entry = format!("{}: {mode}", json!(one.subject()));
+                    error.message += &format!(" It has a mode of its own, so the file needs {entry} in its modes.");
                 }
                 return Err(about(one, error));
             }

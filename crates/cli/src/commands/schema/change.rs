@@ -36,10 +36,13 @@ impl Alter<'_> {
         let config = (!config.is_empty()).then_some(("PUT", "config", Some(Value::Object(config))));
         let (mut last, mut first) = if is_last { (mode, None) } else { (None, mode) };
         if self.resets && first.is_none() {
-            // The configs change under the mode that allows more: its own one, unless that only reads.
-            let own = client.find(&["mode", subject], &[]).await.map_err(SchemaError::from)?.unwrap_or_default();
-            let only_reads = own["mode"].as_str().is_some_and(|mode| mode.starts_with("READONLY"));
-            (if only_reads { &mut first } else { &mut last }).get_or_insert(("DELETE", "mode", None));
+            // The configs change while a mode of its own allows that. Without one, the user needs no right to modes.
+            let own = client.find(&["mode", subject], &[]).await.map_err(SchemaError::from)?;
+            if let Some(own) = own {
+                let only_reads = own["mode"].as_str().is_some_and(|mode| mode.starts_with("READONLY"));
+                first = only_reads.then(|| ("PUT", "mode", Some(json!({ "mode": "READWRITE" }))));
+                last.get_or_insert(("DELETE", "mode", None));
+            }
         }
         let reset = self.resets.then_some(("DELETE", "config", None));
         let steps = [first, reset, config, last].into_iter().flatten().collect::<Vec<_>>();
@@ -53,11 +56,13 @@ impl Alter<'_> {
             }
             Ok::<_, SchemaError>(())
         };
-        if steps.len() > 1 && !client.is_remote() {
+        // The copy of a remote registry is empty, but finds a wrong value before a reset removes anything.
+        if steps.len() > 1 && (self.resets || !client.is_remote()) {
             apply(&client.scratch().await.map_err(SchemaError::from)?, &mut Vec::new()).await?;
         }
         let mut done = Vec::new();
         if let Err(error) = apply(client, &mut done).await {
+            done.dedup();
             context.epilogue.extend(done.iter().map(|what| format!("Its {what} has changed before that.")));
             bail!(error);
         }

@@ -17,7 +17,7 @@ use crate::{
 const ROWS_MAX: usize = 50;
 
 pub(super) async fn list(out: &mut Out, client: &Client, prefix: &str, with_deleted: bool) -> Result<()> {
-    let if_none = match prefix {
+    let if_none = match registry::subject::split(prefix).1 {
         "" => "There are no schemas. `milena schema add SUBJECT FILE` registers one.",
         _ => "No subject begins with that.",
     };
