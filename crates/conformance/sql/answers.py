@@ -81,6 +81,29 @@ QUERIES = [
     "SELECT id, amount FROM orders WHERE id < 3 UNION ALL BY NAME SELECT id, paid FROM orders WHERE id < 3",
     "SELECT id, rank() OVER (ORDER BY amount) - rank() OVER (ORDER BY id) AS d FROM orders WHERE id < 9",
     "SELECT count(*) AS n FROM generate_series(current_date - INTERVAL '2 days', current_date, INTERVAL '1 day')",
+    (
+        "WITH t AS (SELECT country, amount FROM orders WHERE id < 60) SELECT count(*) AS n FROM t a JOIN t b "
+        "ON a.country IS NOT DISTINCT FROM b.country JOIN t c ON c.amount = a.amount"
+    ),
+    "SELECT count(*) AS n FROM orders WHERE id NOT IN (SELECT amount FROM orders) AND id > 1",
+    "SELECT id, coalesce(amount, 0) AS amount FROM orders ORDER BY amount IS NULL DESC, id LIMIT 3",
+    "SELECT * FROM (SELECT id % 9 AS k, sum(amount) AS amount FROM orders GROUP BY 1 ORDER BY max(amount), k LIMIT 3)",
+    "SELECT DISTINCT upper(country) AS c FROM orders ORDER BY upper(country)",
+    "SELECT count(*) AS n FROM orders a LEFT JOIN (SELECT id * 2 AS id FROM orders) b USING (id) WHERE id > 3",
+    "SELECT extract(day FROM TIMESTAMP '2024-03-05' - TIMESTAMP '2024-03-01' + INTERVAL '1 hour') AS d",
+    (
+        "WITH a AS (SELECT country, count(*) AS n FROM orders GROUP BY 1) "
+        "SELECT DISTINCT a.country FROM a JOIN orders o ON a.country = o.country"
+    ),
+    (
+        "SELECT paid, n, count(*) AS c FROM (SELECT paid, unnest(l) AS n FROM "
+        "(SELECT paid, array_agg(id % 3) AS l FROM orders GROUP BY paid)) GROUP BY paid, n"
+    ),
+    "SELECT count(c.address.city) AS n FROM (SELECT CASE WHEN paid THEN customer END AS c FROM orders)",
+    "SELECT median(s) AS m, power(sum(s), 0.5) AS p FROM (SELECT sum(id) AS s FROM orders WHERE id < 4 GROUP BY id)",
+    "SELECT count(*) AS n FROM orders a JOIN orders b ON a.items[1].price = b.id + 1",
+    "SELECT name FROM (SELECT DISTINCT customer.name FROM orders ORDER BY customer.name LIMIT 3)",
+    "SELECT max(extract(hour FROM (to_timestamp(id) AT TIME ZONE 'Asia/Tokyo')::TIMESTAMP)) AS h FROM orders",
     "SELECT id FROM orders ORDER BY id OFFSET 3 ROWS FETCH FIRST 5 ROWS ONLY",
     "SELECT count(*) AS n FROM (SELECT id, id, id::TEXT, 1, 1 FROM orders) WHERE now() < TIMESTAMP '9999-12-31'",
 ]
@@ -152,11 +175,21 @@ def duckdb_agrees(site: Site) -> str:
     file.write_text("".join(json.dumps(it) + "\n" for it in committed))
     judge = duckdb.connect()
     judge.execute(f"CREATE TABLE orders AS FROM read_json('{file}', columns = {COLUMNS})")
+    wrong = []
     for sql in QUERIES:
-        same_rows(sql, site.rows(sql), ask(judge, sql))
+        try:
+            same_rows(sql, site.rows(sql), ask(judge, sql))
+        except Wrong as error:
+            wrong.append(str(error))
+    if wrong:
+        raise Wrong("; ".join(wrong))
     expect("seconds", site.values("SELECT 1700000000::TIMESTAMP = '2023-11-14 22:13:20'"), [True])
     site.refuses("SELECT id FROM orders a FULL JOIN orders b USING (id)", "coalesce")
     site.refuses("SELECT sum(id) OVER (ORDER BY id RANGE BETWEEN 7 PRECEDING AND 1 PRECEDING) FROM orders", "RANGE")
+    site.refuses("SELECT to_char(kafka_timestamp, 'YYYY') FROM orders", "%Y")
+    site.refuses("SELECT max(CASE WHEN paid THEN id ELSE '0' END) FROM orders", "without quotes")
+    expect("text", site.values("SELECT max(to_timestamp((2000 + id % 9)::TEXT || '-01-01')) > now() FROM orders"), [False])
+    site.refuses("SELECT id, unnest(items) AS item FROM orders ORDER BY amount", "beside unnest")
     twice = site.rows("SELECT kafka_offset, * FROM raw.orders LIMIT 1")[0]
     expect("a column beside *", twice["kafka_offset_2"], twice["kafka_offset"])
 

@@ -10,6 +10,7 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use client::escape;
+use datafusion::arrow::array::RecordBatch;
 use options::Sql;
 use tools::{error::Usage, human, target::Target};
 
@@ -129,14 +130,7 @@ impl Shell<'_> {
             rows += batch.num_rows();
             match &mut file {
                 Some(file) => file.write(&batch)?,
-                None => {
-                    let step = if io::stdout().is_terminal() { PRINTED_ROWS } else { usize::MAX };
-                    for first in (0..batch.num_rows()).step_by(step) {
-                        let part = batch.slice(first, step.min(batch.num_rows() - first));
-                        printer.print(&part, &mut out).map_err(of_output)?;
-                        tokio::task::yield_now().await;
-                    }
-                }
+                None => print(&mut printer, &batch, &mut out).await?,
             }
             // Rows on the terminal are progress enough.
             line.is_wanted &= file.is_some() || !io::stdout().is_terminal();
@@ -175,7 +169,8 @@ impl Shell<'_> {
             {
                 let batch = batch.slice(0, batch.num_rows().min(left(rows)));
                 rows += batch.num_rows();
-                printer.print(&batch, &mut out).and_then(|()| out.flush()).map_err(of_output)?;
+                print(&mut printer, &batch, &mut out).await?;
+                out.flush().map_err(of_output)?;
             }
             let warnings = answer.warnings();
             warnings.iter().filter(|warning| !warned.contains(*warning)).for_each(|warning| self.warn(warning));
@@ -183,6 +178,15 @@ impl Shell<'_> {
         }
         Ok(())
     }
+}
+
+async fn print(printer: &mut Printer, batch: &RecordBatch, out: &mut impl io::Write) -> io::Result<()> {
+    let step = if io::stdout().is_terminal() { PRINTED_ROWS } else { usize::MAX };
+    for first in (0..batch.num_rows()).step_by(step) {
+        printer.print(&batch.slice(first, step.min(batch.num_rows() - first)), out).map_err(of_output)?;
+        tokio::task::yield_now().await;
+    }
+    Ok(())
 }
 
 /// A full disk on this machine must not read like one of a broker.

@@ -226,7 +226,7 @@ async fn plan_once(
 ) -> Result<(SessionState, LogicalPlan), SqlError> {
     let mut prepared = query.clone();
     super::spelling::respell(&mut prepared);
-    exact::refine_times(&mut prepared);
+    exact::refine_types(&mut prepared);
     exact::check_statement(&prepared)?;
     let statement = parser::Statement::Statement(Box::new(prepared));
     let catalog = MemoryCatalogProvider::new();

@@ -15,6 +15,15 @@ const NAME_MAX: usize = 100;
 pub(crate) fn named(schema: &Schema, query: &ast::Statement) -> SchemaRef {
     let items = if let ast::Statement::Query(query) = query { first_select(query) } else { &[] };
     let mut names = schema.fields().iter().map(|field| field.name().clone()).collect::<Vec<_>>();
+    for (at, item) in items.iter().enumerate() {
+        let own = match item {
+            SelectItem::UnnamedExpr(expr) => name_of(expr),
+            SelectItem::ExprWithAlias { alias, .. } => alias.value.clone(),
+            _ => continue,
+        };
+        let hidden = private(&own, at);
+        names.iter_mut().filter(|name| **name == hidden).for_each(|name| name.clone_from(&own));
+    }
     names.iter_mut().zip(items.iter().take_while(|item| is_single(item))).for_each(rename);
     if !items.iter().all(is_single) {
         names.iter_mut().rev().zip(items.iter().rev().take_while(|item| is_single(item))).for_each(rename);
@@ -26,6 +35,11 @@ pub(crate) fn named(schema: &Schema, query: &ast::Statement) -> SchemaRef {
         field.as_ref().clone().with_name(unique.unwrap_or_default()).with_nullable(true)
     });
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+}
+
+/// What the engine calls an item of a list whose own name would confuse it.
+pub(super) fn private(name: &str, at: usize) -> String {
+    format!("{name}:{at}")
 }
 
 /// `*` and `unnest` may stand for any number of columns.

@@ -2,6 +2,7 @@
 
 mod casts;
 mod conditions;
+mod order;
 mod selects;
 
 use std::ops::ControlFlow;
@@ -60,9 +61,12 @@ impl VisitorMut for Speller {
         recursive.flat_map(|with| &mut with.cte_tables).for_each(name_columns_inside);
         let is_answer = self.depth == 0 && matches!(*query.body, SetExpr::Select(_)) && query.pipe_operators.is_empty();
         for select in selects_of(&mut query.body) {
+            selects::name_fields(select);
             selects::tell_apart(&mut select.projection, is_answer);
             selects::expand_wildcard(select);
+            selects::qualify_keys(select);
         }
+        order::unshadow(query, is_answer);
         self.depth += 1;
         ControlFlow::Continue(())
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use datafusion::{
     arrow::{
-        array::{ArrayRef, AsArray as _},
+        array::{Array as _, ArrayRef, AsArray as _, StructArray},
         compute::kernels::numeric,
         datatypes::{DataType, Decimal128Type, Decimal256Type, Field, FieldRef, Float32Type, Float64Type, TimeUnit},
         error::ArrowError,
@@ -15,6 +15,7 @@ use datafusion::{
         exec_err, plan_err,
         tree_node::{Transformed, TreeNode as _},
     },
+    functions::datetime::expr_fn::to_local_time,
     logical_expr::{
         BinaryExpr, Cast, ColumnarValue, Expr, ExprSchemable as _, LogicalPlan, Operator, ReturnFieldArgs,
         ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TryCast, Volatility, cast,
@@ -43,6 +44,8 @@ impl AnalyzerRule for Rule {
             let named = |expr: Expr| {
                 let name = names.save(&expr);
                 let expr = expr.transform_up(|expr| rewrite(intervals::rewrite(expr, &schema)?, &schema))?.data;
+                let expr =
+                    if is_condition { expr.transform_up(|it| super::nulls::of_keys(it, &schema))?.data } else { expr };
                 let expr = if is_sort { intervals::by_length(expr, &schema) } else { expr };
                 Ok(Transformed::yes(name.restore(super::nulls::keep(expr, is_condition, &schema)?)))
             };
@@ -65,7 +68,12 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     }
     let computes = matches!(
         expr,
-        Expr::BinaryExpr(_) | Expr::Negative(_) | Expr::Cast(_) | Expr::TryCast(_) | Expr::ScalarFunction(_)
+        Expr::BinaryExpr(_)
+            | Expr::Negative(_)
+            | Expr::Cast(_)
+            | Expr::TryCast(_)
+            | Expr::ScalarFunction(_)
+            | Expr::Case(_)
     );
     let Some(Ok(result)) = computes.then(|| expr.get_type(schema)) else { return Ok(Transformed::no(expr)) };
     let call = |operator, operands| {
@@ -97,6 +105,10 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             call(None, vec![expr])
         }
         Expr::TryCast(_) => call(None, vec![expr]),
+        Expr::Case(_) if matches!(result, DataType::Struct(_)) => call(None, vec![expr]),
+        Expr::ScalarFunction(ref it) if matches!(result, DataType::Struct(_)) && it.name() != "get_field" => {
+            call(None, vec![expr])
+        }
         Expr::BinaryExpr(BinaryExpr { op: Multiply | Divide | Modulo, .. })
         | Expr::Negative(_)
         | Expr::ScalarFunction(_)
@@ -115,6 +127,10 @@ fn to_time(value: &mut Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
         (Expr::Literal(ScalarValue::Utf8(Some(text)), _), DataType::Timestamp(..)) => {
             text.push_str(if text.len() == 16 && text.as_bytes()[13] == b':' { ":00" } else { "" });
         }
+        // As in Postgres, the time of a zone stays what its clocks show.
+        (value, DataType::Timestamp(_, None)) if is_in_zone(value, schema) => {
+            *value = to_local_time(vec![value.clone()])
+        }
         (value, DataType::Timestamp(unit, _)) if *unit != TimeUnit::Second && value.get_type(schema)?.is_numeric() => {
             return plan_err!("this number is no time; use to_timestamp(seconds) or to_timestamp_millis(milliseconds)");
         }
@@ -123,10 +139,21 @@ fn to_time(value: &mut Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
     Ok(())
 }
 
+/// Whether it is `AT TIME ZONE` of a time that has a zone.
+fn is_in_zone(expr: &Expr, schema: &DFSchema) -> bool {
+    matches!(expr, Expr::Cast(Cast { expr, field })
+        if matches!(field.data_type(), DataType::Timestamp(_, Some(_)))
+            && matches!(expr.get_type(schema), Ok(DataType::Timestamp(_, Some(_)))))
+}
+
 /// A test at which the optimiser cannot look from outside.
 pub(super) fn hidden(test: Expr) -> Expr {
+    hidden_value(test, DataType::Boolean)
+}
+
+pub(super) fn hidden_value(value: Expr, result: DataType) -> Expr {
     let signature = Signature::variadic_any(Volatility::Immutable);
-    ScalarUDF::from(Exact { operator: None, result: DataType::Boolean, signature }).call(vec![test])
+    ScalarUDF::from(Exact { operator: None, result, signature }).call(vec![value])
 }
 
 /// Whether two values may come out of a cast as one, as others or not at all. The optimiser moves a cast from one side
@@ -184,7 +211,7 @@ impl ScalarUDFImpl for Exact {
             Some(Operator::Minus) => numeric::sub,
             Some(Operator::Multiply) => numeric::mul,
             Some(_) => numeric::div,
-            None => return datum::apply(&args.args[0], &args.args[0], |one, _| Ok(with_one_zero(one.get().0))),
+            None => return datum::apply(&args.args[0], &args.args[0], |one, _| Ok(canonical(one.get().0))),
         };
         match datum::apply(&args.args[0], &args.args[1], |left, right| kernel(left, right).and_then(within_precision)) {
             Err(DataFusionError::ArrowError(ref error, _)) if let ArrowError::ArithmeticOverflow(_) = **error => {
@@ -196,7 +223,7 @@ impl ScalarUDFImpl for Exact {
     }
 }
 
-fn with_one_zero(array: &dyn datafusion::arrow::array::Array) -> ArrayRef {
+fn canonical(array: &dyn datafusion::arrow::array::Array) -> ArrayRef {
     match array.data_type() {
         DataType::Float32 => Arc::new(
             array
@@ -208,6 +235,16 @@ fn with_one_zero(array: &dyn datafusion::arrow::array::Array) -> ArrayRef {
                 .as_primitive::<Float64Type>()
                 .unary::<_, Float64Type>(|it| if it.is_nan() { f64::NAN } else { it + 0.0 }),
         ),
+        // The engine reads a field without looking whether its struct is null.
+        DataType::Struct(_) => {
+            let (fields, columns) = array.as_struct().flatten();
+            let columns = columns.iter().map(|column| canonical(column)).collect();
+            let whole = StructArray::try_new_with_length(fields, columns, array.nulls().cloned(), array.len());
+            whole
+                .ok()
+                .filter(|it| it.data_type() == array.data_type())
+                .map_or_else(|| array.slice(0, array.len()), |it| Arc::new(it) as _)
+        }
         _ => array.slice(0, array.len()),
     }
 }

@@ -25,8 +25,13 @@ const DAY_NANOS: i128 = 86_400_000_000_000;
 
 /// An interval as days and less than a day. Anything else stays.
 pub(super) fn by_length(expr: Expr, schema: &DFSchema) -> Expr {
+    in_days(expr, schema, false)
+}
+
+fn in_days(expr: Expr, schema: &DFSchema, is_result: bool) -> Expr {
+    let signature = Signature::any(1, Volatility::Immutable);
     match expr.get_type(schema) {
-        Ok(INTERVAL) => ScalarUDF::from(InDays(Signature::any(1, Volatility::Immutable))).call(vec![expr]),
+        Ok(INTERVAL) => ScalarUDF::from(InDays { signature, is_result }).call(vec![expr]),
         _ => expr,
     }
 }
@@ -38,6 +43,9 @@ pub(super) fn rewrite(expr: Expr, schema: &DFSchema) -> Result<Expr> {
         Expr::BinaryExpr(BinaryExpr { op, .. }) => {
             matches!(op, Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom)
         }
+        Expr::Cast(it) if matches!(it.expr.get_type(schema), Ok(DataType::Duration(_))) => {
+            return Ok(by_length(expr, schema));
+        }
         Expr::Between(_) | Expr::InList(_) => true,
         Expr::AggregateFunction(call) => orders(call.func.name()),
         Expr::WindowFunction(call) => orders(call.fun.name()),
@@ -48,7 +56,8 @@ pub(super) fn rewrite(expr: Expr, schema: &DFSchema) -> Result<Expr> {
     if !compares {
         return Ok(expr);
     }
-    Ok(expr.map_children(|operand| Ok(Transformed::yes(by_length(operand, schema))))?.data)
+    let is_result = !matches!(expr, Expr::BinaryExpr(_) | Expr::Between(_) | Expr::InList(_));
+    Ok(expr.map_children(|operand| Ok(Transformed::yes(in_days(operand, schema, is_result))))?.data)
 }
 
 /// Of a difference of times, the engine gives totals as parts, and seconds without their fraction.
@@ -73,7 +82,11 @@ fn part(mut expr: Expr, schema: &DFSchema) -> Expr {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct InDays(Signature);
+struct InDays {
+    signature: Signature,
+    /// It may end up in a date, for which a month has no 30 days.
+    is_result: bool,
+}
 
 impl ScalarUDFImpl for InDays {
     fn name(&self) -> &str {
@@ -81,7 +94,7 @@ impl ScalarUDFImpl for InDays {
     }
 
     fn signature(&self) -> &Signature {
-        &self.0
+        &self.signature
     }
 
     fn return_type(&self, _: &[DataType]) -> Result<DataType> {
@@ -90,6 +103,11 @@ impl ScalarUDFImpl for InDays {
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let in_days = |it: IntervalMonthDayNano| {
+            if self.is_result && it.months != 0 {
+                return Err(ArrowError::CastError(
+                    "min, max, least and greatest take no months or years; use days".into(),
+                ));
+            }
             let nanos = (i128::from(it.months) * 30 + i128::from(it.days)) * DAY_NANOS + i128::from(it.nanoseconds);
             let days = i32::try_from(nanos / DAY_NANOS)
                 .map_err(|_| ArrowError::CastError("an interval is too long".into()))?;

@@ -1,15 +1,15 @@
 //! The optimiser merges lists of `IN` as sets, and takes `~ '.*'` for `IS NOT NULL`. Both forget that a test may be
-//! null.
+//! null. It also forgets what null means to a join.
 
 use datafusion::{
     common::{
-        DFSchema, Result,
+        DFSchema, Result, ScalarValue,
         tree_node::{Transformed, TreeNode as _},
     },
-    logical_expr::{BinaryExpr, Expr, ExprSchemable as _, Operator, lit},
+    logical_expr::{BinaryExpr, Expr, ExprSchemable as _, Operator, lit, when},
 };
 
-use super::expressions::hidden;
+use super::expressions::{hidden, hidden_value};
 
 /// Hides the tests for which that matters. In a condition, null and false mean the same.
 pub(super) fn keep(expr: Expr, is_condition: bool, schema: &DFSchema) -> Result<Expr> {
@@ -38,4 +38,28 @@ pub(super) fn keep(expr: Expr, is_condition: bool, schema: &DFSchema) -> Result<
         }
         other => other,
     })
+}
+
+/// For the parts of a condition that become the keys of a join.
+pub(super) fn of_keys(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    Ok(Transformed::yes(match expr {
+        // Joins that are put into another order would all take null for equal to null, or none would.
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::IsNotDistinctFrom, right }) => {
+            match left.get_type(schema).and_then(|of| ScalarValue::new_default(&of)) {
+                Ok(default) if !default.is_null() && !default.data_type().is_nested() => {
+                    let filled =
+                        |side: &Expr| when(side.clone().is_null(), lit(default.clone())).otherwise(side.clone());
+                    filled(&left)?.eq(filled(&right)?).and(left.is_null().eq(right.is_null()))
+                }
+                _ => hidden(Expr::BinaryExpr(BinaryExpr::new(left, Operator::IsNotDistinctFrom, right))),
+            }
+        }
+        // Other conditions on the column would be copied into the subquery, and remove its null.
+        Expr::InSubquery(mut test) if test.negated => {
+            let of = test.expr.get_type(schema)?;
+            *test.expr = hidden_value(*test.expr, of);
+            Expr::InSubquery(test)
+        }
+        other => return Ok(Transformed::no(other)),
+    }))
 }

@@ -12,7 +12,10 @@ use datafusion::{
     sql::sqlparser::ast::{self, BinaryOperator},
 };
 
-const IN_MICROS: &str = "in_microseconds";
+use crate::sql::spelling::wrap;
+
+/// Of a whole number, such as a sum of integers, these would give a whole one.
+const KEEPING_TYPES: [&str; 4] = ["median", "power", "pow", "log"];
 
 /// `/` keeps the fraction. Otherwise its result would depend on whether a sample has seen one in the column. A date
 /// with an interval becomes a timestamp, because it would lose the hours.
@@ -48,10 +51,20 @@ impl ExprPlanner for Operators {
 }
 
 /// Where two timestamps meet, the engine cuts both to the coarser unit. So none gets a coarser one than the columns.
-pub(in crate::sql) fn refine_times(statement: &mut ast::Statement) {
+/// A function whose result may have a fraction gets a double.
+pub(in crate::sql) fn refine_types(statement: &mut ast::Statement) {
     _ = ast::visit_expressions_mut(statement, |expr| {
         if may_be_coarse(expr) {
-            crate::sql::spelling::wrap(expr, IN_MICROS, []);
+            wrap(expr, Finer::TIME, []);
+        }
+        if let ast::Expr::Function(ast::Function { name, args: ast::FunctionArguments::List(list), .. }) = expr
+            && KEEPING_TYPES.contains(&&*name.to_string().to_ascii_lowercase())
+        {
+            for arg in &mut list.args {
+                if let ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(arg)) = arg {
+                    wrap(arg, Finer::NUMBER, []);
+                }
+            }
         }
         ControlFlow::<()>::Continue(())
     });
@@ -70,29 +83,39 @@ fn may_be_coarse(expr: &ast::Expr) -> bool {
     }
 }
 
-/// Its argument, in microseconds if it is a coarser timestamp.
+/// Its argument in a finer type: a coarse timestamp in microseconds, or a whole number as a double.
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub(super) struct InMicros(Signature);
+pub(super) struct Finer(&'static str, Signature);
 
-impl InMicros {
-    pub(super) fn new() -> Self {
-        Self(Signature::any(1, Volatility::Immutable))
+impl Finer {
+    pub(super) const TIME: &str = "in_microseconds";
+    pub(super) const NUMBER: &str = "with_fraction";
+
+    pub(super) fn new(name: &'static str) -> Self {
+        Self(name, Signature::any(1, Volatility::Immutable))
     }
 }
 
-impl ScalarUDFImpl for InMicros {
+impl ScalarUDFImpl for Finer {
     fn name(&self) -> &str {
-        IN_MICROS
+        self.0
     }
 
     fn signature(&self) -> &Signature {
-        &self.0
+        &self.1
     }
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
         Ok(match types[0].clone() {
-            DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone) => {
+            DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone) if self.0 == Self::TIME => {
                 DataType::Timestamp(TimeUnit::Microsecond, zone)
+            }
+            whole
+                if self.0 == Self::NUMBER
+                    && (whole.is_integer()
+                        || matches!(whole, DataType::Decimal128(_, 0) | DataType::Decimal256(_, 0))) =>
+            {
+                DataType::Float64
             }
             other => other,
         })

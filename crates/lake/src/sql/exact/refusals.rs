@@ -3,8 +3,9 @@
 use std::ops::ControlFlow;
 
 use datafusion::{
+    arrow::datatypes::DataType,
     common::tree_node::{TreeNode as _, TreeNodeRecursion},
-    logical_expr::{BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, Operator, Subquery},
+    logical_expr::{BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, Operator, Subquery, utils::merge_schema},
     sql::sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, TableFactor, Visit as _, Visitor},
 };
 
@@ -44,6 +45,12 @@ fn of_wildcard(from: &ast::TableWithJoins) -> ControlFlow<Refusal> {
         true => ControlFlow::Break(("* over this LEFT JOIN with USING or NATURAL", "the names of the columns, or ON")),
         false => ControlFlow::Continue(()),
     }
+}
+
+fn has_pattern_of_postgres(call: &ast::Function) -> bool {
+    let ast::FunctionArguments::List(list) = &call.args else { return false };
+    ["to_char", "date_format"].contains(&&*call.name.to_string().to_ascii_lowercase())
+        && list.args.get(1).map(ToString::to_string).is_some_and(|it| it.starts_with('\'') && !it.contains('%'))
 }
 
 fn of_window(function: &ast::Function, window: &ast::WindowSpec) -> ControlFlow<Refusal> {
@@ -126,6 +133,9 @@ impl Visitor for Clauses {
             ast::Expr::Function(call) if let Some(ast::WindowType::WindowSpec(window)) = &call.over => {
                 of_window(call, window)
             }
+            ast::Expr::Function(call) if has_pattern_of_postgres(call) => {
+                ControlFlow::Break(("a pattern without % in to_char", "one such as '%Y-%m-%d %H:%M:%S'"))
+            }
             ast::Expr::SimilarTo { .. } => ControlFlow::Break(("SIMILAR TO", "LIKE, or ~ with a regular expression")),
             _ => ControlFlow::Continue(()),
         }
@@ -137,10 +147,31 @@ pub(in crate::sql) fn check_plan(plan: &LogicalPlan) -> Result<(), SqlError> {
     plan.apply_with_subqueries(|plan| {
         let place = if let LogicalPlan::Filter(_) | LogicalPlan::Join(_) = plan { Place::And } else { Place::Value };
         found = found.or_else(|| plan.expressions().iter().find_map(|expr| of_subqueries(expr, place)));
-        found = found.or_else(|| of_defaults(plan));
+        found = found.or_else(|| of_defaults(plan)).or_else(|| of_mixed_types(plan));
         Ok(TreeNodeRecursion::Continue)
     })?;
     found.map_or(Ok(()), |refusal| Err(refused(refusal)))
+}
+
+/// The numbers would become text, and sort as such.
+fn of_mixed_types(plan: &LogicalPlan) -> Option<Refusal> {
+    let is_mixed =
+        |types: Vec<DataType>| types.iter().any(DataType::is_numeric) && types.iter().any(DataType::is_string);
+    let (inputs, schema) = (plan.inputs(), merge_schema(&plan.inputs()));
+    let of_case = |expr: &Expr| {
+        let Expr::Case(case) = expr else { return Ok(false) };
+        let results = case.when_then_expr.iter().map(|(_, then)| then).chain(&case.else_expr);
+        Ok(is_mixed(results.filter_map(|result| result.get_type(&schema).ok()).collect()))
+    };
+    let mixes = match plan {
+        LogicalPlan::Union(union) => (0..union.schema.fields().len()).any(|at| {
+            is_mixed(
+                inputs.iter().filter_map(|input| Some(input.schema().fields().get(at)?.data_type().clone())).collect(),
+            )
+        }),
+        _ => plan.expressions().iter().any(|expr| expr.exists(of_case).unwrap_or(false)),
+    };
+    mixes.then_some(("a CASE or UNION of numbers and text", "numbers without quotes, or CAST(… AS TEXT)"))
 }
 
 /// `lag` and `lead` cut their default to the type of the column.
@@ -150,7 +181,7 @@ fn of_defaults(plan: &LogicalPlan) -> Option<Refusal> {
     let is_cut = |expr: &Expr| {
         matches!(expr, Expr::WindowFunction(call) if ["lead", "lag"].contains(&call.fun.name())
             && matches!(&call.params.args[..], [column, _, default]
-                if type_of(column).zip(type_of(default)).is_some_and(|it| it.0.is_integer() && it.1.is_floating())))
+                if type_of(column).zip(type_of(default)).is_some_and(|it| it.0.is_integer() && it.1.is_numeric() && !it.1.is_integer())))
     };
     window.window_expr.iter().any(is_cut).then_some(("a fraction as the default for integers", "coalesce(lag(…), 0.5)"))
 }

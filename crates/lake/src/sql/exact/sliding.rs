@@ -16,7 +16,7 @@ use datafusion::{
 };
 
 /// Those with a small state that two parts of a frame can merge.
-const NAMES: [&str; 7] = ["min", "max", "var", "stddev", "covar", "corr", "regr_"];
+const NAMES: [&str; 9] = ["min", "max", "bit_", "bool_", "var", "stddev", "covar", "corr", "regr_"];
 
 pub(super) fn replace(window: &mut WindowFunction) {
     if let WindowFunctionDefinition::AggregateUDF(function) = &mut window.fun

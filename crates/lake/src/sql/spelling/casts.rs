@@ -13,12 +13,17 @@ use datafusion::{
 
 const NAME: &str = "cast_as";
 
+const SYNONYMS: [(&str, &str); 4] =
+    [("integer", "int"), ("varchar", "text"), ("double precision", "double"), ("float8", "double")];
+
 /// A constant needs no name, and some clauses take nothing else.
 pub(super) fn name(expr: &mut ast::Expr) {
     let ast::Expr::Cast { expr: inner, data_type, kind, .. } = expr else { return };
     if !matches!(**inner, ast::Expr::Value(_)) {
         let is_try = matches!(kind, ast::CastKind::TryCast | ast::CastKind::SafeCast);
-        let of = format!("{data_type}{}", if is_try { "?" } else { "" }).to_lowercase();
+        let of = data_type.to_string().to_lowercase();
+        let of = SYNONYMS.iter().find(|(other, _)| *other == of).map_or(&*of, |(_, usual)| usual);
+        let of = format!("{of}{}", if is_try { "?" } else { "" });
         super::wrap(expr, NAME, [ast::Expr::value(ast::Value::SingleQuotedString(of))]);
     }
 }

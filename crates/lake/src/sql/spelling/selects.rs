@@ -7,7 +7,7 @@ use datafusion::sql::sqlparser::ast::{
     SelectItemQualifiedWildcardKind, TableFactor, VisitMut, WildcardAdditionalOptions, WindowSpec, WindowType,
 };
 
-use crate::sql::names::{is_single, name_of};
+use crate::sql::names::{is_single, name_of, private};
 
 fn is_plain_wildcard(item: &SelectItem) -> bool {
     matches!(item, SelectItem::Wildcard(options) if options.to_string().is_empty())
@@ -16,7 +16,9 @@ fn is_plain_wildcard(item: &SelectItem) -> bool {
 /// The engine refuses two columns of one name. A cast of a column is named like it, as in Postgres, unless it is a
 /// column of the answer: there, `ORDER BY` would find it under that name.
 pub(super) fn tell_apart(items: &mut [SelectItem], is_answer: bool) {
-    let has_all = items.iter().any(|item| is_plain_wildcard(item) || is_answer && !is_single(item));
+    let has_all = items
+        .iter()
+        .any(|item| is_plain_wildcard(item) || is_answer && matches!(item, SelectItem::QualifiedWildcard(..)));
     let unnamed = |item: &SelectItem| if let SelectItem::UnnamedExpr(expr) = item { Some(expr.clone()) } else { None };
     let own = items.iter().map(|item| unnamed(item).filter(|_| is_single(item))).collect::<Vec<_>>();
     let mut counts = BTreeMap::<_, usize>::new();
@@ -33,9 +35,10 @@ pub(super) fn tell_apart(items: &mut [SelectItem], is_answer: bool) {
         let is_column = matches!(inner, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
         let count = counts.entry(inner).or_insert(usize::from(has_all && is_column));
         *count += 1;
+        let is_free = || own.iter().flatten().all(|other| other == expr || name_of(other) != name_of(inner));
         let alias = match expr {
-            _ if *count > 1 => format!("{}:{at}", name_of(expr)),
-            Expr::Cast { .. } if is_column && !is_answer => name_of(inner),
+            _ if *count > 1 => private(&name_of(expr), at),
+            Expr::Cast { .. } if is_column && !is_answer && is_free() => name_of(inner),
             _ => continue,
         };
         items[at] = SelectItem::ExprWithAlias { expr: expr.clone(), alias: Ident::with_quote('"', alias) };
@@ -102,13 +105,7 @@ pub(super) fn expand_wildcard(select: &mut Select) {
         return;
     }
     let all_of = |table: &TableFactor, on: Option<&JoinConstraint>| {
-        let name = match table {
-            TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. } => {
-                vec![alias.name.clone()].into()
-            }
-            TableFactor::Table { name, args: None, .. } => name.clone(),
-            _ => return None,
-        };
+        let name = name_of_table(table)?;
         let opt_exclude = match on {
             Some(JoinConstraint::Using(keys)) => Some(ast::ExcludeSelectItem::Multiple(keys.clone())),
             Some(_) => return None,
@@ -123,5 +120,82 @@ pub(super) fn expand_wildcard(select: &mut Select) {
     });
     if let Some(tables) = tables.collect::<Option<Vec<_>>>() {
         select.projection.splice(at..=at, tables);
+    }
+}
+
+fn name_of_table(table: &TableFactor) -> Option<ast::ObjectName> {
+    match table {
+        TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. } => {
+            Some(vec![alias.name.clone()].into())
+        }
+        TableFactor::Table { name, args: None, .. } => Some(name.clone()),
+        _ => None,
+    }
+}
+
+/// In `WHERE`, the engine takes a key of `USING` for ambiguous.
+pub(super) fn qualify_keys(select: &mut Select) {
+    struct Keys {
+        tables: BTreeMap<String, Ident>,
+        /// A subquery has its own names.
+        depth: usize,
+    }
+    impl ast::VisitorMut for Keys {
+        type Break = ();
+
+        fn pre_visit_query(&mut self, _: &mut ast::Query) -> ControlFlow<()> {
+            self.depth += 1;
+            ControlFlow::Continue(())
+        }
+
+        fn post_visit_query(&mut self, _: &mut ast::Query) -> ControlFlow<()> {
+            self.depth -= 1;
+            ControlFlow::Continue(())
+        }
+
+        fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+            if let Expr::Identifier(name) = expr
+                && let Some(table) = self.tables.get(&name.value).filter(|_| self.depth == 0)
+            {
+                *expr = Expr::CompoundIdentifier(vec![table.clone(), name.clone()]);
+            }
+            ControlFlow::Continue(())
+        }
+    }
+    let mut tables = BTreeMap::new();
+    for (from, (at, join)) in
+        select.from.iter().flat_map(|from| from.joins.iter().enumerate().map(move |it| (from, it)))
+    {
+        let (keys, table) = match by_name(join) {
+            Some((JoinConstraint::Using(keys), false, false)) => (keys, &join.relation),
+            Some((JoinConstraint::Using(keys), true, false)) if at == 0 => (keys, &from.relation),
+            _ => continue,
+        };
+        let last = |name: &ast::ObjectName| name.0.last()?.as_ident().cloned();
+        let table = name_of_table(table).as_ref().and_then(last);
+        tables.extend(keys.iter().filter_map(|key| Some((last(key)?.value, table.clone()?))));
+    }
+    _ = select.selection.visit(&mut Keys { tables, depth: 0 });
+}
+
+/// `customer.name` is called `name`, also for `ORDER BY` and for a query around this one.
+pub(super) fn name_fields(select: &mut Select) {
+    let tables = select.from.iter().flat_map(|from| from.joins.iter().map(|it| &it.relation).chain([&from.relation]));
+    let tables =
+        tables.map(|table| Some(name_of_table(table)?.0.last()?.as_ident()?.value.clone())).collect::<Vec<_>>();
+    let name = |item: &SelectItem| match item {
+        SelectItem::UnnamedExpr(expr) => Some(name_of(expr)),
+        SelectItem::ExprWithAlias { alias, .. } => Some(alias.value.clone()),
+        _ => None,
+    };
+    let Some(names) = select.projection.iter().map(name).collect::<Option<Vec<_>>>() else { return };
+    for (item, name) in select.projection.iter_mut().zip(&names) {
+        if let SelectItem::UnnamedExpr(expr @ Expr::CompoundIdentifier(parts)) = &*item
+            && let [.., before, _] = &parts[..]
+            && tables.iter().all(|table| table.as_ref().is_some_and(|table| *table != before.value))
+            && names.iter().filter(|other| *other == name).count() == 1
+        {
+            *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: Ident::with_quote('"', name) };
+        }
     }
 }

@@ -1,0 +1,52 @@
+//! The engine knows that the keys of a grouped subquery are unique, and still believes it after a join or an `unnest`.
+//! It then drops a `DISTINCT`, or keys of a `GROUP BY`. So such a subquery hides where its columns come from.
+
+use std::cell::Cell;
+
+use datafusion::{
+    common::{Column, Result, tree_node::TreeNode as _},
+    logical_expr::{
+        Expr, LogicalPlan, LogicalPlanBuilder,
+        planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning},
+    },
+    sql::sqlparser::ast::TableFactor,
+};
+
+use super::expressions::hidden_value;
+
+thread_local! {
+    /// The engine asks again about the relation that it is asked to plan.
+    static IS_ASKED_AGAIN: Cell<bool> = const { Cell::new(false) };
+}
+
+#[derive(Debug)]
+pub(super) struct Subqueries;
+
+impl RelationPlanner for Subqueries {
+    fn plan_relation(
+        &self,
+        relation: TableFactor,
+        context: &mut dyn RelationPlannerContext,
+    ) -> Result<RelationPlanning> {
+        if IS_ASKED_AGAIN.take() || !matches!(relation, TableFactor::Table { .. } | TableFactor::Derived { .. }) {
+            return Ok(RelationPlanning::Original(Box::new(relation)));
+        }
+        IS_ASKED_AGAIN.set(true);
+        let plan = context.plan(relation);
+        IS_ASKED_AGAIN.set(false);
+        let mut plan = plan?;
+        let has_keys = |plan: &LogicalPlan| match plan {
+            LogicalPlan::Aggregate(aggregate) => Ok(!aggregate.group_expr.is_empty()),
+            plan => Ok(matches!(plan, LogicalPlan::Distinct(_))),
+        };
+        if plan.exists(has_keys)? {
+            let hidden = plan.schema().iter().map(|(table, field)| {
+                let column = Expr::Column(Column::from((table, field)));
+                hidden_value(column, field.data_type().clone()).alias_qualified(table.cloned(), field.name())
+            });
+            let hidden = hidden.collect::<Vec<_>>();
+            plan = LogicalPlanBuilder::from(plan).project(hidden)?.build()?;
+        }
+        Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
+    }
+}

@@ -1,0 +1,82 @@
+//! In an expression of `ORDER BY`, a name means the column of the table. The engine takes an alias of that name.
+
+use std::{collections::BTreeSet, ops::ControlFlow};
+
+use datafusion::sql::sqlparser::{
+    ast::{self, Expr, Ident, OrderByKind, SelectItem, SetExpr, TableFactor, Visit},
+    dialect::GenericDialect,
+    parser::Parser,
+};
+
+use crate::sql::names::{is_single, name_of, private};
+
+/// The last parts of the names in a node.
+fn names_in(node: &impl Visit, names: &mut BTreeSet<String>) {
+    _ = ast::visit_expressions(node, |expr| {
+        match expr {
+            Expr::Identifier(name) => _ = names.insert(name.value.clone()),
+            Expr::CompoundIdentifier(parts) => names.extend(parts.iter().take(2).map(|part| part.value.clone())),
+            _ => {}
+        }
+        ControlFlow::<()>::Continue(())
+    });
+}
+
+fn expr_of(item: &SelectItem) -> Option<&Expr> {
+    if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item { Some(expr) } else { None }
+}
+
+/// Gives such aliases names of their own. An answer gets the names back anyway, and a subquery by one around it.
+pub(super) fn unshadow(query: &mut ast::Query, is_answer: bool) {
+    let (SetExpr::Select(select), Some(ast::OrderBy { kind: OrderByKind::Expressions(keys), .. })) =
+        (&mut *query.body, &mut query.order_by)
+    else {
+        return;
+    };
+    let is_listed = select.projection.iter().all(is_single);
+    // The engine does not always see that an expression is in the list.
+    for key in keys.iter_mut().filter(|key| is_listed && !matches!(key.expr, Expr::Identifier(_) | Expr::Value(_))) {
+        if let Some(at) = select.projection.iter().position(|item| expr_of(item) == Some(&key.expr)) {
+            key.expr = Expr::value(ast::Value::Number((at + 1).to_string(), false));
+        }
+    }
+    let (mut inside, mut columns) = (BTreeSet::new(), BTreeSet::new());
+    keys.iter().filter(|key| !matches!(key.expr, Expr::Identifier(_))).for_each(|key| names_in(key, &mut inside));
+    names_in(&select.projection, &mut columns);
+    let shadows = |item: &SelectItem| matches!(item, SelectItem::ExprWithAlias { alias, .. } if inside.contains(&alias.value) && columns.contains(&alias.value));
+    if !select.projection.iter().any(shadows) || !is_answer && !is_listed {
+        return;
+    }
+    let mut outer = Vec::new();
+    for (at, item) in select.projection.iter_mut().enumerate() {
+        let Some(expr) = expr_of(item).cloned() else { continue };
+        let name =
+            if let SelectItem::ExprWithAlias { alias, .. } = item { alias.value.clone() } else { name_of(&expr) };
+        let is_column = matches!(item, SelectItem::UnnamedExpr(Expr::Identifier(_)));
+        let own = if shadows(item) { private(&name, at) } else { name.clone() };
+        let (own, name) = (Ident::with_quote('"', own), Ident::with_quote('"', name));
+        for key in keys.iter_mut().filter(|key| matches!(&key.expr, Expr::Identifier(it) if it.value == name.value)) {
+            key.expr = Expr::Identifier(own.clone());
+        }
+        if shadows(item) || !is_answer && !is_column {
+            *item = SelectItem::ExprWithAlias { expr, alias: own.clone() };
+        }
+        outer.push(SelectItem::ExprWithAlias { expr: Expr::Identifier(own), alias: name });
+    }
+    if !is_answer {
+        enclose(query, outer);
+    }
+}
+
+fn enclose(query: &mut ast::Query, projection: Vec<SelectItem>) {
+    let around =
+        Parser::new(&GenericDialect {}).try_with_sql("SELECT 1 FROM (SELECT 1)").and_then(|mut it| it.parse_query());
+    let mut around = around.expect("it is SQL");
+    if let SetExpr::Select(select) = &mut *around.body
+        && let TableFactor::Derived { subquery, .. } = &mut select.from[0].relation
+    {
+        select.projection = projection;
+        std::mem::swap(&mut **subquery, query);
+    }
+    *query = *around;
+}
