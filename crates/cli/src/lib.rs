@@ -65,6 +65,7 @@ enum Command {
     Produce(commands::produce::Produce),
     Consume(commands::consume::Consume),
     Sql(options::Sql),
+    Table(options::Table),
     Schema(commands::schema::Schema),
     Group(commands::group::Group),
     Transaction(commands::transaction::Transaction),
@@ -150,7 +151,9 @@ fn run(typed: Vec<OsString>) -> ExitCode {
         Command::Config(command) => context::run(&command.shared, async |c| commands::config::run(c, &command).await),
         Command::Produce(command) => context::run(&command.shared, async |c| commands::produce::run(c, &command).await),
         Command::Consume(command) => context::run(&command.shared, async |c| commands::consume::run(c, &command).await),
-        Command::Sql(command) => failure::report(commands::sql::run(&words), command.shared.output.is_json()),
+        Command::Sql(options::Sql { shared, .. }) | Command::Table(options::Table { shared, .. }) => {
+            failure::report(commands::lake::run(&words), shared.output.is_json())
+        }
         Command::Schema(command) => context::run(&command.shared, async |c| commands::schema::run(c, &command).await),
         Command::Group(command) => context::run(&command.shared, async |c| commands::group::run(c, &command).await),
         Command::Transaction(command) => {

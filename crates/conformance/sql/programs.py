@@ -5,6 +5,7 @@ import re
 import subprocess
 import threading
 import time
+import traceback
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -162,3 +163,16 @@ def dev(milena: str, home: Path, *options: str) -> Iterator[Site]:
         assert node.stdout
         ready = json.loads(node.stdout.readline())
         yield Site(milena, home, ready["bootstrap_servers"], ready["schema_registry_url"], ready["nodes"][0]["metrics"])
+
+
+def ask_all(questions: dict[str, Callable[[Site], str]], site: Site, wanted: list[str]) -> None:
+    """Prints a line for each: the question, `ok` or `fail`, and a detail."""
+    for name, ask in questions.items():
+        if wanted and name not in wanted:
+            continue
+        try:
+            verdict = f"ok\t{ask(site)}"
+        except Exception as error:  # noqa: BLE001 - whatever it is, the other questions go on
+            traceback.print_exc()
+            verdict = f"fail\t{error!r}"
+        print(f"{name}\t{verdict}", flush=True)

@@ -4,14 +4,13 @@ Usage: questions.py MILENA HOME CLASS_PATH KAFKA [QUESTION…]. KAFKA is the add
 """
 
 import sys
-import traceback
 from collections.abc import Callable
 from pathlib import Path
 
 import answers
 import server
 import states
-from programs import Site, dev
+from programs import Site, ask_all, dev
 
 
 def main() -> None:
@@ -38,15 +37,7 @@ def main() -> None:
     often = ["remote.log.manager.task.interval.ms", "log.retention.check.interval.ms", "log.cleaner.backoff.ms"]
     options = [f"--override={name}=200" for name in often]
     with dev(milena, Path(home) / "site", "--remote", "store", *options) as site:
-        for name, ask in questions.items():
-            if wanted and name not in wanted:
-                continue
-            try:
-                verdict = f"ok\t{ask(site)}"
-            except Exception as error:  # noqa: BLE001 - whatever it is, the other questions go on
-                traceback.print_exc()
-                verdict = f"fail\t{error!r}"
-            print(f"{name}\t{verdict}", flush=True)
+        ask_all(questions, site, wanted)
 
 
 if __name__ == "__main__":

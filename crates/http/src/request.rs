@@ -176,6 +176,14 @@ fn decoded_bytes(text: &str, plus: u8) -> Vec<u8> {
     bytes
 }
 
+/// Whether a host is an address or `localhost`. Other websites cannot have these names, so a page that was opened under
+/// one is not theirs.
+#[must_use]
+pub fn is_local_name(host: &str) -> bool {
+    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+    bare.parse::<std::net::IpAddr>().is_ok() || host.eq_ignore_ascii_case("localhost")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -192,5 +200,12 @@ mod tests {
             assert_eq!(decoded_segment(&encoded(text)).as_deref(), Some(text));
         }
         assert_eq!(decoded_segment("a+%+1").as_deref(), Some("a+%+1"));
+    }
+
+    #[test]
+    fn only_names_that_no_website_can_have_are_local() {
+        for (host, local) in [("127.0.0.1", true), ("[::1]", true), ("LocalHost", true), ("localhost.evil", false)] {
+            assert_eq!(is_local_name(host), local, "{host}");
+        }
     }
 }

@@ -14,6 +14,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
     Ok = 200,
+    NoContent = 204,
     SeeOther = 303,
     BadRequest = 400,
     Unauthorized = 401,

@@ -1,4 +1,5 @@
-//! `milena-lake`: SQL over topics. `milena sql` hands its command line to this program.
+//! `milena-lake`: SQL over topics, and topics as Iceberg tables. `milena sql` and `milena table` hand their
+//! command line to this program.
 //!
 //! It is a Kafka client, so it cannot take a broker's memory, ACLs hold, and it works with Apache Kafka.
 //!
@@ -6,6 +7,7 @@
 //! - [`sql`]: the engine, and topics as its tables.
 //! - [`shell`]: the command line and the prompt. [`output`]: tables, JSON and files.
 //! - [`postgres`]: the server for psql, Grafana and JDBC.
+//! - [`table`]: keeps the tables.
 
 // `eprintln!` would let a record control the terminal: use `shell::note`.
 #![warn(clippy::print_stderr)]
@@ -15,6 +17,7 @@ mod postgres;
 mod rows;
 mod shell;
 mod sql;
+mod table;
 
 use std::{io, process::ExitCode, sync::Arc, time::Duration};
 
@@ -32,10 +35,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Statements and plans are trees, and code walks them by recursion. Only the pages that it touches count.
 const STACK_BYTES: usize = 256 << 20;
 
-/// They read the files of sorts. Each keeps some of the memory that it has used.
+/// They read the files of sorts and of tables. Each keeps some of the memory that it has used.
 const BLOCKING_THREADS: usize = 2;
 
-/// The second program of Milena; `milena sql` starts it
+/// The second program of Milena; `milena sql` and `milena table` start it
 #[derive(Debug, Parser)]
 #[command(name = "milena-lake", bin_name = "milena", version, disable_help_subcommand = true)]
 struct Cli {
@@ -46,21 +49,30 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     Sql(Sql),
+    Table(options::Table),
 }
 
 fn main() -> ExitCode {
-    let Command::Sql(command) = Cli::parse().command;
-    let is_json = command.shared.output.is_json();
-    let target = match command.shared.target(&mut shell::warn) {
+    let command = Cli::parse().command;
+    let (Command::Sql(Sql { shared, .. }) | Command::Table(options::Table { shared, .. })) = &command;
+    let is_json = shared.output.is_json();
+    let target = match shared.target(&mut shell::warn) {
         Ok(target) => Arc::new(target),
         Err(error) => return report(&error.into(), None, is_json),
     };
     let own = Arc::clone(&target);
     let start = move || {
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
-        runtime.max_blocking_threads(BLOCKING_THREADS);
+        runtime.max_blocking_threads(if let Command::Sql(_) = command {
+            BLOCKING_THREADS
+        } else {
+            4 * BLOCKING_THREADS
+        });
         let runtime = runtime.enable_all().thread_stack_size(STACK_BYTES).build().context("cannot start")?;
-        let result = runtime.block_on(run(&command, &own));
+        let result = match &command {
+            Command::Sql(command) => runtime.block_on(run(command, &own)),
+            Command::Table(command) => runtime.block_on(table::run(command, &own)),
+        };
         // The tasks of a failed query remove their files when they end. Some never do.
         runtime.shutdown_timeout(Duration::from_secs(1));
         result
@@ -73,12 +85,15 @@ fn main() -> ExitCode {
     }
 }
 
+/// The value of `--registry`. Clap would repeat a wrong one, which may have a password.
+fn registry(urls: Option<&str>) -> Result<Option<Urls>, Usage> {
+    urls.map(str::parse).transpose().map_err(|why| Usage(format!("--registry: {why}")))
+}
+
 async fn run(command: &Sql, target: &Target) -> Result<()> {
-    // Clap would repeat a wrong value, which may have a password.
-    let registry = command.registry.as_deref().map(str::parse::<Urls>).transpose();
-    let registry = registry.map_err(|why| Usage(format!("--registry: {why}")))?;
+    let (registry, catalog) = (registry(command.registry.as_deref())?, table::open(&command.place).await?);
     let keeps_maps = command.statements.is_none() || command.follow;
-    let engine = Arc::new(Engine::new(command.memory, command.sample, keeps_maps)?);
+    let engine = Arc::new(Engine::new(command.memory, command.sample, keeps_maps)?.with_tables(catalog));
     match &command.listen {
         Some(address) => postgres::serve(address, command, (engine, target.options.clone(), registry)).await,
         None => shell::run(command, target, sql::User::connect(engine, target.options.clone(), registry).await?).await,

@@ -5,7 +5,8 @@
 //! - [`Answer`]: plans a statement and runs it. A [`run::Run`] is one attempt, with its fixed ends and its warnings.
 //! - `topics`: topics as tables. `sampling` finds their columns, `ranges` what a condition needs, and `scan` reads
 //!   that.
-//! - `latest`: the last record of each key. [`follow`]: a query on each range of new records.
+//! - `latest`: the last record of each key. `stored`: what an Iceberg table has.
+//! - [`follow`]: a query on each range of new records.
 //! - `exact`: guards against wrong answers. `memory`: the share of each operator. `yielding`: their turns.
 
 mod answer;
@@ -23,6 +24,7 @@ mod scan;
 mod schemas;
 mod spelling;
 pub(crate) mod statement;
+mod stored;
 mod topics;
 mod user;
 mod yielding;
@@ -31,6 +33,7 @@ pub(crate) use answer::{Answer, plan};
 pub(crate) use engine::{DATABASE, Engine};
 pub(crate) use error::SqlError;
 pub(crate) use names::named;
-pub(crate) use run::Progress;
+pub(crate) use run::{Log, Progress, held_back, logs};
+pub(crate) use schemas::Access;
 pub(crate) use topics::{View, quoted, type_name};
-pub(crate) use user::User;
+pub(crate) use user::{User, topic};

@@ -9,7 +9,7 @@
 use std::{future::poll_fn, ops::Range, time::Duration};
 
 use object_store::{
-    GetOptions, GetResult, MultipartId, ObjectStore, ObjectStoreExt as _, PutPayload,
+    GetOptions, GetResult, MultipartId, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload,
     list::{PaginatedListOptions, PaginatedListStore},
     multipart::{MultipartStore, PartId},
     path::Path as Key,
@@ -156,22 +156,34 @@ impl Client {
         .await
     }
 
+    pub(crate) async fn read_all(&self, key: &Key) -> Result<Vec<u8>> {
+        let read = |timeout| async move { receive(timeout, within(timeout, self.store.get(key)).await?).await };
+        self.repeat(self.timeouts.silence, read).await
+    }
+
     /// The names below `dir`, up to their next slash.
     pub(crate) async fn list(&self, dir: &Key) -> Result<Vec<Entry>> {
-        let prefix = (!dir.as_ref().is_empty()).then(|| format!("{dir}/"));
-        let mut options = PaginatedListOptions { delimiter: Some("/".into()), ..PaginatedListOptions::default() };
+        let (objects, dirs) = self.list_from((!dir.as_ref().is_empty()).then(|| format!("{dir}/")).as_deref()).await?;
         let entry = |key: &Key, is_dir| Some(Entry { name: key.filename()?.to_owned(), is_dir });
-        let mut entries = Vec::new();
+        let mut entries = dirs.iter().filter_map(|dir| entry(dir, true)).collect::<Vec<_>>();
+        entries.extend(objects.iter().filter_map(|object| entry(&object.location, false)));
+        entries.sort_unstable();
+        // Azure may name a directory on several pages.
+        entries.dedup();
+        Ok(entries)
+    }
+
+    /// The objects and the directories whose keys begin with a text, up to their next slash.
+    pub(crate) async fn list_from(&self, prefix: Option<&str>) -> Result<(Vec<ObjectMeta>, Vec<Key>)> {
+        let mut options = PaginatedListOptions { delimiter: Some("/".into()), ..PaginatedListOptions::default() };
+        let (mut objects, mut dirs) = (Vec::new(), Vec::new());
         loop {
-            let page = self.ask(|| self.store.list_paginated(prefix.as_deref(), options.clone())).await?;
-            entries.extend(page.result.common_prefixes.iter().filter_map(|dir| entry(dir, true)));
-            entries.extend(page.result.objects.iter().filter_map(|object| entry(&object.location, false)));
+            let page = self.ask(|| self.store.list_paginated(prefix, options.clone())).await?;
+            objects.extend(page.result.objects);
+            dirs.extend(page.result.common_prefixes);
             options.page_token = page.page_token.filter(|token| !token.is_empty());
             if options.page_token.is_none() {
-                entries.sort_unstable();
-                // Azure may name a directory on several pages.
-                entries.dedup();
-                return Ok(entries);
+                return Ok((objects, dirs));
             }
         }
     }
@@ -183,6 +195,12 @@ impl Client {
     /// Uploads a whole object.
     pub(crate) async fn put(&self, key: &Key, bytes: &PutPayload) -> Result<()> {
         self.send(bytes.content_length(), || self.store.put(key, bytes.clone())).await.map(drop)
+    }
+
+    /// The same, unless there is one.
+    pub(crate) async fn create(&self, key: &Key, bytes: &PutPayload) -> Result<()> {
+        let create = || self.store.put_opts(key, bytes.clone(), PutMode::Create.into());
+        self.send(bytes.content_length(), create).await.map(drop)
     }
 
     /// Begins an upload in parts, and returns its id.

@@ -51,12 +51,17 @@ impl Failure {
 
     /// The error of an operation on the object with the URL `path`.
     pub(crate) fn of(&self, operation: &'static str, path: &Path) -> DiskError {
+        DiskError::new(operation, path, self.explained(operation, path))
+    }
+
+    /// Only its reason.
+    pub(crate) fn explained(&self, operation: &str, path: &Path) -> io::Error {
         let (kind, text) = match self {
             Self::Silence(time) => (io::ErrorKind::TimedOut, format!("the store has not answered for {time:.0?}")),
             Self::Length => (io::ErrorKind::UnexpectedEof, "its size has changed since it was opened".to_owned()),
             Self::Library(error) => explain(error, self.status(), operation, path),
         };
-        DiskError::new(operation, path, io::Error::new(kind, text))
+        io::Error::new(kind, text)
     }
 }
 

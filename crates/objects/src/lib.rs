@@ -14,18 +14,21 @@
 //! - [`store`]: from a URL and environment variables to a store.
 //! - [`client`]: the requests, and how long to wait for them; [`uplink`] knows that for uploads.
 //! - [`failure`]: the library's errors, for people.
+//! - [`bucket`] and [`signer`]: for the tables of `milena-lake`, which is async itself.
 //!
 //! Nothing here uses a disk of this machine. Copies are what empties a full disk, and the partitions of one disk must
 //! not depend on another one.
 //!
-//! The library is async, and nothing else here is. Its tasks run on two threads of their own ([`tasks`]), and callers
+//! The library is async, and a node is not. Its tasks run on two threads of their own ([`tasks`]), and callers
 //! wait for them.
 
+mod bucket;
 mod cache;
 mod client;
 mod disk;
 mod failure;
 mod object;
+mod signer;
 mod store;
 mod tasks;
 #[cfg(test)]
@@ -33,6 +36,8 @@ mod tests;
 mod uplink;
 mod upload;
 
+pub use bucket::{Bucket, Listed};
 pub use client::Timeouts;
 pub use disk::ObjectDisk;
-pub use store::{Settings, StoreUrlError};
+pub use signer::Signer;
+pub use store::{Settings, StoreUrlError, set_cryptography};

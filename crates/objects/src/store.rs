@@ -8,7 +8,7 @@ use std::{fmt, str::FromStr, time::Duration};
 
 use object_store::{
     BackoffConfig, Certificate, ClientOptions, RetryConfig,
-    aws::{AmazonS3Builder, AmazonS3ConfigKey},
+    aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, AwsCredentialProvider},
     azure::{AzureConfigKey, MicrosoftAzureBuilder},
     gcp::{GoogleCloudStorageBuilder, GoogleConfigKey},
 };
@@ -92,7 +92,7 @@ pub(crate) fn parse(url: &str) -> Result<(&str, &str), StoreUrlError> {
 
 /// `reqwest` takes its cryptography from here. Another part of the process may have set it before.
 #[expect(deprecated, reason = "aws-lc-rs has post-quantum algorithms, but is a large library in C")]
-fn set_cryptography() {
+pub fn set_cryptography() {
     _ = rustls::crypto::ring::default_provider().install_default();
 }
 
@@ -102,7 +102,7 @@ pub(crate) fn connect(url: &str, settings: &Settings) -> Result<Box<dyn Store>, 
     // See `client` for the timeouts.
     let options = ClientOptions::new().with_timeout_disabled();
     let store = match parse(url)? {
-        ("s3", bucket) => s3(bucket, options, settings),
+        ("s3", bucket) => s3(bucket, options, settings).map(|store| Box::new(store) as _),
         ("gs", bucket) => google(bucket, options, settings),
         ("az", container) => azure(container, options, settings),
         _ => return Err(StoreUrlError::Url(url.to_owned())),
@@ -110,7 +110,12 @@ pub(crate) fn connect(url: &str, settings: &Settings) -> Result<Box<dyn Store>, 
     store.map_err(|reason| StoreUrlError::Environment { url: url.to_owned(), reason })
 }
 
-fn s3(bucket: &str, mut options: ClientOptions, settings: &Settings) -> Result<Box<dyn Store>, String> {
+pub(crate) fn aws_credentials(settings: &Settings) -> Result<AwsCredentialProvider, String> {
+    set_cryptography();
+    s3("none", ClientOptions::new(), settings).map(|store| store.credentials().clone())
+}
+
+fn s3(bucket: &str, mut options: ClientOptions, settings: &Settings) -> Result<AmazonS3, String> {
     use AmazonS3ConfigKey::{Endpoint, Region, S3Endpoint};
 
     if let Some(file) = settings.variable("AWS_CA_BUNDLE") {
@@ -127,7 +132,7 @@ fn s3(bucket: &str, mut options: ClientOptions, settings: &Settings) -> Result<B
     if is_plain(builder.get_config_value(&S3Endpoint).or_else(|| builder.get_config_value(&Endpoint)))? {
         builder = builder.with_allow_http(true);
     }
-    Ok(Box::new(builder.with_bucket_name(bucket).with_retry(settings.retry()).build().map_err(reason)?))
+    builder.with_bucket_name(bucket).with_retry(settings.retry()).build().map_err(reason)
 }
 
 fn google(bucket: &str, options: ClientOptions, settings: &Settings) -> Result<Box<dyn Store>, String> {

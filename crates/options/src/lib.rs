@@ -3,10 +3,12 @@
 
 mod shared;
 mod sql;
+mod table;
 pub mod units;
 
 pub use shared::{OutputKind, Shared};
 pub use sql::{Sample, Sql};
+pub use table::{Place, Table, TableAction, TableSync};
 
 /// The end of the help of every command.
 pub const EXIT_CODES: &str = "\

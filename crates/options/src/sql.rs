@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
-use crate::{EXIT_CODES, Shared};
+use crate::{EXIT_CODES, Place, Shared};
 
 /// Less does not hold the program and a few batches.
 const MEMORY_MIN: u64 = 256 << 20;
@@ -17,7 +17,7 @@ pub struct Sql {
     #[arg(value_name = "SQL", conflicts_with = "listen")]
     pub statements: Option<String>,
     /// Keep running, and print the rows of new records
-    #[arg(short, long, requires = "statements")]
+    #[arg(short, long, requires = "statements", conflicts_with = "tables")]
     pub follow: bool,
     /// With --follow, begin with the records that are already there
     #[arg(long, requires = "follow")]
@@ -39,6 +39,8 @@ pub struct Sql {
     #[arg(long, value_name = "URL")]
     pub registry: Option<String>,
     #[command(flatten)]
+    pub place: Place,
+    #[command(flatten)]
     pub shared: Shared,
 }
 
@@ -46,11 +48,11 @@ pub struct Sql {
 pub enum Sample {
     /// The oldest and the newest thousand
     Ends,
-    /// All records; a query reads the topic twice
+    /// All records; the topic is read twice
     All,
 }
 
-fn memory(text: &str) -> Result<u64, String> {
+pub(crate) fn memory(text: &str) -> Result<u64, String> {
     let bytes = tools::units::size(text, 1).map_err(|error| error.to_string())?;
     if bytes < MEMORY_MIN { Err("write a size of at least 256MiB".to_owned()) } else { Ok(bytes) }
 }
@@ -58,7 +60,8 @@ fn memory(text: &str) -> Result<u64, String> {
 const HELP: &str = "\
 Each topic is a table, and each committed record is a row. The fields of the value are its columns, followed by \
 kafka_partition, kafka_offset, kafka_timestamp, kafka_key and others. latest.TOPIC has the last record of each key, \
-and raw.TOPIC has the bytes. Put a name with dots or hyphens in double quotes.
+and raw.TOPIC has the bytes. Put a name with dots or hyphens in double quotes. With --warehouse or --catalog, a \
+query reads what `milena table sync` has put into a table, and only the rest from the log.
 
 Examples:
   milena sql \"SELECT country, sum(amount) FROM orders GROUP BY country\"

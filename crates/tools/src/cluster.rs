@@ -40,7 +40,7 @@ pub use certificates::{Handshakes, Unconnected};
 pub use faults::Faults;
 pub use findings::{cannot, failures};
 pub use groups::{Group, Offsets, Place};
-pub use groups_behind::{Groups, MissedRecords, SlowGroup, Uncommitted};
+pub use groups_behind::{Groups, MissedRecords, SlowGroup, TABLE_GROUPS, Uncommitted};
 pub use problems::{IF_RUNNING, Kind, Problem, Severity};
 pub(crate) use record_ages::ages_ms;
 pub use remote_storage::{StoreFailure, Unreadable};

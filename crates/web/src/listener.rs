@@ -6,7 +6,7 @@
 use std::{
     cell::{Cell, OnceCell, RefCell},
     io,
-    net::{IpAddr, SocketAddr},
+    net::SocketAddr,
     rc::Rc,
     sync::Arc,
     time::Duration,
@@ -175,25 +175,6 @@ impl Options {
     /// Whether the console may be opened under a name. Another website may have given its own name our address, to use
     /// this listener through a visitor's browser.
     pub(crate) fn is_own_name(&self, host: &str) -> bool {
-        is_local_name(host) || self.hosts.iter().any(|own| own.eq_ignore_ascii_case(host))
-    }
-}
-
-/// Whether a host is an address or `localhost`. Other websites cannot have these names, so a page that was opened under
-/// one is not theirs.
-fn is_local_name(host: &str) -> bool {
-    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    bare.parse::<IpAddr>().is_ok() || host.eq_ignore_ascii_case("localhost")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_names_that_no_website_can_have_are_local() {
-        for (host, local) in [("127.0.0.1", true), ("[::1]", true), ("LocalHost", true), ("localhost.evil", false)] {
-            assert_eq!(is_local_name(host), local, "{host}");
-        }
+        http::is_local_name(host) || self.hosts.iter().any(|own| own.eq_ignore_ascii_case(host))
     }
 }

@@ -407,7 +407,7 @@ impl Single<'_> {
             return text;
         }
         let query = format!("  {program} sql 'SELECT * FROM {topic}'{at}\n");
-        let query = if super::sql::is_installed() { query.as_str() } else { "" };
+        let query = if super::lake::is_installed() { query.as_str() } else { "" };
         text.push_str(&format!(
             "\nTry, in another terminal:\n  \
              {program} topic create {topic} --partitions 3{tiered}{at}\n  \

@@ -39,6 +39,7 @@ pub struct RangeReader<'a> {
     bytes_max: usize,
     follows_end: bool,
     is_asked: bool,
+    divergence: Option<OffsetAndEpoch>,
     /// The Fetch that is under way while the caller works on the last answer.
     ahead: Option<(BrokerId, Submitted)>,
 }
@@ -102,6 +103,7 @@ impl<'a> RangeReader<'a> {
             bytes_max,
             follows_end: false,
             is_asked: false,
+            divergence: None,
             ahead: None,
         }
     }
@@ -110,6 +112,12 @@ impl<'a> RangeReader<'a> {
     #[must_use]
     pub fn position(&self) -> OffsetAndEpoch {
         self.position
+    }
+
+    /// After [`ConsumeError::Truncated`]: where the log begins to differ from what was read, if its leader has said so.
+    #[must_use]
+    pub fn divergence(&self) -> Option<OffsetAndEpoch> {
+        self.divergence
     }
 
     /// Moves the end to where each answer says that the committed records end. So if compaction removes a record
@@ -162,6 +170,8 @@ impl<'a> RangeReader<'a> {
         let (partition, offset) = (self.partition.clone(), self.position.offset);
         match data.error_code {
             ErrorCode::NONE if data.diverging_epoch.epoch >= 0 => {
+                let (epoch, end) = (LeaderEpoch(data.diverging_epoch.epoch), data.diverging_epoch.end_offset);
+                self.divergence = Some(OffsetAndEpoch { offset: end.min(offset), epoch });
                 return Err(ConsumeError::Truncated { partition, offset });
             }
             ErrorCode::NONE => {}

@@ -43,7 +43,7 @@ impl From<SqlError> for PgError {
             SqlError::Invalid(_) => "42000",
             SqlError::Failed(_) => "22000",
             SqlError::Denied { .. } => "42501",
-            SqlError::Read(_) | SqlError::Registry(_) | SqlError::Spill(_) => "58000",
+            SqlError::Read(_) | SqlError::Registry(_) | SqlError::Table(_) | SqlError::Spill(_) => "58000",
             // As after a conflict of transactions, the next attempt works.
             SqlError::Narrow { .. } => "40001",
             SqlError::Memory => "53200",

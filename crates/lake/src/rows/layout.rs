@@ -32,7 +32,7 @@ pub(crate) enum Meta {
 }
 
 impl Meta {
-    const ALL: [Self; 8] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::Partition,
         Self::Offset,
         Self::Timestamp,
@@ -117,7 +117,7 @@ impl Layout {
         }
     }
 
-    pub(super) fn type_of(&self, meta: Meta) -> Type {
+    pub(crate) fn type_of(&self, meta: Meta) -> Type {
         match meta {
             Meta::Partition => Type::Int,
             Meta::Offset => Type::Long,

@@ -15,7 +15,7 @@ use super::{
 };
 
 /// An object inside a value with more different keys is a map, and becomes JSON text.
-const KEYS_MAX: usize = 200;
+pub(crate) const KEYS_MAX: usize = 200;
 /// How many places a sample keeps apart. Maps of maps would have no end.
 const PLACES_MAX: usize = 100_000;
 

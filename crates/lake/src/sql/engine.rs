@@ -14,8 +14,8 @@ use datafusion::{
 };
 use options::Sample;
 
-use super::{SqlError, exact, latest::Kept, memory::Pool};
-use crate::rows::columns::UTC;
+use super::{SqlError, exact, latest::Kept, memory::Pool, stored::Tables};
+use crate::{rows::columns::UTC, table::Catalog};
 
 /// The name of the only database.
 pub(crate) const DATABASE: &str = "milena";
@@ -47,6 +47,9 @@ pub(crate) struct Engine {
     pub(super) sample: Sample,
     /// `None` in a process that runs a single query.
     pub(super) kept: Option<Kept>,
+    pub(super) tables: Option<Tables>,
+    /// Whether its rows go into tables, which would keep one for good that lacks its schema for now.
+    pub(super) is_for_tables: bool,
 }
 
 impl Engine {
@@ -84,7 +87,15 @@ impl Engine {
             .build();
         datafusion_functions_json::register_all(&mut state)?;
         exact::register(&mut state)?;
-        Ok(Self { state, limits, sample, kept: keeps_maps.then(Kept::default) })
+        Ok(Self { state, limits, sample, kept: keeps_maps.then(Kept::default), tables: None, is_for_tables: false })
+    }
+
+    pub(crate) fn with_tables(self, catalog: Option<Arc<dyn Catalog>>) -> Self {
+        Self { tables: catalog.map(Tables::new), ..self }
+    }
+
+    pub(crate) fn for_tables(self) -> Self {
+        Self { is_for_tables: true, ..self }
     }
 
     /// Memory that sorts and joins then cannot have.
@@ -112,5 +123,6 @@ fn config(limits: &Limits) -> SessionConfig {
     options.optimizer.enable_topk_dynamic_filter_pushdown = false;
     options.optimizer.enable_join_dynamic_filter_pushdown = false;
     options.optimizer.enable_aggregate_dynamic_filter_pushdown = false;
+    options.optimizer.enable_leaf_expression_pushdown = false;
     config
 }

@@ -41,6 +41,8 @@ pub(crate) enum SqlError {
     },
     Read(ConsumeError),
     Registry(String),
+    /// The Iceberg table of a topic cannot be read.
+    Table(String),
     /// A column is too narrow. It is an error only if rows have left already.
     Narrow {
         topic: String,
@@ -94,6 +96,7 @@ impl SqlError {
                     .to_owned()
             }
             Self::Registry(_) => "raw.TOPIC has the records without their schemas.".to_owned(),
+            Self::Table(_) => "Without --warehouse or --catalog, the query reads the log alone.".to_owned(),
             Self::Narrow { .. } => "The rows so far are not complete. With --sample all, each column is wide enough \
                                     from the start."
                 .to_owned(),
@@ -122,6 +125,7 @@ impl fmt::Display for SqlError {
             Self::Denied { topic } => write!(f, "this user may not read topic '{topic}'"),
             Self::Read(_) => f.write_str("cannot read from the cluster"),
             Self::Registry(why) => write!(f, "cannot ask the schema registry: {why}"),
+            Self::Table(why) => write!(f, "cannot read the table: {why}"),
             Self::Narrow { topic, widening } => {
                 let name = if widening.path.is_empty() { "value".to_owned() } else { widening.path.join(".") };
                 write!(f, "field '{name}' of topic '{topic}' needs a wider type than its sample had")
@@ -185,11 +189,16 @@ impl From<DataFusionError> for SqlError {
             DataFusionError::NotImplemented(what) if what.contains("Subquery") || what.contains("OuterReference") => {
                 Self::Refused("this correlated subquery is not supported; use a join or a window".to_owned())
             }
+            DataFusionError::NotImplemented(what) if what.starts_with("Row format") => no_order(),
             DataFusionError::NotImplemented(what) => Self::Refused(format!("not supported: {what}")),
+            DataFusionError::Internal(what) if what.contains("expr.is_empty(): Unnest") => {
+                Self::Refused("beside unnest, ORDER BY takes only what the list of SELECT has".to_owned())
+            }
             DataFusionError::ResourcesExhausted(_) => Self::Memory,
             DataFusionError::IoError(error) => Self::Spill(error.to_string()),
             DataFusionError::ArrowError(error, _) => match &**error {
                 ArrowError::IoError(why, _) => Self::Spill(why.clone()),
+                ArrowError::NotYetImplemented(what) if what.starts_with("Row format") => no_order(),
                 ArrowError::DivideByZero => Self::Failed("division by zero".to_owned()),
                 ArrowError::CastError(why) | ArrowError::ParseError(why) => Self::Failed(clause(why)),
                 error => Self::Failed(clause(&error.to_string())),
@@ -197,6 +206,11 @@ impl From<DataFusionError> for SqlError {
             root => Self::Failed(clause(&root.message())),
         }
     }
+}
+
+fn no_order() -> SqlError {
+    let why = "DISTINCT, UNION, GROUP BY and ORDER BY take no map; name the columns, or use * EXCLUDE (kafka_headers)";
+    SqlError::Refused(why.to_owned())
 }
 
 /// A message of the engine, to follow `error:`. Lines after the first list internals.

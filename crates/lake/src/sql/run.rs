@@ -19,16 +19,16 @@ use parking_lot::Mutex;
 use protocol::types::{Offset, Timestamp, TopicPartition, Uuid};
 use tools::human::counted;
 
-use super::{SqlError, User};
+use super::{SqlError, User, stored::Stored};
 
 /// An open transaction is worth a warning once all records up to its first are this old.
 const OPEN_FOR: Duration = Duration::from_secs(60);
 
 /// The committed records of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Log {
-    pub(super) partition: i32,
-    pub(super) offsets: Range<Offset>,
+pub(crate) struct Log {
+    pub(crate) partition: i32,
+    pub(crate) offsets: Range<Offset>,
 }
 
 /// How many offsets a query has to read, and has read.
@@ -49,8 +49,12 @@ impl Progress {
     }
 
     pub(super) fn advance(&self, chunk: &Chunk) {
-        self.done.fetch_add(chunk.offsets.end.0 - chunk.missed.start.0, Relaxed);
-        self.bytes.fetch_add(chunk.bytes as i64, Relaxed);
+        self.add_done(chunk.offsets.end.0 - chunk.missed.start.0, chunk.bytes as i64);
+    }
+
+    pub(super) fn add_done(&self, offsets: i64, bytes: i64) {
+        self.done.fetch_add(offsets, Relaxed);
+        self.bytes.fetch_add(bytes, Relaxed);
     }
 
     /// The percentage, and the bytes that it has read.
@@ -95,6 +99,7 @@ pub(super) struct Run {
     pub(super) rows_per_batch: tokio::sync::watch::Sender<usize>,
     /// All scans of a topic see the same records.
     logs: tokio::sync::Mutex<BTreeMap<(String, i32), Log>>,
+    pub(super) tables: tokio::sync::Mutex<BTreeMap<String, Option<Arc<Stored>>>>,
     /// By topic, and by scan.
     misfits: Mutex<BTreeMap<(String, usize), Option<Misfits>>>,
     missed: Mutex<BTreeMap<String, i64>>,
@@ -103,9 +108,9 @@ pub(super) struct Run {
 
 impl Run {
     pub(super) fn new(user: Arc<User>, progress: Arc<Progress>) -> Self {
-        let (logs, misfits, missed, notes) = Default::default();
+        let (logs, tables, misfits, missed, notes) = Default::default();
         let rows_per_batch = tokio::sync::watch::Sender::new(usize::MAX);
-        Self { user, progress, columns_since: None, round: None, rows_per_batch, logs, misfits, missed, notes }
+        Self { user, progress, columns_since: None, round: None, rows_per_batch, logs, tables, misfits, missed, notes }
     }
 
     /// Fixes the ends of these partitions, unless an earlier scan has done so.
@@ -204,7 +209,7 @@ fn all(partitions: &[i32], place: OffsetSpec) -> Vec<(i32, OffsetSpec)> {
 }
 
 /// From the first record to the last stable offset.
-pub(super) async fn logs(cluster: &Cluster, topic: &str, partitions: &[i32]) -> Result<Vec<Log>, SqlError> {
+pub(crate) async fn logs(cluster: &Cluster, topic: &str, partitions: &[i32]) -> Result<Vec<Log>, SqlError> {
     let starts = offsets(cluster, topic, all(partitions, OffsetSpec::Earliest), Isolation::ReadCommitted).await?;
     let ends = offsets(cluster, topic, all(partitions, OffsetSpec::Latest), Isolation::ReadCommitted).await?;
     let log = |&partition: &i32| match (starts.get(&partition), ends.get(&partition)) {
@@ -218,7 +223,7 @@ pub(super) async fn logs(cluster: &Cluster, topic: &str, partitions: &[i32]) -> 
 }
 
 /// A warning if an old transaction hides the records behind its first.
-pub(super) async fn held_back(cluster: &Cluster, topic: &str, logs: &[Log]) -> Result<Option<String>, SqlError> {
+pub(crate) async fn held_back(cluster: &Cluster, topic: &str, logs: &[Log]) -> Result<Option<String>, SqlError> {
     let partitions = logs.iter().map(|log| log.partition).collect::<Vec<_>>();
     let ends = offsets(cluster, topic, all(&partitions, OffsetSpec::Latest), Isolation::ReadUncommitted).await?;
     let mut open = logs.iter().filter(|log| ends.get(&log.partition) > Some(&log.offsets.end)).collect::<Vec<_>>();

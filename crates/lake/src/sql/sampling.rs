@@ -33,14 +33,14 @@ const KEPT_FOR: Duration = Duration::from_secs(60);
 
 /// The columns of a topic, and what its records need to become rows.
 #[derive(Clone, Debug)]
-pub(super) struct Sampled {
-    pub(super) layout: Arc<Layout>,
+pub(crate) struct Sampled {
+    pub(crate) layout: Arc<Layout>,
     pub(super) decoder: Decoder,
     pub(super) access: Access,
     /// Whether the topic has had neither a value nor a schema.
-    pub(super) is_empty: bool,
+    pub(crate) is_empty: bool,
     /// Why most values stay undecoded although they begin like a schema id.
-    pub(super) doubt: Option<String>,
+    pub(crate) doubt: Option<String>,
     id: Uuid,
     at: Instant,
 }
@@ -59,7 +59,7 @@ impl User {
     }
 
     /// The columns of a topic. Kept ones that are older than `since` do not count.
-    pub(super) async fn sampled(
+    pub(crate) async fn sampled(
         &self,
         topic: &Topic,
         since: Option<Instant>,
@@ -95,6 +95,11 @@ impl User {
     pub(crate) async fn learn_columns(&self, topic: &str) -> Result<(), SqlError> {
         let Some(topic) = self.topic(topic).await? else { return Ok(()) };
         self.sampled(&topic, None, &Progress::default()).await.map(drop)
+    }
+
+    /// The types of a table, as wide as the newer records of its topic have needed them.
+    pub(super) fn widened(&self, topic: &str, layout: &Layout) -> Layout {
+        layout.widened(&self.slot(topic).known.lock().1)
     }
 
     /// Later samples may lack the record that has needed this.

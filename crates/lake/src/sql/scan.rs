@@ -1,6 +1,10 @@
 //! Reads records and passes them on as rows. Each thread has its own share, and its own connections.
 
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+};
 
 use client::{Cluster, cluster::Topic, consumer::RangeReader};
 use datafusion::{
@@ -25,6 +29,7 @@ use super::{
     ranges::Piece,
     run::{Misfits, Run},
     schemas::Access,
+    stored::{self, Stored},
 };
 use crate::rows::{
     Headers, Pushed, Rows,
@@ -46,6 +51,7 @@ pub(super) struct Source {
     pub(super) layout: Arc<Layout>,
     pub(super) decoder: Decoder,
     pub(super) access: Access,
+    pub(super) stored: Option<Arc<Stored>>,
 }
 
 impl Source {
@@ -70,14 +76,19 @@ impl Source {
 /// The share of one thread.
 #[derive(Clone, Debug)]
 pub(super) enum Work {
-    Ranges(Vec<Piece>),
+    /// Files of the topic's table, if it has one, and then ranges of its log.
+    Ranges(Vec<stored::Part>, Vec<Piece>),
     Latest(latest::Share),
 }
 
 impl Work {
+    fn parts(&self) -> &[stored::Part] {
+        if let Self::Ranges(parts, _) = self { parts } else { &[] }
+    }
+
     fn pieces(&self) -> Vec<Piece> {
         match self {
-            Self::Ranges(pieces) => pieces.clone(),
+            Self::Ranges(_, pieces) => pieces.clone(),
             Self::Latest(share) => {
                 share.logs.iter().map(|log| (log.partition, log.offsets.start.0..log.offsets.end.0)).collect()
             }
@@ -112,7 +123,8 @@ impl Scan {
 }
 
 fn offsets_in(shares: &[Work]) -> i64 {
-    shares.iter().flat_map(Work::pieces).fold(0, |sum, (_, range)| sum.saturating_add(range.end - range.start))
+    let stored = shares.iter().flat_map(Work::parts).map(stored::Part::rows).sum::<i64>();
+    shares.iter().flat_map(Work::pieces).fold(stored, |sum, (_, range)| sum.saturating_add(range.end - range.start))
 }
 
 impl DisplayAs for Scan {
@@ -131,6 +143,10 @@ impl DisplayAs for Scan {
         write!(f, "{name}: topic={topic}, offsets=[{ranges}], threads={threads}, columns=[{columns}]")?;
         if let Some(Work::Latest(latest::Share { keys: Some(keys), .. })) = self.shares.first() {
             write!(f, ", keys={}", keys.len())?;
+        }
+        if self.source.stored.is_some() {
+            let files = self.shares.iter().flat_map(Work::parts).map(|part| &part.file.path);
+            write!(f, ", files={}", files.collect::<BTreeSet<_>>().len())?;
         }
         self.limit.map_or(Ok(()), |limit| write!(f, ", limit={limit}"))
     }
@@ -162,7 +178,8 @@ impl ExecutionPlan for Scan {
 
     fn execute(&self, share: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let mut stream = RecordBatchReceiverStream::builder(self.schema(), 1);
-        let (source, work) = (Arc::clone(&self.source), self.shares[share].clone());
+        let (source, work, projection) =
+            (Arc::clone(&self.source), self.shares[share].clone(), Arc::clone(&self.projection));
         let mut out = Output {
             rows: Rows::new(Arc::clone(&source.layout), &self.projection)?,
             decoder: source.decoder.clone(),
@@ -177,9 +194,13 @@ impl ExecutionPlan for Scan {
             // Two answers, and a batch each here, in the queue and at the reader.
             let buffers = user.engine.reservation("scan");
             buffers.grow(2 * limits.fetch_bytes + 3 * limits.batch_bytes);
+            if let Some(stored) = &source.stored {
+                stored.read(work.parts(), &projection, &mut out).await?;
+            }
             let lease = user.lease().await?;
             match &work {
-                Work::Ranges(pieces) => read(&lease.cluster, pieces, &mut out).await?,
+                Work::Ranges(..) if out.is_done() => {}
+                Work::Ranges(_, pieces) => read(&lease.cluster, pieces, &mut out).await?,
                 Work::Latest(share) => latest::read(&lease.cluster, share, &mut out).await?,
             }
             lease.end();
@@ -275,6 +296,18 @@ impl Output {
             }
         }
         Ok(())
+    }
+
+    /// Passes on rows that are built already. `fitting` such rows fill the bytes of a batch.
+    pub(super) async fn send(&mut self, batch: RecordBatch, fitting: usize) {
+        self.source
+            .run
+            .rows_per_batch
+            .send_if_modified(|rows| std::mem::replace(rows, fitting.clamp(BATCH_ROWS_MIN, *rows)) != *rows);
+        self.left = self.left.saturating_sub(batch.num_rows());
+        if self.batches.send(Ok(batch)).await.is_err() {
+            self.left = 0;
+        }
     }
 
     async fn flush(&mut self) -> Result<(), SqlError> {

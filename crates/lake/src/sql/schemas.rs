@@ -34,26 +34,28 @@ type Job = (Question, oneshot::Sender<Result<Vec<Schema>, ApiError>>);
 
 /// Whether there is a registry to ask.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Access {
+pub(crate) enum Access {
     None,
     Denied,
     Open,
 }
 
 #[derive(Debug)]
-pub(super) struct Schemas {
+pub(crate) struct Schemas {
     options: ClusterOptions,
     urls: Option<Urls>,
+    /// Whether a missing right is an error, and no answer.
+    needs_right: bool,
     jobs: OnceLock<mpsc::UnboundedSender<Job>>,
 }
 
 impl Schemas {
-    pub(super) fn new(options: ClusterOptions, urls: Option<Urls>) -> Self {
-        Self { options, urls, jobs: OnceLock::new() }
+    pub(super) fn new(options: ClusterOptions, urls: Option<Urls>, needs_right: bool) -> Self {
+        Self { options, urls, needs_right, jobs: OnceLock::new() }
     }
 
     /// Most clusters have no `_schemas`, and plain JSON needs no right to it.
-    pub(super) async fn access(&self, cluster: &Cluster) -> Result<Access, SqlError> {
+    pub(crate) async fn access(&self, cluster: &Cluster) -> Result<Access, SqlError> {
         if self.urls.is_some() || self.options.registry.urls.is_some() {
             return Ok(Access::Open);
         }
@@ -71,7 +73,7 @@ impl Schemas {
     }
 
     /// The versions of the subject of a topic's values, the oldest first.
-    pub(super) async fn versions(&self, access: Access, topic: &str) -> Result<Vec<Schema>, SqlError> {
+    pub(crate) async fn versions(&self, access: Access, topic: &str) -> Result<Vec<Schema>, SqlError> {
         if access != Access::Open {
             return Ok(Vec::new());
         }
@@ -82,7 +84,7 @@ impl Schemas {
     }
 
     /// Teaches a decoder the schema that a part of a record names.
-    pub(super) async fn prepare<'a>(
+    pub(crate) async fn prepare<'a>(
         &self,
         (access, topic): (Access, &str),
         record: &Record<'a, impl Headers<'a>>,
@@ -99,11 +101,12 @@ impl Schemas {
         let names = |what: &str| Ok(Err(format!("it names schema {}, {what}", shown(id))));
         match access {
             Access::None => names(&format!("but the cluster has no {TOPIC}, and no --registry is given")),
+            Access::Denied if self.needs_right => Err(SqlError::Denied { topic: TOPIC.to_owned() }),
             Access::Denied => names(&format!("but this user may not read {TOPIC}")),
             Access::Open => match self.ask(Question::Id(id, subject)).await {
                 Ok(mut found) => Ok(found.pop().ok_or_else(String::new)),
                 Err(error) if error.is_absent() => names("which the registry does not have"),
-                Err(error) if error.code.status() == 403 => names("which this user may not read"),
+                Err(error) if error.code.status() == 403 && !self.needs_right => names("which this user may not read"),
                 Err(error) if error.code == Code::INVALID_SCHEMA => names("which is invalid"),
                 Err(error) => Err(failed(error)),
             },

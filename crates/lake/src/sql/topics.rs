@@ -23,7 +23,7 @@ use super::{
 };
 use crate::rows::{
     decode::Decoder,
-    layout::{Layout, Values},
+    layout::{Layout, Meta, Values},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -98,8 +98,21 @@ pub(super) struct Table {
 
 impl Table {
     pub(super) async fn new(run: &Arc<Run>, topic: Topic, view: View) -> Result<Self, SqlError> {
-        let (layout, decoder, access) = match view {
-            View::Raw => (Arc::new(Layout::new(Values::Raw)), Decoder::default(), Access::None),
+        let user = &run.user;
+        let stored = match &user.engine.tables {
+            Some(tables) if view == View::Public => tables.of(run, &topic).await?,
+            _ => None,
+        };
+        let (layout, decoder, access) = match (view, &stored) {
+            (View::Raw, _) => (Arc::new(Layout::new(Values::Raw)), Decoder::default(), Access::None),
+            (_, Some(stored)) => {
+                let lease = user.lease().await?;
+                let access = user.schemas.access(&lease.cluster).await?;
+                lease.end();
+                let versions = user.schemas.versions(access, &topic.name).await?;
+                let layout = user.widened(&topic.name, &Layout::new(stored.columns.values.clone()));
+                (Arc::new(layout), Decoder::new(versions.last().cloned()), access)
+            }
             _ => {
                 let sampled = run.user.sampled(&topic, run.columns_since, &run.progress).await?;
                 let name = &topic.name;
@@ -111,12 +124,17 @@ impl Table {
                 (sampled.layout, sampled.decoder, sampled.access)
             }
         };
-        Ok(Self { view, source: Arc::new(Source { run: Arc::clone(run), topic, layout, decoder, access }) })
+        Ok(Self { view, source: Arc::new(Source { run: Arc::clone(run), topic, layout, decoder, access, stored }) })
     }
 
     /// Fixes the ends, and leaves out what cannot meet the conditions.
-    async fn work(&self, conditions: &[Expr], limit: Option<usize>) -> Result<Vec<Work>, SqlError> {
-        let Source { run, topic, .. } = &*self.source;
+    async fn work(
+        &self,
+        (state, conditions): (&dyn Session, &[Expr]),
+        projection: &[usize],
+        limit: Option<usize>,
+    ) -> Result<Vec<Work>, SqlError> {
+        let Source { run, topic, stored, .. } = &*self.source;
         let bounds = |partition| ranges::bounds(conditions, partition);
         let wanted = topic.partitions.iter().map(|it| it.index).filter(|index| bounds(*index).is_some());
         let (mut wanted, lease) = (wanted.collect::<Vec<_>>(), run.user.lease().await?);
@@ -145,11 +163,22 @@ impl Table {
         lease.end();
         let piece = |(log, bounds): (&super::run::Log, ranges::Bounds)| -> Option<Piece> {
             let first = if bounds.since > 0 { *firsts.get(&log.partition)? } else { log.offsets.start };
-            let start = first.0.max(log.offsets.start.0).max(bounds.offsets.start);
+            // A scan that begins below the log's start warns of what it has missed.
+            let own = stored.as_ref().map_or(log.offsets.start, |stored| stored.offsets.get(log.partition).offset);
+            let start = own.0.max(if bounds.since > 0 { first.0 } else { 0 }).max(bounds.offsets.start);
             Some((log.partition, start..log.offsets.end.0.min(bounds.offsets.end))).filter(|piece| !piece.1.is_empty())
         };
         let pieces = bounded.into_iter().filter_map(piece).collect::<Vec<_>>();
-        Ok(ranges::share(&pieces, workers).into_iter().map(Work::Ranges).collect())
+        let (mut pieces, mut parts) = (ranges::share(&pieces, workers), Vec::new());
+        if let Some(stored) = stored {
+            let has_fields = projection.iter().any(|index| *index + Meta::ALL.len() < self.schema().fields().len());
+            parts = stored.share(&self.source, (state, conditions), (has_fields, workers)).await?;
+            parts.retain(|parts| !parts.is_empty());
+        }
+        let threads = pieces.len().max(parts.len());
+        pieces.resize(threads, Vec::new());
+        parts.resize(threads, Vec::new());
+        Ok(parts.into_iter().zip(pieces).map(|(parts, pieces)| Work::Ranges(parts, pieces)).collect())
     }
 }
 
@@ -169,13 +198,14 @@ impl TableProvider for Table {
 
     async fn scan(
         &self,
-        _: &dyn Session,
+        state: &dyn Session,
         projection: Option<&Vec<usize>>,
         filters: &[Expr],
         limit: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let projection = projection.cloned().unwrap_or_else(|| (0..self.schema().fields().len()).collect());
+        let projection: Vec<_> = projection.cloned().unwrap_or_else(|| (0..self.schema().fields().len()).collect());
         let limit = limit.filter(|_| filters.is_empty());
-        Ok(Arc::new(Scan::new(Arc::clone(&self.source), projection, self.work(filters, limit).await?, limit)?))
+        let work = self.work((state, filters), &projection, limit).await?;
+        Ok(Arc::new(Scan::new(Arc::clone(&self.source), projection, work, limit)?))
     }
 }

@@ -21,7 +21,7 @@ pub(crate) struct User {
     pub(crate) engine: Arc<Engine>,
     pub(super) options: ClusterOptions,
     idle: Mutex<Vec<Cluster>>,
-    pub(super) schemas: Schemas,
+    pub(crate) schemas: Schemas,
     /// By the name of the topic.
     pub(super) columns: Mutex<BTreeMap<String, Arc<Slot>>>,
 }
@@ -33,14 +33,14 @@ impl User {
         options: ClusterOptions,
         registry: Option<Urls>,
     ) -> Result<Arc<Self>, SqlError> {
-        let schemas = Schemas::new(options.clone(), registry);
+        let schemas = Schemas::new(options.clone(), registry, engine.is_for_tables);
         let options = options.with_failover();
         let idle = Mutex::new(vec![Cluster::connect(options.clone()).await?]);
         Ok(Arc::new(Self { engine, options, idle, schemas, columns: Mutex::default() }))
     }
 
     /// Lends connections that nobody else uses. After a failure they may still owe an answer, and are closed.
-    pub(super) async fn lease(&self) -> Result<Lease<'_>, SqlError> {
+    pub(crate) async fn lease(&self) -> Result<Lease<'_>, SqlError> {
         if let Some(cluster) = self.idle.lock().pop() {
             return Ok(Lease { user: self, cluster });
         }
@@ -65,7 +65,7 @@ impl User {
     }
 
     /// A topic as it is now. It never creates one.
-    pub(super) async fn topic(&self, name: &str) -> Result<Option<Topic>, SqlError> {
+    pub(crate) async fn topic(&self, name: &str) -> Result<Option<Topic>, SqlError> {
         if metadata::topic_name::check(name).is_err() {
             return Ok(None);
         }
@@ -76,7 +76,7 @@ impl User {
     }
 }
 
-pub(super) async fn topic(cluster: &Cluster, name: &str) -> Result<Option<Topic>, SqlError> {
+pub(crate) async fn topic(cluster: &Cluster, name: &str) -> Result<Option<Topic>, SqlError> {
     let mut retry = cluster.retry();
     loop {
         let Some(topic) = metadata(cluster, Some(&[name])).await?.topics.pop() else { return Ok(None) };
@@ -99,14 +99,14 @@ async fn metadata(cluster: &Cluster, topics: Option<&[&str]>) -> Result<Metadata
     }
 }
 
-pub(super) struct Lease<'a> {
+pub(crate) struct Lease<'a> {
     user: &'a User,
-    pub(super) cluster: Cluster,
+    pub(crate) cluster: Cluster,
 }
 
 impl Lease<'_> {
     /// Gives the connections back.
-    pub(super) fn end(self) {
+    pub(crate) fn end(self) {
         let mut idle = self.user.idle.lock();
         if idle.len() < IDLE_MAX {
             idle.push(self.cluster);

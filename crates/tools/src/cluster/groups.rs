@@ -81,6 +81,11 @@ impl Group {
         self.refusal.is_none()
     }
 
+    /// Whether `milena table sync` keeps its offsets. That never joins it.
+    pub(super) fn is_of_table(&self) -> bool {
+        !self.has_members() && self.id.starts_with(super::TABLE_GROUPS)
+    }
+
     /// Whether a member reads a partition. While a group rebalances, its members have none, so all count.
     pub(super) fn is_reading(&self, place: Place) -> bool {
         self.has_members() && self.assigned.as_ref().is_none_or(|assigned| assigned.contains(&place))

@@ -27,6 +27,9 @@ use super::{
 };
 use crate::group::BeyondEnd;
 
+/// How the ids of the groups begin that show how far tables have come.
+pub const TABLE_GROUPS: &str = "milena-table-";
+
 /// If a group lacks more offsets than this, there are records among them.
 const MARKERS_MAX: i64 = 100;
 
@@ -72,6 +75,8 @@ pub struct MissedRecords {
 /// What there is to say about all groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Groups {
+    /// Those of tables that are far behind.
+    pub tables: Vec<String>,
     /// All of them.
     pub all: Vec<Group>,
     /// Those with members that are behind.
@@ -112,7 +117,7 @@ impl<'a> Marks<'a> {
         for group in groups {
             for (place, _) in positions(group).filter(|(place, at)| ends.get(*place).is_some_and(|end| *at < end)) {
                 unread.insert(place);
-                if group.is_reading(place) {
+                if group.is_reading(place) || group.is_of_table() {
                     awaited.insert(place);
                 }
             }
@@ -149,7 +154,7 @@ impl<'a> Marks<'a> {
         if next >= end {
             return Some(false);
         }
-        let young = if group.has_members() { self.young.get(place)? } else { Offset::NONE };
+        let young = if group.has_members() || group.is_of_table() { self.young.get(place)? } else { Offset::NONE };
         // Without later records, the last one is older.
         Some(next.max(self.starts.get(place)?) < if young.0 < 0 { end } else { young })
     }
@@ -163,7 +168,7 @@ impl<'a> Marks<'a> {
             (start.0 - next.0 > markers).then(|| (partition(place, topics), start.0 - next.0))
         });
         let (partitions, records): (Vec<_>, Vec<i64>) = deleted.unzip();
-        let (records, has_members) = (records.iter().sum(), group.has_members());
+        let (records, has_members) = (records.iter().sum(), group.has_members() || group.is_of_table());
         (!partitions.is_empty()).then(|| MissedRecords { id: group.id.clone(), partitions, records, has_members })
     }
 }
@@ -205,7 +210,8 @@ pub(super) async fn judge(
     let mut judged = Groups::default();
     for (group, late) in behind {
         if !group.has_members() {
-            judged.abandoned.push(group.id.clone());
+            let ids = if group.is_of_table() { &mut judged.tables } else { &mut judged.abandoned };
+            ids.push(group.id.clone());
             continue;
         }
         let new = group.uncommitted().filter(|place| !unknown.contains(place)).collect::<SortedSet<_>>();

@@ -12,6 +12,7 @@ use crate::{
 pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     let mut all = transactions(snapshot).collect::<Vec<_>>();
     all.extend(slow_groups(snapshot));
+    all.extend(slow_tables(snapshot));
     // A member that begins at the end commits nothing in a quiet partition. That is likely if it commits in others.
     let (some, none) = snapshot.groups.uncommitted.iter().partition::<Vec<_>, _>(|group| group.commits_elsewhere);
     all.extend(uncommitted(snapshot, Severity::AtRisk, &none));
@@ -94,6 +95,23 @@ fn slow_groups(snapshot: &ClusterSnapshot) -> Vec<Problem> {
         }
     };
     some.map(problem).collect()
+}
+
+fn slow_tables(snapshot: &ClusterSnapshot) -> Option<Problem> {
+    let ids = &snapshot.groups.tables;
+    let first = operands(&[ids.first()?]);
+    let behind = format!(" {} more than {} behind", verb(ids, "is", "are"), overdue(snapshot));
+    Some(Problem {
+        severity: Severity::AtRisk,
+        kind: Kind::GroupsBehind,
+        what: groups_in(verb(ids, "the table of ", "the tables of "), ids.iter(), &behind),
+        why: say!["its writer is stopped, fails, or is still filling it"],
+        helps: say![format!(
+            "start the writer of the table, or look at its log. If the table is no longer wanted: `milena group delete \
+             {first}`"
+        )],
+        since: None,
+    })
 }
 
 /// For how many topics a hint has a command.

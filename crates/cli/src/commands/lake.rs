@@ -1,4 +1,4 @@
-//! `milena sql`: hands over to `milena-lake`, which has the engine. So the first build of a broker does not wait for
+//! `milena sql` and `milena table`: hands over to `milena-lake`, which has the engine. So the first build of a broker does not wait for
 //! it.
 
 use std::{env, ffi::OsString, io, os::unix::process::CommandExt as _, path::PathBuf, process::Command};
@@ -30,6 +30,6 @@ pub(crate) fn run(words: &[OsString]) -> Result<()> {
         "The packages have it. From a clone, `cargo install --locked --path crates/lake` installs it.",
         "That compiles for 20 to 30 minutes on two cores.",
     ];
-    let title = format!("SQL needs the program {PROGRAM}, which is neither beside milena nor in PATH");
+    let title = format!("SQL and tables need the program {PROGRAM}, which is neither beside milena nor in PATH");
     Err(Listed { title, items: items.map(str::to_owned).into() }.into())
 }

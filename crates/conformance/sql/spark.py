@@ -1,0 +1,113 @@
+"""Spark reads tables, and deletes rows from one whose commits go through Iceberg's own code in Java."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+from py4j.protocol import Py4JJavaError
+from pyspark.sql import SparkSession
+
+import catalog
+from answers import START, order, same_rows
+from engines import address_in, listed, service, sync
+from programs import Row, Site, expect, plain, until
+from tables import DAY, FOLDER
+
+STATUSES = {"NoSuchTable": 404, "NoSuchNamespace": 404, "AlreadyExists": 409, "CommitFailed": 409}
+
+
+def of_java(spark: SparkSession, folder: Path) -> catalog.Backend:
+    """`CatalogHandlers` is what servers in Java call."""
+    java: Any = spark._jvm
+    iceberg, none = java.org.apache.iceberg, java.java.util.HashMap()
+    tables = iceberg.hadoop.HadoopCatalog(spark._jsc.hadoopConfiguration(), f"file://{folder}")
+    handlers, mapper = iceberg.rest.CatalogHandlers, iceberg.shaded.com.fasterxml.jackson.databind.ObjectMapper()
+    iceberg.rest.RESTSerializers.registerAll(mapper)
+
+    def name_of(*parts: str) -> Any:
+        return iceberg.catalog.TableIdentifier.parse(".".join(parts))
+
+    def creation(body: Row) -> Any:
+        schema = iceberg.SchemaParser.fromJson(json.dumps(body["schema"]))
+        spec = iceberg.PartitionSpecParser.fromJson(schema, json.dumps(body["partition-spec"]))
+        request = iceberg.rest.requests.CreateTableRequest.builder().withName(body["name"]).withSchema(schema)
+        none.putAll(body["properties"])
+        return request.withPartitionSpec(spec).setProperties(none).build()
+
+    def answer(method: str, path: list[str], text: str) -> catalog.Answer:
+        match method, path:
+            case "GET", [space, "tables"]:
+                names = tables.listTables(name_of(space, "any").namespace())
+                return 200, {"identifiers": [{"namespace": [space], "name": name.name()} for name in names]}
+            case "POST", [space, "tables"]:
+                table = handlers.createTable(tables, name_of(space, "any").namespace(), creation(json.loads(text)))
+            case "POST", [space, "tables", name]:
+                update = iceberg.rest.requests.UpdateTableRequestParser.fromJson(text)
+                table = handlers.updateTable(tables, name_of(space, name), update)
+            case "GET", [space, "tables", name]:
+                table = handlers.loadTable(tables, name_of(space, name))
+            case _:
+                return 200, {}
+        return 200, json.loads(mapper.writeValueAsString(table))
+
+    def backend(method: str, path: list[str], text: str) -> catalog.Answer:
+        try:
+            return answer(method, path, text)
+        except Py4JJavaError as error:
+            kind = error.java_exception.getClass().getSimpleName().removesuffix("Exception")
+            return catalog.error(STATUSES.get(kind, 400), error.java_exception.toString())
+
+    return backend
+
+
+def reads_and_deletes(site: Site, jar: str) -> str:
+    settings = {
+        "spark.driver.extraClassPath": jar,
+        "spark.driver.host": "127.0.0.1",
+        "spark.driver.bindAddress": "127.0.0.1",
+        "spark.ui.enabled": "false",
+        "spark.sql.warehouse.dir": str(site.home / "spark"),
+        "spark.sql.extensions": "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions",
+    }
+    spark = SparkSession.builder.master("local[1]").config(map=dict(settings)).getOrCreate()
+
+    def attach(name: str, **properties: str) -> None:
+        spark.conf.set(f"spark.sql.catalog.{name}", "org.apache.iceberg.spark.SparkCatalog")
+        for key, value in (properties | {"cache-enabled": "false"}).items():
+            spark.conf.set(f"spark.sql.catalog.{name}.{key}", value)
+
+    def ask(sql: str) -> list[Row]:
+        return [row.asDict(recursive=True) for row in spark.sql(sql).collect()]
+
+    site.create("sparks", 2)
+    place, fields = ("--catalog", "java.properties"), "id, amount, huge, note, customer, items, kafka_offset"
+    attach("folder", type="hadoop", warehouse=f"file://{site.home}/lake")
+    attach("java", type="hadoop", warehouse=f"file://{site.home}/java")
+    with catalog.serving(of_java(spark, site.home / "java"), site.home / "java.properties"):
+        for step in range(3):
+            rows = [order(at) | {"amount": at / 2 if step == 2 else at} for at in range(step * 100, step * 100 + 100)]
+            site.write("sparks", (plain(row, None, row["id"] % 2, START + row["id"] // 150 * DAY) for row in rows))
+            for where in [FOLDER, place]:
+                sync(site, "sparks", *where)
+        due = site.rows(f"SELECT {fields} FROM sparks")
+        due = [row | {"huge": row["huge"] and float(row["huge"])} for row in due]
+        with service(site, "sparks", *FOLDER, "--listen", "127.0.0.1:0") as (_, said):
+            attach("served", type="rest", uri=address_in(said))
+            for name in ["folder", "served", "java"]:
+                same_rows(name, ask(f"SELECT {fields} FROM {name}.kafka.sparks"), due)
+            site.write("sparks", [plain({"id": 300}, None, 0, START)])
+            until("Spark sees a new row", lambda: ask("SELECT id FROM served.kafka.sparks WHERE id > 299") != [])
+        spark.sql("ALTER TABLE java.kafka.sparks SET TBLPROPERTIES ('write.delete.mode' = 'merge-on-read')")
+        spark.sql("DELETE FROM java.kafka.sparks WHERE id % 3 = 1")
+        sync(site, "sparks", *place)
+        left = [at for at in range(301) if at % 3 != 1]
+        for merges in [False, True]:
+            if merges:
+                expect("the rows are not known", listed(site, "sparks", *place)["rows"], None)
+                spark.sql("CALL java.system.rewrite_data_files('kafka.sparks', options => map('rewrite-all', 'true'))")
+                sync(site, "sparks", *place)
+            expect("Milena", site.values("SELECT id FROM sparks ORDER BY id", *place), left)
+            expect("Spark", [row["id"] for row in ask("SELECT id FROM java.kafka.sparks ORDER BY id")], left)
+    version = spark.version
+    spark.stop()
+    return f"Spark {version}: a folder, Milena's catalog, and deletes through Java's"

@@ -1,0 +1,94 @@
+//! Topics as Iceberg tables. The table is the only state: the commit that adds rows also moves its offsets.
+//!
+//! Pure:
+//! - `offsets`: how far a table has come. `columns`: its schema. `growth`: its types. `reshape`: their arrays.
+//! - `partitioning`: the partition of each row. `merge`: which files become one. `expire`: which snapshots go.
+//!
+//! Acting:
+//! - `store`: folders and buckets. `catalog`: what makes a commit atomic, in a `warehouse` or by `rest`.
+//! - `files` writes Parquet, with `statistics`, and `read` reads it. `manifests` lists the files of a snapshot.
+//! - `commit`: one change, whatever fails. `append`: from the log to files. `upkeep`: merges, expiry and the sweep.
+//! - `writer`: one table. `sync`: all of them. `groups`: their lag.
+//! - `serve`: a read-only REST catalog. `list`: `table list` and `table delete`.
+
+mod append;
+mod catalog;
+mod columns;
+mod commit;
+mod error;
+mod expire;
+mod files;
+mod groups;
+mod growth;
+mod list;
+mod manifests;
+mod merge;
+mod offsets;
+mod partitioning;
+mod read;
+mod reshape;
+mod rest;
+mod serve;
+mod statistics;
+mod store;
+mod sync;
+#[cfg(test)]
+mod tests;
+mod upkeep;
+mod warehouse;
+mod writer;
+
+use std::sync::Arc;
+
+use anyhow::{Result, bail};
+use options::{Place, TableAction};
+use tools::{error::Usage, target::Target};
+
+pub(crate) use self::{
+    catalog::{Catalog, Table, name_of},
+    columns::Columns,
+    error::TableError,
+    manifests::{Entry, Manifests},
+    offsets::{DROPPED_BEFORE, Offsets},
+    read::{Deleted, Reader},
+    reshape::{Route, by_name},
+};
+
+pub(crate) async fn run(command: &options::Table, target: &Arc<Target>) -> Result<()> {
+    let (TableAction::Sync(options::TableSync { place, .. })
+    | TableAction::List { place }
+    | TableAction::Delete { place, .. }) = &command.action;
+    let Some(catalog) = open(place).await? else {
+        bail!(Usage("say where the tables are: add --warehouse FOLDER, or --catalog FILE".to_owned()));
+    };
+    let (is_json, tables) = (command.shared.output.is_json(), (&*catalog, place.namespace.as_str()));
+    match &command.action {
+        TableAction::Sync(options) => sync::run(options, catalog, target, is_json).await,
+        TableAction::List { .. } => list::list(tables.0, target, is_json).await,
+        TableAction::Delete { name, yes, dry_run, .. } => {
+            list::delete(tables, name, target, list::Consent { yes: *yes, dry_run: *dry_run, is_json }).await
+        }
+    }
+}
+
+/// The catalog that the options name, if they name one.
+pub(crate) async fn open(place: &Place) -> Result<Option<Arc<dyn Catalog>>, TableError> {
+    Ok(match (&place.warehouse, &place.catalog) {
+        (Some(warehouse), _) => {
+            let stores = store::Stores::of_environment();
+            let url = stores.url_of(warehouse)?;
+            Some(Arc::new(warehouse::Warehouse::new(Arc::new(stores), format!("{url}/{}", place.namespace))))
+        }
+        (None, Some(file)) => Some(Arc::new(rest::Rest::connect(file, &place.namespace).await?)),
+        (None, None) => None,
+    })
+}
+
+/// In milliseconds.
+fn now() -> i64 {
+    client::instant::now().0
+}
+
+fn random() -> Result<u64, TableError> {
+    getrandom::u64().map_err(|error| std::io::Error::other(format!("the system gives no random bytes: {error}")).into())
+}

@@ -1,0 +1,256 @@
+//! Reads records from the log into files, and lets the columns grow with them.
+//!
+//! Rows are built a batch at a time. If a record needs a new column, its batch is built again with that.
+
+use std::{ops::Range, sync::Arc};
+
+use client::{
+    Cluster,
+    cluster::Topic,
+    consumer::{Chunk, ConsumeError, OffsetAndEpoch, RangeReader},
+};
+use protocol::types::{Offset, TopicPartition};
+use registry::codec::Part;
+
+use super::{
+    Columns, Offsets, Route, Table, TableError, by_name,
+    commit::Change,
+    files::Files,
+    growth::{Bounds, grow},
+    upkeep::Sizes,
+};
+use crate::{
+    rows::{
+        Headers, Pushed, Rows,
+        decode::{Decoder, Record},
+        layout::{Layout, Values},
+        sample::Sample,
+    },
+    sql::{Access, SqlError, User},
+};
+
+/// A backlog is committed after so many bytes of records, or so many files.
+const COMMITTED_BYTES: usize = 256 << 20;
+const COMMITTED_FILES: usize = 1000;
+
+const BATCH_ROWS: usize = 8192;
+
+/// Where records come from.
+#[derive(Clone, Copy)]
+pub(super) struct Source<'a> {
+    pub(super) user: &'a User,
+    pub(super) topic: &'a Topic,
+    pub(super) access: Access,
+}
+
+/// Why a range was not read to its end.
+pub(super) enum Stop {
+    /// It is time for a commit.
+    Full,
+    /// The table has to be written again, with these types.
+    Widen(Values),
+    /// The log has lost records that the table has. It goes on from there.
+    Rewound(Offset),
+    /// The rows so far are good.
+    Unreadable(SqlError),
+}
+
+/// The work for one commit.
+pub(super) struct Append<'a> {
+    source: Source<'a>,
+    table: &'a Table,
+    bounds: &'a Bounds,
+    sizes: Sizes,
+    decoder: Decoder,
+    columns: Columns,
+    rows: Rows,
+    route: Route,
+    files: Files,
+    change: Change,
+    pub(super) offsets: Offsets,
+    bytes: usize,
+}
+
+fn builder(columns: &Columns) -> Result<(Rows, Route), TableError> {
+    let layout = Layout::new(columns.values.clone());
+    let route = Route::new(&columns.naming(&layout), columns.arrow()?.fields(), by_name);
+    let all = (0..layout.schema().fields().len()).collect::<Vec<_>>();
+    Ok((Rows::new(Arc::new(layout), &all)?, route))
+}
+
+impl<'a> Append<'a> {
+    pub(super) fn new(
+        source: Source<'a>,
+        table: &'a Table,
+        (bounds, sizes): (&'a Bounds, Sizes),
+        decoder: Decoder,
+    ) -> Result<Self, TableError> {
+        let (columns, offsets) = (Columns::of(&table.metadata)?, Offsets::of(&table.metadata)?);
+        let ((rows, route), files) = (builder(&columns)?, Files::new(table, &columns, sizes.row_group)?);
+        let change = Change { begun: super::now(), ..Change::default() };
+        Ok(Self { source, table, bounds, sizes, decoder, columns, rows, route, files, change, offsets, bytes: 0 })
+    }
+
+    /// Adds the columns for the types of a schema.
+    pub(super) async fn declare(&mut self, declared: Values) -> Result<Option<Stop>, TableError> {
+        let mut values = self.columns.values.clone();
+        if grow(&mut values, declared, self.bounds) { self.adopt(values).await } else { Ok(None) }
+    }
+
+    async fn adopt(&mut self, values: Values) -> Result<Option<Stop>, TableError> {
+        let columns = self.columns.with(values)?;
+        if columns.needs_rewrite {
+            return Ok(Some(Stop::Widen(columns.values)));
+        }
+        if columns.schema != self.columns.schema {
+            self.files.finish(&mut self.change.added).await?;
+            self.files = Files::new(self.table, &columns, self.sizes.row_group)?;
+        }
+        (self.rows, self.route) = builder(&columns)?;
+        self.columns = columns;
+        Ok(None)
+    }
+
+    /// Reads a partition from the table's offset up to an end.
+    pub(super) async fn read(
+        &mut self,
+        cluster: &Cluster,
+        partition: i32,
+        end: Offset,
+    ) -> Result<Option<Stop>, TableError> {
+        let topic = self.source.topic;
+        let of = (TopicPartition::new(&topic.name, partition), topic.id);
+        let mut reader = RangeReader::new(cluster, of, (self.offsets.get(partition), end), self.sizes.batch);
+        loop {
+            let chunk = match reader.next().await {
+                Ok(Some(chunk)) => chunk,
+                Ok(None) => return Ok(None),
+                Err(ConsumeError::Truncated { .. }) => {
+                    let to = reader.divergence().unwrap_or(end.min(reader.position().offset).into());
+                    if to != self.offsets.get(partition) {
+                        self.offsets.set(partition, to);
+                    }
+                    return Ok(Some(Stop::Rewound(to.offset)));
+                }
+                Err(error) => return Ok(Some(Stop::Unreadable(SqlError::of_topic(&topic.name, error)))),
+            };
+            if !chunk.missed.is_empty() {
+                self.offsets.missed += chunk.missed.end.0 - chunk.missed.start.0;
+                self.offsets.set(partition, chunk.missed.end.into());
+            }
+            let stop = match self.take(partition, &chunk).await {
+                Err(TableError::Read(error)) => Some(Stop::Unreadable(error)),
+                stop => stop?,
+            };
+            if stop.is_some() {
+                self.rows.finish()?;
+                return Ok(stop);
+            }
+            if !chunk.offsets.is_empty() && reader.position().offset == chunk.offsets.end {
+                self.offsets.set(partition, reader.position());
+            }
+            if self.bytes >= COMMITTED_BYTES || self.change.added.len() + self.files.count() >= COMMITTED_FILES {
+                return Ok(Some(Stop::Full));
+            }
+        }
+    }
+
+    /// The offset moves with each batch that goes to the files.
+    async fn take(&mut self, partition: i32, chunk: &Chunk) -> Result<Option<Stop>, TableError> {
+        let mut left = chunk.offsets.clone();
+        while let Some(grown) = self.build(partition, chunk, &mut left).await? {
+            self.rows.finish()?;
+            if let Some(stop) = self.adopt(grown).await? {
+                return Ok(Some(stop));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Turns the records that are left into rows. Returns the types that the next batch needs, if it lacks some.
+    async fn build(
+        &mut self,
+        partition: i32,
+        chunk: &Chunk,
+        left: &mut Range<Offset>,
+    ) -> Result<Option<Values>, TableError> {
+        let Source { user, topic, access } = self.source;
+        let failed = |error| SqlError::of_topic(&topic.name, error);
+        let mut types = Types::default();
+        for batch in chunk.batches().map_err(failed)? {
+            let batch = batch.map_err(failed)?;
+            for record in batch.records(left.clone()) {
+                let record = Record::new(partition, &record.map_err(failed)?);
+                if self.rows.len() >= BATCH_ROWS || self.rows.bytes() >= self.sizes.batch {
+                    if types.has_grown {
+                        return Ok(types.values);
+                    }
+                    left.start = Offset(record.offset);
+                    self.flush(partition, left.start).await?;
+                }
+                // A column of floats would round the doubles of a new schema without a word.
+                let is_new = self.rows.decodes(Part::Value) && self.decoder.lacks(&record, Part::Value).is_some();
+                if is_new || self.decoder.lacks(&record, Part::Key).is_some() {
+                    for part in Part::BOTH.into_iter().filter(|part| is_new || *part == Part::Key) {
+                        user.schemas.prepare((access, &topic.name), &record, part, &mut self.decoder).await?;
+                    }
+                }
+                self.bytes += record.value.map_or(0, <[u8]>::len) + record.key.map_or(0, <[u8]>::len);
+                if self.rows.push(&record, &mut self.decoder) != Pushed::Fits || is_new {
+                    types.learn(&record, &mut self.decoder, (&self.columns.values, self.bounds));
+                }
+            }
+        }
+        if types.has_grown {
+            return Ok(types.values);
+        }
+        if !left.is_empty() {
+            self.flush(partition, left.end).await?;
+        }
+        Ok(None)
+    }
+
+    async fn flush(&mut self, partition: i32, next: Offset) -> Result<(), TableError> {
+        let batch = self.route.batch(&self.rows.finish()?, &self.files.arrow)?;
+        self.files.write(batch).await?;
+        self.offsets.set(partition, OffsetAndEpoch::from(next));
+        tokio::task::yield_now().await;
+        Ok(())
+    }
+
+    /// Completes the files. After a failure, `result` has none, and they are deleted.
+    pub(super) async fn finish<T>(mut self, result: Result<T, TableError>) -> Result<(Change, T), TableError> {
+        let result = match result {
+            Ok(value) => self.files.finish(&mut self.change.added).await.map(|()| value),
+            failed => failed,
+        };
+        if result.is_err() {
+            self.files.abandon(&mut self.change.added);
+            self.change.discard(self.table).await;
+        }
+        Ok((Change { columns: Some(self.columns), offsets: Some(self.offsets), ..self.change }, result?))
+    }
+}
+
+/// The types of the table, with what some records have added.
+#[derive(Default)]
+struct Types {
+    values: Option<Values>,
+    has_grown: bool,
+}
+
+impl Types {
+    fn learn<'a>(
+        &mut self,
+        record: &Record<'a, impl Headers<'a>>,
+        decoder: &mut Decoder,
+        (own, bounds): (&Values, &Bounds),
+    ) {
+        if !matches!(own, Values::Decoded(_)) {
+            return;
+        }
+        let mut sample = Sample::new(&[]);
+        sample.push(record, decoder);
+        self.has_grown |= grow(self.values.get_or_insert_with(|| own.clone()), sample.finish(), bounds);
+    }
+}

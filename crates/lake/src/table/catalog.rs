@@ -1,0 +1,135 @@
+//! What knows the current metadata of tables, and changes it at once or not at all.
+
+use std::{collections::HashMap, fmt, sync::Arc};
+
+use async_trait::async_trait;
+use client::cluster::Topic;
+use iceberg::{
+    TableUpdate,
+    spec::{FormatVersion, PartitionSpecRef, Schema, TableMetadata, UnboundPartitionSpec},
+};
+
+use super::{
+    TableError,
+    store::{Listed, Store},
+};
+
+/// The properties that name the topic of a table.
+pub(super) const TOPIC: &str = "milena.topic";
+pub(super) const TOPIC_ID: &str = "milena.topic.id";
+
+/// A table as it was when it was loaded.
+#[derive(Clone, Debug)]
+pub(crate) struct Table {
+    pub(super) name: String,
+    pub(crate) metadata: Arc<TableMetadata>,
+    /// The URL of the metadata.
+    pub(super) file: String,
+    /// That file, in a warehouse.
+    pub(super) listed: Option<Listed>,
+    pub(super) store: Arc<dyn Store>,
+}
+
+#[derive(Debug)]
+pub(crate) struct NewTable {
+    pub(super) schema: Schema,
+    pub(super) spec: UnboundPartitionSpec,
+    pub(super) properties: HashMap<String, String>,
+}
+
+#[derive(Debug)]
+pub(crate) enum CommitError {
+    /// The table is not as it was. A library may have sent the request twice, so that may be its own work.
+    Conflict,
+    Refused(TableError),
+    /// It may have happened, or happen later.
+    Unknown(TableError),
+}
+
+/// The tables of one namespace.
+#[async_trait]
+pub(crate) trait Catalog: fmt::Debug + Send + Sync {
+    async fn names(&self) -> Result<Vec<String>, TableError>;
+
+    async fn load(&self, name: &str) -> Result<Option<Table>, TableError>;
+
+    async fn create(&self, name: &str, table: NewTable) -> Result<(), CommitError>;
+
+    /// Applies updates, unless `main` or the schema has changed since the table was loaded.
+    async fn commit(&self, base: &Table, updates: Vec<TableUpdate>) -> Result<(), CommitError>;
+
+    /// Lets readers that use no catalog find the current metadata.
+    async fn publish(&self, _table: &Table) -> Result<(), TableError> {
+        Ok(())
+    }
+
+    /// Removes a table with its files.
+    async fn delete(&self, table: &Table) -> Result<(), TableError>;
+
+    /// Removes what an interrupted `delete` has left, and returns how many files that were.
+    async fn delete_rest(&self, _name: &str) -> Result<usize, TableError> {
+        Ok(0)
+    }
+}
+
+/// The name of a topic's table. Many engines ignore case, and take a dot for a namespace.
+pub(crate) fn name_of(topic: &str) -> String {
+    topic.chars().map(|letter| if letter.is_ascii_alphanumeric() { letter.to_ascii_lowercase() } else { '_' }).collect()
+}
+
+impl Table {
+    /// `None` for a table that is not Milena's.
+    pub(crate) fn topic(&self) -> Option<&str> {
+        self.metadata.properties().get(TOPIC).map(String::as_str)
+    }
+
+    /// Fails unless it has the records of this very topic.
+    pub(crate) fn check(&self, topic: &Topic) -> Result<(), TableError> {
+        let (name, id) = (&self.name, self.metadata.properties().get(TOPIC_ID));
+        let why = match self.topic() {
+            None => format!("table '{name}' exists, and is not one of Milena; use another --namespace"),
+            Some(other) if other != topic.name => {
+                format!("table '{name}' belongs to topic '{other}'; give topic '{}' another --namespace", topic.name)
+            }
+            Some(_) if id != Some(&topic.id.to_string()) => {
+                return Err(TableError::Recreated { table: name.clone(), topic: topic.name.clone() });
+            }
+            Some(_) if self.metadata.format_version() != FormatVersion::V2 => {
+                format!(
+                    "table '{name}' has Iceberg's format {}, and Milena needs 2",
+                    self.metadata.format_version() as u8
+                )
+            }
+            Some(_) => return Ok(()),
+        };
+        Err(TableError::Invalid(why))
+    }
+
+    /// How the names of its files begin. A renamed table may share its folder with a new one.
+    pub(super) fn mark(&self) -> String {
+        let id = self.metadata.uuid().simple().to_string();
+        format!("{FILE_PREFIX}{}-", &id[id.len() - 12..])
+    }
+
+    /// The URL for a new file in `data` or `metadata`.
+    pub(super) fn new_file(&self, folder: &str, extension: &str) -> Result<String, TableError> {
+        let (location, mark) = (self.location(), self.mark());
+        Ok(format!("{location}/{folder}/{mark}{:016x}{:016x}.{extension}", super::random()?, super::random()?))
+    }
+
+    pub(super) fn spec(&self, id: i32) -> Result<&PartitionSpecRef, TableError> {
+        let spec = self.metadata.partition_spec_by_id(id);
+        spec.ok_or_else(|| TableError::Invalid(format!("a manifest names partition spec {id}, which the table lacks")))
+    }
+
+    pub(super) fn location(&self) -> &str {
+        self.metadata.location().trim_end_matches('/')
+    }
+}
+
+/// How the names of all data files and manifests begin that Milena writes. It deletes no others.
+pub(super) const FILE_PREFIX: &str = "milena-";
+
+/// The folders of a table.
+pub(super) const DATA: &str = "data";
+pub(super) const METADATA: &str = "metadata";

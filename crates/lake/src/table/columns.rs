@@ -1,0 +1,329 @@
+//! The schema of a table, beside the types of the records. A column keeps its id and its name for good.
+//!
+//! Pure: no IO, no clock, no randomness.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use datafusion::arrow::datatypes::{self as arrow, DataType};
+use iceberg::spec::{
+    ListType, MapType, NestedField, NestedFieldRef, PrimitiveType, Schema, StructType, TableMetadata, Type as Iceberg,
+};
+use serde_json::{Value, json};
+
+use super::TableError;
+use crate::rows::{
+    columns::{Fields, Type},
+    layout::{Layout, Meta, Values},
+};
+
+/// The property with what the schema does not tell.
+pub(super) const COLUMNS: &str = "milena.columns";
+
+/// The only column of values that have no fields.
+const VALUE: &str = "value";
+
+#[derive(Clone, Debug)]
+pub(crate) struct Columns {
+    /// It may have fields without a type, which have no column yet.
+    pub(crate) values: Values,
+    pub(super) schema: Arc<Schema>,
+    notes: Notes,
+    last_id: i32,
+    /// The names of partitions, which no new column may have.
+    reserved: Vec<String>,
+    /// Whether a column has got a new id, so that all files have to be written again.
+    pub(super) needs_rewrite: bool,
+}
+
+/// By the names of a column and of those around it, with dots.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Notes {
+    /// The name in records, where that is another.
+    fields: BTreeMap<String, String>,
+    /// The text is JSON.
+    json: BTreeSet<String>,
+}
+
+fn below(path: &str, name: &str) -> String {
+    if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") }
+}
+
+fn is_meta(name: &str) -> bool {
+    Meta::ALL.iter().any(|meta| meta.name() == name)
+}
+
+fn fields_of(values: &Values) -> Fields {
+    let single = |of: Type| [(VALUE.to_owned(), of)].into_iter().collect();
+    match values {
+        Values::Decoded(Type::Struct(fields)) => fields.clone(),
+        Values::Decoded(other) => single(other.clone()),
+        Values::Text => single(Type::Text),
+        Values::Bytes | Values::Raw => single(Type::Bytes),
+    }
+}
+
+impl Notes {
+    fn field<'a>(&'a self, path: &str, column: &'a NestedField) -> &'a str {
+        self.fields.get(&below(path, &column.name)).unwrap_or(&column.name)
+    }
+
+    /// The columns of a struct, by their names in records.
+    fn by_field<'a>(&'a self, path: &str, columns: &'a [NestedFieldRef]) -> BTreeMap<&'a str, &'a NestedFieldRef> {
+        let own = columns.iter().filter(|column| !path.is_empty() || !is_meta(&column.name));
+        own.map(|column| (self.field(path, column), column)).collect()
+    }
+
+    fn types(&self, path: &str, columns: &[NestedFieldRef]) -> Result<Fields, TableError> {
+        let own = columns.iter().filter(|column| !path.is_empty() || !is_meta(&column.name));
+        own.map(|it| Ok((self.field(path, it).to_owned(), self.type_of(&below(path, &it.name), &it.field_type)?)))
+            .collect()
+    }
+
+    fn type_of(&self, path: &str, of: &Iceberg) -> Result<Type, TableError> {
+        use PrimitiveType as P;
+        Ok(match of {
+            Iceberg::Struct(inner) => Type::Struct(self.types(path, inner.fields())?),
+            Iceberg::List(list) => Type::List(Box::new(self.type_of(path, &list.element_field.field_type)?)),
+            Iceberg::Map(map) if *map.key_field.field_type == P::String.into() => {
+                Type::Map(Box::new(self.type_of(path, &map.value_field.field_type)?))
+            }
+            Iceberg::Primitive(P::String) if self.json.contains(path) => Type::Json,
+            &Iceberg::Primitive(P::Decimal { precision: precision @ 1..=38, scale }) if scale <= precision => {
+                Type::Decimal { precision: precision as u8, scale: scale as u8 }
+            }
+            Iceberg::Primitive(own) if let Some((of, _)) = PLAIN.iter().find(|(_, other)| other == own) => of.clone(),
+            _ => return Err(TableError::Invalid(format!("Milena cannot fill column '{path}' of the type {of}"))),
+        })
+    }
+}
+
+static PLAIN: [(Type, PrimitiveType); 12] = [
+    (Type::Bool, PrimitiveType::Boolean),
+    (Type::Int, PrimitiveType::Int),
+    (Type::Long, PrimitiveType::Long),
+    (Type::Float, PrimitiveType::Float),
+    (Type::Double, PrimitiveType::Double),
+    (Type::Text, PrimitiveType::String),
+    (Type::Json, PrimitiveType::String),
+    (Type::Bytes, PrimitiveType::Binary),
+    (Type::Date, PrimitiveType::Date),
+    (Type::Time, PrimitiveType::Time),
+    (Type::Timestamp { is_local: true }, PrimitiveType::Timestamp),
+    (Type::Timestamp { is_local: false }, PrimitiveType::Timestamptz),
+];
+
+fn primitive(of: &Type) -> Option<PrimitiveType> {
+    match *of {
+        Type::Decimal { precision, scale } => {
+            Some(PrimitiveType::Decimal { precision: precision.into(), scale: scale.into() })
+        }
+        _ => PLAIN.iter().find(|(own, _)| own == of).map(|(_, primitive)| primitive.clone()),
+    }
+}
+
+/// Whether Iceberg lets a column go from one type to the other.
+fn is_promotion(from: &PrimitiveType, to: &PrimitiveType) -> bool {
+    use PrimitiveType::{Decimal, Double, Float, Int, Long};
+    match (from, to) {
+        (Decimal { scale, .. }, Decimal { scale: other, .. }) => scale == other,
+        _ => from == to || matches!((from, to), (Int, Long) | (Float, Double)),
+    }
+}
+
+/// Whether all ids in a column can stay. Those in a struct are a matter for its own fields.
+fn keeps_ids(column: &Iceberg, of: &Type) -> bool {
+    match (column, of) {
+        (Iceberg::List(list), Type::List(items)) => keeps_ids(&list.element_field.field_type, items),
+        (Iceberg::Map(map), Type::Map(values)) => keeps_ids(&map.value_field.field_type, values),
+        (Iceberg::Primitive(from), _) => primitive(of).is_some_and(|to| is_promotion(from, &to)),
+        _ => true,
+    }
+}
+
+impl Columns {
+    /// Those of a new table.
+    pub(super) fn new(values: Values, reserved: Vec<String>) -> Result<Self, TableError> {
+        let (layout, schema) = (Layout::new(Values::Text), Arc::new(Schema::builder().build()?));
+        let mut new = Self {
+            values: values.clone(),
+            schema,
+            notes: Notes::default(),
+            last_id: 0,
+            reserved,
+            needs_rewrite: false,
+        };
+        let meta = Meta::ALL.map(|meta| {
+            let of = new.adopt(meta.name(), None, &layout.type_of(meta))?;
+            Some(Arc::new(NestedField::optional(new.id(), meta.name(), of)))
+        });
+        new.schema = Arc::new(Schema::builder().with_fields(meta.into_iter().flatten()).build()?);
+        new.with(values)
+    }
+
+    pub(crate) fn of(metadata: &TableMetadata) -> Result<Self, TableError> {
+        let damaged = || TableError::Invalid(format!("{COLUMNS} of the table is missing or damaged"));
+        let noted = metadata.properties().get(COLUMNS).and_then(|text| serde_json::from_str::<Value>(text).ok());
+        let mut noted = noted.filter(Value::is_object).ok_or_else(damaged)?;
+        let fields = serde_json::from_value(noted["fields"].take()).map_err(|_| damaged())?;
+        let notes = Notes { fields, json: serde_json::from_value(noted["json"].take()).map_err(|_| damaged())? };
+        let (schema, layout) = (Arc::clone(metadata.current_schema()), Layout::new(Values::Text));
+        let gone = |name: &str| TableError::Invalid(format!("column '{name}' of the table was removed or changed"));
+        for meta in Meta::ALL {
+            let column = schema.as_struct().field_by_name(meta.name());
+            if column.and_then(|it| notes.type_of("", &it.field_type).ok()) != Some(layout.type_of(meta)) {
+                return Err(gone(meta.name()));
+            }
+        }
+        let mut fields = notes.types("", schema.as_struct().fields())?;
+        let values = match (noted["values"].as_str(), fields.get(VALUE)) {
+            (Some("fields"), _) => Values::Decoded(Type::Struct(fields)),
+            (Some("text"), Some(Type::Text)) => Values::Text,
+            (Some("bytes"), Some(Type::Bytes)) => Values::Bytes,
+            (Some("decoded"), _) => Values::Decoded(fields.swap_remove(VALUE).unwrap_or(Type::Unknown)),
+            _ => return Err(gone(VALUE)),
+        };
+        let partitions = metadata.partition_specs_iter().flat_map(|spec| spec.fields());
+        let reserved = partitions.map(|field| field.name.clone()).collect();
+        Ok(Self { values, schema, notes, last_id: metadata.last_column_id(), reserved, needs_rewrite: false })
+    }
+
+    pub(super) fn property(&self) -> (String, String) {
+        let values = match &self.values {
+            Values::Decoded(Type::Struct(_)) => "fields",
+            Values::Decoded(_) => "decoded",
+            Values::Text => "text",
+            Values::Bytes | Values::Raw => "bytes",
+        };
+        (
+            COLUMNS.to_owned(),
+            json!({ "values": values, "fields": self.notes.fields, "json": self.notes.json }).to_string(),
+        )
+    }
+
+    /// The name in records of a column at the top.
+    pub(super) fn field_of(&self, id: i32) -> Option<&str> {
+        Some(self.notes.field("", self.schema.as_struct().field_by_id(id)?))
+    }
+
+    /// The same, with columns for types that have grown from its own.
+    pub(super) fn with(&self, values: Values) -> Result<Self, TableError> {
+        let (mut new, old) = (self.clone(), self.schema.as_struct().fields());
+        let columns = new.adopt_fields("", old, &fields_of(&values));
+        let schema = Schema::builder().with_identifier_field_ids(self.schema.identifier_field_ids());
+        new.schema = Arc::new(schema.with_schema_id(self.schema.schema_id()).with_fields(columns).build()?);
+        Ok(Self { values, ..new })
+    }
+
+    fn id(&mut self) -> i32 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    fn adopt_fields(&mut self, path: &str, old: &[NestedFieldRef], fields: &Fields) -> Vec<NestedFieldRef> {
+        let (mut columns, mut added) = (old.to_vec(), Vec::new());
+        let known = self.notes.by_field(path, old).into_iter().map(|(field, it)| (field.to_owned(), it.id));
+        let known = known.collect::<BTreeMap<_, _>>();
+        let reserved = self.reserved.iter().filter(|_| path.is_empty());
+        let mut used =
+            old.iter().map(|it| &it.name).chain(reserved).map(|name| name.to_lowercase()).collect::<BTreeSet<_>>();
+        let wanted = fields.keys().map(|name| name.to_lowercase()).collect::<BTreeSet<_>>();
+        for (field, of) in fields {
+            if let Some(column) = known.get(field).and_then(|id| columns.iter_mut().find(|column| column.id == *id)) {
+                let (keeps, column) = (keeps_ids(&column.field_type, of), Arc::make_mut(column));
+                if let Some(new) =
+                    self.adopt(&below(path, &column.name), Some(&*column.field_type).filter(|_| keeps), of)
+                {
+                    *column.field_type = new;
+                    column.id = if keeps { column.id } else { self.id() };
+                    self.needs_rewrite |= !keeps;
+                }
+                continue;
+            }
+            // Iceberg joins the names of nested columns with dots, and many readers ignore case.
+            let plain = field.replace(|letter: char| letter == '.' || letter.is_control(), "_");
+            let numbered = (2..).map(|number| format!("{plain}_{number}"));
+            let is_free = |name: &String| {
+                let lower = name.to_lowercase();
+                !name.is_empty() && !used.contains(&lower) && (name == field || !wanted.contains(&lower))
+            };
+            let name = [plain.clone()].into_iter().chain(numbered).find(is_free).unwrap_or_default();
+            // A column of this name may have been dropped.
+            let own = below(path, &name);
+            let is_other = |other: &String| *other != own && !other.starts_with(&format!("{own}."));
+            self.notes.fields.retain(|other, _| is_other(other));
+            self.notes.json.retain(is_other);
+            let Some(of) = self.adopt(&own, None, of) else { continue };
+            self.notes.fields.extend((name != *field).then(|| (own, field.clone())));
+            used.insert(name.to_lowercase());
+            added.push(Arc::new(NestedField::optional(self.id(), name, of)));
+        }
+        let at = columns.iter().position(|column| path.is_empty() && is_meta(&column.name)).unwrap_or(columns.len());
+        columns.splice(at..at, added);
+        columns
+    }
+
+    /// `None` for a type that is not known yet.
+    fn adopt(&mut self, path: &str, old: Option<&Iceberg>, of: &Type) -> Option<Iceberg> {
+        let with = |old: &NestedFieldRef, of| Arc::new(NestedField { field_type: Box::new(of), ..(**old).clone() });
+        Some(match (of, old) {
+            (Type::List(items), Some(Iceberg::List(ListType { element_field: old }))) => {
+                ListType::new(with(old, self.adopt(path, Some(&old.field_type), items)?)).into()
+            }
+            (Type::List(items), _) => {
+                let items = self.adopt(path, None, items)?;
+                ListType::new(NestedField::list_element(self.id(), items, false).into()).into()
+            }
+            (Type::Map(values), Some(Iceberg::Map(MapType { key_field, value_field: old }))) => {
+                MapType::new(Arc::clone(key_field), with(old, self.adopt(path, Some(&old.field_type), values)?)).into()
+            }
+            (Type::Map(values), _) => {
+                let values = self.adopt(path, None, values)?;
+                MapType::optional(self.id(), PrimitiveType::String.into(), self.id(), values).into()
+            }
+            (Type::Struct(fields), old) => {
+                let old = if let Some(Iceberg::Struct(old)) = old { old.fields() } else { &[] };
+                StructType::new(Some(self.adopt_fields(path, old, fields)).filter(|all| !all.is_empty())?).into()
+            }
+            (of, _) => {
+                self.notes.json.extend((*of == Type::Json).then(|| path.to_owned()));
+                primitive(of)?.into()
+            }
+        })
+    }
+
+    pub(crate) fn arrow(&self) -> Result<arrow::SchemaRef, TableError> {
+        Ok(Arc::new(iceberg::arrow::schema_to_arrow_schema(&self.schema)?))
+    }
+
+    /// The fields of a layout, under the names of their columns. One without a column has the empty name.
+    pub(crate) fn naming(&self, layout: &Layout) -> arrow::Fields {
+        let own = self.named("", self.schema.as_struct().fields(), &fields_of(&layout.values));
+        own.iter().chain(&layout.schema().fields()[own.len()..]).cloned().collect()
+    }
+
+    fn named(&self, path: &str, columns: &[NestedFieldRef], fields: &Fields) -> arrow::Fields {
+        let columns = self.notes.by_field(path, columns);
+        let field = |(name, of): (&String, &Type)| match columns.get(name.as_str()) {
+            Some(it) => arrow::Field::new(&it.name, self.named_type(&below(path, &it.name), &it.field_type, of), true),
+            None => arrow::Field::new("", DataType::Null, true),
+        };
+        fields.iter().map(field).collect()
+    }
+
+    /// A map is given as a list, because a route does not tell them apart.
+    fn named_type(&self, path: &str, column: &Iceberg, of: &Type) -> DataType {
+        match (column, of) {
+            (Iceberg::Struct(inner), Type::Struct(fields)) => {
+                DataType::Struct(self.named(path, inner.fields(), fields))
+            }
+            (Iceberg::List(ListType { element_field: inner }), Type::List(of))
+            | (Iceberg::Map(MapType { value_field: inner, .. }), Type::Map(of)) => {
+                DataType::new_list(self.named_type(path, &inner.field_type, of), true)
+            }
+            _ => DataType::Null,
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Why a table cannot be read or changed.
+
+use std::{error::Error, fmt, io};
+
+use client::escape::operands;
+use datafusion::{arrow::error::ArrowError, parquet::errors::ParquetError};
+
+use crate::sql::SqlError;
+
+#[derive(Debug)]
+pub(crate) enum TableError {
+    /// A store or a temporary file. The text names the file.
+    Store(io::Error),
+    /// A REST catalog refuses, or does not answer.
+    Catalog(String),
+    /// The table, a file of it, or an option is not as Milena needs it.
+    Invalid(String),
+    /// The log or the registry.
+    Read(SqlError),
+    /// The table has the records of an earlier topic with this name.
+    Recreated { table: String, topic: String },
+    /// A double cannot hold an integer of the table.
+    Inexact,
+}
+
+impl TableError {
+    /// What to do next.
+    pub(crate) fn hint(&self) -> Option<String> {
+        match self {
+            Self::Recreated { table, .. } => Some(format!(
+                "`milena table delete {}`, with the same --warehouse or --catalog, lets it fill again. Another \
+                 --namespace keeps it.",
+                operands(&[table])
+            )),
+            Self::Read(error @ SqlError::Denied { .. }) => error.hint(),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for TableError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Store(error) => error.fmt(f),
+            Self::Catalog(why) | Self::Invalid(why) => f.write_str(why),
+            Self::Read(error) => error.fmt(f),
+            Self::Recreated { table, topic } => {
+                write!(f, "table '{table}' has the records of an earlier topic '{topic}', or of another cluster")
+            }
+            Self::Inexact => f.write_str("a column of the table has an integer that a double would round"),
+        }
+    }
+}
+
+impl Error for TableError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        if let Self::Read(error) = self { error.source() } else { None }
+    }
+}
+
+impl From<io::Error> for TableError {
+    fn from(error: io::Error) -> Self {
+        Self::Store(error)
+    }
+}
+
+impl From<SqlError> for TableError {
+    fn from(error: SqlError) -> Self {
+        Self::Read(error)
+    }
+}
+
+impl From<TableError> for SqlError {
+    fn from(error: TableError) -> Self {
+        if let TableError::Read(error) = error { error } else { Self::Table(error.to_string()) }
+    }
+}
+
+impl From<iceberg::Error> for TableError {
+    fn from(error: iceberg::Error) -> Self {
+        let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
+        Self::Invalid(format!("{}{cause}", error.message()))
+    }
+}
+
+impl From<ArrowError> for TableError {
+    fn from(error: ArrowError) -> Self {
+        Self::Invalid(error.to_string())
+    }
+}
+
+impl From<ParquetError> for TableError {
+    fn from(error: ParquetError) -> Self {
+        match error {
+            ParquetError::External(cause) => match cause.downcast::<io::Error>() {
+                Ok(error) => Self::Store(*error),
+                Err(cause) => Self::Invalid(cause.to_string()),
+            },
+            error => Self::Invalid(error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,221 @@
+//! `milena table list` and `milena table delete`.
+
+use std::{
+    io::{self, IsTerminal as _, Write as _},
+    sync::Arc,
+};
+
+use anyhow::{Result, bail};
+use client::{Admin, Cluster, escape, instant};
+use iceberg::spec::DataContentType;
+use protocol::types::Timestamp;
+use serde_json::{Value, json};
+use tools::{error::Usage, failure::Failure, human, target::Target};
+
+use super::{Catalog, Manifests, Offsets, Table, TableError, name_of};
+use crate::{
+    output::Printer,
+    shell::warn,
+    sql::{self, Answer, SqlError},
+};
+
+/// The keys in JSON, in their order.
+const KEYS: [&str; 10] =
+    ["name", "topic", "location", "rows", "rows_with_errors", "files", "bytes", "committed", "behind", "missed"];
+
+/// What the table itself tells. What is not known is null.
+async fn describe(table: &Table, into: &mut Value) -> Result<(), TableError> {
+    (into["topic"], into["location"]) = (json!(table.topic()), json!(table.location()));
+    into["committed"] = json!(table.metadata.current_snapshot().map(|it| instant::show(Timestamp(it.timestamp_ms()))));
+    let files = Manifests::default().files(table).await?;
+    (into["files"], into["bytes"]) = (json!(files.len()), json!(files.iter().map(|file| file.size).sum::<u64>()));
+    // Only a query knows how many rows the deletes of other engines leave.
+    if files.iter().all(|file| file.content == DataContentType::Data) {
+        into["rows"] = json!(files.iter().map(|file| file.rows).sum::<u64>());
+        into["rows_with_errors"] = json!(files.iter().map(|file| file.rows_with_errors).sum::<Option<u64>>());
+    }
+    Ok(())
+}
+
+/// How many offsets of the topic are still to come, and how many never will.
+async fn compare(table: &Table, cluster: &Cluster, into: &mut Value) -> Result<(), TableError> {
+    let (name, offsets) = (table.topic().unwrap_or_default(), Offsets::of(&table.metadata)?);
+    let topic =
+        sql::topic(cluster, name).await?.ok_or_else(|| SqlError::NoTopic { name: name.to_owned(), like: None })?;
+    table.check(&topic)?;
+    let logs = sql::logs(cluster, name, &topic.partitions.iter().map(|it| it.index).collect::<Vec<_>>()).await?;
+    let next = |log: &sql::Log| offsets.get(log.partition).offset;
+    into["behind"] =
+        json!(logs.iter().map(|log| (log.offsets.end.0 - next(log).max(log.offsets.start).0).max(0)).sum::<i64>());
+    into["missed"] =
+        json!(offsets.missed + logs.iter().map(|log| (log.offsets.start.0 - next(log).0).max(0)).sum::<i64>());
+    Ok(())
+}
+
+fn blank(name: &str) -> Value {
+    let mut one = KEYS.into_iter().map(|key| (key, Value::Null)).collect::<Value>();
+    one["name"] = json!(name);
+    one
+}
+
+fn why(error: &(dyn std::error::Error + 'static)) -> String {
+    Failure::of(error).message
+}
+
+pub(super) async fn list(catalog: &dyn Catalog, target: &Target, is_json: bool) -> Result<()> {
+    let (names, mut tables, mut failed) = (catalog.names().await?, Vec::new(), 0);
+    let mut cluster = None;
+    if !names.is_empty() {
+        let connected = Cluster::connect(target.options.clone().with_failover()).await;
+        cluster =
+            connected.map_err(|error| warn(format!("cannot tell how far the tables are behind: {}", why(&error)))).ok();
+    }
+    for name in &names {
+        let mut one = blank(name);
+        let table = async {
+            let Some(table) = catalog.load(name).await?.filter(|table| table.topic().is_some()) else {
+                return Ok(None);
+            };
+            describe(&table, &mut one).await.map(|()| Some(table))
+        };
+        match (table.await, &cluster) {
+            (Ok(None), _) => continue,
+            (Ok(Some(table)), Some(cluster)) => {
+                let compared = compare(&table, cluster, &mut one).await;
+                compared.unwrap_or_else(|error| warn(format!("cannot tell how far {name} is behind: {}", why(&error))));
+            }
+            (Ok(_), None) => {}
+            (Err::<_, TableError>(error), _) => {
+                failed += 1;
+                warn(format!("cannot read {name}: {}", why(&error)));
+            }
+        }
+        tables.push(one);
+    }
+    match (is_json, &tables[..]) {
+        (true, _) => writeln!(io::stdout(), "{}", escape::controls(&json!({ "tables": tables }).to_string()))?,
+        (false, []) => writeln!(io::stdout(), "There are no tables. `milena table sync TOPIC` creates one.")?,
+        (false, _) => print(&tables).await?,
+    }
+    if failed > 0 {
+        bail!("{} cannot be read", human::counted(failed, "table"));
+    }
+    Ok(())
+}
+
+async fn print(tables: &[Value]) -> Result<()> {
+    let column = |key: &str| {
+        let cell = |table: &Value| match &table[key] {
+            Value::Number(number) if key == "bytes" => human::size(number.as_i64().unwrap_or(i64::MAX)),
+            Value::Number(number) => human::count(number.as_i64().unwrap_or(i64::MAX)),
+            Value::String(text) => text.clone(),
+            _ if key == "committed" && !table["files"].is_null() => "never".to_owned(),
+            _ => "?".to_owned(),
+        };
+        tables.iter().map(cell).collect()
+    };
+    let mut answer = Answer::of_texts([
+        ("TABLE", column("name")),
+        ("TOPIC", column("topic")),
+        ("ROWS", column("rows")),
+        ("WITH ERRORS", column("rows_with_errors")),
+        ("FILES", column("files")),
+        ("SIZE", column("bytes")),
+        ("BEHIND", column("behind")),
+        ("MISSED", column("missed")),
+        ("COMMITTED", column("committed")),
+    ])?;
+    let mut printer = Printer::new(false);
+    printer.begin(&answer, &mut io::stdout())?;
+    while let Some(batch) = answer.next().await? {
+        printer.print(&batch, &mut io::stdout())?;
+    }
+    Ok(())
+}
+
+pub(super) struct Consent {
+    pub(super) yes: bool,
+    pub(super) dry_run: bool,
+    pub(super) is_json: bool,
+}
+
+impl Consent {
+    fn is_given(&self) -> Result<bool> {
+        if self.yes || self.dry_run {
+            return Ok(self.yes);
+        }
+        if self.is_json {
+            bail!(Usage("nothing has changed: --output json needs --dry-run for the plan, or --yes".to_owned()));
+        }
+        if !io::stdin().is_terminal() {
+            bail!(Usage("nothing has changed: without a terminal, this needs --yes".to_owned()));
+        }
+        write!(io::stderr(), "Delete it? [y/N] ")?;
+        let mut answer = String::new();
+        io::stdin().read_line(&mut answer)?;
+        if !matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") {
+            bail!("nothing has changed");
+        }
+        Ok(true)
+    }
+}
+
+pub(super) async fn delete(
+    (catalog, namespace): (&dyn Catalog, &str),
+    typed: &str,
+    target: &Arc<Target>,
+    consent: Consent,
+) -> Result<()> {
+    let name = name_of(typed);
+    let table = if name.is_empty() { None } else { catalog.load(&name).await? };
+    let Some(table) = table else {
+        let rest = if consent.yes && !name.is_empty() { catalog.delete_rest(&name).await? as i64 } else { 0 };
+        let rest = if rest > 0 {
+            format!("; deleted {} that it had left", human::counted(rest, "file"))
+        } else {
+            String::new()
+        };
+        bail!("there is no table '{name}' in the namespace {namespace}{rest}");
+    };
+    match table.topic() {
+        None => bail!("table '{name}' is not one of Milena, so it stays"),
+        Some(topic) if typed != name && typed != topic => {
+            bail!("table '{name}' belongs to topic '{topic}', not to '{typed}'")
+        }
+        Some(_) => {}
+    }
+    // A damaged table can be deleted too.
+    let mut plan = blank(&name);
+    _ = describe(&table, &mut plan).await;
+    if !consent.is_json {
+        let rows = plan["rows"].as_i64().map_or("its rows".to_owned(), |rows| human::counted(rows, "row"));
+        let place = escape::controls(table.location());
+        writeln!(
+            io::stdout(),
+            "This deletes table {name} with {rows}, at {place}. Records that its topic no longer has are then lost."
+        )?;
+    }
+    let is_done = consent.is_given()?;
+    if is_done {
+        catalog.delete(&table).await?;
+        let group = super::groups::group_of(namespace, &name);
+        let deleted = async {
+            anyhow::Ok(Admin::new(Cluster::connect(target.options.clone()).await?).delete_group(&group).await?)
+        };
+        if let Err(error) = deleted.await
+            && !tools::failure::is_absent(error.as_ref())
+        {
+            warn(format!("group '{group}' may still show the lag of the table: {}", why(error.as_ref())));
+        }
+    }
+    plan.as_object_mut()
+        .iter_mut()
+        .for_each(|plan| plan.retain(|key, _| !["behind", "missed"].contains(&key.as_str())));
+    plan["done"] = json!(is_done);
+    let said = match (consent.is_json, is_done) {
+        (true, _) => plan.to_string(),
+        (false, true) => format!("Deleted table {name}."),
+        (false, false) => "Nothing has changed.".to_owned(),
+    };
+    Ok(writeln!(io::stdout(), "{}", escape::controls(&said))?)
+}

@@ -1,0 +1,76 @@
+//! How far a table has come in its topic. Each snapshot says so, so the offsets follow a rollback.
+//!
+//! Pure: no IO, no clock, no randomness.
+
+use std::collections::HashMap;
+
+use client::consumer::OffsetAndEpoch;
+use iceberg::spec::{SnapshotRef, TableMetadata};
+use protocol::types::{LeaderEpoch, Offset};
+
+use super::TableError;
+
+/// Keys in the summary of a snapshot, and in the properties of the table. The first two are lists by partition.
+pub(super) const OFFSETS: &str = "milena.offsets";
+const EPOCHS: &str = "milena.epochs";
+const MISSED: &str = "milena.missed";
+
+/// A property: `--keep` has dropped rows from before this time, in milliseconds.
+pub(crate) const DROPPED_BEFORE: &str = "milena.dropped.before";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Offsets {
+    /// The next offset of each partition. Its epoch shows whether the log is still the one that was read.
+    next: Vec<OffsetAndEpoch>,
+    /// How many offsets were deleted before they were read.
+    pub(crate) missed: i64,
+}
+
+/// The snapshots of `main`, the newest first.
+pub(super) fn ancestry(metadata: &TableMetadata) -> impl Iterator<Item = &SnapshotRef> {
+    let parent = |snapshot: &&SnapshotRef| metadata.snapshot_by_id(snapshot.parent_snapshot_id()?);
+    std::iter::successors(metadata.current_snapshot(), parent).take(metadata.snapshots().len())
+}
+
+impl Offsets {
+    /// Those of the newest snapshot that has any. Other engines write none, and may remove the snapshots that have.
+    pub(crate) fn of(metadata: &TableMetadata) -> Result<Self, TableError> {
+        let summaries = ancestry(metadata).map(|snapshot| &snapshot.summary().additional_properties);
+        let found = summaries.chain([metadata.properties()]).find(|texts| texts.contains_key(OFFSETS));
+        found
+            .and_then(Self::parse)
+            .ok_or_else(|| TableError::Invalid(format!("{OFFSETS} of the table is missing or damaged")))
+    }
+
+    fn parse(texts: &HashMap<String, String>) -> Option<Self> {
+        let offsets = serde_json::from_str::<Vec<i64>>(texts.get(OFFSETS)?).ok()?;
+        let epochs = texts.get(EPOCHS).map_or(Ok(Vec::new()), |text| serde_json::from_str::<Vec<i32>>(text)).ok()?;
+        let epochs = epochs.into_iter().map(LeaderEpoch).chain(std::iter::repeat(LeaderEpoch::NONE));
+        let next = offsets.iter().zip(epochs).map(|(offset, epoch)| OffsetAndEpoch { offset: Offset(*offset), epoch });
+        let missed = texts.get(MISSED).map_or(Ok(0), |text| text.parse()).ok()?;
+        offsets.iter().all(|offset| *offset >= 0).then(|| Self { next: next.collect(), missed })
+    }
+
+    pub(super) fn texts(&self) -> [(String, String); 3] {
+        let list = |of: fn(&OffsetAndEpoch) -> i64| self.next.iter().map(of).collect::<serde_json::Value>().to_string();
+        let texts = [
+            (OFFSETS, list(|it| it.offset.0)),
+            (EPOCHS, list(|it| it.epoch.0.into())),
+            (MISSED, self.missed.to_string()),
+        ];
+        texts.map(|(key, text)| (key.to_owned(), text))
+    }
+
+    /// A partition that is newer than the table begins at 0.
+    pub(crate) fn get(&self, partition: i32) -> OffsetAndEpoch {
+        self.next.get(partition as usize).copied().unwrap_or(Offset::ZERO.into())
+    }
+
+    pub(super) fn set(&mut self, partition: i32, next: OffsetAndEpoch) {
+        let Ok(index) = usize::try_from(partition) else { return };
+        if index >= self.next.len() {
+            self.next.resize(index + 1, Offset::ZERO.into());
+        }
+        self.next[index] = next;
+    }
+}

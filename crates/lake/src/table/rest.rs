@@ -1,0 +1,149 @@
+//! A client of Iceberg's REST catalog, such as Polaris, Glue or Unity.
+
+mod session;
+mod storage;
+
+use std::{collections::BTreeMap, path::Path, sync::Arc};
+
+use async_trait::async_trait;
+use iceberg::{
+    TableRequirement, TableUpdate,
+    spec::{MAIN_BRANCH, TableMetadata},
+};
+use parking_lot::Mutex;
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use self::session::{Failure, Session};
+use super::{
+    Catalog, Table, TableError,
+    catalog::{CommitError, NewTable},
+    store::Stores,
+};
+
+/// A catalog that never ends its list must not fill the memory.
+const PAGES_MAX: usize = 10_000;
+
+#[derive(Debug)]
+pub(super) struct Rest {
+    session: Session,
+    namespace: String,
+    /// By table, with what the catalog has said about its store. Its connections stay while that stays.
+    stores: Mutex<BTreeMap<String, (storage::Configs, Arc<Stores>)>>,
+}
+
+impl From<Failure> for CommitError {
+    fn from(failure: Failure) -> Self {
+        match failure.status {
+            Some(409) => Self::Conflict,
+            Some(400..500) => Self::Refused(failure.into()),
+            _ => Self::Unknown(failure.into()),
+        }
+    }
+}
+
+impl Rest {
+    pub(super) async fn connect(file: &Path, namespace: &str) -> Result<Self, TableError> {
+        Ok(Self { session: Session::begin(file).await?, namespace: namespace.to_owned(), stores: Mutex::default() })
+    }
+
+    fn tables(&self) -> String {
+        format!("namespaces/{}/tables", self.namespace)
+    }
+
+    fn table(&self, name: &str) -> String {
+        format!("{}/{}", self.tables(), http::encoded(name))
+    }
+
+    fn store(&self, name: &str, configs: storage::Configs) -> Arc<Stores> {
+        let mut stores = self.stores.lock();
+        if let Some((_, known)) = stores.get(name).filter(|(known, _)| *known == configs) {
+            return Arc::clone(known);
+        }
+        let same = stores.values().find(|(known, _)| *known == configs).map(|(_, store)| Arc::clone(store));
+        let store = same.unwrap_or_else(|| Arc::new(Stores::new(configs.variables(super::store::environment()))));
+        stores.insert(name.to_owned(), (configs, Arc::clone(&store)));
+        store
+    }
+}
+
+#[async_trait]
+impl Catalog for Rest {
+    async fn names(&self) -> Result<Vec<String>, TableError> {
+        let (mut names, mut query) = (Vec::new(), String::new());
+        for _ in 0..PAGES_MAX {
+            let page = match self.session.call(Method::GET, &format!("{}{query}", self.tables()), None).await {
+                Err(Failure { status: Some(404), .. }) => Value::Null,
+                page => page?,
+            };
+            let listed = page["identifiers"].as_array().into_iter().flatten();
+            names.extend(listed.filter_map(|table| table["name"].as_str()).map(str::to_owned));
+            let Some(token) = page["next-page-token"].as_str().filter(|token| !token.is_empty()) else {
+                names.retain(|name| *name == super::name_of(name));
+                names.sort();
+                return Ok(names);
+            };
+            query = format!("?pageToken={}", http::encoded(token));
+        }
+        Err(TableError::Catalog("the catalog's list of tables has no end".to_owned()))
+    }
+
+    async fn load(&self, name: &str) -> Result<Option<Table>, TableError> {
+        let mut answer = match self.session.call(Method::GET, &self.table(name), None).await {
+            Err(Failure { status: Some(404), is_of_catalog: true, .. }) => return Ok(None),
+            answer => answer?,
+        };
+        let metadata =
+            serde_json::from_value::<TableMetadata>(answer.get_mut("metadata").map(Value::take).unwrap_or_default());
+        let metadata =
+            metadata.map_err(|why| TableError::Catalog(format!("cannot read the metadata of '{name}': {why}")))?;
+        let store = self.store(name, self.session.storage.with(&answer, metadata.location()));
+        let file = answer["metadata-location"].as_str().unwrap_or_default().to_owned();
+        Ok(Some(Table { name: name.to_owned(), metadata: Arc::new(metadata), file, listed: None, store }))
+    }
+
+    async fn create(&self, name: &str, NewTable { schema, spec, mut properties }: NewTable) -> Result<(), CommitError> {
+        let namespace = self.session.call(Method::GET, &format!("namespaces/{}", self.namespace), None).await;
+        let namespace = match namespace {
+            Err(Failure { status: Some(404), .. }) => {
+                let body = json!({ "namespace": [self.namespace], "properties": {} });
+                match self.session.call(Method::POST, "namespaces", Some(body)).await {
+                    Err(Failure { status: Some(409), .. }) => Value::Null,
+                    created => created.map_err(|failure| CommitError::Refused(failure.into()))?,
+                }
+            }
+            // The user may lack the right to look, and still create a table.
+            found => found.unwrap_or_default(),
+        };
+        properties.insert("format-version".to_owned(), "2".to_owned());
+        let spec = spec.with_spec_id(0);
+        let mut body = json!({ "name": name, "schema": schema, "partition-spec": spec, "properties": properties });
+        body["stage-create"] = json!(false);
+        // Glue chooses no location by itself.
+        if let Some(folder) = namespace["properties"]["location"].as_str().filter(|_| self.session.is_glue()) {
+            body["location"] = json!(format!("{}/{name}", folder.trim_end_matches('/')));
+        }
+        Ok(self.session.call(Method::POST, &self.tables(), Some(body)).await.map(drop)?)
+    }
+
+    async fn commit(&self, base: &Table, updates: Vec<TableUpdate>) -> Result<(), CommitError> {
+        let metadata = &base.metadata;
+        let requirements = [
+            TableRequirement::UuidMatch { uuid: metadata.uuid() },
+            TableRequirement::RefSnapshotIdMatch {
+                r#ref: MAIN_BRANCH.to_owned(),
+                snapshot_id: metadata.current_snapshot_id(),
+            },
+            TableRequirement::CurrentSchemaIdMatch { current_schema_id: metadata.current_schema_id() },
+            TableRequirement::LastAssignedFieldIdMatch { last_assigned_field_id: metadata.last_column_id() },
+        ];
+        let identifier = json!({ "namespace": [self.namespace], "name": base.name });
+        let body = json!({ "identifier": identifier, "requirements": requirements, "updates": updates });
+        Ok(self.session.call(Method::POST, &self.table(&base.name), Some(body)).await.map(drop)?)
+    }
+
+    async fn delete(&self, table: &Table) -> Result<(), TableError> {
+        let path = format!("{}?purgeRequested=true", self.table(&table.name));
+        Ok(self.session.call(Method::DELETE, &path, None).await.map(drop)?)
+    }
+}

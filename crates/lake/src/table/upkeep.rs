@@ -1,0 +1,198 @@
+//! Merges files, drops old partitions, removes old snapshots, and deletes the files that none has.
+
+use std::{collections::BTreeSet, io, sync::Arc};
+
+use futures::{StreamExt as _, TryStreamExt as _};
+use iceberg::{
+    TableUpdate,
+    spec::{DataContentType, ManifestContentType, Operation},
+};
+
+use super::{
+    Columns, DROPPED_BEFORE, Entry, Reader, Route, Table, TableError, by_name,
+    catalog::{CommitError, DATA, METADATA},
+    commit::{Base, Change},
+    expire,
+    files::{Files, Written},
+    manifests, merge, partitioning,
+    store::Store,
+};
+
+/// A younger file may be one that a writer has yet to commit.
+pub(super) const SWEPT_AFTER_MS: i64 = 24 * 3_600_000;
+
+/// Records with a time in a partition still come for a while after its end.
+const FINISHED_AFTER_MS: i64 = 3_600_000;
+
+/// More small manifests than this become one.
+const MANIFESTS_MAX: usize = 32;
+const SMALL_MANIFEST_BYTES: i64 = 512 << 10;
+
+/// How many files one commit merges, roughly.
+const MERGED_FILES_MAX: usize = 2000;
+
+const DELETES_AT_A_TIME: usize = 8;
+
+/// The memory of one piece of work.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sizes {
+    pub(super) batch: usize,
+    pub(super) row_group: usize,
+}
+
+pub(super) async fn delete_all(store: &dyn Store, urls: &[String]) -> io::Result<()> {
+    let deletes = urls.iter().map(|url| store.delete(url)).collect::<Vec<_>>();
+    futures::stream::iter(deletes).buffer_unordered(DELETES_AT_A_TIME).try_collect().await
+}
+
+fn end_of(table: &Table, file: &Entry) -> Option<i64> {
+    partitioning::end_of(table.metadata.partition_spec_by_id(file.spec)?, &file.partition)
+}
+
+/// The next merge of files or manifests, with its files written. `None` if none is due.
+pub(super) async fn merge(base: Base<'_>, now: i64, sizes: Sizes) -> Result<Option<Change>, TableError> {
+    let (table, listing) = (base.table, base.manifests.current(base.table).await?);
+    let files = listing.iter().flat_map(|(_, files)| files.iter().cloned()).collect::<Vec<_>>();
+    let mut groups = merge::plan(&files, |file| end_of(table, file).is_some_and(|end| end + FINISHED_AFTER_MS < now));
+    let (mut bytes, mut count) = (0, 0);
+    groups.retain(|group| {
+        let has_room = bytes < merge::BYTES_MAX && count < MERGED_FILES_MAX;
+        (bytes, count) = (bytes + group.iter().map(|file| file.size).sum::<u64>(), count + group.len());
+        has_room
+    });
+    let small = listing.iter().map(|(manifest, _)| manifest).filter(|manifest| {
+        manifest.content == ManifestContentType::Data
+            && manifest.manifest_length < SMALL_MANIFEST_BYTES
+            && manifest.partition_spec_id == table.metadata.default_partition_spec_id()
+    });
+    let joined =
+        Some(small.map(|it| it.manifest_path.clone()).collect::<BTreeSet<_>>()).filter(|all| all.len() > MANIFESTS_MAX);
+    if groups.is_empty() && joined.is_none() {
+        return Ok(None);
+    }
+    let columns = Columns::of(&table.metadata)?;
+    let change = rewritten(table, &groups, (&columns, &columns), sizes).await?;
+    Ok(Some(Change { joined: joined.unwrap_or_default(), ..change }))
+}
+
+/// Writes all files again, for columns that have got new ids.
+pub(super) async fn widen(base: Base<'_>, new: Columns, sizes: Sizes) -> Result<Change, TableError> {
+    let (files, old) = (base.manifests.files(base.table).await?, Columns::of(&base.table.metadata)?);
+    let groups = merge::by_partition(&files).into_iter().flat_map(merge::packed).collect::<Vec<_>>();
+    let change = rewritten(base.table, &groups, (&old, &new), sizes).await?;
+    Ok(Change { columns: Some(new), removes_all: true, ..change })
+}
+
+async fn rewritten(
+    table: &Table,
+    groups: &[Vec<&Entry>],
+    columns: (&Columns, &Columns),
+    sizes: Sizes,
+) -> Result<Change, TableError> {
+    let removed = groups.iter().flatten().map(|file| Arc::clone(&file.path)).collect();
+    let mut change = Change { operation: Operation::Replace, removed, begun: super::now(), ..Change::default() };
+    for group in groups {
+        if let Err(error) = rewrite(table, group, columns, sizes, &mut change.added).await {
+            change.discard(table).await;
+            return Err(error);
+        }
+    }
+    Ok(change)
+}
+
+async fn rewrite(
+    table: &Table,
+    group: &[&Entry],
+    (old, new): (&Columns, &Columns),
+    sizes: Sizes,
+    written: &mut Written,
+) -> Result<(), TableError> {
+    let (spec, schema) = (Arc::clone(table.spec(group[0].spec)?), old.arrow()?);
+    let mut files = Files::new(table, new, sizes.row_group)?.of_partition(spec, group[0].partition.clone());
+    let route = Route::new(schema.fields(), files.arrow.fields(), by_name);
+    for file in group {
+        let mut reader = Reader::open(table, (file, &[]), (0, 1), (&schema, sizes.batch)).await?;
+        while let Some(batch) = reader.next().await? {
+            files.write(route.batch(&batch, &files.arrow)?).await?;
+        }
+    }
+    files.finish(written).await
+}
+
+/// Drops the partitions that have ended before a time, if there are any.
+pub(super) async fn drop_before(base: Base<'_>, time: i64) -> Result<Option<Change>, TableError> {
+    if !partitioning::has_time(base.table.metadata.default_partition_spec()) {
+        return Err(TableError::Invalid("--keep needs a table that is partitioned by a time".to_owned()));
+    }
+    let files = base.manifests.files(base.table).await?;
+    let data = files.iter().filter(|file| file.content == DataContentType::Data);
+    let old =
+        data.filter_map(|file| Some((file, end_of(base.table, file).filter(|end| *end <= time)?))).collect::<Vec<_>>();
+    let earlier = base.table.metadata.properties().get(DROPPED_BEFORE).and_then(|text| text.parse().ok());
+    Ok(old.iter().map(|(_, end)| *end).max().map(|end| Change {
+        operation: Operation::Delete,
+        removed: old.iter().map(|(file, _)| Arc::clone(&file.path)).collect(),
+        properties: vec![(DROPPED_BEFORE.to_owned(), end.max(earlier.unwrap_or(end)).to_string())],
+        ..Change::default()
+    }))
+}
+
+/// Iceberg's own switch, for a table whose files others need too.
+fn may_delete(table: &Table) -> bool {
+    table.metadata.properties().get("gc.enabled").is_none_or(|value| !value.eq_ignore_ascii_case("false"))
+}
+
+/// Removes the snapshots that are due. Returns whether the table may have changed.
+pub(super) async fn expire(base: Base<'_>, now: i64) -> Result<bool, TableError> {
+    let (table, snapshot_ids) = (base.table, expire::plan(&base.table.metadata, now));
+    if snapshot_ids.is_empty() || !may_delete(table) {
+        return Ok(false);
+    }
+    // Older REST catalogs do not know this update.
+    let schema_ids = Some(expire::unused_schemas(&table.metadata, &snapshot_ids)).filter(|_| table.listed.is_some());
+    let schemas = schema_ids.map(|schema_ids| TableUpdate::RemoveSchemas { schema_ids });
+    let updates = [TableUpdate::RemoveSnapshots { snapshot_ids }].into_iter().chain(schemas).collect();
+    match base.catalog.commit(table, updates).await {
+        Ok(()) | Err(CommitError::Conflict) => Ok(true),
+        Err(CommitError::Refused(error) | CommitError::Unknown(error)) => Err(error),
+    }
+}
+
+/// Deletes the old files that Milena has written for this table, and that no snapshot has. Returns how many these were.
+/// It deletes nothing unless it can read all manifests.
+pub(super) async fn sweep(base: Base<'_>, now: i64) -> Result<usize, TableError> {
+    let (store, mark, mut old) = (&*base.table.store, base.table.mark(), Vec::new());
+    let [data, metadata] = [DATA, METADATA].map(|folder| format!("{}/{folder}", base.table.location()));
+    for folder in [&data, &metadata] {
+        let files = store.files(folder, &mark).await?.into_iter();
+        old.extend(files.filter(|file| now - file.modified > SWEPT_AFTER_MS).map(|file| (folder, file)));
+    }
+    if old.is_empty() {
+        return Ok(0);
+    }
+    // The table has to be newer than the listing.
+    let table = base.catalog.load(&base.table.name).await?;
+    let Some(table) = table.filter(|table| table.mark() == mark && may_delete(table)) else { return Ok(0) };
+    let name = |url: &str| url.rsplit('/').next().unwrap_or(url).to_owned();
+    let mut used = BTreeSet::new();
+    for snapshot in table.metadata.snapshots() {
+        used.insert(name(snapshot.manifest_list()));
+        for manifest in manifests::list(&table, snapshot).await? {
+            if used.insert(name(&manifest.manifest_path)) {
+                used.extend(base.manifests.with_files(&table, manifest).await?.1.iter().map(|file| name(&file.path)));
+            }
+        }
+    }
+    old.retain(|(_, file)| !used.contains(&file.name));
+    if old.is_empty() {
+        return Ok(0);
+    }
+    // The clock of this machine may be days ahead of the store's.
+    let probe = table.new_file(METADATA, "tmp")?;
+    store.write(&probe, Box::new(io::empty())).await?;
+    let now = store.files(&metadata, &name(&probe)).await?.first().map_or(i64::MIN, |probe| probe.modified);
+    old.retain(|(_, file)| now.saturating_sub(file.modified) > SWEPT_AFTER_MS);
+    let urls = old.iter().map(|(folder, file)| format!("{folder}/{}", file.name)).chain([probe]).collect::<Vec<_>>();
+    delete_all(store, &urls).await?;
+    Ok(old.len())
+}

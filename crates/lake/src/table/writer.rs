@@ -1,0 +1,350 @@
+//! Keeps one table: creates it, appends what its topic has, and does its upkeep beside that.
+
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicI64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use client::{
+    Cluster,
+    cluster::{ClusterError, Topic},
+};
+use iceberg::spec::DataContentType;
+use protocol::types::TopicPartition;
+use tokio::sync::{RwLock, Semaphore};
+use tools::human::{self, counted};
+
+use super::{
+    Catalog, Columns, Manifests, Offsets, Table, TableError,
+    append::{Append, Source, Stop},
+    catalog::{CommitError, NewTable, TOPIC, TOPIC_ID},
+    commit::{Base, Change},
+    groups::Groups,
+    growth::Bounds,
+    partitioning::Partitioning,
+    sync::log,
+    upkeep::{self, Sizes},
+    warehouse::VERSIONS_KEPT,
+};
+use crate::{
+    rows::{decode::Decoder, layout::Values, sample::Sample},
+    sql::{Log, Progress, SqlError, User, held_back, logs},
+};
+
+/// A larger table keeps its columns of integers, because a wider one needs all files written again.
+const WIDENED_BYTES_MAX: u64 = 1 << 30;
+
+/// How often unused files are looked for.
+const SWEPT_EVERY_MS: i64 = 3_600_000;
+
+/// How many commits one round of upkeep tries.
+const STEPS_MAX: usize = 10_000;
+
+/// What all tables of a process share.
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) user: Arc<User>,
+    pub(super) catalog: Arc<dyn Catalog>,
+    pub(super) groups: Groups,
+    pub(super) partitioning: Partitioning,
+    pub(super) keep: Option<Duration>,
+    pub(super) has_upkeep: bool,
+    pub(super) sizes: Sizes,
+    /// How many appends, and how many rewrites, the memory holds at a time.
+    pub(super) appends: Semaphore,
+    pub(super) rewrites: Semaphore,
+    /// A stop waits a moment for the commits that are under way.
+    pub(super) commits: RwLock<()>,
+}
+
+#[derive(Debug)]
+pub(super) struct Writer {
+    shared: Arc<Shared>,
+    pub(super) topic: String,
+    pub(super) name: String,
+    manifests: Manifests,
+    /// The rows that this process has committed.
+    pub(super) added: AtomicI64,
+    /// A rewrite has met an integer that a double would round.
+    keeps_integers: AtomicBool,
+    swept_at: AtomicI64,
+    /// Whether it has warned of the open transaction that holds it back.
+    is_held_back: AtomicBool,
+}
+
+impl Writer {
+    pub(super) fn new(shared: Arc<Shared>, topic: String) -> Self {
+        let name = super::name_of(&topic);
+        let (manifests, added, keeps_integers, swept_at, is_held_back) = Default::default();
+        Self { shared, topic, name, manifests, added, keeps_integers, swept_at, is_held_back }
+    }
+
+    fn base<'a>(&'a self, table: &'a Table) -> Base<'a> {
+        Base { catalog: &*self.shared.catalog, manifests: &self.manifests, table }
+    }
+
+    async fn load(&self, topic: &Topic) -> Result<Option<Table>, TableError> {
+        let table = self.shared.catalog.load(&self.name).await?;
+        table.as_ref().map(|table| table.check(topic)).transpose()?;
+        Ok(table)
+    }
+
+    async fn commit(&self, table: &Table, change: &Change) -> Result<Option<Table>, TableError> {
+        let _under_way = self.shared.commits.read().await;
+        let committed = change.commit(self.base(table)).await?;
+        if let Some(table) = &committed {
+            self.shared.catalog.publish(table).await?;
+        }
+        Ok(committed)
+    }
+
+    /// Brings the table up to the ends that the topic has now. Returns whether there is a table.
+    pub(super) async fn append(&self) -> Result<bool, TableError> {
+        let (_turn, user) = (self.shared.appends.acquire().await, &self.shared.user);
+        let Some(topic) = user.topic(&self.topic).await? else {
+            return Err(SqlError::NoTopic { name: self.topic.clone(), like: None }.into());
+        };
+        let lease = user.lease().await?;
+        let (led, others) = topic.partitions.iter().partition::<Vec<_>, _>(|partition| partition.leader.is_some());
+        let logs = logs(&lease.cluster, &topic.name, &led.iter().map(|it| it.index).collect::<Vec<_>>()).await?;
+        let warning = held_back(&lease.cluster, &topic.name, &logs).await?;
+        if let (false, Some(warning)) = (self.is_held_back.swap(warning.is_some(), Relaxed), warning) {
+            log(&self.name, &format!("warning: {warning}"));
+        }
+        let table = match self.load(&topic).await? {
+            Some(table) => Some(table),
+            None if others.is_empty() => self.create(&topic, &logs).await?,
+            None => None,
+        };
+        if let Some(table) = &table {
+            self.shared.catalog.publish(table).await?;
+            self.fill(&lease.cluster, &topic, table.clone(), logs).await?;
+        }
+        lease.end();
+        match others.first().map(|partition| TopicPartition::new(&topic.name, partition.index)) {
+            Some(partition) => Err(SqlError::from(ClusterError::NoLeader {
+                partition,
+                code: protocol::ErrorCode::LEADER_NOT_AVAILABLE,
+            })
+            .into()),
+            None => Ok(table.is_some()),
+        }
+    }
+
+    /// `None` while nothing tells the columns.
+    async fn create(&self, topic: &Topic, logs: &[Log]) -> Result<Option<Table>, TableError> {
+        let Shared { user, catalog, partitioning, .. } = &*self.shared;
+        let sampled = user.sampled(topic, Some(std::time::Instant::now()), &Progress::default()).await?;
+        if sampled.is_empty && logs.iter().all(|log| log.offsets.is_empty()) {
+            return Ok(None);
+        }
+        if let Some(why) = sampled.doubt {
+            log(&self.name, &format!("warning: the values stay undecoded; one because {why}"));
+        }
+        // The names of fields have the same limits as later.
+        let mut values = sampled.layout.values.clone();
+        super::growth::bound(&mut values);
+        let (columns, mut offsets) = (Columns::new(values, partitioning.names())?, Offsets::default());
+        logs.iter().for_each(|log| offsets.set(log.partition, log.offsets.start.into()));
+        let fixed = [
+            (TOPIC, topic.name.clone()),
+            (TOPIC_ID, topic.id.to_string()),
+            ("write.parquet.compression-codec", "zstd".to_owned()),
+            ("write.metadata.previous-versions-max", VERSIONS_KEPT.to_string()),
+        ];
+        let fixed = fixed.map(|(key, value)| (key.to_owned(), value));
+        let properties =
+            fixed.into_iter().chain(offsets.texts()).chain([columns.property()]).collect::<HashMap<_, _>>();
+        let new = NewTable { spec: partitioning.spec(&columns.schema)?, schema: (*columns.schema).clone(), properties };
+        let failure = match catalog.create(&self.name, new).await {
+            Err(CommitError::Refused(error)) => return Err(error),
+            Err(CommitError::Unknown(error)) => Some(error),
+            Err(CommitError::Conflict) | Ok(()) => None,
+        };
+        let missing = || TableError::Invalid("the table is gone right after its creation".to_owned());
+        let table = self.load(topic).await?.ok_or_else(|| failure.unwrap_or_else(missing))?;
+        log(&self.name, &format!("created {}", table.location()));
+        Ok(Some(table))
+    }
+
+    async fn bounds(&self, table: &Table) -> Result<Bounds, TableError> {
+        let (columns, files) = (Columns::of(&table.metadata)?, self.manifests.files(table).await?);
+        let sources = table.metadata.partition_specs_iter().flat_map(|spec| spec.fields());
+        let fixed = sources.filter_map(|field| Some(columns.field_of(field.source_id)?.to_owned())).collect();
+        let keeps_integers = self.keeps_integers.load(Relaxed)
+            || files.iter().any(|file| file.content != DataContentType::Data)
+            || files.iter().map(|file| file.size).sum::<u64>() > WIDENED_BYTES_MAX;
+        Ok(Bounds { fixed, keeps_integers })
+    }
+
+    /// Commits until the table has these logs. One that cannot be read does not hold the others up.
+    async fn fill(
+        &self,
+        cluster: &Cluster,
+        topic: &Topic,
+        mut table: Table,
+        mut logs: Vec<Log>,
+    ) -> Result<(), TableError> {
+        let (user, mut failure, mut is_first) = (&self.shared.user, None, true);
+        loop {
+            let offsets = Offsets::of(&table.metadata)?;
+            self.shared.groups.note(&self.name, topic, &offsets);
+            // An offset beyond the end is worth one Fetch: the log may have lost records.
+            logs.retain(|log| match offsets.get(log.partition).offset.cmp(&log.offsets.end) {
+                std::cmp::Ordering::Greater => is_first,
+                order => order.is_lt(),
+            });
+            if logs.is_empty() {
+                return failure.map_or(Ok(()), Err);
+            }
+            is_first = false;
+            // The ends are fixed, so the registry has the schemas of all these records.
+            let access = user.schemas.access(cluster).await?;
+            let (versions, bounds) = (user.schemas.versions(access, &topic.name).await?, self.bounds(&table).await?);
+            let (source, decoder) = (Source { user, topic, access }, Decoder::new(versions.last().cloned()));
+            let mut append = Append::new(source, &table, (&bounds, self.shared.sizes), decoder)?;
+            let read = self.read(&mut append, cluster, Sample::new(&versions).finish(), &mut logs, &mut failure).await;
+            let (change, wider) = append.finish(read).await?;
+            let mut next = Some(table.clone());
+            if change.offsets.as_ref() != Some(&offsets) {
+                next = self.commit(&table, &change).await?;
+                next.iter().for_each(|_| self.tell(&change, &offsets, &logs));
+            }
+            if let (Some(values), Some(table)) = (wider, &next) {
+                next = self.widen(table, values).await?;
+            }
+            table = match next {
+                Some(table) => table,
+                None => {
+                    self.load(topic).await?.ok_or_else(|| TableError::Invalid("the table was deleted".to_owned()))?
+                }
+            };
+        }
+    }
+
+    /// Reads for one commit. Returns the wider types that the next record needs, if that has ended it.
+    async fn read(
+        &self,
+        append: &mut Append<'_>,
+        cluster: &Cluster,
+        declared: Values,
+        logs: &mut Vec<Log>,
+        failure: &mut Option<TableError>,
+    ) -> Result<Option<Values>, TableError> {
+        if let Some(Stop::Widen(values)) = append.declare(declared).await? {
+            return Ok(Some(values));
+        }
+        for Log { partition, offsets } in logs.clone() {
+            let from = append.offsets.get(partition).offset;
+            match append.read(cluster, partition, offsets.end).await? {
+                None => continue,
+                Some(Stop::Full) => break,
+                Some(Stop::Widen(values)) => return Ok(Some(values)),
+                Some(Stop::Rewound(to)) => {
+                    let text = format!(
+                        "warning: partition {partition} has lost records from offset {to} on, as in an unclean \
+                         election. The table keeps them, and also gets the new records with these offsets"
+                    );
+                    log(&self.name, &text);
+                    if to < from {
+                        continue;
+                    }
+                }
+                Some(Stop::Unreadable(error)) => {
+                    // Without the registry or the right, each other partition would fail too.
+                    if !matches!(error, SqlError::Read(_)) {
+                        logs.clear();
+                    }
+                    failure.get_or_insert(error.into());
+                }
+            }
+            logs.retain(|log| log.partition != partition);
+            break;
+        }
+        Ok(None)
+    }
+
+    fn tell(&self, change: &Change, before: &Offsets, logs: &[Log]) {
+        let Some(after) = &change.offsets else { return };
+        let rows = change.added.iter().map(|(_, file)| file.record_count() as i64).sum();
+        let bytes = human::size(change.added.iter().map(|(_, file)| file.file_size_in_bytes() as i64).sum());
+        let left = logs.iter().map(|log| (log.offsets.end.0 - after.get(log.partition).offset.0).max(0)).sum();
+        let left = if left > 0 { format!("; {} to go", counted(left, "offset")) } else { String::new() };
+        self.added.fetch_add(rows, Relaxed);
+        log(&self.name, &format!("added {}, {bytes}{left}", counted(rows, "row")));
+        if after.missed > before.missed {
+            let missed = counted(after.missed - before.missed, "offset");
+            log(
+                &self.name,
+                &format!("warning: the table lacks {missed} that the topic had deleted before they were read"),
+            );
+        }
+    }
+
+    /// Replaces columns of integers by wider ones.
+    async fn widen(&self, table: &Table, values: Values) -> Result<Option<Table>, TableError> {
+        let _turn = self.shared.rewrites.acquire().await;
+        // The types have to grow from those that the table has now.
+        let now = self.shared.catalog.load(&self.name).await?;
+        let Some(table) = now.filter(|now| now.mark() == table.mark()) else { return Ok(None) };
+        let own = Columns::of(&table.metadata)?;
+        let mut grown = own.values.clone();
+        super::growth::grow(&mut grown, values, &self.bounds(&table).await?);
+        let columns = own.with(grown)?;
+        if !columns.needs_rewrite {
+            return Ok(Some(table));
+        }
+        log(&self.name, "a column of integers needs a wider type, so all files are written again");
+        match upkeep::widen(self.base(&table), columns, self.shared.sizes).await {
+            Err(error @ TableError::Inexact) => {
+                self.keeps_integers.store(true, Relaxed);
+                log(&self.name, &format!("warning: {error}, so fractions go to kafka_value"));
+                Ok(Some(table))
+            }
+            change => self.commit(&table, &change?).await,
+        }
+    }
+
+    /// Drops, merges, expires and sweeps, until nothing is due.
+    pub(super) async fn keep_up(&self) -> Result<(), TableError> {
+        let Shared { keep, has_upkeep, .. } = *self.shared;
+        for _ in 0..STEPS_MAX {
+            let (_turn, now) = (self.shared.rewrites.acquire().await, super::now());
+            let Some(table) = self.shared.catalog.load(&self.name).await? else { return Ok(()) };
+            if table.topic() != Some(&self.topic) {
+                return Ok(());
+            }
+            let base = self.base(&table);
+            let mut change = match keep {
+                Some(keep) => upkeep::drop_before(base, now - keep.as_millis() as i64).await?,
+                None => None,
+            };
+            if change.is_none() && has_upkeep {
+                change = upkeep::merge(base, now, self.shared.sizes).await?;
+            }
+            if let Some(change) = change {
+                if self.commit(&table, &change).await?.is_some() && !change.removed.is_empty() {
+                    let (from, to) = (counted(change.removed.len() as i64, "file"), change.added.len());
+                    log(
+                        &self.name,
+                        &if to > 0 { format!("merged {from} into {to}") } else { format!("dropped {from} by --keep") },
+                    );
+                }
+            } else if has_upkeep && upkeep::expire(base, now).await? {
+                self.shared.catalog.publish(&self.shared.catalog.load(&self.name).await?.unwrap_or(table)).await?;
+            } else {
+                if has_upkeep && now - self.swept_at.load(Relaxed) > SWEPT_EVERY_MS {
+                    self.swept_at.store(now, Relaxed);
+                    let count = upkeep::sweep(base, now).await? as i64;
+                    (count > 0).then(|| log(&self.name, &format!("deleted {}", counted(count, "unused file"))));
+                }
+                return Ok(());
+            }
+        }
+        Err(TableError::Invalid("its upkeep comes to no end, because others keep changing it".to_owned()))
+    }
+}
