@@ -1,4 +1,4 @@
-//! What SQL costs. The baseline of a whole scan is what people do today: `kcat` into DuckDB. Each other figure is
+//! What SQL and tables cost. The baseline of a whole scan is what people do today: `kcat` into DuckDB. Each other figure is
 //! compared with the same query on an easier topic. Times include the start of the programs, and CPU that of the node.
 
 use std::{
@@ -46,9 +46,10 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64) -> Result
         let dev = Dev::start_with(&binary, &launch.new_home(), &["--remote=store", &often[0], &often[1], &often[2]])?;
         let count = volume / order(1_000_000).len() as u64;
         let mut lines = scans(&dev, &own_program(&python)?, rounds, count)?;
+        lines.extend(tables(&dev, &own_program(&python)?, rounds, count)?);
         lines.extend(short_queries(&dev, rounds, count)?);
         lines.push(lookups(&dev, rounds)?);
-        pairs::print(&format!("SQL of {}", launch.name), &lines);
+        pairs::print(&format!("SQL and tables of {}", launch.name), &lines);
     }
     Ok(())
 }
@@ -113,6 +114,45 @@ fn timed(dev: &Dev, command: &mut Command) -> Result<([f64; 2], Vec<String>)> {
     ))
 }
 
+/// The values of `orders` into a statement of DuckDB.
+fn piped(dev: &Dev, duckdb: &str, sql: &str) -> Command {
+    // By default, kcat pauses for a second whenever its queue is full, and waits at the end.
+    let pipe = "kcat -b \"$0\" -C -t orders -e -q -X fetch.wait.max.ms=10 -X queued.min.messages=10000000 \
+                -X queued.max.messages.kbytes=2097151 | \"$1\" -csv -c \"$2\"";
+    let mut command = Command::new("sh");
+    command.args(["-c", pipe, &dev.target.address, duckdb, sql]).current_dir(&dev.home);
+    command
+}
+
+fn tables(dev: &Dev, duckdb: &str, rounds: usize, count: u64) -> Result<[Line; 2]> {
+    let warehouse = dev.home.join("lake");
+    let written = Rounds::measure("table sync", rounds, |side| {
+        if side == Side::Baseline {
+            let copy = "COPY (FROM read_json('/dev/stdin')) TO 'orders.parquet' (COMPRESSION zstd)";
+            return Ok(timed(dev, &mut piped(dev, duckdb, copy))?.0);
+        }
+        _ = fs::remove_dir_all(&warehouse);
+        let (figures, words) = timed(
+            dev,
+            dev.command("table").args(["sync", "orders", "--once", "-o=json", "--warehouse"]).arg(&warehouse),
+        )?;
+        ensure!(words.contains(&format!("\"rows_added\":{count}")), "table sync prints {words:?}");
+        Ok(figures)
+    })?;
+    let sql = "SELECT country, sum(amount) FROM orders GROUP BY country ORDER BY country";
+    let due = timed(dev, dev.command("sql").arg(sql))?.1;
+    let read = Rounds::measure("--warehouse", rounds, |side| {
+        let place = [format!("--warehouse={}", warehouse.display())].into_iter().filter(|_| side == Side::Measured);
+        let (figures, words) = timed(dev, dev.command("sql").arg(sql).args(place))?;
+        ensure!(words == due, "the query prints {words:?}");
+        Ok(figures)
+    })?;
+    Ok([
+        written.line(1, "`table sync --once` / kcat into DuckDB's Parquet: CPU seconds", Aim::AtMost(1.0)),
+        read.line(1, "sum and group with `--warehouse` / without: CPU seconds", Aim::AtMost(0.2)),
+    ])
+}
+
 fn scans(dev: &Dev, duckdb: &str, rounds: usize, count: u64) -> Result<Vec<Line>> {
     fill(dev, "orders", 4, count, &[])?;
     fill(dev, "single", 1, count, &[])?;
@@ -142,11 +182,7 @@ fn scans(dev: &Dev, duckdb: &str, rounds: usize, count: u64) -> Result<Vec<Line>
         Ok(figures)
     };
     let own = |topic: &str| checked(dev.command("sql").arg(sql(topic)));
-    // By default, kcat pauses for a second whenever its queue is full, and waits at the end.
-    let pipe = "kcat -b \"$0\" -C -t orders -e -q -X fetch.wait.max.ms=10 -X queued.min.messages=10000000 \
-                -X queued.max.messages.kbytes=2097151 | \"$1\" -csv -c \"$2\"";
-    let today =
-        || checked(Command::new("sh").args(["-c", pipe, &dev.target.address, duckdb, &sql("read_json('/dev/stdin')")]));
+    let today = || checked(&mut piped(dev, duckdb, &sql("read_json('/dev/stdin')")));
     let whole =
         Rounds::measure("sum and group", rounds, |side| if side == Side::Measured { own("orders") } else { today() })?;
     let mut lines = vec![

@@ -188,7 +188,9 @@ def duckdb_agrees(site: Site) -> str:
     site.refuses("SELECT sum(id) OVER (ORDER BY id RANGE BETWEEN 7 PRECEDING AND 1 PRECEDING) FROM orders", "RANGE")
     site.refuses("SELECT to_char(kafka_timestamp, 'YYYY') FROM orders", "%Y")
     site.refuses("SELECT max(CASE WHEN paid THEN id ELSE '0' END) FROM orders", "without quotes")
-    expect("text", site.values("SELECT max(to_timestamp((2000 + id % 9)::TEXT || '-01-01')) > now() FROM orders"), [False])
+    expect(
+        "text", site.values("SELECT max(to_timestamp((2000 + id % 9)::TEXT || '-01-01')) > now() FROM orders"), [False]
+    )
     site.refuses("SELECT id, unnest(items) AS item FROM orders ORDER BY amount", "beside unnest")
     twice = site.rows("SELECT kafka_offset, * FROM raw.orders LIMIT 1")[0]
     expect("a column beside *", twice["kafka_offset_2"], twice["kafka_offset"])

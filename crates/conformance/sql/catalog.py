@@ -54,7 +54,10 @@ def of_pyiceberg(home: Path) -> tuple[Backend, SqlCatalog]:
             case "GET", [space, "tables"]:
                 return 200, {"identifiers": [{"namespace": [a], "name": b} for a, b in catalog.list_tables(space)]}
             case "POST", [space, "tables"]:
-                schema, spec = Schema.model_validate(body["schema"]), PartitionSpec.model_validate(body["partition-spec"])
+                schema, spec = (
+                    Schema.model_validate(body["schema"]),
+                    PartitionSpec.model_validate(body["partition-spec"]),
+                )
                 catalog.create_table((space, body["name"]), schema, partition_spec=spec, properties=body["properties"])
                 return loaded((space, body["name"]))
             case "POST", [space, "tables", name]:

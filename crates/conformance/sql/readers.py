@@ -21,7 +21,9 @@ def own_catalog(site: Site) -> str:
     with service(site, "served", *FOLDER, "--listen", "127.0.0.1:0") as (_, said):
         until("the table is filled", lambda: any("added" in line for line in said))
         judge, python = connect(), RestCatalog("milena", uri=address_in(said))
-        judge.execute(f"ATTACH 'milena' AS lake (TYPE iceberg, ENDPOINT '{address_in(said)}', AUTHORIZATION_TYPE 'none')")
+        judge.execute(
+            f"ATTACH 'milena' AS lake (TYPE iceberg, ENDPOINT '{address_in(said)}', AUTHORIZATION_TYPE 'none')"
+        )
         expect("DuckDB", with_duckdb("SELECT max(n) AS n FROM lake.kafka.served", judge), [{"n": 2}])
         expect("PyIceberg", python.load_table("kafka.served").scan().to_arrow()["n"].to_pylist(), [1, 2])
         expect("the namespaces", python.list_namespaces(), [("kafka",)])
@@ -115,7 +117,11 @@ def architectures(outer: Site) -> str:
     blocks = [re.sub(r"(?m)^    ", "", block) for block in re.findall(r"(?m)(?:^    .*\n)+", page)]
     with dev(outer.milena, outer.home / "page", "--remote", "store") as site:
         folders = [Path(site.milena).parent, Path(sys.executable).parent, os.environ["PATH"]]
-        settings = {"PATH": ":".join(map(str, folders)), "HOME": str(site.home), "MILENA_BOOTSTRAP_SERVER": site.address}
+        settings = {
+            "PATH": ":".join(map(str, folders)),
+            "HOME": str(site.home),
+            "MILENA_BOOTSTRAP_SERVER": site.address,
+        }
         install = "; ".join(f"INSTALL '{extension(name)}'" for name in ["avro", "httpfs", "iceberg"])
         for block in [f'duckdb -c "{install}"', *blocks]:
             command = ["bash", "-euo", "pipefail", "-c", block]

@@ -1,6 +1,7 @@
 """Spark reads tables, and deletes rows from one whose commits go through Iceberg's own code in Java."""
 
 import json
+import os
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +20,7 @@ STATUSES = {"NoSuchTable": 404, "NoSuchNamespace": 404, "AlreadyExists": 409, "C
 def of_java(spark: SparkSession, folder: Path) -> catalog.Backend:
     """`CatalogHandlers` is what servers in Java call."""
     java: Any = spark._jvm
-    iceberg, none = java.org.apache.iceberg, java.java.util.HashMap()
+    iceberg, properties = java.org.apache.iceberg, java.java.util.HashMap()
     tables = iceberg.hadoop.HadoopCatalog(spark._jsc.hadoopConfiguration(), f"file://{folder}")
     handlers, mapper = iceberg.rest.CatalogHandlers, iceberg.shaded.com.fasterxml.jackson.databind.ObjectMapper()
     iceberg.rest.RESTSerializers.registerAll(mapper)
@@ -31,8 +32,8 @@ def of_java(spark: SparkSession, folder: Path) -> catalog.Backend:
         schema = iceberg.SchemaParser.fromJson(json.dumps(body["schema"]))
         spec = iceberg.PartitionSpecParser.fromJson(schema, json.dumps(body["partition-spec"]))
         request = iceberg.rest.requests.CreateTableRequest.builder().withName(body["name"]).withSchema(schema)
-        none.putAll(body["properties"])
-        return request.withPartitionSpec(spec).setProperties(none).build()
+        properties.putAll(body["properties"])
+        return request.withPartitionSpec(spec).setProperties(properties).build()
 
     def answer(method: str, path: list[str], text: str) -> catalog.Answer:
         match method, path:
@@ -45,7 +46,7 @@ def of_java(spark: SparkSession, folder: Path) -> catalog.Backend:
                 update = iceberg.rest.requests.UpdateTableRequestParser.fromJson(text)
                 table = handlers.updateTable(tables, name_of(space, name), update)
             case "GET", [space, "tables", name]:
-                table = handlers.loadTable(tables, name_of(space, name))
+                table = handlers.loadTable(tables, name_of(space, name), iceberg.rest.RESTCatalogProperties.SnapshotMode.ALL)
             case _:
                 return 200, {}
         return 200, json.loads(mapper.writeValueAsString(table))
@@ -61,10 +62,9 @@ def of_java(spark: SparkSession, folder: Path) -> catalog.Backend:
 
 
 def reads_and_deletes(site: Site, jar: str) -> str:
+    os.environ["SPARK_LOCAL_IP"] = "127.0.0.1"
     settings = {
         "spark.driver.extraClassPath": jar,
-        "spark.driver.host": "127.0.0.1",
-        "spark.driver.bindAddress": "127.0.0.1",
         "spark.ui.enabled": "false",
         "spark.sql.warehouse.dir": str(site.home / "spark"),
         "spark.sql.extensions": "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions",

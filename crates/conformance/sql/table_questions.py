@@ -1,4 +1,4 @@
-"""Asks questions about tables. The environment names an emulator of S3 with the bucket `bucket`.
+"""Asks questions about tables. The environment names an emulator of a store with the bucket `bucket`.
 
 Usage: table_questions.py MILENA HOME QUESTION…
 """
@@ -20,6 +20,10 @@ def with_spark(site: Site) -> str:
     return spark.reads_and_deletes(site, os.environ["ICEBERG_JAR"])
 
 
+def in_store(site: Site) -> str:
+    return tables.in_store(site, os.environ["WAREHOUSE"])
+
+
 def main() -> None:
     milena, home, *wanted = sys.argv[1:]
     questions: dict[str, Callable[[Site], str]] = {
@@ -35,7 +39,8 @@ def main() -> None:
         "rights": readers.rights,
         "architectures": readers.architectures,
         "Spark": with_spark,
-        "the store in WAREHOUSE": lambda site: tables.in_store(site, os.environ["WAREHOUSE"]),
+        "Google Cloud Storage": in_store,
+        "Azure": in_store,
     }
     with dev(milena, Path(home) / "site") as site:
         ask_all(questions, site, wanted)

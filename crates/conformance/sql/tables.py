@@ -42,7 +42,7 @@ def survives(site: Site, topic: str, warehouse: str, rounds: int) -> list[Row]:
                 due += rows * (step % 3 != 1)
                 time.sleep(draw.random() / 5)
                 if step % 4 == 0 and step % 3 != 1:
-                    until("a writer commits", lambda: any("added" in line for line in said + more))  # noqa: B023
+                    until("a writer commits", lambda: any("added" in line for line in said + more))
             for process in [one, other]:
                 process.kill()
                 process.wait()
@@ -58,7 +58,9 @@ def killed(site: Site) -> str:
     for snapshot in table.snapshots():
         rows = table.scan(snapshot_id=snapshot.snapshot_id, selected_fields=("id",)).to_arrow()["id"].to_pylist()
         assert snapshot.summary
-        expect("the rows of a snapshot", [len(rows), len(set(rows))], [int(snapshot.summary["total-records"] or "")] * 2)
+        expect(
+            "the rows of a snapshot", [len(rows), len(set(rows))], [int(snapshot.summary["total-records"] or "")] * 2
+        )
     expect("the files, one for each day", listed(site, "killed", *FOLDER)["files"], 5)
     return f"{len(due)} rows, {len(table.snapshots())} snapshots"
 
@@ -114,7 +116,9 @@ def new_columns(site: Site) -> str:
     for value in [2**53 + 1, 0.5]:
         site.write("exact", [plain({"n": value})])
         sync(site, "exact", *FOLDER)
-    both_read(in_folder(site, "exact"), [{"n": 2**53 + 1, "kafka_value": None}, {"n": None, "kafka_value": b'{"n": 0.5}'}])
+    both_read(
+        in_folder(site, "exact"), [{"n": 2**53 + 1, "kafka_value": None}, {"n": None, "kafka_value": b'{"n": 0.5}'}]
+    )
     return "JSON that changes"
 
 

@@ -17,6 +17,7 @@ pub mod recorded;
 pub mod registry;
 pub mod sql;
 pub mod streams;
+pub mod tables;
 pub mod tiers;
 pub mod wire;
 

@@ -14,7 +14,7 @@ use crate::clients::{self, CLIENTS, Client, Installed, Outcome, Phase, Program, 
 use crate::judges::disks::{Disks, Verdict};
 use crate::judges::{
     application_tests, configs, connect, console, coordinators, directories, dump_log, kill_9, logins, moves, objects,
-    recorded, registry, sql, streams, tiers, wire,
+    recorded, registry, sql, streams, tables, tiers, wire,
 };
 use crate::kafka::{self, Kafka};
 use crate::kafka_tests;
@@ -42,13 +42,15 @@ const CONSOLE: &str = "console";
 const APPLICATION_TESTS: &str = "application-tests";
 const REGISTRY: &str = "registry";
 const SQL: &str = "sql";
+const TABLES: &str = "tables";
+const ENGINES: &str = "engines";
 const KAFKA_TESTS: &str = "kafka-tests";
 const STREAMS: &str = "streams";
 const CONNECT: &str = "connect";
 const OBJECTS: &str = "objects";
 /// They only run if somebody names them, because they take too long for every run.
-const ON_REQUEST: [&str; 3] = [STREAMS, CONNECT, OBJECTS];
-const JUDGES: [&str; 16] = [
+const ON_REQUEST: [&str; 4] = [STREAMS, CONNECT, OBJECTS, ENGINES];
+const JUDGES: [&str; 17] = [
     DUMP_LOG,
     KILL_9,
     LOGINS,
@@ -64,6 +66,7 @@ const JUDGES: [&str; 16] = [
     APPLICATION_TESTS,
     REGISTRY,
     SQL,
+    TABLES,
     KAFKA_TESTS,
 ];
 
@@ -88,7 +91,7 @@ pub struct Options {
     /// The program `fault-disk`; without it, the checks of disks do not run
     #[arg(long)]
     fault_disk: Option<PathBuf>,
-    /// The program `milena-lake`; without it, the check `sql` does not run
+    /// The program `milena-lake`; without it, the checks `sql`, `tables` and `engines` do not run
     #[arg(long)]
     lake: Option<PathBuf>,
     /// Where the tests of the coordinator left the logs they wrote; without it only those of nodes are loaded.
@@ -200,14 +203,23 @@ impl Options {
                 Err(error) => judged(REGISTRY, "its programs", begin, Err(error), table),
             }
         }
-        if let Some((milena, lake)) = self.milena.as_ref().zip(self.lake.as_ref()).filter(|_| self.wants(SQL)) {
+        let of_lake = [
+            (SQL, sql::judge as fn(&Path, &Path, &Path) -> _),
+            (TABLES, tables::judge),
+            (ENGINES, tables::judge_engines),
+        ];
+        for (name, judge) in of_lake {
+            let is_wanted = self.wants(name) && !(name == ENGINES && self.only.is_empty());
+            let Some((milena, lake)) = self.milena.as_ref().zip(self.lake.as_ref()).filter(|_| is_wanted) else {
+                continue;
+            };
             let begin = Instant::now();
-            match sql::judge(milena, lake, &folder.join(SQL)) {
+            match judge(milena, lake, &folder.join(name)) {
                 Ok(Ok(verdicts)) => verdicts.into_iter().for_each(|(question, verdict)| {
-                    judged(SQL, question, begin, verdict.map_err(anyhow::Error::msg), table);
+                    judged(name, question, begin, verdict.map_err(anyhow::Error::msg), table);
                 }),
-                Ok(Err(missing)) => table.leave_out(SQL, &missing),
-                Err(error) => judged(SQL, "its programs", begin, Err(error), table),
+                Ok(Err(missing)) => table.leave_out(name, &missing),
+                Err(error) => judged(name, "its programs", begin, Err(error), table),
             }
         }
         let mut judges = Vec::new();

@@ -23,7 +23,7 @@ mod files;
 mod search;
 mod transfer;
 
-pub use add::{Added, Addition, Verdict};
+pub use add::{Added, Addition, Verdict, copy};
 pub use describe::{Description, Difference, Listing, describe, differences, fields, list};
 pub use files::{Files, Reference, read_text};
 pub use search::{Counts, Selector};

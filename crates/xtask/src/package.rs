@@ -123,12 +123,15 @@ fn files(product: &Product, scratch: &Path) -> Result<Vec<Entry>> {
     for (from, to) in [
         ("packaging/server.properties", "etc/milena/server.properties"),
         ("packaging/milena.service", "usr/lib/systemd/system/milena.service"),
+        ("packaging/milena-tables.service", "usr/lib/systemd/system/milena-tables.service"),
+        ("packaging/tables.env", "etc/milena/tables.env"),
         ("LICENSE", "usr/share/doc/milena/copyright"),
         ("README.md", "usr/share/doc/milena/README.md"),
         ("CHANGELOG.md", "usr/share/doc/milena/CHANGELOG.md"),
     ] {
         let bytes = fs::read(root().join(from)).with_context(|| format!("reading {from}"))?;
-        files.push(Entry::file(to, 0o644, bytes));
+        // That one may get credentials, and systemd reads it as root.
+        files.push(Entry::file(to, if to.ends_with(".env") { 0o600 } else { 0o644 }, bytes));
     }
     let help = scratch.join("help");
     if help.exists() {

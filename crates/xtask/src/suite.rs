@@ -29,8 +29,9 @@ use crate::{LINTS_DEBUG_BUILDS, cargo, conformance, niced, root, target_director
     after_help = "Steps: fmt, lint, rust, lake, build, packages, clients. With --only, any other name is a client \
                         or a check\n(kcat, confluent-kafka, kafka-python, kafkajs, kafka-go, java, \
                         kafka-tools, dump-log, kill-9, moves, directories, tiers, power-cut, failing-disk, wire, \
-                        coordinators, configs, console, application-tests, registry, sql, kafka-tests). Only by name: \
-                        streams (Kafka Streams applications), connect, objects (tiered topics in object stores).\n\n\
+                        coordinators, configs, console, application-tests, registry, sql, tables, kafka-tests). \
+                        Only by name: streams (Kafka Streams applications), connect, objects (tiered topics in \
+                        object stores), engines (tables in Spark, and in all object stores).\n\n\
                         Examples:\n  cargo xtask test --quick\n  cargo xtask test --only fmt,lint\n  \
                         cargo xtask test --only kafkajs\n  cargo xtask test --against kafka"
 )]
@@ -71,6 +72,9 @@ enum Against {
 }
 
 const STEPS: [&str; 7] = ["fmt", "lint", "rust", "lake", "build", "packages", "clients"];
+
+/// The checks that need `milena-lake`.
+const OF_LAKE: [&str; 3] = ["sql", "tables", "engines"];
 
 #[derive(Debug, Default)]
 struct Count {
@@ -123,7 +127,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         "lint" if lints_tests => false,
         _ if options.against == Against::Kafka => step == "clients",
         "build" | "clients" if !judges.is_empty() => true,
-        "lake" if judges.contains(&"sql") => true,
+        "lake" if judges.iter().any(|judge| OF_LAKE.contains(judge)) => true,
         "lake" | "build" if options.only.iter().any(|name| name == "packages") => true,
         _ => options.only.is_empty() || options.only.iter().any(|name| name == step),
     };
@@ -206,7 +210,7 @@ fn clients(options: &Options, judges: &[&str], binary: &Path, logs: Option<&Path
         // A debug build is fast enough.
         runner.arg("--fault-disk").arg(tool("fault-disk")?.get_program());
     }
-    if options.against == Against::Milena && (judges.is_empty() || judges.contains(&"sql")) {
+    if options.against == Against::Milena && (judges.is_empty() || judges.iter().any(|judge| OF_LAKE.contains(judge))) {
         runner.arg("--lake").arg(rust::lake()?);
     }
     if let (Against::Milena, Some(logs)) = (options.against, logs) {

@@ -17,7 +17,7 @@ use crate::{
     process,
 };
 
-const LIMIT: Duration = Duration::from_secs(1800);
+pub(super) const LIMIT: Duration = Duration::from_secs(1800);
 
 /// What pip installs.
 const PYTHON: &str = "confluent-kafka[avro,json,protobuf]==2.16.1 duckdb==2.0.1 psycopg[binary]==3.3.11 pytz==2026.6 \
@@ -55,18 +55,23 @@ pub fn judge(milena: &Path, lake: &Path, home: &Path) -> Result<Result<Verdicts,
         return Ok(Err(missing));
     }
     let Some(python) = python()? else { return Ok(Err(clients::NO_PYTHON.to_owned())) };
-    // `milena` takes the program beside it, and that may be from another build.
-    let bin = home.join("bin");
-    fs::create_dir_all(&bin)?;
-    fs::copy(milena, bin.join("milena"))?;
-    std::os::unix::fs::symlink(lake.canonicalize()?, bin.join("milena-lake"))?;
+    let milena = programs(milena, lake, home)?;
     let properties = ["transaction.state.log.num.partitions=1".to_owned()];
     let mut node = Node::with_properties(Product::Kafka(kafka), &home.join("kafka"), &properties)?;
     node.start()?;
     let mut questions = Command::new(python);
     questions.arg(sources().join("questions.py")).env("PYTHONDONTWRITEBYTECODE", "1");
-    questions.arg(bin.join("milena")).arg(home).arg(class_path(home)?).arg(node.address());
+    questions.arg(milena).arg(home).arg(class_path(home)?).arg(node.address());
     Ok(Ok(verdicts(&process::run(&mut questions, "", LIMIT)?, &QUESTIONS, &home.join("output.txt"))?))
+}
+
+/// Puts both into one folder: `milena` takes the program beside it, and that may be from another build.
+pub(super) fn programs(milena: &Path, lake: &Path, home: &Path) -> Result<PathBuf> {
+    let bin = home.join("bin");
+    fs::create_dir_all(&bin)?;
+    fs::copy(milena, bin.join("milena"))?;
+    std::os::unix::fs::symlink(lake.canonicalize()?, bin.join("milena-lake"))?;
+    Ok(bin.join("milena"))
 }
 
 fn run(command: &mut Command) -> Result<String> {
@@ -82,12 +87,17 @@ fn python() -> Result<Option<PathBuf>> {
     Ok(Some(python))
 }
 
-fn class_path(home: &Path) -> Result<String> {
-    let jars = cache::folder("sql-java", JDBC, |folder| {
+/// A folder with an artifact from Maven.
+pub(super) fn jars(name: &str, artifact: &str) -> Result<PathBuf> {
+    cache::folder(name, artifact, |folder| {
         let mut maven = Command::new("mvn");
-        maven.args(["-q", "-B", &format!("{DEPENDENCY_PLUGIN}:copy"), &format!("-Dartifact={JDBC}")]);
+        maven.args(["-q", "-B", &format!("{DEPENDENCY_PLUGIN}:copy"), &format!("-Dartifact={artifact}")]);
         run(maven.arg(format!("-DoutputDirectory={}", folder.display())).current_dir(folder)).map(drop)
-    })?;
+    })
+}
+
+fn class_path(home: &Path) -> Result<String> {
+    let jars = jars("sql-java", JDBC)?;
     let classes = home.join("classes");
     let mut javac = Command::new("javac");
     javac.args(["-J-XX:TieredStopAtLevel=1", "-Xlint:all", "-Werror", "-d"]);
@@ -95,6 +105,6 @@ fn class_path(home: &Path) -> Result<String> {
     Ok(format!("{}:{}/*", classes.display(), jars.display()))
 }
 
-fn sources() -> PathBuf {
+pub(super) fn sources() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("sql")
 }

@@ -279,7 +279,11 @@ impl Addition<'_> {
     }
 }
 
-async fn copy(client: &Client) -> Result<Client, SchemaError> {
+/// A registry in memory with all that another has, on which changes can be tried.
+///
+/// # Errors
+/// The registry does not answer, or has what Milena does not support.
+pub async fn copy(client: &Client) -> Result<Client, SchemaError> {
     let scratch = client.scratch().await?;
     if client.is_remote() {
         transfer::restore(&scratch, &transfer::export(client, &mut |_, _| {}).await?).await?;

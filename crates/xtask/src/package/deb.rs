@@ -10,7 +10,7 @@ use super::tar::{self, Entry, Kind};
 use super::{Product, gzip};
 
 /// Files that an upgrade leaves as the user changed them.
-const CONFIGS: &str = "/etc/milena/server.properties\n";
+const CONFIGS: &str = "/etc/milena/server.properties\n/etc/milena/tables.env\n";
 
 /// What Debian calls this machine's architecture.
 pub(super) fn architecture() -> &'static str {

@@ -36,7 +36,7 @@ cp "$2" "$1/root/milena.deb"
 chroot "$1/root" dpkg -i /milena.deb >&2
 chroot "$1/root" milena-lake --version >&2
 if command -v systemd-analyze >/dev/null; then
-    chroot "$1/root" systemd-analyze verify --man=no /usr/lib/systemd/system/milena.service >&2
+    chroot "$1/root" systemd-analyze verify --man=no milena.service milena-tables.service >&2
 fi
 exec chroot "$1/root" setpriv --reuid milena --regid milena --init-groups \
     /usr/bin/milena server --config /etc/milena/server.properties --override "listeners=$3"

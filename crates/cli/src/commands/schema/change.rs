@@ -35,14 +35,15 @@ impl Alter<'_> {
             configs.chain(self.level.map(|level| ("compatibility".to_owned(), json!(level)))).collect::<Map<_, _>>();
         let config = (!config.is_empty()).then_some(("PUT", "config", Some(Value::Object(config))));
         let (mut last, mut first) = if is_last { (mode, None) } else { (None, mode) };
-        if self.resets && first.is_none() {
-            // The configs change while a mode of its own allows that. Without one, the user needs no right to modes.
-            let own = client.find(&["mode", subject], &[]).await.map_err(SchemaError::from)?;
-            if let Some(own) = own {
-                let only_reads = own["mode"].as_str().is_some_and(|mode| mode.starts_with("READONLY"));
-                first = only_reads.then(|| ("PUT", "mode", Some(json!({ "mode": "READWRITE" }))));
-                last.get_or_insert(("DELETE", "mode", None));
-            }
+        let mut before = Vec::new();
+        for what in ["config", "mode"].into_iter().filter(|_| self.resets) {
+            before.push(client.find(&[what, subject], &[]).await.map_err(SchemaError::from)?);
+        }
+        // Without a mode of its own, the user needs no right to modes.
+        if let (None, Some(Some(own))) = (&first, before.last()) {
+            // The configs change under that mode, unless it only reads.
+            let only_reads = own["mode"].as_str().is_some_and(|mode| mode.starts_with("READONLY"));
+            (if only_reads { &mut first } else { &mut last }).get_or_insert(("DELETE", "mode", None));
         }
         let reset = self.resets.then_some(("DELETE", "config", None));
         let steps = [first, reset, config, last].into_iter().flatten().collect::<Vec<_>>();
@@ -56,14 +57,23 @@ impl Alter<'_> {
             }
             Ok::<_, SchemaError>(())
         };
-        // The copy of a remote registry is empty, but finds a wrong value before a reset removes anything.
+        // Another registry may have more than a copy can hold, and take more configs.
         if steps.len() > 1 && (self.resets || !client.is_remote()) {
-            apply(&client.scratch().await.map_err(SchemaError::from)?, &mut Vec::new()).await?;
+            let copy = match schemas::copy(client).await {
+                Err(_) if client.is_remote() => client.scratch().await.map_err(SchemaError::from)?,
+                copy => copy?,
+            };
+            match apply(&copy, &mut Vec::new()).await {
+                Err(error) if client.is_remote() && error.to_string().contains("does not support the config") => {}
+                tried => tried?,
+            }
         }
         let mut done = Vec::new();
         if let Err(error) = apply(client, &mut done).await {
             done.dedup();
             context.epilogue.extend(done.iter().map(|what| format!("Its {what} has changed before that.")));
+            let had = before.iter().flatten().filter(|_| !done.is_empty());
+            context.epilogue.extend(had.map(|own| format!("It had {own}.")));
             bail!(error);
         }
         let get =

@@ -17,7 +17,8 @@ use crate::{
 const ROWS_MAX: usize = 50;
 
 pub(super) async fn list(out: &mut Out, client: &Client, prefix: &str, with_deleted: bool) -> Result<()> {
-    let if_none = match registry::subject::split(prefix).1 {
+    let if_none = match prefix {
+        _ if prefix.starts_with(":.") && prefix.ends_with(':') => "That context has no schemas.",
         "" => "There are no schemas. `milena schema add SUBJECT FILE` registers one.",
         _ => "No subject begins with that.",
     };
