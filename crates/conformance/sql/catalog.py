@@ -91,6 +91,9 @@ class Front:
     tokens: int = 0
     requests: int = 0
     commits: int = 0
+    has_committed: bool = False
+    # Whether the table is missing once after its next commit.
+    forgets: bool = False
     signed: list[bool] = field(default_factory=list)
 
     def is_signed(self, method: str, target: str, headers: dict[str, str], text: str) -> bool:
@@ -119,12 +122,17 @@ class Front:
             return error(401, "who are you?")
         if path == ["v1", "config"]:
             return 200, {"defaults": {}, "overrides": {"prefix": "a/b"}}
+        if self.forgets and self.has_committed:
+            self.forgets = False
+            return error(404, "it has another name for a moment")
         is_commit = method == "POST" and len(path) == 7
         self.commits += is_commit
         if is_commit and self.commits % 4 == 1:
             return error(503, "it has not arrived")
         answer = self.backend(method, path[4:], text)
-        return error(504, "the answer is lost") if is_commit and self.commits % 4 == 2 else answer
+        self.has_committed = is_commit
+        lost = (408, {"message": "a proxy gives up"}) if self.commits % 8 == 2 else error(504, "the answer is lost")
+        return lost if is_commit and self.commits % 4 == 2 else answer
 
 
 @contextmanager

@@ -48,6 +48,8 @@ def other_catalog(site: Site) -> str:
         both_read(python.load_table("kafka.listed").metadata_location, [row | {"n": float(row["n"])} for row in rows])
         python.load_table("kafka.listed").delete("n = 2")
         site.write("listed", [plain({"n": 4}, None, 0, START)])
+        front.forgets = True
+        expect_in("a table that is gone", "renamed", site.attempt("table", "sync", "--once", "listed", *place)[2])
         sync(site, "listed", *place)
         expect("after another engine's delete", site.values("SELECT n FROM listed ORDER BY n", *place), [1, 2.5, 4])
 

@@ -40,7 +40,8 @@ pub(crate) struct NewTable {
 #[derive(Debug)]
 pub(crate) enum CommitError {
     /// The table is not as it was. A library may have sent the request twice, so that may be its own work.
-    Conflict,
+    Conflict(TableError),
+    /// It has certainly not happened.
     Refused(TableError),
     /// It may have happened, or happen later.
     Unknown(TableError),
@@ -63,8 +64,8 @@ pub(crate) trait Catalog: fmt::Debug + Send + Sync {
         Ok(())
     }
 
-    /// Removes a table with its files.
-    async fn delete(&self, table: &Table) -> Result<(), TableError>;
+    /// Removes a table with its files. Returns why these stay, if they do.
+    async fn delete(&self, table: &Table) -> Result<Option<TableError>, TableError>;
 
     /// Removes what an interrupted `delete` has left, and returns how many files that were.
     async fn delete_rest(&self, _name: &str) -> Result<usize, TableError> {

@@ -22,11 +22,11 @@ use super::{
     catalog::CommitError,
     files::Written,
     manifests::{self, Listing},
-    offsets::ancestry,
+    offsets::{SEQUENCE, ancestry},
     upkeep::{SWEPT_AFTER_MS, delete_all},
 };
 
-/// How often a change is tried. After a lost answer, it pauses a little longer each time.
+/// How often a change is tried. While the table stays as it is, it pauses a little longer each time.
 const ATTEMPTS_MAX: u32 = 10;
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -101,28 +101,25 @@ impl Change {
                 return Ok(false);
             }
             let parent = table.metadata.current_snapshot_id();
-            let outcome = base.catalog.commit(table, updates).await;
-            match outcome {
-                Err(CommitError::Refused(error)) => return Err(error),
-                Err(CommitError::Unknown(error)) => {
-                    failure = Some(error);
-                    // The simulation has no timers.
-                    if !cfg!(test) {
-                        tokio::time::sleep(PAUSE * (attempt + 1).pow(2)).await;
-                    }
+            let is_new = parents.insert(parent);
+            let why = match base.catalog.commit(table, updates).await {
+                Ok(()) => None,
+                Err(CommitError::Refused(error)) => {
+                    parents.retain(|other| !is_new || *other != parent);
+                    return Err(error);
                 }
-                Ok(()) | Err(CommitError::Conflict) => {}
-            }
-            parents.insert(parent);
-            let now = base.catalog.load(&table.name).await?;
-            let Some(now) = now.filter(|now| now.metadata.uuid() == table.metadata.uuid()) else {
-                // The table is deleted, so nothing needs the files.
-                parents.clear();
-                return Ok(false);
+                Err(CommitError::Unknown(error) | CommitError::Conflict(error)) => Some(error),
             };
-            *table = now;
+            // A table that seems to be gone may only be renamed, so its files stay.
+            let now = base.catalog.load(&table.name).await?.filter(|now| now.metadata.uuid() == table.metadata.uuid());
+            let before = std::mem::replace(table, now.ok_or(TableError::Gone)?);
             if table.metadata.snapshot_by_id(id).is_some() {
                 return Ok(true);
+            }
+            failure = why.filter(|_| before.metadata == table.metadata);
+            // The simulation has no timers.
+            if failure.is_some() && !cfg!(test) {
+                tokio::time::sleep(PAUSE * (attempt + 1).pow(2)).await;
             }
         }
         failure.map_or(Ok(false), Err)
@@ -165,6 +162,7 @@ impl Change {
         }
         let offsets = self.offsets.clone().map_or_else(|| Offsets::of(metadata), Ok)?.texts();
         properties.extend(offsets.clone());
+        properties.insert(SEQUENCE.to_owned(), metadata.next_sequence_number().to_string());
         let manifests = self.manifests(table, listing, (id, &schema)).await?;
         let additional_properties = self.counts(listing).into_iter().chain(offsets).collect();
         let snapshot = Snapshot::builder()

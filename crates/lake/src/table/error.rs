@@ -19,6 +19,8 @@ pub(crate) enum TableError {
     Read(SqlError),
     /// The table has the records of an earlier topic with this name.
     Recreated { table: String, topic: String },
+    /// It was there a moment ago.
+    Gone,
     /// A double cannot hold an integer of the table.
     Inexact,
 }
@@ -47,6 +49,7 @@ impl fmt::Display for TableError {
             Self::Recreated { table, topic } => {
                 write!(f, "table '{table}' has the records of an earlier topic '{topic}', or of another cluster")
             }
+            Self::Gone => f.write_str("the table was deleted or renamed while it was written"),
             Self::Inexact => f.write_str("a column of the table has an integer that a double would round"),
         }
     }

@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 use iceberg::spec::{SnapshotRef, TableMetadata};
 use serde_json::Value;
 
+use super::offsets::OFFSETS;
+
 /// How long a snapshot stays after the next one has come. A query may still read it.
 const KEPT_FOR_MS: i64 = 6 * 3_600_000;
 const COUNT_MAX: usize = 1000;
@@ -36,7 +38,15 @@ pub(super) fn plan(metadata: &TableMetadata, now: i64) -> Vec<i64> {
     let Ok(json) = serde_json::to_value(metadata) else { return Vec::new() };
     let references = json["refs"].as_object().into_iter().flat_map(|all| all.values());
     let named = references.filter_map(|it| it.get("snapshot-id").and_then(Value::as_i64));
-    let named = named.chain(metadata.current_snapshot_id()).collect::<BTreeSet<_>>();
+    let mut named = named.chain(metadata.current_snapshot_id()).collect::<BTreeSet<_>>();
+    // A rollback to a tag on another engine's snapshot needs the offsets before that.
+    for id in named.clone().into_iter().filter(|id| Some(*id) != metadata.current_snapshot_id()) {
+        let mut snapshot = metadata.snapshot_by_id(id);
+        while let Some(own) = snapshot.filter(|it| !it.summary().additional_properties.contains_key(OFFSETS)) {
+            snapshot =
+                own.parent_snapshot_id().filter(|id| named.insert(*id)).and_then(|id| metadata.snapshot_by_id(id));
+        }
+    }
     let due = due.into_iter().filter(|rank| !named.contains(&all[*rank].snapshot_id())).collect::<Vec<_>>();
     let is_late =
         |rank: &usize| *rank >= count_max || now - replaced_at(*rank) > KEPT_FOR_MS + KEPT_FOR_MS / SLACK as i64;

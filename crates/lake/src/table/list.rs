@@ -197,7 +197,9 @@ pub(super) async fn delete(
     }
     let is_done = consent.is_given()?;
     if is_done {
-        catalog.delete(&table).await?;
+        if let Some(why) = catalog.delete(&table).await? {
+            warn(format!("the files of the table stay at {}: {why}", table.location()));
+        }
         let group = super::groups::group_of(namespace, &name);
         let deleted = async {
             anyhow::Ok(Admin::new(Cluster::connect(target.options.clone()).await?).delete_group(&group).await?)

@@ -15,6 +15,9 @@ pub(super) const OFFSETS: &str = "milena.offsets";
 const EPOCHS: &str = "milena.epochs";
 const MISSED: &str = "milena.missed";
 
+/// A property: the sequence number of the snapshot that has the same offsets.
+pub(super) const SEQUENCE: &str = "milena.sequence";
+
 /// A property: `--keep` has dropped rows from before this time, in milliseconds.
 pub(crate) const DROPPED_BEFORE: &str = "milena.dropped.before";
 
@@ -35,9 +38,18 @@ pub(super) fn ancestry(metadata: &TableMetadata) -> impl Iterator<Item = &Snapsh
 impl Offsets {
     /// Those of the newest snapshot that has any. Other engines write none, and may remove the snapshots that have.
     pub(crate) fn of(metadata: &TableMetadata) -> Result<Self, TableError> {
-        let summaries = ancestry(metadata).map(|snapshot| &snapshot.summary().additional_properties);
-        let found = summaries.chain([metadata.properties()]).find(|texts| texts.contains_key(OFFSETS));
+        let mut summaries = ancestry(metadata).map(|snapshot| &snapshot.summary().additional_properties);
+        let found = summaries.find(|texts| texts.contains_key(OFFSETS));
+        let noted = metadata.properties().get(SEQUENCE).and_then(|text| text.parse().ok());
+        if found.is_none()
+            && ancestry(metadata).last().zip(noted).is_some_and(|(oldest, noted)| oldest.sequence_number() < noted)
+        {
+            let why =
+                "the table was rolled back to a snapshot whose offsets are not known; roll it forward, or delete it";
+            return Err(TableError::Invalid(why.to_owned()));
+        }
         found
+            .or(Some(metadata.properties()))
             .and_then(Self::parse)
             .ok_or_else(|| TableError::Invalid(format!("{OFFSETS} of the table is missing or damaged")))
     }

@@ -35,8 +35,10 @@ pub(super) struct Rest {
 impl From<Failure> for CommitError {
     fn from(failure: Failure) -> Self {
         match failure.status {
-            Some(409) => Self::Conflict,
-            Some(400..500) => Self::Refused(failure.into()),
+            Some(409) => Self::Conflict(failure.into()),
+            Some(401 | 403) => Self::Refused(failure.into()),
+            // A proxy may say such things of a request that it has passed on.
+            Some(400 | 404 | 422) if failure.is_of_catalog => Self::Refused(failure.into()),
             _ => Self::Unknown(failure.into()),
         }
     }
@@ -142,8 +144,14 @@ impl Catalog for Rest {
         Ok(self.session.call(Method::POST, &self.table(&base.name), Some(body)).await.map(drop)?)
     }
 
-    async fn delete(&self, table: &Table) -> Result<(), TableError> {
-        let path = format!("{}?purgeRequested=true", self.table(&table.name));
-        Ok(self.session.call(Method::DELETE, &path, None).await.map(drop)?)
+    async fn delete(&self, table: &Table) -> Result<Option<TableError>, TableError> {
+        let [purge, keep] = [true, false].map(|purges| format!("{}?purgeRequested={purges}", self.table(&table.name)));
+        match self.session.call(Method::DELETE, &purge, None).await {
+            // Glue and Polaris delete no files, and S3 Tables always does.
+            Err(refusal @ Failure { status: Some(400 | 403), .. }) => {
+                Ok(self.session.call(Method::DELETE, &keep, None).await.map(|_| Some(refusal.into()))?)
+            }
+            purged => Ok(purged.map(|_| None)?),
+        }
     }
 }

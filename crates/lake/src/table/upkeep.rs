@@ -52,7 +52,10 @@ fn end_of(table: &Table, file: &Entry) -> Option<i64> {
 /// The next merge of files or manifests, with its files written. `None` if none is due.
 pub(super) async fn merge(base: Base<'_>, now: i64, sizes: Sizes) -> Result<Option<Change>, TableError> {
     let (table, listing) = (base.table, base.manifests.current(base.table).await?);
-    let files = listing.iter().flat_map(|(_, files)| files.iter().cloned()).collect::<Vec<_>>();
+    let mut files = listing.iter().flat_map(|(_, files)| files.iter().cloned()).collect::<Vec<_>>();
+    // Those of other engines may have any format.
+    let mark = table.mark();
+    files.retain(|file| file.content != DataContentType::Data || file.path.contains(&mark));
     let mut groups = merge::plan(&files, |file| end_of(table, file).is_some_and(|end| end + FINISHED_AFTER_MS < now));
     let (mut bytes, mut count) = (0, 0);
     groups.retain(|group| {
@@ -142,7 +145,7 @@ fn may_delete(table: &Table) -> bool {
     table.metadata.properties().get("gc.enabled").is_none_or(|value| !value.eq_ignore_ascii_case("false"))
 }
 
-/// Removes the snapshots that are due. Returns whether the table may have changed.
+/// Removes the snapshots that are due. Returns whether there were any.
 pub(super) async fn expire(base: Base<'_>, now: i64) -> Result<bool, TableError> {
     let (table, snapshot_ids) = (base.table, expire::plan(&base.table.metadata, now));
     if snapshot_ids.is_empty() || !may_delete(table) {
@@ -153,7 +156,9 @@ pub(super) async fn expire(base: Base<'_>, now: i64) -> Result<bool, TableError>
     let schemas = schema_ids.map(|schema_ids| TableUpdate::RemoveSchemas { schema_ids });
     let updates = [TableUpdate::RemoveSnapshots { snapshot_ids }].into_iter().chain(schemas).collect();
     match base.catalog.commit(table, updates).await {
-        Ok(()) | Err(CommitError::Conflict) => Ok(true),
+        Ok(()) => Ok(true),
+        // The next round tries again.
+        Err(CommitError::Conflict(_)) => Ok(false),
         Err(CommitError::Refused(error) | CommitError::Unknown(error)) => Err(error),
     }
 }

@@ -42,6 +42,12 @@ fn refused(error: impl Into<TableError>) -> CommitError {
     CommitError::Refused(error.into())
 }
 
+fn conflict() -> CommitError {
+    CommitError::Conflict(TableError::Invalid(
+        "the store says that the next version of the table exists, and does not list it".to_owned(),
+    ))
+}
+
 fn unknown(error: impl Into<TableError>) -> CommitError {
     CommitError::Unknown(error.into())
 }
@@ -64,10 +70,49 @@ impl Warehouse {
         Ok(files.into_iter().filter_map(|file| Some((number(&file)?, file))).collect())
     }
 
+    async fn read(&self, name: &str, number: u64) -> Result<Arc<TableMetadata>, TableError> {
+        let file = self.version(name, number);
+        let metadata = serde_json::from_slice(&self.store.read(&file, None).await?);
+        metadata.map(Arc::new).map_err(|error| TableError::Invalid(format!("{file} is damaged: {error}")))
+    }
+
+    /// A writer that was paused may add a version of a deleted table to those of a new one. That does not count.
+    async fn newest(&self, name: &str) -> Result<Option<(u64, Listed, Arc<TableMetadata>)>, TableError> {
+        let (mut versions, kept) = (self.versions(name).await?, self.kept.lock().get(name).cloned());
+        let known = |listed: &Listed| {
+            kept.as_ref().filter(|it| it.listed.as_ref() == Some(listed)).map(|it| Arc::clone(&it.metadata))
+        };
+        while let Some((number, listed)) = versions.pop_last() {
+            if let Some(metadata) = known(&listed) {
+                return Ok(Some((number, listed, metadata)));
+            }
+            let metadata = self.read(name, number).await?;
+            let before = match versions.last_key_value() {
+                Some((_, listed)) if let Some(known) = known(listed) => Some(known),
+                Some((before, _)) => match self.read(name, *before).await {
+                    Err(TableError::Store(error)) if error.kind() != io::ErrorKind::NotFound => {
+                        return Err(error.into());
+                    }
+                    before => before.ok(),
+                },
+                None => None,
+            };
+            // If the version before it is of a newer table, that may also have been created since the listing.
+            if before.is_none_or(|before| before.uuid() == metadata.uuid()) {
+                return Ok(Some((number, listed, metadata)));
+            }
+            if self.versions(name).await?.get(&number) == Some(&listed) {
+                // A reader may lack the right.
+                _ = self.store.delete(&self.version(name, number)).await;
+            }
+        }
+        Ok(None)
+    }
+
     async fn write(&self, name: &str, number: u64, metadata: &TableMetadata) -> Result<(), CommitError> {
         let bytes = serde_json::to_vec(metadata).map_err(|error| refused(TableError::Invalid(error.to_string())))?;
         let is_created = self.store.create(&self.version(name, number), bytes).await.map_err(unknown)?;
-        if is_created { Ok(()) } else { Err(CommitError::Conflict) }
+        if is_created { Ok(()) } else { Err(conflict()) }
     }
 
     /// Some stores that speak S3's protocol ignore the condition of a write.
@@ -113,16 +158,9 @@ impl Catalog for Warehouse {
     }
 
     async fn load(&self, name: &str) -> Result<Option<Table>, TableError> {
-        let Some((number, listed)) = self.versions(name).await?.pop_last() else { return Ok(None) };
-        let listed = Some(listed);
-        if let Some(kept) = self.kept.lock().get(name).filter(|kept| kept.listed == listed) {
-            return Ok(Some(kept.clone()));
-        }
-        let file = self.version(name, number);
-        let metadata = serde_json::from_slice::<TableMetadata>(&self.store.read(&file, None).await?);
-        let metadata = metadata.map_err(|error| TableError::Invalid(format!("{file} is damaged: {error}")))?;
-        let table =
-            Table { name: name.to_owned(), metadata: Arc::new(metadata), file, listed, store: Arc::clone(&self.store) };
+        let Some((number, listed, metadata)) = self.newest(name).await? else { return Ok(None) };
+        let (file, listed) = (self.version(name, number), Some(listed));
+        let table = Table { name: name.to_owned(), metadata, file, listed, store: Arc::clone(&self.store) };
         // The upkeep of a copy would delete the files of the original.
         if table.location() != format!("{}/{name}", self.folder) {
             return Err(TableError::Invalid(format!(
@@ -153,19 +191,18 @@ impl Catalog for Warehouse {
         let metadata = builder.and_then(TableMetadataBuilder::build).map_err(refused)?.metadata;
         let newest = self.versions(name).await.map_err(refused)?.pop_last();
         let Some((last, _)) = newest.filter(|(_, newest)| Some(newest) == listed) else {
-            return Err(CommitError::Conflict);
+            return Err(conflict());
         };
         self.write(name, last + 1, &metadata).await?;
         let versions = self.versions(name).await.map_err(unknown)?;
         if versions.get(&last) != listed {
             // Either the table was deleted, or so many commits have come that nobody needs this version.
-            let own = self.store.read(&self.version(name, last + 1), None).await.ok();
-            let own = own.and_then(|bytes| serde_json::from_slice::<TableMetadata>(&bytes).ok());
-            let is_newest = versions.last_key_value().is_some_and(|(newest, _)| *newest == last + 1);
-            if is_newest && !versions.contains_key(&last) && own.is_some_and(|own| own.uuid() == metadata.uuid()) {
+            // If a new table is there, the next load removes it.
+            let is_alone = versions.keys().eq([&(last + 1)]);
+            if is_alone && self.read(name, last + 1).await.is_ok_and(|own| own.uuid() == metadata.uuid()) {
                 self.store.delete(&self.version(name, last + 1)).await.map_err(unknown)?;
             }
-            return Err(CommitError::Conflict);
+            return Err(conflict());
         }
         for old in versions.keys().filter(|old| *old + VERSIONS_KEPT <= last) {
             // The next commit tries again.
@@ -192,7 +229,7 @@ impl Catalog for Warehouse {
         Ok(())
     }
 
-    async fn delete(&self, table: &Table) -> Result<(), TableError> {
+    async fn delete(&self, table: &Table) -> Result<Option<TableError>, TableError> {
         let name = &table.name;
         self.store.delete(&self.url(name, HINT)).await?;
         // The newest version goes last, so the table stays whole until it is gone. A writer may add one meanwhile.
@@ -203,7 +240,7 @@ impl Catalog for Warehouse {
             }
         }
         self.remove(name, &self.files(name, &table.mark()).await?).await?;
-        self.delete_rest(name).await.map(drop)
+        self.delete_rest(name).await.map(|_| None)
     }
 
     async fn delete_rest(&self, name: &str) -> Result<usize, TableError> {

@@ -69,7 +69,7 @@ pub(super) struct Writer {
     manifests: Manifests,
     /// The rows that this process has committed.
     pub(super) added: AtomicI64,
-    /// A rewrite has met an integer that a double would round.
+    /// A rewrite has met an integer that a double would round, or a file that it cannot read.
     keeps_integers: AtomicBool,
     swept_at: AtomicI64,
     /// Whether it has warned of the open transaction that holds it back.
@@ -163,7 +163,7 @@ impl Writer {
         let failure = match catalog.create(&self.name, new).await {
             Err(CommitError::Refused(error)) => return Err(error),
             Err(CommitError::Unknown(error)) => Some(error),
-            Err(CommitError::Conflict) | Ok(()) => None,
+            Err(CommitError::Conflict(_)) | Ok(()) => None,
         };
         let missing = || TableError::Invalid("the table is gone right after its creation".to_owned());
         let table = self.load(topic).await?.ok_or_else(|| failure.unwrap_or_else(missing))?;
@@ -219,9 +219,7 @@ impl Writer {
             }
             table = match next {
                 Some(table) => table,
-                None => {
-                    self.load(topic).await?.ok_or_else(|| TableError::Invalid("the table was deleted".to_owned()))?
-                }
+                None => self.load(topic).await?.ok_or(TableError::Gone)?,
             };
         }
     }
@@ -300,7 +298,7 @@ impl Writer {
         }
         log(&self.name, "a column of integers needs a wider type, so all files are written again");
         match upkeep::widen(self.base(&table), columns, self.shared.sizes).await {
-            Err(error @ TableError::Inexact) => {
+            Err(error @ (TableError::Inexact | TableError::Invalid(_))) => {
                 self.keeps_integers.store(true, Relaxed);
                 log(&self.name, &format!("warning: {error}, so fractions go to kafka_value"));
                 Ok(Some(table))
@@ -311,7 +309,8 @@ impl Writer {
 
     /// Drops, merges, expires and sweeps, until nothing is due.
     pub(super) async fn keep_up(&self) -> Result<(), TableError> {
-        let Shared { keep, has_upkeep, .. } = *self.shared;
+        let (Shared { keep, has_upkeep, .. }, mut failure) = (&*self.shared, None);
+        let (keep, has_upkeep) = (*keep, *has_upkeep);
         for _ in 0..STEPS_MAX {
             let (_turn, now) = (self.shared.rewrites.acquire().await, super::now());
             let Some(table) = self.shared.catalog.load(&self.name).await? else { return Ok(()) };
@@ -323,8 +322,10 @@ impl Writer {
                 Some(keep) => upkeep::drop_before(base, now - keep.as_millis() as i64).await?,
                 None => None,
             };
-            if change.is_none() && has_upkeep {
-                change = upkeep::merge(base, now, self.shared.sizes).await?;
+            if change.is_none() && has_upkeep && failure.is_none() {
+                // On a full disk, the rest makes room.
+                change =
+                    upkeep::merge(base, now, self.shared.sizes).await.map_err(|it| failure = Some(it)).unwrap_or(None);
             }
             if let Some(change) = change {
                 if self.commit(&table, &change).await?.is_some() && !change.removed.is_empty() {
@@ -342,7 +343,7 @@ impl Writer {
                     let count = upkeep::sweep(base, now).await? as i64;
                     (count > 0).then(|| log(&self.name, &format!("deleted {}", counted(count, "unused file"))));
                 }
-                return Ok(());
+                return failure.map_or(Ok(()), Err);
             }
         }
         Err(TableError::Invalid("its upkeep comes to no end, because others keep changing it".to_owned()))

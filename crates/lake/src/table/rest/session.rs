@@ -63,7 +63,7 @@ impl fmt::Debug for Session {
 /// Why a request has no good answer.
 pub(super) struct Failure {
     pub(super) status: Option<u16>,
-    /// Whether the answer is JSON. That of a proxy says nothing about a table.
+    /// Whether the answer has the form of Iceberg's errors. That of a proxy says nothing about a table.
     pub(super) is_of_catalog: bool,
     text: String,
 }
@@ -116,7 +116,7 @@ impl Session {
                 ));
             }
             if ["token", "credential"].contains(&key) || key.starts_with("header.") {
-                secrets.extend([value, value.split_once(':').map_or(value, |it| it.1)].map(str::to_owned));
+                secrets.extend([value, value.split_once([':', ' ']).map_or(value, |it| it.1)].map(str::to_owned));
             }
             properties.insert(key.to_owned(), value.to_owned());
         }
@@ -244,7 +244,11 @@ impl Session {
                 }
                 reason.truncate(reason.floor_char_boundary(REASON_MAX));
                 let text = format!("{place} answers {status}{}", reason.lines().next().unwrap_or_default());
-                Err(Failure { status: Some(status.as_u16()), is_of_catalog: answer.is_some(), text })
+                Err(Failure {
+                    status: Some(status.as_u16()),
+                    is_of_catalog: answer.is_some_and(|it| it["error"].is_object()),
+                    text,
+                })
             }
         }
     }

@@ -45,6 +45,9 @@ impl Configs {
     }
 
     pub(super) fn extend(&mut self, properties: &Value) {
+        if !properties["s3.access-key-id"].is_null() {
+            self.0.remove("AWS_SESSION_TOKEN");
+        }
         for (key, value) in properties.as_object().into_iter().flatten() {
             value.as_str().into_iter().for_each(|value| _ = self.set(key, value));
         }

@@ -78,6 +78,16 @@ fn entries(folder: &Path) -> io::Result<Vec<(String, DirEntry)>> {
 }
 
 pub(super) fn files(folder: &Path, prefix: &str) -> io::Result<Vec<Listed>> {
+    // After a long pause, all that it has read may be gone, and others be there.
+    loop {
+        if let Some(files) = look_at(folder, prefix)? {
+            return Ok(files);
+        }
+    }
+}
+
+/// `None` if a file has gone meanwhile.
+fn look_at(folder: &Path, prefix: &str) -> io::Result<Option<Vec<Listed>>> {
     let mut files = Vec::new();
     for (name, entry) in entries(folder)?.into_iter().filter(|(name, _)| name.starts_with(prefix)) {
         match entry.metadata() {
@@ -85,11 +95,12 @@ pub(super) fn files(folder: &Path, prefix: &str) -> io::Result<Vec<Listed>> {
                 let modified = file.mtime() * 1000 + file.mtime_nsec() / 1_000_000;
                 files.push(Listed { name, size: file.len(), modified, tag: file.ino().to_string() });
             }
-            Err(error) if error.kind() != NotFound => return Err(error),
-            _ => {}
+            Ok(_) => {}
+            Err(error) if error.kind() == NotFound => return Ok(None),
+            Err(error) => return Err(error),
         }
     }
-    Ok(files)
+    Ok(Some(files))
 }
 
 pub(super) fn folders(folder: &Path) -> io::Result<Vec<String>> {

@@ -5,6 +5,7 @@ use std::{
     task::{Context, Waker},
 };
 
+use futures::{FutureExt as _, future::FusedFuture as _};
 use iceberg::{
     TableUpdate,
     spec::{MAIN_BRANCH, SnapshotReference, SnapshotRetention},
@@ -94,12 +95,19 @@ fn at_each_step(prepare: impl Fn(&Process), meanwhile: impl Fn(&Process), judge:
         let store = Memory::default();
         let (paused, other) = (Process::new(&store), Process::new(&store));
         prepare(&other);
-        let mut append = Box::pin(paused.append(3));
-        if (0..steps).any(|_| append.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready()) {
+        let mut append = Box::pin(paused.append(3)).fuse();
+        if (0..steps).any(|_| append.poll_unpin(&mut Context::from_waker(Waker::noop())).is_ready()) {
             return;
         }
         meanwhile(&other);
-        _ = finish(append);
+        // It may be killed after its next step.
+        (0..2).for_each(|_| {
+            _ = append.is_terminated() || append.poll_unpin(&mut Context::from_waker(Waker::noop())).is_ready()
+        });
+        judge(&store);
+        if !append.is_terminated() {
+            _ = finish(append);
+        }
         judge(&store);
     }
 }
@@ -118,12 +126,15 @@ fn a_writer_that_wakes_up_after_its_version_was_deleted_changes_nothing() {
 
 #[test]
 fn a_writer_does_not_bring_a_deleted_table_back() {
-    let prepare = |other: &Process| (0..3).for_each(|_| finish(other.append(1)).unwrap());
     let meanwhile = |other: &Process| {
         finish(other.catalog.delete(&finish(other.table()).unwrap())).unwrap();
         finish(other.append(1)).unwrap();
     };
-    at_each_step(prepare, meanwhile, |store| assert!([1, 4].contains(&check(store).unwrap())));
+    // The new table has as many versions as the old one, or fewer.
+    for appends in [1, 3] {
+        let prepare = |other: &Process| (0..appends).for_each(|_| finish(other.append(1)).unwrap());
+        at_each_step(prepare, meanwhile, |store| assert!([1, 4].contains(&check(store).unwrap())));
+    }
 }
 
 #[test]
