@@ -104,6 +104,32 @@ QUERIES = [
     "SELECT count(*) AS n FROM orders a JOIN orders b ON a.items[1].price = b.id + 1",
     "SELECT name FROM (SELECT DISTINCT customer.name FROM orders ORDER BY customer.name LIMIT 3)",
     "SELECT max(extract(hour FROM (to_timestamp(id) AT TIME ZONE 'Asia/Tokyo')::TIMESTAMP)) AS h FROM orders",
+    "SELECT id FROM (SELECT id FROM orders ORDER BY id DESC LIMIT 10 OFFSET 10) ORDER BY id DESC",
+    (
+        "SELECT a.id FROM orders a LEFT JOIN orders b ON b.id = a.id + 1 AND b.country = 'DE' "
+        "ORDER BY b.country, a.id LIMIT 3"
+    ),
+    "SELECT country FROM orders WHERE country = 'DE' GROUP BY ROLLUP (country) ORDER BY country NULLS FIRST LIMIT 1",
+    "SELECT id, paid FROM orders ORDER BY paid, paid DESC, id DESC, id LIMIT 3",
+    "SELECT paid, unnest(array_agg(id)) AS n FROM orders GROUP BY paid ORDER BY paid, n DESC LIMIT 3",
+    "SELECT DISTINCT ON (paid) paid, id, coalesce(amount, 999) AS amount FROM orders ORDER BY paid, amount DESC, id",
+    "SELECT DISTINCT ON (lower(country)) lower(country) AS c, customer.name FROM orders ORDER BY 1, customer.name",
+    (
+        "SELECT id, coalesce((SELECT count(*) FROM orders b WHERE b.amount = a.id GROUP BY amount), 0) AS n "
+        "FROM orders a WHERE id BETWEEN 490 AND 510"
+    ),
+    "SELECT x + y AS n FROM (SELECT (SELECT count(*) FROM orders), (SELECT count(*) FROM orders WHERE paid)) t(x, y)",
+    "SELECT count(*) AS n FROM orders WHERE extract(year FROM to_timestamp(id)) < 9999",
+    "SELECT paid, corr(1700000000 + id % 9, amount) AS c FROM orders GROUP BY paid",
+    "SELECT 'k' AS k, count(*) AS n FROM orders WHERE country = 'none' GROUP BY 1",
+    "SELECT sum(ifnull((id / 4)::DECIMAL(9, 2), 0) % 1) AS n FROM orders",
+    "SELECT paid, sum(id) / sum(sum(id)) OVER () AS part FROM orders GROUP BY paid",
+    "SELECT substr(country, 1, 1) AS c, count(*) AS n FROM orders GROUP BY country ORDER BY substr(country, 1, 1)",
+    "WITH t AS (SELECT id FROM orders ORDER BY id DESC) SELECT * FROM t LIMIT 2",
+    (
+        "SELECT sum(n) AS n FROM orders a, "
+        "LATERAL (SELECT amount, count(*) AS n FROM orders b WHERE b.amount = a.id GROUP BY amount) l"
+    ),
     "SELECT id FROM orders ORDER BY id OFFSET 3 ROWS FETCH FIRST 5 ROWS ONLY",
     "SELECT count(*) AS n FROM (SELECT id, id, id::TEXT, 1, 1 FROM orders) WHERE now() < TIMESTAMP '9999-12-31'",
 ]
@@ -192,6 +218,13 @@ def duckdb_agrees(site: Site) -> str:
         "text", site.values("SELECT max(to_timestamp((2000 + id % 9)::TEXT || '-01-01')) > now() FROM orders"), [False]
     )
     site.refuses("SELECT id, unnest(items) AS item FROM orders ORDER BY amount", "beside unnest")
+    texts = "(SELECT '2024-03-05T10:00:0' || id AS t FROM orders WHERE id = 1)"
+    expect(
+        "times as text",
+        site.values(f"SELECT to_timestamp(t) FROM {texts} WHERE t > DATE '2024-03-05'"),
+        ["2024-03-05T10:00:01Z"],
+    )
+    site.rows("SELECT substr(country, 1, 1), count(*) FROM orders GROUP BY country ORDER BY substr(country, 1, 1)")
     twice = site.rows("SELECT kafka_offset, * FROM raw.orders LIMIT 1")[0]
     expect("a column beside *", twice["kafka_offset_2"], twice["kafka_offset"])
 

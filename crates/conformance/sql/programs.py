@@ -154,7 +154,7 @@ class Site:
 
 @contextmanager
 def dev(milena: str, home: Path, *options: str) -> Iterator[Site]:
-    home.mkdir(parents=True)
+    home.mkdir(parents=True, exist_ok=True)
     command = [milena, "dev", "--port", "0", "--until-input-ends", "-o", "json", "--data-dir", "data", *options]
     with (
         (home / "node.log").open("w") as log,

@@ -85,7 +85,8 @@ def sql_over_table(site: Site) -> str:
     site.write("orders", [plain({"id": 0.5})])
     expect("a fraction behind the table", site.values("SELECT sum(id) FROM orders WHERE id < 3", *FOLDER), [3.5])
     site.run("topic", "trim", "orders", "--before-offset", "600", "--yes")
-    expect_in("a gap", "lacks 300 offsets", site.answer("SELECT count(*) FROM orders", *FOLDER)[1])
+    for where in ["", f"WHERE {day}"]:
+        expect_in("a gap", "lacks 300 offsets", site.answer(f"SELECT count(*) FROM orders {where}", *FOLDER)[1])
     site.run("topic", "delete", "orders", "--yes")
     site.run("table", "delete", "orders", "--yes", *FOLDER)
     return f"{len(queries)} queries"

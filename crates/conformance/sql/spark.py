@@ -46,7 +46,9 @@ def of_java(spark: SparkSession, folder: Path) -> catalog.Backend:
                 update = iceberg.rest.requests.UpdateTableRequestParser.fromJson(text)
                 table = handlers.updateTable(tables, name_of(space, name), update)
             case "GET", [space, "tables", name]:
-                table = handlers.loadTable(tables, name_of(space, name), iceberg.rest.RESTCatalogProperties.SnapshotMode.ALL)
+                table = handlers.loadTable(
+                    tables, name_of(space, name), iceberg.rest.RESTCatalogProperties.SnapshotMode.ALL
+                )
             case _:
                 return 200, {}
         return 200, json.loads(mapper.writeValueAsString(table))

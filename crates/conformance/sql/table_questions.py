@@ -33,6 +33,7 @@ def main() -> None:
         "new schemas": tables.new_schemas,
         "partitions": tables.partitions,
         "troubles": tables.troubles,
+        "lost records": tables.lost_records,
         "its catalog": readers.own_catalog,
         "another catalog": readers.other_catalog,
         "SQL": readers.sql_over_table,

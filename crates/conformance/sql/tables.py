@@ -4,6 +4,7 @@ import datetime
 import json
 import random
 import re
+import shutil
 import time
 from decimal import Decimal
 
@@ -14,7 +15,7 @@ from pyiceberg.expressions import EqualTo, GreaterThanOrEqual
 
 from answers import START
 from engines import both_read, listed, service, static, sync, with_duckdb
-from programs import Record, Row, Site, expect, expect_in, plain, send, until
+from programs import Record, Row, Site, dev, expect, expect_in, plain, send, until
 
 FOLDER = ("--warehouse", "lake")
 DAY = 86_400_000
@@ -112,6 +113,15 @@ def new_columns(site: Site) -> str:
     first = min(table.snapshots(), key=lambda snapshot: snapshot.sequence_number or 0)
     expect("the first snapshot", table.scan(snapshot_id=first.snapshot_id).to_arrow()["n"].to_pylist(), [1])
 
+    # The sample does not have this field, and the first record that has it does not fit its schema.
+    site.run("produce", "declared", given=b'{"a": 1}')
+    sync(site, "declared", *FOLDER)
+    (site.home / "x.json").write_text('{"type": "object", "properties": {"x": {"type": "integer"}}}')
+    site.run("schema", "add", "declared-value", "x.json", "--format", "json")
+    site.run("produce", "declared", given=b'{"x": 1.5}')
+    sync(site, "declared", *FOLDER)
+    both_read(in_folder(site, "declared"), [{"x": None}, {"x": 1.5}])
+
     site.create("exact")
     for value in [2**53 + 1, 0.5]:
         site.write("exact", [plain({"n": value})])
@@ -146,7 +156,20 @@ def new_schemas(site: Site) -> str:
         schema = {"type": "record", "name": "P", "fields": [{"name": name, "type": of} for name, of in types.items()]}
         value = AvroSerializer(registry, json.dumps(schema))(row, SerializationContext("parcels", MessageField.VALUE))
         site.write("parcels", [Record(value)])
-        sync(site, "parcels", *FOLDER)
+        site.run("schema", "add", "bare-value", "-", "--format", "avro", given=f'"{fraction}"'.encode())
+        site.run("produce", "bare", "--schema", "latest", given=str(row["x"]).encode())
+        if row is rows[1]:
+            expect(
+                "a double behind a table of floats",
+                site.values("SELECT max(-x) FROM parcels", *FOLDER),
+                [Decimal("-0.1")],
+            )
+        sync(site, "parcels", "bare", *FOLDER)
+    expect(
+        "a value without fields",
+        static(in_folder(site, "bare")).scan().to_arrow().sort_by("value")["value"].to_pylist(),
+        [0.1, 0.5],
+    )
     both_read(in_folder(site, "parcels"), rows)
     expect("the snapshots, without a rewrite", len(static(in_folder(site, "parcels")).snapshots()), 2)
     return "Avro that changes"
@@ -218,7 +241,31 @@ def troubles(site: Site) -> str:
     code, _, said = site.attempt("table", "sync", "--once", "shop.b", "--warehouse", "moved")
     (site.home / "moved").rename(site.home / "lake")
     expect(f"a moved warehouse: {said}", (code, "absolute" in said), (1, True))
-    return "names, lost records, a new topic, a delete, and a move"
+    return "names, missed records, a new topic, a delete, and a move"
+
+
+def lost_records(site: Site) -> str:
+    """A node comes back with an older copy of its directory, and gives other records the same offsets."""
+    place, home = ("--warehouse", str(site.home / "lost-lake")), site.home / "lost"
+
+    def write(node: Site, numbers: range) -> None:
+        node.write("t", (plain({"n": n}) for n in numbers))
+
+    with dev(site.milena, home / "before") as node:
+        node.create("t")
+        write(node, range(5))
+        shutil.copytree(node.home / "data", home / "after/data")
+        write(node, range(5, 10))
+        sync(node, "t", *place)
+    with dev(site.milena, home / "after") as node:
+        for end in [13, 20]:
+            write(node, range(10 if end == 13 else 13, end))
+            expect("what the table lacks", listed(node, "t", *place)["behind"], end - 10)
+            expect("table and log", node.values("SELECT n FROM t ORDER BY n", *place), list(range(end)))
+        code, _, said = node.attempt("table", "sync", "--once", "t", *place)
+        expect(said, (code, "lost records from offset 5" in said), (0, True))
+    both_read(f"{place[1]}/kafka/t", [{"n": n} for n in range(20)])
+    return "the table keeps them, and gets the new ones"
 
 
 def in_store(site: Site, warehouse: str) -> str:

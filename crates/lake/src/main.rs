@@ -91,7 +91,8 @@ fn registry(urls: Option<&str>) -> Result<Option<Urls>, Usage> {
 }
 
 async fn run(command: &Sql, target: &Target) -> Result<()> {
-    let (registry, catalog) = (registry(command.registry.as_deref())?, table::open(&command.place).await?);
+    let registry = registry(command.registry.as_deref())?;
+    let catalog = table::open(&command.place, Some(target.options.retry_for)).await?;
     let keeps_maps = command.statements.is_none() || command.follow;
     let engine = Arc::new(Engine::new(command.memory, command.sample, keeps_maps)?.with_tables(catalog));
     match &command.listen {

@@ -38,9 +38,10 @@ mod upkeep;
 mod warehouse;
 mod writer;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Result, bail};
+use objects::Timeouts;
 use options::{Place, TableAction};
 use tools::{error::Usage, target::Target};
 
@@ -48,6 +49,7 @@ pub(crate) use self::{
     catalog::{Catalog, Table, name_of},
     columns::Columns,
     error::TableError,
+    growth::{Bounds, grow},
     manifests::{Entry, Manifests},
     offsets::{DROPPED_BEFORE, Offsets},
     read::{Deleted, Reader},
@@ -58,28 +60,37 @@ pub(crate) async fn run(command: &options::Table, target: &Arc<Target>) -> Resul
     let (TableAction::Sync(options::TableSync { place, .. })
     | TableAction::List { place }
     | TableAction::Delete { place, .. }) = &command.action;
-    let Some(catalog) = open(place).await? else {
+    let timeout = matches!(command.action, TableAction::List { .. }).then_some(target.options.retry_for);
+    let Some(catalog) = open(place, timeout).await? else {
         bail!(Usage("say where the tables are: add --warehouse FOLDER, or --catalog FILE".to_owned()));
     };
     let (is_json, tables) = (command.shared.output.is_json(), (&*catalog, place.namespace.as_str()));
     match &command.action {
         TableAction::Sync(options) => sync::run(options, catalog, target, is_json).await,
-        TableAction::List { .. } => list::list(tables.0, target, is_json).await,
+        TableAction::List { .. } => {
+            let folder =
+                place.warehouse.as_deref().map(|it| format!("{}/{}", it.trim_end_matches('/'), place.namespace));
+            let shown = folder.unwrap_or_else(|| format!("the namespace {}", place.namespace));
+            list::list((tables.0, &client::escape::controls(&shown)), target, is_json).await
+        }
         TableAction::Delete { name, yes, dry_run, .. } => {
             list::delete(tables, name, target, list::Consent { yes: *yes, dry_run: *dry_run, is_json }).await
         }
     }
 }
 
-/// The catalog that the options name, if they name one.
-pub(crate) async fn open(place: &Place) -> Result<Option<Arc<dyn Catalog>>, TableError> {
+/// The catalog that the options name, if they name one. With a `timeout`, a silent store fails after that time.
+pub(crate) async fn open(place: &Place, timeout: Option<Duration>) -> Result<Option<Arc<dyn Catalog>>, TableError> {
+    // The second try waits three times as long as the first.
+    let within = |time: Duration| Timeouts { silence: time / 4, tries: 2, ..Timeouts::default() };
+    let timeouts = timeout.map_or_else(Timeouts::default, within);
     Ok(match (&place.warehouse, &place.catalog) {
         (Some(warehouse), _) => {
-            let stores = store::Stores::of_environment();
+            let stores = store::Stores::new(store::environment(), timeouts);
             let url = stores.url_of(warehouse)?;
             Some(Arc::new(warehouse::Warehouse::new(Arc::new(stores), format!("{url}/{}", place.namespace))))
         }
-        (None, Some(file)) => Some(Arc::new(rest::Rest::connect(file, &place.namespace).await?)),
+        (None, Some(file)) => Some(Arc::new(rest::Rest::connect(file, &place.namespace, timeouts).await?)),
         (None, None) => None,
     })
 }

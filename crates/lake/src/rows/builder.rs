@@ -227,11 +227,11 @@ impl Builder {
     }
 
     #[cold]
-    fn round(&mut self, id: Id) {
+    fn round(&mut self, id: Id, what: &str) {
         if self.pushed == Pushed::Fits {
             let path = &self.arrays.0[id].path;
             let place = if path.is_empty() { "the value".to_owned() } else { shown(path, None) };
-            self.pushed = Pushed::Misfit(format!("{place} is an integer that a double rounds"));
+            self.pushed = Pushed::Misfit(format!("{place} is {what}"));
         }
     }
 
@@ -271,7 +271,13 @@ impl Sink for Builder {
         } else if !self.push(id, value)? {
             self.refuse(id, type_of(value));
         } else if matches!(self.arrays.0[id].of, Type::Double) && numbers::is_rounded_integer(value) {
-            self.round(id);
+            self.round(id, "an integer that a double rounds");
+        } else if let Scalar::Double(number) = value
+            && self.arrays.0[id].of == Type::Float
+            && f64::from(number as f32) != number
+            && !number.is_nan()
+        {
+            self.round(id, "a double that a float rounds");
         }
         Ok(())
     }

@@ -214,6 +214,10 @@ async fn plan_for(
         match plan_once(&run, state.clone(), query).await {
             // Kept columns may lack a new field.
             Err(SqlError::NoColumn { .. }) if columns_since.is_none() => columns_since = Some(begun),
+            Err(SqlError::NoColumn { name, known, .. }) => {
+                let of_table = run.tables.lock().await.values().any(Option::is_some);
+                return Err(SqlError::NoColumn { name, known, of_table });
+            }
             planned => return planned.map(|(state, plan)| (run, state, plan)),
         }
     }

@@ -83,6 +83,7 @@ impl Engine {
             .with_runtime_env(runtime.build_arc()?)
             .with_default_features()
             .with_optimizer_rules(exact::optimizer_rules())
+            .with_physical_optimizer_rules(exact::physical_rules())
             .with_physical_optimizer_rule(Arc::new(super::yielding::Rule))
             .build();
         datafusion_functions_json::register_all(&mut state)?;
@@ -116,6 +117,7 @@ fn config(limits: &Limits) -> SessionConfig {
     options.execution.time_zone = Some(UTC.to_owned());
     options.sql_parser.enable_ident_normalization = false;
     options.sql_parser.map_string_types_to_utf8view = false;
+    options.sql_parser.enable_subquery_sort_elimination = false;
     // The first drops groups whose aggregate is null. The others are as young, and save little over a scan of a log.
     options.optimizer.enable_topk_aggregation = false;
     options.optimizer.enable_window_limits = false;

@@ -31,6 +31,8 @@ pub(crate) enum SqlError {
     NoColumn {
         name: String,
         known: Vec<String>,
+        /// Whether an Iceberg table has given columns, and no sample.
+        of_table: bool,
     },
     /// The statement cannot be planned.
     Invalid(String),
@@ -70,15 +72,19 @@ impl SqlError {
         Some(match self {
             Self::NoTopic { like: Some(like), .. } => format!("Did you mean {like}?"),
             Self::NoTopic { .. } => "SHOW TABLES lists all topics.".to_owned(),
-            Self::NoColumn { name, known } => {
+            Self::NoColumn { name, known, of_table } => {
                 let last = name.rsplit('.').next().unwrap_or(name);
                 if let Some(like) = known.iter().find(|known| known.eq_ignore_ascii_case(last) && *known != last) {
                     return Some(format!("Names keep their case. Did you mean {}?", quoted(like)));
                 }
                 let more = if known.len() > LISTED_MAX { " and more" } else { "" };
                 let listed = known.iter().take(LISTED_MAX).map(|name| quoted(name)).collect::<Vec<_>>().join(", ");
-                let rare = "Text needs single quotes. For a field that few records have, use --sample all.";
-                if known.is_empty() { rare.to_owned() } else { format!("The columns are {listed}{more}.\n{rare}") }
+                let rare = match of_table {
+                    true => "A new field is a column once `milena table sync` has met it, or in the log alone.",
+                    false => "For a field that few records have, use --sample all.",
+                };
+                let rare = format!("Text needs single quotes. {rare}");
+                if known.is_empty() { rare } else { format!("The columns are {listed}{more}.\n{rare}") }
             }
             Self::Denied { topic } => format!(
                 "An administrator can allow it: `milena acl add User:NAME read topic {}`",
@@ -183,7 +189,7 @@ impl From<DataFusionError> for SqlError {
             {
                 let known = valid_fields.iter().map(|column| column.name.clone());
                 let known = known.collect::<indexmap::IndexSet<_>>().into_iter().collect();
-                Self::NoColumn { name: field.flat_name(), known }
+                Self::NoColumn { name: field.flat_name(), known, of_table: false }
             }
             DataFusionError::SchemaError(..) | DataFusionError::Plan(_) => Self::Invalid(clause(&root.message())),
             DataFusionError::NotImplemented(what) if what.contains("Subquery") || what.contains("OuterReference") => {

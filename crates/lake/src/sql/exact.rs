@@ -4,15 +4,19 @@
 //! - `expressions`: arithmetic that overflows fails, a cast counts also in a comparison, and there is only one zero.
 //! - `nulls`: a test that is null stays null. `intervals`: they compare by their length.
 //! - `sliding`: a row that has left a frame leaves no trace. `keys`: those of a subquery are not unique for good.
+//! - `constants`: a column that was constant is sorted again once it may not be.
+//! - `rules`: the optimiser leaves some plans alone.
 //! - `planning`: a division keeps its fraction, and a timestamp its microseconds.
 //! - `refusals`: what it would answer wrongly, and has another way in SQL.
 
+mod constants;
 mod expressions;
 mod intervals;
 mod keys;
 mod nulls;
 mod planning;
 mod refusals;
+mod rules;
 mod sliding;
 mod sums;
 
@@ -21,29 +25,33 @@ use std::sync::Arc;
 use datafusion::{
     common::Result,
     execution::{FunctionRegistry as _, SessionState},
+    physical_optimizer::{PhysicalOptimizerRule, optimizer::PhysicalOptimizer},
 };
 
 pub(super) use self::{
     planning::refine_types,
     refusals::{check_plan, check_statement},
-    sums::optimizer_rules,
+    rules::optimizer_rules,
 };
+
+/// The engine's rules for the plan that runs.
+pub(super) fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
+    [Arc::new(constants::Rule) as _].into_iter().chain(PhysicalOptimizer::new().rules).collect()
+}
 
 pub(super) fn register(state: &mut SessionState) -> Result<()> {
     for name in ["sum", "avg"] {
         state.register_udaf(Arc::new(sums::Wide::new(state.udaf(name)?).into()))?;
     }
+    // Its own code for groups loses the digits of large values.
+    state.register_udaf(Arc::new(sliding::Sliding(state.udaf("corr")?).into()))?;
     state.add_analyzer_rule(Arc::new(expressions::Rule));
     for function in [planning::Finer::TIME, planning::Finer::NUMBER] {
         state.register_udf(Arc::new(planning::Finer::new(function).into()))?;
     }
-    // Some promise a time without a zone, and give one in that of the session.
-    let in_zone =
-        state.scalar_functions().values().filter_map(|it| it.inner().with_updated_config(state.config_options()));
-    for function in in_zone.collect::<Vec<_>>() {
-        state.register_udf(Arc::new(function))?;
-    }
     state.register_relation_planner(Arc::new(keys::Subqueries))?;
-    state.register_udf(Arc::new(super::spelling::CastAs::new().into()))?;
+    for name in [super::spelling::Named::CAST, super::spelling::Named::SUBQUERY] {
+        state.register_udf(Arc::new(super::spelling::Named::new(name).into()))?;
+    }
     state.register_expr_planner(Arc::new(planning::Operators))
 }

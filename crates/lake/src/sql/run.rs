@@ -13,7 +13,8 @@ use std::{
 use client::{
     Cluster,
     admin::{OffsetSpec, list_offsets},
-    consumer::{Chunk, ConsumeError, Isolation},
+    cluster::Topic,
+    consumer::{Chunk, ConsumeError, Isolation, OffsetAndEpoch, RangeReader},
 };
 use parking_lot::Mutex;
 use protocol::types::{Offset, Timestamp, TopicPartition, Uuid};
@@ -29,6 +30,29 @@ const OPEN_FOR: Duration = Duration::from_secs(60);
 pub(crate) struct Log {
     pub(crate) partition: i32,
     pub(crate) offsets: Range<Offset>,
+}
+
+impl Log {
+    /// Where a reader goes on that has come to `next`. The log may have lost records, and have others with their offsets.
+    pub(crate) async fn resume(
+        &self,
+        cluster: &Cluster,
+        topic: &Topic,
+        mut next: OffsetAndEpoch,
+    ) -> Result<Offset, SqlError> {
+        while next.offset > self.offsets.start {
+            let of = (TopicPartition::new(&topic.name, self.partition), topic.id);
+            let mut reader = RangeReader::new(cluster, of, (next, next.offset), 1);
+            let to = match reader.next().await {
+                Err(ConsumeError::Truncated { .. }) => reader.divergence().unwrap_or(self.offsets.end.into()),
+                answer => answer.map(|_| next).map_err(|error| SqlError::of_topic(&topic.name, error))?,
+            };
+            if std::mem::replace(&mut next, to).offset <= to.offset {
+                break;
+            }
+        }
+        Ok(next.offset)
+    }
 }
 
 /// How many offsets a query has to read, and has read.

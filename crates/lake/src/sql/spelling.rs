@@ -1,7 +1,7 @@
 //! Ordinary SQL that the engine only takes, or only understands, in other words.
 
-mod casts;
 mod conditions;
+mod named;
 mod order;
 mod selects;
 
@@ -12,7 +12,7 @@ use datafusion::sql::sqlparser::ast::{
     VisitMut as _, VisitorMut,
 };
 
-pub(super) use self::{casts::CastAs, selects::by_name};
+pub(super) use self::{named::Named, selects::by_name};
 use super::names::is_single;
 
 pub(super) fn respell(statement: &mut ast::Statement) {
@@ -93,12 +93,18 @@ impl VisitorMut for Speller {
             Expr::Cast { data_type, expr: inner, .. } if let Expr::Value(value) = &**inner => {
                 spell_time(data_type, &value.value);
             }
-            Expr::Cast { .. } => casts::name(expr),
+            Expr::Cast { .. } => named::name_cast(expr),
+            Expr::Subquery(_) => named::name_subquery(expr),
+            Expr::AnyOp { right, .. } | Expr::AllOp { right, .. } => named::unname_subquery(right),
             Expr::Function(ast::Function { name, args: FunctionArguments::List(list), .. }) => {
-                // That one takes a fraction, which `/` gives.
-                if name.to_string().eq_ignore_ascii_case("from_unixtime") && list.args.len() == 1 {
-                    *name = vec![Ident::new("to_timestamp")].into();
-                }
+                let other = match (&*name.to_string().to_ascii_lowercase(), list.args.len()) {
+                    // That one takes a fraction, which `/` gives.
+                    ("from_unixtime", 1) => Some("to_timestamp"),
+                    // These turn times into text, and decimals into doubles.
+                    ("ifnull" | "nvl", 2) => Some("coalesce"),
+                    _ => None,
+                };
+                other.into_iter().for_each(|other| *name = vec![Ident::new(other)].into());
                 spell_series(name, &mut list.args);
             }
             _ => conditions::regroup(expr),

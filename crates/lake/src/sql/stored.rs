@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, HashSet},
+    ops::Range,
     sync::Arc,
 };
 
@@ -18,7 +19,7 @@ use datafusion::{
 };
 use iceberg::spec::{DataContentType, Datum, PrimitiveLiteral, PrimitiveType};
 use parking_lot::Mutex;
-use protocol::types::{Timestamp, TopicPartition};
+use protocol::types::{Offset, Timestamp, TopicPartition};
 use tools::human::counted;
 
 use super::{
@@ -109,6 +110,23 @@ async fn check_right(cluster: &Cluster, topic: &Topic) -> Result<(), SqlError> {
 }
 
 impl Stored {
+    /// The part of a log that comes after the table. Notes the wanted offsets that neither has.
+    pub(super) async fn rest_of(
+        &self,
+        cluster: &Cluster,
+        source: &Source,
+        log: &Log,
+        wanted: &Range<i64>,
+    ) -> Result<Log, SqlError> {
+        let Log { partition, offsets } = log.clone();
+        let next = log.resume(cluster, &source.topic, self.offsets.get(partition)).await?;
+        source.run.add_missed(
+            &source.topic.name,
+            &(Offset(next.0.max(wanted.start))..Offset(offsets.start.0.min(wanted.end))),
+        );
+        Ok(Log { partition, offsets: next.clamp(offsets.start, offsets.end)..offsets.end })
+    }
+
     /// Shares the files that may meet the conditions out among threads, and notes what their rows lack.
     pub(super) async fn share(
         &self,

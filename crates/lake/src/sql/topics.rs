@@ -21,9 +21,13 @@ use super::{
     scan::{Scan, Source, Work},
     schemas::Access,
 };
-use crate::rows::{
-    decode::Decoder,
-    layout::{Layout, Meta, Values},
+use crate::{
+    rows::{
+        decode::Decoder,
+        layout::{Layout, Meta, Values},
+        sample::Sample,
+    },
+    table,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -110,7 +114,10 @@ impl Table {
                 let access = user.schemas.access(&lease.cluster).await?;
                 lease.end();
                 let versions = user.schemas.versions(access, &topic.name).await?;
-                let layout = user.widened(&topic.name, &Layout::new(stored.columns.values.clone()));
+                // The log may have records of a schema that the table has not met.
+                let mut values = stored.columns.values.clone();
+                table::grow(&mut values, Sample::new(&versions).finish(), &table::Bounds::default());
+                let layout = user.widened(&topic.name, &Layout::new(values));
                 (Arc::new(layout), Decoder::new(versions.last().cloned()), access)
             }
             _ => {
@@ -156,6 +163,15 @@ impl Table {
             return Ok(super::latest::share(&self.source, logs, ranges::keys(conditions), workers));
         }
         let bounded = logs.iter().filter_map(|log| Some((log, bounds(log.partition)?))).collect::<Vec<_>>();
+        let mut rests = Vec::new();
+        for (log, bounds) in bounded {
+            let rest = match stored {
+                Some(stored) => stored.rest_of(&lease.cluster, &self.source, log, &bounds.offsets).await?,
+                None => log.clone(),
+            };
+            rests.push((rest, bounds));
+        }
+        let bounded = rests.iter().map(|(log, bounds)| (log, bounds.clone())).collect::<Vec<_>>();
         // Times below 0 have other meanings in a request.
         let times = bounded.iter().filter(|(_, bounds)| bounds.since > 0);
         let times = times.map(|(log, bounds)| (*log, Timestamp(bounds.since))).collect::<Vec<_>>();
@@ -163,9 +179,7 @@ impl Table {
         lease.end();
         let piece = |(log, bounds): (&super::run::Log, ranges::Bounds)| -> Option<Piece> {
             let first = if bounds.since > 0 { *firsts.get(&log.partition)? } else { log.offsets.start };
-            // A scan that begins below the log's start warns of what it has missed.
-            let own = stored.as_ref().map_or(log.offsets.start, |stored| stored.offsets.get(log.partition).offset);
-            let start = own.0.max(if bounds.since > 0 { first.0 } else { 0 }).max(bounds.offsets.start);
+            let start = first.0.max(log.offsets.start.0).max(bounds.offsets.start);
             Some((log.partition, start..log.offsets.end.0.min(bounds.offsets.end))).filter(|piece| !piece.1.is_empty())
         };
         let pieces = bounded.into_iter().filter_map(piece).collect::<Vec<_>>();

@@ -29,7 +29,7 @@ use crate::{
     sql::{Access, SqlError, User},
 };
 
-/// A backlog is committed after so many bytes of records, or so many files.
+/// A backlog is committed after so many bytes of rows, or so many files.
 const COMMITTED_BYTES: usize = 256 << 20;
 const COMMITTED_FILES: usize = 1000;
 
@@ -149,10 +149,14 @@ impl<'a> Append<'a> {
             if !chunk.offsets.is_empty() && reader.position().offset == chunk.offsets.end {
                 self.offsets.set(partition, reader.position());
             }
-            if self.bytes >= COMMITTED_BYTES || self.change.added.len() + self.files.count() >= COMMITTED_FILES {
+            if self.is_full() {
                 return Ok(Some(Stop::Full));
             }
         }
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes >= COMMITTED_BYTES || self.change.added.len() + self.files.count() >= COMMITTED_FILES
     }
 
     /// The offset moves with each batch that goes to the files.
@@ -164,10 +168,11 @@ impl<'a> Append<'a> {
                 return Ok(Some(stop));
             }
         }
-        Ok(None)
+        Ok((!left.is_empty()).then_some(Stop::Full))
     }
 
-    /// Turns the records that are left into rows. Returns the types that the next batch needs, if it lacks some.
+    /// Turns the records that are left into rows, until it is full. Returns the types that the next batch needs, if it
+    /// lacks some.
     async fn build(
         &mut self,
         partition: i32,
@@ -187,6 +192,9 @@ impl<'a> Append<'a> {
                     }
                     left.start = Offset(record.offset);
                     self.flush(partition, left.start).await?;
+                    if self.is_full() {
+                        return Ok(None);
+                    }
                 }
                 // A column of floats would round the doubles of a new schema without a word.
                 let is_new = self.rows.decodes(Part::Value) && self.decoder.lacks(&record, Part::Value).is_some();
@@ -195,7 +203,6 @@ impl<'a> Append<'a> {
                         user.schemas.prepare((access, &topic.name), &record, part, &mut self.decoder).await?;
                     }
                 }
-                self.bytes += record.value.map_or(0, <[u8]>::len) + record.key.map_or(0, <[u8]>::len);
                 if self.rows.push(&record, &mut self.decoder) != Pushed::Fits || is_new {
                     types.learn(&record, &mut self.decoder, (&self.columns.values, self.bounds));
                 }
@@ -205,12 +212,14 @@ impl<'a> Append<'a> {
             return Ok(types.values);
         }
         if !left.is_empty() {
+            left.start = left.end;
             self.flush(partition, left.end).await?;
         }
         Ok(None)
     }
 
     async fn flush(&mut self, partition: i32, next: Offset) -> Result<(), TableError> {
+        self.bytes += self.rows.bytes();
         let batch = self.route.batch(&self.rows.finish()?, &self.files.arrow)?;
         self.files.write(batch).await?;
         self.offsets.set(partition, OffsetAndEpoch::from(next));

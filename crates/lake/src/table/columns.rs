@@ -23,7 +23,7 @@ use crate::rows::{
 pub(super) const COLUMNS: &str = "milena.columns";
 
 /// The only column of values that have no fields.
-const VALUE: &str = "value";
+pub(super) const VALUE: &str = "value";
 
 #[derive(Clone, Debug)]
 pub(crate) struct Columns {
@@ -203,9 +203,9 @@ impl Columns {
         )
     }
 
-    /// The name in records of a column at the top.
+    /// The name in records of a column of values at the top.
     pub(super) fn field_of(&self, id: i32) -> Option<&str> {
-        Some(self.notes.field("", self.schema.as_struct().field_by_id(id)?))
+        Some(self.notes.field("", self.schema.as_struct().field_by_id(id).filter(|it| !is_meta(&it.name))?))
     }
 
     /// The same, with columns for types that have grown from its own.

@@ -21,8 +21,8 @@ pub(crate) enum TableError {
     Recreated { table: String, topic: String },
     /// It was there a moment ago.
     Gone,
-    /// A double cannot hold an integer of the table.
-    Inexact,
+    /// A double cannot hold an integer of this column.
+    Inexact(String),
 }
 
 impl TableError {
@@ -50,7 +50,7 @@ impl fmt::Display for TableError {
                 write!(f, "table '{table}' has the records of an earlier topic '{topic}', or of another cluster")
             }
             Self::Gone => f.write_str("the table was deleted or renamed while it was written"),
-            Self::Inexact => f.write_str("a column of the table has an integer that a double would round"),
+            Self::Inexact(column) => write!(f, "column '{column}' has an integer that a double would round"),
         }
     }
 }

@@ -72,9 +72,9 @@ impl Files {
         Self { spec, partition: Some(partition), ..self }
     }
 
-    /// How many files are complete.
+    /// How many files there will be, at most.
     pub(super) fn count(&self) -> usize {
-        self.written.len()
+        self.written.len() + self.open.len() + self.rows.len()
     }
 
     pub(super) async fn write(&mut self, batch: RecordBatch) -> Result<(), TableError> {

@@ -14,23 +14,23 @@ use crate::rows::{
 const NAME_MAX: usize = 255;
 
 /// What may not change.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Bounds {
-    /// The types of these fields at the top, because the table is partitioned by them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Bounds {
+    /// The types of these fields at the top, because the table is partitioned by them, or would be rounded.
     pub(super) fixed: BTreeSet<String>,
     /// Integers stay integers, because the table cannot be written again.
     pub(super) keeps_integers: bool,
 }
 
 /// Lets types take those of a record or a schema, as far as they can. Returns whether they have changed.
-pub(super) fn grow(values: &mut Values, seen: Values, bounds: &Bounds) -> bool {
+pub(crate) fn grow(values: &mut Values, seen: Values, bounds: &Bounds) -> bool {
     let (Values::Decoded(own), Values::Decoded(seen)) = (values, seen) else { return false };
     // A value without fields is one column, and stays one.
     if matches!(own, Type::Struct(_)) != matches!(seen, Type::Struct(_)) {
         return false;
     }
     let mut growth = Growth { bounds, room: FIELDS_MAX.saturating_sub(count(own)), has_changed: false };
-    let is_fixed = !matches!(own, Type::Struct(_)) && !bounds.fixed.is_empty();
+    let is_fixed = !matches!(own, Type::Struct(_)) && bounds.fixed.contains(super::columns::VALUE);
     growth.take(own, seen, 0, is_fixed);
     growth.has_changed
 }

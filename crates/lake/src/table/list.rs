@@ -44,11 +44,13 @@ async fn compare(table: &Table, cluster: &Cluster, into: &mut Value) -> Result<(
         sql::topic(cluster, name).await?.ok_or_else(|| SqlError::NoTopic { name: name.to_owned(), like: None })?;
     table.check(&topic)?;
     let logs = sql::logs(cluster, name, &topic.partitions.iter().map(|it| it.index).collect::<Vec<_>>()).await?;
-    let next = |log: &sql::Log| offsets.get(log.partition).offset;
-    into["behind"] =
-        json!(logs.iter().map(|log| (log.offsets.end.0 - next(log).max(log.offsets.start).0).max(0)).sum::<i64>());
-    into["missed"] =
-        json!(offsets.missed + logs.iter().map(|log| (log.offsets.start.0 - next(log).0).max(0)).sum::<i64>());
+    let (mut behind, mut missed) = (0, offsets.missed);
+    for log in &logs {
+        let next = log.resume(cluster, &topic, offsets.get(log.partition)).await?;
+        behind += (log.offsets.end.0 - next.max(log.offsets.start).0).max(0);
+        missed += (log.offsets.start.0 - next.0).max(0);
+    }
+    (into["behind"], into["missed"]) = (json!(behind), json!(missed));
     Ok(())
 }
 
@@ -62,7 +64,7 @@ fn why(error: &(dyn std::error::Error + 'static)) -> String {
     Failure::of(error).message
 }
 
-pub(super) async fn list(catalog: &dyn Catalog, target: &Target, is_json: bool) -> Result<()> {
+pub(super) async fn list((catalog, place): (&dyn Catalog, &str), target: &Target, is_json: bool) -> Result<()> {
     let (names, mut tables, mut failed) = (catalog.names().await?, Vec::new(), 0);
     let mut cluster = None;
     if !names.is_empty() {
@@ -94,7 +96,9 @@ pub(super) async fn list(catalog: &dyn Catalog, target: &Target, is_json: bool) 
     }
     match (is_json, &tables[..]) {
         (true, _) => writeln!(io::stdout(), "{}", escape::controls(&json!({ "tables": tables }).to_string()))?,
-        (false, []) => writeln!(io::stdout(), "There are no tables. `milena table sync TOPIC` creates one.")?,
+        (false, []) => {
+            writeln!(io::stdout(), "There are no tables in {place}. `milena table sync TOPIC` creates one.")?
+        }
         (false, _) => print(&tables).await?,
     }
     if failed > 0 {

@@ -5,9 +5,9 @@
 use std::{str::FromStr, sync::Arc};
 
 use datafusion::arrow::{
-    array::{ArrayRef, AsArray as _, RecordBatch, UInt32Array},
-    compute::{partition, take},
-    datatypes::{DataType, Date32Type, Int32Type, TimestampMicrosecondType},
+    array::{ArrayRef, AsArray as _, Int32Array, RecordBatch, UInt32Array},
+    compute::{cast, partition, take},
+    datatypes::{DataType, Date32Type, Int32Type, Int64Type, TimestampMicrosecondType},
 };
 use iceberg::{
     arrow::arrow_primitive_to_literal,
@@ -104,8 +104,10 @@ impl Partitioning {
         let mut spec = PartitionSpec::builder(Arc::clone(schema));
         for part @ (transform, name) in &self.0 {
             let invalid = |why: &str| TableError::Invalid(format!("--partition-by: column '{name}' {why}"));
-            let column =
-                schema.as_struct().field_by_name(name).ok_or_else(|| invalid("is not in the topic's sample"))?;
+            let is_nested = schema.field_by_name(name).is_some();
+            let missing =
+                if is_nested { "is inside another, and cannot partition" } else { "is not in the topic's sample" };
+            let column = schema.as_struct().field_by_name(name).ok_or_else(|| invalid(missing))?;
             let fits = match (transform, column.field_type.as_primitive_type()) {
                 (Transform::Identity, Some(Boolean | Int | Long | String | Date))
                 | (Transform::Truncate(_), Some(Int | Long | String))
@@ -117,7 +119,13 @@ impl Partitioning {
                 _ => false,
             };
             if !fits {
-                return Err(invalid(&format!("has the type {}, which {transform} does not take", column.field_type)));
+                let takes = match transform {
+                    Transform::Identity => "a plain column is text, an integer, a boolean or a date",
+                    Transform::Truncate(_) => "truncate takes text or an integer",
+                    Transform::Bucket(_) => "bucket takes text, an integer, a decimal, a date or a timestamp",
+                    _ => "year, month and day take a date or a timestamp, and hour a timestamp",
+                };
+                return Err(invalid(&format!("has the type {}; {takes}", column.field_type)));
             }
             spec = spec.add_partition_field(name, name_of(part), *transform)?;
         }
@@ -152,17 +160,22 @@ pub(super) fn split(
     Ok(rows)
 }
 
+/// A time that is too far away for a transform gets its first or last partition. With null, readers would skip it.
 fn transformed(array: &ArrayRef, transform: Transform) -> Result<ArrayRef, TableError> {
-    let counted = |unit_ms: i64| move |micros: i64| i32::try_from(micros.div_euclid(unit_ms * 1000)).ok();
+    let clamped = |count: i64| count.clamp(i32::MIN.into(), i32::MAX.into()) as i32;
+    let counted = |unit_ms: i64| move |micros: i64| clamped(micros.div_euclid(unit_ms * 1000));
+    let of_library = || create_transform_function(&transform)?.transform(Arc::clone(array));
     // The library's day is one too early at midnight before 1970, and its hour wraps around.
-    Ok(match (transform, array.data_type(), array.as_primitive_opt::<TimestampMicrosecondType>()) {
-        (Transform::Day, DataType::Timestamp(..), Some(times)) => {
-            Arc::new(times.unary_opt::<_, Date32Type>(counted(DAY_MS)))
+    Ok(match (transform, array.as_primitive_opt::<TimestampMicrosecondType>()) {
+        (Transform::Day, Some(times)) => Arc::new(times.unary::<_, Date32Type>(counted(DAY_MS))),
+        (Transform::Hour, Some(times)) => Arc::new(times.unary::<_, Int32Type>(counted(HOUR_MS))),
+        (Transform::Month | Transform::Year, _) => {
+            let (counts, times) = (of_library()?, cast(array, &DataType::Int64)?);
+            let pairs = counts.as_primitive::<Int32Type>().iter().zip(times.as_primitive::<Int64Type>());
+            let far = |time: i64| if time < 0 { i32::MIN } else { i32::MAX };
+            Arc::new(pairs.map(|(count, time)| count.or(time.map(far))).collect::<Int32Array>())
         }
-        (Transform::Hour, DataType::Timestamp(..), Some(times)) => {
-            Arc::new(times.unary_opt::<_, Int32Type>(counted(HOUR_MS)))
-        }
-        _ => create_transform_function(&transform)?.transform(Arc::clone(array))?,
+        _ => of_library()?,
     })
 }
 

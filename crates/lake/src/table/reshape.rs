@@ -60,7 +60,10 @@ impl Route {
 
     fn fields(&self, arrays: &[ArrayRef], len: usize, to: &Fields) -> Result<Vec<ArrayRef>, TableError> {
         let array = |(step, field): (&Option<(usize, Self)>, &Arc<Field>)| match step {
-            Some((index, route)) => route.array(&arrays[*index], field.data_type()),
+            Some((index, route)) => route.array(&arrays[*index], field.data_type()).map_err(|error| match error {
+                TableError::Inexact(_) => TableError::Inexact(field.name().clone()),
+                other => other,
+            }),
             None => Ok(new_null_array(field.data_type(), len)),
         };
         self.0.iter().zip(to).map(array).collect()
@@ -109,7 +112,7 @@ fn leaf(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, TableError> {
         // The largest integers would come back as they were, because that cast stops at them.
         let [old, new] = [array, &cast].map(|it| cast_with_options(it, &DataType::Decimal128(38, 0), &strict));
         if !matches!((old, new), (Ok(old), Ok(new)) if old == new.clone()) {
-            return Err(TableError::Inexact);
+            return Err(TableError::Inexact(String::new()));
         }
     }
     Ok(cast)

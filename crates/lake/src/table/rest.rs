@@ -10,6 +10,7 @@ use iceberg::{
     TableRequirement, TableUpdate,
     spec::{MAIN_BRANCH, TableMetadata},
 };
+use objects::Timeouts;
 use parking_lot::Mutex;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -30,6 +31,7 @@ pub(super) struct Rest {
     namespace: String,
     /// By table, with what the catalog has said about its store. Its connections stay while that stays.
     stores: Mutex<BTreeMap<String, (storage::Configs, Arc<Stores>)>>,
+    timeouts: Timeouts,
 }
 
 impl From<Failure> for CommitError {
@@ -45,8 +47,9 @@ impl From<Failure> for CommitError {
 }
 
 impl Rest {
-    pub(super) async fn connect(file: &Path, namespace: &str) -> Result<Self, TableError> {
-        Ok(Self { session: Session::begin(file).await?, namespace: namespace.to_owned(), stores: Mutex::default() })
+    pub(super) async fn connect(file: &Path, namespace: &str, timeouts: Timeouts) -> Result<Self, TableError> {
+        let session = Session::begin(file).await?;
+        Ok(Self { session, namespace: namespace.to_owned(), stores: Mutex::default(), timeouts })
     }
 
     fn tables(&self) -> String {
@@ -63,7 +66,8 @@ impl Rest {
             return Arc::clone(known);
         }
         let same = stores.values().find(|(known, _)| *known == configs).map(|(_, store)| Arc::clone(store));
-        let store = same.unwrap_or_else(|| Arc::new(Stores::new(configs.variables(super::store::environment()))));
+        let new = || Arc::new(Stores::new(configs.variables(super::store::environment()), self.timeouts));
+        let store = same.unwrap_or_else(new);
         stores.insert(name.to_owned(), (configs, Arc::clone(&store)));
         store
     }

@@ -5,7 +5,7 @@ mod folder;
 use std::{collections::BTreeMap, fmt, io, ops::Range, sync::Arc};
 
 use async_trait::async_trait;
-use objects::{Bucket, Settings};
+use objects::{Bucket, Settings, Timeouts};
 use parking_lot::Mutex;
 
 use super::TableError;
@@ -68,12 +68,8 @@ pub(super) fn environment() -> Vec<(String, String)> {
 }
 
 impl Stores {
-    pub(super) fn of_environment() -> Self {
-        Self::new(environment())
-    }
-
-    pub(super) fn new(variables: Vec<(String, String)>) -> Self {
-        Self { settings: Settings { variables, ..Settings::default() }, buckets: Mutex::default() }
+    pub(super) fn new(variables: Vec<(String, String)>, timeouts: Timeouts) -> Self {
+        Self { settings: Settings { variables, timeouts, ..Settings::default() }, buckets: Mutex::default() }
     }
 
     /// What a user has typed, as the URL that other engines understand.

@@ -69,8 +69,8 @@ pub(super) struct Writer {
     manifests: Manifests,
     /// The rows that this process has committed.
     pub(super) added: AtomicI64,
-    /// A rewrite has met an integer that a double would round, or a file that it cannot read.
-    keeps_integers: AtomicBool,
+    /// What a rewrite has found: integers that a double would round, or a file that it cannot read.
+    found: parking_lot::Mutex<Bounds>,
     swept_at: AtomicI64,
     /// Whether it has warned of the open transaction that holds it back.
     is_held_back: AtomicBool,
@@ -79,8 +79,8 @@ pub(super) struct Writer {
 impl Writer {
     pub(super) fn new(shared: Arc<Shared>, topic: String) -> Self {
         let name = super::name_of(&topic);
-        let (manifests, added, keeps_integers, swept_at, is_held_back) = Default::default();
-        Self { shared, topic, name, manifests, added, keeps_integers, swept_at, is_held_back }
+        let (manifests, added, found, swept_at, is_held_back) = Default::default();
+        Self { shared, topic, name, manifests, added, found, swept_at, is_held_back }
     }
 
     fn base<'a>(&'a self, table: &'a Table) -> Base<'a> {
@@ -160,22 +160,25 @@ impl Writer {
         let properties =
             fixed.into_iter().chain(offsets.texts()).chain([columns.property()]).collect::<HashMap<_, _>>();
         let new = NewTable { spec: partitioning.spec(&columns.schema)?, schema: (*columns.schema).clone(), properties };
-        let failure = match catalog.create(&self.name, new).await {
+        let created = catalog.create(&self.name, new).await;
+        let verb = if let Err(CommitError::Conflict(_)) = created { "found" } else { "created" };
+        let failure = match created {
             Err(CommitError::Refused(error)) => return Err(error),
             Err(CommitError::Unknown(error)) => Some(error),
             Err(CommitError::Conflict(_)) | Ok(()) => None,
         };
         let missing = || TableError::Invalid("the table is gone right after its creation".to_owned());
         let table = self.load(topic).await?.ok_or_else(|| failure.unwrap_or_else(missing))?;
-        log(&self.name, &format!("created {}", table.location()));
+        log(&self.name, &format!("{verb} {}", table.location()));
         Ok(Some(table))
     }
 
     async fn bounds(&self, table: &Table) -> Result<Bounds, TableError> {
         let (columns, files) = (Columns::of(&table.metadata)?, self.manifests.files(table).await?);
         let sources = table.metadata.partition_specs_iter().flat_map(|spec| spec.fields());
-        let fixed = sources.filter_map(|field| Some(columns.field_of(field.source_id)?.to_owned())).collect();
-        let keeps_integers = self.keeps_integers.load(Relaxed)
+        let Bounds { mut fixed, keeps_integers } = self.found.lock().clone();
+        fixed.extend(sources.filter_map(|field| Some(columns.field_of(field.source_id)?.to_owned())));
+        let keeps_integers = keeps_integers
             || files.iter().any(|file| file.content != DataContentType::Data)
             || files.iter().map(|file| file.size).sum::<u64>() > WIDENED_BYTES_MAX;
         Ok(Bounds { fixed, keeps_integers })
@@ -189,7 +192,7 @@ impl Writer {
         mut table: Table,
         mut logs: Vec<Log>,
     ) -> Result<(), TableError> {
-        let (user, mut failure, mut is_first) = (&self.shared.user, None, true);
+        let (user, mut failure, mut is_first, mut last) = (&self.shared.user, None, true, None);
         loop {
             let offsets = Offsets::of(&table.metadata)?;
             self.shared.groups.note(&self.name, topic, &offsets);
@@ -209,6 +212,12 @@ impl Writer {
             let mut append = Append::new(source, &table, (&bounds, self.shared.sizes), decoder)?;
             let read = self.read(&mut append, cluster, Sample::new(&versions).finish(), &mut logs, &mut failure).await;
             let (change, wider) = append.finish(read).await?;
+            let state = Some((offsets.clone(), table.metadata.current_snapshot_id(), bounds, logs.len()));
+            if change.offsets.as_ref() == Some(&offsets) && std::mem::replace(&mut last, state.clone()) == state {
+                return Err(TableError::Invalid(
+                    "the next records make no progress; this is a bug in Milena".to_owned(),
+                ));
+            }
             let mut next = Some(table.clone());
             if change.offsets.as_ref() != Some(&offsets) {
                 next = self.commit(&table, &change).await?;
@@ -273,7 +282,7 @@ impl Writer {
         let left = logs.iter().map(|log| (log.offsets.end.0 - after.get(log.partition).offset.0).max(0)).sum();
         let left = if left > 0 { format!("; {} to go", counted(left, "offset")) } else { String::new() };
         self.added.fetch_add(rows, Relaxed);
-        log(&self.name, &format!("added {}, {bytes}{left}", counted(rows, "row")));
+        (rows > 0).then(|| log(&self.name, &format!("added {}, {bytes}{left}", counted(rows, "row"))));
         if after.missed > before.missed {
             let missed = counted(after.missed - before.missed, "offset");
             log(
@@ -294,13 +303,21 @@ impl Writer {
         super::growth::grow(&mut grown, values, &self.bounds(&table).await?);
         let columns = own.with(grown)?;
         if !columns.needs_rewrite {
-            return Ok(Some(table));
+            // The column that needs the wider type is not in the table yet.
+            let is_new = columns.schema != own.schema;
+            let change = Change { columns: Some(columns), ..Change::default() };
+            return if is_new { self.commit(&table, &change).await } else { Ok(Some(table)) };
         }
-        log(&self.name, "a column of integers needs a wider type, so all files are written again");
+        log(&self.name, "a column of integers needs a wider type, so it tries to write all files again");
         match upkeep::widen(self.base(&table), columns, self.shared.sizes).await {
-            Err(error @ (TableError::Inexact | TableError::Invalid(_))) => {
-                self.keeps_integers.store(true, Relaxed);
-                log(&self.name, &format!("warning: {error}, so fractions go to kafka_value"));
+            Err(error @ (TableError::Inexact(_) | TableError::Invalid(_))) => {
+                let column =
+                    if let TableError::Inexact(name) = &error { own.schema.field_id_by_name(name) } else { None };
+                match column.and_then(|id| own.field_of(id)) {
+                    Some(field) => _ = self.found.lock().fixed.insert(field.to_owned()),
+                    None => self.found.lock().keeps_integers = true,
+                }
+                log(&self.name, &format!("warning: {error}, so its fractions go to kafka_value"));
                 Ok(Some(table))
             }
             change => self.commit(&table, &change?).await,

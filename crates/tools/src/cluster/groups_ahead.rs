@@ -27,7 +27,9 @@ pub(super) async fn find(
     topics: &[Topic],
     by: Instant,
 ) -> (Vec<(Place, BeyondEnd)>, Vec<Place>) {
-    let all = groups.iter().flat_map(|group| group.committed().map(move |(place, next)| (group, place, next)));
+    // The writer of a table finds its place by itself.
+    let all = groups.iter().filter(|group| !group.id.starts_with(super::TABLE_GROUPS));
+    let all = all.flat_map(|group| group.committed().map(move |(place, next)| (group, place, next)));
     let suspects = all.filter(|(_, place, next)| ends.get(*place).is_some_and(|end| *next > end)).collect::<Vec<_>>();
     let (mut ahead, mut unknown) = (Vec::new(), Vec::new());
     if suspects.is_empty() {

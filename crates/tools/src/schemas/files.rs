@@ -162,7 +162,10 @@ impl Files {
             };
             stack.push((last, done + 1));
             if let Some((waiting, _)) = stack.iter().find(|(one, _)| one.subject == subject) {
-                let why = "needs itself through other files, which references cannot express; put them into one";
+                let why = match stack.last().is_some_and(|(last, _)| last.subject == subject) {
+                    true => "refers to itself by its name; leave the name out, as in \"$ref\": \"#/definitions/A\"",
+                    false => "needs itself through other files, which references cannot express; put them into one",
+                };
                 return Err(SchemaError::Input(format!("{} {why}", waiting.path.display())));
             }
             if given.iter().all(|one| one.name != name) && seen.insert(subject.clone()) {

@@ -260,7 +260,8 @@ async fn restore_and_tell(
             let earlier = std::mem::replace(stage, Stage::Begun);
             let begun = begin(client, &scope, highest.get(&scope).copied()).await;
             let is_refusal = |error: &ApiError| {
-                (error.code.status() < 500 || !client.is_remote()) && !error.message.contains("may still take effect")
+                (error.code.status() < 500 || error.code == Code::TOPIC_LOST || !client.is_remote())
+                    && !error.message.contains("may still take effect")
             };
             if begun.as_ref().is_err_and(is_refusal) {
                 *stage = earlier;

@@ -13,7 +13,7 @@ use datafusion::{
         DFSchema, DataFusionError, Result, ScalarValue,
         config::ConfigOptions,
         exec_err, plan_err,
-        tree_node::{Transformed, TreeNode as _},
+        tree_node::{Transformed, TreeNode as _, TreeNodeRecursion},
     },
     functions::datetime::expr_fn::to_local_time,
     logical_expr::{
@@ -74,6 +74,8 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             | Expr::TryCast(_)
             | Expr::ScalarFunction(_)
             | Expr::Case(_)
+            | Expr::Between(_)
+            | Expr::InList(_)
     );
     let Some(Ok(result)) = computes.then(|| expr.get_type(schema)) else { return Ok(Transformed::no(expr)) };
     let call = |operator, operands| {
@@ -105,6 +107,26 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             call(None, vec![expr])
         }
         Expr::TryCast(_) => call(None, vec![expr]),
+        // The optimiser would turn a year into nanoseconds, which do not reach far.
+        Expr::ScalarFunction(ref it) if it.name() == "date_part" => call(None, vec![expr]),
+        // It takes `% 1` for 0.
+        Expr::BinaryExpr(BinaryExpr { left, op: Modulo, right }) if result.is_decimal() => {
+            call(Some(Modulo), vec![*left, *right])
+        }
+        // Of a column of text, these promise a time with a zone and give one without.
+        Expr::ScalarFunction(it)
+            if it.name().starts_with("to_timestamp")
+                && it.args.first().is_some_and(|text| text.get_type(schema).is_ok_and(|of| of.is_string()))
+                && let Some(without_zone) = it.func.inner().with_updated_config(&ConfigOptions::default()) =>
+        {
+            Ok(Transformed::yes(cast(without_zone.call(it.args), result)))
+        }
+        Expr::BinaryExpr(_) | Expr::Between(_) | Expr::InList(_) if cuts_times(&expr, schema)? => {
+            let time = DataType::Timestamp(TimeUnit::Microsecond, None);
+            expr.map_children(|operand| {
+                Ok(Transformed::yes(cast(as_text(&operand, schema).unwrap_or(&operand).clone(), time.clone())))
+            })
+        }
         Expr::Case(_) if matches!(result, DataType::Struct(_)) => call(None, vec![expr]),
         Expr::ScalarFunction(ref it) if matches!(result, DataType::Struct(_)) && it.name() != "get_field" => {
             call(None, vec![expr])
@@ -137,6 +159,23 @@ fn to_time(value: &mut Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
         _ => {}
     }
     Ok(())
+}
+
+/// The text that the engine has made a date of by itself. A cast that a user writes is inside a function here.
+fn as_text<'a>(expr: &'a Expr, schema: &DFSchema) -> Option<&'a Expr> {
+    let Expr::Cast(Cast { expr, field }) = expr else { return None };
+    let is_text = expr.as_literal().is_none() && expr.get_type(schema).is_ok_and(|of| of.is_string());
+    (is_text && *field.data_type() == DataType::Date32).then_some(expr)
+}
+
+/// Whether a test compares text with a date, and so would ignore its time of day.
+fn cuts_times(test: &Expr, schema: &DFSchema) -> Result<bool> {
+    let mut cuts = false;
+    test.apply_children(|operand| {
+        cuts |= as_text(operand, schema).is_some();
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(cuts && test.get_type(schema)? == DataType::Boolean)
 }
 
 /// Whether it is `AT TIME ZONE` of a time that has a zone.
@@ -187,6 +226,7 @@ impl ScalarUDFImpl for Exact {
             Some(Operator::Plus) => "checked_add",
             Some(Operator::Minus) => "checked_sub",
             Some(Operator::Multiply) => "checked_mul",
+            Some(Operator::Modulo) => "checked_rem",
             Some(_) => "checked_div",
             None => "exact",
         }
@@ -210,6 +250,7 @@ impl ScalarUDFImpl for Exact {
             Some(Operator::Plus) => numeric::add,
             Some(Operator::Minus) => numeric::sub,
             Some(Operator::Multiply) => numeric::mul,
+            Some(Operator::Modulo) => numeric::rem,
             Some(_) => numeric::div,
             None => return datum::apply(&args.args[0], &args.args[0], |one, _| Ok(canonical(one.get().0))),
         };

@@ -1,5 +1,6 @@
 //! The engine knows that the keys of a grouped subquery are unique, and still believes it after a join or an `unnest`.
-//! It then drops a `DISTINCT`, or keys of a `GROUP BY`. So such a subquery hides where its columns come from.
+//! It then drops a `DISTINCT`, or keys of a `GROUP BY`. It also lets a sort pass an `OFFSET`, and reverses an aggregate
+//! to fit an order. So a subquery with keys or an order hides where its columns come from.
 
 use std::cell::Cell;
 
@@ -37,9 +38,10 @@ impl RelationPlanner for Subqueries {
         let mut plan = plan?;
         let has_keys = |plan: &LogicalPlan| match plan {
             LogicalPlan::Aggregate(aggregate) => Ok(!aggregate.group_expr.is_empty()),
-            plan => Ok(matches!(plan, LogicalPlan::Distinct(_))),
+            plan => Ok(matches!(plan, LogicalPlan::Distinct(_) | LogicalPlan::Limit(_) | LogicalPlan::Window(_))),
         };
-        if plan.exists(has_keys)? {
+        // A lateral one has to show the columns of its condition.
+        if plan.exists(has_keys)? && !plan.exists(|it| Ok(it.contains_outer_reference()))? {
             let hidden = plan.schema().iter().map(|(table, field)| {
                 let column = Expr::Column(Column::from((table, field)));
                 hidden_value(column, field.data_type().clone()).alias_qualified(table.cloned(), field.name())

@@ -25,7 +25,10 @@ pub(super) struct Operators;
 impl ExprPlanner for Operators {
     fn plan_binary_op(&self, mut expr: RawBinaryExpr, schema: &DFSchema) -> Result<PlannerResult<RawBinaryExpr>> {
         let is_whole = |operand: &Expr| {
-            let is_whole = |of: DataType| of.is_integer() || matches!(of, DataType::Null | DataType::Decimal128(_, 0));
+            let is_whole = |of: DataType| {
+                of.is_integer()
+                    || matches!(of, DataType::Null | DataType::Decimal128(_, 0) | DataType::Decimal256(_, 0))
+            };
             operand.get_type(schema).is_ok_and(is_whole)
         };
         let are_whole = |expr: &RawBinaryExpr| is_whole(&expr.left) && is_whole(&expr.right);

@@ -109,6 +109,11 @@ impl Visitor for Clauses {
             TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => {
                 ControlFlow::Break(("TABLESAMPLE", "WHERE random() < 0.1"))
             }
+            TableFactor::Derived { lateral: true, subquery, .. }
+                if subquery.body.as_select().is_some_and(|it| it.having.is_some()) =>
+            {
+                ControlFlow::Break(("HAVING in a LATERAL subquery", "WHERE outside of it"))
+            }
             TableFactor::NestedJoin { table_with_joins, .. } => of_joins(table_with_joins),
             TableFactor::UNNEST { array_exprs, .. }
                 if let [ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_), ..] = array_exprs[..] =>
@@ -136,6 +141,9 @@ impl Visitor for Clauses {
             ast::Expr::Function(call) if has_pattern_of_postgres(call) => {
                 ControlFlow::Break(("a pattern without % in to_char", "one such as '%Y-%m-%d %H:%M:%S'"))
             }
+            ast::Expr::Function(call) if call.name.to_string().eq_ignore_ascii_case("nvl2") => {
+                ControlFlow::Break(("nvl2", "CASE"))
+            }
             ast::Expr::SimilarTo { .. } => ControlFlow::Break(("SIMILAR TO", "LIKE, or ~ with a regular expression")),
             _ => ControlFlow::Continue(()),
         }
@@ -147,7 +155,7 @@ pub(in crate::sql) fn check_plan(plan: &LogicalPlan) -> Result<(), SqlError> {
     plan.apply_with_subqueries(|plan| {
         let place = if let LogicalPlan::Filter(_) | LogicalPlan::Join(_) = plan { Place::And } else { Place::Value };
         found = found.or_else(|| plan.expressions().iter().find_map(|expr| of_subqueries(expr, place)));
-        found = found.or_else(|| of_defaults(plan)).or_else(|| of_mixed_types(plan));
+        found = found.or_else(|| of_defaults(plan)).or_else(|| of_mixed_types(plan)).or_else(|| of_orders(plan));
         Ok(TreeNodeRecursion::Continue)
     })?;
     found.map_or(Ok(()), |refusal| Err(refused(refusal)))
@@ -155,8 +163,9 @@ pub(in crate::sql) fn check_plan(plan: &LogicalPlan) -> Result<(), SqlError> {
 
 /// The numbers would become text, and sort as such.
 fn of_mixed_types(plan: &LogicalPlan) -> Option<Refusal> {
-    let is_mixed =
-        |types: Vec<DataType>| types.iter().any(DataType::is_numeric) && types.iter().any(DataType::is_string);
+    let is_mixed = |types: Vec<DataType>| {
+        types.iter().any(|it| it.is_numeric() || *it == DataType::Date32) && types.iter().any(DataType::is_string)
+    };
     let (inputs, schema) = (plan.inputs(), merge_schema(&plan.inputs()));
     let of_case = |expr: &Expr| {
         let Expr::Case(case) = expr else { return Ok(false) };
@@ -171,7 +180,25 @@ fn of_mixed_types(plan: &LogicalPlan) -> Option<Refusal> {
         }),
         _ => plan.expressions().iter().any(|expr| expr.exists(of_case).unwrap_or(false)),
     };
-    mixes.then_some(("a CASE or UNION of numbers and text", "numbers without quotes, or CAST(… AS TEXT)"))
+    mixes.then_some(("a CASE or UNION of text and numbers or dates", "numbers without quotes, or a CAST"))
+}
+
+/// The engine would give all lists the first order, and count the keys of an order.
+fn of_orders(plan: &LogicalPlan) -> Option<Refusal> {
+    let LogicalPlan::Aggregate(aggregate) = plan else { return None };
+    let calls = aggregate
+        .aggr_expr
+        .iter()
+        .filter_map(|it| if let Expr::AggregateFunction(call) = it { Some(call) } else { None });
+    let ordered = calls.filter(|call| !call.params.order_by.is_empty()).collect::<Vec<_>>();
+    let has_list = ordered.iter().any(|call| ["array_agg", "string_agg"].contains(&call.func.name()));
+    match () {
+        () if ordered.iter().any(|call| call.func.name() == "count") => Some(("ORDER BY in count", "count without it")),
+        () if has_list && ordered.iter().any(|call| call.params.order_by != ordered[0].params.order_by) => {
+            Some(("another order beside that of array_agg or string_agg", "one order, array_reverse, or two queries"))
+        }
+        () => None,
+    }
 }
 
 /// `lag` and `lead` cut their default to the type of the column.
@@ -201,7 +228,10 @@ fn of_subqueries(expr: &Expr, place: Place) -> Option<Refusal> {
             return Some(("ANY or ALL with a subquery", "IN, or compare with its min() or max()"));
         }
         Expr::InSubquery(within) if place == Place::Value || within.negated && place == Place::Or => {
-            return Some(("IN with a subquery as a value, or NOT IN below OR,", "EXISTS or NOT EXISTS"));
+            return Some((
+                "IN with a subquery as a value, or NOT IN below OR,",
+                "EXISTS in WHERE, or (SELECT count(*) …) > 0",
+            ));
         }
         Expr::InSubquery(within)
             if within.negated && !(within.subquery.outer_ref_columns.is_empty() && within.expr.any_column_refs()) =>
@@ -230,6 +260,9 @@ fn of_correlated(Subquery { subquery, outer_ref_columns, .. }: &Subquery, is_tes
         found = found.or(match plan {
             _ if outer_ref_columns.is_empty() || plan.all_out_ref_exprs().is_empty() => None,
             LogicalPlan::Limit(limit) if limit.skip.is_some() => Some(("OFFSET in a correlated subquery", "count(*)")),
+            LogicalPlan::Join(join) if join.join_type.is_outer() => {
+                Some(("an outer column inside an outer join of a subquery", "it in the subquery's WHERE"))
+            }
             LogicalPlan::Aggregate(aggregate) if is_test && aggregate.group_expr.is_empty() => {
                 Some(("an aggregate in a correlated EXISTS or IN", "a comparison, as in (SELECT count(*) …) > 2"))
             }

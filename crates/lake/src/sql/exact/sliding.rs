@@ -11,7 +11,8 @@ use datafusion::{
     common::{Result, ScalarValue, internal_err},
     logical_expr::{
         Accumulator, AggregateUDF, AggregateUDFImpl, ReversedUDAF, Signature, WindowFunctionDefinition,
-        expr::WindowFunction, function::AccumulatorArgs,
+        expr::WindowFunction,
+        function::{AccumulatorArgs, StateFieldsArgs},
     },
 };
 
@@ -28,7 +29,7 @@ pub(super) fn replace(window: &mut WindowFunction) {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Sliding(Arc<AggregateUDF>);
+pub(super) struct Sliding(pub(super) Arc<AggregateUDF>);
 
 impl AggregateUDFImpl for Sliding {
     fn name(&self) -> &str {
@@ -49,6 +50,10 @@ impl AggregateUDFImpl for Sliding {
 
     fn return_field(&self, fields: &[FieldRef]) -> Result<FieldRef> {
         self.0.return_field(fields)
+    }
+
+    fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
+        self.0.state_fields(args)
     }
 
     fn default_value(&self, of: &DataType) -> Result<ScalarValue> {

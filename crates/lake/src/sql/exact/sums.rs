@@ -7,15 +7,11 @@ use datafusion::{
         array::{Array as _, ArrayRef, AsArray as _},
         datatypes::{DataType, FieldRef, Float64Type},
     },
-    common::{Result, ScalarValue, internal_err, plan_err, tree_node::Transformed},
+    common::{Result, ScalarValue, internal_err, plan_err},
     logical_expr::{
-        Accumulator, AggregateUDF, AggregateUDFImpl, Expr, GroupsAccumulator, LogicalPlan, ReversedUDAF, Signature,
-        Volatility,
+        Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, ReversedUDAF, Signature, Volatility,
         function::{AccumulatorArgs, StateFieldsArgs},
         utils::AggregateOrderSensitivity,
-    },
-    optimizer::{
-        ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule, single_distinct_to_groupby::SingleDistinctToGroupBy,
     },
 };
 
@@ -53,6 +49,8 @@ impl AggregateUDFImpl for Wide {
         Ok(vec![match types {
             [DataType::Int64 | DataType::UInt64] if is_sum => DataType::Decimal128(20, 0),
             [narrow] if narrow.is_integer() && is_sum => DataType::Int64,
+            // Such as that of sums of integers.
+            [DataType::Decimal128(_, 0) | DataType::Decimal256(_, 0)] if !is_sum => DataType::Float64,
             // `avg` also needs four more digits behind the point.
             [DataType::Decimal128(precision, scale)] if *precision > NARROW_DIGITS - 4 => {
                 DataType::Decimal256(*precision, *scale)
@@ -103,36 +101,6 @@ impl AggregateUDFImpl for Wide {
 
     fn order_sensitivity(&self) -> AggregateOrderSensitivity {
         AggregateOrderSensitivity::Insensitive
-    }
-}
-
-/// The engine's rules. One of them adds sums up twice, which would make their type wider than the plan says.
-pub(in crate::sql) fn optimizer_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
-    let mut rules = Optimizer::new().rules;
-    let own = Arc::new(SingleDistinct(SingleDistinctToGroupBy::new()));
-    rules.iter_mut().filter(|rule| rule.name() == own.name()).for_each(|rule| *rule = Arc::clone(&own) as _);
-    rules
-}
-
-#[derive(Debug)]
-struct SingleDistinct(SingleDistinctToGroupBy);
-
-impl OptimizerRule for SingleDistinct {
-    fn name(&self) -> &str {
-        self.0.name()
-    }
-
-    fn apply_order(&self) -> Option<ApplyOrder> {
-        self.0.apply_order()
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-        let is_sum =
-            |expr: &Expr| matches!(expr, Expr::AggregateFunction(it) if it.func.name() == "sum" && !it.params.distinct);
-        match &plan {
-            LogicalPlan::Aggregate(aggregate) if aggregate.aggr_expr.iter().any(is_sum) => Ok(Transformed::no(plan)),
-            _ => self.0.rewrite(plan, config),
-        }
     }
 }
 

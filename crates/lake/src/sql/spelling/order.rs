@@ -10,16 +10,37 @@ use datafusion::sql::sqlparser::{
 
 use crate::sql::names::{is_single, name_of, private};
 
-/// The last parts of the names in a node.
-fn names_in(node: &impl Visit, names: &mut BTreeSet<String>) {
+/// The names of the columns in a node.
+fn names_in(node: &impl Visit, tables: &[Option<String>], names: &mut BTreeSet<String>) {
     _ = ast::visit_expressions(node, |expr| {
         match expr {
             Expr::Identifier(name) => _ = names.insert(name.value.clone()),
-            Expr::CompoundIdentifier(parts) => names.extend(parts.iter().take(2).map(|part| part.value.clone())),
+            Expr::CompoundIdentifier(parts) => {
+                let column = parts.iter().find(|part| !tables.iter().flatten().any(|table| *table == part.value));
+                names.extend(column.or(parts.last()).map(|part| part.value.clone()));
+            }
             _ => {}
         }
         ControlFlow::<()>::Continue(())
     });
+}
+
+/// The position of the item that a key of `ORDER BY` gives as a number.
+fn position(key: &Expr) -> Option<usize> {
+    let Expr::Value(ast::ValueWithSpan { value: ast::Value::Number(number, _), .. }) = key else { return None };
+    number.parse::<usize>().ok()?.checked_sub(1)
+}
+
+/// With `DISTINCT ON`, the engine does the opposite: it looks up even a bare alias in the table.
+fn spell_out(key: &mut Expr, items: &[SelectItem]) {
+    let is_named = |item: &&SelectItem| match item {
+        SelectItem::ExprWithAlias { alias, .. } => matches!(&*key, Expr::Identifier(name) if name.value == alias.value),
+        _ => false,
+    };
+    let numbered = position(key).filter(|_| items.iter().all(is_single)).and_then(|at| items.get(at));
+    if let Some(expr) = numbered.or_else(|| items.iter().find(is_named)).and_then(expr_of) {
+        *key = expr.clone();
+    }
 }
 
 fn expr_of(item: &SelectItem) -> Option<&Expr> {
@@ -33,16 +54,37 @@ pub(super) fn unshadow(query: &mut ast::Query, is_answer: bool) {
     else {
         return;
     };
+    if let Some(ast::Distinct::On(on)) = &mut select.distinct {
+        return on
+            .iter_mut()
+            .chain(keys.iter_mut().map(|key| &mut key.expr))
+            .for_each(|key| spell_out(key, &select.projection));
+    }
     let is_listed = select.projection.iter().all(is_single);
     // The engine does not always see that an expression is in the list.
-    for key in keys.iter_mut().filter(|key| is_listed && !matches!(key.expr, Expr::Identifier(_) | Expr::Value(_))) {
-        if let Some(at) = select.projection.iter().position(|item| expr_of(item) == Some(&key.expr)) {
-            key.expr = Expr::value(ast::Value::Number((at + 1).to_string(), false));
+    for key in keys.iter_mut().filter(|key| is_listed && !matches!(key.expr, Expr::Identifier(_))) {
+        let at =
+            position(&key.expr).or_else(|| select.projection.iter().position(|item| expr_of(item) == Some(&key.expr)));
+        let Some((at, item)) = at.and_then(|at| Some((at, select.projection.get_mut(at)?))) else { continue };
+        if let SelectItem::UnnamedExpr(expr) = item
+            && !matches!(expr, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
+        {
+            *item = SelectItem::ExprWithAlias {
+                alias: Ident::with_quote('"', private(&name_of(expr), at)),
+                expr: expr.clone(),
+            };
         }
+        key.expr = Expr::value(ast::Value::Number((at + 1).to_string(), false));
     }
-    let (mut inside, mut columns) = (BTreeSet::new(), BTreeSet::new());
-    keys.iter().filter(|key| !matches!(key.expr, Expr::Identifier(_))).for_each(|key| names_in(key, &mut inside));
-    names_in(&select.projection, &mut columns);
+    let (mut inside, mut columns, tables) = (BTreeSet::new(), BTreeSet::new(), super::selects::tables_of(select));
+    keys.iter()
+        .filter(|key| !matches!(key.expr, Expr::Identifier(_)))
+        .for_each(|key| names_in(key, &tables, &mut inside));
+    names_in(&select.projection, &tables, &mut columns);
+    // A name with its table in front is certainly a column.
+    keys.iter()
+        .filter(|key| matches!(key.expr, Expr::CompoundIdentifier(_)))
+        .for_each(|key| names_in(key, &tables, &mut columns));
     let shadows = |item: &SelectItem| matches!(item, SelectItem::ExprWithAlias { alias, .. } if inside.contains(&alias.value) && columns.contains(&alias.value));
     if !select.projection.iter().any(shadows) || !is_answer && !is_listed {
         return;

@@ -180,9 +180,7 @@ pub(super) fn qualify_keys(select: &mut Select) {
 
 /// `customer.name` is called `name`, also for `ORDER BY` and for a query around this one.
 pub(super) fn name_fields(select: &mut Select) {
-    let tables = select.from.iter().flat_map(|from| from.joins.iter().map(|it| &it.relation).chain([&from.relation]));
-    let tables =
-        tables.map(|table| Some(name_of_table(table)?.0.last()?.as_ident()?.value.clone())).collect::<Vec<_>>();
+    let tables = tables_of(select);
     let name = |item: &SelectItem| match item {
         SelectItem::UnnamedExpr(expr) => Some(name_of(expr)),
         SelectItem::ExprWithAlias { alias, .. } => Some(alias.value.clone()),
@@ -198,4 +196,10 @@ pub(super) fn name_fields(select: &mut Select) {
             *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: Ident::with_quote('"', name) };
         }
     }
+}
+
+/// The names of the tables, if they have any.
+pub(super) fn tables_of(select: &Select) -> Vec<Option<String>> {
+    let tables = select.from.iter().flat_map(|from| from.joins.iter().map(|it| &it.relation).chain([&from.relation]));
+    tables.map(|table| Some(name_of_table(table)?.0.last()?.as_ident()?.value.clone())).collect()
 }

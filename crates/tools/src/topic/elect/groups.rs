@@ -7,7 +7,10 @@ use client::Admin;
 use protocol::{sorted::SortedMap, types::LeaderEpoch};
 
 use super::{Election, Outcome};
-use crate::group::{BeyondEnd, epoch_end};
+use crate::{
+    cluster::TABLE_GROUPS,
+    group::{BeyondEnd, epoch_end},
+};
 
 /// Fills [`Election::groups_ahead`]. Returns why there may be more.
 pub(super) async fn find(admin: &Admin, elections: &mut [Election]) -> Vec<String> {
@@ -18,7 +21,8 @@ pub(super) async fn find(admin: &Admin, elections: &mut [Election]) -> Vec<Strin
         let at = election.candidates.iter().position(|id| Some(*id) == *leader);
         let Some(end) = at.and_then(|at| loss.ends[at]).or(loss.end().map(|(least, _)| least)) else { continue };
         let (partition, mut epoch_ends) = (&election.partition, SortedMap::new());
-        for (group, offset) in &loss.readers {
+        // The writer of a table finds its place by itself.
+        for (group, offset) in loss.readers.iter().filter(|(group, _)| !group.starts_with(TABLE_GROUPS)) {
             if !commits.contains_key(group) {
                 let found = admin.committed_offsets(group, None).await;
                 let found = found.map_err(|error| unknown.push(format!("group '{group}': {error}")));
