@@ -398,6 +398,10 @@ impl Cluster {
         self.state().topics.get(name).map(|topic| topic.id)
     }
 
+    pub(crate) fn cached_leader_epoch(&self, of: &TopicPartition) -> Option<protocol::types::LeaderEpoch> {
+        Some(self.state().topics.get(&of.topic)?.partitions.iter().find(|it| it.index == of.partition)?.leader_epoch)
+    }
+
     /// The addresses that several known brokers advertise.
     #[must_use]
     pub fn clashes(&self) -> Vec<Clash> {

@@ -104,6 +104,15 @@ QUERIES = [
     "SELECT count(*) AS n FROM orders a JOIN orders b ON a.items[1].price = b.id + 1",
     "SELECT name FROM (SELECT DISTINCT customer.name FROM orders ORDER BY customer.name LIMIT 3)",
     "SELECT max(extract(hour FROM (to_timestamp(id) AT TIME ZONE 'Asia/Tokyo')::TIMESTAMP)) AS h FROM orders",
+    (
+        "SELECT date_trunc('day', t)::TIMESTAMP::DATE::TEXT AS day, count(*) AS n "
+        "FROM (SELECT to_timestamp(id * 60) AT TIME ZONE 'Asia/Tokyo' AS t FROM orders) GROUP BY 1"
+    ),
+    "SELECT array_agg(id ORDER BY id) AS l FROM (SELECT id FROM orders WHERE id < 4 ORDER BY id DESC) GROUP BY id > 0",
+    "SELECT array_agg(id) OVER (ORDER BY id) AS l, row_number() OVER (ORDER BY id DESC) AS r FROM orders WHERE id < 4",
+    "SELECT DISTINCT ON (1) country FROM orders",
+    "SELECT DISTINCT ON (customer.name) id FROM orders ORDER BY customer.name, id DESC, id",
+    "SELECT count(*) AS n FROM orders a WHERE EXISTS (SELECT 1 FROM orders b WHERE b.amount = a.id ORDER BY b.id)",
     "SELECT id FROM (SELECT id FROM orders ORDER BY id DESC LIMIT 10 OFFSET 10) ORDER BY id DESC",
     (
         "SELECT a.id FROM orders a LEFT JOIN orders b ON b.id = a.id + 1 AND b.country = 'DE' "
@@ -224,6 +233,11 @@ def duckdb_agrees(site: Site) -> str:
         site.values(f"SELECT to_timestamp(t) FROM {texts} WHERE t > DATE '2024-03-05'"),
         ["2024-03-05T10:00:01Z"],
     )
+    between = f"SELECT count(*) FROM {texts} WHERE t BETWEEN DATE '2024-03-05' AND '2024-03-05T23:59:59Z'"
+    expect("a date and a time as bounds", site.values(between), [1])
+    lateral = "SELECT DISTINCT n FROM orders a, LATERAL (SELECT {} AS n FROM orders b WHERE b.amount = a.id {}) l"
+    site.refuses(lateral.format("row_number() OVER (ORDER BY id)", ""), "PARTITION BY")
+    site.refuses(lateral.format("amount", "GROUP BY amount"), "and around it")
     site.rows("SELECT substr(country, 1, 1), count(*) FROM orders GROUP BY country ORDER BY substr(country, 1, 1)")
     twice = site.rows("SELECT kafka_offset, * FROM raw.orders LIMIT 1")[0]
     expect("a column beside *", twice["kafka_offset_2"], twice["kafka_offset"])

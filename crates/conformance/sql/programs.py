@@ -88,9 +88,10 @@ class Site:
     registry: str = ""
     metrics: str = ""
     options: tuple[str, ...] = ()
+    timeout: str = "2m"
 
     def command(self, *words: str) -> list[str]:
-        return [self.milena, *words, "-b", self.address, "--timeout", "2m", *self.options]
+        return [self.milena, *words, "-b", self.address, "--timeout", self.timeout, *self.options]
 
     def attempt(self, *words: str, given: bytes = b"") -> tuple[int, str, str]:
         command = self.command(*words)

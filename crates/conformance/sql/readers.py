@@ -47,11 +47,15 @@ def other_catalog(site: Site) -> str:
             sync(site, "listed", *place)
         both_read(python.load_table("kafka.listed").metadata_location, [row | {"n": float(row["n"])} for row in rows])
         python.load_table("kafka.listed").delete("n = 2")
+        deleted = python.load_table("kafka.listed").history()[-1].snapshot_id
         site.write("listed", [plain({"n": 4}, None, 0, START)])
         front.forgets = True
         expect_in("a table that is gone", "renamed", site.attempt("table", "sync", "--once", "listed", *place)[2])
         sync(site, "listed", *place)
         expect("after another engine's delete", site.values("SELECT n FROM listed ORDER BY n", *place), [1, 2.5, 4])
+        python.load_table("kafka.listed").manage_snapshots().rollback_to_snapshot(deleted).commit()
+        expect("after a rollback", listed(site, "listed", *place)["behind"], 1)
+        sync(site, "listed", *place)
 
         file.write_text(f"uri={front.uri}\ncredential=writer:a-wrong-secret\n")
         code, _, said = site.attempt("table", "list", *place)

@@ -1,5 +1,6 @@
 """Does a table have each committed record once, for other engines too?"""
 
+import dataclasses
 import datetime
 import json
 import random
@@ -112,6 +113,14 @@ def new_columns(site: Site) -> str:
     table = static(in_folder(site, "grows"))
     first = min(table.snapshots(), key=lambda snapshot: snapshot.sequence_number or 0)
     expect("the first snapshot", table.scan(snapshot_id=first.snapshot_id).to_arrow()["n"].to_pylist(), [1])
+
+    # A double would round the first value of `large`.
+    site.create("rounds")
+    for value in [{"large": 2**53 + 1, "small": 1}, {"large": 0.5, "small": 1}, {"large": 1, "small": 0.5}]:
+        site.write("rounds", [plain(value, None, 0, START)])
+        sync(site, "rounds", *FOLDER)
+    pairs = [(2**53 + 1, 1.0), (None, 1.0), (1, 0.5)]
+    both_read(in_folder(site, "rounds"), [{"large": large, "small": small} for large, small in pairs])
 
     # The sample does not have this field, and the first record that has it does not fit its schema.
     site.run("produce", "declared", given=b'{"a": 1}')
@@ -257,13 +266,22 @@ def lost_records(site: Site) -> str:
         shutil.copytree(node.home / "data", home / "after/data")
         write(node, range(5, 10))
         sync(node, "t", *place)
+    shutil.copytree(home / "after", home / "stale")
     with dev(site.milena, home / "after") as node:
-        for end in [13, 20]:
-            write(node, range(10 if end == 13 else 13, end))
+        for start, end in [(10, 13), (13, 15)]:
+            write(node, range(start, end))
             expect("what the table lacks", listed(node, "t", *place)["behind"], end - 10)
             expect("table and log", node.values("SELECT n FROM t ORDER BY n", *place), list(range(end)))
         code, _, said = node.attempt("table", "sync", "--once", "t", *place)
         expect(said, (code, "lost records from offset 5" in said), (0, True))
+    with dev(site.milena, home / "after") as node:
+        write(node, range(15, 20))
+        sync(node, "t", *place)
+    # Like a leader that is cut off, it has a shorter log and an older epoch.
+    with dev(site.milena, home / "stale") as node:
+        write(node, range(1))
+        code, _, said = dataclasses.replace(node, timeout="3s").attempt("table", "sync", "--once", "t", *place)
+        expect(said, (code != 0, "lost records" in said), (True, False))
     both_read(f"{place[1]}/kafka/t", [{"n": n} for n in range(20)])
     return "the table keeps them, and gets the new ones"
 

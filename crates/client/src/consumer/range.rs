@@ -222,6 +222,12 @@ impl<'a> RangeReader<'a> {
     async fn go_to_start(&mut self) -> Result<(), ConsumeError> {
         // A leader also says this of an epoch that it no longer knows.
         if self.position.epoch != LeaderEpoch::NONE {
+            // One that is cut off from the controller still leads an older, shorter log. Nothing is lost then.
+            let own = self.cluster.cached_leader_epoch(&self.partition);
+            if own.is_none_or(|own| own != LeaderEpoch::NONE && own < self.position.epoch) {
+                let (partition, code) = (self.partition.clone(), ErrorCode::UNKNOWN_LEADER_EPOCH);
+                return Err(ConsumeError::Partition { partition, code });
+            }
             self.position.epoch = LeaderEpoch::NONE;
             return Ok(());
         }

@@ -100,8 +100,7 @@ impl Settings {
         match takes {
             Takes::Same(spellings) if is(&self.values[name]) || spellings.iter().copied().any(is) => return Ok(()),
             Takes::Same(_) => {
-                let hint = (name == "TimeZone")
-                    .then(|| "to_local_time(t AT TIME ZONE 'Europe/Berlin') converts a time.".to_owned());
+                let hint = (name == "TimeZone").then(|| "t AT TIME ZONE 'Europe/Berlin' converts a time.".to_owned());
                 let own = if own.is_empty() { &self.values[name] } else { own };
                 return Err(PgError::Sent {
                     code: NOT_SUPPORTED,

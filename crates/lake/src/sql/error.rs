@@ -101,6 +101,11 @@ impl SqlError {
                 "`milena cluster describe` says what helps. A condition on kafka_partition reads the other partitions."
                     .to_owned()
             }
+            Self::Read(ConsumeError::Partition { code: protocol::ErrorCode::UNKNOWN_LEADER_EPOCH, .. }) => {
+                "Its leader is older than records that were read before. It may be cut off from the controller: ask \
+                 another broker. If the cluster was restored from a backup, its tables have to be filled again."
+                    .to_owned()
+            }
             Self::Registry(_) => "raw.TOPIC has the records without their schemas.".to_owned(),
             Self::Table(_) => "Without --warehouse or --catalog, the query reads the log alone.".to_owned(),
             Self::Narrow { .. } => "The rows so far are not complete. With --sample all, each column is wide enough \

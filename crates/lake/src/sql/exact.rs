@@ -5,7 +5,7 @@
 //! - `nulls`: a test that is null stays null. `intervals`: they compare by their length.
 //! - `sliding`: a row that has left a frame leaves no trace. `keys`: those of a subquery are not unique for good.
 //! - `constants`: a column that was constant is sorted again once it may not be.
-//! - `rules`: the optimiser leaves some plans alone.
+//! - `rules`: the optimiser leaves some plans alone. `lists`: they keep their order. `zones`: `AT TIME ZONE`.
 //! - `planning`: a division keeps its fraction, and a timestamp its microseconds.
 //! - `refusals`: what it would answer wrongly, and has another way in SQL.
 
@@ -13,12 +13,14 @@ mod constants;
 mod expressions;
 mod intervals;
 mod keys;
+mod lists;
 mod nulls;
 mod planning;
 mod refusals;
 mod rules;
 mod sliding;
 mod sums;
+mod zones;
 
 use std::sync::Arc;
 
@@ -32,6 +34,7 @@ pub(super) use self::{
     planning::refine_types,
     refusals::{check_plan, check_statement},
     rules::optimizer_rules,
+    zones::AtZone,
 };
 
 /// The engine's rules for the plan that runs.
@@ -45,6 +48,10 @@ pub(super) fn register(state: &mut SessionState) -> Result<()> {
     }
     // Its own code for groups loses the digits of large values.
     state.register_udaf(Arc::new(sliding::Sliding(state.udaf("corr")?).into()))?;
+    for name in ["array_agg", "string_agg"] {
+        state.register_udaf(Arc::new(lists::Forward(state.udaf(name)?).into()))?;
+    }
+    state.register_udf(Arc::new(AtZone::new().into()))?;
     state.add_analyzer_rule(Arc::new(expressions::Rule));
     for function in [planning::Finer::TIME, planning::Finer::NUMBER] {
         state.register_udf(Arc::new(planning::Finer::new(function).into()))?;

@@ -60,11 +60,13 @@ impl VisitorMut for Speller {
         let recursive = query.with.iter_mut().filter(|with| with.recursive);
         recursive.flat_map(|with| &mut with.cte_tables).for_each(name_columns_inside);
         let is_answer = self.depth == 0 && matches!(*query.body, SetExpr::Select(_)) && query.pipe_operators.is_empty();
+        let mut order = query.order_by.as_mut().filter(|_| matches!(*query.body, SetExpr::Select(_)));
         for select in selects_of(&mut query.body) {
             selects::name_fields(select);
             selects::tell_apart(&mut select.projection, is_answer);
             selects::expand_wildcard(select);
             selects::qualify_keys(select);
+            order::spell_distinct_on(select, order.take());
         }
         order::unshadow(query, is_answer);
         self.depth += 1;
@@ -75,6 +77,20 @@ impl VisitorMut for Speller {
         self.depth -= 1;
         for select in selects_of(&mut query.body) {
             selects::resolve_windows(select, query.order_by.as_mut());
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, factor: &mut ast::TableFactor) -> ControlFlow<()> {
+        if let ast::TableFactor::Derived { lateral: true, subquery, .. } = factor {
+            order::drop_unused(subquery);
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        if let Expr::Exists { subquery, .. } | Expr::InSubquery { subquery, .. } = expr {
+            order::drop_unused(subquery);
         }
         ControlFlow::Continue(())
     }
@@ -94,6 +110,11 @@ impl VisitorMut for Speller {
                 spell_time(data_type, &value.value);
             }
             Expr::Cast { .. } => named::name_cast(expr),
+            Expr::AtTimeZone { timestamp, time_zone } => {
+                let zone = (**time_zone).clone();
+                *expr = (**timestamp).clone();
+                wrap(expr, super::exact::AtZone::NAME, [zone]);
+            }
             Expr::Subquery(_) => named::name_subquery(expr),
             Expr::AnyOp { right, .. } | Expr::AllOp { right, .. } => named::unname_subquery(right),
             Expr::Function(ast::Function { name, args: FunctionArguments::List(list), .. }) => {

@@ -116,7 +116,11 @@ impl Table {
                 let versions = user.schemas.versions(access, &topic.name).await?;
                 // The log may have records of a schema that the table has not met.
                 let mut values = stored.columns.values.clone();
-                table::grow(&mut values, Sample::new(&versions).finish(), &table::Bounds::default());
+                table::grow(
+                    &mut values,
+                    Sample::new(&versions).finish(),
+                    &table::Bounds { keeps_integers: true, ..Default::default() },
+                );
                 let layout = user.widened(&topic.name, &Layout::new(values));
                 (Arc::new(layout), Decoder::new(versions.last().cloned()), access)
             }

@@ -9,7 +9,7 @@ use client::{
     cluster::Topic,
     consumer::{Chunk, ConsumeError, OffsetAndEpoch, RangeReader},
 };
-use protocol::types::{Offset, TopicPartition};
+use protocol::types::{LeaderEpoch, Offset, TopicPartition};
 use registry::codec::Part;
 
 use super::{
@@ -138,16 +138,13 @@ impl<'a> Append<'a> {
                 self.offsets.missed += chunk.missed.end.0 - chunk.missed.start.0;
                 self.offsets.set(partition, chunk.missed.end.into());
             }
-            let stop = match self.take(partition, &chunk).await {
+            let stop = match self.take(partition, (&chunk, reader.position().epoch)).await {
                 Err(TableError::Read(error)) => Some(Stop::Unreadable(error)),
                 stop => stop?,
             };
             if stop.is_some() {
                 self.rows.finish()?;
                 return Ok(stop);
-            }
-            if !chunk.offsets.is_empty() && reader.position().offset == chunk.offsets.end {
-                self.offsets.set(partition, reader.position());
             }
             if self.is_full() {
                 return Ok(Some(Stop::Full));
@@ -159,10 +156,14 @@ impl<'a> Append<'a> {
         self.bytes >= COMMITTED_BYTES || self.change.added.len() + self.files.count() >= COMMITTED_FILES
     }
 
-    /// The offset moves with each batch that goes to the files.
-    async fn take(&mut self, partition: i32, chunk: &Chunk) -> Result<Option<Stop>, TableError> {
+    /// The offset moves with each batch that goes to the files. The epoch is that of the chunk's last batch.
+    async fn take(
+        &mut self,
+        partition: i32,
+        (chunk, epoch): (&Chunk, LeaderEpoch),
+    ) -> Result<Option<Stop>, TableError> {
         let mut left = chunk.offsets.clone();
-        while let Some(grown) = self.build(partition, chunk, &mut left).await? {
+        while let Some(grown) = self.build(partition, (chunk, epoch), &mut left).await? {
             self.rows.finish()?;
             if let Some(stop) = self.adopt(grown).await? {
                 return Ok(Some(stop));
@@ -176,7 +177,7 @@ impl<'a> Append<'a> {
     async fn build(
         &mut self,
         partition: i32,
-        chunk: &Chunk,
+        (chunk, epoch): (&Chunk, LeaderEpoch),
         left: &mut Range<Offset>,
     ) -> Result<Option<Values>, TableError> {
         let Source { user, topic, access } = self.source;
@@ -191,7 +192,7 @@ impl<'a> Append<'a> {
                         return Ok(types.values);
                     }
                     left.start = Offset(record.offset);
-                    self.flush(partition, left.start).await?;
+                    self.flush(partition, left.start, batch.header.partition_leader_epoch).await?;
                     if self.is_full() {
                         return Ok(None);
                     }
@@ -213,16 +214,16 @@ impl<'a> Append<'a> {
         }
         if !left.is_empty() {
             left.start = left.end;
-            self.flush(partition, left.end).await?;
+            self.flush(partition, left.end, epoch).await?;
         }
         Ok(None)
     }
 
-    async fn flush(&mut self, partition: i32, next: Offset) -> Result<(), TableError> {
+    async fn flush(&mut self, partition: i32, offset: Offset, epoch: LeaderEpoch) -> Result<(), TableError> {
         self.bytes += self.rows.bytes();
         let batch = self.route.batch(&self.rows.finish()?, &self.files.arrow)?;
         self.files.write(batch).await?;
-        self.offsets.set(partition, OffsetAndEpoch::from(next));
+        self.offsets.set(partition, OffsetAndEpoch { offset, epoch });
         tokio::task::yield_now().await;
         Ok(())
     }

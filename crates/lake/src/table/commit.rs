@@ -22,7 +22,7 @@ use super::{
     catalog::CommitError,
     files::Written,
     manifests::{self, Listing},
-    offsets::{SEQUENCE, ancestry},
+    offsets::{SEQUENCE, SNAPSHOT, ancestry},
     upkeep::{SWEPT_AFTER_MS, delete_all},
 };
 
@@ -163,6 +163,7 @@ impl Change {
         let offsets = self.offsets.clone().map_or_else(|| Offsets::of(metadata), Ok)?.texts();
         properties.extend(offsets.clone());
         properties.insert(SEQUENCE.to_owned(), metadata.next_sequence_number().to_string());
+        properties.insert(SNAPSHOT.to_owned(), id.to_string());
         let manifests = self.manifests(table, listing, (id, &schema)).await?;
         let additional_properties = self.counts(listing).into_iter().chain(offsets).collect();
         let snapshot = Snapshot::builder()

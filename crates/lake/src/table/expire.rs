@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use iceberg::spec::{SnapshotRef, TableMetadata};
+use iceberg::spec::{MAIN_BRANCH, SnapshotRef, TableMetadata};
 use serde_json::Value;
 
 use super::offsets::OFFSETS;
@@ -36,11 +36,11 @@ pub(super) fn plan(metadata: &TableMetadata, now: i64) -> Vec<i64> {
     }
     // The library does not list the references.
     let Ok(json) = serde_json::to_value(metadata) else { return Vec::new() };
-    let references = json["refs"].as_object().into_iter().flat_map(|all| all.values());
-    let named = references.filter_map(|it| it.get("snapshot-id").and_then(Value::as_i64));
-    let mut named = named.chain(metadata.current_snapshot_id()).collect::<BTreeSet<_>>();
+    let references = json["refs"].as_object().into_iter().flatten().filter(|(name, _)| *name != MAIN_BRANCH);
+    let tagged = references.filter_map(|(_, it)| it.get("snapshot-id").and_then(Value::as_i64)).collect::<Vec<_>>();
+    let mut named = tagged.iter().copied().chain(metadata.current_snapshot_id()).collect::<BTreeSet<_>>();
     // A rollback to a tag on another engine's snapshot needs the offsets before that.
-    for id in named.clone().into_iter().filter(|id| Some(*id) != metadata.current_snapshot_id()) {
+    for id in tagged {
         let mut snapshot = metadata.snapshot_by_id(id);
         while let Some(own) = snapshot.filter(|it| !it.summary().additional_properties.contains_key(OFFSETS)) {
             snapshot =

@@ -17,9 +17,9 @@ const NAME_MAX: usize = 255;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Bounds {
     /// The types of these fields at the top, because the table is partitioned by them, or would be rounded.
-    pub(super) fixed: BTreeSet<String>,
+    pub(crate) fixed: BTreeSet<String>,
     /// Integers stay integers, because the table cannot be written again.
-    pub(super) keeps_integers: bool,
+    pub(crate) keeps_integers: bool,
 }
 
 /// Lets types take those of a record or a schema, as far as they can. Returns whether they have changed.

@@ -15,8 +15,9 @@ pub(super) const OFFSETS: &str = "milena.offsets";
 const EPOCHS: &str = "milena.epochs";
 const MISSED: &str = "milena.missed";
 
-/// A property: the sequence number of the snapshot that has the same offsets.
+/// Properties: the sequence number and the id of the snapshot that has the same offsets.
 pub(super) const SEQUENCE: &str = "milena.sequence";
+pub(super) const SNAPSHOT: &str = "milena.snapshot";
 
 /// A property: `--keep` has dropped rows from before this time, in milliseconds.
 pub(crate) const DROPPED_BEFORE: &str = "milena.dropped.before";
@@ -40,10 +41,14 @@ impl Offsets {
     pub(crate) fn of(metadata: &TableMetadata) -> Result<Self, TableError> {
         let mut summaries = ancestry(metadata).map(|snapshot| &snapshot.summary().additional_properties);
         let found = summaries.find(|texts| texts.contains_key(OFFSETS));
-        let noted = metadata.properties().get(SEQUENCE).and_then(|text| text.parse().ok());
-        if found.is_none()
-            && ancestry(metadata).last().zip(noted).is_some_and(|(oldest, noted)| oldest.sequence_number() < noted)
+        let noted = |key| metadata.properties().get(key).and_then(|text| text.parse::<i64>().ok());
+        // Behind more expired snapshots, a rollback leaves no trace.
+        let bypasses = |(oldest, sequence): (&SnapshotRef, i64)| match oldest.sequence_number().saturating_sub(sequence)
         {
+            1 => oldest.parent_snapshot_id() != noted(SNAPSHOT),
+            distance => distance < 0,
+        };
+        if found.is_none() && ancestry(metadata).last().zip(noted(SEQUENCE)).is_some_and(bypasses) {
             let why =
                 "the table was rolled back to a snapshot whose offsets are not known; roll it forward, or delete it";
             return Err(TableError::Invalid(why.to_owned()));

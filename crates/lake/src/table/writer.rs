@@ -196,10 +196,16 @@ impl Writer {
         loop {
             let offsets = Offsets::of(&table.metadata)?;
             self.shared.groups.note(&self.name, topic, &offsets);
-            // An offset beyond the end is worth one Fetch: the log may have lost records.
-            logs.retain(|log| match offsets.get(log.partition).offset.cmp(&log.offsets.end) {
-                std::cmp::Ordering::Greater => is_first,
-                order => order.is_lt(),
+            // An offset beyond the end, or at that of a newer leader, is worth one Fetch: records may be lost.
+            logs.retain(|log| {
+                let next = offsets.get(log.partition);
+                let has_moved =
+                    || topic.partitions.iter().any(|it| it.index == log.partition && it.leader_epoch > next.epoch);
+                match next.offset.cmp(&log.offsets.end) {
+                    std::cmp::Ordering::Greater => is_first,
+                    std::cmp::Ordering::Equal => is_first && next.epoch.0 >= 0 && has_moved(),
+                    std::cmp::Ordering::Less => true,
+                }
             });
             if logs.is_empty() {
                 return failure.map_or(Ok(()), Err);
@@ -327,7 +333,7 @@ impl Writer {
     /// Drops, merges, expires and sweeps, until nothing is due.
     pub(super) async fn keep_up(&self) -> Result<(), TableError> {
         let (Shared { keep, has_upkeep, .. }, mut failure) = (&*self.shared, None);
-        let (keep, has_upkeep) = (*keep, *has_upkeep);
+        let (keep, has_upkeep, mut kept) = (*keep, *has_upkeep, Ok(()));
         for _ in 0..STEPS_MAX {
             let (_turn, now) = (self.shared.rewrites.acquire().await, super::now());
             let Some(table) = self.shared.catalog.load(&self.name).await? else { return Ok(()) };
@@ -335,8 +341,11 @@ impl Writer {
                 return Ok(());
             }
             let base = self.base(&table);
-            let mut change = match keep {
-                Some(keep) => upkeep::drop_before(base, now - keep.as_millis() as i64).await?,
+            let mut change = match keep.filter(|_| kept.is_ok()) {
+                Some(keep) => {
+                    let dropped = upkeep::drop_before(base, now - keep.as_millis() as i64).await;
+                    dropped.map_err(|error| kept = Err(error)).unwrap_or(None)
+                }
                 None => None,
             };
             if change.is_none() && has_upkeep && failure.is_none() {
@@ -360,7 +369,7 @@ impl Writer {
                     let count = upkeep::sweep(base, now).await? as i64;
                     (count > 0).then(|| log(&self.name, &format!("deleted {}", counted(count, "unused file"))));
                 }
-                return failure.map_or(Ok(()), Err);
+                return failure.map_or(kept, Err);
             }
         }
         Err(TableError::Invalid("its upkeep comes to no end, because others keep changing it".to_owned()))

@@ -30,8 +30,10 @@ pub async fn export(client: &Client, progress: &mut dyn FnMut(usize, usize)) -> 
     let scopes = scopes.collect::<SortedSet<_>>();
     for (index, &scope) in scopes.iter().enumerate() {
         progress(index, scopes.len());
-        configs.extend(client.find(&["config", scope], &[]).await?.map(|config| (scope.to_owned(), config)));
-        modes.extend(client.find(&["mode", scope], &[]).await?.map(|mode| (scope.to_owned(), mode["mode"].clone())));
+        // Confluent's registry may have its settings in a scope above the default context.
+        let query = &[("defaultToGlobal", "true")][..usize::from(scope.is_empty() && client.is_remote())];
+        configs.extend(client.find(&["config", scope], query).await?.map(|config| (scope.to_owned(), config)));
+        modes.extend(client.find(&["mode", scope], query).await?.map(|mode| (scope.to_owned(), mode["mode"].clone())));
     }
     for (scope, id) in &of_contexts {
         let query = [("fetchMaxId", "true"), ("subject", scope)];
@@ -96,6 +98,12 @@ pub async fn import(
     let scratch = client.scratch().await?;
     // What a remote registry does not tell, such as its retired ids, shows only in the real run.
     if client.is_remote() {
+        if let Err(error) = client.reading_topic().get(&["mode"], &[]).await
+            && error.code == Code::TOPIC_LOST
+        {
+            let why = format!("nothing has changed: {} That node only reads; import without --registry", error.message);
+            return Err(SchemaError::Input(why));
+        }
         let there = match self::export(client, &mut |_, _| {}).await {
             Err(_) => describe::versions(client, "", true).await.map(listed),
             there => there,
@@ -260,8 +268,7 @@ async fn restore_and_tell(
             let earlier = std::mem::replace(stage, Stage::Begun);
             let begun = begin(client, &scope, highest.get(&scope).copied()).await;
             let is_refusal = |error: &ApiError| {
-                (error.code.status() < 500 || error.code == Code::TOPIC_LOST || !client.is_remote())
-                    && !error.message.contains("may still take effect")
+                (error.code.status() < 500 || !client.is_remote()) && !error.message.contains("may still take effect")
             };
             if begun.as_ref().is_err_and(is_refusal) {
                 *stage = earlier;

@@ -15,6 +15,10 @@ use crate::{
     text,
 };
 
+/// Confluent's registry takes these, and Milena's does not.
+const FOREIGN_CONFIGS: [&str; 5] =
+    ["validateFields", "validateRules", "validateNewSchemas", "aliasForDeks", "compatibilityPolicy"];
+
 pub(super) struct Alter<'a> {
     pub(super) level: Option<&'a str>,
     pub(super) mode: Option<&'a str>,
@@ -43,13 +47,21 @@ impl Alter<'_> {
         if let (None, Some(Some(own))) = (&first, before.last()) {
             // The configs change under that mode, unless it only reads.
             let only_reads = own["mode"].as_str().is_some_and(|mode| mode.starts_with("READONLY"));
-            (if only_reads { &mut first } else { &mut last }).get_or_insert(("DELETE", "mode", None));
+            // Not all registries can delete their own mode.
+            let step = match subject.is_empty() && client.is_remote() {
+                true => ("PUT", "mode", Some(json!({ "mode": "READWRITE" }))),
+                false => ("DELETE", "mode", None),
+            };
+            (if only_reads { &mut first } else { &mut last }).get_or_insert(step);
         }
         let reset = self.resets.then_some(("DELETE", "config", None));
         let steps = [first, reset, config, last].into_iter().flatten().collect::<Vec<_>>();
         let query = [("force", if self.is_forced { "true" } else { "false" })];
-        let apply = async |client: &Client, done: &mut Vec<&str>| {
+        let apply = async |client: &Client, without: &[&str], done: &mut Vec<&str>| {
             for (method, what, body) in &steps {
+                let mut body = body.clone();
+                let all = body.as_mut().and_then(Value::as_object_mut);
+                all.into_iter().for_each(|all| all.retain(|name, _| !without.contains(&name.as_str())));
                 match client.call(method, (&[what, subject], &query), body.as_ref()).await {
                     Err(error) if *method == "DELETE" && error.is_absent() => {}
                     result => done.push(result.map(|_| if *what == "mode" { "mode" } else { "config" })?),
@@ -63,13 +75,10 @@ impl Alter<'_> {
                 Err(_) if client.is_remote() => client.scratch().await.map_err(SchemaError::from)?,
                 copy => copy?,
             };
-            match apply(&copy, &mut Vec::new()).await {
-                Err(error) if client.is_remote() && error.to_string().contains("does not support the config") => {}
-                tried => tried?,
-            }
+            apply(&copy, if client.is_remote() { &FOREIGN_CONFIGS } else { &[] }, &mut Vec::new()).await?;
         }
         let mut done = Vec::new();
-        if let Err(error) = apply(client, &mut done).await {
+        if let Err(error) = apply(client, &[], &mut done).await {
             done.dedup();
             context.epilogue.extend(done.iter().map(|what| format!("Its {what} has changed before that.")));
             let had = before.iter().flatten().filter(|_| !done.is_empty());

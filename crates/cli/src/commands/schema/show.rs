@@ -18,7 +18,9 @@ const ROWS_MAX: usize = 50;
 
 pub(super) async fn list(out: &mut Out, client: &Client, prefix: &str, with_deleted: bool) -> Result<()> {
     let if_none = match prefix {
-        _ if prefix.starts_with(":.") && prefix.ends_with(':') => "That context has no schemas.",
+        _ if prefix.starts_with(":.") && prefix.ends_with(':') && prefix.matches(':').count() == 2 => {
+            "That context has no schemas."
+        }
         "" => "There are no schemas. `milena schema add SUBJECT FILE` registers one.",
         _ => "No subject begins with that.",
     };

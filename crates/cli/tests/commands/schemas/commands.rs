@@ -502,7 +502,12 @@ fn a_reset_that_is_refused_leaves_the_lock_and_the_level() {
     web.add(&site, "a", &avro("a"));
     web.add(&site, ":.eu:t", &avro("b"));
     site.ok("schema alter a --level FULL --mode READONLY");
-    for (more, global) in [("--level FUL", "READWRITE"), ("--set alias=:.eu:t", "READWRITE"), ("", "READONLY")] {
+    for (more, global) in [
+        ("--level FUL", "READWRITE"),
+        ("--set normalise=true", "READWRITE"),
+        ("--set alias=:.eu:t", "READWRITE"),
+        ("", "READONLY"),
+    ] {
         site.ok(&format!("schema alter --global --mode {global}"));
         refusal(&site, format!("schema alter a --reset --registry {} {more}", web.url()).trim_end(), "");
         assert_eq!([&web.get("/mode/a")["mode"], &web.get("/config/a")["compatibilityLevel"]], ["READONLY", "FULL"]);

@@ -94,6 +94,8 @@ fn a_registry_whose_topic_cannot_be_trusted_only_reads_and_says_what_helps() {
     assert_eq!(web.get("/schemas/ids/2")["error_code"], 50001, "it is not known that there is none");
     assert!(web.page("/console").contains("schema export --registry URL"));
     let export = site.ok(&format!("schema export --registry {}", web.url()));
+    let said = refusal(&site, &format!("schema import - --registry {}", web.url()), &export);
+    assert!(said.contains("nothing has changed") && said.contains("without --registry"), "{said}");
     assert!(site.run("schema import - --timeout 60", &export).status.success());
     site.restart(1);
     assert_eq!([web.add(&site, "b", &avro("b"))["id"].clone(), web.get("/schemas/ids/1")], [json!(2), avro("a")]);

@@ -15,7 +15,6 @@ use datafusion::{
         exec_err, plan_err,
         tree_node::{Transformed, TreeNode as _, TreeNodeRecursion},
     },
-    functions::datetime::expr_fn::to_local_time,
     logical_expr::{
         BinaryExpr, Cast, ColumnarValue, Expr, ExprSchemable as _, LogicalPlan, Operator, ReturnFieldArgs,
         ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TryCast, Volatility, cast,
@@ -124,7 +123,9 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         Expr::BinaryExpr(_) | Expr::Between(_) | Expr::InList(_) if cuts_times(&expr, schema)? => {
             let time = DataType::Timestamp(TimeUnit::Microsecond, None);
             expr.map_children(|operand| {
-                Ok(Transformed::yes(cast(as_text(&operand, schema).unwrap_or(&operand).clone(), time.clone())))
+                let mut value = as_text(&operand, schema).unwrap_or(&operand).clone();
+                to_time(&mut value, &time, schema)?;
+                Ok(Transformed::yes(cast(value, time.clone())))
             })
         }
         Expr::Case(_) if matches!(result, DataType::Struct(_)) => call(None, vec![expr]),
@@ -149,10 +150,6 @@ fn to_time(value: &mut Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
         (Expr::Literal(ScalarValue::Utf8(Some(text)), _), DataType::Timestamp(..)) => {
             text.push_str(if text.len() == 16 && text.as_bytes()[13] == b':' { ":00" } else { "" });
         }
-        // As in Postgres, the time of a zone stays what its clocks show.
-        (value, DataType::Timestamp(_, None)) if is_in_zone(value, schema) => {
-            *value = to_local_time(vec![value.clone()])
-        }
         (value, DataType::Timestamp(unit, _)) if *unit != TimeUnit::Second && value.get_type(schema)?.is_numeric() => {
             return plan_err!("this number is no time; use to_timestamp(seconds) or to_timestamp_millis(milliseconds)");
         }
@@ -164,25 +161,17 @@ fn to_time(value: &mut Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
 /// The text that the engine has made a date of by itself. A cast that a user writes is inside a function here.
 fn as_text<'a>(expr: &'a Expr, schema: &DFSchema) -> Option<&'a Expr> {
     let Expr::Cast(Cast { expr, field }) = expr else { return None };
-    let is_text = expr.as_literal().is_none() && expr.get_type(schema).is_ok_and(|of| of.is_string());
-    (is_text && *field.data_type() == DataType::Date32).then_some(expr)
+    (expr.get_type(schema).is_ok_and(|of| of.is_string()) && *field.data_type() == DataType::Date32).then_some(expr)
 }
 
 /// Whether a test compares text with a date, and so would ignore its time of day.
 fn cuts_times(test: &Expr, schema: &DFSchema) -> Result<bool> {
     let mut cuts = false;
     test.apply_children(|operand| {
-        cuts |= as_text(operand, schema).is_some();
+        cuts |= as_text(operand, schema).is_some_and(|text| text.as_literal().is_none());
         Ok(TreeNodeRecursion::Continue)
     })?;
     Ok(cuts && test.get_type(schema)? == DataType::Boolean)
-}
-
-/// Whether it is `AT TIME ZONE` of a time that has a zone.
-fn is_in_zone(expr: &Expr, schema: &DFSchema) -> bool {
-    matches!(expr, Expr::Cast(Cast { expr, field })
-        if matches!(field.data_type(), DataType::Timestamp(_, Some(_)))
-            && matches!(expr.get_type(schema), Ok(DataType::Timestamp(_, Some(_)))))
 }
 
 /// A test at which the optimiser cannot look from outside.
@@ -206,6 +195,7 @@ fn changes_values(from: &DataType, to: &DataType) -> bool {
         (from, to) if from.is_integer() && to.is_integer() => {
             from != to && (to.primitive_width() <= from.primitive_width() || to.is_unsigned_integer())
         }
+        (from, DataType::Boolean) => from.is_numeric(),
         (from, to) if to.is_floating() => !from.is_integer(),
         (from, to) => from != to && (from.is_temporal() || from.is_decimal()),
     }

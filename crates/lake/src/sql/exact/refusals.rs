@@ -156,9 +156,53 @@ pub(in crate::sql) fn check_plan(plan: &LogicalPlan) -> Result<(), SqlError> {
         let place = if let LogicalPlan::Filter(_) | LogicalPlan::Join(_) = plan { Place::And } else { Place::Value };
         found = found.or_else(|| plan.expressions().iter().find_map(|expr| of_subqueries(expr, place)));
         found = found.or_else(|| of_defaults(plan)).or_else(|| of_mixed_types(plan)).or_else(|| of_orders(plan));
+        found = found.or_else(|| of_outer_columns(plan)).or_else(|| of_cut_times(plan));
         Ok(TreeNodeRecursion::Continue)
     })?;
     found.map_or(Ok(()), |refusal| Err(refused(refusal)))
+}
+
+/// A condition on an outer column moves out of its subquery, also past what has to come after it.
+fn of_outer_columns(plan: &LogicalPlan) -> Option<Refusal> {
+    let has = |plan: &LogicalPlan, test: &dyn Fn(&LogicalPlan) -> bool| plan.exists(|it| Ok(test(it))).unwrap_or(false);
+    let has_keys = |plan: &LogicalPlan| match plan {
+        LogicalPlan::Aggregate(aggregate) => !aggregate.group_expr.is_empty(),
+        plan => matches!(plan, LogicalPlan::Distinct(_)),
+    };
+    let is_lateral_with_keys = |plan: &LogicalPlan| matches!(plan, LogicalPlan::Subquery(it) if !it.outer_ref_columns.is_empty() && has(&it.subquery, &has_keys));
+    match plan {
+        LogicalPlan::Window(window) if !free_columns(&window.input).is_empty() => {
+            Some(("a window in a correlated or LATERAL subquery", "a join with one that has PARTITION BY"))
+        }
+        // The engine takes its keys for unique after the join.
+        _ if has_keys(plan) && has(plan, &is_lateral_with_keys) => {
+            Some(("DISTINCT or GROUP BY both in a LATERAL subquery and around it", "a join with a grouped subquery"))
+        }
+        _ => None,
+    }
+}
+
+/// The outer columns in a plan that none of its own tables has.
+fn free_columns(plan: &LogicalPlan) -> Vec<Expr> {
+    let is_own = |outer: &Expr| {
+        let Expr::OuterReferenceColumn(_, column) = outer else { return true };
+        let is_joined =
+            |it: &LogicalPlan| matches!(it, LogicalPlan::Join(join) if join.left.schema().has_column(column));
+        plan.exists(|it| Ok(is_joined(it))).unwrap_or(false)
+    };
+    plan.all_out_ref_exprs().into_iter().filter(|outer| !is_own(outer)).collect()
+}
+
+/// The text would lose its time of day.
+fn of_cut_times(plan: &LogicalPlan) -> Option<Refusal> {
+    let schema = merge_schema(&plan.inputs());
+    let cuts = |expr: &Expr| {
+        Ok(matches!(expr, Expr::InSubquery(within) if within.expr.as_literal().is_none()
+            && within.expr.get_type(&schema).is_ok_and(|of| of.is_string())
+            && within.subquery.subquery.schema().fields().iter().any(|it| *it.data_type() == DataType::Date32)))
+    };
+    let cuts = plan.expressions().iter().any(|expr| expr.exists(cuts).unwrap_or(false));
+    cuts.then_some(("text IN a subquery of dates", "a CAST of the text"))
 }
 
 /// The numbers would become text, and sort as such.

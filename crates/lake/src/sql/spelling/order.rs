@@ -39,7 +39,49 @@ fn spell_out(key: &mut Expr, items: &[SelectItem]) {
     };
     let numbered = position(key).filter(|_| items.iter().all(is_single)).and_then(|at| items.get(at));
     if let Some(expr) = numbered.or_else(|| items.iter().find(is_named)).and_then(expr_of) {
-        *key = expr.clone();
+        // A bare number would be a position again.
+        *key = if position(expr).is_some() { Expr::value(ast::Value::Null) } else { expr.clone() };
+    }
+}
+
+/// In `DISTINCT ON`, the engine only finds the fields of the columns that are selected, unless they are in brackets.
+fn bracket_fields(key: &mut Expr, tables: &[Option<String>]) {
+    let Expr::CompoundIdentifier(parts) = key else { return };
+    let is_table = |part: &Ident| tables.iter().flatten().any(|table| *table == part.value);
+    let column = parts[..parts.len() - 1].iter().position(is_table).map_or(0, |at| at + 1);
+    let field = |part: Ident| {
+        let index = Expr::value(ast::Value::SingleQuotedString(part.value));
+        ast::AccessExpr::Subscript(ast::Subscript::Index { index })
+    };
+    let access_chain = parts.drain(column + 1..).map(field).collect::<Vec<_>>();
+    if !access_chain.is_empty() {
+        let root = if let [name] = &parts[..] { Expr::Identifier(name.clone()) } else { key.clone() };
+        *key = Expr::CompoundFieldAccess { root: Box::new(root), access_chain };
+    }
+}
+
+pub(super) fn spell_distinct_on(select: &mut ast::Select, order: Option<&mut ast::OrderBy>) {
+    let tables = super::selects::tables_of(select);
+    let Some(ast::Distinct::On(on)) = &mut select.distinct else { return };
+    // A repeated key would make the engine panic.
+    let is_new = |key: &mut Expr, seen: &mut BTreeSet<Expr>| {
+        spell_out(key, &select.projection);
+        bracket_fields(key, &tables);
+        seen.insert(key.clone())
+    };
+    let mut seen = BTreeSet::new();
+    on.retain_mut(|key| is_new(key, &mut seen));
+    seen.clear();
+    if let Some(ast::OrderBy { kind: OrderByKind::Expressions(keys), .. }) = order {
+        keys.retain_mut(|key| is_new(&mut key.expr, &mut seen));
+    }
+}
+
+/// Drops an order that cannot matter, because the engine cannot sort in a correlated subquery.
+pub(super) fn drop_unused(query: &mut ast::Query) {
+    let picks = query.body.as_select().is_none_or(|select| matches!(select.distinct, Some(ast::Distinct::On(_))));
+    if !picks && query.limit_clause.is_none() && query.fetch.is_none() {
+        query.order_by = None;
     }
 }
 
@@ -54,11 +96,8 @@ pub(super) fn unshadow(query: &mut ast::Query, is_answer: bool) {
     else {
         return;
     };
-    if let Some(ast::Distinct::On(on)) = &mut select.distinct {
-        return on
-            .iter_mut()
-            .chain(keys.iter_mut().map(|key| &mut key.expr))
-            .for_each(|key| spell_out(key, &select.projection));
+    if let Some(ast::Distinct::On(_)) = select.distinct {
+        return;
     }
     let is_listed = select.projection.iter().all(is_single);
     // The engine does not always see that an expression is in the list.

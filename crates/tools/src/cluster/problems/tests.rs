@@ -133,6 +133,7 @@ fn groups_that_wait_for_something_else_are_told_with_it() {
     };
     snapshot.groups.slow = vec![group("x", "a", "Stable"), group("y", "b", "Stable"), group("z", "b", "Assigning")];
     snapshot.groups.abandoned = vec!["old".to_owned()];
+    snapshot.groups.tables = vec!["milena-table-kafka.a".to_owned()];
     snapshot.transactions = vec![TransactionDescription {
         id: "t".to_owned(),
         coordinator: BrokerId(1),
@@ -148,6 +149,7 @@ fn groups_that_wait_for_something_else_are_told_with_it() {
         "Transaction t has been open for 2 h. Groups that wait for it: x",
         "Group z is more than 10 minutes behind",
         "Group y is more than 10 minutes behind",
+        "The table of group milena-table-kafka.a is more than 10 minutes behind",
         "1 group has unread records, but no members",
     ];
     assert_eq!(told, expected);
