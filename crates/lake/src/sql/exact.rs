@@ -6,10 +6,13 @@
 //! - `sliding`: a row that has left a frame leaves no trace. `keys`: those of a subquery are not unique for good.
 //! - `constants`: a column that was constant is sorted again once it may not be.
 //! - `rules`: the optimiser leaves some plans alone. `lists`: they keep their order. `zones`: `AT TIME ZONE`.
+//! - `digits`: a float equals the decimal that it prints as. `distinct`: `DISTINCT ON` as a window.
 //! - `planning`: a division keeps its fraction, and a timestamp its microseconds.
 //! - `refusals`: what it would answer wrongly, and has another way in SQL.
 
 mod constants;
+mod digits;
+mod distinct;
 mod expressions;
 mod intervals;
 mod keys;

@@ -14,6 +14,8 @@ use serde_json::{Map, Value, json};
 use super::{SchemaError, describe};
 use crate::ToJson;
 
+const INHERITED: [(&str, &str); 1] = [("defaultToGlobal", "true")];
+
 /// `progress` gets how many subjects it has asked for their settings, and of how many.
 ///
 /// # Errors
@@ -30,10 +32,15 @@ pub async fn export(client: &Client, progress: &mut dyn FnMut(usize, usize)) -> 
     let scopes = scopes.collect::<SortedSet<_>>();
     for (index, &scope) in scopes.iter().enumerate() {
         progress(index, scopes.len());
-        // Confluent's registry may have its settings in a scope above the default context.
-        let query = &[("defaultToGlobal", "true")][..usize::from(scope.is_empty() && client.is_remote())];
-        configs.extend(client.find(&["config", scope], query).await?.map(|config| (scope.to_owned(), config)));
-        modes.extend(client.find(&["mode", scope], query).await?.map(|mode| (scope.to_owned(), mode["mode"].clone())));
+        for (what, all) in [("config", &mut configs), ("mode", &mut modes)] {
+            let of = |answer: Value| if what == "mode" { answer["mode"].clone() } else { answer };
+            let mut found = setting(client, what, scope).await?.map(of);
+            // A context of Confluent's registry inherits from a scope above the default context.
+            if found.is_none() && client.is_remote() && of_contexts.contains_key(scope) {
+                found = client.find(&[what, scope], &INHERITED).await?.map(of).filter(|it| Some(it) != all.get(""));
+            }
+            all.extend(found.map(|it| (scope.to_owned(), it)));
+        }
     }
     for (scope, id) in &of_contexts {
         let query = [("fetchMaxId", "true"), ("subject", scope)];
@@ -51,6 +58,11 @@ pub async fn export(client: &Client, progress: &mut dyn FnMut(usize, usize)) -> 
         versions = describe::versions(client, "", true).await?;
     }
     Ok(json!({ "schemas": listed(versions), "configs": configs, "modes": modes, "max_ids": max_ids }))
+}
+
+/// The own config or mode of a scope. Confluent's registry may have those of the default context in a scope above it.
+async fn setting(client: &Client, what: &str, scope: &str) -> Result<Option<Value>, ApiError> {
+    client.find(&[what, scope], if scope.is_empty() && client.is_remote() { &INHERITED } else { &[] }).await
 }
 
 fn listed(versions: Vec<(Stored, bool)>) -> Value {
@@ -101,7 +113,12 @@ pub async fn import(
         if let Err(error) = client.reading_topic().get(&["mode"], &[]).await
             && error.code == Code::TOPIC_LOST
         {
-            let why = format!("nothing has changed: {} That node only reads; import without --registry", error.message);
+            let why = format!(
+                "nothing has changed: {} That node only reads, and may know more than this file. Save that with {}, \
+                 import it without --registry, and then restart the node",
+                error.message,
+                client.advice("`milena schema export`")
+            );
             return Err(SchemaError::Input(why));
         }
         let there = match self::export(client, &mut |_, _| {}).await {
@@ -314,7 +331,7 @@ async fn restore_and_tell(
 
 /// The own mode of a scope, unless it is IMPORT: an import that has failed may have left that behind.
 async fn mode_before(client: &Client, scope: &str) -> Result<Option<Value>, ApiError> {
-    Ok(client.find(&["mode", scope], &[]).await?.map(|it| it["mode"].clone()).filter(|mode| mode != "IMPORT"))
+    Ok(setting(client, "mode", scope).await?.map(|it| it["mode"].clone()).filter(|mode| mode != "IMPORT"))
 }
 
 /// The subjects whose records can have no other ids than the export knows: the registry has no alias for them, and no

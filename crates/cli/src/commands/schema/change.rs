@@ -16,8 +16,18 @@ use crate::{
 };
 
 /// Confluent's registry takes these, and Milena's does not.
-const FOREIGN_CONFIGS: [&str; 5] =
-    ["validateFields", "validateRules", "validateNewSchemas", "aliasForDeks", "compatibilityPolicy"];
+const FOREIGN_CONFIGS: [&str; 4] = ["validateFields", "validateRules", "validateNewSchemas", "aliasForDeks"];
+
+/// Whether it is not a registry of Milena.
+async fn is_foreign(client: &Client) -> Result<bool, SchemaError> {
+    if !client.is_remote() {
+        return Ok(false);
+    }
+    match client.get(&["v1", "metadata", "version"], &[]).await {
+        Err(error) if error.code.status() < 500 => Ok(true),
+        version => Ok(version?["commitId"] != "milena"),
+    }
+}
 
 pub(super) struct Alter<'a> {
     pub(super) level: Option<&'a str>,
@@ -39,7 +49,7 @@ impl Alter<'_> {
             configs.chain(self.level.map(|level| ("compatibility".to_owned(), json!(level)))).collect::<Map<_, _>>();
         let config = (!config.is_empty()).then_some(("PUT", "config", Some(Value::Object(config))));
         let (mut last, mut first) = if is_last { (mode, None) } else { (None, mode) };
-        let mut before = Vec::new();
+        let (is_foreign, mut before) = (self.resets && is_foreign(client).await?, Vec::new());
         for what in ["config", "mode"].into_iter().filter(|_| self.resets) {
             before.push(client.find(&[what, subject], &[]).await.map_err(SchemaError::from)?);
         }
@@ -47,12 +57,14 @@ impl Alter<'_> {
         if let (None, Some(Some(own))) = (&first, before.last()) {
             // The configs change under that mode, unless it only reads.
             let only_reads = own["mode"].as_str().is_some_and(|mode| mode.starts_with("READONLY"));
-            // Not all registries can delete their own mode.
-            let step = match subject.is_empty() && client.is_remote() {
-                true => ("PUT", "mode", Some(json!({ "mode": "READWRITE" }))),
-                false => ("DELETE", "mode", None),
+            let step = match (is_foreign && subject.is_empty(), own["mode"] == "READWRITE") {
+                (false, _) => Some(("DELETE", "mode", None)),
+                // Not all registries can delete their own mode.
+                (true, false) => Some(("PUT", "mode", Some(json!({ "mode": "READWRITE" })))),
+                (true, true) => None,
             };
-            (if only_reads { &mut first } else { &mut last }).get_or_insert(step);
+            let place = if only_reads { &mut first } else { &mut last };
+            *place = place.take().or(step);
         }
         let reset = self.resets.then_some(("DELETE", "config", None));
         let steps = [first, reset, config, last].into_iter().flatten().collect::<Vec<_>>();
@@ -75,7 +87,7 @@ impl Alter<'_> {
                 Err(_) if client.is_remote() => client.scratch().await.map_err(SchemaError::from)?,
                 copy => copy?,
             };
-            apply(&copy, if client.is_remote() { &FOREIGN_CONFIGS } else { &[] }, &mut Vec::new()).await?;
+            apply(&copy, if is_foreign { &FOREIGN_CONFIGS } else { &[] }, &mut Vec::new()).await?;
         }
         let mut done = Vec::new();
         if let Err(error) = apply(client, &[], &mut done).await {

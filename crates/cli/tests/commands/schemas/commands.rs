@@ -505,6 +505,8 @@ fn a_reset_that_is_refused_leaves_the_lock_and_the_level() {
     for (more, global) in [
         ("--level FUL", "READWRITE"),
         ("--set normalise=true", "READWRITE"),
+        ("--set validateFields=true", "READWRITE"),
+        ("--set compatibilityPolicy=LENIANT", "READWRITE"),
         ("--set alias=:.eu:t", "READWRITE"),
         ("", "READONLY"),
     ] {

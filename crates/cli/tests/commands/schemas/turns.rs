@@ -103,7 +103,7 @@ fn a_registry_whose_topic_cannot_be_trusted_only_reads_and_says_what_helps() {
 
 #[test]
 fn a_registry_whose_topic_is_trimmed_only_reads() {
-    let (site, [web]) = cluster::<1>("");
+    let (mut site, [web]) = cluster::<1>("");
     assert_eq!([web.add(&site, "a", &avro("a"))["id"].clone(), web.add(&site, "b", &avro("b"))["id"].clone()], [1, 2]);
     site.ok("topic alter _schemas --set cleanup.policy=compact,delete --set retention.ms=-1");
     site.until(|| site.run("topic trim _schemas --before-offset 2 --yes", "").status.success().then_some(()));
@@ -115,6 +115,9 @@ fn a_registry_whose_topic_is_trimmed_only_reads() {
     // The command reads the topic anew.
     let export = site.ok(&format!("schema export --registry {}", web.url()));
     let (add, text) = ("schema add c - --format avro --timeout 60", r#""int""#);
+    site.restart(1);
+    site.until(|| web.page("/console").find("schema import"));
+    site.run(&format!("schema alter --global --reset --timeout 60 --registry {}", web.url()), "");
     assert!(refusal(&site, add, text).contains("schema import"));
     assert!(refusal(&site, "schema export", "").contains("schemas may be lost"));
     assert!(site.run("schema import - --timeout 60", &export).status.success());

@@ -48,9 +48,10 @@ impl AnalyzerRule for Rule {
                 let expr = if is_sort { intervals::by_length(expr, &schema) } else { expr };
                 Ok(Transformed::yes(name.restore(super::nulls::keep(expr, is_condition, &schema)?)))
             };
-            plan.map_expressions(
-                |expr| if let Expr::GroupingSet(_) = expr { expr.map_children(named) } else { named(expr) },
-            )
+            let plan = plan.map_expressions(|expr| {
+                if let Expr::GroupingSet(_) = expr { expr.map_children(named) } else { named(expr) }
+            })?;
+            plan.map_data(super::distinct::rewrite)
         };
         Ok(plan.transform_up_with_subqueries(rewrite_plan)?.data)
     }
@@ -62,6 +63,10 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         Expr::WindowFunction(window) => sliding::replace(window),
         Expr::Cast(Cast { expr: inner, field }) | Expr::TryCast(TryCast { expr: inner, field }) => {
             to_time(inner, field.data_type(), schema)?;
+            if field.data_type().is_decimal() && inner.get_type(schema)?.is_floating() {
+                **inner = super::digits::of((**inner).clone());
+                return Ok(Transformed::yes(hidden_value(expr.clone(), expr.get_type(schema)?)));
+            }
         }
         _ => {}
     }

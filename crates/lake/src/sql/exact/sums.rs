@@ -47,8 +47,8 @@ impl AggregateUDFImpl for Wide {
     fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
         let is_sum = self.name() == "sum";
         Ok(vec![match types {
-            [DataType::Int64 | DataType::UInt64] if is_sum => DataType::Decimal128(20, 0),
-            [narrow] if narrow.is_integer() && is_sum => DataType::Int64,
+            // The engine asks again about the answer, which has to stay the same.
+            [whole] if whole.is_integer() && is_sum => DataType::Decimal128(20, 0),
             // Such as that of sums of integers.
             [DataType::Decimal128(_, 0) | DataType::Decimal256(_, 0)] if !is_sum => DataType::Float64,
             // `avg` also needs four more digits behind the point.

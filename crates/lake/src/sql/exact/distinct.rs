@@ -1,0 +1,29 @@
+//! `DISTINCT ON` as a window. The engine's aggregate takes minutes for a struct, and cannot use files.
+
+use datafusion::{
+    common::Result,
+    functions_window::expr_fn::row_number,
+    logical_expr::{
+        Distinct, DistinctOn, ExprFunctionExt as _, LogicalPlan, LogicalPlanBuilder, WindowFrame, col, lit,
+    },
+};
+
+const RANK: &str = "rank:on";
+
+pub(super) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let LogicalPlan::Distinct(Distinct::On(DistinctOn { on_expr, select_expr, sort_expr, input, schema })) = plan
+    else {
+        return Ok(plan);
+    };
+    let mut of_groups = sort_expr.unwrap_or_default();
+    let of_rows = of_groups.split_off(on_expr.len().min(of_groups.len()));
+    let rank =
+        row_number().partition_by(on_expr).order_by(of_rows).window_frame(WindowFrame::new(Some(true))).build()?;
+    let ranked = LogicalPlanBuilder::from(input).window([rank.alias(RANK)])?;
+    let firsts = ranked.filter(col(datafusion::common::Column::new_unqualified(RANK)).eq(lit(1_u64)))?;
+    let sorted = if of_groups.is_empty() { firsts } else { firsts.sort(of_groups)? };
+    let named = select_expr.into_iter().zip(schema.iter());
+    sorted
+        .project(named.map(|(expr, (table, field))| expr.unalias().alias_qualified(table.cloned(), field.name())))?
+        .build()
+}
