@@ -254,36 +254,36 @@ def troubles(site: Site) -> str:
 
 
 def lost_records(site: Site) -> str:
-    """A node comes back with an older copy of its directory, and gives other records the same offsets."""
+    """As in an unclean election: a newer leader has an older copy of the log, and the old one still answers."""
     place, home = ("--warehouse", str(site.home / "lost-lake")), site.home / "lost"
 
-    def write(node: Site, numbers: range) -> None:
-        node.write("t", (plain({"n": n}) for n in numbers))
+    def write(node: Site, numbers: range, *topics: str) -> None:
+        for topic in topics:
+            node.write(topic, (plain({"n": n}) for n in numbers))
 
-    with dev(site.milena, home / "before") as node:
-        node.create("t")
-        write(node, range(5))
-        shutil.copytree(node.home / "data", home / "after/data")
-        write(node, range(5, 10))
-        sync(node, "t", *place)
-    shutil.copytree(home / "after", home / "stale")
-    with dev(site.milena, home / "after") as node:
-        for start, end in [(10, 13), (13, 15)]:
-            write(node, range(start, end))
-            expect("what the table lacks", listed(node, "t", *place)["behind"], end - 10)
-            expect("table and log", node.values("SELECT n FROM t ORDER BY n", *place), list(range(end)))
-        code, _, said = node.attempt("table", "sync", "--once", "t", *place)
-        expect(said, (code, "lost records from offset 5" in said), (0, True))
-    with dev(site.milena, home / "after") as node:
-        write(node, range(15, 20))
-        sync(node, "t", *place)
-    # Like a leader that is cut off, it has a shorter log and an older epoch.
-    with dev(site.milena, home / "stale") as node:
-        write(node, range(1))
-        code, _, said = dataclasses.replace(node, timeout="3s").attempt("table", "sync", "--once", "t", *place)
+    with dev(site.milena, home / "old") as old:
+        for topic in ["busy", "idle"]:
+            old.create(topic)
+        write(old, range(5), "busy", "idle")
+        shutil.copytree(old.home / "data", home / "new/data")
+        write(old, range(5, 10), "busy", "idle")
+        sync(old, "busy", "idle", *place)
+        with dev(site.milena, home / "new") as new:
+            for start, end in [(10, 13), (13, 15)]:
+                write(new, range(start, end), "busy")
+                expect("what the table lacks", listed(new, "busy", *place)["behind"], end - 10)
+                expect("table and log", new.values("SELECT n FROM busy ORDER BY n", *place), list(range(end)))
+            code, _, said = new.attempt("table", "sync", "--once", "busy", "idle", *place)
+            expect(said, (code, said.count("lost records from offset 5")), (0, 2))
+            write(new, range(15, 20), "busy")
+            sync(new, "busy", *place)
+        code, _, said = dataclasses.replace(old, timeout="3s").attempt(
+            "table", "sync", "--once", "busy", "idle", *place
+        )
         expect(said, (code != 0, "lost records" in said), (True, False))
-    both_read(f"{place[1]}/kafka/t", [{"n": n} for n in range(20)])
-    return "the table keeps them, and gets the new ones"
+    for topic, count in [("busy", 20), ("idle", 10)]:
+        both_read(f"{place[1]}/kafka/{topic}", [{"n": n} for n in range(count)])
+    return "the table keeps them, gets the new ones, and refuses the old leader"
 
 
 def in_store(site: Site, warehouse: str) -> str:

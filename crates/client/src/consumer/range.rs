@@ -40,6 +40,9 @@ pub struct RangeReader<'a> {
     follows_end: bool,
     is_asked: bool,
     divergence: Option<OffsetAndEpoch>,
+    /// An older leader is refused.
+    leader_min: LeaderEpoch,
+    leader: LeaderEpoch,
     /// The Fetch that is under way while the caller works on the last answer.
     ahead: Option<(BrokerId, Submitted)>,
 }
@@ -104,6 +107,8 @@ impl<'a> RangeReader<'a> {
             follows_end: false,
             is_asked: false,
             divergence: None,
+            leader_min: LeaderEpoch::NONE,
+            leader: LeaderEpoch::NONE,
             ahead: None,
         }
     }
@@ -118,6 +123,19 @@ impl<'a> RangeReader<'a> {
     #[must_use]
     pub fn divergence(&self) -> Option<OffsetAndEpoch> {
         self.divergence
+    }
+
+    /// Refuses a leader from before this epoch. One that is cut off from the controller still leads an older log.
+    #[must_use]
+    pub fn not_before(mut self, leader: LeaderEpoch) -> Self {
+        self.leader_min = leader;
+        self
+    }
+
+    /// The epoch of the leader that it has asked last.
+    #[must_use]
+    pub fn leader_epoch(&self) -> LeaderEpoch {
+        self.leader
     }
 
     /// Moves the end to where each answer says that the committed records end. So if compaction removes a record
@@ -222,12 +240,6 @@ impl<'a> RangeReader<'a> {
     async fn go_to_start(&mut self) -> Result<(), ConsumeError> {
         // A leader also says this of an epoch that it no longer knows.
         if self.position.epoch != LeaderEpoch::NONE {
-            // One that is cut off from the controller still leads an older, shorter log. Nothing is lost then.
-            let own = self.cluster.cached_leader_epoch(&self.partition);
-            if own.is_none_or(|own| own != LeaderEpoch::NONE && own < self.position.epoch) {
-                let (partition, code) = (self.partition.clone(), ErrorCode::UNKNOWN_LEADER_EPOCH);
-                return Err(ConsumeError::Partition { partition, code });
-            }
             self.position.epoch = LeaderEpoch::NONE;
             return Ok(());
         }
@@ -240,10 +252,15 @@ impl<'a> RangeReader<'a> {
         Ok(())
     }
 
-    async fn submit(&self) -> Result<(BrokerId, Submitted), ConsumeError> {
+    async fn submit(&mut self) -> Result<(BrokerId, Submitted), ConsumeError> {
         let leader = self.cluster.leader_at_once(&self.partition).await?;
         if self.cluster.cached_topic_id(&self.partition.topic).is_some_and(|id| id != self.topic_id) {
             return Err(ConsumeError::Recreated { topic: self.partition.topic.clone() });
+        }
+        self.leader = self.cluster.cached_leader_epoch(&self.partition).unwrap_or(LeaderEpoch::NONE);
+        if (LeaderEpoch(0)..self.leader_min).contains(&self.leader) {
+            let (partition, code) = (self.partition.clone(), ErrorCode::UNKNOWN_LEADER_EPOCH);
+            return Err(ConsumeError::Partition { partition, code });
         }
         let connection = self.cluster.connection(Node::Broker(leader)).await?;
         let version = connection.version::<FetchRequest<'_>>().map_err(ClusterError::from)?;

@@ -101,11 +101,6 @@ impl SqlError {
                 "`milena cluster describe` says what helps. A condition on kafka_partition reads the other partitions."
                     .to_owned()
             }
-            Self::Read(ConsumeError::Partition { code: protocol::ErrorCode::UNKNOWN_LEADER_EPOCH, .. }) => {
-                "Its leader is older than records that were read before. It may be cut off from the controller: ask \
-                 another broker. If the cluster was restored from a backup, its tables have to be filled again."
-                    .to_owned()
-            }
             Self::Registry(_) => "raw.TOPIC has the records without their schemas.".to_owned(),
             Self::Table(_) => "Without --warehouse or --catalog, the query reads the log alone.".to_owned(),
             Self::Narrow { .. } => "The rows so far are not complete. With --sample all, each column is wide enough \
@@ -134,6 +129,10 @@ impl fmt::Display for SqlError {
             Self::NoTopic { name, .. } => write!(f, "there is no topic '{name}'"),
             Self::NoColumn { name, .. } => write!(f, "there is no column '{name}'"),
             Self::Denied { topic } => write!(f, "this user may not read topic '{topic}'"),
+            Self::Read(ConsumeError::Partition { code: protocol::ErrorCode::UNKNOWN_LEADER_EPOCH, .. }) => f.write_str(
+                "a leader is older than the table (if it is cut off, ask another broker; if the cluster was restored \
+                 from a backup, delete the table to fill it again)",
+            ),
             Self::Read(_) => f.write_str("cannot read from the cluster"),
             Self::Registry(why) => write!(f, "cannot ask the schema registry: {why}"),
             Self::Table(why) => write!(f, "cannot read the table: {why}"),

@@ -14,13 +14,14 @@ use client::{
     Cluster,
     admin::{OffsetSpec, list_offsets},
     cluster::Topic,
-    consumer::{Chunk, ConsumeError, Isolation, OffsetAndEpoch, RangeReader},
+    consumer::{Chunk, ConsumeError, Isolation, RangeReader},
 };
 use parking_lot::Mutex;
 use protocol::types::{Offset, Timestamp, TopicPartition, Uuid};
 use tools::human::counted;
 
 use super::{SqlError, User, stored::Stored};
+use crate::table::Offsets;
 
 /// An open transaction is worth a warning once all records up to its first are this old.
 const OPEN_FOR: Duration = Duration::from_secs(60);
@@ -33,16 +34,12 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// Where a reader goes on that has come to `next`. The log may have lost records, and have others with their offsets.
-    pub(crate) async fn resume(
-        &self,
-        cluster: &Cluster,
-        topic: &Topic,
-        mut next: OffsetAndEpoch,
-    ) -> Result<Offset, SqlError> {
+    /// Where a table with these offsets goes on. The log may have lost records, and have others with their offsets.
+    pub(crate) async fn resume(&self, cluster: &Cluster, topic: &Topic, offsets: &Offsets) -> Result<Offset, SqlError> {
+        let (mut next, leader_min) = (offsets.get(self.partition), offsets.leader_min(self.partition));
         while next.offset > self.offsets.start {
             let of = (TopicPartition::new(&topic.name, self.partition), topic.id);
-            let mut reader = RangeReader::new(cluster, of, (next, next.offset), 1);
+            let mut reader = RangeReader::new(cluster, of, (next, next.offset), 1).not_before(leader_min);
             let to = match reader.next().await {
                 Err(ConsumeError::Truncated { .. }) => reader.divergence().unwrap_or(self.offsets.end.into()),
                 answer => answer.map(|_| next).map_err(|error| SqlError::of_topic(&topic.name, error))?,

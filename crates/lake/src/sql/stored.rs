@@ -119,7 +119,7 @@ impl Stored {
         wanted: &Range<i64>,
     ) -> Result<Log, SqlError> {
         let Log { partition, offsets } = log.clone();
-        let next = log.resume(cluster, &source.topic, self.offsets.get(partition)).await?;
+        let next = log.resume(cluster, &source.topic, &self.offsets).await?;
         source.run.add_missed(
             &source.topic.name,
             &(Offset(next.0.max(wanted.start))..Offset(offsets.start.0.min(wanted.end))),

@@ -50,7 +50,7 @@ pub(super) enum Stop {
     /// The table has to be written again, with these types.
     Widen(Values),
     /// The log has lost records that the table has. It goes on from there.
-    Rewound(Offset),
+    Rewound { from: OffsetAndEpoch, to: OffsetAndEpoch },
     /// The rows so far are good.
     Unreadable(SqlError),
 }
@@ -120,20 +120,25 @@ impl<'a> Append<'a> {
     ) -> Result<Option<Stop>, TableError> {
         let topic = self.source.topic;
         let of = (TopicPartition::new(&topic.name, partition), topic.id);
-        let mut reader = RangeReader::new(cluster, of, (self.offsets.get(partition), end), self.sizes.batch);
+        let reader = RangeReader::new(cluster, of, (self.offsets.get(partition), end), self.sizes.batch);
+        let mut reader = reader.not_before(self.offsets.leader_min(partition));
         loop {
+            let from = self.offsets.get(partition);
             let chunk = match reader.next().await {
                 Ok(Some(chunk)) => chunk,
                 Ok(None) => return Ok(None),
                 Err(ConsumeError::Truncated { .. }) => {
                     let to = reader.divergence().unwrap_or(end.min(reader.position().offset).into());
-                    if to != self.offsets.get(partition) {
-                        self.offsets.set(partition, to);
+                    if to != from {
+                        self.offsets.rewind(partition, to, reader.leader_epoch());
                     }
-                    return Ok(Some(Stop::Rewound(to.offset)));
+                    return Ok(Some(Stop::Rewound { from, to }));
                 }
                 Err(error) => return Ok(Some(Stop::Unreadable(SqlError::of_topic(&topic.name, error)))),
             };
+            if (LeaderEpoch(0)..from.epoch).contains(&reader.position().epoch) {
+                super::sync::log(&self.table.name, &unknown_loss(partition, from.offset));
+            }
             if !chunk.missed.is_empty() {
                 self.offsets.missed += chunk.missed.end.0 - chunk.missed.start.0;
                 self.offsets.set(partition, chunk.missed.end.into());
@@ -240,6 +245,15 @@ impl<'a> Append<'a> {
         }
         Ok((Change { columns: Some(self.columns), offsets: Some(self.offsets), ..self.change }, result?))
     }
+}
+
+/// The warning if the epochs of a log do not tell where it begins to differ from what was read.
+pub(super) fn unknown_loss(partition: i32, next: Offset) -> String {
+    format!(
+        "warning: partition {partition} lacks the leader epoch that was read last, and the table goes on at offset \
+         {next}. Compaction does that harmlessly. After an unclean election or a restore, the table may lack records \
+         before that offset: delete it to fill it again"
+    )
 }
 
 /// The types of the table, with what some records have added.

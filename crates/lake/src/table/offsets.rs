@@ -2,7 +2,7 @@
 //!
 //! Pure: no IO, no clock, no randomness.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use client::consumer::OffsetAndEpoch;
 use iceberg::spec::{SnapshotRef, TableMetadata};
@@ -14,6 +14,7 @@ use super::TableError;
 pub(super) const OFFSETS: &str = "milena.offsets";
 const EPOCHS: &str = "milena.epochs";
 const MISSED: &str = "milena.missed";
+const LEADERS: &str = "milena.leaders";
 
 /// Properties: the sequence number and the id of the snapshot that has the same offsets.
 pub(super) const SEQUENCE: &str = "milena.sequence";
@@ -26,6 +27,8 @@ pub(crate) const DROPPED_BEFORE: &str = "milena.dropped.before";
 pub(crate) struct Offsets {
     /// The next offset of each partition. Its epoch shows whether the log is still the one that was read.
     next: Vec<OffsetAndEpoch>,
+    /// By partition: the epoch of the last leader whose log lacked records of the table.
+    leaders: BTreeMap<i32, i32>,
     /// How many offsets were deleted before they were read.
     pub(crate) missed: i64,
 }
@@ -42,10 +45,10 @@ impl Offsets {
         let mut summaries = ancestry(metadata).map(|snapshot| &snapshot.summary().additional_properties);
         let found = summaries.find(|texts| texts.contains_key(OFFSETS));
         let noted = |key| metadata.properties().get(key).and_then(|text| text.parse::<i64>().ok());
-        // Behind more expired snapshots, a rollback leaves no trace.
+        // Behind more expired snapshots, or if expiry clears the parent, a rollback leaves no trace.
         let bypasses = |(oldest, sequence): (&SnapshotRef, i64)| match oldest.sequence_number().saturating_sub(sequence)
         {
-            1 => oldest.parent_snapshot_id() != noted(SNAPSHOT),
+            1 => oldest.parent_snapshot_id().zip(noted(SNAPSHOT)).is_some_and(|(parent, own)| parent != own),
             distance => distance < 0,
         };
         if found.is_none() && ancestry(metadata).last().zip(noted(SEQUENCE)).is_some_and(bypasses) {
@@ -65,14 +68,16 @@ impl Offsets {
         let epochs = epochs.into_iter().map(LeaderEpoch).chain(std::iter::repeat(LeaderEpoch::NONE));
         let next = offsets.iter().zip(epochs).map(|(offset, epoch)| OffsetAndEpoch { offset: Offset(*offset), epoch });
         let missed = texts.get(MISSED).map_or(Ok(0), |text| text.parse()).ok()?;
-        offsets.iter().all(|offset| *offset >= 0).then(|| Self { next: next.collect(), missed })
+        let leaders = texts.get(LEADERS).map_or(Ok(BTreeMap::new()), |text| serde_json::from_str(text)).ok()?;
+        offsets.iter().all(|offset| *offset >= 0).then(|| Self { next: next.collect(), leaders, missed })
     }
 
-    pub(super) fn texts(&self) -> [(String, String); 3] {
+    pub(super) fn texts(&self) -> [(String, String); 4] {
         let list = |of: fn(&OffsetAndEpoch) -> i64| self.next.iter().map(of).collect::<serde_json::Value>().to_string();
         let texts = [
             (OFFSETS, list(|it| it.offset.0)),
             (EPOCHS, list(|it| it.epoch.0.into())),
+            (LEADERS, serde_json::json!(self.leaders).to_string()),
             (MISSED, self.missed.to_string()),
         ];
         texts.map(|(key, text)| (key.to_owned(), text))
@@ -81,6 +86,20 @@ impl Offsets {
     /// A partition that is newer than the table begins at 0.
     pub(crate) fn get(&self, partition: i32) -> OffsetAndEpoch {
         self.next.get(partition as usize).copied().unwrap_or(Offset::ZERO.into())
+    }
+
+    /// The log of an older leader lacks records of the table, or has those that were lost.
+    pub(crate) fn leader_min(&self, partition: i32) -> LeaderEpoch {
+        self.leaders
+            .get(&partition)
+            .map_or(LeaderEpoch::NONE, |epoch| LeaderEpoch(*epoch))
+            .max(self.get(partition).epoch)
+    }
+
+    /// Goes back to where the log of a leader begins to differ.
+    pub(super) fn rewind(&mut self, partition: i32, to: OffsetAndEpoch, leader: LeaderEpoch) {
+        self.leaders.insert(partition, leader.max(self.leader_min(partition)).0);
+        self.set(partition, to);
     }
 
     pub(super) fn set(&mut self, partition: i32, next: OffsetAndEpoch) {

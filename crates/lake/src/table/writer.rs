@@ -252,18 +252,21 @@ impl Writer {
             return Ok(Some(values));
         }
         for Log { partition, offsets } in logs.clone() {
-            let from = append.offsets.get(partition).offset;
             match append.read(cluster, partition, offsets.end).await? {
                 None => continue,
                 Some(Stop::Full) => break,
                 Some(Stop::Widen(values)) => return Ok(Some(values)),
-                Some(Stop::Rewound(to)) => {
-                    let text = format!(
-                        "warning: partition {partition} has lost records from offset {to} on, as in an unclean \
-                         election. The table keeps them, and also gets the new records with these offsets"
-                    );
+                Some(Stop::Rewound { from, to }) => {
+                    let text = match to.epoch == from.epoch {
+                        true => format!(
+                            "warning: partition {partition} has lost records from offset {} on, as in an unclean \
+                             election. The table keeps them, and also gets the new records with these offsets",
+                            to.offset
+                        ),
+                        false => super::append::unknown_loss(partition, to.offset),
+                    };
                     log(&self.name, &text);
-                    if to < from {
+                    if to != from {
                         continue;
                     }
                 }
