@@ -1,5 +1,6 @@
-//! What SQL and tables cost. The baseline of a whole scan is what people do today: `kcat` into DuckDB. Each other figure is
-//! compared with the same query on an easier topic. Times include the start of the programs, and CPU that of the node.
+//! What SQL and tables cost. The baseline of a whole scan is what people do today: `kcat` into DuckDB. Each
+//! other figure is compared with the same query on an easier topic. Times include the start of the programs, and CPU
+//! that of the node.
 
 use std::{
     fs,

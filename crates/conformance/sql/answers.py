@@ -111,6 +111,15 @@ QUERIES = [
     "SELECT array_agg(id ORDER BY id) AS l FROM (SELECT id FROM orders WHERE id < 4 ORDER BY id DESC) GROUP BY id > 0",
     "SELECT array_agg(id) OVER (ORDER BY id) AS l, row_number() OVER (ORDER BY id DESC) AS r FROM orders WHERE id < 4",
     "SELECT DISTINCT ON (1) country FROM orders",
+    "SELECT array_agg(n ORDER BY n DESC) AS l, round(exp(-400)::NUMERIC, 4) AS r FROM generate_series(1, 5) g(n)",
+    (
+        "SELECT sum(extract(epoch FROM t AT TIME ZONE 'Europe/Berlin')::BIGINT) AS n FROM generate_series("
+        "TIMESTAMP '2024-03-30 00:30:00', TIMESTAMP '2024-10-28 00:00:00', INTERVAL '1 hour') g(t)"
+    ),
+    (
+        "SELECT extract(hour FROM t AT TIME ZONE 'Europe/Berlin') AS h FROM generate_series("
+        "TIMESTAMPTZ '2024-01-01 00:00:00Z', TIMESTAMPTZ '2024-01-01 01:00:00Z', INTERVAL '1 hour') g(t)"
+    ),
     "SELECT DISTINCT ON (paid) paid, customer FROM orders ORDER BY paid DESC NULLS LAST, id DESC LIMIT 1",
     "SELECT count(*) AS n FROM orders WHERE id / 100 = (id / 100)::DECIMAL(9, 2) AND 16.4::DECIMAL(9, 2) IN (16.4, 1.5)",
     "SELECT paid, sum(length(note)) + 1 AS n FROM orders GROUP BY paid HAVING sum(amount::INT) > 0",
@@ -242,6 +251,10 @@ def duckdb_agrees(site: Site) -> str:
     lateral = "SELECT DISTINCT n FROM orders a, LATERAL (SELECT {} AS n FROM orders b WHERE b.amount = a.id {}) l"
     site.refuses(lateral.format("row_number() OVER (ORDER BY id)", ""), "PARTITION BY")
     site.refuses(lateral.format("amount", "GROUP BY amount"), "and around it")
+    lateral = "SELECT l.paid FROM orders a, LATERAL (SELECT DISTINCT {} paid FROM orders b WHERE b.amount {} a.id) l"
+    site.refuses(lateral.format("ON (paid)", "="), "DISTINCT ON in a correlated")
+    site.refuses(lateral.format("", ">"), "is not =")
+    site.refuses("SELECT coalesce(kafka_timestamp, current_date) AT TIME ZONE 'UTC' FROM orders", "TIMESTAMPTZ")
     site.rows("SELECT substr(country, 1, 1), count(*) FROM orders GROUP BY country ORDER BY substr(country, 1, 1)")
     twice = site.rows("SELECT kafka_offset, * FROM raw.orders LIMIT 1")[0]
     expect("a column beside *", twice["kafka_offset_2"], twice["kafka_offset"])

@@ -272,7 +272,8 @@ def lost_records(site: Site) -> str:
             for start, end in [(10, 13), (13, 15)]:
                 write(new, range(start, end), "busy")
                 expect("what the table lacks", listed(new, "busy", *place)["behind"], end - 10)
-                expect("table and log", new.values("SELECT n FROM busy ORDER BY n", *place), list(range(end)))
+                rows, said = new.answer("SELECT n FROM busy ORDER BY n", *place)
+                expect(said, (rows, "has lost records" in said), ([{"n": n} for n in range(end)], True))
             code, _, said = new.attempt("table", "sync", "--once", "busy", "idle", *place)
             expect(said, (code, said.count("lost records from offset 5")), (0, 2))
             write(new, range(15, 20), "busy")

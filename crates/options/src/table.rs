@@ -130,5 +130,5 @@ A second program, milena-lake, does the work. It has to be beside milena or in P
 const SYNC_HELP: &str = "\
 Examples:
   milena table sync orders --warehouse ./lake --once
-  milena table sync orders 'shop.*' --warehouse s3://bucket/lake --listen 127.0.0.1:8181
-  milena table sync clicks --catalog polaris.properties --partition-by 'hour(kafka_timestamp)' --keep 90";
+  milena table sync orders 'shop.*' --warehouse s3://bucket/lake --keep 90
+  milena table sync clicks --catalog rest.properties --partition-by 'hour(at)'";

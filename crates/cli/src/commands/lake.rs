@@ -1,5 +1,5 @@
-//! `milena sql` and `milena table`: hands over to `milena-lake`, which has the engine. So the first build of a broker does not wait for
-//! it.
+//! `milena sql` and `milena table`: hands over to `milena-lake`, which has the engine. So the first build of a broker
+//! does not wait for it.
 
 use std::{env, ffi::OsString, io, os::unix::process::CommandExt as _, path::PathBuf, process::Command};
 

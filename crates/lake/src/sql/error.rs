@@ -130,8 +130,8 @@ impl fmt::Display for SqlError {
             Self::NoColumn { name, .. } => write!(f, "there is no column '{name}'"),
             Self::Denied { topic } => write!(f, "this user may not read topic '{topic}'"),
             Self::Read(ConsumeError::Partition { code: protocol::ErrorCode::UNKNOWN_LEADER_EPOCH, .. }) => f.write_str(
-                "a leader is older than the table (if it is cut off, ask another broker; if the cluster was restored \
-                 from a backup, delete the table to fill it again)",
+                "a leader is older than the table (if it is cut off, ask another broker; after a restore from a \
+                 backup, fill a new table in another --namespace)",
             ),
             Self::Read(_) => f.write_str("cannot read from the cluster"),
             Self::Registry(why) => write!(f, "cannot ask the schema registry: {why}"),

@@ -34,7 +34,7 @@ use datafusion::{
 };
 
 pub(super) use self::{
-    planning::refine_types,
+    planning::{Finer, refine_types},
     refusals::{check_plan, check_statement},
     rules::optimizer_rules,
     zones::AtZone,
@@ -56,7 +56,7 @@ pub(super) fn register(state: &mut SessionState) -> Result<()> {
     }
     state.register_udf(Arc::new(AtZone::new().into()))?;
     state.add_analyzer_rule(Arc::new(expressions::Rule));
-    for function in [planning::Finer::TIME, planning::Finer::NUMBER] {
+    for function in [planning::Finer::TIME, planning::Finer::SERIES, planning::Finer::NUMBER] {
         state.register_udf(Arc::new(planning::Finer::new(function).into()))?;
     }
     state.register_relation_planner(Arc::new(keys::Subqueries))?;

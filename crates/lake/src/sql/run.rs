@@ -14,7 +14,7 @@ use client::{
     Cluster,
     admin::{OffsetSpec, list_offsets},
     cluster::Topic,
-    consumer::{Chunk, ConsumeError, Isolation, RangeReader},
+    consumer::{Chunk, ConsumeError, Isolation, OffsetAndEpoch, RangeReader},
 };
 use parking_lot::Mutex;
 use protocol::types::{Offset, Timestamp, TopicPartition, Uuid};
@@ -35,9 +35,14 @@ pub(crate) struct Log {
 
 impl Log {
     /// Where a table with these offsets goes on. The log may have lost records, and have others with their offsets.
-    pub(crate) async fn resume(&self, cluster: &Cluster, topic: &Topic, offsets: &Offsets) -> Result<Offset, SqlError> {
+    pub(crate) async fn resume(
+        &self,
+        cluster: &Cluster,
+        topic: &Topic,
+        offsets: &Offsets,
+    ) -> Result<OffsetAndEpoch, SqlError> {
         let (mut next, leader_min) = (offsets.get(self.partition), offsets.leader_min(self.partition));
-        while next.offset > self.offsets.start {
+        while next.offset > self.offsets.start || leader_min.0 >= 0 && next.offset == self.offsets.start {
             let of = (TopicPartition::new(&topic.name, self.partition), topic.id);
             let mut reader = RangeReader::new(cluster, of, (next, next.offset), 1).not_before(leader_min);
             let to = match reader.next().await {
@@ -48,7 +53,7 @@ impl Log {
                 break;
             }
         }
-        Ok(next.offset)
+        Ok(next)
     }
 }
 

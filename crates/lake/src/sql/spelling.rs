@@ -150,8 +150,7 @@ fn spell_series(name: &ast::ObjectName, args: &mut [FunctionArg]) {
     {
         for arg in [from, to] {
             let FunctionArg::Unnamed(FunctionArgExpr::Expr(time)) = arg else { continue };
-            let (expr, data_type) = (Box::new(time.clone()), ast::DataType::Timestamp(None, ast::TimezoneInfo::None));
-            *time = Expr::Cast { kind: ast::CastKind::Cast, expr, data_type, array: false, format: None };
+            wrap(time, super::exact::Finer::SERIES, []);
         }
     }
 }

@@ -119,7 +119,12 @@ impl Stored {
         wanted: &Range<i64>,
     ) -> Result<Log, SqlError> {
         let Log { partition, offsets } = log.clone();
-        let next = log.resume(cluster, &source.topic, &self.offsets).await?;
+        let (own, resumed) = (self.offsets.get(partition), log.resume(cluster, &source.topic, &self.offsets).await?);
+        source.run.note((resumed.offset < own.offset).then(|| {
+            let topic = &source.topic.name;
+            format!("{topic}-{partition} has lost records that its table has, so the answer may lack or repeat some")
+        }));
+        let next = resumed.offset;
         source.run.add_missed(
             &source.topic.name,
             &(Offset(next.0.max(wanted.start))..Offset(offsets.start.0.min(wanted.end))),

@@ -137,7 +137,10 @@ impl<'a> Append<'a> {
                 Err(error) => return Ok(Some(Stop::Unreadable(SqlError::of_topic(&topic.name, error)))),
             };
             if (LeaderEpoch(0)..from.epoch).contains(&reader.position().epoch) {
-                super::sync::log(&self.table.name, &unknown_loss(partition, from.offset));
+                super::sync::log(
+                    &self.table.name,
+                    &of_loss(partition, from, OffsetAndEpoch { offset: from.offset, ..reader.position() }),
+                );
             }
             if !chunk.missed.is_empty() {
                 self.offsets.missed += chunk.missed.end.0 - chunk.missed.start.0;
@@ -247,13 +250,18 @@ impl<'a> Append<'a> {
     }
 }
 
-/// The warning if the epochs of a log do not tell where it begins to differ from what was read.
-pub(super) fn unknown_loss(partition: i32, next: Offset) -> String {
-    format!(
-        "warning: partition {partition} lacks the leader epoch that was read last, and the table goes on at offset \
-         {next}. Compaction does that harmlessly. After an unclean election or a restore, the table may lack records \
-         before that offset: delete it to fill it again"
-    )
+/// The warning when a log turns out to be another than the one that was read.
+pub(super) fn of_loss(partition: i32, from: OffsetAndEpoch, to: OffsetAndEpoch) -> String {
+    let offset = to.offset;
+    let what = match offset < from.offset {
+        true => format!(
+            "has lost records from offset {offset} on, as in an unclean election. The table keeps them, and also gets \
+             the records that have these offsets now"
+        ),
+        false => format!("lacks the leader epoch that was read before offset {offset}, as after a compaction"),
+    };
+    let doubt = ". If the log has other records before that offset than were read, the table lacks them";
+    format!("warning: partition {partition} {what}{}", if to.epoch == from.epoch { "" } else { doubt })
 }
 
 /// The types of the table, with what some records have added.

@@ -1,7 +1,7 @@
 //! Makes one change to a table, once or not at all, whatever fails and whoever else writes.
 //!
 //! A change holds only on condition that `main` and the schema are those that it has seen. After a conflict or a lost
-//! answer, the table tells what has happened: it has the snapshot, or the change can be tried again, or it is overtaken.
+//! answer, the table tells what has happened: it has the snapshot, the change can be tried again, or it is overtaken.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},

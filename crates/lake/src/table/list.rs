@@ -46,7 +46,7 @@ async fn compare(table: &Table, cluster: &Cluster, into: &mut Value) -> Result<(
     let logs = sql::logs(cluster, name, &topic.partitions.iter().map(|it| it.index).collect::<Vec<_>>()).await?;
     let (mut behind, mut missed) = (0, offsets.missed);
     for log in &logs {
-        let next = log.resume(cluster, &topic, &offsets).await?;
+        let next = log.resume(cluster, &topic, &offsets).await?.offset;
         behind += (log.offsets.end.0 - next.max(log.offsets.start).0).max(0);
         missed += (log.offsets.start.0 - next.0).max(0);
     }

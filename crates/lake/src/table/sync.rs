@@ -162,7 +162,8 @@ async fn once(shared: &Arc<Shared>, patterns: &[String], target: &Arc<Target>, i
     let mut tables = Vec::new();
     for (result, Writer { name, topic, added, .. }) in &results {
         let (error, added) = (result.as_ref().err().map(|error| described(error, target)), added.load(Relaxed));
-        tables.push(json!({ "name": name, "topic": topic, "exists": result.as_ref().ok(), "rows_added": added, "error": error }));
+        let exists = result.as_ref().ok();
+        tables.push(json!({ "name": name, "topic": topic, "exists": exists, "rows_added": added, "error": error }));
         match (error, result) {
             _ if is_json => {}
             (Some(error), _) => log(name, &format!("error: {error}")),

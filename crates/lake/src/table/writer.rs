@@ -257,15 +257,7 @@ impl Writer {
                 Some(Stop::Full) => break,
                 Some(Stop::Widen(values)) => return Ok(Some(values)),
                 Some(Stop::Rewound { from, to }) => {
-                    let text = match to.epoch == from.epoch {
-                        true => format!(
-                            "warning: partition {partition} has lost records from offset {} on, as in an unclean \
-                             election. The table keeps them, and also gets the new records with these offsets",
-                            to.offset
-                        ),
-                        false => super::append::unknown_loss(partition, to.offset),
-                    };
-                    log(&self.name, &text);
+                    log(&self.name, &super::append::of_loss(partition, from, to));
                     if to != from {
                         continue;
                     }

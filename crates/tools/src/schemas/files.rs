@@ -172,7 +172,8 @@ impl Files {
                 let found = find(&subject);
                 // Every user of the registry could read it.
                 if let Some(far) = found.as_ref().filter(|found| !is_near(found)) {
-                    let why = "is or leads outside the current directory; if it may be published, name its directory with --include";
+                    let why = "is or leads outside the current directory; if it may be published, name its \
+                               directory with --include";
                     return Err(SchemaError::Input(format!("{} {why}", far.display())));
                 }
                 stack.extend(found.map(|path| source(path, subject)).transpose()?.map(|found| (found, 0)));

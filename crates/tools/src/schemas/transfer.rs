@@ -115,7 +115,7 @@ pub async fn import(
         {
             let why = format!(
                 "nothing has changed: {} That node only reads, and may know more than this file. Save that with {}, \
-                 import it without --registry, and then restart the node",
+                 import it without --registry or schema.registry.url, and then restart the node",
                 error.message,
                 client.advice("`milena schema export`")
             );

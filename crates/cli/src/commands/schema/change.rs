@@ -19,14 +19,9 @@ use crate::{
 const FOREIGN_CONFIGS: [&str; 4] = ["validateFields", "validateRules", "validateNewSchemas", "aliasForDeks"];
 
 /// Whether it is not a registry of Milena.
-async fn is_foreign(client: &Client) -> Result<bool, SchemaError> {
-    if !client.is_remote() {
-        return Ok(false);
-    }
-    match client.get(&["v1", "metadata", "version"], &[]).await {
-        Err(error) if error.code.status() < 500 => Ok(true),
-        version => Ok(version?["commitId"] != "milena"),
-    }
+async fn is_foreign(client: &Client) -> bool {
+    client.is_remote()
+        && !client.get(&["v1", "metadata", "version"], &[]).await.is_ok_and(|it| it["commitId"] == "milena")
 }
 
 pub(super) struct Alter<'a> {
@@ -49,7 +44,7 @@ impl Alter<'_> {
             configs.chain(self.level.map(|level| ("compatibility".to_owned(), json!(level)))).collect::<Map<_, _>>();
         let config = (!config.is_empty()).then_some(("PUT", "config", Some(Value::Object(config))));
         let (mut last, mut first) = if is_last { (mode, None) } else { (None, mode) };
-        let (is_foreign, mut before) = (self.resets && is_foreign(client).await?, Vec::new());
+        let (is_foreign, mut before) = (self.resets && is_foreign(client).await, Vec::new());
         for what in ["config", "mode"].into_iter().filter(|_| self.resets) {
             before.push(client.find(&[what, subject], &[]).await.map_err(SchemaError::from)?);
         }

@@ -12,6 +12,9 @@ use datafusion::{
     physical_expr_common::datum,
 };
 
+/// Arrow cannot parse a much longer fraction.
+const FRACTION_MAX: usize = 60;
+
 /// The shortest text that stands for a float, without an exponent.
 pub(super) fn of(float: Expr) -> Expr {
     ScalarUDF::from(Digits(Signature::any(1, Volatility::Immutable))).call(vec![float])
@@ -21,7 +24,12 @@ pub(super) fn of(float: Expr) -> Expr {
 struct Digits(Signature);
 
 fn texts<T: ArrowPrimitiveType<Native: ToString>>(array: &dyn Array) -> Option<ArrayRef> {
-    let texts = array.as_primitive_opt::<T>()?.iter().map(|value| value.map(|it| it.to_string()));
+    let text = |value: T::Native| {
+        let mut text = value.to_string();
+        text.truncate(text.find('.').map_or(text.len(), |point| point + FRACTION_MAX));
+        text
+    };
+    let texts = array.as_primitive_opt::<T>()?.iter().map(|value| value.map(text));
     Some(Arc::new(texts.collect::<StringArray>()))
 }
 

@@ -1,7 +1,7 @@
 //! `DISTINCT ON` as a window. The engine's aggregate takes minutes for a struct, and cannot use files.
 
 use datafusion::{
-    common::Result,
+    common::{Column, Result},
     functions_window::expr_fn::row_number,
     logical_expr::{
         Distinct, DistinctOn, ExprFunctionExt as _, LogicalPlan, LogicalPlanBuilder, WindowFrame, col, lit,
@@ -20,10 +20,19 @@ pub(super) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     let rank =
         row_number().partition_by(on_expr).order_by(of_rows).window_frame(WindowFrame::new(Some(true))).build()?;
     let ranked = LogicalPlanBuilder::from(input).window([rank.alias(RANK)])?;
-    let firsts = ranked.filter(col(datafusion::common::Column::new_unqualified(RANK)).eq(lit(1_u64)))?;
-    let sorted = if of_groups.is_empty() { firsts } else { firsts.sort(of_groups)? };
+    let firsts = ranked.filter(col(Column::new_unqualified(RANK)).eq(lit(1_u64)))?;
+    // A subquery in the list becomes a join, so the sort comes after it.
     let named = select_expr.into_iter().zip(schema.iter());
-    sorted
-        .project(named.map(|(expr, (table, field))| expr.unalias().alias_qualified(table.cloned(), field.name())))?
-        .build()
+    let mut list = named
+        .map(|(expr, (table, field))| expr.unalias().alias_qualified(table.cloned(), field.name()))
+        .collect::<Vec<_>>();
+    for (at, key) in of_groups.iter_mut().enumerate() {
+        let name = format!("{RANK}:{at}");
+        list.push(std::mem::replace(&mut key.expr, col(Column::new_unqualified(&name))).alias(name));
+    }
+    let listed = firsts.project(list)?;
+    if of_groups.is_empty() {
+        return listed.build();
+    }
+    listed.sort(of_groups)?.project(schema.columns().into_iter().map(col))?.build()
 }

@@ -37,8 +37,9 @@ impl AggregateUDFImpl for Forward {
         self.0.order_sensitivity()
     }
 
-    fn with_beneficial_ordering(self: Arc<Self>, is_ordered: bool) -> Result<Option<Arc<dyn AggregateUDFImpl>>> {
-        let told = AggregateUDF::clone(&self.0).with_beneficial_ordering(is_ordered)?;
+    /// The engine also calls rows ordered that come in the opposite order.
+    fn with_beneficial_ordering(self: Arc<Self>, _: bool) -> Result<Option<Arc<dyn AggregateUDFImpl>>> {
+        let told = AggregateUDF::clone(&self.0).with_beneficial_ordering(false)?;
         Ok(told.map(|function| Arc::new(Self(Arc::new(function))) as _))
     }
 

@@ -86,12 +86,14 @@ fn may_be_coarse(expr: &ast::Expr) -> bool {
     }
 }
 
-/// Its argument in a finer type: a coarse timestamp in microseconds, or a whole number as a double.
+/// Its argument in a finer type: a coarse timestamp in microseconds, the bound of a series in nanoseconds, or a whole
+/// number as a double.
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub(super) struct Finer(&'static str, Signature);
+pub(in crate::sql) struct Finer(&'static str, Signature);
 
 impl Finer {
     pub(super) const TIME: &str = "in_microseconds";
+    pub(in crate::sql) const SERIES: &str = "in_nanoseconds";
     pub(super) const NUMBER: &str = "with_fraction";
 
     pub(super) fn new(name: &'static str) -> Self {
@@ -110,6 +112,8 @@ impl ScalarUDFImpl for Finer {
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
         Ok(match types[0].clone() {
+            DataType::Timestamp(_, zone) if self.0 == Self::SERIES => DataType::Timestamp(TimeUnit::Nanosecond, zone),
+            _ if self.0 == Self::SERIES => DataType::Timestamp(TimeUnit::Nanosecond, None),
             DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone) if self.0 == Self::TIME => {
                 DataType::Timestamp(TimeUnit::Microsecond, zone)
             }

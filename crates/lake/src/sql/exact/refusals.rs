@@ -5,11 +5,15 @@ use std::ops::ControlFlow;
 use datafusion::{
     arrow::datatypes::DataType,
     common::tree_node::{TreeNode as _, TreeNodeRecursion},
-    logical_expr::{BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, Operator, Subquery, utils::merge_schema},
+    logical_expr::{
+        BinaryExpr, Distinct, Expr, ExprSchemable as _, LogicalPlan, Operator, Subquery,
+        utils::{merge_schema, split_conjunction},
+    },
     sql::sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, TableFactor, Visit as _, Visitor},
 };
 
-use crate::sql::{SqlError, spelling::by_name};
+use super::AtZone;
+use crate::sql::{SqlError, names::is_single, spelling::by_name};
 
 /// What is refused, and what to write in its place.
 type Refusal = (&'static str, &'static str);
@@ -100,6 +104,12 @@ impl Visitor for Clauses {
                 select.from.iter().try_for_each(of_wildcard)?;
             }
             select.from.iter().try_for_each(of_joins)?;
+            if let Some(ast::Distinct::On(keys)) = &select.distinct
+                && !select.projection.iter().all(is_single)
+                && keys.iter().any(|key| matches!(key, ast::Expr::Value(_)))
+            {
+                return ControlFlow::Break(("a position in DISTINCT ON beside *", "the name of the column"));
+            }
         }
         ControlFlow::Continue(())
     }
@@ -151,15 +161,21 @@ impl Visitor for Clauses {
 }
 
 pub(in crate::sql) fn check_plan(plan: &LogicalPlan) -> Result<(), SqlError> {
-    let mut found = None;
+    let (mut found, mut uses_zones, mut loses_zones) = (None, false, false);
     plan.apply_with_subqueries(|plan| {
+        let is_zone = |expr: &Expr| Ok(matches!(expr, Expr::ScalarFunction(call) if call.name() == AtZone::NAME));
+        uses_zones |= plan.expressions().iter().any(|expr| expr.exists(is_zone).unwrap_or(false));
+        // Such a mix has no zone, so `AT TIME ZONE` would take it for a local time.
+        let is_instant = |of: &DataType| matches!(of, DataType::Timestamp(_, Some(_)));
+        loses_zones |= mixes(plan, &["coalesce", "greatest", "least"], is_instant, |of| *of == DataType::Date32);
         let place = if let LogicalPlan::Filter(_) | LogicalPlan::Join(_) = plan { Place::And } else { Place::Value };
         found = found.or_else(|| plan.expressions().iter().find_map(|expr| of_subqueries(expr, place)));
         found = found.or_else(|| of_defaults(plan)).or_else(|| of_mixed_types(plan)).or_else(|| of_orders(plan));
         found = found.or_else(|| of_outer_columns(plan)).or_else(|| of_cut_times(plan));
         Ok(TreeNodeRecursion::Continue)
     })?;
-    found.map_or(Ok(()), |refusal| Err(refused(refusal)))
+    let of_zones = ("a mix of dates and times in a query with AT TIME ZONE", "a CAST of the date to TIMESTAMPTZ");
+    found.or((uses_zones && loses_zones).then_some(of_zones)).map_or(Ok(()), |refusal| Err(refused(refusal)))
 }
 
 /// A condition on an outer column moves out of its subquery, also past what has to come after it.
@@ -169,10 +185,24 @@ fn of_outer_columns(plan: &LogicalPlan) -> Option<Refusal> {
         LogicalPlan::Aggregate(aggregate) => !aggregate.group_expr.is_empty(),
         plan => matches!(plan, LogicalPlan::Distinct(_)),
     };
-    let is_lateral_with_keys = |plan: &LogicalPlan| matches!(plan, LogicalPlan::Subquery(it) if !it.outer_ref_columns.is_empty() && has(&it.subquery, &has_keys));
+    let is_lateral_with_keys = |plan: &LogicalPlan| match plan {
+        LogicalPlan::Subquery(it) => !it.outer_ref_columns.is_empty() && has(&it.subquery, &has_keys),
+        _ => false,
+    };
     match plan {
         LogicalPlan::Window(window) if !free_columns(&window.input).is_empty() => {
             Some(("a window in a correlated or LATERAL subquery", "a join with one that has PARTITION BY"))
+        }
+        LogicalPlan::Distinct(Distinct::On(_)) if !free_columns(plan).is_empty() => {
+            Some(("DISTINCT ON in a correlated or LATERAL subquery", "a join with one that is not"))
+        }
+        LogicalPlan::Aggregate(it)
+            if matches!(it.group_expr[..], [Expr::GroupingSet(_)]) && !free_columns(plan).is_empty() =>
+        {
+            Some(("ROLLUP, CUBE or GROUPING SETS in a correlated or LATERAL subquery", "a join"))
+        }
+        LogicalPlan::Distinct(_) if !free_columns(plan).is_empty() && has(plan, &compares_outer) => {
+            Some(("DISTINCT in a subquery whose outer condition is not =", "a join, and DISTINCT around it"))
         }
         // The engine takes its keys for unique after the join.
         _ if has_keys(plan) && has(plan, &is_lateral_with_keys) => {
@@ -180,6 +210,18 @@ fn of_outer_columns(plan: &LogicalPlan) -> Option<Refusal> {
         }
         _ => None,
     }
+}
+
+/// Whether it has a condition on an outer column other than that a column equals it.
+fn compares_outer(plan: &LogicalPlan) -> bool {
+    let is_key = |test: &Expr| match test {
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) => [(left, right), (right, left)]
+            .iter()
+            .any(|(own, outer)| own.try_as_col().is_some() && !outer.any_column_refs()),
+        _ => false,
+    };
+    let LogicalPlan::Filter(filter) = plan else { return false };
+    split_conjunction(&filter.predicate).into_iter().any(|test| test.contains_outer() && !is_key(test))
 }
 
 /// The outer columns in a plan that none of its own tables has.
@@ -197,34 +239,43 @@ fn free_columns(plan: &LogicalPlan) -> Vec<Expr> {
 fn of_cut_times(plan: &LogicalPlan) -> Option<Refusal> {
     let schema = merge_schema(&plan.inputs());
     let cuts = |expr: &Expr| {
-        Ok(matches!(expr, Expr::InSubquery(within) if within.expr.as_literal().is_none()
-            && within.expr.get_type(&schema).is_ok_and(|of| of.is_string())
-            && within.subquery.subquery.schema().fields().iter().any(|it| *it.data_type() == DataType::Date32)))
+        let Expr::InSubquery(within) = expr else { return Ok(false) };
+        let own = within.expr.get_type(&schema).ok().filter(|of| !of.is_string() || within.expr.as_literal().is_none());
+        let types = own.iter().chain(within.subquery.subquery.schema().fields().iter().map(|it| it.data_type()));
+        Ok(types.clone().any(DataType::is_string) && types.clone().any(|of| *of == DataType::Date32))
     };
     let cuts = plan.expressions().iter().any(|expr| expr.exists(cuts).unwrap_or(false));
-    cuts.then_some(("text IN a subquery of dates", "a CAST of the text"))
+    cuts.then_some(("IN with a subquery between text and dates", "a CAST of the text"))
 }
 
-/// The numbers would become text, and sort as such.
-fn of_mixed_types(plan: &LogicalPlan) -> Option<Refusal> {
-    let is_mixed = |types: Vec<DataType>| {
-        types.iter().any(|it| it.is_numeric() || *it == DataType::Date32) && types.iter().any(DataType::is_string)
-    };
+/// Whether the types that meet in a `UNION`, a `CASE` or one of these functions are such a mix.
+fn mixes(plan: &LogicalPlan, functions: &[&str], one: fn(&DataType) -> bool, other: fn(&DataType) -> bool) -> bool {
+    let is_mixed = |types: Vec<DataType>| types.iter().any(one) && types.iter().any(other);
     let (inputs, schema) = (plan.inputs(), merge_schema(&plan.inputs()));
-    let of_case = |expr: &Expr| {
-        let Expr::Case(case) = expr else { return Ok(false) };
-        let results = case.when_then_expr.iter().map(|(_, then)| then).chain(&case.else_expr);
-        Ok(is_mixed(results.filter_map(|result| result.get_type(&schema).ok()).collect()))
+    let of_choice = |expr: &Expr| {
+        let results: Vec<&Expr> = match expr {
+            Expr::Case(case) => {
+                case.when_then_expr.iter().map(|(_, then)| then).chain(&case.else_expr).map(|it| &**it).collect()
+            }
+            Expr::ScalarFunction(call) if functions.contains(&call.name()) => call.args.iter().collect(),
+            _ => return Ok(false),
+        };
+        Ok(is_mixed(results.iter().filter_map(|result| result.get_type(&schema).ok()).collect()))
     };
-    let mixes = match plan {
+    match plan {
         LogicalPlan::Union(union) => (0..union.schema.fields().len()).any(|at| {
             is_mixed(
                 inputs.iter().filter_map(|input| Some(input.schema().fields().get(at)?.data_type().clone())).collect(),
             )
         }),
-        _ => plan.expressions().iter().any(|expr| expr.exists(of_case).unwrap_or(false)),
-    };
-    mixes.then_some(("a CASE or UNION of text and numbers or dates", "numbers without quotes, or a CAST"))
+        _ => plan.expressions().iter().any(|expr| expr.exists(of_choice).unwrap_or(false)),
+    }
+}
+
+/// The numbers would become text, and sort as such.
+fn of_mixed_types(plan: &LogicalPlan) -> Option<Refusal> {
+    mixes(plan, &[], |of| of.is_numeric() || *of == DataType::Date32, DataType::is_string)
+        .then_some(("a CASE or UNION of text and numbers or dates", "numbers without quotes, or a CAST"))
 }
 
 /// The engine would give all lists the first order, and count the keys of an order.
@@ -252,7 +303,8 @@ fn of_defaults(plan: &LogicalPlan) -> Option<Refusal> {
     let is_cut = |expr: &Expr| {
         matches!(expr, Expr::WindowFunction(call) if ["lead", "lag"].contains(&call.fun.name())
             && matches!(&call.params.args[..], [column, _, default]
-                if type_of(column).zip(type_of(default)).is_some_and(|it| it.0.is_integer() && it.1.is_numeric() && !it.1.is_integer())))
+                if type_of(column).is_some_and(|of| of.is_integer())
+                    && type_of(default).is_some_and(|of| of.is_numeric() && !of.is_integer())))
     };
     window.window_expr.iter().any(is_cut).then_some(("a fraction as the default for integers", "coalesce(lag(…), 0.5)"))
 }

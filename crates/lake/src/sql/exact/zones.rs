@@ -3,13 +3,22 @@
 use std::sync::Arc;
 
 use datafusion::{
-    arrow::datatypes::{DataType, Field, TimeUnit},
+    arrow::{
+        array::{AsArray as _, Int64Array},
+        compute::{
+            cast,
+            kernels::{cmp::eq, numeric::sub, zip::zip},
+        },
+        datatypes::{DataType, Field, Int64Type, TimeUnit},
+    },
     common::{Result, ScalarValue, exec_err, plan_err},
     functions::datetime::to_local_time,
     logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDFImpl, Signature, Volatility},
 };
 
 use crate::rows::columns::UTC;
+
+const DAY_MICROS: i64 = 86_400_000_000;
 
 /// Of an instant, it gives what the clocks of a zone show. Of such a time, it gives the instant.
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -50,11 +59,29 @@ impl ScalarUDFImpl for AtZone {
         let [time, ColumnarValue::Scalar(ScalarValue::Utf8(Some(zone)))] = &args.args[..] else {
             return exec_err!("AT TIME ZONE needs one zone for all rows, such as 'Europe/Berlin'");
         };
-        if *args.return_type() != time_in(None) {
-            return time.cast_to(&time_in(Some(zone)), None)?.cast_to(args.return_type(), None);
-        }
-        let shown = time.cast_to(&time_in(Some(UTC)), None)?.cast_to(&time_in(Some(zone)), None)?;
-        let arg_fields = vec![Arc::new(Field::new("", shown.data_type(), true))];
-        to_local_time().invoke_with_args(ScalarFunctionArgs { args: vec![shown], arg_fields, ..args })
+        let zone = if zone.eq_ignore_ascii_case("utc") { UTC } else { zone };
+        let is_local = *args.return_type() != time_in(None);
+        let time = time.cast_to(&time_in((!is_local).then_some(UTC)), None)?.cast_to(&DataType::Int64, None)?;
+        let local = |instants: &Int64Array| -> Result<Int64Array> {
+            let shown = ColumnarValue::Array(cast(instants, &time_in(Some(zone)))?);
+            let arg_fields = vec![Arc::new(Field::new("", shown.data_type(), true))];
+            let return_field = Arc::new(Field::new("", time_in(None), true));
+            let call = ScalarFunctionArgs { args: vec![shown], arg_fields, return_field, ..args.clone() };
+            let local = to_local_time().invoke_with_args(call)?.into_array(instants.len())?;
+            Ok(cast(&local, &DataType::Int64)?.as_primitive().clone())
+        };
+        let times = time.into_array(args.number_rows)?.as_primitive::<Int64Type>().clone();
+        let result = if is_local {
+            // A time that clocks show twice is the later instant. One that they skip has the offset from before.
+            let with_offset_at = |shift: i64| -> Result<Int64Array> {
+                let near = times.unary::<_, Int64Type>(|time| time.saturating_add(shift));
+                Ok(sub(&times, &sub(&local(&near)?, &near)?)?.as_primitive().clone())
+            };
+            let (before, after) = (with_offset_at(-DAY_MICROS)?, with_offset_at(DAY_MICROS)?);
+            zip(&eq(&local(&after)?, &times)?, &after, &before)?
+        } else {
+            Arc::new(local(&times)?)
+        };
+        Ok(ColumnarValue::Array(cast(&result, args.return_type())?))
     }
 }

@@ -46,7 +46,8 @@ fn spell_out(key: &mut Expr, items: &[SelectItem]) {
 
 /// In `DISTINCT ON`, the engine only finds the fields of the columns that are selected, unless they are in brackets.
 fn bracket_fields(key: &mut Expr, tables: &[Option<String>]) {
-    let Expr::CompoundIdentifier(parts) = key else { return };
+    // Beside a table without a known name, the first part may be that.
+    let (Expr::CompoundIdentifier(parts), false) = (&mut *key, tables.contains(&None)) else { return };
     let is_table = |part: &Ident| tables.iter().flatten().any(|table| *table == part.value);
     let column = parts[..parts.len() - 1].iter().position(is_table).map_or(0, |at| at + 1);
     let field = |part: Ident| {
@@ -124,7 +125,10 @@ pub(super) fn unshadow(query: &mut ast::Query, is_answer: bool) {
     keys.iter()
         .filter(|key| matches!(key.expr, Expr::CompoundIdentifier(_)))
         .for_each(|key| names_in(key, &tables, &mut columns));
-    let shadows = |item: &SelectItem| matches!(item, SelectItem::ExprWithAlias { alias, .. } if inside.contains(&alias.value) && columns.contains(&alias.value));
+    let shadows = |item: &SelectItem| match item {
+        SelectItem::ExprWithAlias { alias, .. } => inside.contains(&alias.value) && columns.contains(&alias.value),
+        _ => false,
+    };
     if !select.projection.iter().any(shadows) || !is_answer && !is_listed {
         return;
     }
