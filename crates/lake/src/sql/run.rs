@@ -46,7 +46,9 @@ impl Log {
             let of = (TopicPartition::new(&topic.name, self.partition), topic.id);
             let mut reader = RangeReader::new(cluster, of, (next, next.offset), 1).not_before(leader_min);
             let to = match reader.next().await {
-                Err(ConsumeError::Truncated { .. }) => reader.divergence().unwrap_or(self.offsets.end.into()),
+                Err(ConsumeError::Truncated { .. }) => {
+                    reader.divergence().unwrap_or(self.offsets.end.min(next.offset).into())
+                }
                 answer => answer.map(|_| next).map_err(|error| SqlError::of_topic(&topic.name, error))?,
             };
             if std::mem::replace(&mut next, to).offset <= to.offset {

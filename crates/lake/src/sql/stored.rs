@@ -120,9 +120,12 @@ impl Stored {
     ) -> Result<Log, SqlError> {
         let Log { partition, offsets } = log.clone();
         let (own, resumed) = (self.offsets.get(partition), log.resume(cluster, &source.topic, &self.offsets).await?);
-        source.run.note((resumed.offset < own.offset).then(|| {
-            let topic = &source.topic.name;
-            format!("{topic}-{partition} has lost records that its table has, so the answer may lack or repeat some")
+        source.run.note((resumed != own).then(|| {
+            let what = match resumed.offset < own.offset {
+                true => "has lost records that its table has",
+                false => "lacks the leader epoch that its table has read last, as after a compaction",
+            };
+            format!("{}-{partition} {what}, so the answer may lack or repeat records", source.topic.name)
         }));
         let next = resumed.offset;
         source.run.add_missed(

@@ -130,7 +130,7 @@ impl<'a> Append<'a> {
                 Err(ConsumeError::Truncated { .. }) => {
                     let to = reader.divergence().unwrap_or(end.min(reader.position().offset).into());
                     if to != from {
-                        self.offsets.rewind(partition, to, reader.leader_epoch());
+                        self.offsets.seek(partition, to, reader.leader_epoch());
                     }
                     return Ok(Some(Stop::Rewound { from, to }));
                 }
@@ -144,7 +144,7 @@ impl<'a> Append<'a> {
             }
             if !chunk.missed.is_empty() {
                 self.offsets.missed += chunk.missed.end.0 - chunk.missed.start.0;
-                self.offsets.set(partition, chunk.missed.end.into());
+                self.offsets.seek(partition, chunk.missed.end.into(), reader.leader_epoch());
             }
             let stop = match self.take(partition, (&chunk, reader.position().epoch)).await {
                 Err(TableError::Read(error)) => Some(Stop::Unreadable(error)),

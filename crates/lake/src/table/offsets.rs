@@ -27,7 +27,7 @@ pub(crate) const DROPPED_BEFORE: &str = "milena.dropped.before";
 pub(crate) struct Offsets {
     /// The next offset of each partition. Its epoch shows whether the log is still the one that was read.
     next: Vec<OffsetAndEpoch>,
-    /// By partition: the epoch of the last leader whose log lacked records of the table.
+    /// By partition: the epoch of the last leader whose log had lost or deleted records.
     leaders: BTreeMap<i32, i32>,
     /// How many offsets were deleted before they were read.
     pub(crate) missed: i64,
@@ -96,8 +96,8 @@ impl Offsets {
             .max(self.get(partition).epoch)
     }
 
-    /// Goes back to where the log of a leader begins to differ.
-    pub(super) fn rewind(&mut self, partition: i32, to: OffsetAndEpoch, leader: LeaderEpoch) {
+    /// Goes to a place in the log of a leader that it has not come to by reading.
+    pub(super) fn seek(&mut self, partition: i32, to: OffsetAndEpoch, leader: LeaderEpoch) {
         self.leaders.insert(partition, leader.max(self.leader_min(partition)).0);
         self.set(partition, to);
     }
