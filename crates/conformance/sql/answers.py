@@ -111,6 +111,13 @@ QUERIES = [
     "SELECT array_agg(id ORDER BY id) AS l FROM (SELECT id FROM orders WHERE id < 4 ORDER BY id DESC) GROUP BY id > 0",
     "SELECT array_agg(id) OVER (ORDER BY id) AS l, row_number() OVER (ORDER BY id DESC) AS r FROM orders WHERE id < 4",
     "SELECT DISTINCT ON (1) country FROM orders",
+    "SELECT count(*) AS n FROM (SELECT DISTINCT ON (id / 10) paid FROM orders)",
+    "SELECT DISTINCT ON (customer.name) id FROM (SELECT * FROM orders) ORDER BY customer.name, id",
+    "SELECT count(*) AS n FROM orders a WHERE id IN (SELECT DISTINCT amount FROM orders b WHERE b.paid <> a.paid)",
+    (
+        "SELECT extract(hour FROM t AT TIME ZONE 'Europe/Berlin') AS h FROM generate_series("
+        "DATE '2024-01-01', TIMESTAMPTZ '2024-01-05 01:00:00Z', '1 day 12 hours'::INTERVAL) g(t)"
+    ),
     "SELECT array_agg(n ORDER BY n DESC) AS l, round(exp(-400)::NUMERIC, 4) AS r FROM generate_series(1, 5) g(n)",
     (
         "SELECT sum(extract(epoch FROM t AT TIME ZONE 'Europe/Berlin')::BIGINT) AS n FROM generate_series("
@@ -253,7 +260,8 @@ def duckdb_agrees(site: Site) -> str:
     site.refuses(lateral.format("amount", "GROUP BY amount"), "and around it")
     lateral = "SELECT l.paid FROM orders a, LATERAL (SELECT DISTINCT {} paid FROM orders b WHERE b.amount {} a.id) l"
     site.refuses(lateral.format("ON (paid)", "="), "DISTINCT ON in a correlated")
-    site.refuses(lateral.format("", ">"), "is not =")
+    site.refuses(lateral.format("", ">"), "column = outer value")
+    site.refuses(lateral.format("", ">").replace("DISTINCT", "").replace(") l", " GROUP BY paid) l"), "column = outer")
     site.refuses("SELECT coalesce(kafka_timestamp, current_date) AT TIME ZONE 'UTC' FROM orders", "TIMESTAMPTZ")
     site.rows("SELECT substr(country, 1, 1), count(*) FROM orders GROUP BY country ORDER BY substr(country, 1, 1)")
     twice = site.rows("SELECT kafka_offset, * FROM raw.orders LIMIT 1")[0]

@@ -91,6 +91,11 @@ impl VisitorMut for Speller {
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         if let Expr::Exists { subquery, .. } | Expr::InSubquery { subquery, .. } = expr {
             order::drop_unused(subquery);
+            if let (SetExpr::Select(select), None, None) =
+                (&mut *subquery.body, &subquery.limit_clause, &subquery.fetch)
+            {
+                select.distinct.take_if(|it| matches!(it, ast::Distinct::Distinct));
+            }
         }
         ControlFlow::Continue(())
     }
@@ -145,13 +150,21 @@ fn spell_time(of: &mut ast::DataType, value: &ast::Value) {
 
 /// A series of times takes only nanoseconds.
 fn spell_series(name: &ast::ObjectName, args: &mut [FunctionArg]) {
-    if ["generate_series", "range"].contains(&&*name.to_string().to_ascii_lowercase())
-        && let [from, to, FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Interval(_)))] = args
+    use {FunctionArg::Unnamed, FunctionArgExpr::Expr as Value};
+    let [Unnamed(Value(from)), Unnamed(Value(to)), Unnamed(Value(step))] = args else { return };
+    if !["generate_series", "range"].contains(&&*name.to_string().to_ascii_lowercase()) {
+        return;
+    }
+    if let Expr::Value(ast::ValueWithSpan { value: ast::Value::SingleQuotedString(text), .. }) = step
+        && text.parse::<i64>().is_err()
     {
-        for arg in [from, to] {
-            let FunctionArg::Unnamed(FunctionArgExpr::Expr(time)) = arg else { continue };
-            wrap(time, super::exact::Finer::SERIES, []);
-        }
+        let (expr, data_type) = (Box::new(step.clone()), ast::DataType::Interval { fields: None, precision: None });
+        *step = Expr::Cast { kind: ast::CastKind::Cast, expr, data_type, array: false, format: None };
+    }
+    if matches!(step, Expr::Interval(_) | Expr::Cast { data_type: ast::DataType::Interval { .. }, .. }) {
+        let first = from.clone();
+        wrap(from, super::exact::Finer::SERIES, [to.clone()]);
+        wrap(to, super::exact::Finer::SERIES, [first]);
     }
 }
 

@@ -6,13 +6,14 @@ use datafusion::{
     arrow::datatypes::{DataType, TimeUnit},
     common::{DFSchema, Result, plan_err},
     logical_expr::{
-        ColumnarValue, Expr, ExprSchemable as _, ScalarFunctionArgs, ScalarUDFImpl, Signature, Volatility, cast,
+        ColumnarValue, Expr, ExprSchemable as _, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+        cast,
         planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
     },
     sql::sqlparser::ast::{self, BinaryOperator},
 };
 
-use crate::sql::spelling::wrap;
+use crate::{rows::columns::UTC, sql::spelling::wrap};
 
 /// Of a whole number, such as a sum of integers, these would give a whole one.
 const KEEPING_TYPES: [&str; 4] = ["median", "power", "pow", "log"];
@@ -34,6 +35,10 @@ impl ExprPlanner for Operators {
         let are_whole = |expr: &RawBinaryExpr| is_whole(&expr.left) && is_whole(&expr.right);
         match expr.op {
             BinaryOperator::Divide if are_whole(&expr) => expr.left = cast(expr.left, DataType::Float64),
+            // A key of `DISTINCT ON` is planned without the columns that are not selected.
+            BinaryOperator::Divide if expr.left.get_type(schema).and(expr.right.get_type(schema)).is_err() => {
+                expr.left = ScalarUDF::from(Finer::new(Finer::NUMBER)).call(vec![expr.left]);
+            }
             BinaryOperator::Plus | BinaryOperator::Minus => {
                 let time = DataType::Timestamp(TimeUnit::Microsecond, None);
                 match (expr.left.get_type(schema), expr.right.get_type(schema)) {
@@ -97,7 +102,7 @@ impl Finer {
     pub(super) const NUMBER: &str = "with_fraction";
 
     pub(super) fn new(name: &'static str) -> Self {
-        Self(name, Signature::any(1, Volatility::Immutable))
+        Self(name, Signature::any(1 + usize::from(name == Self::SERIES), Volatility::Immutable))
     }
 }
 
@@ -112,8 +117,11 @@ impl ScalarUDFImpl for Finer {
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
         Ok(match types[0].clone() {
-            DataType::Timestamp(_, zone) if self.0 == Self::SERIES => DataType::Timestamp(TimeUnit::Nanosecond, zone),
-            _ if self.0 == Self::SERIES => DataType::Timestamp(TimeUnit::Nanosecond, None),
+            // The second argument is the other bound.
+            _ if self.0 == Self::SERIES => {
+                let is_instant = |of: &DataType| of.is_string() || matches!(of, DataType::Timestamp(_, Some(_)));
+                DataType::Timestamp(TimeUnit::Nanosecond, types.iter().any(is_instant).then(|| UTC.into()))
+            }
             DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone) if self.0 == Self::TIME => {
                 DataType::Timestamp(TimeUnit::Microsecond, zone)
             }

@@ -167,7 +167,9 @@ pub(in crate::sql) fn check_plan(plan: &LogicalPlan) -> Result<(), SqlError> {
         uses_zones |= plan.expressions().iter().any(|expr| expr.exists(is_zone).unwrap_or(false));
         // Such a mix has no zone, so `AT TIME ZONE` would take it for a local time.
         let is_instant = |of: &DataType| matches!(of, DataType::Timestamp(_, Some(_)));
-        loses_zones |= mixes(plan, &["coalesce", "greatest", "least"], is_instant, |of| *of == DataType::Date32);
+        loses_zones |= mixes(plan, &["coalesce", "greatest", "least", "nullif", "make_array"], is_instant, |of| {
+            *of == DataType::Date32
+        });
         let place = if let LogicalPlan::Filter(_) | LogicalPlan::Join(_) = plan { Place::And } else { Place::Value };
         found = found.or_else(|| plan.expressions().iter().find_map(|expr| of_subqueries(expr, place)));
         found = found.or_else(|| of_defaults(plan)).or_else(|| of_mixed_types(plan)).or_else(|| of_orders(plan));
@@ -183,6 +185,10 @@ fn of_outer_columns(plan: &LogicalPlan) -> Option<Refusal> {
     let has = |plan: &LogicalPlan, test: &dyn Fn(&LogicalPlan) -> bool| plan.exists(|it| Ok(test(it))).unwrap_or(false);
     let has_keys = |plan: &LogicalPlan| match plan {
         LogicalPlan::Aggregate(aggregate) => !aggregate.group_expr.is_empty(),
+        plan => matches!(plan, LogicalPlan::Distinct(_)),
+    };
+    let is_distinct = |plan: &LogicalPlan| match plan {
+        LogicalPlan::Aggregate(aggregate) => aggregate.aggr_expr.is_empty(),
         plan => matches!(plan, LogicalPlan::Distinct(_)),
     };
     let is_lateral_with_keys = |plan: &LogicalPlan| match plan {
@@ -201,8 +207,8 @@ fn of_outer_columns(plan: &LogicalPlan) -> Option<Refusal> {
         {
             Some(("ROLLUP, CUBE or GROUPING SETS in a correlated or LATERAL subquery", "a join"))
         }
-        LogicalPlan::Distinct(_) if !free_columns(plan).is_empty() && has(plan, &compares_outer) => {
-            Some(("DISTINCT in a subquery whose outer condition is not =", "a join, and DISTINCT around it"))
+        _ if is_distinct(plan) && !free_columns(plan).is_empty() && has(plan, &compares_outer) => {
+            Some(("DISTINCT or GROUP BY behind a condition other than column = outer value", "a join"))
         }
         // The engine takes its keys for unique after the join.
         _ if has_keys(plan) && has(plan, &is_lateral_with_keys) => {

@@ -46,8 +46,7 @@ fn spell_out(key: &mut Expr, items: &[SelectItem]) {
 
 /// In `DISTINCT ON`, the engine only finds the fields of the columns that are selected, unless they are in brackets.
 fn bracket_fields(key: &mut Expr, tables: &[Option<String>]) {
-    // Beside a table without a known name, the first part may be that.
-    let (Expr::CompoundIdentifier(parts), false) = (&mut *key, tables.contains(&None)) else { return };
+    let Expr::CompoundIdentifier(parts) = key else { return };
     let is_table = |part: &Ident| tables.iter().flatten().any(|table| *table == part.value);
     let column = parts[..parts.len() - 1].iter().position(is_table).map_or(0, |at| at + 1);
     let field = |part: Ident| {
@@ -63,11 +62,15 @@ fn bracket_fields(key: &mut Expr, tables: &[Option<String>]) {
 
 pub(super) fn spell_distinct_on(select: &mut ast::Select, order: Option<&mut ast::OrderBy>) {
     let tables = super::selects::tables_of(select);
+    // The names of these are not among the tables, and would be taken for structs.
+    let mut factors =
+        select.from.iter().flat_map(|from| from.joins.iter().map(|it| &it.relation).chain([&from.relation]));
+    let knows_all = factors.all(|it| matches!(it, TableFactor::Table { .. } | TableFactor::Derived { .. }));
     let Some(ast::Distinct::On(on)) = &mut select.distinct else { return };
     // A repeated key would make the engine panic.
     let is_new = |key: &mut Expr, seen: &mut BTreeSet<Expr>| {
         spell_out(key, &select.projection);
-        bracket_fields(key, &tables);
+        knows_all.then(|| bracket_fields(key, &tables));
         seen.insert(key.clone())
     };
     let mut seen = BTreeSet::new();
