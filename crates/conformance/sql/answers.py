@@ -111,6 +111,8 @@ QUERIES = [
     "SELECT array_agg(id ORDER BY id) AS l FROM (SELECT id FROM orders WHERE id < 4 ORDER BY id DESC) GROUP BY id > 0",
     "SELECT array_agg(id) OVER (ORDER BY id) AS l, row_number() OVER (ORDER BY id DESC) AS r FROM orders WHERE id < 4",
     "SELECT DISTINCT ON (1) country FROM orders",
+    "SELECT power(d, 3) AS p, 2 / d AS q FROM (SELECT (id / 4)::DECIMAL(5, 2) AS d FROM orders WHERE id IN (47, 200))",
+    "SELECT count(*) AS n FROM orders WHERE NOT (3 = ANY([amount, id])) AND amount>-1+2",
     "SELECT count(*) AS n FROM (SELECT DISTINCT ON (id / 10) paid FROM orders)",
     "SELECT DISTINCT ON (customer.name) id FROM (SELECT * FROM orders) ORDER BY customer.name, id",
     "SELECT count(*) AS n FROM orders a WHERE id IN (SELECT DISTINCT amount FROM orders b WHERE b.paid <> a.paid)",
@@ -253,6 +255,7 @@ def duckdb_agrees(site: Site) -> str:
         site.values(f"SELECT to_timestamp(t) FROM {texts} WHERE t > DATE '2024-03-05'"),
         ["2024-03-05T10:00:01Z"],
     )
+    site.refuses("SELECT count(*) OVER (ORDER BY id::DECIMAL(9, 2) RANGE 0.995 PRECEDING) FROM orders", "more digits")
     between = f"SELECT count(*) FROM {texts} WHERE t BETWEEN DATE '2024-03-05' AND '2024-03-05T23:59:59Z'"
     expect("a date and a time as bounds", site.values(between), [1])
     lateral = "SELECT DISTINCT n FROM orders a, LATERAL (SELECT {} AS n FROM orders b WHERE b.amount = a.id {}) l"

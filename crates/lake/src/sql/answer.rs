@@ -174,6 +174,7 @@ impl Answer {
         };
         let batch = next.map(|batch| {
             let (_, columns, rows) = batch?.into_parts();
+            let columns = columns.into_iter().map(super::exact::within_precision).collect::<Result<_, _>>()?;
             let options = RecordBatchOptions::new().with_row_count(Some(rows)).with_match_field_names(false);
             Ok(RecordBatch::try_new_with_options(self.schema(), columns, &options)?)
         });

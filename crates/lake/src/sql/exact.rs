@@ -34,6 +34,7 @@ use datafusion::{
 };
 
 pub(super) use self::{
+    expressions::within_precision,
     planning::{Finer, refine_types},
     refusals::{check_plan, check_statement},
     rules::optimizer_rules,

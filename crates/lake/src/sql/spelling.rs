@@ -121,7 +121,11 @@ impl VisitorMut for Speller {
                 wrap(expr, super::exact::AtZone::NAME, [zone]);
             }
             Expr::Subquery(_) => named::name_subquery(expr),
-            Expr::AnyOp { right, .. } | Expr::AllOp { right, .. } => named::unname_subquery(right),
+            Expr::AllOp { right, .. } => named::unname_subquery(right),
+            Expr::AnyOp { right, .. } => {
+                named::unname_subquery(right);
+                spell_any(expr);
+            }
             Expr::Function(ast::Function { name, args: FunctionArguments::List(list), .. }) => {
                 let other = match (&*name.to_string().to_ascii_lowercase(), list.args.len()) {
                     // That one takes a fraction, which `/` gives.
@@ -137,6 +141,21 @@ impl VisitorMut for Speller {
         }
         ControlFlow::Continue(())
     }
+}
+
+/// Without a match, `ANY` is null if its list has a null. The engine says false.
+fn spell_any(any: &mut Expr) {
+    use ast::BinaryOperator::{And, Or};
+    let Expr::AnyOp { right: list, .. } = any else { return };
+    if let Expr::Subquery(_) | Expr::Value(ast::ValueWithSpan { value: ast::Value::SingleQuotedString(_), .. }) = **list
+    {
+        return;
+    }
+    let (mut position, null) = ((**list).clone(), Expr::value(ast::Value::Null));
+    wrap(&mut position, "array_position", [null.clone()]);
+    let both =
+        |left, op, right| Expr::Nested(Box::new(Expr::BinaryOp { left: Box::new(left), op, right: Box::new(right) }));
+    *any = both(any.clone(), Or, both(Expr::IsNotNull(Box::new(position)), And, null));
 }
 
 /// The engine would take nanoseconds, which reach from 1678 to 2261.

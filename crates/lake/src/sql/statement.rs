@@ -8,7 +8,7 @@ use datafusion::sql::{
         ast::{self, Expr, ObjectName, Visit as _, Visitor},
         dialect::{Dialect, GenericDialect, PostgreSqlDialect},
         keywords::Keyword,
-        tokenizer::{Token, Tokenizer},
+        tokenizer::{Token, TokenWithSpan, Tokenizer},
     },
 };
 
@@ -43,10 +43,29 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Statement>, SqlError> {
         return Err(SqlError::Refused(format!("a statement has at most {} MiB", BYTES_MAX >> 20)));
     }
     check_tokens(text)?;
-    let parse = |dialect: &dyn Dialect| DFParserBuilder::new(text).with_dialect(dialect).build()?.parse_statements();
+    let parse = |dialect: &dyn Dialect| {
+        let builder = match Tokenizer::new(dialect, text).tokenize_with_location() {
+            Ok(tokens) => DFParserBuilder::new(tokens.into_iter().flat_map(without_sign).collect::<Vec<_>>()),
+            Err(_) => DFParserBuilder::new(text),
+        };
+        builder.with_dialect(dialect).build()?.parse_statements()
+    };
     // Only Postgres' dialect gives `->>` its precedence, and only the other has `* EXCLUDE`.
     let parsed = parse(&PostgreSqlDialect {}).or_else(|error| parse(&GenericDialect {}).map_err(|_| error));
     parsed?.into_iter().map(classify).collect()
+}
+
+/// The tokenizer takes the `>-` of `id>-1` for one operator.
+fn without_sign(whole: TokenWithSpan) -> Vec<TokenWithSpan> {
+    let Token::CustomBinaryOperator(text) = &whole.token else { return vec![whole] };
+    let comparison = match text.strip_suffix('-') {
+        Some(">") => Token::Gt,
+        Some(">=") => Token::GtEq,
+        Some("<=") => Token::LtEq,
+        Some("<>") => Token::Neq,
+        _ => return vec![whole],
+    };
+    [comparison, Token::Minus].map(|token| TokenWithSpan::new(token, whole.span)).into()
 }
 
 fn too_long() -> SqlError {

@@ -286,7 +286,7 @@ fn canonical(array: &dyn datafusion::arrow::array::Array) -> ArrayRef {
 }
 
 /// Its bits hold a digit more than a decimal may have, and its text would lose that digit.
-fn within_precision(array: ArrayRef) -> Result<ArrayRef, ArrowError> {
+pub(in crate::sql) fn within_precision(array: ArrayRef) -> Result<ArrayRef, ArrowError> {
     let checked = match *array.data_type() {
         DataType::Decimal128(digits, _) => array.as_primitive::<Decimal128Type>().validate_decimal_precision(digits),
         DataType::Decimal256(digits, _) => array.as_primitive::<Decimal256Type>().validate_decimal_precision(digits),

@@ -15,26 +15,23 @@ use datafusion::{
 
 use crate::{rows::columns::UTC, sql::spelling::wrap};
 
-/// Of a whole number, such as a sum of integers, these would give a whole one.
+/// These would give their result the type of their argument, and so lose digits.
 const KEEPING_TYPES: [&str; 4] = ["median", "power", "pow", "log"];
 
-/// `/` keeps the fraction. Otherwise its result would depend on whether a sample has seen one in the column. A date
+/// `/` gives a double. Otherwise its result would depend on whether a sample has seen a fraction in the column. A date
 /// with an interval becomes a timestamp, because it would lose the hours.
 #[derive(Debug)]
 pub(super) struct Operators;
 
 impl ExprPlanner for Operators {
     fn plan_binary_op(&self, mut expr: RawBinaryExpr, schema: &DFSchema) -> Result<PlannerResult<RawBinaryExpr>> {
-        let is_whole = |operand: &Expr| {
-            let is_whole = |of: DataType| {
-                of.is_integer()
-                    || matches!(of, DataType::Null | DataType::Decimal128(_, 0) | DataType::Decimal256(_, 0))
-            };
-            operand.get_type(schema).is_ok_and(is_whole)
+        let is_exact = |operand: &Expr| {
+            operand.get_type(schema).is_ok_and(|of| of.is_integer() || of.is_decimal() || of.is_null())
         };
-        let are_whole = |expr: &RawBinaryExpr| is_whole(&expr.left) && is_whole(&expr.right);
         match expr.op {
-            BinaryOperator::Divide if are_whole(&expr) => expr.left = cast(expr.left, DataType::Float64),
+            BinaryOperator::Divide if is_exact(&expr.left) && is_exact(&expr.right) => {
+                (expr.left, expr.right) = (cast(expr.left, DataType::Float64), cast(expr.right, DataType::Float64));
+            }
             // A key of `DISTINCT ON` is planned without the columns that are not selected.
             BinaryOperator::Divide if expr.left.get_type(schema).and(expr.right.get_type(schema)).is_err() => {
                 expr.left = ScalarUDF::from(Finer::new(Finer::NUMBER)).call(vec![expr.left]);
@@ -91,7 +88,7 @@ fn may_be_coarse(expr: &ast::Expr) -> bool {
     }
 }
 
-/// Its argument in a finer type: a coarse timestamp in microseconds, the bound of a series in nanoseconds, or a whole
+/// Its argument in a finer type: a coarse timestamp in microseconds, the bound of a series in nanoseconds, or an exact
 /// number as a double.
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(in crate::sql) struct Finer(&'static str, Signature);
@@ -125,13 +122,7 @@ impl ScalarUDFImpl for Finer {
             DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone) if self.0 == Self::TIME => {
                 DataType::Timestamp(TimeUnit::Microsecond, zone)
             }
-            whole
-                if self.0 == Self::NUMBER
-                    && (whole.is_integer()
-                        || matches!(whole, DataType::Decimal128(_, 0) | DataType::Decimal256(_, 0))) =>
-            {
-                DataType::Float64
-            }
+            exact if self.0 == Self::NUMBER && (exact.is_integer() || exact.is_decimal()) => DataType::Float64,
             other => other,
         })
     }

@@ -6,7 +6,7 @@ use datafusion::{
     arrow::datatypes::DataType,
     common::tree_node::{TreeNode as _, TreeNodeRecursion},
     logical_expr::{
-        BinaryExpr, Distinct, Expr, ExprSchemable as _, LogicalPlan, Operator, Subquery,
+        BinaryExpr, Distinct, Expr, ExprSchemable as _, LogicalPlan, Operator, Subquery, WindowFrameBound,
         utils::{merge_schema, split_conjunction},
     },
     sql::sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, TableFactor, Visit as _, Visitor},
@@ -173,7 +173,7 @@ pub(in crate::sql) fn check_plan(plan: &LogicalPlan) -> Result<(), SqlError> {
         let place = if let LogicalPlan::Filter(_) | LogicalPlan::Join(_) = plan { Place::And } else { Place::Value };
         found = found.or_else(|| plan.expressions().iter().find_map(|expr| of_subqueries(expr, place)));
         found = found.or_else(|| of_defaults(plan)).or_else(|| of_mixed_types(plan)).or_else(|| of_orders(plan));
-        found = found.or_else(|| of_outer_columns(plan)).or_else(|| of_cut_times(plan));
+        found = found.or_else(|| of_outer_columns(plan)).or_else(|| of_cut_times(plan)).or_else(|| of_ranges(plan));
         Ok(TreeNodeRecursion::Continue)
     })?;
     let of_zones = ("a mix of dates and times in a query with AT TIME ZONE", "a CAST of the date to TIMESTAMPTZ");
@@ -313,6 +313,27 @@ fn of_defaults(plan: &LogicalPlan) -> Option<Refusal> {
                     && type_of(default).is_some_and(|of| of.is_numeric() && !of.is_integer())))
     };
     window.window_expr.iter().any(is_cut).then_some(("a fraction as the default for integers", "coalesce(lag(…), 0.5)"))
+}
+
+/// The offset of a `RANGE` would be rounded to the digits of its column.
+fn of_ranges(plan: &LogicalPlan) -> Option<Refusal> {
+    use WindowFrameBound::{Following, Preceding};
+    let LogicalPlan::Window(window) = plan else { return None };
+    let is_rounded = |expr: &Expr| {
+        let Expr::WindowFunction(call) = expr else { return None };
+        let frame = &call.params.window_frame;
+        let of = call.params.order_by.first()?.expr.get_type(window.input.schema()).ok()?;
+        let (DataType::Decimal128(_, scale) | DataType::Decimal256(_, scale)) = of else { return None };
+        let digits = |bound: &WindowFrameBound| match bound {
+            Preceding(offset) | Following(offset) => {
+                Some(offset.to_string().split_once('.')?.1.trim_end_matches('0').len())
+            }
+            WindowFrameBound::CurrentRow => None,
+        };
+        Some(digits(&frame.start_bound).max(digits(&frame.end_bound))? as i64 > i64::from(scale))
+    };
+    let is_rounded = window.window_expr.iter().any(|expr| is_rounded(expr) == Some(true));
+    is_rounded.then_some(("a RANGE with more digits than its decimal", "a CAST of the column to DOUBLE"))
 }
 
 /// What is between an expression and the top of its condition.
