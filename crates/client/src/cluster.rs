@@ -178,6 +178,13 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// The same cluster without connections. It knows the same brokers, so it needs no bootstrap server.
+    #[must_use]
+    pub fn apart(&self) -> Self {
+        let state = Mutex::new(State { brokers: self.state().brokers.clone(), ..State::default() });
+        Self { shared: Arc::new(Shared { options: self.shared.options.clone(), state }) }
+    }
+
     /// The settings.
     #[must_use]
     pub fn options(&self) -> &ClusterOptions {

@@ -89,6 +89,7 @@ class Site:
     metrics: str = ""
     options: tuple[str, ...] = ()
     timeout: str = "2m"
+    pids: tuple[int, ...] = ()
 
     def command(self, *words: str) -> list[str]:
         return [self.milena, *words, "-b", self.address, "--timeout", self.timeout, *self.options]
@@ -163,7 +164,11 @@ def dev(milena: str, home: Path, *options: str) -> Iterator[Site]:
     ):
         assert node.stdout
         ready = json.loads(node.stdout.readline())
-        yield Site(milena, home, ready["bootstrap_servers"], ready["schema_registry_url"], ready["nodes"][0]["metrics"])
+        urls, pids = (
+            (ready["schema_registry_url"], ready["nodes"][0]["metrics"]),
+            tuple(it["pid"] for it in ready["nodes"]),
+        )
+        yield Site(milena, home, ready["bootstrap_servers"], *urls, pids=pids)
 
 
 def ask_all(questions: dict[str, Callable[[Site], str]], site: Site, wanted: list[str]) -> None:

@@ -34,6 +34,7 @@ def main() -> None:
         "partitions": tables.partitions,
         "troubles": tables.troubles,
         "lost records": tables.lost_records,
+        "a dead broker": tables.dead_broker,
         "its catalog": readers.own_catalog,
         "another catalog": readers.other_catalog,
         "SQL": readers.sql_over_table,

@@ -3,9 +3,11 @@
 import dataclasses
 import datetime
 import json
+import os
 import random
 import re
 import shutil
+import signal
 import time
 from decimal import Decimal
 
@@ -285,6 +287,31 @@ def lost_records(site: Site) -> str:
     for topic, count in [("busy", 20), ("idle", 10)]:
         both_read(f"{place[1]}/kafka/{topic}", [{"n": n} for n in range(count)])
     return "the table keeps them, gets the new ones, and refuses the old leader"
+
+
+def dead_broker(site: Site) -> str:
+    """One table keeps failing, which closes connections, and then the only bootstrap server dies."""
+    place = ("--warehouse", str(site.home / "dead-lake"))
+    with dev(site.milena, site.home / "dead", "--nodes", "3") as three:
+        first, *others = three.address.split(",")
+        rest = dataclasses.replace(three, address=",".join(others))
+
+        def begin(topic: str) -> None:
+            rest.run("topic", "create", topic, "--replica-assignment", "2:3")
+            rest.run("produce", topic, given=b'{"n": 1}')
+
+        begin("fails")
+        begin("works")
+        with service(dataclasses.replace(three, address=first), "fails", "works", *place) as (_, said):
+            until("both commit", lambda: sum("added" in line for line in said) == 2)
+            rest.run("topic", "delete", "fails", "--yes")
+            begin("fails")
+            until("one fails", lambda: any("earlier topic" in line for line in said))
+            os.kill(three.pids[0], signal.SIGKILL)
+            for count in range(2, 6):
+                rest.run("produce", "works", given=b'{"n": 1}')
+                until("the other goes on", lambda due=count: listed(rest, "works", *place)["rows"] == due)
+    return "the writer goes on with the other brokers"
 
 
 def in_store(site: Site, warehouse: str) -> str:

@@ -20,8 +20,8 @@ pub struct Table {
 pub enum TableAction {
     /// Fill a table for each topic from its first record on, and keep it current
     ///
-    /// It runs until it is stopped. It may be killed at any time, and may run twice: each committed record gets into its
-    /// table once. It also merges small files, and removes old snapshots.
+    /// It runs until it is stopped. It may be killed at any time, and may run twice: each committed record gets into
+    /// its table once. It also merges small files, and removes old snapshots.
     #[command(after_help = format!("{SYNC_HELP}\n\n{EXIT_CODES}"))]
     Sync(TableSync),
     /// Show the tables, and how far each is behind its topic

@@ -70,7 +70,20 @@ const LAYERS: &[Layer] = &[
     shell("options", &["client", "tools"]),
     shell(
         "lake",
-        &["protocol", "security", "tls", "metadata", "providers", "client", "schema", "registry", "tools", "options"],
+        &[
+            "protocol",
+            "security",
+            "tls",
+            "metadata",
+            "providers",
+            "client",
+            "schema",
+            "registry",
+            "tools",
+            "options",
+            "http",
+            "objects",
+        ],
     ),
     shell("web", &["protocol", "metadata", "tls", "http", "client", "schema", "registry", "tools"]),
     shell(

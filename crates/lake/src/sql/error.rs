@@ -80,7 +80,7 @@ impl SqlError {
                 let more = if known.len() > LISTED_MAX { " and more" } else { "" };
                 let listed = known.iter().take(LISTED_MAX).map(|name| quoted(name)).collect::<Vec<_>>().join(", ");
                 let rare = match of_table {
-                    true => "A new field is a column once `milena table sync` has met it, or in the log alone.",
+                    true => "The table may lack a field that is new, or beyond its limits. The log alone has it.",
                     false => "For a field that few records have, use --sample all.",
                 };
                 let rare = format!("Text needs single quotes. {rare}");

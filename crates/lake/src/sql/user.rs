@@ -21,6 +21,8 @@ pub(crate) struct User {
     pub(crate) engine: Arc<Engine>,
     pub(super) options: ClusterOptions,
     idle: Mutex<Vec<Cluster>>,
+    /// It never connects, and only knows the brokers that were there last.
+    known: Mutex<Cluster>,
     pub(crate) schemas: Schemas,
     /// By the name of the topic.
     pub(super) columns: Mutex<BTreeMap<String, Arc<Slot>>>,
@@ -35,8 +37,9 @@ impl User {
     ) -> Result<Arc<Self>, SqlError> {
         let schemas = Schemas::new(options.clone(), registry, engine.is_for_tables);
         let options = options.with_failover();
-        let idle = Mutex::new(vec![Cluster::connect(options.clone()).await?]);
-        Ok(Arc::new(Self { engine, options, idle, schemas, columns: Mutex::default() }))
+        let first = Cluster::connect(options.clone()).await?;
+        let (known, idle) = (Mutex::new(first.apart()), Mutex::new(vec![first]));
+        Ok(Arc::new(Self { engine, options, idle, known, schemas, columns: Mutex::default() }))
     }
 
     /// Lends connections that nobody else uses. After a failure they may still owe an answer, and are closed.
@@ -46,9 +49,10 @@ impl User {
         }
         let mut retry = client::cluster::Retry::within(self.options.retry_for);
         loop {
-            match Cluster::connect(self.options.clone()).await {
+            let cluster = self.known.lock().apart();
+            match cluster.metadata(Some(&[]), false).await {
                 Err(error) if error.is_retriable() && retry.again().await => {}
-                cluster => return Ok(Lease { user: self, cluster: cluster? }),
+                answer => return Ok(answer.map(|_| Lease { user: self, cluster })?),
             }
         }
     }
@@ -107,6 +111,7 @@ pub(crate) struct Lease<'a> {
 impl Lease<'_> {
     /// Gives the connections back.
     pub(crate) fn end(self) {
+        *self.user.known.lock() = self.cluster.apart();
         let mut idle = self.user.idle.lock();
         if idle.len() < IDLE_MAX {
             idle.push(self.cluster);
