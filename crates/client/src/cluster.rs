@@ -185,6 +185,12 @@ impl Cluster {
         Self { shared: Arc::new(Shared { options: self.shared.options.clone(), state }) }
     }
 
+    /// The addresses of the brokers that it knows.
+    #[must_use]
+    pub fn addresses(&self) -> Vec<String> {
+        self.state().brokers.values().map(Broker::address).collect()
+    }
+
     /// The settings.
     #[must_use]
     pub fn options(&self) -> &ClusterOptions {
@@ -249,8 +255,7 @@ impl Cluster {
             return Ok(connection);
         }
         // Any broker that we know by now can also serve as a bootstrap server.
-        let named = self.state().brokers.values().map(Broker::address).collect::<Vec<_>>();
-        let addresses = self.shared.options.bootstrap.iter().cloned().chain(named);
+        let addresses = self.shared.options.bootstrap.iter().cloned().chain(self.addresses());
         let connection = first_to_answer(addresses.collect(), &self.shared.options.connect).await?;
         self.state().entry = Some(connection.clone());
         Ok(connection)

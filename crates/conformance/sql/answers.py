@@ -111,6 +111,8 @@ QUERIES = [
     "SELECT array_agg(id ORDER BY id) AS l FROM (SELECT id FROM orders WHERE id < 4 ORDER BY id DESC) GROUP BY id > 0",
     "SELECT array_agg(id) OVER (ORDER BY id) AS l, row_number() OVER (ORDER BY id DESC) AS r FROM orders WHERE id < 4",
     "SELECT DISTINCT ON (1) country FROM orders",
+    "SELECT sum(floor((id * 100)::DECIMAL(38, 18) / 100)) = sum(id) AS same FROM orders WHERE id < 98",
+    "SELECT count(*) AS n FROM orders WHERE NOT amount = ANY(CASE WHEN paid THEN [id] ELSE []::BIGINT[] END)",
     "SELECT power(d, 3) AS p, 2 / d AS q FROM (SELECT (id / 4)::DECIMAL(5, 2) AS d FROM orders WHERE id IN (47, 200))",
     "SELECT count(*) AS n FROM orders WHERE NOT (3 = ANY([amount, id])) AND amount>-1+2",
     "SELECT count(*) AS n FROM (SELECT DISTINCT ON (id / 10) paid FROM orders)",

@@ -302,8 +302,10 @@ def dead_broker(site: Site) -> str:
 
         begin("fails")
         begin("works")
+        # So the writer first needs the registry when that server is gone.
+        rest.run("topic", "create", "_schemas", "--replica-assignment", "2:3", "--set", "cleanup.policy=compact")
+        sync(rest, "fails", "works", *place)
         with service(dataclasses.replace(three, address=first), "fails", "works", *place) as (_, said):
-            until("both commit", lambda: sum("added" in line for line in said) == 2)
             rest.run("topic", "delete", "fails", "--yes")
             begin("fails")
             until("one fails", lambda: any("earlier topic" in line for line in said))

@@ -43,6 +43,8 @@ pub(crate) enum Access {
 #[derive(Debug)]
 pub(crate) struct Schemas {
     options: ClusterOptions,
+    /// The brokers that were there last. The bootstrap servers may be gone when the first schema is needed.
+    brokers: parking_lot::Mutex<Vec<String>>,
     urls: Option<Urls>,
     /// Whether a missing right is an error, and no answer.
     needs_right: bool,
@@ -51,11 +53,12 @@ pub(crate) struct Schemas {
 
 impl Schemas {
     pub(super) fn new(options: ClusterOptions, urls: Option<Urls>, needs_right: bool) -> Self {
-        Self { options, urls, needs_right, jobs: OnceLock::new() }
+        Self { options, brokers: parking_lot::Mutex::default(), urls, needs_right, jobs: OnceLock::new() }
     }
 
     /// Most clusters have no `_schemas`, and plain JSON needs no right to it.
     pub(crate) async fn access(&self, cluster: &Cluster) -> Result<Access, SqlError> {
+        *self.brokers.lock() = cluster.addresses();
         if self.urls.is_some() || self.options.registry.urls.is_some() {
             return Ok(Access::Open);
         }
@@ -122,7 +125,8 @@ impl Schemas {
     /// The thread ends with the user.
     fn start(&self) -> mpsc::UnboundedSender<Job> {
         let (jobs, mut queued) = mpsc::unbounded_channel::<Job>();
-        let (options, urls) = (self.options.clone(), self.urls.clone());
+        let (mut options, urls) = (self.options.clone(), self.urls.clone());
+        options.bootstrap.extend(self.brokers.lock().iter().cloned());
         let mut serve = async move || {
             let client = tools::schemas::remote(&options, urls.as_ref());
             let client = client.map(|remote| remote.unwrap_or_else(|| tools::schemas::own(&options)));

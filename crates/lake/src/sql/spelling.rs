@@ -143,7 +143,7 @@ impl VisitorMut for Speller {
     }
 }
 
-/// Without a match, `ANY` is null if its list has a null. The engine says false.
+/// Without a match, `ANY` is null if its list has a null, and false if that is empty. The engine mixes these up.
 fn spell_any(any: &mut Expr) {
     use ast::BinaryOperator::{And, Or};
     let Expr::AnyOp { right: list, .. } = any else { return };
@@ -155,7 +155,10 @@ fn spell_any(any: &mut Expr) {
     wrap(&mut position, "array_position", [null.clone()]);
     let both =
         |left, op, right| Expr::Nested(Box::new(Expr::BinaryOp { left: Box::new(left), op, right: Box::new(right) }));
-    *any = both(any.clone(), Or, both(Expr::IsNotNull(Box::new(position)), And, null));
+    let mut is_empty = (**list).clone();
+    wrap(&mut is_empty, "empty", []);
+    let has_any = Expr::UnaryOp { op: ast::UnaryOperator::Not, expr: Box::new(is_empty) };
+    *any = both(both(any.clone(), And, has_any), Or, both(Expr::IsNotNull(Box::new(position)), And, null));
 }
 
 /// The engine would take nanoseconds, which reach from 1678 to 2261.
@@ -180,10 +183,18 @@ fn spell_series(name: &ast::ObjectName, args: &mut [FunctionArg]) {
         let (expr, data_type) = (Box::new(step.clone()), ast::DataType::Interval { fields: None, precision: None });
         *step = Expr::Cast { kind: ast::CastKind::Cast, expr, data_type, array: false, format: None };
     }
-    if matches!(step, Expr::Interval(_) | Expr::Cast { data_type: ast::DataType::Interval { .. }, .. }) {
+    if is_interval(step) {
         let first = from.clone();
         wrap(from, super::exact::Finer::SERIES, [to.clone()]);
         wrap(to, super::exact::Finer::SERIES, [first]);
+    }
+}
+
+fn is_interval(expr: &Expr) -> bool {
+    match expr {
+        Expr::Nested(expr) | Expr::UnaryOp { expr, .. } => is_interval(expr),
+        Expr::BinaryOp { left, right, .. } => is_interval(left) || is_interval(right),
+        expr => matches!(expr, Expr::Interval(_) | Expr::Cast { data_type: ast::DataType::Interval { .. }, .. }),
     }
 }
 

@@ -149,7 +149,12 @@ impl Writer {
         let mut values = sampled.layout.values.clone();
         super::growth::bound(&mut values);
         let (columns, mut offsets) = (Columns::new(values, partitioning.names())?, Offsets::default());
-        logs.iter().for_each(|log| offsets.set(log.partition, log.offsets.start.into()));
+        for Log { partition, offsets: log } in logs {
+            match topic.partitions.iter().find(|it| it.index == *partition && log.start.0 > 0) {
+                Some(trimmed) => offsets.seek(*partition, log.start.into(), trimmed.leader_epoch),
+                None => offsets.set(*partition, log.start.into()),
+            }
+        }
         let fixed = [
             (TOPIC, topic.name.clone()),
             (TOPIC_ID, topic.id.to_string()),

@@ -103,7 +103,10 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         }
         // The float that prints as 19.99 has to equal the double 19.99.
         Expr::Cast(Cast { expr: inner, .. })
-            if result == DataType::Float64 && inner.get_type(schema)? == DataType::Float32 =>
+            if result == DataType::Float64
+                && inner
+                    .get_type(schema)
+                    .is_ok_and(|of| of == DataType::Float32 || super::planning::rounds_twice(&of)) =>
         {
             call(None, vec![cast(cast(*inner, DataType::Utf8), DataType::Float64)])
         }

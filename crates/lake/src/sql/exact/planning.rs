@@ -30,7 +30,9 @@ impl ExprPlanner for Operators {
         };
         match expr.op {
             BinaryOperator::Divide if is_exact(&expr.left) && is_exact(&expr.right) => {
-                (expr.left, expr.right) = (cast(expr.left, DataType::Float64), cast(expr.right, DataType::Float64));
+                // A parameter gets its type from the other operand.
+                let double = |it: Expr| if let Expr::Placeholder(_) = it { it } else { cast(it, DataType::Float64) };
+                (expr.left, expr.right) = (double(expr.left), double(expr.right));
             }
             // A key of `DISTINCT ON` is planned without the columns that are not selected.
             BinaryOperator::Divide if expr.left.get_type(schema).and(expr.right.get_type(schema)).is_err() => {
@@ -75,6 +77,11 @@ pub(in crate::sql) fn refine_types(statement: &mut ast::Statement) {
     });
 }
 
+/// Whether Arrow's cast to a double may miss the nearest one, as 2364.9999999999995 for 2365. That of text does not.
+pub(super) fn rounds_twice(of: &DataType) -> bool {
+    matches!(*of, DataType::Decimal128(digits, scale) | DataType::Decimal256(digits, scale) if digits > 15 && scale > 0)
+}
+
 fn may_be_coarse(expr: &ast::Expr) -> bool {
     match expr {
         ast::Expr::Function(function) => {
@@ -116,7 +123,9 @@ impl ScalarUDFImpl for Finer {
         Ok(match types[0].clone() {
             // The second argument is the other bound.
             _ if self.0 == Self::SERIES => {
-                let is_instant = |of: &DataType| of.is_string() || matches!(of, DataType::Timestamp(_, Some(_)));
+                let is_local = types.iter().any(|of| matches!(of, DataType::Timestamp(_, None)));
+                let is_instant =
+                    |of: &DataType| of.is_string() && !is_local || matches!(of, DataType::Timestamp(_, Some(_)));
                 DataType::Timestamp(TimeUnit::Nanosecond, types.iter().any(is_instant).then(|| UTC.into()))
             }
             DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone) if self.0 == Self::TIME => {
@@ -128,6 +137,9 @@ impl ScalarUDFImpl for Finer {
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        args.args[0].cast_to(args.return_type(), None)
+        let value = &args.args[0];
+        let by_text = rounds_twice(&value.data_type()) && *args.return_type() == DataType::Float64;
+        let value = if by_text { value.cast_to(&DataType::Utf8, None)? } else { value.clone() };
+        value.cast_to(args.return_type(), None)
     }
 }
