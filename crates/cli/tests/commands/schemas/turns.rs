@@ -116,7 +116,8 @@ fn a_registry_whose_topic_is_trimmed_only_reads() {
     let export = site.ok(&format!("schema export --registry {}", web.url()));
     let (add, text) = ("schema add c - --format avro --timeout 60", r#""int""#);
     site.restart(1);
-    site.ok(&format!("schema alter --global --reset --timeout 60 --registry {}", web.url()));
+    let reset = format!("schema alter --global --reset --timeout 60 --registry {}", web.url());
+    site.until(|| site.run(&reset, "").status.success().then_some(()));
     assert!(refusal(&site, add, text).contains("schema import"));
     assert!(refusal(&site, "schema export", "").contains("schemas may be lost"));
     assert!(site.run("schema import - --timeout 60", &export).status.success());
