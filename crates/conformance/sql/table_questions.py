@@ -41,7 +41,7 @@ def main() -> None:
         "rights": readers.rights,
         "architectures": readers.architectures,
         "Spark": with_spark,
-        "Google Cloud Storage": in_store,
+        "Google Cloud Storage": lambda site: tables.without_conditions(site, os.environ["WAREHOUSE"]),
         "Azure": in_store,
     }
     with dev(milena, Path(home) / "site") as site:

@@ -316,6 +316,14 @@ def dead_broker(site: Site) -> str:
     return "the writer goes on with the other brokers"
 
 
+def without_conditions(site: Site, warehouse: str) -> str:
+    """The emulator of Google Cloud Storage ignores the condition of a write, so two writers could both commit."""
+    site.run("produce", "unsafe", given=b'{"n": 1}')
+    code, _, said = site.attempt("table", "sync", "--once", "unsafe", "--warehouse", warehouse)
+    expect(said, (code, "ignores" in said, listed(site, "unsafe", "--warehouse", warehouse)), (1, True, {}))
+    return "a store that ignores conditions is refused"
+
+
 def in_store(site: Site, warehouse: str) -> str:
     """For the stores whose emulators the other engines cannot be pointed at."""
     place, due = ("--warehouse", warehouse), survives(site, "stored", warehouse, 2)
