@@ -320,7 +320,7 @@ def without_conditions(site: Site, warehouse: str) -> str:
     """The emulator of Google Cloud Storage ignores the condition of a write, so two writers could both commit."""
     site.run("produce", "unsafe", given=b'{"n": 1}')
     code, _, said = site.attempt("table", "sync", "--once", "unsafe", "--warehouse", warehouse)
-    expect(said, (code, "ignores" in said, listed(site, "unsafe", "--warehouse", warehouse)), (1, True, {}))
+    expect(said, (code, "overwrites" in said, listed(site, "unsafe", "--warehouse", warehouse)), (1, True, {}))
     return "a store that ignores conditions is refused"
 
 
