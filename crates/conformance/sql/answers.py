@@ -132,7 +132,10 @@ QUERIES = [
         "TIMESTAMPTZ '2024-01-01 00:00:00Z', TIMESTAMPTZ '2024-01-01 01:00:00Z', INTERVAL '1 hour') g(t)"
     ),
     "SELECT DISTINCT ON (paid) paid, customer FROM orders ORDER BY paid DESC NULLS LAST, id DESC LIMIT 1",
-    "SELECT count(*) AS n FROM orders WHERE id / 100 = (id / 100)::DECIMAL(9, 2) AND 16.4::DECIMAL(9, 2) IN (16.4, 1.5)",
+    (
+        "SELECT count(*) AS n FROM orders "
+        "WHERE id / 100 = (id / 100)::DECIMAL(9, 2) AND 16.4::DECIMAL(9, 2) IN (16.4, 1.5)"
+    ),
     "SELECT paid, sum(length(note)) + 1 AS n FROM orders GROUP BY paid HAVING sum(amount::INT) > 0",
     "SELECT sum(id::INT) AS n FROM orders UNION ALL SELECT count(*) FROM orders",
     "SELECT DISTINCT ON (customer.name) id FROM orders ORDER BY customer.name, id DESC, id",

@@ -108,7 +108,7 @@ def rights(outer: Site) -> str:
         app.refuses("SELECT n FROM typed", "may not read topic 'typed'", *FOLDER)
         admin.run("acl", "add", "User:app", "read", "topic", "typed")
         admin.run("produce", "typed", "--schema", "latest", given=b'{"n": 2}')
-        # A table would keep the undecoded row for good.
+        # A table would keep the undecoded row permanently.
         code, _, said = app.attempt("table", "sync", "typed", "--once", *FOLDER)
         expect(f"without the schemas: {said}", (code, "'_schemas'" in said), (1, True))
         admin.run("acl", "add", "User:app", "read", "topic", "_schemas")

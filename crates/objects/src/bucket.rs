@@ -66,7 +66,7 @@ impl Bucket {
     }
 
     /// # Errors
-    /// The store fails. The object may have changed all the same.
+    /// The store fails. The object may still have changed.
     pub async fn replace(&self, key: &str, bytes: Vec<u8>) -> io::Result<()> {
         self.client.put(&parse(key)?, &bytes.into()).await.map_err(self.failed("write"))
     }
@@ -74,7 +74,7 @@ impl Bucket {
     /// Returns `false` if the object exists, or is being written. That may be by this call, whose answer was lost.
     ///
     /// # Errors
-    /// The store fails. The object may exist all the same.
+    /// The store fails. The object may still have been created.
     pub async fn create(&self, key: &str, bytes: Vec<u8>) -> io::Result<bool> {
         match self.client.create(&parse(key)?, &bytes.into()).await {
             Err(Failure::Library(

@@ -48,7 +48,7 @@ pub(crate) struct Engine {
     /// `None` in a process that runs a single query.
     pub(super) kept: Option<Kept>,
     pub(super) tables: Option<Tables>,
-    /// Whether its rows go into tables, which would keep one for good that lacks its schema for now.
+    /// Whether its rows go into tables, where a row that is written without its schema stays undecoded.
     pub(super) is_for_tables: bool,
 }
 

@@ -3,7 +3,7 @@
 //! - `sums`: a sum of integers is a decimal that is wide enough, as in Postgres.
 //! - `expressions`: arithmetic that overflows fails, a cast counts also in a comparison, and there is only one zero.
 //! - `nulls`: a test that is null stays null. `intervals`: they compare by their length.
-//! - `sliding`: a row that has left a frame leaves no trace. `keys`: those of a subquery are not unique for good.
+//! - `sliding`: a row that has left a frame leaves no trace. `keys`: those of a subquery do not stay unique.
 //! - `constants`: a column that was constant is sorted again once it may not be.
 //! - `rules`: the optimiser leaves some plans alone. `lists`: they keep their order. `zones`: `AT TIME ZONE`.
 //! - `digits`: a float equals the decimal that it prints as. `distinct`: `DISTINCT ON` as a window.

@@ -1,4 +1,4 @@
-//! The schema of a table, beside the types of the records. A column keeps its id and its name for good.
+//! The schema of a table, beside the types of the records. A column never changes its id or its name.
 //!
 //! Pure: no IO, no clock, no randomness.
 

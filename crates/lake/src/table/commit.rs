@@ -1,4 +1,4 @@
-//! Makes one change to a table, once or not at all, whatever fails and whoever else writes.
+//! Makes one change to a table, once or not at all, despite failures and other writers.
 //!
 //! A change holds only on condition that `main` and the schema are those that it has seen. After a conflict or a lost
 //! answer, the table tells what has happened: it has the snapshot, the change can be tried again, or it is overtaken.
@@ -71,7 +71,7 @@ impl Change {
         let mut parents = BTreeSet::new();
         let mut table = base.table.clone();
         let result = self.attempts(base, &mut table, &mut parents).await;
-        // An attempt has lost for good if another snapshot has taken its place.
+        // An attempt can no longer succeed if another snapshot has taken its place.
         let has_lost = |parent: &Option<i64>| {
             ancestry(&table.metadata)
                 .any(|it| it.parent_snapshot_id() == *parent && (parent.is_some() || it.sequence_number() == 1))

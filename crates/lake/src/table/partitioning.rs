@@ -111,9 +111,8 @@ impl Partitioning {
             let fits = match (transform, column.field_type.as_primitive_type()) {
                 (Transform::Identity, Some(Boolean | Int | Long | String | Date))
                 | (Transform::Truncate(_), Some(Int | Long | String))
-                | (Transform::Bucket(_), Some(Int | Long | String | Decimal { .. } | Date | Timestamp | Timestamptz)) => {
-                    true
-                }
+                | (Transform::Bucket(_), Some(Int | Long | String | Decimal { .. })) => true,
+                (Transform::Bucket(_), Some(of)) => matches!(of, Date | Timestamp | Timestamptz),
                 (Transform::Hour, Some(Date)) => false,
                 (transform, Some(Date | Timestamp | Timestamptz)) => is_time(*transform),
                 _ => false,

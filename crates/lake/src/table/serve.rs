@@ -113,7 +113,8 @@ impl Server {
             ["v1", "namespaces", namespace] if namespace == own => json!({ "namespace": [own], "properties": {} }),
             ["v1", "namespaces", namespace, "tables"] if namespace == own => {
                 let names = self.catalog.names().await?.into_iter();
-                json!({ "identifiers": names.map(|name| json!({ "namespace": [own], "name": name })).collect::<Value>() })
+                let identifiers = names.map(|name| json!({ "namespace": [own], "name": name })).collect::<Value>();
+                json!({ "identifiers": identifiers })
             }
             ["v1", "namespaces"] | ["v1", "namespaces", _] | ["v1", "namespaces", _, "tables"] => {
                 return Ok(no_namespace());

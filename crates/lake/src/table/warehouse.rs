@@ -121,7 +121,7 @@ impl Warehouse {
         self.store.create(&probe, vec![b'1']).await.map_err(refused)?;
         let is_ignored = self.store.create(&probe, vec![b'2']).await;
         _ = self.store.delete(&probe).await;
-        let why = "the store overwrites a file although told not to (If-None-Match), so commits would be lost; \
+        let why = "the store overwrites a file despite If-None-Match, so commits would be lost; \
                    upgrade it, or use --catalog";
         if is_ignored.map_err(refused)? { Err(refused(TableError::Invalid(why.to_owned()))) } else { Ok(()) }
     }

@@ -201,7 +201,7 @@ impl Writer {
         loop {
             let offsets = Offsets::of(&table.metadata)?;
             self.shared.groups.note(&self.name, topic, &offsets);
-            // An offset beyond the end, or at that of a newer leader, is worth one Fetch: records may be lost.
+            // One Fetch checks for lost records if the offset is past the end, or at it under a newer leader.
             logs.retain(|log| {
                 let next = offsets.get(log.partition);
                 let has_moved =
