@@ -13,6 +13,7 @@ pub mod mapping;
 pub mod messages;
 pub mod schemas;
 pub mod stores;
+pub mod telemetry;
 
 use allocation_counter::measure;
 
@@ -38,6 +39,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "messages", seeds: messages::seeds, run: messages::run },
     Target { name: "schemas", seeds: schemas::seeds, run: schemas::run },
     Target { name: "stores", seeds: stores::seeds, run: stores::run },
+    Target { name: "telemetry", seeds: telemetry::seeds, run: telemetry::run },
 ];
 
 /// Runs `decode`, which may allocate 64 times the size of its `input`, plus 64 KiB.

@@ -34,6 +34,7 @@ mod options;
 mod pairs;
 mod payload;
 mod produce;
+mod quotas;
 mod recovery;
 mod registry;
 mod rows;
@@ -133,6 +134,7 @@ fn main() -> Result<()> {
             }
             Row::Tiers => tiers::run(&mut launches, cli.rounds, cli.volume(), home.path())?,
             Row::Objects => tiers::objects::run(&mut launches, cli.rounds, cli.volume())?,
+            Row::Quotas => quotas::run(&mut launches, cli.rounds, cli.volume(), home.path())?,
             Row::Registry => registry::run(&mut launches, cli.rounds)?,
             Row::Sql => sql::run(&mut launches, cli.rounds, cli.volume.unwrap_or(200) << 20)?,
             Row::Recovery => {

@@ -34,8 +34,8 @@ Prints each pass on stderr when it ends, and a table on stdout at the end of eac
 
 /// Compare the cost of brokers: CPU seconds per GiB first, then MB/s, start-up time, memory and many topics
 ///
-/// Without a ROW, runs all of them except `objects`, `registry` and `replication`. An option that none of the rows uses
-/// is refused.
+/// Without a ROW, runs all of them except `objects`, `quotas`, `registry`, `replication` and `sql`. An option that none
+/// of the rows uses is refused.
 #[derive(Debug, Parser)]
 #[command(version, after_help = AFTER_HELP)]
 pub(crate) struct Cli {
@@ -183,6 +183,7 @@ impl Cli {
         match option {
             "kafka" | "floor" | "tls" | "volume" if row == Row::Registry => false,
             "kafka" | "floor" | "tls" if row == Row::Sql => false,
+            "floor" if row == Row::Quotas => false,
             "case" | "nodes" | "rate" | "seconds" => row == Row::Neighbours,
             "address" => row.is_data() || row == Row::Neighbours,
             "floor" if row == Row::Neighbours => !self.milena.is_empty(),

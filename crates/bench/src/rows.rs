@@ -47,6 +47,8 @@ pub(crate) enum Row {
     Tiers,
     /// Reading old segments in S3, next to plain downloads; needs a Milena with the feature `full`
     Objects,
+    /// What 10,000 quotas cost, and the latency of a small flow beside a client that is throttled to a tenth
+    Quotas,
     /// The schema registry, `consume --decode` and topics that check ids, each next to the same work without schemas
     Registry,
     /// `milena sql` over 200 MiB of JSON, next to kcat into DuckDB; needs milena-lake beside the binary

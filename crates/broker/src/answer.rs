@@ -16,12 +16,15 @@ use protocol::{
     Encode, EncodeError, Writer,
     api::{self, Api},
     codec::{Message, Splice},
+    schema::Reflect,
     types::{Monotonic, Now},
 };
 use storage::disk::FileRange;
 
+mod fields;
 mod room;
 
+pub use fields::Errors;
 pub use room::{Listed, Room};
 
 /// A handler's answer.
@@ -253,9 +256,25 @@ pub struct Response {
     pub ranges: Vec<(usize, FileRange)>,
     /// The next request of the connection has to wait until then.
     pub muted_until: Monotonic,
+    /// For the metrics: its errors, and when it was ready if it had to wait.
+    pub errors: Errors,
+    pub ready_at: Option<Monotonic>,
 }
 
 impl Response {
+    fn of(bytes: Vec<u8>, message: &dyn Reflect, to: Addressed) -> Self {
+        let mut errors = Errors::new();
+        if to.counts_errors {
+            fields::count_errors(message, &mut errors);
+        }
+        Self { bytes, errors, ..Self::default() }
+    }
+
+    /// The bytes of the frame, with those of the ranges.
+    pub(crate) fn len(&self) -> u64 {
+        self.bytes.len() as u64 + self.ranges.iter().map(|(_, range)| range.len).sum::<u64>()
+    }
+
     /// The frame as the client gets it, with the ranges read from disk.
     ///
     /// # Errors
@@ -283,6 +302,8 @@ pub struct Addressed {
     pub version: i16,
     /// The client's number for the request.
     pub correlation_id: i32,
+    /// Whether the node serves metrics, and so needs the errors of the response.
+    pub counts_errors: bool,
 }
 
 /// The body of a response, which can be encoded as a frame.
@@ -294,11 +315,11 @@ pub trait Body {
     fn respond(self, to: Addressed) -> Result<Response, EncodeError>;
 }
 
-impl<M: Message + Encode> Body for M {
+impl<M: Message + Encode + Reflect> Body for M {
     fn respond(self, to: Addressed) -> Result<Response, EncodeError> {
         let mut writer = Writer::over(Vec::with_capacity(FRAME_ROOM));
         api::write_response(&mut writer, to.api, to.version, to.correlation_id, &self)?;
-        Ok(Response { bytes: writer.into_bytes(), ..Response::default() })
+        Ok(Response::of(writer.into_bytes(), &self, to))
     }
 }
 
@@ -310,7 +331,7 @@ pub struct Throttled<M> {
     pub until: Monotonic,
 }
 
-impl<M: Message + Encode> Body for Throttled<M> {
+impl<M: Message + Encode + Reflect> Body for Throttled<M> {
     fn respond(self, to: Addressed) -> Result<Response, EncodeError> {
         Ok(Response { muted_until: self.until, ..self.message.respond(to)? })
     }
@@ -325,7 +346,7 @@ pub struct WithRanges<M> {
     pub ranges: Vec<FileRange>,
 }
 
-impl<M: Message + Encode> Body for WithRanges<M> {
+impl<M: Message + Encode + Reflect> Body for WithRanges<M> {
     fn respond(self, to: Addressed) -> Result<Response, EncodeError> {
         let mut writer = Writer::over(Vec::with_capacity(FRAME_ROOM));
         api::write_response(&mut writer, to.api, to.version, to.correlation_id, &self.message)?;
@@ -336,7 +357,7 @@ impl<M: Message + Encode> Body for WithRanges<M> {
             (splice.position, range)
         };
         let ranges = splices.into_iter().zip(self.ranges).map(place).collect();
-        Ok(Response { bytes, ranges, ..Response::default() })
+        Ok(Response { ranges, ..Response::of(bytes, &self.message, to) })
     }
 }
 
@@ -405,7 +426,46 @@ fn framed<R: Body>(body: R, to: Addressed) -> Result<Response, &'static str> {
     })
 }
 
+/// A response that is changed once it is there.
+struct Changed<F> {
+    pending: Box<dyn Pending>,
+    change: Option<F>,
+}
+
+impl<F: FnOnce(&mut Response, Monotonic) + Send> Pending for Changed<F> {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Response, &'static str>> {
+        self.pending.poll(now, waker).map_ok(|mut response| {
+            self.change.take().into_iter().for_each(|change| change(&mut response, now.mono));
+            response
+        })
+    }
+
+    fn deadline(&self) -> Option<Monotonic> {
+        self.pending.deadline()
+    }
+
+    fn is_appended(&self) -> bool {
+        self.pending.is_appended()
+    }
+
+    fn may_grow(&self) -> bool {
+        self.pending.may_grow()
+    }
+}
+
 impl Answer {
+    /// Calls `change` with the response once it is there, and with the time.
+    pub(crate) fn then(self, now: Monotonic, change: impl FnOnce(&mut Response, Monotonic) + Send + 'static) -> Self {
+        match self {
+            Self::Now(mut response) => {
+                change(&mut response, now);
+                Self::Now(response)
+            }
+            Self::Later(pending) => Self::Later(Box::new(Changed { pending, change: Some(change) })),
+            other => other,
+        }
+    }
+
     /// Encodes a handler's reply as the answer to `to`.
     pub fn of<R: Body + Send + 'static>(reply: Reply<R>, to: Addressed) -> Self {
         match reply {

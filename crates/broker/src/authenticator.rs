@@ -151,7 +151,7 @@ impl Authenticator {
         if header.decode_rest(&mut reader, api.request_header_version(version)).is_err() {
             return Some(self.close(unreadable));
         }
-        let to = Addressed { api, version, correlation_id: header.correlation_id };
+        let to = Addressed { api, version, correlation_id: header.correlation_id, counts_errors: true };
         if header.api_key == ApiKey::API_VERSIONS {
             let response = ApiVersionsResponse { error_code: ErrorCode::ILLEGAL_SASL_STATE, ..Default::default() };
             return Some(self.fail(logins, peer, "ApiVersions during a login", response.respond(to).ok(), now));

@@ -20,7 +20,7 @@ use metadata::{
     Controller, Delta, Image, MetadataRecord, Outcome,
     config::ServerConfig,
     controller::{
-        Circumstances, Decide, Due, Refuse, Sessions, Timetable,
+        Circumstances, Decide, Due, Mutations, Refuse, Sessions, Timetable,
         bootstrap::ActivationError,
         unclean_recovery::{UNWRITTEN_MS, recent_ms},
     },
@@ -38,6 +38,7 @@ use self::lines::{Decided, Touched};
 use crate::{
     answer::{Reply, promise},
     logging::{Asker, STATE},
+    metrics::{Histogram, Stopwatch},
     published::{Committed, Mark, Published},
     quorum::{AppendFailed, LoadError, Quorum, replay_batch},
     random::Random,
@@ -253,6 +254,9 @@ pub struct QuorumController {
     producer_ids_per_block: i64,
     /// Detects brokers whose processes are dead.
     pub(crate) failure_detector: failure_detector::FailureDetector,
+    /// How long requests wait for their turn, and how long it takes to decide on them and to append that.
+    pub queue_times: Histogram,
+    pub processing_times: Histogram,
     session_timeout_ms: u64,
     registration: ControllerRegistration,
     bootstrap: Vec<MetadataRecord>,
@@ -288,6 +292,8 @@ impl QuorumController {
             producer_ids_per_block: config.producer_ids_per_block,
             failure_detector: failure_detector::FailureDetector::new(&config.inter_broker_listener_name),
             session_timeout_ms: config.quorum.broker_session_timeout_ms,
+            queue_times: Histogram::default(),
+            processing_times: Histogram::default(),
             registration,
             bootstrap,
         }
@@ -368,7 +374,7 @@ impl QuorumController {
         Q::Response: Send + 'static,
     {
         let refusal = NotController::refuse(request);
-        self.decide_for(request, reason, now).map(|decision| decision.unwrap_or(refusal))
+        self.decide_for(request, reason, &mut Mutations::default(), now).map(|decision| decision.unwrap_or(refusal))
     }
 
     /// Decides on the request of a client, and answers once the decision is committed, with everything that it is based
@@ -377,22 +383,42 @@ impl QuorumController {
     where
         Q::Response: Send + 'static,
     {
-        self.decide_for(request, Reason::Asked(asker), now)
+        self.decide_within(request, asker, &mut Mutations::default(), now)
     }
 
-    fn decide_for<Q: Decide>(&self, request: &Q, reason: Reason, now: Now) -> Reply<Decision<Q::Response>>
+    /// The same for a client with a quota for mutations.
+    pub fn decide_within<Q: Decide<Response: Send + 'static>>(
+        &self,
+        request: &Q,
+        asker: Asker,
+        mutations: &mut Mutations,
+        now: Now,
+    ) -> Reply<Decision<Q::Response>> {
+        self.decide_for(request, Reason::Asked(asker), mutations, now)
+    }
+
+    fn decide_for<Q: Decide>(
+        &self,
+        request: &Q,
+        reason: Reason,
+        mutations: &mut Mutations,
+        now: Now,
+    ) -> Reply<Decision<Q::Response>>
     where
         Q::Response: Send + 'static,
     {
         let refuse = |(error, message)| Reply::Now(Ok(request.refuse(error, message)));
+        let mut stopwatch = Stopwatch::start();
         let mut locked = self.active.lock();
         let Some(active) = &mut *locked else { return Reply::Now(Err(NotController)) };
+        stopwatch.lap(&self.queue_times);
         let around = Circumstances {
             ids: &mut || self.random.uuid(),
             log_end: self.quorum.status().log_end,
             now: now.mono,
             incarnation_id: self.registration.incarnation_id,
             sessions: &active.sessions,
+            mutations,
         };
         let mut outcome = request.decide(&active.controller, around);
         // Another leader may have deleted the topic that exists here. Only a write shows that this node still leads.
@@ -402,6 +428,10 @@ impl QuorumController {
         } else {
             active.append(&self.quorum, outcome, reason, now)
         };
+        stopwatch.lap(&self.processing_times);
+        if written.is_err() {
+            mutations.spent = 0;
+        }
         let response = match written {
             Ok(response) => response,
             Err(AppendFailed::TooLarge) => return refuse(TOO_LARGE),

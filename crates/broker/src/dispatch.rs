@@ -22,12 +22,12 @@ use metadata::{
 };
 use protocol::{
     Decode, DecodeError, ErrorCode,
-    api::{Api, ApiKey, RequestHeader},
+    api::{self, Api, ApiKey, FRAME_SIZE_LEN, RequestHeader},
     codec::{self, Message, Reader},
     messages::{
         alter_configs::AlterConfigsRequest,
         envelope::{EnvelopeRequest, EnvelopeResponse},
-        incremental_alter_configs::IncrementalAlterConfigsRequest,
+        incremental_alter_configs::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse},
     },
     types::Now,
 };
@@ -41,9 +41,15 @@ use crate::{
         self as h,
         authorization::{Checked, Guarded, check, guard},
     },
+    loggers::REQUESTS,
+    logging::cut,
     node::Node,
     request::{Context, FORWARDED, On, Peer, Rights, SERVED, is_served, versions},
 };
+
+mod metering;
+
+pub use metering::{count_time, expects_no_answer, held_until};
 
 /// The reason for closing the connection of a client that uses a version which is not served. The log already
 /// [names](crate::request::Outdated) that client.
@@ -112,15 +118,15 @@ fn try_dispatch(
     let version = header.api_version;
     header.decode_rest(&mut reader, api.request_header_version(version))?;
     let served = versions(api, node.config.unstable_api_versions);
+    let counts_errors = node.config.http_listener.is_some();
+    let to = Addressed { api, version, correlation_id: header.correlation_id, counts_errors };
     if !served.contains(&version) {
         if header.api_key == ApiKey::API_VERSIONS {
-            let to = Addressed { api, version: 0, correlation_id: header.correlation_id };
-            return Ok(Answer::of(h::api_versions::unsupported_version().into(), to));
+            return Ok(Answer::of(h::api_versions::unsupported_version().into(), Addressed { version: 0, ..to }));
         }
         node.outdated.name(peer, &header, api, &served);
         return Ok(Answer::Close(OUTDATED));
     }
-    let to = Addressed { api, version, correlation_id: header.correlation_id };
     let is_between_nodes = || api.key == ApiKey::API_VERSIONS || SERVED.contains(&(api.key, On::Controller));
     // A node may do everything on itself. Its connections do not show that: two can have the same address.
     let rights = match image.map(|image| rights_of(node, image, peer, api, now)) {
@@ -135,7 +141,12 @@ fn try_dispatch(
     if !is_own {
         node.metrics.requests.count(header.api_key);
     }
-    route(node, &cx, &mut reader, now)
+    if !is_own && tracing::enabled!(target: REQUESTS, tracing::Level::DEBUG) {
+        let (principal, client_id) = (cut(&peer.principal.to_string()), cx.asker().client_id);
+        let (address, listener, bytes) = (peer.address, &*peer.listener, frame.len());
+        tracing::debug!(target: REQUESTS, api = api.name, version, principal, client_id, %address, listener, bytes, "request");
+    }
+    Ok(metering::apply(node, &cx, route(node, &cx, &mut reader, now)?, now.mono))
 }
 
 const NOT_LOADED: &str = "this node serves only super users until it has read the metadata";
@@ -180,7 +191,11 @@ where
     R: Body + Send + 'static,
 {
     let request = codec::decode_from::<Q>(reader, cx.version())?;
-    Ok(Answer::of(guard(node, cx, request, |request| handler(node, cx, request, now)), cx.to))
+    let (reply, to) = (guard(node, cx, request, |request| handler(node, cx, request, now)), cx.to);
+    Ok(match cx.envelope {
+        Some(envelope) => Answer::of(reply.map(move |response| forwarding::answer(Some(response), to)), envelope),
+        None => Answer::of(reply, to),
+    })
 }
 
 fn route(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: Now) -> Result<Answer, DecodeError> {
@@ -210,7 +225,10 @@ fn route(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: Now) -> Re
         ApiKey::INIT_PRODUCER_ID => run(node, cx, reader, now, h::init_producer_id::handle),
         ApiKey::OFFSET_FOR_LEADER_EPOCH => run(node, cx, reader, now, h::offset_for_leader_epoch::handle),
         ApiKey::DESCRIBE_ACLS => run(node, cx, reader, now, h::acls::describe),
-        ApiKey::DESCRIBE_CLIENT_QUOTAS => run(node, cx, reader, now, h::describe_client_quotas::handle),
+        ApiKey::DESCRIBE_CLIENT_QUOTAS => run(node, cx, reader, now, h::client_quotas::describe),
+        ApiKey::DESCRIBE_DELEGATION_TOKEN => run(node, cx, reader, now, h::delegation_tokens::describe),
+        ApiKey::GET_TELEMETRY_SUBSCRIPTIONS => run(node, cx, reader, now, h::telemetry::subscriptions),
+        ApiKey::PUSH_TELEMETRY => run(node, cx, reader, now, h::telemetry::push),
         ApiKey::DESCRIBE_USER_SCRAM_CREDENTIALS => run(node, cx, reader, now, h::scram_users::describe),
         ApiKey::DESCRIBE_CONFIGS => run(node, cx, reader, now, h::describe_configs::handle),
         ApiKey::ALTER_REPLICA_LOG_DIRS => run(node, cx, reader, now, h::alter_replica_log_dirs::handle),
@@ -256,9 +274,14 @@ fn route(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: Now) -> Re
     }
 }
 
-/// Handles the requests that are for the active controller: all of [`FORWARDED`].
+/// Handles the requests that are for the active controller: all of [`FORWARDED`], and those for tokens, which a
+/// broker of Apache Kafka forwards, too.
 fn route_forwarded(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: Now) -> Result<Answer, DecodeError> {
     match cx.to.api.key {
+        ApiKey::CREATE_DELEGATION_TOKEN => run(node, cx, reader, now, h::delegation_tokens::create),
+        ApiKey::RENEW_DELEGATION_TOKEN => run(node, cx, reader, now, h::delegation_tokens::renew),
+        ApiKey::EXPIRE_DELEGATION_TOKEN => run(node, cx, reader, now, h::delegation_tokens::expire),
+        ApiKey::ALTER_CLIENT_QUOTAS => decide(node, cx, reader, now, h::client_quotas::alter),
         ApiKey::CREATE_ACLS => decide(node, cx, reader, now, h::acls::create),
         ApiKey::DELETE_ACLS => decide(node, cx, reader, now, h::acls::delete),
         ApiKey::ALTER_USER_SCRAM_CREDENTIALS => decide(node, cx, reader, now, h::scram_users::alter),
@@ -272,13 +295,7 @@ fn route_forwarded(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: 
                 None => decide(node, cx, reader, now, h::alter_configs::handle),
             }
         }
-        ApiKey::INCREMENTAL_ALTER_CONFIGS => {
-            let request = codec::decode_from::<IncrementalAlterConfigsRequest<'_>>(&mut reader.clone(), cx.version())?;
-            match h::own_configs::refuse(node, cx, &request) {
-                Some(response) => Ok(Answer::of(response.into(), cx.to)),
-                None => decide(node, cx, reader, now, h::incremental_alter_configs::handle),
-            }
-        }
+        ApiKey::INCREMENTAL_ALTER_CONFIGS => alter_incrementally(node, cx, reader, now),
         ApiKey::ALTER_PARTITION_REASSIGNMENTS => {
             decide(node, cx, reader, now, h::alter_partition_reassignments::handle)
         }
@@ -291,6 +308,42 @@ fn route_forwarded(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: 
         ApiKey::REMOVE_RAFT_VOTER => decide(node, cx, reader, now, h::raft_voters::remove),
         _ => Ok(Answer::Close("an API that is not served")),
     }
+}
+
+/// Changes this node's loggers, and leaves the rest of the request to the controller.
+fn alter_incrementally(
+    node: &Node,
+    cx: &Context<'_>,
+    reader: &mut Reader<'_>,
+    now: Now,
+) -> Result<Answer, DecodeError> {
+    let mut request = codec::decode_from::<IncrementalAlterConfigsRequest<'_>>(&mut reader.clone(), cx.version())?;
+    if let Some(response) = h::own_configs::refuse(node, cx, &request) {
+        return Ok(Answer::of(response.into(), cx.to));
+    }
+    let responses = if cx.envelope.is_none() { h::loggers::alter(node, cx, &mut request) } else { Vec::new() };
+    if responses.is_empty() {
+        return decide(node, cx, reader, now, h::incremental_alter_configs::handle);
+    }
+    let (whole, to) = (IncrementalAlterConfigsResponse { responses, throttle_time_ms: 0 }, cx.to);
+    if request.resources.is_empty() {
+        return Ok(Answer::of(whole.into(), to));
+    }
+    let Ok(frame) = api::request_frame(&request, to.version, to.correlation_id, cx.client_id.clone()) else {
+        return Ok(Answer::Close("a request cannot be forwarded"));
+    };
+    let (frame, room) = (&frame[FRAME_SIZE_LEN..], Room::new(node.settings.answer_bytes_max));
+    let reader = &mut Reader::new(frame);
+    RequestHeader::decode_start(reader)?.decode_rest(reader, to.api.request_header_version(to.version))?;
+    let cx = Context { frame, room, client_id: cx.client_id.clone(), rights: cx.rights.clone(), ..*cx };
+    let rest = decide(node, &cx, reader, now, h::incremental_alter_configs::handle)?;
+    Ok(rest.then(now.mono, move |response, _| {
+        let bytes = std::mem::take(&mut response.bytes);
+        let rest = api::decode_response::<IncrementalAlterConfigsRequest<'_>>(&bytes[FRAME_SIZE_LEN..], to.version);
+        let mut whole: IncrementalAlterConfigsResponse<'_> = whole;
+        whole.responses.extend(rest.into_iter().flat_map(|(_, rest)| rest.responses));
+        *response = whole.respond(to).expect("all its parts were read in this version");
+    }))
 }
 
 /// Decodes a request for the active controller. Unless this node is the whole quorum, its broker forwards the request,
@@ -344,7 +397,8 @@ fn open_envelope(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: No
         let mut reader = Reader::new(frame);
         let mut header = RequestHeader::decode_start(&mut reader).map_err(unsupported)?;
         let api = Api::of(header.api_key).ok_or(ErrorCode::UNSUPPORTED_VERSION)?;
-        if !FORWARDED.contains(&api.key) {
+        let is_for_token = (ApiKey::CREATE_DELEGATION_TOKEN..=ApiKey::EXPIRE_DELEGATION_TOKEN).contains(&api.key);
+        if !FORWARDED.contains(&api.key) && !is_for_token {
             return Err(ErrorCode::INVALID_REQUEST);
         }
         let version = header.api_version;
@@ -354,7 +408,7 @@ fn open_envelope(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: No
         header.decode_rest(&mut reader, api.request_header_version(version)).map_err(unsupported)?;
         let peer = Peer::new(address, cx.peer.listener.clone(), cx.peer.is_controller).with(principal);
         let cx = Context {
-            to: Addressed { api, version, correlation_id: header.correlation_id },
+            to: Addressed { api, version, correlation_id: header.correlation_id, counts_errors: false },
             client_id: header.client_id,
             peer: &peer,
             is_own: false,

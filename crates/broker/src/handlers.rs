@@ -7,14 +7,18 @@
 
 use std::sync::Arc;
 
-use ::metadata::Image;
-use protocol::{ErrorCode, types::BrokerId};
+use ::metadata::{Image, image::quotas::QuotaType};
+use protocol::{
+    ErrorCode,
+    types::{BrokerId, Monotonic, Str},
+};
 use replication::fetch_session::TopicKey;
 
 use crate::{
     coordinators::groups::Client,
     logging::{Asker, cut},
     node::Node,
+    quotas::Meter,
     replicas::{Replicas, partition::Partition},
     request::{Context, Rights},
     stall::LockTimeout,
@@ -40,6 +44,29 @@ impl Context<'_> {
             client_id: self.client_id.as_ref().map(|id| cut(&id.to_text())),
             api: self.to.api.key,
         }
+    }
+
+    /// The meter of the sender, if a quota of this type counts for its request.
+    pub(crate) fn meter(&self, node: &Node, of: QuotaType, now: Monotonic) -> Option<Arc<Meter>> {
+        if !node.quotas.are_set() || self.is_free() {
+            return None;
+        }
+        let client = (&*self.peer.principal.name, self.client_id.as_ref().map_or(&[][..], Str::as_bytes));
+        node.quotas.meter(&mut self.peer.tenant.borrow_mut(), of, client, now)
+    }
+
+    /// How many bytes a consumer's quota lets it fetch now: what is left, but at least its share of a second. `None`
+    /// if it has yet to wait for a debt.
+    fn fetch_bytes_max(&self, node: &Node, now: Monotonic) -> Option<i32> {
+        let most = node.settings.fetch_bytes_max;
+        let Some(meter) = self.meter(node, QuotaType::Fetch, now) else { return Some(most) };
+        let ((balance, limit), tenant) = (meter.balance(now), &mut *self.peer.tenant.borrow_mut());
+        let paid_at = now.plus_ms((-balance / limit * 1000.0).min(i32::MAX.into()) as u64);
+        tenant.turn_at = Some(tenant.turn_at.map_or(paid_at, |at| at.min(paid_at))).filter(|at| *at > now);
+        // Each connection that uses the meter holds it, and so do the node and this function.
+        let consumers = Arc::strong_count(&meter).saturating_sub(2).max(1);
+        let bytes = balance.max(limit / consumers as f64).max(1.0);
+        tenant.turn_at.is_none().then(|| most.min(bytes as i32))
     }
 
     /// The metadata to answer from: those that the sender's rights follow from.
@@ -109,15 +136,16 @@ pub mod assign_replicas_to_dirs;
 pub(crate) mod authorization;
 pub mod broker_heartbeat;
 pub mod broker_registration;
+pub mod client_quotas;
 pub mod consumer_group_describe;
 pub mod consumer_group_heartbeat;
 pub mod controller_registration;
 pub mod create_partitions;
 pub mod create_topics;
+pub mod delegation_tokens;
 pub mod delete_groups;
 pub mod delete_records;
 pub mod delete_topics;
-pub mod describe_client_quotas;
 pub mod describe_cluster;
 pub mod describe_configs;
 pub mod describe_groups;
@@ -141,6 +169,7 @@ pub mod list_groups;
 pub mod list_offsets;
 pub mod list_partition_reassignments;
 pub mod list_transactions;
+pub(crate) mod loggers;
 pub mod metadata;
 pub mod offset_commit;
 pub mod offset_delete;
@@ -161,6 +190,7 @@ pub mod share_group_state;
 pub mod streams_group_describe;
 pub mod streams_group_heartbeat;
 pub mod sync_group;
+pub mod telemetry;
 pub mod txn_offset_commit;
 pub mod unregister_broker;
 pub mod update_features;

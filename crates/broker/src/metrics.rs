@@ -11,9 +11,11 @@ use std::sync::{
 use protocol::api::{APIS, ApiKey};
 
 mod connections;
+mod histogram;
 mod software;
 
 pub use connections::{Client, Connected, Connections};
+pub use histogram::{Histogram, Stopwatch, Times};
 pub use software::{Named, Software};
 
 /// A number that only grows.
@@ -87,6 +89,19 @@ pub struct Channel {
     pub bytes_out: Counter,
     /// Bytes of the responses.
     pub bytes_in: Counter,
+}
+
+/// What the coordinators of one kind do.
+#[derive(Debug, Default)]
+pub struct CoordinatorMetrics {
+    /// How long it takes to load a partition.
+    pub load_times: Histogram,
+    /// Writes that the log has refused.
+    pub failed_writes: Counter,
+    /// Transactions that were aborted for their timeout.
+    pub timeouts: Counter,
+    /// The times from the decision to commit a transaction until all its markers are written.
+    pub commit_times: Histogram,
 }
 
 /// The node's counters.

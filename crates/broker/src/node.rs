@@ -43,11 +43,13 @@ use crate::{
         transactions::{self, Transactions},
         verify::Verifier,
     },
+    loggers::Loggers,
     metrics::Metrics,
     notify::Notify,
     outbox::{Destination, Outbox, Purpose},
     published::Published,
     quorum::{self, AppendFailed, LoadError, Quorum},
+    quotas::Quotas,
     random::Random,
     replicas::{
         Replicas,
@@ -56,6 +58,7 @@ use crate::{
     },
     request::{Authorizer, Outdated, Principal},
     shares::Shares,
+    telemetry::Telemetry,
 };
 
 mod calls;
@@ -144,6 +147,11 @@ pub struct Node {
     /// This node's id.
     pub broker_id: BrokerId,
     pub metrics: Arc<Metrics>,
+    /// How much of their quotas clients have used.
+    pub quotas: Arc<Quotas>,
+    /// The metrics that clients have pushed.
+    pub telemetry: Arc<Telemetry>,
+    pub loggers: Loggers,
     /// Clients whose requests have versions too old for this node.
     pub outdated: Outdated,
     /// When the certificates of this node and of some others end, a line for each. Only the driver knows them.
@@ -291,6 +299,9 @@ impl Node {
             cluster_id,
             broker_id: BrokerId(config.node_id),
             metrics: Arc::default(),
+            quotas: Arc::new(Quotas::new(Arc::clone(&published), BrokerLayers::of_file(&config.file))),
+            telemetry: Arc::default(),
+            loggers: Loggers::default(),
             outdated: Outdated::default(),
             certificates: Mutex::default(),
             authorizer: Authorizer::of_file(&config.file),

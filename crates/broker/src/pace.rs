@@ -24,6 +24,51 @@ pub enum Step {
 /// call lets time pass as needed, and returns whether to go on.
 pub type Pay<'a> = &'a mut dyn FnMut(&Pace, u64, f64) -> bool;
 
+/// A token bucket. It begins full. What is taken beyond its content is a debt, which it pays first as it fills.
+#[derive(Clone, Copy, Debug)]
+pub struct Bucket {
+    balance: f64,
+    at: Monotonic,
+}
+
+impl Default for Bucket {
+    fn default() -> Self {
+        Self { balance: f64::MAX, at: Monotonic::default() }
+    }
+}
+
+impl Bucket {
+    /// Adds `rate` for each second that has passed, up to that of `burst` seconds. Returns the balance.
+    pub fn fill(&mut self, rate: f64, burst: f64, now: Monotonic) -> f64 {
+        let rate = rate.min(f64::MAX);
+        self.balance = (self.balance + now.since(self.at).as_secs_f64() * rate).min(rate * burst);
+        self.at = self.at.max(now);
+        self.balance
+    }
+
+    pub fn take(&mut self, amount: f64) {
+        self.balance -= amount;
+    }
+
+    /// Takes 1 if it has that.
+    pub fn try_take(&mut self, rate: f64, burst: f64, now: Monotonic) -> bool {
+        let has_one = self.fill(rate, burst, now) >= 1.0;
+        self.take(u8::from(has_one).into());
+        has_one
+    }
+
+    /// Drops the part of a debt that is above `most`.
+    pub fn forgive(&mut self, most: f64) {
+        self.balance = self.balance.max(-most);
+    }
+
+    /// How long its debt lasts at a rate, in whole milliseconds.
+    #[must_use]
+    pub fn wait(&self, rate: f64) -> Duration {
+        Duration::from_millis((-self.balance / rate * 1000.0).ceil() as u64)
+    }
+}
+
 /// A worker rests only once it owes this much. Otherwise it would sleep after each batch.
 const DEBT_MAX: Duration = Duration::from_millis(20);
 

@@ -4,7 +4,7 @@
 //! - A request starts once no earlier one is waiting. A Produce may also start behind waiting Produces, if their
 //!   batches are in the log already. So producers can pipeline: batches are appended in order, but may be committed in
 //!   any order.
-//! - A response can make the next request wait, so that a client which sends too much slows down.
+//! - A request or its response can make the next request wait, so that a client which sends too much slows down.
 //! - Once the connection is closing, no more requests start, but those that did are still answered.
 //!
 //! Real connections and the simulator both use this module, so it depends on neither.
@@ -87,7 +87,8 @@ impl Pipeline {
         }
     }
 
-    fn mute(&mut self, until: Monotonic) {
+    /// Lets no request start before a time. The default time stands for none.
+    pub fn mute(&mut self, until: Monotonic) {
         self.muted_until = self.muted_until.max(Some(until).filter(|until| *until > Monotonic::default()));
     }
 
@@ -95,6 +96,12 @@ impl Pipeline {
     #[must_use]
     pub fn is_muted(&self) -> bool {
         self.muted_until.is_some()
+    }
+
+    /// When the next request may start, if it has to wait.
+    #[must_use]
+    pub fn muted_until(&self) -> Option<Monotonic> {
+        self.muted_until
     }
 
     /// Lets no more requests start. Only the first reason counts.
@@ -118,7 +125,7 @@ impl Pipeline {
             if let Slot::Waiting(pending) = slot
                 && let Poll::Ready(answer) = pending.poll(now, waker)
             {
-                let response = answer?;
+                let response = Response { ready_at: Some(now.mono), ..answer? };
                 muted_until = muted_until.max(response.muted_until);
                 self.ready += response.bytes.len();
                 *slot = Slot::Ready(response);

@@ -6,7 +6,7 @@ use std::{
     fmt,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicI64, Ordering},
+        atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
     },
 };
 
@@ -80,6 +80,8 @@ pub struct ConnectionsMax {
     pub of_listener: usize,
     /// `max.connections.per.ip`, or its override for the address.
     pub of_address: usize,
+    /// `max.connection.creation.rate`, of the node and of the listener.
+    pub rates: [Option<f64>; 2],
 }
 
 /// The current image.
@@ -90,6 +92,7 @@ pub struct Published {
     image: ArcSwap<Image>,
     offset: AtomicI64,
     is_loaded: AtomicBool,
+    quotas_epoch: AtomicU64,
     /// Where `image` ends. Locked while both change.
     mark: Mutex<Mark>,
     fenced: Mutex<SortedMap<BrokerId, Lasting>>,
@@ -119,6 +122,7 @@ impl Published {
             image,
             offset: AtomicI64::new(0),
             is_loaded: AtomicBool::new(false),
+            quotas_epoch: AtomicU64::new(0),
             mark,
             fenced,
             directories: Mutex::default(),
@@ -191,7 +195,11 @@ impl Published {
     pub fn publish(&self, mark: Mark, image: Image) {
         self.note_brokers(&image, mark.appended_at, mark);
         let mut at = self.mark.lock();
+        let (is_same, has_quotas) = (image.quotas.is_copy_of(&self.image.load().quotas), !image.quotas.is_empty());
         self.image.store(Arc::new(image));
+        if !is_same {
+            self.quotas_epoch.store(if has_quotas { mark.end.0.unsigned_abs() + 1 } else { 0 }, Ordering::Release);
+        }
         self.offset.store(mark.end.0, Ordering::Release);
         *at = mark;
     }
@@ -212,6 +220,12 @@ impl Published {
     #[must_use]
     pub fn image(&self) -> Arc<Image> {
         self.image.load_full()
+    }
+
+    /// A number that grows when the quotas change; 0 while there are none. Ask this before taking the image.
+    #[must_use]
+    pub fn quotas_epoch(&self) -> u64 {
+        self.quotas_epoch.load(Ordering::Acquire)
     }
 
     /// The offset after the last record of the [`image`](Self::image).
@@ -242,11 +256,13 @@ impl Published {
         let is_controller = of_controller.any(|name| name.trim().eq_ignore_ascii_case(listener));
         let layers = if is_controller { BrokerLayers::of_file(&self.file) } else { self.layers(&image) };
         let limit = |name: &str| usize::try_from(layers.int(name)).unwrap_or(0);
-        let own = layers.listener_text(listener, None, "max.connections").and_then(|text| text.trim().parse().ok());
+        let own = |name: &str| layers.listener_text(listener, None, name).and_then(|text| text.trim().parse().ok());
+        let rate = |rate: Option<usize>| rate.filter(|rate| *rate < i32::MAX as usize).map(|rate| rate as f64);
         let of_address = layers.text(per_address::OVERRIDES).and_then(|text| per_address::limit(text, address));
         ConnectionsMax {
             total: limit("max.connections"),
-            of_listener: own.unwrap_or(usize::MAX),
+            of_listener: own("max.connections").unwrap_or(usize::MAX),
+            rates: [Some(limit("max.connection.creation.rate")), own("max.connection.creation.rate")].map(rate),
             of_address: of_address.unwrap_or_else(|| limit("max.connections.per.ip")),
         }
     }

@@ -111,10 +111,14 @@ struct Replica {
     /// Whether there was no room for a decision of this node's controller.
     gives_way: bool,
     commits: Commits,
+    /// When it began to ask for votes, until there is a leader.
+    electing_since: Option<Monotonic>,
 }
 
 /// This node's replica of the metadata log.
 pub struct Quorum {
+    /// How long the elections took in which this node has asked for votes.
+    pub election_times: crate::metrics::Histogram,
     replica: Mutex<Replica>,
     /// Lock this before `replica`.
     exchange: Mutex<Exchange>,

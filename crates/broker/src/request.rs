@@ -5,6 +5,7 @@
 //! Source: Kafka `RequestContext`, `ApiVersionManager`.
 
 use std::{
+    cell::{Cell, RefCell},
     net::SocketAddr,
     ops::RangeInclusive,
     sync::{Arc, OnceLock},
@@ -13,12 +14,14 @@ use std::{
 use metadata::authorizer::{Operation, Resource};
 use protocol::{
     api::{Api, ApiKey},
-    types::{BrokerId, Str},
+    types::{BrokerId, Monotonic, Str},
 };
 
 use crate::{
     answer::{Addressed, Room},
     metrics::{Connected, Named},
+    quotas::Tenant,
+    telemetry::Instance,
 };
 
 mod authorizer;
@@ -30,8 +33,11 @@ pub use log_limit::LogLimit;
 pub use outdated::Outdated;
 pub use security::Principal;
 
+/// The client id of the schema registry in a node.
+pub const REGISTRY: &str = "milena-registry";
+
 /// The other end of a connection.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Peer {
     pub principal: Arc<Principal>,
     /// The address that it connected from.
@@ -46,6 +52,11 @@ pub struct Peer {
     pub software: OnceLock<Arc<Named>>,
     /// Its place in the list of connections.
     pub(crate) connected: OnceLock<Arc<Connected>>,
+    pub(crate) tenant: RefCell<Tenant>,
+    /// Who it is for the metrics that it pushes.
+    pub(crate) instance: RefCell<Option<Instance>>,
+    /// Whether its last Fetch was that of a follower.
+    pub is_follower: Cell<bool>,
 }
 
 impl Peer {
@@ -61,6 +72,9 @@ impl Peer {
             names: OnceLock::new(),
             software: OnceLock::new(),
             connected: OnceLock::new(),
+            tenant: RefCell::default(),
+            instance: RefCell::default(),
+            is_follower: Cell::default(),
         }
     }
 
@@ -74,8 +88,22 @@ impl Peer {
     /// Notes who the client is.
     pub(crate) fn log_in(&mut self, principal: Principal) {
         (self.principal, self.names) = (Arc::new(principal), OnceLock::new());
+        self.tenant.get_mut().log_in();
         if let Some(connected) = self.connected.get() {
             connected.log_in(&self.principal);
+        }
+    }
+
+    /// Until when its last request [mutes](crate::pipeline::Pipeline::mute) the connection.
+    pub fn take_mute(&mut self) -> Monotonic {
+        std::mem::take(&mut self.tenant.get_mut().muted_until)
+    }
+
+    /// Milena's commands have a client id, and its nodes have none.
+    pub(crate) fn claims_to_be_node(&self, client_id: Option<&Str<'_>>) -> bool {
+        match client_id {
+            Some(id) => *id == REGISTRY,
+            None => self.software.get().is_some_and(|software| software.program().0 == "milena"),
         }
     }
 
@@ -126,6 +154,26 @@ impl Context<'_> {
     #[must_use]
     pub fn sees(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.rights.as_ref().is_none_or(|rights| rights.sees(operation, resource))
+    }
+
+    /// Whether no quota counts for this request, because it begins a connection or comes from a node. Only the right
+    /// ClusterAction proves the latter: without ACLs, a client could also delete its quota.
+    #[must_use]
+    pub fn is_free(&self) -> bool {
+        let is_of_node = match self.to.api.key {
+            ApiKey::API_VERSIONS | ApiKey::SASL_HANDSHAKE | ApiKey::SASL_AUTHENTICATE => return true,
+            _ if self.is_own => return true,
+            ApiKey::FETCH if self.peer.is_controller || self.peer.is_follower.get() => true,
+            ApiKey::ADD_PARTITIONS_TO_TXN if self.version() >= 4 => true,
+            ApiKey::OFFSET_FOR_LEADER_EPOCH if self.peer.is_follower.get() => true,
+            ApiKey::WRITE_TXN_MARKERS => true,
+            key if (ApiKey::INITIALIZE_SHARE_GROUP_STATE..=ApiKey::READ_SHARE_GROUP_STATE_SUMMARY).contains(&key) => {
+                true
+            }
+            key if !is_served(key, false) => true,
+            _ => self.peer.claims_to_be_node(self.client_id.as_ref()),
+        };
+        is_of_node && self.sees(Operation::ClusterAction, Resource::CLUSTER)
     }
 
     /// The broker that sends this request, if `replica_id` names one: a follower, not a consumer.
@@ -184,6 +232,10 @@ pub const SERVED: &[(ApiKey, On)] = &[
     (ApiKey::DESCRIBE_LOG_DIRS, On::Broker),
     (ApiKey::SASL_AUTHENTICATE, On::Both),
     (ApiKey::CREATE_PARTITIONS, On::Both),
+    (ApiKey::CREATE_DELEGATION_TOKEN, On::Both),
+    (ApiKey::RENEW_DELEGATION_TOKEN, On::Both),
+    (ApiKey::EXPIRE_DELEGATION_TOKEN, On::Both),
+    (ApiKey::DESCRIBE_DELEGATION_TOKEN, On::Both),
     (ApiKey::DELETE_GROUPS, On::Broker),
     (ApiKey::ELECT_LEADERS, On::Both),
     (ApiKey::INCREMENTAL_ALTER_CONFIGS, On::Both),
@@ -191,7 +243,8 @@ pub const SERVED: &[(ApiKey, On)] = &[
     (ApiKey::LIST_PARTITION_REASSIGNMENTS, On::Both),
     (ApiKey::OFFSET_DELETE, On::Broker),
     (ApiKey::DESCRIBE_CLIENT_QUOTAS, On::Broker),
-    (ApiKey::DESCRIBE_USER_SCRAM_CREDENTIALS, On::Broker),
+    (ApiKey::ALTER_CLIENT_QUOTAS, On::Both),
+    (ApiKey::DESCRIBE_USER_SCRAM_CREDENTIALS, On::Both),
     (ApiKey::ALTER_USER_SCRAM_CREDENTIALS, On::Both),
     (ApiKey::VOTE, On::Controller),
     (ApiKey::BEGIN_QUORUM_EPOCH, On::Controller),
@@ -212,6 +265,8 @@ pub const SERVED: &[(ApiKey, On)] = &[
     (ApiKey::CONSUMER_GROUP_HEARTBEAT, On::Broker),
     (ApiKey::CONSUMER_GROUP_DESCRIBE, On::Broker),
     (ApiKey::CONTROLLER_REGISTRATION, On::Controller),
+    (ApiKey::GET_TELEMETRY_SUBSCRIPTIONS, On::Broker),
+    (ApiKey::PUSH_TELEMETRY, On::Broker),
     (ApiKey::ASSIGN_REPLICAS_TO_DIRS, On::Controller),
     (ApiKey::LIST_CONFIG_RESOURCES, On::Broker),
     (ApiKey::DESCRIBE_TOPIC_PARTITIONS, On::Broker),
@@ -238,6 +293,7 @@ pub const SERVED: &[(ApiKey, On)] = &[
 pub const FORWARDED: &[ApiKey] = &[
     ApiKey::CREATE_ACLS,
     ApiKey::DELETE_ACLS,
+    ApiKey::ALTER_CLIENT_QUOTAS,
     ApiKey::ALTER_USER_SCRAM_CREDENTIALS,
     ApiKey::CREATE_TOPICS,
     ApiKey::DELETE_TOPICS,

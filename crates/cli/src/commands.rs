@@ -26,6 +26,7 @@ pub(crate) mod lake;
 pub(crate) mod node;
 pub(crate) mod produce;
 pub(crate) mod profile;
+pub(crate) mod quota;
 pub(crate) mod random_uuid;
 mod restore;
 pub(crate) mod schema;

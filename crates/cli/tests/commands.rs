@@ -51,6 +51,8 @@ mod operating;
 mod produce;
 #[path = "commands/profiles.rs"]
 mod profiles;
+#[path = "commands/quotas.rs"]
+mod quotas;
 #[path = "commands/remedies.rs"]
 mod remedies;
 #[path = "commands/restarts.rs"]

@@ -5,6 +5,9 @@
 //! the future of a call never leaves an incomplete frame on the socket. Both end when the last [`Connection`] for the
 //! socket is dropped.
 //!
+//! A response may name a wait, during which the broker starts no request of this connection. That time does not count
+//! for any timeout.
+//!
 //! A new connection first sends ApiVersions in version 4. A broker that is too old responds in version 0 with
 //! UNSUPPORTED_VERSION. Then the request is repeated in version 0, which every broker supports (KIP-35, KIP-511).
 
@@ -32,7 +35,7 @@ use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, BufReader, ReadHalf, WriteHalf},
     net::TcpStream,
     sync::{mpsc, oneshot},
-    time::{Instant, timeout},
+    time::{Instant, timeout, timeout_at},
 };
 
 mod error;
@@ -70,6 +73,8 @@ pub struct ConnectOptions {
     pub login: Option<Arc<Credentials>>,
     /// Where connections note the requests that change the cluster.
     pub last_change: LastChange,
+    /// Called with the address of a broker and each wait that it names.
+    pub on_wait: fn(&str, Duration),
 }
 
 impl Default for ConnectOptions {
@@ -81,6 +86,7 @@ impl Default for ConnectOptions {
             tls: None,
             login: None,
             last_change: LastChange::default(),
+            on_wait: |_, _| {},
         }
     }
 }
@@ -113,7 +119,10 @@ impl Drop for Shared {
 #[derive(Debug, Default)]
 struct Waiting {
     next_id: i32,
-    senders: SortedMap<i32, oneshot::Sender<Vec<u8>>>,
+    /// Each with the API and the version of its request.
+    senders: SortedMap<i32, (oneshot::Sender<Vec<u8>>, ApiKey, i16)>,
+    /// When the last wait that the broker has named ends.
+    throttled_until: Option<Instant>,
     /// Whether a response is overdue. Brokers respond in order, so later responses would have to wait for it.
     is_blocked: bool,
     closed: Option<CallError>,
@@ -168,8 +177,14 @@ impl Submitted {
     /// # Errors
     /// [`CallError::Closed`], [`CallError::TimedOut`].
     pub async fn answer(self, within: Duration) -> Result<Answer, CallError> {
-        let Self { api, version, connection, receiver } = self;
-        match timeout(within, receiver).await {
+        let Self { api, version, connection, mut receiver } = self;
+        let mut answer = timeout(within, &mut receiver).await;
+        while answer.is_err() {
+            let until = lock(&connection.shared.waiting).throttled_until.and_then(|until| until.checked_add(within));
+            let Some(until) = until.filter(|until| *until > Instant::now()) else { break };
+            answer = timeout_at(until, &mut receiver).await;
+        }
+        match answer {
             Ok(Ok(frame)) => Ok(Answer { api, version, frame }),
             Ok(Err(_)) => Err(connection.closed_error()),
             Err(_) => {
@@ -222,7 +237,8 @@ impl Connection {
         let waiting = Arc::new(Mutex::new(Waiting::default()));
         let (outgoing, frames) = mpsc::channel(QUEUE_LEN);
         tokio::spawn(write_frames(write_half, frames, Arc::clone(&waiting), owned()));
-        let reader = tokio::spawn(read_frames(read_half, Arc::clone(&waiting), owned())).abort_handle();
+        let reader =
+            tokio::spawn(read_frames(read_half, Arc::clone(&waiting), owned(), options.on_wait)).abort_handle();
         let shared =
             Shared { address: owned(), options: options.clone(), versions, waiting, outgoing, reader, renew_at };
         Ok(Self { shared: Arc::new(shared) })
@@ -352,7 +368,7 @@ impl Connection {
             .map_err(|error| CallError::Encode { api: ApiKey(R::KEY), error })?;
         waiting.next_id = id.wrapping_add(1) & i32::MAX;
         if let Some(sender) = sender {
-            waiting.senders.insert(id, sender);
+            waiting.senders.insert(id, (sender, ApiKey(R::KEY), version));
         }
         place.send(frame);
         Ok(())
@@ -388,7 +404,12 @@ async fn write_frames(
     }
 }
 
-async fn read_frames(socket: ReadHalf<Stream>, waiting: Arc<Mutex<Waiting>>, address: String) {
+async fn read_frames(
+    socket: ReadHalf<Stream>,
+    waiting: Arc<Mutex<Waiting>>,
+    address: String,
+    on_wait: fn(&str, Duration),
+) {
     let mut socket = BufReader::with_capacity(READ_BUFFER_SIZE, socket);
     loop {
         let frame = match read_frame(&mut socket).await {
@@ -398,9 +419,13 @@ async fn read_frames(socket: ReadHalf<Stream>, waiting: Arc<Mutex<Waiting>>, add
         };
         let id = i32::from_be_bytes(*frame.first_chunk().expect("a frame that was read holds its id"));
         // The caller may have stopped waiting.
-        if let Some(sender) = lock(&waiting).senders.remove(&id) {
-            let _ = sender.send(frame);
+        let Some((sender, api, version)) = lock(&waiting).senders.remove(&id) else { continue };
+        if let Some(ms @ 1..) = Api::of(api).and_then(|api| api.throttle_time(&frame, version)) {
+            let wait = Duration::from_millis(ms.unsigned_abs().into());
+            lock(&waiting).throttled_until = Some(Instant::now() + wait);
+            on_wait(&address, wait);
         }
+        let _ = sender.send(frame);
     }
 }
 

@@ -13,6 +13,7 @@ pub mod logins;
 pub mod moves;
 pub mod numbers;
 pub mod objects;
+pub mod quotas;
 pub mod recorded;
 pub mod registry;
 pub mod sql;

@@ -14,7 +14,7 @@ use crate::clients::{self, CLIENTS, Client, Installed, Outcome, Phase, Program, 
 use crate::judges::disks::{Disks, Verdict};
 use crate::judges::{
     application_tests, configs, connect, console, coordinators, directories, dump_log, kill_9, logins, moves, objects,
-    recorded, registry, sql, streams, tables, tiers, wire,
+    quotas, recorded, registry, sql, streams, tables, tiers, wire,
 };
 use crate::kafka::{self, Kafka};
 use crate::kafka_tests;
@@ -40,6 +40,7 @@ const COORDINATORS: &str = "coordinators";
 const CONFIGS: &str = "configs";
 const CONSOLE: &str = "console";
 const APPLICATION_TESTS: &str = "application-tests";
+const QUOTAS: &str = "quotas";
 const REGISTRY: &str = "registry";
 const SQL: &str = "sql";
 const TABLES: &str = "tables";
@@ -50,7 +51,7 @@ const CONNECT: &str = "connect";
 const OBJECTS: &str = "objects";
 /// They only run if somebody names them, because they take too long for every run.
 const ON_REQUEST: [&str; 4] = [STREAMS, CONNECT, OBJECTS, ENGINES];
-const JUDGES: [&str; 17] = [
+const JUDGES: [&str; 18] = [
     DUMP_LOG,
     KILL_9,
     LOGINS,
@@ -64,6 +65,7 @@ const JUDGES: [&str; 17] = [
     CONFIGS,
     CONSOLE,
     APPLICATION_TESTS,
+    QUOTAS,
     REGISTRY,
     SQL,
     TABLES,
@@ -191,6 +193,18 @@ impl Options {
                     Ok(Err(missing)) => table.leave_out(APPLICATION_TESTS, missing),
                     ran => judged(APPLICATION_TESTS, language, begin, ran.map(|_| "passes".to_owned()), table),
                 }
+            }
+        }
+        if let Some(milena) = self.milena.as_ref().filter(|_| self.wants(QUOTAS)) {
+            let begin = Instant::now();
+            match (clients::java()?, clients::python()?) {
+                (Ok(kafka), Some(python)) => {
+                    for (client, verdict) in quotas::judge(&kafka, &python, milena, &folder.join(QUOTAS))? {
+                        judged(QUOTAS, client, begin, verdict, table);
+                    }
+                }
+                (Err(missing), _) => table.leave_out(QUOTAS, missing),
+                (_, None) => table.leave_out(QUOTAS, clients::NO_PYTHON),
             }
         }
         if let Some(milena) = self.milena.as_ref().filter(|_| self.wants(REGISTRY)) {

@@ -111,7 +111,14 @@ impl Family<'_> {
             write!(Escaped(text), "{value}")?;
             text.push_str(if at + 1 == labels.len() { "\"}" } else { "\"" });
         }
-        writeln!(text, " {value:?}")
+        let at = text.len();
+        writeln!(text, " {value:?}")?;
+        // Rust writes infinity in its own way.
+        if text[at..].ends_with("inf\n") {
+            let sign = if text[at..].contains('-') { " -Inf\n" } else { " +Inf\n" };
+            text.replace_range(at.., sign);
+        }
+        Ok(())
     }
 }
 

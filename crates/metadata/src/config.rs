@@ -25,6 +25,7 @@
 
 pub mod access;
 pub mod alter;
+pub mod client_metrics;
 pub mod def;
 pub mod describe;
 pub mod layers;
@@ -36,6 +37,7 @@ pub mod resolved;
 pub mod server;
 pub mod table;
 pub mod topic;
+pub mod topic_rules;
 pub mod value;
 
 pub use alter::{AlterError, Altered, Change, Standing};

@@ -23,7 +23,7 @@ use protocol::{
 
 use crate::{
     Delta, Image, MetadataRecord,
-    config::{BrokerLayers, Overrides, alter::Standing, remote_storage},
+    config::{BrokerLayers, Overrides, alter::Standing, remote_storage, topic_rules::TopicRules},
     image::{Loader, ReplayError},
 };
 
@@ -45,6 +45,7 @@ pub mod log_dirs;
 mod partition_change;
 mod placement;
 pub mod producer_ids;
+pub mod quotas;
 mod refuse;
 pub mod requests;
 pub mod scram_users;
@@ -56,6 +57,7 @@ pub mod unregister_broker;
 pub mod update_features;
 
 pub use placement::PlacementError;
+pub use quotas::Mutations;
 pub use refuse::Refuse;
 pub use requests::{Circumstances, Decide};
 pub use sessions::Sessions;
@@ -216,6 +218,10 @@ impl Controller {
     #[must_use]
     pub fn layers(&self) -> BrokerLayers<'_> {
         self.image().configs.broker_layers(self.node_id, &self.file)
+    }
+
+    fn topic_rules(&self) -> TopicRules {
+        TopicRules::or_refusing(self.layers())
     }
 
     fn standing(&self) -> Standing<'_> {

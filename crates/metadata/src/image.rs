@@ -23,6 +23,7 @@ pub mod directory;
 pub mod features;
 pub mod kept;
 pub mod loader;
+pub mod quotas;
 pub mod topics;
 
 pub use acls::AclsImage;
@@ -32,6 +33,7 @@ pub use delta::Delta;
 pub use features::FeaturesImage;
 pub use kept::KeptImage;
 pub use loader::Loader;
+pub use quotas::QuotasImage;
 pub use topics::{LeaderRecoveryState, PartitionImage, TopicImage, TopicsImage};
 
 /// The result of the metadata log.
@@ -49,6 +51,8 @@ pub struct Image {
     pub next_producer_id: Option<NextProducerId>,
     /// Who may do what.
     pub acls: AclsImage,
+    /// The limits of clients.
+    pub quotas: QuotasImage,
     /// Users, and records that this version only keeps.
     pub kept: Arc<KeptImage>,
 }
@@ -108,7 +112,7 @@ impl Image {
                     broker_epoch: r.broker_epoch,
                 });
             }
-            MetadataRecord::ClientQuota(r) => Arc::make_mut(&mut self.kept).replay_quota(r),
+            MetadataRecord::ClientQuota(r) => self.quotas.replay(&r),
             MetadataRecord::AccessControlEntry(r) => self.acls.replay(r),
             MetadataRecord::RemoveAccessControlEntry(r) => self.acls.replay_remove(r.id),
             MetadataRecord::UserScramCredential(r) => Arc::make_mut(&mut self.kept).replay_scram(r),
@@ -146,6 +150,7 @@ impl Image {
             );
         }
         self.acls.write(&mut records);
+        self.quotas.write(&mut records);
         self.kept.write(&mut records);
         records
     }

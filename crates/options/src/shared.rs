@@ -42,6 +42,7 @@ impl Shared {
         options.connect.connect_timeout = options.connect.connect_timeout.min(self.timeout);
         options.connect.request_timeout = self.timeout;
         options.connect.client_id = "milena-cli".to_owned();
+        options.connect.on_wait = note_wait;
         let flags = Naming {
             servers: self.bootstrap_server.as_ref().map(|options| options.bootstrap.join(",")),
             file: self.command_config.clone(),
@@ -73,4 +74,25 @@ enum Output {
     Text,
     /// JSON, for programs; its keys stay the same from release to release
     Json,
+}
+
+/// Says why a command is slow, once its waits add up to a few seconds.
+fn note_wait(address: &str, wait: std::time::Duration) {
+    use std::{
+        io::Write as _,
+        sync::atomic::{AtomicU64, Ordering},
+    };
+    const NOTED_MS: u64 = 3000;
+    static WAITED_MS: AtomicU64 = AtomicU64::new(0);
+    let ms = u64::try_from(wait.as_millis()).unwrap_or(0);
+    let before = WAITED_MS.fetch_add(ms, Ordering::Relaxed);
+    if before < NOTED_MS && before + ms >= NOTED_MS {
+        // A disk that is nearly full causes waits of up to a second.
+        let why = if ms > 1000 { "a quota" } else { "a quota, or a disk that is nearly full" };
+        let wait = tools::human::duration(ms);
+        _ = writeln!(
+            std::io::stderr(),
+            "note: {address} slows this command down because of {why}; it waits {wait} now"
+        );
+    }
 }

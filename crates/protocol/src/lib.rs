@@ -2,6 +2,7 @@
 //!
 //! - [`records`]: record batches and their compression.
 //! - [`hash`]: the hash that assigns keys to partitions.
+//! - [`otlp`]: the metrics that clients push.
 //! - [`bugs`]: known bugs of other systems, which tests switch on.
 //! - [`sorted`]: maps and sets that compile quickly.
 //! - Everything else is in the crate [`wire`], and is available here under the same names.
@@ -11,6 +12,7 @@
 
 pub mod bugs;
 pub mod hash;
+pub mod otlp;
 pub mod records;
 pub mod sorted;
 

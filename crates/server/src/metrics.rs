@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `/metrics` | all metrics, in the text format of OpenMetrics or Prometheus, as the client prefers |
 //! | `/metrics?names=confluent` | the same, with the names on Confluent's dashboards |
+//! | `/metrics/clients` | the metrics that clients have pushed |
 //! | `/health` | 200 and `ok` while the broker works; otherwise 503 and the reason |
 //! | `/health?live` | 200 also while the node waits for its cluster |
 //! | `/health?in-sync` | as `/health`, and 503 until its replicas are in sync |
@@ -25,6 +26,7 @@ use tokio::{net::TcpListener, sync::Semaphore, task::block_in_place};
 use crate::net::Shared;
 
 mod cleaner;
+mod clients;
 mod coordinators;
 pub(crate) mod health;
 mod listener;
@@ -35,18 +37,29 @@ mod network;
 mod partitions;
 mod process;
 mod quorum;
+mod quotas;
 mod rates;
 mod replicas;
 mod tiers;
+mod times;
 mod traffic;
 
 /// The most concurrent requests for metrics. Each looks at every partition, and has to wait where a write waits for the
 /// disk.
 pub(crate) const SCRAPES_MAX: usize = 8;
 
+/// The same for the metrics of clients, whose page can have 64 MiB.
+const CLIENT_SCRAPES_MAX: usize = 2;
+
 /// Serves HTTP on a socket until the future is dropped.
 pub(crate) async fn serve(socket: TcpListener, shared: Arc<Shared>) {
-    let pages = Pages { shared, scrapes: Semaphore::new(SCRAPES_MAX), ages: <_>::default(), rates: <_>::default() };
+    let pages = Pages {
+        shared,
+        scrapes: Semaphore::new(SCRAPES_MAX),
+        of_clients: Semaphore::new(CLIENT_SCRAPES_MAX),
+        ages: <_>::default(),
+        rates: <_>::default(),
+    };
     listener::serve(socket, Arc::new(pages)).await;
 }
 
@@ -54,6 +67,7 @@ pub(crate) async fn serve(socket: TcpListener, shared: Arc<Shared>) {
 struct Pages {
     shared: Arc<Shared>,
     scrapes: Semaphore,
+    of_clients: Semaphore,
     ages: coordinators::Ages,
     rates: rates::Rates,
 }
@@ -65,8 +79,15 @@ impl Pages {
                 Ok(_permit) => block_in_place(|| self.metrics(request)),
                 Err(_) => Response::text(Status::ServiceUnavailable, "earlier requests still wait for a disk\n"),
             },
+            "/metrics/clients" => match self.of_clients.try_acquire() {
+                Ok(_permit) => {
+                    let (kind, text) = block_in_place(|| clients::page(&self.shared.node, self.shared.clock.mono()));
+                    Response::new(Status::Ok, kind, text)
+                }
+                Err(_) => Response::text(Status::ServiceUnavailable, "earlier requests are still being answered\n"),
+            },
             "/health" => health::answer(request, &self.shared),
-            _ => Response::text(Status::NotFound, "there are /metrics and /health\n"),
+            _ => Response::text(Status::NotFound, "there are /metrics, /metrics/clients and /health\n"),
         }
     }
 
@@ -80,6 +101,8 @@ impl Pages {
         process::write(&mut out);
         load::write(shared, &self.rates, &mut out);
         network::write(shared, &mut out);
+        times::write(shared, clock.mono(), &mut out);
+        quotas::write(node, clock.mono(), &mut out);
         quorum::write(node, clock.now(), &mut out);
         partitions::write(node, &mut out);
         cleaner::write(node, clock.now(), &mut out);

@@ -6,11 +6,14 @@
 //!
 //! - [`listener`]: binds ports, and accepts connections.
 //! - [`connection_quotas`]: keeps connections within `max.connections` and `max.connections.per.ip`.
+//! - [`creation_rate`]: limits how fast clients connect.
 //! - [`seats`]: keeps connections within the limit on open files.
 //! - [`unauthenticated`]: which client without a login gives way at a limit, and the memory of such clients.
 //! - [`pool`]: the threads that serve connections, and their sockets.
 //! - [`connection`]: the task that serves a connection.
 //! - [`output`]: writes responses, and sends file ranges with `sendfile`.
+//! - [`request_times`]: where the time of requests goes.
+//! - [`socket_buffers`]: sizes that replace those of the kernel.
 //! - [`tls`]: decrypts and encrypts, on listeners with TLS.
 //! - [`certificates`]: what this node shows and trusts, and when it reads that again.
 //! - [`peers`]: connections to other nodes.
@@ -34,6 +37,7 @@ pub mod buffers;
 pub mod certificates;
 pub mod connection;
 pub mod connection_quotas;
+pub mod creation_rate;
 pub mod dns;
 pub(crate) mod expiry;
 mod findings;
@@ -45,8 +49,10 @@ mod obstacles;
 mod output;
 pub mod peers;
 pub mod pool;
+pub mod request_times;
 mod restart;
 pub mod seats;
+mod socket_buffers;
 mod tls;
 pub mod unauthenticated;
 
@@ -72,6 +78,9 @@ pub struct Shared {
     pub logins_of_clients: Arc<unauthenticated::LoginMemory>,
     /// The connections that count for `max.connections`.
     pub quotas: Arc<connection_quotas::ConnectionQuotas>,
+    pub creation_rate: creation_rate::CreationRate,
+    /// `None` if the node serves no metrics.
+    pub requests: Option<request_times::RequestMetrics>,
     /// The limits for each connection.
     pub limits: Limits,
     /// How many connections the limit on open files allows.

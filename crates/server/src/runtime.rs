@@ -381,9 +381,15 @@ impl Server {
 
         let (controllers, closed): (Vec<_>, Vec<_>) = bound.into_iter().partition(Listener::is_controller);
         let listeners = closed.iter().chain(&controllers).map(Bound::of).collect();
-        let controllers = controllers.into_iter().map(Listener::listen).collect::<Result<Vec<_>, _>>()?;
+        let controllers = controllers.into_iter().map(|listener| listener.listen(&node.config));
+        let controllers = controllers.collect::<Result<Vec<_>, _>>()?;
+        if node.config.http_listener.is_some() {
+            broker::metrics::Stopwatch::use_clock(|| Monotonic(monotonic()));
+        }
         let threads = Threads::start(&node, clock)?;
         let shared = Arc::new(Shared {
+            requests: node.config.http_listener.is_some().then(<_>::default),
+            creation_rate: <_>::default(),
             node,
             certificates,
             outdated: Arc::clone(&reconfiguration.outdated),
@@ -473,7 +479,7 @@ impl Server {
             let runtime = &self.runtimes.as_ref().expect("they are there until it is stopped").listeners;
             let _entered = runtime.enter();
             for listener in self.closed.extract_if(.., |listener| may_open(listener)) {
-                runtime.spawn(listener.listen()?.run(Arc::clone(&shared)));
+                runtime.spawn(listener.listen(&node.config)?.run(Arc::clone(&shared)));
             }
         }
         Ok(None)

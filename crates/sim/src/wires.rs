@@ -15,7 +15,7 @@ use std::{
 };
 
 use broker::{
-    dispatch::dispatch,
+    dispatch::{dispatch, held_until},
     node::Node,
     outbox::{Destination, NoResponse},
     pipeline::Pipeline,
@@ -151,9 +151,13 @@ impl Connection {
             while let Some(response) = self.pipeline.pop() {
                 answers.push(response.into_bytes().map_err(|error| error.to_string())?);
             }
+            if let Some(frame) = self.inbox.front().filter(|frame| self.pipeline.may_start(&frame[FRAME_SIZE_LEN..])) {
+                self.pipeline.mute(held_until(node, &mut self.peer, &frame[FRAME_SIZE_LEN..], now).unwrap_or_default());
+            }
             let next = self.inbox.pop_front_if(|frame| self.pipeline.may_start(&frame[FRAME_SIZE_LEN..]));
             let Some(frame) = next else { break };
             self.pipeline.started(dispatch(node, &self.peer, &frame[FRAME_SIZE_LEN..], now));
+            self.pipeline.mute(self.peer.take_mute());
             // Poll a pending response at least once, so that it has a waker.
             self.flag.0.store(true, Ordering::Relaxed);
         }

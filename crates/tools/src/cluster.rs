@@ -94,7 +94,7 @@ pub async fn may_hide(admin: &Admin) -> bool {
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_millis(2200);
 
 /// Runs futures side by side, in this task, until all of them are done.
-async fn join_all<T>(futures: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {
+pub(crate) async fn join_all<T>(futures: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {
     let mut running = futures.into_iter().map(|future| (Box::pin(future), None)).collect::<Vec<_>>();
     let all = poll_fn(|context| {
         for (future, done) in running.iter_mut().filter(|(_, done)| done.is_none()) {

@@ -27,6 +27,7 @@ pub mod message;
 pub mod offsets;
 pub mod produce;
 pub mod profile;
+pub mod quota;
 pub mod record_decoder;
 pub mod schemas;
 pub mod small_file;

@@ -22,6 +22,7 @@ mod configs;
 mod groups;
 mod health;
 mod json;
+mod quotas;
 mod records;
 mod schemas;
 mod table;
@@ -29,7 +30,7 @@ mod topics;
 mod transactions;
 
 /// The pages in the menu, by path and title.
-const MENU: [(&str, &str); 8] = [
+const MENU: [(&str, &str); 9] = [
     ("/console", "Health"),
     ("/console/topics", "Topics"),
     ("/console/groups", "Groups"),
@@ -37,6 +38,7 @@ const MENU: [(&str, &str); 8] = [
     ("/console/schemas", "Schemas"),
     ("/console/brokers", "Brokers"),
     ("/console/transactions", "Transactions"),
+    ("/console/quotas", "Quotas"),
     ("/console/configs", "Configs"),
 ];
 
@@ -106,6 +108,7 @@ pub(crate) async fn answer(state: Arc<State>, request: Request, shows_records: b
         "/console/schemas" => schemas::list(&state, &request).await,
         "/console/schema" => schemas::page(&state, &request).await,
         "/console/brokers" => brokers::page(&state).await,
+        "/console/quotas" => quotas::page(&state).await,
         "/console/transactions" => transactions::page(&state).await,
         "/console/configs" => configs::page(&state, &request).await,
         _ => Err(Failure::Missing("There is no such page.".to_owned())),

@@ -175,6 +175,33 @@ impl Api {
         APIS.binary_search_by_key(&key, |api| api.key).ok().map(|i| &APIS[i])
     }
 
+    /// The definition of its response.
+    #[must_use]
+    pub fn response_schema(&self) -> &'static crate::schema::MessageSchema {
+        MESSAGES[APIS.partition_point(|api| api.key < self.key)][1].schema
+    }
+
+    /// The index of the field `throttleTimeMs` in its response, if this version has one.
+    #[must_use]
+    pub fn throttle_time_at(&self, version: i16) -> Option<usize> {
+        let mut fields = self.response_schema().body.fields.iter();
+        fields.position(|field| field.name == "throttleTimeMs" && field.versions.contains(version))
+    }
+
+    /// The throttle time in a response, which comes without its size.
+    #[must_use]
+    pub fn throttle_time(&self, frame: &[u8], version: i16) -> Option<i32> {
+        let (at, reader) = (self.throttle_time_at(version)?, &mut Reader::new(frame));
+        codec::decode_from::<ResponseHeader>(reader, self.response_header_version(version)).ok()?;
+        if at == 0 {
+            return i32::decode(reader, PLAIN).ok();
+        }
+        match self.response_schema().decode(reader, version).ok()?.field(at).get() {
+            crate::schema::Value::Int(ms) => i32::try_from(ms).ok(),
+            _ => None,
+        }
+    }
+
     /// Whether `version` is a stable version.
     #[must_use]
     pub fn has_version(&self, version: i16) -> bool {

@@ -10,9 +10,10 @@ use protocol::{
     Encode, EncodeError, Writer,
     api::{self, FRAME_SIZE_LEN},
     codec::{Format, Message},
+    schema::Reflect,
 };
 
-use super::{Addressed, Body, Response};
+use super::{Addressed, Body, Errors, Response, fields::count_errors};
 
 /// The memory that is left for one answer.
 #[derive(Debug)]
@@ -47,13 +48,13 @@ impl Room {
 /// A response whose last field is a list with one element for each requested item. Each element is encoded as soon as
 /// it is made, so that only its bytes stay in memory.
 #[derive(Debug)]
-pub struct Listed(Result<Vec<u8>, EncodeError>);
+pub struct Listed(Result<Response, EncodeError>);
 
 impl Listed {
     /// Encodes the response to `to`: `shell`, whose list has to be empty, with one element from `answer` for each of
     /// `asked`. If `answer` gets `false`, there is no room left, and it has to return an error for that item.
     #[must_use]
-    pub fn new<M: Message + Encode, Q, T: Encode>(
+    pub fn new<M: Message + Encode, Q, T: Encode + Reflect>(
         to: Addressed,
         room: &Room,
         shell: &M,
@@ -64,13 +65,13 @@ impl Listed {
     }
 }
 
-fn encode<M: Message + Encode, Q, T: Encode>(
+fn encode<M: Message + Encode, Q, T: Encode + Reflect>(
     to: Addressed,
     room: &Room,
     shell: &M,
     asked: &[Q],
     answer: impl Fn(&Q, bool) -> T,
-) -> Result<Vec<u8>, EncodeError> {
+) -> Result<Response, EncodeError> {
     let format = Format { version: to.version, flexible: to.version >= M::FLEXIBLE_MIN };
     let mut writer = Writer::new();
     api::write_response(&mut writer, to.api, to.version, to.correlation_id, shell)?;
@@ -85,25 +86,29 @@ fn encode<M: Message + Encode, Q, T: Encode>(
     } else {
         writer.put(&count.to_be_bytes());
     }
+    let mut errors = Errors::new();
     for one in asked {
         let start = writer.len();
         let has_room = !room.is_full();
-        answer(one, has_room).encode(&mut writer, format)?;
+        let mut element = answer(one, has_room);
+        element.encode(&mut writer, format)?;
         if has_room && !room.take(writer.len() - start) {
             writer.bytes_mut().truncate(start);
-            answer(one, false).encode(&mut writer, format)?;
+            element = answer(one, false);
+            element.encode(&mut writer, format)?;
         }
+        count_errors(&element, &mut errors);
     }
     if format.flexible {
         writer.put(&[0]);
     }
     let size = i32::try_from(writer.len() - FRAME_SIZE_LEN).expect("there is room for less");
     writer.bytes_mut()[..FRAME_SIZE_LEN].copy_from_slice(&size.to_be_bytes());
-    Ok(writer.into_bytes())
+    Ok(Response { bytes: writer.into_bytes(), errors, ..Response::default() })
 }
 
 impl Body for Listed {
     fn respond(self, _: Addressed) -> Result<Response, EncodeError> {
-        Ok(Response { bytes: self.0?, ..Response::default() })
+        self.0
     }
 }

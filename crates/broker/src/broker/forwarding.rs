@@ -219,7 +219,9 @@ impl<R: Body> Body for Forwarded<R> {
         match self {
             Self::RawResponse(response) => {
                 let size = (response.len() as i32).to_be_bytes();
-                Ok(Response { bytes: [&size[..], &response].concat(), ..Response::default() })
+                let mut response = Response { bytes: [&size[..], &response].concat(), ..Response::default() };
+                response.count_errors(to);
+                Ok(response)
             }
             Self::Refused(response) => response.respond(to),
         }

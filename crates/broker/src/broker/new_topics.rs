@@ -43,6 +43,8 @@ const TOPICS_MAX: usize = 10_000;
 struct Client {
     principal: Arc<Principal>,
     address: IpAddr,
+    /// Its quota may depend on it.
+    id: Option<String>,
 }
 
 /// A topic to create.
@@ -76,8 +78,7 @@ struct State {
     /// For internal topics of Kafka Streams: how long to wait before retrying after a failure.
     rests_ms: SortedMap<String, u64>,
     failures: Failures,
-    /// The clients that have first mentioned topics of `known`. A request has topics of several client ids, so the
-    /// controller cannot name them.
+    /// The clients that have first mentioned topics of `known`, for the log.
     askers: SortedMap<String, Asker>,
 }
 
@@ -136,8 +137,13 @@ impl NewTopics {
             let topic = mentioned_topic(layers, name);
             let count = if topic.num_partitions < 0 { layers.int("num.partitions") } else { topic.num_partitions };
             state.known.insert(name.to_owned());
-            let client =
-                |asker: &Asker| Some(Client { principal: asker.principal.clone()?, address: asker.address.ip() });
+            let client = |asker: &Asker| {
+                Some(Client {
+                    principal: asker.principal.clone()?,
+                    address: asker.address.ip(),
+                    id: asker.client_id.clone(),
+                })
+            };
             let partitions = usize::try_from(count).unwrap_or(0);
             state.wanted.push_back(Wanted { topic, partitions, client: asker.as_ref().and_then(client) });
             state.askers.extend(asker.map(|asker| (name.to_owned(), asker)));
@@ -252,7 +258,8 @@ const VERSION: i16 = 7;
 
 /// Puts a request into an Envelope, in the name of a client.
 fn wrap(request: &CreateTopicsRequest<'_>, client: &Client) -> EnvelopeRequest<'static> {
-    let frame = api::request_frame(request, VERSION, 0, None).expect("names of topics are short");
+    let frame = api::request_frame(request, VERSION, 0, client.id.as_deref().map(Into::into))
+        .expect("names of topics are short");
     enclose(frame[FRAME_SIZE_LEN..].to_vec(), &client.principal, client.address)
 }
 

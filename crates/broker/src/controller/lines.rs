@@ -9,7 +9,7 @@ use metadata::{
     Image, MetadataRecord,
     authorizer::Acl,
     config::ResourceType,
-    image::{ConfigResource, PartitionImage},
+    image::{ConfigResource, PartitionImage, quotas::Entity},
 };
 use protocol::{
     sorted::SortedSet,
@@ -50,6 +50,7 @@ pub(super) struct Touched {
     acls_removed: SortedSet<Uuid>,
     /// The names of users, with the codes of their mechanisms.
     users: SortedSet<(String, i8)>,
+    quotas: SortedSet<(Entity, String)>,
     features: SortedSet<String>,
     brokers: SortedSet<BrokerId>,
 }
@@ -79,6 +80,10 @@ impl Touched {
             R::RemoveAccessControlEntry(r) => _ = self.acls_removed.insert(r.id),
             R::UserScramCredential(r) => _ = self.users.insert((r.name.to_text().into_owned(), r.mechanism)),
             R::RemoveUserScramCredential(r) => _ = self.users.insert((r.name.to_text().into_owned(), r.mechanism)),
+            R::ClientQuota(r) => {
+                let entity = Entity::of(r.entity.iter().map(|part| (&part.entity_type, &part.entity_name)));
+                self.quotas.insert((entity, r.key.to_text().into_owned()));
+            }
             R::FeatureLevel(r) => _ = self.features.insert(r.name.to_text().into_owned()),
             R::RegisterBroker(r) => _ = self.brokers.insert(r.broker_id),
             R::UnregisterBroker(r) => _ = self.brokers.insert(r.broker_id),
@@ -86,7 +91,7 @@ impl Touched {
             R::FenceBroker(r) => _ = self.brokers.insert(r.id),
             R::UnfenceBroker(r) => _ = self.brokers.insert(r.id),
             // This controller never writes these.
-            R::ClientQuota(_) | R::DelegationToken(_) | R::RemoveDelegationToken(_) | R::ZkMigrationState(_) => {}
+            R::DelegationToken(_) | R::RemoveDelegationToken(_) | R::ZkMigrationState(_) => {}
             // These only keep the books.
             R::ProducerIds(_) | R::RegisterController(_) | R::ClearElr(_) | R::NoOp(_) => {}
             R::BeginTransaction(_) | R::EndTransaction(_) | R::AbortTransaction(_) => {}

@@ -45,6 +45,7 @@ use super::{
 use crate::{
     answer::{Ticket, promise},
     logging::{Asker, STATE, ids},
+    metrics::{CoordinatorMetrics, Stopwatch},
     notify::Notify,
     published::Published,
     replicas::{
@@ -136,6 +137,7 @@ pub struct Host<C: Kind> {
     behind: Mutex<Vec<Shared<C>>>,
     /// The partitions that are loaded, and that the log has not named yet. One line names all that load in a row.
     loaded: Mutex<Vec<i32>>,
+    pub metrics: Arc<CoordinatorMetrics>,
 }
 
 type Act<C> = Box<dyn FnOnce(&mut Hosted<C>, &Replicas) + Send>;
@@ -190,6 +192,7 @@ impl<C: Kind> Host<C> {
             effects,
             behind: Mutex::default(),
             loaded: Mutex::default(),
+            metrics: Arc::default(),
         }
     }
 
@@ -244,7 +247,8 @@ impl<C: Kind> Host<C> {
                 }
                 given_up.extend(match partition {
                     Some(partition) => {
-                        let new = Hosted::new(Arc::clone(partition), epoch, self.compression);
+                        let new =
+                            Hosted::new(Arc::clone(partition), epoch, self.compression, Arc::clone(&self.metrics));
                         let (shard, partition) =
                             (Shard { hosted: DiskLock::new(new), late: Mutex::default() }, Arc::clone(partition));
                         table.hosted.insert(index, Entry { shard: Arc::new(shard), partition, epoch })
@@ -493,12 +497,14 @@ impl<C: Kind> Host<C> {
             return false;
         };
         let partition = Arc::clone(&shard.hosted.lock().partition);
+        let mut stopwatch = Stopwatch::start();
         let loaded = partition.open().then(|| loading::load(C::new(&self.settings), &partition));
         if let Some(Err(error)) = &loaded {
             tracing::error!(?partition, %error, "cannot load a partition of {}", C::TOPIC);
         }
         if let Some(Ok(_)) = &loaded {
             self.loaded.lock().push(partition.index());
+            stopwatch.lap(&self.metrics.load_times);
         }
         self.with(&shard, shard.hosted.lock(), |hosted| hosted.loaded(loaded.and_then(Result::ok), now));
         true

@@ -18,6 +18,7 @@ use super::{host::Kind, lines::Lines};
 use crate::{
     answer::Promise,
     logging::Asker,
+    metrics::CoordinatorMetrics,
     replicas::{
         Replicas,
         partition::{Marked, Partition, TransactionEnd},
@@ -34,6 +35,7 @@ pub(super) struct Hosted<C: Kind> {
     promises: SortedMap<Token, Promise<C::Response>>,
     effects: Vec<C::Effect>,
     lines: Lines,
+    metrics: Arc<CoordinatorMetrics>,
     next_token: u64,
     /// Whether the last records were appended without a request to sync them.
     owes_sync: bool,
@@ -65,7 +67,12 @@ impl<C: Kind> std::fmt::Debug for Hosted<C> {
 }
 
 impl<C: Kind> Hosted<C> {
-    pub(super) fn new(partition: Arc<Partition>, epoch: LeaderEpoch, compression: Compression) -> Self {
+    pub(super) fn new(
+        partition: Arc<Partition>,
+        epoch: LeaderEpoch,
+        compression: Compression,
+        metrics: Arc<CoordinatorMetrics>,
+    ) -> Self {
         let (stage, promises, effects) = (Stage::Waiting, SortedMap::new(), Vec::new());
         Self {
             partition,
@@ -75,6 +82,7 @@ impl<C: Kind> Hosted<C> {
             promises,
             effects,
             lines: Lines::default(),
+            metrics,
             next_token: 0,
             owes_sync: false,
         }
@@ -121,6 +129,7 @@ impl<C: Kind> Hosted<C> {
     pub(super) fn log_events(&mut self, asker: Option<&Asker>, now: Now) {
         let Stage::Loaded(shard) = &mut self.stage else { return };
         for event in shard.take_events() {
+            self.metrics.timeouts.add(matches!(event, coordinator::event::Event::TransactionTimedOut { .. }).into());
             self.lines.add(event, asker, shard.appended_to(), now.mono);
         }
         self.lines.committed(shard.committed_to());
@@ -293,6 +302,7 @@ impl<C: Kind> Hosted<C> {
                 self.look_at_commits();
             }
             Err(error) => {
+                self.metrics.failed_writes.add(1);
                 let is_overtaken = guard.is_some() && error.is_overtaken();
                 let code = if is_overtaken { ErrorCode::COORDINATOR_NOT_AVAILABLE } else { error.code() };
                 let completions = shard.append_failed(append, code);

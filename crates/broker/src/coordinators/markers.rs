@@ -131,6 +131,9 @@ impl MarkerSender {
             state.markers.route(now.mono, |topic, partition| leader_of(&image, topic, partition));
             let is_sent = state.send(outbox, now.mono);
             for (decider, ending) in state.markers.take_finished() {
+                if ending.is_committed {
+                    host.metrics.commit_times.record(now.mono.since(ending.decided));
+                }
                 state.complete(host, decider, ending, now);
             }
             // New requests need one more round: polling them registers the waker.

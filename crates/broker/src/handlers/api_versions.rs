@@ -4,6 +4,7 @@
 //! advertised from 0 on, although 3 is the lowest version served. Old librdkafka switches compression off where 0 is
 //! missing (KAFKA-18659), so Apache Kafka does the same.
 //!
+//! - The APIs for the metrics of clients are advertised only if the node serves metrics.
 //! - v3: the client sends the name and version of its software. Anything but letters, digits, `-` and `.` in them is
 //!   refused with INVALID_REQUEST.
 //! - v4: lists also those supported features whose minimum is 0. Older clients cannot read them (KAFKA-17492).
@@ -72,7 +73,7 @@ pub fn handle(
     };
     ApiVersionsResponse {
         error_code: ErrorCode::NONE,
-        api_keys: advertised(cx.peer.is_controller, node.config.unstable_api_versions),
+        api_keys: advertised(node, cx.peer.is_controller),
         throttle_time_ms: 0,
         supported_features,
         finalized_features_epoch: node.metadata_offset().0,
@@ -92,9 +93,11 @@ pub fn unsupported_version() -> ApiVersionsResponse<'static> {
     }
 }
 
-fn advertised(is_controller: bool, with_unstable: bool) -> Vec<ApiVersion> {
-    let keys = SERVED.iter().map(|(key, _)| *key);
-    keys.filter(|key| is_served(*key, is_controller)).map(|key| range(key, with_unstable)).collect()
+fn advertised(node: &Node, is_controller: bool) -> Vec<ApiVersion> {
+    let is_telemetry = |key| matches!(key, ApiKey::GET_TELEMETRY_SUBSCRIPTIONS | ApiKey::PUSH_TELEMETRY);
+    let keys = SERVED.iter().map(|(key, _)| *key).filter(|key| is_served(*key, is_controller));
+    let keys = keys.filter(|key| !is_telemetry(*key) || node.config.http_listener.is_some());
+    keys.map(|key| range(key, node.config.unstable_api_versions)).collect()
 }
 
 fn range(key: ApiKey, with_unstable: bool) -> ApiVersion {

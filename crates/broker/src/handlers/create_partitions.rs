@@ -17,5 +17,5 @@ pub fn handle(
     request: CreatePartitionsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<CreatePartitionsResponse<'static>>> {
-    node.controller.decide(&request, cx.asker(), now)
+    super::client_quotas::mutate(node, cx, &request, 3, |response| &mut response.throttle_time_ms, now)
 }

@@ -19,5 +19,5 @@ pub fn handle(
     request: CreateTopicsRequest<'_>,
     now: Now,
 ) -> Reply<Decision<CreateTopicsResponse<'static>>> {
-    node.controller.decide(&request, cx.asker(), now)
+    super::client_quotas::mutate(node, cx, &request, 6, |response| &mut response.throttle_time_ms, now)
 }

@@ -26,7 +26,8 @@ pub fn handle(
     now: Now,
 ) -> Reply<Decision<DeleteTopicsResponse<'static>>> {
     let version = cx.version();
-    node.controller.decide(&request, cx.asker(), now).map(move |decision| {
+    let reply = super::client_quotas::mutate(node, cx, &request, 5, |response| &mut response.throttle_time_ms, now);
+    reply.map(move |decision| {
         let mut response = decision?;
         let disabled = |result: &&mut DeletableTopicResult<'_>| {
             version < DISABLED_SINCE && result.error_code == ErrorCode::TOPIC_DELETION_DISABLED

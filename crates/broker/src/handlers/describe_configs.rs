@@ -79,7 +79,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: DescribeConfigsRequest<'_>
                 let more = if is_own && names.is_some() { reports(node, now) } else { Vec::new() };
                 let wanted = entries.into_iter().chain(more).filter(|entry| is_wanted(&entry.name));
                 result.configs = wanted.map(|entry| told(&request, entry)).collect();
-                let listed = listings.entries(node, |name| is_own && names.is_some() && is_wanted(name));
+                let listed = listings.entries(node, now, |name| is_own && names.is_some() && is_wanted(name));
                 result.configs.extend(listed.into_iter().map(|entry| told(&request, entry)));
             }
             Err((code, message)) => (result.error_code, result.error_message) = (code, Some(message.into())),
@@ -205,6 +205,7 @@ fn entries(
             Err((ErrorCode::INVALID_REQUEST, "a subscription has a name"))
         }
         Some(kind @ ResourceType::ClientMetrics) => Ok(describe::describe_client_metrics(&overrides(kind))),
+        None if resource.resource_type == super::loggers::BROKER_LOGGER => super::loggers::describe(node, &name),
         None => Err((ErrorCode::INVALID_REQUEST, "configs of this type of resource are not supported")),
     }
 }

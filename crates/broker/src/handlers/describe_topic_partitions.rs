@@ -24,9 +24,6 @@ use protocol::{
 
 use crate::{answer::Reply, node::Node, request::Context};
 
-/// Apache Kafka's default for `max.request.partition.size.limit`.
-const PARTITIONS_MAX: i32 = 2000;
-
 /// Answers DescribeTopicPartitions.
 pub fn handle(
     node: &Node,
@@ -49,7 +46,8 @@ pub fn handle(
         let topics = refused.collect();
         return DescribeTopicPartitionsResponse { topics, ..DescribeTopicPartitionsResponse::default() }.into();
     }
-    let mut left = usize::try_from(request.response_partition_limit.clamp(1, PARTITIONS_MAX)).expect("it is positive");
+    let most = metadata::config::BrokerLayers::of_file(&node.config.file).int("max.request.partition.size.limit");
+    let mut left = usize::try_from(request.response_partition_limit.clamp(1, most)).expect("it is positive");
     let mut response = DescribeTopicPartitionsResponse::default();
     let names = if request.topics.is_empty() {
         image.topics.iter_from(&first_topic).map(|topic| topic.name.to_string()).collect::<Vec<_>>()

@@ -22,6 +22,7 @@
 //!   leader is in another one, the leader sends it to a follower in that rack, provided that `replica.selector.class`
 //!   says so.
 //! - v16 (KIP-951): NOT_LEADER_OR_FOLLOWER and FENCED_LEADER_EPOCH come with the current leader and its address.
+//! - A consumer gets no more than its quota has left, except for the first batch. In debt, it gets no records.
 //! - `read_committed` ends at the last stable offset. The answer includes aborted records below it, and a list of
 //!   aborted transactions by which the reader drops them.
 
@@ -49,6 +50,13 @@ use waiting::{Answer, Kind, Parked, Waiting};
 
 /// Answers Fetch.
 pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now) -> Reply<Answer> {
+    let (replica, broker_epoch) = if cx.version() >= 15 {
+        (request.replica_state.replica_id, request.replica_state.replica_epoch)
+    } else {
+        (request.replica_id, NO_BROKER_EPOCH)
+    };
+    let follower = cx.broker(replica);
+    cx.peer.is_follower.set(follower.is_some());
     let by_id = cx.version() >= 13;
     let session = SessionRequest { id: request.session_id, epoch: request.session_epoch, by_id };
     let forgotten = request.forgotten_topics_data.iter().flat_map(|topic| {
@@ -83,15 +91,10 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
             return WithRanges { message, ranges: Vec::new() }.into();
         }
     };
-    let (replica, broker_epoch) = if cx.version() >= 15 {
-        (request.replica_state.replica_id, request.replica_state.replica_epoch)
-    } else {
-        (request.replica_id, NO_BROKER_EPOCH)
-    };
-    let follower = cx.broker(replica);
     let metrics = &node.metrics;
     if follower.is_some() { &metrics.follower_fetches } else { &metrics.consumer_fetches }.add(1);
-    let max_bytes = request.max_bytes.min(node.settings.fetch_bytes_max);
+    let allowed = cx.fetch_bytes_max(node, now.mono);
+    let max_bytes = request.max_bytes.min(allowed.unwrap_or(0));
     let wait = Waiting {
         version: cx.version(),
         kind,
@@ -108,6 +111,8 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
             _ => Isolation::Uncommitted,
         },
         max_bytes,
+        is_metered: max_bytes < request.max_bytes.min(node.settings.fetch_bytes_max),
+        is_in_debt: allowed.is_none(),
         min_bytes: i64::from(request.min_bytes.min(max_bytes)),
         deadline: now.mono.plus_ms(u64::try_from(request.max_wait_ms).unwrap_or(0)),
         waiter: waiter.unwrap_or_default(),
@@ -132,7 +137,7 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: FetchRequest<'_>, now: Now
         }
         None => wait.attempt(&node.replicas, listens, now.mono, |partition, _, read| partition.read(read)),
     };
-    if attempt.is_enough(&wait) || request.max_wait_ms <= 0 && !attempt.opens_copy {
+    if wait.is_in_debt || attempt.is_enough(&wait) || request.max_wait_ms <= 0 && !attempt.opens_copy {
         return wait.answer(&node.replicas, &node.sessions, &node.metrics, attempt, now).into();
     }
     let deadline = match attempt.held_until {

@@ -10,11 +10,11 @@ use protocol::{
     types::Now,
 };
 
+use super::loggers::BROKER_LOGGER;
 use crate::{answer::Reply, node::Node, request::Context};
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
-const BROKER_LOGGER: i8 = 8;
 const CLIENT_METRICS: i8 = 16;
 const GROUP: i8 = 32;
 const ALL: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];

@@ -25,6 +25,11 @@ pub fn describe(
     request: DescribeUserScramCredentialsRequest<'_>,
     _: Now,
 ) -> Reply<DescribeUserScramCredentialsResponse<'static>> {
+    if !node.published.is_loaded() {
+        let (error_code, message) = super::NOT_LOADED;
+        let error_message = Some(message.into());
+        return DescribeUserScramCredentialsResponse { error_code, error_message, ..Default::default() }.into();
+    }
     let image = node.image();
     let mut users = SortedMap::<_, Vec<CredentialInfo>>::new();
     for (name, mechanism, iterations) in image.kept.scram_users() {

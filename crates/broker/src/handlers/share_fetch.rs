@@ -114,10 +114,12 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: ShareFetchRequest<'_>, now
     } else {
         Acknowledged::default()
     };
+    // A consumer in debt acquires nothing, so it loses no delivery attempt.
+    let bytes_max = cx.fetch_bytes_max(node, now.mono).unwrap_or(0);
     let fetches = !request.is_renew_ack
         && request.share_session_epoch != FINAL_EPOCH
         && request.max_records > 0
-        && request.max_bytes > 0
+        && request.max_bytes.min(bytes_max) > 0
         && !partitions.is_empty();
     Reply::later(Fetching {
         shares: Arc::clone(&node.shares),
@@ -133,8 +135,8 @@ pub fn handle(node: &Node, cx: &Context<'_>, request: ShareFetchRequest<'_>, now
             batch: request.batch_size.max(1).into(),
             is_strict: request.share_acquire_mode == 1,
         },
-        max_bytes: request.max_bytes.min(node.settings.fetch_bytes_max).into(),
-        min_bytes: request.min_bytes.min(node.settings.fetch_bytes_max).into(),
+        max_bytes: request.max_bytes.min(bytes_max).into(),
+        min_bytes: request.min_bytes.min(bytes_max).into(),
         deadline,
         epoch: request.share_session_epoch,
         partitions,

@@ -20,13 +20,14 @@ pub struct Software(Mutex<SortedMap<Program, u64>>);
 impl Software {
     /// Counts a connection until the result is dropped.
     pub fn count(self: &Arc<Self>, name: &str, version: &str) -> Arc<Named> {
-        let mut program: Program = (name.into(), version.into());
+        let said: Program = (name.into(), version.into());
+        let mut program = said.clone();
         let mut programs = self.0.lock();
         if programs.len() >= NAMES_MAX && !programs.contains_key(&program) {
             program = (OTHERS.into(), OTHERS.into());
         }
         *programs.entry(program.clone()).or_default() += 1;
-        Arc::new(Named { program, among: Arc::clone(self) })
+        Arc::new(Named { said, program, among: Arc::clone(self) })
     }
 
     /// The name, the version and the number of connections of each program.
@@ -39,8 +40,18 @@ impl Software {
 /// A connection whose program is known.
 #[derive(Debug)]
 pub struct Named {
+    said: Program,
+    /// What it counts as.
     program: Program,
     among: Arc<Software>,
+}
+
+impl Named {
+    /// Its name and version.
+    #[must_use]
+    pub fn program(&self) -> (&str, &str) {
+        (&self.said.0, &self.said.1)
+    }
 }
 
 impl Drop for Named {

@@ -234,7 +234,19 @@ impl Quorum {
                 return self.failed(error);
             }
         }
+        self.time_election(now);
         self.wake();
+    }
+
+    fn time_election(&self, now: Now) {
+        let replica = &mut *self.replica.lock();
+        match replica.raft.state() {
+            "prospective" | "prospective-voted" | "candidate" => _ = replica.electing_since.get_or_insert(now.mono),
+            "leader" | "follower" if let Some(since) = replica.electing_since.take() => {
+                self.election_times.record(now.mono.since(since));
+            }
+            _ => {}
+        }
     }
 
     /// Runs `act`, which must not fail because the disk is full. Releases the reserve if necessary.

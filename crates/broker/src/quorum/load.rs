@@ -373,10 +373,12 @@ pub fn load(
         lags_for_room: false,
         gives_way: false,
         commits: super::Commits::default(),
+        electing_since: None,
     };
     let quorum = Quorum {
         replica: Mutex::new(replica),
         exchange: Mutex::default(),
+        election_times: <_>::default(),
         outbox,
         greeted: Mutex::default(),
         fallback: Fallback::new(static_voters(config)),

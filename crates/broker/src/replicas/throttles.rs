@@ -15,23 +15,23 @@ use parking_lot::Mutex;
 use protocol::types::{BrokerId, Monotonic};
 
 use super::{Replicas, partition::Partition};
+use crate::pace::Bucket;
 
 /// The longest pause before the next check, because a limit may have been raised.
 const REST_MS_MAX: u64 = 1000;
 
 /// A limit in bytes a second. What exceeds it is a debt that shrinks at the rate of the current limit.
 #[derive(Debug, Default)]
-struct Throttle(Mutex<(f64, Monotonic)>);
+struct Throttle(Mutex<Bucket>);
 
 impl Throttle {
     /// Notes that `bytes` were copied, and returns until when to pause.
     fn copied(&self, bytes: u64, per_second: i64, now: Monotonic) -> Option<Monotonic> {
-        let (debt, at) = &mut *self.0.lock();
-        let per_second = per_second.max(1) as f64;
-        *debt = (*debt - now.since(*at).as_secs_f64() * per_second).max(0.0) + bytes as f64;
-        *at = now;
-        let rest_ms = (*debt / per_second * 1000.0).ceil().min(REST_MS_MAX as f64) as u64;
-        (rest_ms > 0).then(|| now.plus_ms(rest_ms))
+        let (bucket, per_second) = (&mut *self.0.lock(), per_second.max(1) as f64);
+        bucket.fill(per_second, 0.0, now);
+        bucket.take(bytes as f64);
+        let rest = bucket.wait(per_second);
+        (!rest.is_zero()).then(|| (now + rest).min(now.plus_ms(REST_MS_MAX)))
     }
 }
 

@@ -177,20 +177,24 @@ impl Rights {
     #[must_use]
     pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let verdict = self.decide(operation, resource);
-        if !verdict.is_allowed && self.authorizer.log_limit.allows(&self.names.principal, self.now) {
-            // Tools search for exactly these words.
-            let name = printable(resource.name);
-            tracing::info!(
-                target: "kafka.authorizer.logger",
-                "Principal = {} is Denied operation = {} from host = {} on resource = {}:LITERAL:{name} for request = {} \
-                 with resourceRefCount = 1 based on rule {}",
+        // Tools search for exactly these words.
+        let line = |permission| {
+            format!(
+                "Principal = {} is {permission} operation = {} from host = {} on resource = {}:LITERAL:{} for request = \
+                 {} with resourceRefCount = 1 based on rule {}",
                 printable(&self.names.principal),
                 operation.name(),
                 self.names.host,
                 resource.kind.word(),
+                printable(resource.name),
                 self.api,
                 verdict.rule
-            );
+            )
+        };
+        if verdict.is_allowed {
+            tracing::debug!(target: "kafka.authorizer.logger", "{}", line("Allowed"));
+        } else if self.authorizer.log_limit.allows(&self.names.principal, self.now) {
+            tracing::info!(target: "kafka.authorizer.logger", "{}", line("Denied"));
         }
         verdict.is_allowed
     }

@@ -72,7 +72,7 @@ impl Node {
             let membership = &self.broker.membership;
             if let Some(reason) = gives_up(since, membership.heard_at(), self.quorum.heard_at(), now.mono) {
                 tracing::warn!("{reason}: it leaves all the same");
-            } else if !membership.has_left() {
+            } else if !membership.has_left() && self.hands_over() {
                 membership.leave(now.mono);
                 self.quorum.wake();
                 return false;
@@ -81,6 +81,10 @@ impl Node {
             *stage = Leaving::SaysFarewell(now.mono.plus_ms(FAREWELL_MS));
         }
         matches!(*stage, Leaving::SaysFarewell(until) if until <= now.mono) || self.quorum.has_said_farewell()
+    }
+
+    fn hands_over(&self) -> bool {
+        metadata::config::BrokerLayers::of_file(&self.config.file).boolean("controlled.shutdown.enable")
     }
 
     /// Shuts down as Kafka does: syncs the logs, and marks each log directory as cleanly closed. A node that is the

@@ -14,7 +14,7 @@ use protocol::{
 use crate::{
     batches::batch,
     cluster::{Cluster, is_agreed},
-    requests::{led_by_each, only_produced, produce_request},
+    requests::{led_by_each, only_produced, produce_request, quotas},
 };
 
 /// Three nodes, and the topic `t` with a partition for each of them to lead, which all of them hold.
@@ -88,6 +88,26 @@ fn a_controller_that_dies_with_its_broker_leaves_nobody_without_a_leader_for_lon
         cluster.start(dead);
         cluster.until("all is well again", is_whole);
     }
+}
+
+#[test]
+fn the_lowest_quotas_slow_down_neither_replication_nor_a_failover() {
+    let mut cluster = cluster();
+    let limits = ["producer_byte_rate", "consumer_byte_rate"].map(|key| (key, 1.0));
+    let limits = [&limits[..], &[("request_percentage", 0.0001), ("controller_mutation_rate", 0.0001)]].concat();
+    assert_eq!(cluster.ask(0, 1, &quotas("user", &limits)).entries[0].error_code, ErrorCode::NONE);
+    cluster.until("all know the quotas", |cluster| cluster.running().all(|(_, node)| node.quotas.are_set()));
+    let request = ProduceRequest { timeout_ms: 20_000, ..produce_request(-1, &[("t", 0, batch(&["a"; 1000]))]) };
+    let since = cluster.now.mono;
+    (0..5).for_each(|_| assert_eq!(only_produced(cluster.ask(0, 11, &request)).error_code, ErrorCode::NONE));
+    assert!(cluster.now.mono.since(since).as_millis() < 200);
+    let dead = cluster.controller().expect("there is one");
+    cluster.kill(dead);
+    assert!(without_leader(&mut cluster, dead) < 500);
+    cluster.start(dead);
+    cluster.until("all is well again", is_whole);
+    let used = cluster.running().flat_map(|(_, node)| node.quotas.usage(cluster.now.mono));
+    assert!(used.map(|usage| usage.key.of.key()).all(|key| key == "producer_byte_rate"), "a node has been counted");
 }
 
 #[test]

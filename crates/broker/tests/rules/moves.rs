@@ -89,11 +89,11 @@ fn a_partition_is_named_in_its_new_directory_once_its_folder_is_there() {
     node.produced("t", batch(&["first"]));
     assert_eq!(places(&node, "t"), [Some(vec![0]), Some(vec![])]);
     let frame = node.frame(4, &DescribeLogDirsRequest { topics: None });
-    let peer = Peer::new(([127, 0, 0, 1], 50_001).into(), "PLAINTEXT".into(), false);
     let inner = &node.node;
 
     // What the answers say while the mover waits for the disk.
     let look = || {
+        let peer = Peer::new(([127, 0, 0, 1], 50_001).into(), "PLAINTEXT".into(), false);
         let Answer::Now(response) = dispatch(inner, &peer, &frame[FRAME_SIZE_LEN..], START) else {
             panic!("no answer")
         };

@@ -16,7 +16,7 @@ use std::{
 
 use broker::{
     answer::{Answer, Pending, Response},
-    dispatch::dispatch,
+    dispatch::{count_time, dispatch},
     node::{Node, OpenError},
     request::{Peer, Principal},
     work::{LIST, Step, Worker},
@@ -202,7 +202,31 @@ impl TestNode {
 
     /// Lets `self` be asked by this user from now on.
     pub(crate) fn log_in(&mut self, user: &str) {
-        self.peer = self.peer.clone().with(Principal::user(user));
+        self.peer = self.new_peer().with(Principal::user(user));
+    }
+
+    /// Lets `self` be asked on a new connection.
+    pub(crate) fn reconnect(&mut self) {
+        self.peer = self.new_peer().with((*self.peer.principal).clone());
+    }
+
+    /// Lets `self` be asked on another connection, and hands out the one before.
+    pub(crate) fn swap_peer(&mut self, other: &mut Peer) {
+        std::mem::swap(&mut self.peer, other);
+    }
+
+    pub(crate) fn new_peer(&self) -> Peer {
+        Peer::new(self.peer.address, Arc::clone(&self.peer.listener), self.peer.is_controller)
+    }
+
+    /// Handles a frame, with its size. Also returns until when that mutes the connection.
+    pub(crate) fn receive(&mut self, frame: &[u8]) -> (Answer, Monotonic) {
+        (dispatch(&self.node, &self.peer, &frame[api::FRAME_SIZE_LEN..], self.now.get()), self.peer.take_mute())
+    }
+
+    /// Says how long the last request has taken in its handler.
+    pub(crate) fn count_time(&mut self, ms: u64) {
+        count_time(&self.node, &mut self.peer, || Duration::from_millis(ms), self.now.get());
     }
 
     /// What time it is.

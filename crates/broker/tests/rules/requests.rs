@@ -12,9 +12,11 @@ use protocol::{
     api::{self, Request},
     codec::Records,
     messages::{
+        alter_client_quotas::{AlterClientQuotasRequest, OpData, RequestEntityData, RequestEntryData},
         api_versions::ApiVersionsRequest,
         create_topics::{CreatableReplicaAssignment, CreatableTopic},
         fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData},
+        incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest},
         list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic},
         produce::{PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceData},
     },
@@ -196,4 +198,31 @@ pub(crate) fn software(name: &'static str, version: &'static str) -> ApiVersions
         client_software_version: version.into(),
         ..ApiVersionsRequest::default()
     }
+}
+
+/// Sets quotas of an entity, such as `user=etl,client-id`. A part without a name is the default, and a limit of 0
+/// removes a quota.
+pub(crate) fn quotas(entity: &'static str, limits: &[(&'static str, f64)]) -> AlterClientQuotasRequest<'static> {
+    let part = |part: &'static str| {
+        let (of, name) = part.split_once('=').map_or((part, None), |(of, name)| (of, Some(name)));
+        RequestEntityData { entity_type: of.into(), entity_name: name.map(Into::into) }
+    };
+    let ops = limits.iter().map(|&(key, value)| OpData { key: key.into(), value, remove: value == 0.0 });
+    let entry = RequestEntryData { entity: entity.split(',').map(part).collect(), ops: ops.collect() };
+    AlterClientQuotasRequest { entries: vec![entry], validate_only: false }
+}
+
+/// Sets configs of a resource, and deletes those whose value is empty.
+pub(crate) fn set_configs(
+    resource_type: i8,
+    name: &'static str,
+    configs: &[(&'static str, &'static str)],
+) -> IncrementalAlterConfigsRequest<'static> {
+    let configs = configs.iter().map(|&(name, value)| AlterableConfig {
+        name: name.into(),
+        config_operation: value.is_empty().into(),
+        value: Some(value.into()),
+    });
+    let resource = AlterConfigsResource { resource_type, resource_name: name.into(), configs: configs.collect() };
+    IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false }
 }

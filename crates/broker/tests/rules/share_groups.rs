@@ -23,7 +23,7 @@ use crate::{
     batches::{batch, values},
     groups::coordinating_with,
     node::TestNode,
-    tiers,
+    quotas, tiers,
 };
 
 const ACCEPT: i8 = 1;
@@ -39,6 +39,8 @@ struct Sharing {
 struct Member {
     id: &'static str,
     epoch: i32,
+    /// The throttle time of its last fetch.
+    wait_ms: i32,
 }
 
 impl Sharing {
@@ -89,7 +91,7 @@ impl Sharing {
             epoch = response.member_epoch;
             self.node.pass_ms(100);
             if response.assignment.is_some_and(|assignment| !assignment.topic_partitions.is_empty()) {
-                return Member { id, epoch: 0 };
+                return Member { id, epoch: 0, wait_ms: 0 };
             }
         }
         panic!("nothing is assigned")
@@ -127,7 +129,7 @@ impl Sharing {
         };
         let mut response = self.node.ask(2, &request);
         assert_eq!(response.error_code, ErrorCode::NONE, "{:?}", response.error_message);
-        member.epoch += 1;
+        (member.epoch, member.wait_ms) = (member.epoch + 1, response.throttle_time_ms);
         response.responses.pop().and_then(|mut topic| topic.partitions.pop())
     }
 
@@ -286,4 +288,18 @@ fn a_partition_is_read_although_the_administrator_has_gone_during_the_reset_of_i
     (0..100).for_each(|_| s.node.pass_ms(1000));
     let mut member = s.join("one");
     assert_eq!(s.get(&mut member).0, strings(&["a"]));
+}
+
+#[test]
+fn a_member_above_its_quota_loses_no_delivery_attempt() {
+    let s = Sharing::new("earliest");
+    let member = &mut s.join("a");
+    quotas::set(&s.node, "user", quotas::CONSUME, 1000.0);
+    s.node.produced("t", batch(&[&"x".repeat(15_000)]));
+    assert_eq!((s.get(member).1, member.wait_ms), (1, 0), "nothing holds up its acknowledgement");
+    s.node.produced("t", batch(&["next"]));
+    assert!(s.fetch(member, &[(0, 0, ACCEPT)]).is_none_or(|data| data.acquired_records.is_empty()));
+    assert!(member.wait_ms > 4000);
+    s.node.pass_ms(6000);
+    assert_eq!(s.get(member), (strings(&["next"]), 1));
 }

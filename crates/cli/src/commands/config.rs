@@ -55,7 +55,8 @@ enum Action {
     #[command(after_help = "Examples:
   milena config alter topic orders --set retention.ms=1d
   milena config alter topic orders --unset retention.ms --dry-run
-  milena config alter broker default --set log.retention.ms=86400000")]
+  milena config alter broker default --set log.retention.ms=86400000
+  milena config alter broker-logger 2 --set kafka.request.logger=DEBUG")]
     Alter {
         /// The kind of resource
         kind: Kind,
@@ -88,7 +89,7 @@ enum Kind {
     Topic,
     /// One broker, or all
     Broker,
-    /// The log levels of a broker of Apache Kafka; Milena's are set by `milena server --log`
+    /// The log levels of a broker, until it restarts
     BrokerLogger,
     /// A group
     Group,

@@ -12,6 +12,7 @@ use tracing_subscriber::{
     util::SubscriberInitExt,
 };
 
+mod levels;
 mod lines;
 pub(super) mod schemas;
 
@@ -55,7 +56,7 @@ impl Log {
         // The library for object stores logs each retry, and names no object. The node reports what fails for good.
         let usual = || Targets::new().with_default(default).with_target("object_store", default.min(LevelFilter::WARN));
         let filter = self.log.as_deref().map_or_else(usual, filter);
-        let registry = tracing_subscriber::registry().with(filter);
+        let registry = tracing_subscriber::registry().with(levels::changeable(filter));
         // A complaint about a line that cannot be written would panic, as after a terminal was closed.
         let lines = tracing_subscriber::fmt::layer().log_internal_errors(false).with_writer(std::io::stderr);
         let lines = lines.with_ansi(std::io::stderr().is_terminal());
@@ -81,6 +82,7 @@ pub(crate) fn config_errors(errors: &[ServerConfigError], file: Option<&dyn Disp
 /// after that has called its second argument.
 pub(crate) fn run(mut server: Server, when_up: impl FnOnce(&Server, &dyn Fn())) -> Result<()> {
     let checks = health::Responder::start(&server);
+    levels::attach(server.node());
     let end = match server.catch_signals().map_err(StartError::from).and_then(|()| server.open()) {
         Ok(Some(end)) => Ok(end),
         Ok(None) => {

@@ -172,10 +172,7 @@ fn serve(
         tracing::info!(node = %node.broker_id, cluster = node.cluster_id, dirs, "started");
         let image = node.image();
         scram_users::warn_of_differences(users, &image);
-        let (quotas, tokens) = (image.kept.quotas().count(), image.kept.tokens());
-        if quotas > 0 {
-            tracing::warn!(quotas, "Milena keeps the quotas of this cluster, but does not enforce them yet");
-        }
+        let tokens = image.kept.tokens();
         if tokens > 0 {
             tracing::warn!(
                 tokens,

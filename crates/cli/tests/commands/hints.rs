@@ -323,6 +323,4 @@ fn no_config_is_called_changed_or_absent_if_it_is_not() {
     assert!(shell.ok("config alter broker 1 --unset log.retention.ms").contains("still sets log.retention.ms"));
     let said = shell.fails("config describe broker default log.retention.ms");
     assert!(shell.follow(&said.replace(" ID ", " 1 "), "config describe").contains("5000"));
-    assert!(shell.fails("config describe broker-logger 1").contains("Only Apache Kafka has broker-logger"));
-    assert!(shell.ok("config describe --help").contains("of Apache Kafka"));
 }

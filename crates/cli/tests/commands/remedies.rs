@@ -36,6 +36,7 @@ fn tests_of(kind: Kind) -> &'static str {
         | Kind::OffsetsBeyondEnd
         | Kind::TransactionOpen => "remedies/clients.rs",
         Kind::ConnectionsFail | Kind::RecordsDamaged => "remedies/findings.rs",
+        Kind::ClientsThrottled => "quotas.rs",
         Kind::RemoteStorageFails => "store_failures.rs",
         Kind::CertificateExpires | Kind::CertificateExpired | Kind::StoresUnusable => "certificates.rs",
     }

@@ -20,6 +20,9 @@ use protocol::{
 use super::{Admin, AdminError, CHANGE_TIMEOUT_MS, Refusal};
 use crate::cluster::{Attempt, ClusterError, Node, Topic, owned};
 
+/// The client is above its `controller_mutation_rate`.
+const IN_DEBT: ErrorCode = ErrorCode::THROTTLING_QUOTA_EXCEEDED;
+
 /// A topic to create.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewTopic {
@@ -123,6 +126,24 @@ impl Admin {
     /// # Errors
     /// There was no response.
     pub async fn delete_topics(&self, names: &[&str]) -> Result<Vec<(String, Result<(), Refusal>)>, AdminError> {
+        let mut results = self.try_to_delete(names).await?;
+        let is_left = |(_, result): &(String, Result<(), Refusal>)| result.as_ref().is_err_and(|it| it.code == IN_DEBT);
+        let mut retry = self.cluster.retry();
+        // The quota lets some through in each round, and the broker makes the next one wait.
+        while results.iter().any(is_left) && retry.again().await {
+            let left = results.iter().filter(|one| is_left(one)).map(|(name, _)| &**name).collect::<Vec<_>>();
+            let again = self.try_to_delete(&left).await?.into_iter().collect::<SortedMap<_, _>>();
+            if again.values().any(Result::is_ok) {
+                retry = self.cluster.retry();
+            }
+            for (name, result) in &mut results {
+                again.get(name).inspect(|new| result.clone_from(new));
+            }
+        }
+        Ok(results)
+    }
+
+    async fn try_to_delete(&self, names: &[&str]) -> Result<Vec<(String, Result<(), Refusal>)>, AdminError> {
         let request = DeleteTopicsRequest {
             topics: names.iter().map(|&n| DeleteTopicState { name: Some(n.into()), topic_id: Uuid::ZERO }).collect(),
             topic_names: names.iter().map(|&n| n.into()).collect(),
@@ -173,7 +194,7 @@ impl Admin {
                 let result = response.results.first();
                 let checked =
                     result.map_or(Err(unmentioned()), |r| Refusal::check(r.error_code, r.error_message.as_ref()));
-                let not_here = result.is_some_and(|r| r.error_code == ErrorCode::NOT_CONTROLLER);
+                let not_here = result.is_some_and(|r| [ErrorCode::NOT_CONTROLLER, IN_DEBT].contains(&r.error_code));
                 Ok(if not_here { Attempt::Again(checked) } else { Attempt::Done(checked) })
             })
             .await?;

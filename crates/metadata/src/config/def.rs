@@ -35,9 +35,13 @@ impl ConfigDef {
     /// Whether a value has a secret in it that a message would repeat, because this config is not for secrets. Milena
     /// repeats no text of a config without effect, such as a URL with a token.
     pub fn is_misplaced_secret(&self, value: &str) -> bool {
-        let is_unread =
-            self.status == Status::NoEffectYet && matches!((self.kind, self.valid), (Kind::String, Valid::Any));
+        let is_unread = self.is_unread() && matches!((self.kind, self.valid), (Kind::String, Valid::Any));
         !self.is_sensitive() && !is_unread && security::secret::may_be_in(value)
+    }
+
+    /// Whether Milena accepts its value and does not use it.
+    pub fn is_unread(&self) -> bool {
+        matches!(self.status, Status::NoEffectYet | Status::NotNeeded)
     }
 
     /// Whether only a restart changes it.

@@ -65,6 +65,8 @@ pub enum Source {
     ClientMetrics,
     /// Set on the group.
     Group,
+    /// The level of a logger.
+    Logger,
 }
 
 impl Source {
@@ -76,6 +78,7 @@ impl Source {
             Self::ClusterDefault => 3,
             Self::File => 4,
             Self::Default => 5,
+            Self::Logger => 6,
             Self::ClientMetrics => 7,
             Self::Group => 8,
         }

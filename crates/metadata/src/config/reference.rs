@@ -98,7 +98,7 @@ fn section(page: &mut String, title: &str, resource: ResourceType) {
     let _ = write!(page, "| {} |\n{rule}|\n", header.join(" | "));
     for def in defs {
         let mut row = vec![format!("`{}`", def.name), values(def), default(def)];
-        row.extend(is_broker.then(|| mode(def.mode).to_owned()));
+        row.extend(is_broker.then(|| mode(def).to_owned()));
         row.extend(
             falls_back.then(|| def.synonyms.iter().map(|s| format!("`{}`", s.name)).collect::<Vec<_>>().join(", ")),
         );
@@ -107,8 +107,10 @@ fn section(page: &mut String, title: &str, resource: ResourceType) {
     }
 }
 
-fn mode(mode: Mode) -> &'static str {
-    match mode {
+fn mode(def: &ConfigDef) -> &'static str {
+    match def.mode {
+        // Apache Kafka can change these at run time, and DescribeConfigs says so.
+        Mode::PerBroker if ["listeners", "listener.security.protocol.map"].contains(&def.name) => "restart",
         Mode::ReadOnly => "restart",
         Mode::ClusterWide => "cluster",
         Mode::PerBroker => "broker",

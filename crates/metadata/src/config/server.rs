@@ -52,6 +52,10 @@ pub use roles::Roles;
 pub use ssl::{HTTP, WEB};
 pub use web::{Anonymous, Network, WebConfig};
 
+/// Plugins that Milena does without.
+const PLUGINS: [&str; 3] =
+    ["client.quota.callback.class", "kafka.metrics.reporters", "remote.log.metadata.manager.class.name"];
+
 /// The [`replica.selector.class`](ServerConfig::is_rack_aware) that sends consumers to a follower in their rack.
 const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
@@ -407,6 +411,8 @@ fn check_property(property: &Property, file: &Properties, notices: &mut Vec<Noti
         Status::WouldBreakAPromise => {
             return Err(ServerConfigError::NotSupportedYet { name: key.clone(), line: *line, default: def.default });
         }
+        // Its operator relies on what the plugin does.
+        Status::NotNeeded if PLUGINS.contains(&def.name) => notice(About::WithoutEffect),
         Status::Works | Status::NotNeeded if has_effect => {}
         Status::Works | Status::NotNeeded | Status::NoEffectYet => notice(About::WithoutEffect),
     }

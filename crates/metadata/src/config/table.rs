@@ -128,8 +128,9 @@ pub fn find_broker(name: &str) -> Option<&'static ConfigDef> {
 
 /// Whether a broker config has an effect under the prefix of a listener.
 pub fn works_for_a_listener(def: &ConfigDef) -> bool {
-    const WORKING: [&str; 9] = [
+    const WORKING: [&str; 10] = [
         "connections.max.reauth.ms",
+        "max.connection.creation.rate",
         "max.connections",
         "milena.ssl.crl.location",
         "milena.ssl.key.location",

@@ -26,7 +26,7 @@ use protocol::{
 use super::{Controller, NOTHING, Outcome};
 use crate::{
     MetadataRecord,
-    config::{AlterError, Altered, Change, Overrides, ResourceType, alter},
+    config::{AlterError, Altered, Change, Overrides, ResourceType, alter, topic_rules::Violation},
     image::ConfigResource,
     topic_name::{self, InvalidTopicName},
 };
@@ -55,6 +55,8 @@ pub enum AlterConfigsError {
     },
     /// A config cannot be changed like this.
     Config(AlterError),
+    /// It would break a rule for topics.
+    Rule(Violation),
 }
 
 impl AlterConfigsError {
@@ -66,6 +68,7 @@ impl AlterConfigsError {
             Self::InvalidName(_) => ErrorCode::INVALID_TOPIC_EXCEPTION,
             Self::UnknownTopic { .. } => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             Self::UnknownBroker { .. } => ErrorCode::BROKER_ID_NOT_REGISTERED,
+            Self::Rule(_) => ErrorCode::POLICY_VIOLATION,
             Self::Config(error) => ErrorCode(error.code()),
         }
     }
@@ -79,6 +82,7 @@ impl fmt::Display for AlterConfigsError {
             Self::InvalidName(error) => error.fmt(f),
             Self::UnknownTopic { name } => write!(f, "The topic '{name}' does not exist."),
             Self::UnknownBroker { id } => write!(f, "No broker with id {id} found."),
+            Self::Rule(violation) => violation.fmt(f),
             Self::Config(error) => error.fmt(f),
         }
     }
@@ -160,7 +164,7 @@ impl Controller {
             *times.entry(resource).or_default() += 1;
         }
         let mut outcome = Outcome::atomic(Vec::new(), Vec::new());
-        let mut follows = Vec::new();
+        let (mut follows, rules) = (Vec::new(), self.topic_rules());
         let mut one = |index, resource: Named<'a>| {
             if times[&resource] > 1 {
                 return Err(AlterConfigsError::Duplicate);
@@ -189,6 +193,9 @@ impl Controller {
                 self.check_tiers(&resource.name, &after).map_err(AlterConfigsError::Config)?;
                 let changes = altered.changes.iter().map(|(name, value)| (name, value));
                 self.check_remote_log_metadata(&resource.name, changes).map_err(AlterConfigsError::Config)?;
+                rules
+                    .check_configs(&resource.name, self.layers(), Some(existing), &after)
+                    .map_err(AlterConfigsError::Rule)?;
             }
             if !validate_only {
                 if self.image().features.has_elr() && !bugs::on("eligible-despite-min-isr") {

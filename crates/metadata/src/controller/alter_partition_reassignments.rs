@@ -43,6 +43,7 @@ use super::{
 };
 use crate::{
     Image, MetadataRecord,
+    config::topic_rules::{REPLICATION_FACTOR, TopicRules, Violation},
     image::{PartitionImage, TopicImage},
     topic_name,
 };
@@ -82,6 +83,8 @@ pub enum ReassignmentError {
     },
     /// The partition cannot have these brokers.
     Assignment(AssignmentError),
+    /// It would break a rule for topics.
+    Rule(Violation),
     /// The number of replicas would change.
     Factor {
         /// How many there are.
@@ -97,6 +100,7 @@ impl ReassignmentError {
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::UnknownTopic { .. } | Self::UnknownPartition { .. } => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            Self::Rule(_) => ErrorCode::POLICY_VIOLATION,
             Self::Duplicate => ErrorCode::INVALID_REQUEST,
             Self::NotInProgress => ErrorCode::NO_REASSIGNMENT_IN_PROGRESS,
             Self::Factor { .. } => ErrorCode::INVALID_REPLICATION_FACTOR,
@@ -112,6 +116,7 @@ impl fmt::Display for ReassignmentError {
         match self {
             Self::UnknownTopic { name } => write!(f, "Unable to find a topic named {name}."),
             Self::UnknownPartition { name, partition } => write!(f, "Unable to find partition {name}:{partition}."),
+            Self::Rule(violation) => violation.fmt(f),
             Self::Duplicate => f.write_str("Each partition must appear at most once."),
             Self::NotInProgress => f.write_str("No partition reassignment is in progress."),
             Self::UncleanRevert { name, partition } => write!(
@@ -139,14 +144,14 @@ impl Controller {
         &self,
         request: &AlterPartitionReassignmentsRequest<'_>,
     ) -> Outcome<AlterPartitionReassignmentsResponse<'static>> {
-        let allow_factor_change = request.allow_replication_factor_change;
+        let (allow_factor_change, rules) = (request.allow_replication_factor_change, self.topic_rules());
         let (mut records, mut seen) = (Vec::new(), SortedSet::new());
         let topics = request.topics.iter().map(|topic| {
             let name = topic.name.to_text();
             let partitions = topic.partitions.iter().map(|partition| {
                 let is_first = seen.insert((&topic.name, partition.partition_index));
                 let reassigned = match is_first {
-                    true => self.reassign(&name, partition, allow_factor_change),
+                    true => self.reassign(&name, partition, allow_factor_change, &rules),
                     false => Err(ReassignmentError::Duplicate),
                 };
                 let error = reassigned.map(|record| records.extend(record)).err();
@@ -172,6 +177,7 @@ impl Controller {
         name: &str,
         wanted: &ReassignablePartition,
         allow_factor_change: bool,
+        rules: &TopicRules,
     ) -> Result<Option<MetadataRecord>, ReassignmentError> {
         let shown = || topic_name::shown(name).into_owned();
         let topic = self.image().topics.by_name(name);
@@ -186,6 +192,9 @@ impl Controller {
                 let (from, to) = (replicas_in_the_end(partition), replicas.len());
                 if !allow_factor_change && from != to {
                     return Err(ReassignmentError::Factor { from, to });
+                }
+                if from != to && !is_cancellation(partition, replicas) {
+                    rules.check_count(name, REPLICATION_FACTOR, to).map_err(ReassignmentError::Rule)?;
                 }
                 // Unlike a cancellation, it waits for one replica in sync anyway.
                 if is_cancellation(partition, replicas) && self.election_configs(topic).min_isr > 1 {
@@ -276,7 +285,7 @@ fn is_cancellation(partition: &PartitionImage, wanted: &[BrokerId]) -> bool {
 }
 
 /// How many replicas a partition has after its reassignment, if there is one.
-fn replicas_in_the_end(partition: &PartitionImage) -> usize {
+pub(super) fn replicas_in_the_end(partition: &PartitionImage) -> usize {
     partition.replicas.iter().filter(|broker| !partition.removing_replicas.contains(broker)).count()
 }
 

@@ -13,8 +13,12 @@ use protocol::{
     types::{BrokerId, Str},
 };
 
-use super::{Controller, Outcome, create_topics::PARTITIONS_MAX, placement::PlacementError};
-use crate::{MetadataRecord, image::PartitionImage};
+use super::{Controller, Mutations, Outcome, create_topics::PARTITIONS_MAX, placement::PlacementError, quotas};
+use crate::{
+    MetadataRecord,
+    config::topic_rules::{PARTITIONS, TopicRules, Violation},
+    image::PartitionImage,
+};
 
 /// What is wrong with a manual assignment of brokers to new partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -132,6 +136,10 @@ pub enum CreatePartitionsError {
     RemoteLogMetadata,
     /// The assignment is not valid.
     Assignment(AssignmentError),
+    /// It would break a rule for topics.
+    Rule(Violation),
+    /// The client has used up its quota.
+    InDebt,
     /// There are not enough brokers.
     Placement {
         /// The replication factor.
@@ -152,7 +160,8 @@ impl CreatePartitionsError {
             Self::Duplicate => ErrorCode::INVALID_REQUEST,
             Self::UnknownTopic => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             Self::Same { .. } | Self::Fewer { .. } => ErrorCode::INVALID_PARTITIONS,
-            Self::RemoteLogMetadata => ErrorCode::POLICY_VIOLATION,
+            Self::RemoteLogMetadata | Self::Rule(_) => ErrorCode::POLICY_VIOLATION,
+            Self::InDebt => ErrorCode::THROTTLING_QUOTA_EXCEEDED,
             Self::Assignment(_) => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
             Self::Placement { .. } => ErrorCode::INVALID_REPLICATION_FACTOR,
         }
@@ -165,6 +174,8 @@ impl fmt::Display for CreatePartitionsError {
             Self::TimedOut => f.write_str(self.code().message()),
             Self::UnknownTopic => f.write_str("This server does not host this topic-partition."),
             Self::TooManyPartitions => f.write_str("Excessively large number of partitions per request."),
+            Self::Rule(violation) => violation.fmt(f),
+            Self::InDebt => f.write_str(quotas::IN_DEBT),
             Self::Duplicate => f.write_str("Duplicate topic name."),
             Self::RemoteLogMetadata => {
                 f.write_str("With more partitions, this topic would not lead to the segments in the remote store.")
@@ -188,18 +199,22 @@ impl Controller {
     pub fn create_partitions(
         &self,
         request: &CreatePartitionsRequest<'_>,
+        mutations: &mut Mutations,
     ) -> Outcome<CreatePartitionsResponse<'static>> {
         let mut times: SortedMap<&Str<'_>, usize> = SortedMap::new();
         for topic in &request.topics {
             *times.entry(&topic.name).or_default() += 1;
         }
         let mut outcome = Outcome::atomic(Vec::new(), CreatePartitionsResponse::default());
-        let mut budget = PARTITIONS_MAX;
+        let (mut budget, rules) = (PARTITIONS_MAX, self.topic_rules());
         for topic in &request.topics {
             let added = match times.remove(&topic.name) {
                 None => continue,
                 _ if request.timeout_ms <= 0 => Err(CreatePartitionsError::TimedOut),
-                Some(1) => self.add_partitions(topic, &mut budget),
+                Some(1) => self.add_partitions(topic, &rules, &mut budget).and_then(|records| {
+                    let is_paid = request.validate_only || mutations.take(&topic.name.to_text(), records.len());
+                    is_paid.then_some(records).ok_or(CreatePartitionsError::InDebt)
+                }),
                 Some(_) => Err(CreatePartitionsError::Duplicate),
             };
             let mut result =
@@ -220,6 +235,7 @@ impl Controller {
     fn add_partitions(
         &self,
         request: &CreatePartitionsTopic<'_>,
+        rules: &TopicRules,
         budget: &mut usize,
     ) -> Result<Vec<MetadataRecord>, CreatePartitionsError> {
         let name = request.name.to_text();
@@ -235,9 +251,13 @@ impl Controller {
         if count < current {
             return Err(CreatePartitionsError::Fewer { name: name.into_owned(), current, count: request.count });
         }
+        rules.check_count(&name, PARTITIONS, count).map_err(CreatePartitionsError::Rule)?;
         let additional = count - current;
         *budget = budget.checked_sub(additional).ok_or(CreatePartitionsError::TooManyPartitions)?;
-        let factor = topic.partitions.first_key_value().map_or(1, |(_, partition)| partition.replicas.len());
+        let factor = topic
+            .partitions
+            .first_key_value()
+            .map_or(1, |(_, partition)| super::alter_partition_reassignments::replicas_in_the_end(partition));
         let added = match &request.assignments {
             Some(assignments) if assignments.len() != additional => {
                 return Err(CreatePartitionsError::Assignment(AssignmentError::Count {

@@ -3,6 +3,7 @@
 //! - A request for more than 10,000 partitions in total is refused as a whole (44), as is one that has timed out (7).
 //! - A topic that is named twice gets a single answer, 42; so does `__cluster_metadata`.
 //! - `validate_only` gives the same answers, including topic ids, but no records.
+//! - A topic that breaks a [rule](crate::config::topic_rules) gets 44, and one above the quota of its client 89.
 //! - If a config is given twice, the last value counts.
 //!
 //! Source: Kafka `ReplicationControlManager.createTopics`, `ControllerApis.createTopics`.
@@ -21,15 +22,19 @@ use protocol::{
 };
 
 use super::{
-    Controller, Outcome,
+    Controller, Mutations, Outcome,
     alter_configs::clear_elr,
     create_partitions::AssignmentError,
     internal_topics,
     placement::{Placement, PlacementError},
+    quotas,
 };
 use crate::{
     MetadataRecord,
-    config::{AlterError, Overrides, ResourceType, alter, describe},
+    config::{
+        AlterError, Overrides, ResourceType, alter, describe,
+        topic_rules::{PARTITIONS, REPLICATION_FACTOR, TopicRules, Violation},
+    },
     image::PartitionImage,
     topic_name::{self, InvalidTopicName},
 };
@@ -79,6 +84,10 @@ pub enum CreateTopicError {
     ReplicationFactor,
     /// The number of partitions is 0 or below -1.
     Partitions,
+    /// It would break a rule for topics.
+    Rule(Violation),
+    /// The client has used up its quota.
+    InDebt,
     /// There are not enough brokers.
     Placement {
         /// The replication factor.
@@ -94,7 +103,8 @@ impl CreateTopicError {
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::TimedOut => ErrorCode::REQUEST_TIMED_OUT,
-            Self::TooManyPartitions => ErrorCode::POLICY_VIOLATION,
+            Self::TooManyPartitions | Self::Rule(_) => ErrorCode::POLICY_VIOLATION,
+            Self::InDebt => ErrorCode::THROTTLING_QUOTA_EXCEEDED,
             Self::Duplicate | Self::ClusterMetadata | Self::AssignmentAndFactor | Self::AssignmentAndPartitions => {
                 ErrorCode::INVALID_REQUEST
             }
@@ -123,6 +133,8 @@ impl fmt::Display for CreateTopicError {
         match self {
             Self::TimedOut => f.write_str(ErrorCode::REQUEST_TIMED_OUT.message()),
             Self::TooManyPartitions => f.write_str("Excessively large number of partitions per request."),
+            Self::Rule(violation) => violation.fmt(f),
+            Self::InDebt => f.write_str(quotas::IN_DEBT),
             Self::Duplicate => f.write_str("Duplicate topic name."),
             Self::ClusterMetadata => {
                 write!(f, "Creation of internal topic {} is prohibited.", topic_name::CLUSTER_METADATA)
@@ -169,6 +181,7 @@ impl Controller {
         &self,
         request: &CreateTopicsRequest<'_>,
         ids: &mut dyn FnMut() -> Uuid,
+        mutations: &mut Mutations,
     ) -> Outcome<CreateTopicsResponse<'static>> {
         let mut outcome = Outcome::atomic(Vec::new(), CreateTopicsResponse::default());
         if let Some(error) = self.refuses_all(request) {
@@ -180,12 +193,17 @@ impl Controller {
         for topic in &request.topics {
             *times.entry(&topic.name).or_default() += 1;
         }
+        let rules = self.topic_rules();
         let mut describe = Describe { controller: self, without_overrides: None };
         for topic in &request.topics {
             // There is one answer per name, so the first one removes the count.
             let created = match times.remove(&topic.name) {
                 None => continue,
-                Some(1) => self.create_topic(topic, ids, &mut describe),
+                Some(1) => self.create_topic(topic, ids, &rules, &mut describe).and_then(|new| {
+                    let partitions = new.result.num_partitions.unsigned_abs() as usize;
+                    let is_paid = request.validate_only || mutations.take(&topic.name.to_text(), partitions);
+                    is_paid.then_some(new).ok_or(CreateTopicError::InDebt)
+                }),
                 Some(_) => Err(CreateTopicError::Duplicate),
             };
             match created {
@@ -218,6 +236,7 @@ impl Controller {
         &self,
         topic: &CreatableTopic<'_>,
         ids: &mut dyn FnMut() -> Uuid,
+        rules: &TopicRules,
         describe: &mut Describe<'_>,
     ) -> Result<NewTopic, CreateTopicError> {
         let name = topic.name.to_text().into_owned();
@@ -229,6 +248,12 @@ impl Controller {
         let partitions =
             if topic.assignments.is_empty() { self.place(topic, topic_id)? } else { self.assigned(topic)? };
         self.check_tiers(&name, &configs).map_err(CreateTopicError::Config)?;
+        rules
+            .check_name(&name)
+            .and_then(|()| rules.check_count(&name, PARTITIONS, partitions.len()))
+            .and_then(|()| rules.check_count(&name, REPLICATION_FACTOR, partitions[0].replicas.len()))
+            .and_then(|()| rules.check_configs(&name, self.layers(), None, &configs))
+            .map_err(CreateTopicError::Rule)?;
         let result = CreatableTopicResult {
             name: name.clone().into(),
             topic_id,

@@ -14,7 +14,7 @@ use protocol::{
     types::{Str, Uuid},
 };
 
-use super::{Controller, Outcome};
+use super::{Controller, Mutations, Outcome, quotas};
 
 /// Why a topic was not deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +39,8 @@ pub enum DeleteTopicError {
     UnknownId,
     /// It has the remote log metadata.
     RemoteLogMetadata,
+    /// The client has used up its quota.
+    InDebt,
 }
 
 impl DeleteTopicError {
@@ -54,6 +56,7 @@ impl DeleteTopicError {
             Self::UnknownName => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             Self::UnknownId => ErrorCode::UNKNOWN_TOPIC_ID,
             Self::RemoteLogMetadata => ErrorCode::POLICY_VIOLATION,
+            Self::InDebt => ErrorCode::THROTTLING_QUOTA_EXCEEDED,
         }
     }
 }
@@ -62,6 +65,7 @@ impl fmt::Display for DeleteTopicError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Disabled | Self::TimedOut | Self::UnknownName | Self::UnknownId => self.code().message(),
+            Self::InDebt => quotas::IN_DEBT,
             Self::Unnamed => "Neither topic name nor id were specified.",
             Self::NameAndId => "You may not specify both topic name and topic id.",
             Self::DuplicateName => "Duplicate topic name.",
@@ -83,7 +87,11 @@ enum Named {
 
 impl Controller {
     /// Decides on DeleteTopics.
-    pub fn delete_topics(&self, request: &DeleteTopicsRequest<'_>) -> Outcome<DeleteTopicsResponse<'static>> {
+    pub fn delete_topics(
+        &self,
+        request: &DeleteTopicsRequest<'_>,
+        mutations: &mut Mutations,
+    ) -> Outcome<DeleteTopicsResponse<'static>> {
         let refused = if !self.layers().boolean("delete.topic.enable") {
             Some(DeleteTopicError::Disabled)
         } else {
@@ -136,6 +144,9 @@ impl Controller {
             let deleted = match deleted {
                 Ok(topic) if self.holds_remote_log_metadata(&topic.name) => {
                     Err(Some(DeleteTopicError::RemoteLogMetadata))
+                }
+                Ok(topic) if !mutations.take(&topic.name, topic.partitions.len()) => {
+                    Err(Some(DeleteTopicError::InDebt))
                 }
                 deleted => deleted,
             };

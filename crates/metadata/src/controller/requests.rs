@@ -26,7 +26,7 @@ use protocol::{
 };
 
 use super::{
-    Controller, Outcome, Refuse,
+    Controller, Mutations, Outcome, Refuse,
     brokers::{self, Former},
     sessions::Sessions,
 };
@@ -44,6 +44,8 @@ pub struct Circumstances<'a> {
     pub incarnation_id: Uuid,
     /// The brokers that have sent a heartbeat lately.
     pub sessions: &'a Sessions,
+    /// How many partitions the client may create or delete. The decision notes how many it does.
+    pub mutations: &'a mut Mutations,
 }
 
 /// A request that the controller decides on.
@@ -58,19 +60,19 @@ pub trait Decide: Refuse {
 
 impl Decide for CreateTopicsRequest<'_> {
     fn decide(&self, controller: &Controller, around: Circumstances<'_>) -> Outcome<Self::Response> {
-        controller.create_topics(self, around.ids)
+        controller.create_topics(self, around.ids, around.mutations)
     }
 }
 
 impl Decide for DeleteTopicsRequest<'_> {
-    fn decide(&self, controller: &Controller, _: Circumstances<'_>) -> Outcome<Self::Response> {
-        controller.delete_topics(self)
+    fn decide(&self, controller: &Controller, around: Circumstances<'_>) -> Outcome<Self::Response> {
+        controller.delete_topics(self, around.mutations)
     }
 }
 
 impl Decide for CreatePartitionsRequest<'_> {
-    fn decide(&self, controller: &Controller, _: Circumstances<'_>) -> Outcome<Self::Response> {
-        controller.create_partitions(self)
+    fn decide(&self, controller: &Controller, around: Circumstances<'_>) -> Outcome<Self::Response> {
+        controller.create_partitions(self, around.mutations)
     }
 }
 

@@ -101,6 +101,7 @@ impl World {
     /// Asks the controller as a node does, and applies the decision.
     fn ask<Q: Decide>(&mut self, request: &Q) -> Q::Response {
         let around = Circumstances {
+            mutations: &mut Mutations::default(),
             ids: &mut || unreachable!("nothing new is made"),
             log_end: Offset(self.log_end),
             now: self.now,
@@ -173,12 +174,16 @@ impl World {
 
     fn decide_topics(&mut self, request: &CreateTopicsRequest<'_>) -> Outcome<CreateTopicsResponse<'static>> {
         let ids = &mut self.ids;
-        self.controller.create_topics(request, &mut || {
-            *ids += 1;
-            let mut id = [7; 16];
-            id[..4].copy_from_slice(&ids.to_be_bytes());
-            Uuid(id)
-        })
+        self.controller.create_topics(
+            request,
+            &mut || {
+                *ids += 1;
+                let mut id = [7; 16];
+                id[..4].copy_from_slice(&ids.to_be_bytes());
+                Uuid(id)
+            },
+            &mut Mutations::default(),
+        )
     }
 
     fn create_topics(&mut self, request: &CreateTopicsRequest<'_>) -> Vec<CreatableTopicResult<'static>> {

@@ -1,7 +1,7 @@
-//! The users that log in by SCRAM, and records that this version keeps but does not use: quotas and delegation tokens.
+//! The users that log in by SCRAM, and records that this version keeps but does not use: delegation tokens.
 //! A snapshot must not lose them, because a later version or Apache Kafka may need them.
 //!
-//! Source: Kafka `ScramImage`, `ClientQuotasImage`, `DelegationTokenImage`.
+//! Source: Kafka `ScramImage`, `DelegationTokenImage`.
 
 use protocol::{sorted::SortedMap, stored::metadata::*, types::Str};
 
@@ -18,13 +18,9 @@ fn keys(record: &UserScramCredentialRecord<'_>) -> Keys {
     }
 }
 
-/// The identity that a quota applies to, sorted, and the name of the quota.
-type QuotaKey = (Vec<(Str<'static>, Option<Str<'static>>)>, Str<'static>);
-
 /// The kept records.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct KeptImage {
-    quotas: SortedMap<QuotaKey, ClientQuotaRecord<'static>>,
     scram: SortedMap<(i8, Str<'static>), UserScramCredentialRecord<'static>>,
     tokens: SortedMap<Str<'static>, DelegationTokenRecord<'static>>,
 }
@@ -33,7 +29,7 @@ impl KeptImage {
     /// Whether there are none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.quotas.is_empty() && self.scram.is_empty() && self.tokens.is_empty()
+        self.scram.is_empty() && self.tokens.is_empty()
     }
 
     /// The keys with which a user logs in.
@@ -45,11 +41,6 @@ impl KeptImage {
     /// The users with their mechanisms and rounds.
     pub fn scram_users(&self) -> impl Iterator<Item = (&Str<'static>, i8, i32)> {
         self.scram.values().map(|record| (&record.name, record.mechanism, record.iterations))
-    }
-
-    /// All quotas: what they apply to, their names and values.
-    pub fn quotas(&self) -> impl Iterator<Item = &ClientQuotaRecord<'static>> {
-        self.quotas.values()
     }
 
     /// How many delegation tokens there are.
@@ -66,18 +57,6 @@ impl KeptImage {
             .next()
             .filter(|((code, _), _)| *code == hash.code())
             .map(|(_, r)| keys(r))
-    }
-
-    pub(super) fn replay_quota(&mut self, record: ClientQuotaRecord<'static>) {
-        let mut entity: Vec<_> =
-            record.entity.iter().map(|part| (part.entity_type.clone(), part.entity_name.clone())).collect();
-        entity.sort();
-        let key = (entity, record.key.clone());
-        if record.remove {
-            self.quotas.remove(&key);
-        } else {
-            self.quotas.insert(key, record);
-        }
     }
 
     /// Whether both have the same users of SCRAM, with the same passwords.
@@ -103,7 +82,6 @@ impl KeptImage {
     }
 
     pub(super) fn write(&self, records: &mut Vec<MetadataRecord>) {
-        records.extend(self.quotas.values().cloned().map(MetadataRecord::from));
         records.extend(self.scram.values().cloned().map(MetadataRecord::from));
         records.extend(self.tokens.values().cloned().map(MetadataRecord::from));
     }

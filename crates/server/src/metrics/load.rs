@@ -38,6 +38,7 @@ pub(super) fn write(shared: &Shared, rates: &Rates, out: &mut Writer) {
     let (commits, took) = quorum.commits;
     numbers.insert("commits".to_owned(), commits as f64);
     numbers.insert("commit ms".to_owned(), took.as_secs_f64() * 1000.0);
+    numbers.insert("timeouts".to_owned(), node.transactions.host.metrics.timeouts.get() as f64);
     for ((leader, index), fetches) in node.replicas.fetchers.fetches() {
         numbers.insert(format!("{FETCHES}{leader} {index}"), fetches as f64);
     }
@@ -73,6 +74,9 @@ pub(super) fn write(shared: &Shared, rates: &Rates, out: &mut Writer) {
     let took = if rates["commits"] > 0.0 { rates["commit ms"] / rates["commits"] } else { 0.0 };
     let help = "Milliseconds until what this node decides as the active controller is committed";
     out.gauge("kafka_server_raftmetrics_commit_latency_avg", help, took);
+
+    let name = "kafka_server_transaction_coordinator_metrics_transaction_timeout_rate";
+    out.gauge(name, "Transactions in a second that are aborted for their timeout", rates["timeouts"]);
 
     let mut per_listener = |name: &str, help: &str, of: &str| {
         let name = format!("kafka_server_socket_server_metrics_connection_{name}");

@@ -22,6 +22,9 @@ pub(super) fn write(shared: &Shared, out: &mut Writer) {
         family.series(&[("request", &api)], count);
     }
 
+    let help = "Points that clients have pushed, and that /metrics/clients has no room or no form for";
+    out.counter("milena_client_metrics_dropped_points", help, shared.node.telemetry.dropped());
+
     let logins = shared.node.logins.counts();
     let mut per_listener = |name: &str, help: &str, value: fn(&Counts) -> u64| {
         let mut family = out.counters(&format!("kafka_server_socketservermetrics_{name}"), help);

@@ -3,7 +3,8 @@
 //! The task reads from its socket, passes each complete request to the node as soon as the [order](Pipeline)
 //! allows, and sends the responses that are ready. Two more rules shape it:
 //!
-//! - A half-close does not cancel anything: the client still gets all responses before the connection ends.
+//! - A half-close does not cancel anything: the client still gets all responses before the connection ends. But a
+//!   client that closes while a quota mutes it for long has given up, unless it writes with acks=0.
 //! - The task stops reading while the client does not take its responses, or has sent more requests than may run at
 //!   once.
 //!
@@ -33,13 +34,15 @@ use super::{
     connection_quotas::QuotaPermit,
     output::{Output, Progress, bring_in},
     pool::Socket,
+    request_times::UnderWay,
     seats::Seat,
     tls::{Failure, Tls},
     unauthenticated::{Handle, LoginMemory},
 };
 use broker::{
+    answer::Answer,
     authenticator::{self, Authenticator, FAILED, LOGIN_MS, NO_LOGIN},
-    dispatch::{OUTDATED, receive},
+    dispatch::{OUTDATED, count_time, expects_no_answer, held_until, receive},
     pipeline::Pipeline,
     request::Peer,
 };
@@ -63,6 +66,9 @@ const USUAL_HANDSHAKE: usize = 8 * 1024;
 /// How long a client may take to read why its handshake has failed. If the connection were closed at once, it might
 /// only see a reset, and try again for ever.
 const LINGER: std::time::Duration = std::time::Duration::from_secs(1);
+
+/// A mute that is longer is not that of a full disk, nor of the time in handlers.
+const LONG_MUTE_MS: u64 = 1000;
 
 const TRIES_TLS: &str = "the client uses TLS, but the listener does not: change its security.protocol";
 
@@ -125,6 +131,11 @@ struct Connection {
     shared: Arc<Shared>,
     buffer: Buffer,
     pipeline: Pipeline,
+    under_way: UnderWay,
+    /// Until when a mute or an earlier request may have held up the next one.
+    unblocked: Monotonic,
+    /// Whether it has had a Produce with acks=0. Such a client takes what it has sent for written.
+    is_without_acks: bool,
     output: Output,
     timer: Pin<Box<Sleep>>,
     /// When the timer fires; `None` if it is not set. It may fire too early, but never too late.
@@ -172,6 +183,9 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
         shared: Arc::clone(&shared),
         buffer: Buffer::default(),
         pipeline: Pipeline::default(),
+        under_way: UnderWay::default(),
+        unblocked: active,
+        is_without_acks: false,
         output: Output::default(),
         timer: Box::pin(tokio::time::sleep(std::time::Duration::ZERO)),
         armed: None,
@@ -234,6 +248,9 @@ impl Connection {
             self.start_requests();
             self.count_login();
             while let Some(response) = self.pipeline.pop() {
+                if let Some(metrics) = &self.shared.requests {
+                    self.under_way.sends(metrics, &response, self.shared.clock.mono());
+                }
                 if let Err(error) = self.output.push(response) {
                     return End::Io(error);
                 }
@@ -241,10 +258,13 @@ impl Connection {
             if let Err(end) = self.flush().await {
                 return end;
             }
+            if let Some(metrics) = &self.shared.requests {
+                self.under_way.sent(metrics, || self.shared.clock.mono());
+            }
             if self.pipeline.is_empty() {
                 match self.pipeline.closing() {
                     Some(reason) => return End::Closed(reason),
-                    None if self.input_closed && !self.pipeline.is_muted() && !self.can_start_next() => {
+                    None if self.input_closed && !self.has_request() => {
                         return End::Finished;
                     }
                     None => {}
@@ -323,6 +343,23 @@ impl Connection {
         Arc::clone(if self.counts_as_unauthenticated { &self.shared.login_buffers } else { &self.shared.buffers })
     }
 
+    fn has_request(&self) -> bool {
+        matches!(next_frame(self.buffer.bytes(), self.frame_max()), NextFrame::Whole(_))
+    }
+
+    /// Whether the client has closed the connection during a long mute, and no longer wants what it has sent.
+    fn has_given_up(&self, cx: &Context<'_>, now: Monotonic) -> io::Result<bool> {
+        let is_long = self.pipeline.muted_until().is_some_and(|until| until > now.plus_ms(LONG_MUTE_MS));
+        if !is_long
+            || !self.pipeline.is_empty()
+            || self.is_without_acks && !self.buffer.bytes().is_empty()
+            || self.buffer.bytes().get(FRAME_SIZE_LEN..).is_some_and(expects_no_answer)
+        {
+            return Ok(false);
+        }
+        Ok(self.input_closed || !self.wants_input() && self.socket.poll_closed(cx)?)
+    }
+
     /// Whether the next request is complete and may be started now.
     fn can_start_next(&self) -> bool {
         let next = next_frame(self.buffer.bytes(), self.frame_max());
@@ -337,9 +374,27 @@ impl Connection {
                 NextFrame::Refused { size } if tries_tls(size) => self.pipeline.close(TRIES_TLS),
                 NextFrame::Refused { .. } => self.pipeline.close("a frame of that size is not accepted"),
                 NextFrame::Whole(frame) if self.pipeline.may_start(frame) => {
+                    let Shared { node, clock, requests, .. } = &*self.shared;
+                    let now = clock.now();
+                    if let Some(until) = held_until(node, &mut self.peer, frame, now) {
+                        self.pipeline.mute(until);
+                        break;
+                    }
                     done += FRAME_SIZE_LEN + frame.len();
-                    let (authenticator, now) = (self.authenticator.as_deref_mut(), self.shared.clock.now());
-                    self.pipeline.started(receive(&self.shared.node, &mut self.peer, authenticator, frame, now));
+                    let answer = receive(node, &mut self.peer, self.authenticator.as_deref_mut(), frame, now);
+                    count_time(node, &mut self.peer, || clock.mono().since(now.mono), now);
+                    if let Some(metrics) = requests.as_ref().filter(|_| !matches!(answer, Answer::Close(_))) {
+                        let is_follower = self.peer.is_follower.get() || self.peer.is_controller;
+                        let request = (frame, is_follower, !matches!(answer, Answer::None));
+                        self.under_way.handled(
+                            metrics,
+                            request,
+                            [self.active.max(self.unblocked), now.mono, clock.mono()],
+                        );
+                    }
+                    self.is_without_acks |= matches!(answer, Answer::None);
+                    self.pipeline.started(answer);
+                    self.pipeline.mute(self.peer.take_mute());
                 }
                 NextFrame::Incomplete { .. } | NextFrame::Whole(_) => break,
             }
@@ -409,13 +464,20 @@ impl Connection {
     fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), End>> {
         loop {
             let now = self.shared.clock.now();
+            if !self.pipeline.is_empty() {
+                self.unblocked = now.mono;
+            }
             if let Err(reason) = self.pipeline.ask(now, cx.waker()) {
                 return Poll::Ready(Err(End::Closed(reason)));
             }
+            self.unblocked = self.pipeline.muted_until().unwrap_or(self.unblocked);
             if self.pipeline.is_ready() || self.can_start_next() {
                 return Poll::Ready(Ok(()));
             }
-            if self.pipeline.is_empty() {
+            if self.has_given_up(cx, now.mono)? {
+                return Poll::Ready(Err(End::Finished));
+            }
+            if self.pipeline.is_empty() && !(self.is_without_acks && self.has_request()) {
                 self.admitted.seat.note_idle(now.mono);
             }
             if self.wants_input()
@@ -456,7 +518,7 @@ impl Connection {
     /// The earliest deadline of the pipeline. If it has nothing to wait for, when the connection counts as idle.
     fn next_deadline(&self) -> Option<Monotonic> {
         let deadline = if self.pipeline.is_empty() && !self.pipeline.is_muted() {
-            self.shared.limits.idle.map(|idle| self.active + idle)
+            self.shared.limits.idle.map(|idle| self.active.max(self.unblocked) + idle)
         } else {
             self.pipeline.deadline()
         };

@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use metadata::config::ServerConfig;
+use metadata::config::{BrokerLayers, ServerConfig};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -21,9 +21,10 @@ use super::{
     connection::{self, Admitted},
     pool,
     seats::{self, Seats},
+    socket_buffers,
     unauthenticated::{Handle, LoginMemory},
 };
-use broker::request::Peer;
+use broker::{pace::Bucket, request::Peer};
 
 /// How many connections may wait to be accepted. With the usual 1,024, a storm of reconnecting clients runs into the
 /// kernel's one-second retries.
@@ -115,9 +116,13 @@ impl Listener {
     ///
     /// # Errors
     /// Another process was quicker: the system allows several to bind a port as long as none of them listens.
-    pub fn listen(self) -> Result<Accepting, BindError> {
+    pub fn listen(self, config: &ServerConfig) -> Result<Accepting, BindError> {
         let Self { socket, address, name, is_controller } = self;
-        let listening = socket.listen(BACKLOG).and_then(|()| TcpListener::from_std(socket.into()));
+        let backlog = BrokerLayers::of_file(&config.file).int("socket.listen.backlog.size").max(BACKLOG);
+        // Connections inherit the sizes.
+        let sized =
+            [&socket_buffers::SEND, &socket_buffers::RECEIVE].iter().try_for_each(|it| it.apply(config, &socket));
+        let listening = sized.and_then(|()| socket.listen(backlog)).and_then(|()| TcpListener::from_std(socket.into()));
         let socket =
             listening.map_err(|error| BindError::new(&name, &address.ip().to_string(), address.port(), error))?;
         Ok(Accepting { socket, name, is_controller })
@@ -155,6 +160,7 @@ impl Accepting {
         };
         let memory =
             if is_for_nodes { LoginMemory::new(NODE_LOGINS_BYTES) } else { Arc::clone(&shared.logins_of_clients) };
+        let mut rate = Bucket::default();
         loop {
             let (stream, address) = match self.socket.accept().await {
                 Ok(accepted) => accepted,
@@ -167,9 +173,20 @@ impl Accepting {
             };
             // Sockets for both IPv4 and IPv6 report IPv4 clients with IPv6 addresses.
             let address = SocketAddr::new(address.ip().to_canonical(), address.port());
-            let now = shared.clock.now();
-            let (handle, max) =
-                (Handle::new(address.ip(), now.mono), shared.node.published.connections_max(&self.name, address.ip()));
+            let (mut now, mut max) =
+                (shared.clock.now(), shared.node.published.connections_max(&self.name, address.ip()));
+            if is_for_nodes {
+                max.rates[0] = None;
+            } else if let Some(after) = shared.node.quotas.connect(address.ip(), now.mono) {
+                shared.creation_rate.refuse(&shared, stream, after);
+                continue;
+            }
+            let pause = shared.creation_rate.pause(&shared, &mut rate, max.rates, now.mono);
+            if !pause.is_zero() {
+                tokio::time::sleep(pause).await;
+                now = shared.clock.now();
+            }
+            let handle = Handle::new(address.ip(), now.mono);
             let needs_login = shared.node.logins.are_needed(&self.name) || shared.certificates.of(&self.name).is_some();
             let Some(permit) = shared.quotas.take(&self.name, is_for_nodes, max, &handle, needs_login) else {
                 if shared.node.logins.may_log(address.ip(), "too many connections", now) {

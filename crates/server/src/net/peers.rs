@@ -28,6 +28,7 @@ use broker::{
     outbox::{Destination, NoResponse, OutgoingRequest, Purpose, RawResponse, Versions},
     replicas::fetcher,
 };
+use metadata::config::BrokerLayers;
 use protocol::{
     api::{self, Api, ApiKey, NextFrame},
     messages::api_versions::ApiVersionsRequest,
@@ -58,8 +59,8 @@ use failures::Attempt;
 pub use failures::Failures;
 use transport::{Stream, Transport, receive};
 
-/// How long connecting may take: Kafka's `socket.connection.setup.timeout.ms`.
-const CONNECT: Duration = Duration::from_secs(10);
+/// The least time for connecting with TLS and the login. A shorter setup timeout in the configs is only for TCP.
+const HANDSHAKES: Duration = Duration::from_secs(10);
 
 /// The first and the longest wait after a failed connection. Kafka waits longer, but a node that has come back should
 /// be found at once, and a refused connection costs little.
@@ -209,16 +210,16 @@ impl Link {
 
     /// Only finds out whether a new connection works.
     pub(super) async fn try_once(self) {
-        _ = self.connect().await;
+        _ = self.connect(0).await;
     }
 
     async fn carry(&self) {
-        let (mut backoff, mut quiet_until) = (BACKOFF.0, Monotonic::default());
+        let (mut backoff, mut quiet_until, mut failed) = (BACKOFF.0, Monotonic::default(), 0);
         loop {
             let outgoing = self.next().await;
-            match self.connect().await {
+            match self.connect(failed).await {
                 Ok(connected) => {
-                    backoff = BACKOFF.0;
+                    (backoff, failed) = (BACKOFF.0, 0);
                     self.serve(connected, outgoing, &mut quiet_until).await;
                 }
                 Err(Unconnected(unanswered, error)) => {
@@ -229,6 +230,7 @@ impl Link {
                     }
                     sleep(backoff).await;
                     backoff = (backoff * 2).min(BACKOFF.1);
+                    failed += u32::from(error.kind() == io::ErrorKind::TimedOut);
                 }
             }
         }
@@ -255,9 +257,12 @@ impl Link {
         }
     }
 
-    /// Connects, and notes how that went.
-    async fn connect(&self) -> Result<Connected, Unconnected> {
-        let connected = self.open().await;
+    /// Connects, and notes how that went. After each attempt that has timed out, the next has twice the time.
+    async fn connect(&self, timed_out: u32) -> Result<Connected, Unconnected> {
+        let ms = |name| u64::try_from(BrokerLayers::of_file(&self.node.config.file).long(name)).unwrap_or(0).max(1);
+        let first = ms("socket.connection.setup.timeout.ms");
+        let limit = first.saturating_mul(1 << timed_out.min(16)).min(ms("socket.connection.setup.timeout.max.ms"));
+        let connected = self.open(Duration::from_millis(limit)).await;
         match &connected {
             Ok(_) => self.failures.connected(self.destination),
             Err(failure) => {
@@ -284,18 +289,21 @@ impl Link {
     }
 
     /// Connects, asks which versions the other node supports, and logs in.
-    async fn open(&self) -> Result<Connected, Unconnected> {
+    async fn open(&self, limit: Duration) -> Result<Connected, Unconnected> {
         let Some((host, port)) = self.node.address_of(self.destination) else {
             return Err(io::Error::new(io::ErrorKind::NotFound, "its address is not known").into());
         };
         let lists_seen = self.certificates.lists_seen();
         let connector = self.certificates.to(self.destination, &self.node.config);
         let connector = connector.map_err(|reason| Unconnected(NoResponse::NotLoggedIn, io::Error::other(reason)))?;
-        let connected = timeout(CONNECT, async {
+        let connected = timeout(limit.max(HANDSHAKES), async {
             let addresses = self.resolver.addresses(&host, port).await;
             let addresses = addresses.map_err(|error| Unconnected(NoResponse::Unresolved, error))?;
-            let stream = TcpStream::connect(&*addresses).await?;
+            let stream = timeout(limit, TcpStream::connect(&*addresses)).await.map_err(io::Error::from)??;
             stream.set_nodelay(true)?;
+            if self.pool.is_some() {
+                super::socket_buffers::REPLICA.apply(&self.node.config, &stream)?;
+            }
             let noted = Noted::new(&self.node, stream.local_addr()?);
             let stream = Transport::new(stream, self.pool.as_ref())?;
             let stream = Stream::begin(stream, connector.as_ref(), &host).await;

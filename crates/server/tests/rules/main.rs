@@ -21,5 +21,6 @@ mod metrics;
 mod open_files;
 mod peers;
 mod processes;
+mod quotas;
 mod reloading;
 mod stalls;

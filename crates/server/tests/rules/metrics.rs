@@ -7,14 +7,18 @@ use protocol::{
     ErrorCode,
     messages::{
         consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
+        fetch::FetchRequest,
+        get_telemetry_subscriptions::GetTelemetrySubscriptionsRequest,
         offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic},
+        push_telemetry::PushTelemetryRequest,
     },
+    otlp,
     types::Offset,
 };
 
 use crate::{
     batches::batch,
-    requests::{only_produced, produce_request},
+    requests::{fetch_partition, fetch_request, only_produced, produce_request, set_configs},
     server::{Client, TestServer, make_topic},
 };
 
@@ -154,4 +158,45 @@ fn metrics_come_in_the_format_that_is_asked_for() {
         }
         assert!(counters > 20, "{page}");
     }
+}
+
+#[test]
+fn requests_show_where_their_time_goes_and_which_errors_they_get() {
+    let server = TestServer::with(&[("milena.http.listener", "127.0.0.1:0")]);
+    let client = &mut server.connect();
+    make_topic(client);
+    assert!(!server.metrics("").contains(r#"request="FetchConsumer",quantile"#), "there has been none");
+    client
+        .ask(12, &FetchRequest { max_wait_ms: 300, min_bytes: 1, ..fetch_request(&[("t", &[fetch_partition(0, 0)])]) });
+    client.ask(9, &produce_request(1, &[("t", 1, batch(&["a"])), ("t", 2, batch(&["a"]))]));
+    client.assert_open();
+    let ms = |step| {
+        server.measured(&format!(
+            r#"kafka_network_requestmetrics_{step}timems{{request="FetchConsumer",quantile="0.50"}}"#
+        ))
+    };
+    assert!(ms("total") >= 270.0 && ms("local") + ms("remote") >= 270.0 && ms("local") > 0.0);
+    let errors = r#"kafka_network_requestmetrics_errors_total{request="Produce",error="UNKNOWN_TOPIC_OR_PARTITION"}"#;
+    assert_eq!(server.metric(errors), 2);
+    assert!(
+        server.measured(r#"kafka_controller_controllereventmanager_eventqueueprocessingtimems{quantile="0.99"}"#) > 0.0
+    );
+}
+
+#[test]
+fn what_clients_push_stays_text_and_appears_once_under_their_real_names() {
+    let server = TestServer::with(&[("milena.http.listener", "127.0.0.1:0")]);
+    let client = &mut server.connect();
+    client.ask(1, &set_configs(16, "all", &[("metrics", "*")]));
+    let wanted = client.ask(0, &GetTelemetrySubscriptionsRequest::default());
+    let labels = [("topic", "a\"} 1\nb\\"), ("user", "root")];
+    let metrics =
+        otlp::build(&[("org.apache.kafka.producer.b", &labels, 1.0), ("kafka.producer-b", &labels, 2.0)]).into();
+    let (client_instance_id, subscription_id) = (wanted.client_instance_id, wanted.subscription_id);
+    let push = PushTelemetryRequest { client_instance_id, subscription_id, metrics, ..Default::default() };
+    assert_eq!(client.ask(0, &push).error_code, ErrorCode::NONE);
+    let page = server.page("/metrics/clients", "");
+    let own = format!(r#"client_id="tester",client_instance_id="{client_instance_id}",user="ANONYMOUS""#);
+    let series = page.lines().filter(|line| line.starts_with("kafka_")).collect::<Vec<_>>();
+    assert_eq!(series, [format!(r#"kafka_producer_b{{{own},topic="a\"}} 1\nb\\"}} 2.0"#)]);
 }

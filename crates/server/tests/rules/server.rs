@@ -75,9 +75,14 @@ impl TestServer {
 
     /// The response to a scrape with these headers, each of which ends its line.
     pub(crate) fn metrics(&self, headers: &str) -> String {
+        self.page("/metrics", headers)
+    }
+
+    /// The same for another path.
+    pub(crate) fn page(&self, path: &str, headers: &str) -> String {
         let address = self.server().http().expect("the metrics are served");
         let mut stream = TcpStream::connect(address).expect("the metrics are served");
-        let request = format!("GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{headers}\r\n");
+        let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{headers}\r\n");
         stream.write_all(request.as_bytes()).expect("a request");
         let mut answer = String::new();
         stream.read_to_string(&mut answer).expect("an answer");

@@ -23,6 +23,7 @@ mod compaction;
 mod disks;
 mod layout;
 mod quorum;
+mod quotas;
 
 /// How bad a problem is, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,6 +104,7 @@ kinds! {
     GroupsWithoutCommits => "groups_without_commits",
     RecordsMissed => "records_missed",
     OffsetsBeyondEnd => "offsets_beyond_end",
+    ClientsThrottled => "clients_throttled",
     BrokerMissing => "broker_missing",
     BrokerUnused => "broker_unused",
     ReplicasInOneRack => "replicas_in_one_rack",
@@ -153,6 +155,7 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     all.extend(remote_storage::problems(snapshot));
     all.extend(stores::problems(snapshot));
     all.extend(clients::problems(snapshot));
+    all.extend(quotas::problems(snapshot));
     all.extend(layout::problems(snapshot));
     all.sort_by_key(|problem| problem.severity);
     all

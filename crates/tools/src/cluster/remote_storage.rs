@@ -17,10 +17,11 @@ use tls::{
 };
 
 use super::{ClusterSnapshot, Kind, Part, Problem, Sentence, Severity, sentence::say};
-use crate::human;
+use crate::{human, quota::Usage};
 
-/// A broker has these only if it is asked for them, and all but the first three only while its store fails.
-const NAMES: [&str; 7] = [
+/// A broker has these only if it is asked for them, and all but the first four only while its store fails.
+const NAMES: [&str; 8] = [
+    crate::quota::METERS,
     expiry::CONFIG,
     "milena.log.cleaner.without.space",
     "milena.remote.storage.forgotten",
@@ -75,6 +76,8 @@ pub(super) struct Troubles {
     pub(super) looks: Vec<Look>,
     /// What else it and these controllers have found.
     pub(super) findings: Vec<Findings>,
+    /// What clients use of their quotas.
+    pub(super) usage: Vec<Usage>,
 }
 
 impl Troubles {
@@ -82,7 +85,7 @@ impl Troubles {
     pub(super) async fn of(admin: &Admin, id: BrokerId) -> Result<Self, AdminError> {
         let resource = ConfigResource { kind: ResourceType::Broker, name: id.to_string() };
         let found = admin.describe_configs(&resource, Some(&NAMES), false).await?;
-        let [certificates, uncompacted, forgotten, reason, lasted, left, unreadable] =
+        let [_, certificates, uncompacted, forgotten, reason, lasted, left, unreadable] =
             NAMES.map(|name| found.iter().find(|entry| entry.name == name)?.value.clone());
         let ms = |value: Option<String>| value?.parse().ok();
         let (lasted_ms, left_ms) = (ms(lasted).unwrap_or(0), ms(left));
@@ -96,7 +99,10 @@ impl Troubles {
             let [topic, index, ..] = line.split('\t').collect::<Vec<_>>()[..] else { return None };
             Some(TopicPartition::new(topic, index.parse().ok()?))
         };
+        let meters =
+            found.iter().filter(|entry| entry.name == crate::quota::METERS).filter_map(|entry| entry.value.as_ref());
         Ok(Self {
+            usage: meters.filter_map(|row| Usage::parse(id, &row.split('\t').collect::<Vec<_>>())).collect(),
             uncompacted: uncompacted.unwrap_or_default().lines().filter_map(log).collect(),
             forgotten: forgotten.unwrap_or_default().lines().filter_map(copies).collect(),
             store: reason.map(|reason| StoreFailure { reason, lasted_ms, left_ms, unreadable }),

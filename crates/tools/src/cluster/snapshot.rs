@@ -79,6 +79,8 @@ pub struct ClusterSnapshot {
     pub(super) forgotten: Vec<(TopicPartition, i64)>,
     /// The logs that their brokers have too little space to compact.
     pub(super) uncompacted: Vec<(BrokerId, TopicPartition)>,
+    /// What clients use of their quotas.
+    pub(super) usage: Vec<crate::quota::Usage>,
     /// What each broker that has answered knows of certificates.
     pub(super) certificates: SortedMap<BrokerId, Vec<tls::expiry::Report>>,
     /// What the nodes have found in their key stores and trust stores.
@@ -180,6 +182,7 @@ impl ClusterSnapshot {
         let (mut groups, mut transactions, mut ends) = (Vec::new(), Vec::new(), Offsets::none(&topics));
         let (mut stores, mut certificates, mut looks) = (SortedMap::new(), SortedMap::new(), Vec::new());
         let (mut forgotten, mut findings, mut uncompacted) = (Vec::new(), Vec::new(), Vec::new());
+        let mut usage = Vec::new();
         for (id, answers) in answers {
             let answers = match answers {
                 Ok(answers) => answers,
@@ -199,6 +202,7 @@ impl ClusterSnapshot {
                 stores.extend(troubles.store.map(|failure| (id, failure)));
                 certificates.insert(id, troubles.certificates);
                 looks.extend(troubles.looks);
+                usage.extend(troubles.usage);
                 findings.extend(troubles.findings);
             }
             if let Some(dirs) = keep(&mut missing, Some(id), LOG_DIRS, answers.dirs) {
@@ -262,6 +266,7 @@ impl ClusterSnapshot {
             stores,
             forgotten,
             uncompacted,
+            usage,
             certificates,
             looks: super::stores::newest(looks),
             clashes,

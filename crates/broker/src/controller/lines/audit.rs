@@ -3,7 +3,7 @@
 use metadata::{
     Image,
     authorizer::{Acl, Operation, PatternType, Permission, ResourceKind},
-    config::{Kind, ResourceType, def::Status, table},
+    config::{Kind, ResourceType, table},
     image::{ConfigResource, PartitionImage},
 };
 use protocol::{api::ApiKey, types::Uuid};
@@ -23,6 +23,13 @@ impl Decided {
             changes.extend(removed.map(|acl| of_acl("removed an ACL", acl).was(rule(acl))));
         }
         changes.extend(touched.users.iter().filter_map(|(name, mechanism)| self.user(name, *mechanism)));
+        changes.extend(touched.quotas.iter().map(|(entity, key)| {
+            let shown = |of: &Image| of.quotas.get(entity, key).map_or("(not set)".to_owned(), |it| it.to_string());
+            Change::of("changed a quota", "quota of", entity)
+                .config(key)
+                .was(shown(&self.before))
+                .is(shown(&self.after))
+        }));
         changes.extend(touched.features.iter().filter_map(|name| self.feature(name)));
         let unregistered = touched.brokers.iter().filter(|id| self.after.cluster.broker(**id).is_none());
         changes.extend(unregistered.map(|id| Change::of("unregistered a broker", "broker", id)));
@@ -69,7 +76,7 @@ impl Decided {
         };
         // An unknown config may be the password of a plugin, and a text that Milena never reads a URL with a token.
         let is_secret = def.is_none_or(|def| {
-            let is_unread = def.status == Status::NoEffectYet && matches!(def.kind, Kind::String | Kind::List);
+            let is_unread = def.is_unread() && matches!(def.kind, Kind::String | Kind::List);
             def.is_sensitive() || is_unread && resource.kind == ResourceType::Broker
         });
         let shown = |value: Option<&str>| match value {

@@ -2,7 +2,7 @@
 
 use metadata::{
     authorizer::{
-        Operation::{Alter, Describe, DescribeConfigs},
+        Operation::{Alter, AlterConfigs, Describe, DescribeConfigs},
         Resource,
     },
     controller::Refuse,
@@ -10,6 +10,7 @@ use metadata::{
 use protocol::{
     ErrorCode,
     messages::{
+        alter_client_quotas::{AlterClientQuotasRequest, AlterClientQuotasResponse},
         alter_partition_reassignments::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse},
         alter_replica_log_dirs::{
             AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsRequest,
@@ -18,19 +19,25 @@ use protocol::{
         alter_user_scram_credentials::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse},
         api_versions::{ApiVersionsRequest, ApiVersionsResponse},
         create_acls::{CreateAclsRequest, CreateAclsResponse},
+        create_delegation_token::{CreateDelegationTokenRequest, CreateDelegationTokenResponse},
         delete_acls::{DeleteAclsRequest, DeleteAclsResponse},
         describe_acls::{DescribeAclsRequest, DescribeAclsResponse},
         describe_client_quotas::{DescribeClientQuotasRequest, DescribeClientQuotasResponse},
         describe_cluster::{DescribeClusterRequest, DescribeClusterResponse},
         describe_configs::DescribeConfigsRequest,
+        describe_delegation_token::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse},
         describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse},
         describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse},
         describe_topic_partitions::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse},
         describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse},
         elect_leaders::{ElectLeadersRequest, ElectLeadersResponse},
+        expire_delegation_token::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse},
+        get_telemetry_subscriptions::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse},
         list_config_resources::{ListConfigResourcesRequest, ListConfigResourcesResponse},
         list_partition_reassignments::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse},
         metadata::{MetadataRequest, MetadataResponse},
+        push_telemetry::{PushTelemetryRequest, PushTelemetryResponse},
+        renew_delegation_token::{RenewDelegationTokenRequest, RenewDelegationTokenResponse},
         sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse},
         sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse},
         unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse},
@@ -47,6 +54,13 @@ open! {
     ApiVersionsRequest<'_> => ApiVersionsResponse<'static>;
     SaslHandshakeRequest<'_> => SaslHandshakeResponse<'static>;
     SaslAuthenticateRequest<'_> => SaslAuthenticateResponse<'static>;
+    GetTelemetrySubscriptionsRequest => GetTelemetrySubscriptionsResponse<'static>;
+    PushTelemetryRequest<'_> => PushTelemetryResponse;
+    // These depend on the login first.
+    CreateDelegationTokenRequest<'_> => CreateDelegationTokenResponse<'static>;
+    RenewDelegationTokenRequest<'_> => RenewDelegationTokenResponse;
+    ExpireDelegationTokenRequest<'_> => ExpireDelegationTokenResponse;
+    DescribeDelegationTokenRequest<'_> => DescribeDelegationTokenResponse<'static>;
     // These answer for each topic or resource, or for all that the client may see.
     MetadataRequest<'_> => MetadataResponse<'static>;
     DescribeTopicPartitionsRequest<'_> => DescribeTopicPartitionsResponse<'static>;
@@ -91,6 +105,7 @@ macro_rules! forwarded {
 }
 
 forwarded! {
+    AlterClientQuotasRequest<'_> => AlterClientQuotasResponse<'static>: AlterConfigs;
     AlterPartitionReassignmentsRequest<'_> => AlterPartitionReassignmentsResponse<'static>: Alter;
     AlterUserScramCredentialsRequest<'_> => AlterUserScramCredentialsResponse<'static>: Alter;
     CreateAclsRequest<'_> => CreateAclsResponse<'static>: Alter;

@@ -6,15 +6,24 @@
 
 use std::cell::OnceCell;
 
-use metadata::config::{describe, value::Address};
+use metadata::{
+    config::{describe, value::Address},
+    image::quotas::{CLIENT_ID, IP, USER},
+};
+use protocol::types::Now;
 
-use crate::{metrics::Client, node::Node};
+use crate::{metrics::Client, node::Node, quotas::Usage};
 
 /// Each client: its number of connections, principal, host, listener, client id, and the name and version of its
 /// software.
 const CONNECTIONS: &str = "milena.connections";
 /// Each listener of a registered controller: its `node.id`, and `NAME://HOST:PORT`.
 const CONTROLLERS: &str = "milena.controllers";
+
+/// Each meter of a quota that was used in the last minute, those that wait most first: the key of the quota, its limit,
+/// the rate, and the share of the time spent waiting. The user, client id and address of the meter follow, then those
+/// of the quota. Each of these is empty if that part is missing, `*` for a default, or `=` and the name.
+const QUOTAS: &str = "milena.quotas";
 
 /// An answer has no more rows of one list.
 const ROWS_MAX: usize = 5000;
@@ -26,17 +35,21 @@ const FIELD_LEN_MAX: usize = 1000;
 pub(super) struct Listings {
     connections: OnceCell<Vec<String>>,
     controllers: OnceCell<Vec<String>>,
+    quotas: OnceCell<Vec<String>>,
 }
 
 impl Listings {
     /// The entries of the lists whose names `is_named` accepts.
-    pub(super) fn entries(&self, node: &Node, is_named: impl Fn(&str) -> bool) -> Vec<describe::Entry> {
+    pub(super) fn entries(&self, node: &Node, now: Now, is_named: impl Fn(&str) -> bool) -> Vec<describe::Entry> {
         let mut entries = Vec::new();
         if is_named(CONNECTIONS) {
             add(&mut entries, CONNECTIONS, self.connections.get_or_init(|| connections(node)));
         }
         if is_named(CONTROLLERS) {
             add(&mut entries, CONTROLLERS, self.controllers.get_or_init(|| controllers(node)));
+        }
+        if is_named(QUOTAS) {
+            add(&mut entries, QUOTAS, self.quotas.get_or_init(|| quotas(node, now)));
         }
         entries
     }
@@ -56,11 +69,28 @@ fn add(entries: &mut Vec<describe::Entry>, name: &str, rows: &[String]) {
     }));
 }
 
+fn field(text: &str) -> String {
+    text.chars().take(FIELD_LEN_MAX).collect::<String>().replace('\t', r"\t")
+}
+
+fn quotas(node: &Node, now: Now) -> Vec<String> {
+    let part = |part: Option<Option<&str>>| match part {
+        None => String::new(),
+        Some(None) => "*".to_owned(),
+        Some(Some(name)) => format!("={}", field(name)),
+    };
+    let row = |Usage { key, entity, limit, rate, waiting, .. }: Usage| {
+        let own = [key.user, key.client_id, key.address].map(|name| part(name.as_deref().map(Some))).join("\t");
+        let of_quota = [USER, CLIENT_ID, IP].map(|of| part(entity.part(of))).join("\t");
+        format!("{}\t{limit}\t{rate}\t{waiting}\t{own}\t{of_quota}", key.of.key())
+    };
+    node.quotas.usage(now.mono).into_iter().map(row).collect()
+}
+
 /// Those with the most connections come first, so that a list that is cut has them.
 fn connections(node: &Node) -> Vec<String> {
     let mut counted = node.metrics.connections.counted().into_iter().collect::<Vec<_>>();
     counted.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
-    let field = |text: &str| text.chars().take(FIELD_LEN_MAX).collect::<String>().replace('\t', r"\t");
     let row = |(client, count): (Client, u64)| {
         let [id, software, version] = client.names.each_ref().map(|name| field(name));
         let (principal, host, listener) = (field(&client.principal.to_string()), client.host, &client.listener);

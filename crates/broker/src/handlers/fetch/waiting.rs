@@ -68,6 +68,10 @@ pub(super) struct Waiting {
     pub has_others: bool,
     pub isolation: Isolation,
     pub max_bytes: i32,
+    /// Whether its quota has lowered `max_bytes`.
+    pub is_metered: bool,
+    /// Whether the consumer is above its quota, and does not even get a first batch.
+    pub is_in_debt: bool,
     pub min_bytes: i64,
     pub deadline: Monotonic,
     /// Woken when something happens in the partitions. The waiter of a session stays registered between requests.
@@ -246,7 +250,8 @@ impl Waiting {
                     let request = ReadRequest {
                         offset: wanted.offset,
                         max_bytes: i64::from(wanted.max_bytes).min(left),
-                        at_least_one: attempt.bytes == 0,
+                        at_least_one: attempt.bytes == 0 && !self.is_in_debt,
+                        is_metered: self.is_metered && left < wanted.max_bytes.into(),
                         isolation: self.isolation,
                         follower: self.follower,
                         // Older consumers cannot read from followers.

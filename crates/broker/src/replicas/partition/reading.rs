@@ -44,6 +44,8 @@ pub struct ReadRequest {
     pub max_bytes: i64,
     /// Returns the first batch whole, even if it exceeds `max_bytes`.
     pub at_least_one: bool,
+    /// Whether `max_bytes` is what the reader's quota has left.
+    pub is_metered: bool,
     /// Which records the reader may see.
     pub isolation: Isolation,
     /// The follower that reads; `None` for other readers.
@@ -60,12 +62,22 @@ pub struct ReadRequest {
     pub lock_timeout: Option<LockTimeout>,
 }
 
+impl ReadRequest {
+    /// A range that `max_bytes` cuts ends within a batch. That part is useless, but a quota counts it. If it may be a
+    /// large share, this keeps only the first batch: to find the end of the others, we would have to read the disk.
+    pub(crate) fn trim(&self, range: FileRange, first_len: u64) -> FileRange {
+        let is_wasteful = self.is_metered && range.len as i64 >= self.max_bytes && range.len < 16 * first_len;
+        if is_wasteful { FileRange { len: range.len.min(first_len), ..range } } else { range }
+    }
+}
+
 impl Default for ReadRequest {
     fn default() -> Self {
         Self {
             offset: Offset::ZERO,
             max_bytes: 0,
             at_least_one: false,
+            is_metered: false,
             isolation: Isolation::default(),
             follower: None,
             only_from_leader: false,
@@ -487,7 +499,8 @@ impl Inner {
         };
         // Only the first batch of a response may exceed the limit. Part of a batch is useless to a reader.
         let found = found.filter(|(found, _)| request.at_least_one || found.range.len >= found.first_len);
-        let (range, aborted) = found.map_or((None, Vec::new()), |(found, aborted)| (Some(found.range), aborted));
+        let (range, aborted) = found
+            .map_or((None, Vec::new()), |(found, aborted)| (Some(request.trim(found.range, found.first_len)), aborted));
         Ok(Read {
             high_watermark,
             last_stable,

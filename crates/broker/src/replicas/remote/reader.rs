@@ -98,7 +98,7 @@ impl RemoteLogManager {
             let Some(aborted) = self.aborted(partition, found.base..bound, &found.range)? else { return Ok(read) };
             read.aborted = aborted;
         }
-        read.range = Some(found.range);
+        read.range = Some(request.trim(found.range, found.first_len));
         Ok(read)
     }
 

@@ -153,6 +153,7 @@ pub(super) fn allow(node: &TestNode, user: &str, right: &str) {
         "group" => ResourceKind::Group,
         "transaction" => ResourceKind::TransactionalId,
         "cluster" => ResourceKind::Cluster,
+        "user" => ResourceKind::User,
         kind => panic!("{kind} in {right}"),
     };
     let acl = AclCreation {

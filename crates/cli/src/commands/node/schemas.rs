@@ -43,7 +43,7 @@ pub(crate) fn attach(server: &Server, only_address: Option<String>) -> Registry 
         let address = only_address.clone().or(if tls.is_some() { advertised } else { bound.clone() });
         let mut options = ClusterOptions::bootstrap(&address.unwrap_or_default()).map_err(|it| it.to_string())?;
         options.first_is = Some(node.broker_id);
-        "milena-registry".clone_into(&mut options.connect.client_id);
+        broker::request::REGISTRY.clone_into(&mut options.connect.client_id);
         (options.connect.tls, options.connect.login) = (tls, node.logins.credentials(to).map_err(|it| it.to_string())?);
         Ok(options)
     };
@@ -91,12 +91,18 @@ impl web::Users for Users {
     }
 
     fn caller(&self, user: &str, from: SocketAddr) -> Caller {
-        let (peer, node, clock) = (peer(from).with(Principal::user(user)), self.node.clone(), self.clock);
-        Caller::trusted(peer.principal.to_string(), peer.address.ip().to_string()).limited(move |right, topic| {
+        let (principal, node, clock) = (Principal::user(user), self.node.clone(), self.clock);
+        Caller::trusted(principal.to_string(), from.ip().to_canonical().to_string()).limited(move |right, topic| {
             let Some(node) = node.upgrade() else { return false };
             let operation = if right == Right::Write { Operation::Write } else { Operation::AlterConfigs };
             node.authorizer.as_ref().is_none_or(|authorizer| {
-                let rights = Rights::new(authorizer, node.image(), &peer, "SchemaRegistry", clock.mono());
+                let rights = Rights::new(
+                    authorizer,
+                    node.image(),
+                    &peer(from).with(principal.clone()),
+                    "SchemaRegistry",
+                    clock.mono(),
+                );
                 rights.may(operation, Resource::topic(topic))
             })
         })

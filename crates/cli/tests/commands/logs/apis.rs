@@ -23,7 +23,9 @@ fn logged(api: K) -> Option<Logged> {
         K::DELETE_TOPICS => Changes(&["deleted a topic"]),
         K::CREATE_PARTITIONS => Changes(&["added partitions"]),
         K::DELETE_RECORDS => Changes(&["deleted records"]),
-        K::ALTER_CONFIGS | K::INCREMENTAL_ALTER_CONFIGS => Changes(&["changed a config"]),
+        K::ALTER_CONFIGS => Changes(&["changed a config"]),
+        K::INCREMENTAL_ALTER_CONFIGS => Changes(&["changed a config", "changed a log level"]),
+        K::ALTER_CLIENT_QUOTAS => Changes(&["changed a quota"]),
         K::CREATE_ACLS => Changes(&["added an ACL"]),
         K::DELETE_ACLS => Changes(&["removed an ACL"]),
         K::ALTER_USER_SCRAM_CREDENTIALS => {
@@ -66,6 +68,9 @@ fn logged(api: K) -> Option<Logged> {
         K::DESCRIBE_CONFIGS | K::LIST_CONFIG_RESOURCES | K::DESCRIBE_TOPIC_PARTITIONS | K::DESCRIBE_LOG_DIRS => Reads,
         K::DESCRIBE_CLUSTER | K::DESCRIBE_QUORUM | K::LIST_PARTITION_REASSIGNMENTS => Reads,
         K::DESCRIBE_TRANSACTIONS | K::LIST_TRANSACTIONS => Reads,
+        K::GET_TELEMETRY_SUBSCRIPTIONS | K::PUSH_TELEMETRY | K::DESCRIBE_DELEGATION_TOKEN => Reads,
+        // They are always refused.
+        K::CREATE_DELEGATION_TOKEN | K::RENEW_DELEGATION_TOKEN | K::EXPIRE_DELEGATION_TOKEN => Reads,
         _ => return None,
     })
 }

@@ -65,6 +65,29 @@ fn the_log_says_who_has_changed_what() {
     assert!(!text.contains("hunter") && !text.contains("not confirmed"), "{text}");
 }
 
+#[test]
+fn a_level_that_a_client_sets_shows_requests_and_what_was_allowed_until_it_is_unset() {
+    let (node, logs) = node();
+    let count = |target| logs.all(&json!({ "target": target })).len();
+    let levels = || node.ok(&words("config describe broker-logger 1 --all"));
+    let is_at =
+        |name: &str, level: &str| levels().lines().any(|line| line.split_whitespace().take(2).eq([name, level]));
+    assert!(is_at("root", "INFO") && is_at("kafka.request.logger", "INFO"), "{}", levels());
+    let set = "config alter broker-logger 1 --set kafka.request.logger=DEBUG --set kafka.authorizer.logger=DEBUG";
+    node.ok(&words(set));
+    logs.one(json!({ "message": "changed a log level", "config": "kafka.request.logger", "new": "DEBUG" }));
+    assert!(is_at("root", "INFO") && is_at("kafka.request.logger", "DEBUG"), "{}", levels());
+    node.ok_with(&words("produce clicks"), "hunter5\n");
+    let line = json!({ "api": "Produce", "principal": "User:ANONYMOUS", "client_id": "milena-cli" });
+    assert!(!logs.all(&line).is_empty() && count("kafka.authorizer.logger") > 0, "{}", logs.text());
+    assert!(!logs.text().contains("hunter"));
+
+    node.ok(&words("config alter broker-logger 1 --unset kafka.request.logger --set root=WARN"));
+    let before = [count("kafka.request.logger"), count(AUDIT)];
+    node.ok(&words("topic create orders"));
+    assert_eq!([count("kafka.request.logger"), count(AUDIT)], before);
+}
+
 fn topics(node: &Node, client: &Client, logs: &Logs) {
     node.ok(&words("topic create orders -p 1 -c retention.ms=3600000"));
     let by = json!({ "resource": "topic orders", "principal": "User:ANONYMOUS", "address": "127.0.0.1" });
@@ -118,6 +141,11 @@ fn configs(node: &Node, client: &Client, logs: &Logs) {
     changed("broker 1", password, "(not set)", "(hidden)");
     node.ok(&["config", "alter", "group", "g\n\"x\"", "--set", "consumer.session.timeout.ms=50000"]);
     changed("group g\n\"x\"", "consumer.session.timeout.ms", "(not set)", "50000");
+
+    node.ok(&words("quota set --user etl --produce 1KiB"));
+    logs.one(
+        json!({ "message": "changed a quota", "config": "producer_byte_rate", "old": "(not set)", "new": "1024" }),
+    );
 
     // This API resets what it leaves out.
     let configs = vec![AlterableConfig { name: "segment.ms".into(), value: Some("7200000".into()) }];

@@ -11,6 +11,7 @@ use crate::config::resolved::ONLY_SECURITY;
 use crate::config::server;
 use crate::config::table::{self, LISTENER_PREFIX};
 use crate::config::value::{self, Value};
+use crate::config::{client_metrics, topic_rules};
 
 /// The only config of a single broker that can change while it runs.
 const CORDONED: &str = "cordoned.log.dirs";
@@ -93,7 +94,7 @@ fn resource_config(resource: ResourceType, name: &str, text: &str) -> Result<(),
     match value::parse(def, text) {
         Err(_) if def.is_misplaced_secret(text) => Err(refused(name, secret::IN_A_VALUE)),
         Ok(Value::List(patterns)) if resource == ResourceType::ClientMetrics && name == "match" => {
-            match patterns.into_iter().find(|pattern| !is_client_pattern(pattern)) {
+            match patterns.into_iter().find(|pattern| client_metrics::selector(pattern).is_none()) {
                 Some(pattern) => Err(AlterError::MetricsPattern { pattern }),
                 None => Ok(()),
             }
@@ -104,20 +105,6 @@ fn resource_config(resource: ResourceType, name: &str, text: &str) -> Result<(),
         }
         Err(error) => Err(AlterError::Invalid { resource, error }),
     }
-}
-
-/// Whether this is a `selector=pattern`, as far as we can tell without a regular expression engine.
-fn is_client_pattern(pattern: &str) -> bool {
-    const SELECTORS: [&str; 6] = [
-        "client_instance_id",
-        "client_id",
-        "client_software_name",
-        "client_software_version",
-        "client_source_address",
-        "client_source_port",
-    ];
-    let Some((selector, regex)) = pattern.split_once('=') else { return false };
-    SELECTORS.contains(&selector.trim()) && !regex.trim().is_empty() && !regex.contains('=')
 }
 
 /// A config that Milena does not support can only be set to its default, however that is written.
@@ -171,6 +158,9 @@ fn broker_config(name: &str, text: &str, is_default: bool, standing: Standing<'_
     let value = value::parse(def, text).map_err(|error| AlterError::Invalid { resource, error })?;
     if is_default && (of_a_listener || matches!(def.mode, Mode::PerBroker | Mode::PerListener)) {
         return Err(AlterError::PerBroker { name: owned() });
+    }
+    if !is_default && topic_rules::CONFIGS.contains(&name) {
+        return Err(refused(name, "it holds for the whole cluster; set it as the default of all brokers"));
     }
     threads(def, &value, standing.broker)?;
     if has_reference(text) && !is_of_security(def) {

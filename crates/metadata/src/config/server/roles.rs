@@ -71,6 +71,9 @@ pub(super) fn check(layers: BrokerLayers<'_>, broken: &mut Broken, notices: &mut
             if layers.list("controller.listener.names").is_some_and(|names| names.len() > 1) {
                 notice("controller.listener.names", About::Other("a broker uses only the first of them".to_owned()));
             }
+            for name in crate::config::topic_rules::CONFIGS.into_iter().filter(|name| layers.file.contains_key(*name)) {
+                notice(name, About::Other("only controllers read this; set it in their files".to_owned()));
+            }
             for name in ["num.partitions", "default.replication.factor"] {
                 if layers.file.contains_key(name) {
                     notice(name, About::ForControllersToo);

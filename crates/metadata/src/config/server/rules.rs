@@ -104,6 +104,9 @@ pub(in crate::config) fn check_dynamic(layers: BrokerLayers<'_>) -> Result<(), S
 }
 
 fn check_logs(layers: BrokerLayers<'_>, broken: &mut Broken) {
+    if let Err(reason) = crate::config::topic_rules::TopicRules::of(layers) {
+        broken.unless(false, reason);
+    }
     let positive = |name: &str, least: i64| layers.long_if_set(name).is_none_or(|value| value >= least);
     broken.unless(positive("log.roll.ms", 1), "log.roll.ms must be at least 1");
     broken.unless(positive("log.roll.jitter.ms", 0), "log.roll.jitter.ms must be at least 0");

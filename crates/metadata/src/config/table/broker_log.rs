@@ -11,8 +11,9 @@ configs! { pub(super) static LOG, Kafka:
         "The directories of the logs, separated by commas; replaces `log.dir`.";
     "log.dir", List, "/tmp/kafka-logs", NonEmptyList, ReadOnly, Works,
         "The directory of the logs when `log.dirs` is unset.";
-    "log.dir.failure.timeout.ms", Long, "30000", AtLeast(1), ReadOnly, NoEffectYet,
-        "The broker stops if it cannot report a failed directory to the controller within this time.";
+    "log.dir.failure.timeout.ms", Long, "30000", AtLeast(1), ReadOnly, NotNeeded,
+        "The broker stops if it cannot report a failed directory to the controller within this time. Milena reports \
+         it with each heartbeat, so a broker that cannot is fenced.";
     "cordoned.log.dirs", List, "", AnyList, PerBroker, Works,
         "Log directories that get no new partitions; `*` for all.";
     "num.partitions", Int, "1", AtLeast(1), ReadOnly, Works,
@@ -78,8 +79,8 @@ configs! { pub(super) static LOG, Kafka:
         "How often the broker checks which partitions have to be synced.";
     "log.flush.offset.checkpoint.interval.ms", Int, "60000", AtLeast(0), ReadOnly, Works,
         "How often the recovery points are saved.";
-    "log.flush.start.offset.checkpoint.interval.ms", Int, "60000", AtLeast(0), ReadOnly, NoEffectYet,
-        "How often the log start offsets are saved.";
+    "log.flush.start.offset.checkpoint.interval.ms", Int, "60000", AtLeast(0), ReadOnly, NotNeeded,
+        "How often the log start offsets are saved. Milena saves them before it answers DeleteRecords, and with its checkpoints.";
     "log.message.timestamp.type", String, "CreateTime", OneOf(&["CreateTime", "LogAppendTime"]), ClusterWide, Works,
         "Who sets the timestamps of records: the producer (`CreateTime`) or the broker (`LogAppendTime`).";
     "log.message.timestamp.before.max.ms", Long, "9223372036854775807", AtLeast(0), ClusterWide, Works,

@@ -20,32 +20,38 @@ configs! { pub(super) static NETWORK, Kafka:
     "security.inter.broker.protocol", String, "PLAINTEXT", OneOf(SECURITY_PROTOCOLS), ReadOnly, Works,
         "The protocol between brokers, which also names the listener when `inter.broker.listener.name` is \
          unset.";
-    "early.start.listeners", List, none, AnyList, ReadOnly, NoEffectYet,
-        "Listeners that open before the broker is ready; by default those of the controller.";
-    "num.network.threads", Int, "3", AtLeast(1), ClusterWide, NoEffectYet,
-        "Threads per listener that move bytes between sockets and request queues.";
-    "num.io.threads", Int, "8", AtLeast(1), ClusterWide, NoEffectYet,
-        "Threads that carry out requests.";
-    "background.threads", Int, "10", AtLeast(1), ClusterWide, NoEffectYet,
-        "Threads for background work such as deleting files.";
-    "queued.max.requests", Int, "500", AtLeast(1), ReadOnly, NoEffectYet,
-        "Requests that may wait for a thread before the network stops reading.";
+    "early.start.listeners", List, none, AnyList, ReadOnly, NotNeeded,
+        "Listeners that open before the broker is ready. Milena opens those of the controller first, and the others \
+         once it can serve.";
+    "num.network.threads", Int, "3", AtLeast(1), ClusterWide, NotNeeded,
+        "Threads per listener that move bytes between sockets and request queues. Milena sizes its threads by the \
+         cores.";
+    "num.io.threads", Int, "8", AtLeast(1), ClusterWide, NotNeeded,
+        "Threads that carry out requests. Milena sizes its threads by the cores.";
+    "background.threads", Int, "10", AtLeast(1), ClusterWide, NotNeeded,
+        "Threads for background work such as deleting files. Each kind of work has threads of its own in Milena.";
+    "queued.max.requests", Int, "500", AtLeast(1), ReadOnly, NotNeeded,
+        "Requests that may wait for a thread before the network stops reading. Milena has no such queue: the thread \
+         that reads a request handles it.";
     "queued.max.request.bytes", Long, "-1", Any, ReadOnly, Works,
         "Bytes of requests that may wait before the network stops reading; -1 for no limit. At least \
          `socket.request.max.bytes` when positive.";
-    "request.timeout.ms", Int, "30000", Any, ReadOnly, NoEffectYet,
-        "How long the broker waits for an answer to a request that it sends.";
+    "request.timeout.ms", Int, "30000", Any, ReadOnly, NotNeeded,
+        "How long the broker waits for an answer to a request that it sends. Milena has a time limit for each kind \
+         of request.";
     "socket.request.max.bytes", Int, "104857600", AtLeast(1), ReadOnly, Works,
         "The largest request accepted; a client that announces more is disconnected.";
-    "socket.send.buffer.bytes", Int, "102400", Any, ReadOnly, NoEffectYet,
-        "SO_SNDBUF of accepted sockets; -1 uses the system's default.";
-    "socket.receive.buffer.bytes", Int, "102400", Any, ReadOnly, NoEffectYet,
-        "SO_RCVBUF of accepted sockets; -1 uses the system's default.";
-    "socket.listen.backlog.size", Int, "50", AtLeast(1), ReadOnly, NoEffectYet,
-        "Connections that the system may queue before the broker accepts them.";
-    "socket.connection.setup.timeout.ms", Long, "10000", Any, ReadOnly, NoEffectYet,
+    "socket.send.buffer.bytes", Int, "102400", Any, ReadOnly, Works,
+        "SO_SNDBUF of accepted sockets. It counts only above 4 MiB, because a fixed size ends the kernel's own \
+         tuning.";
+    "socket.receive.buffer.bytes", Int, "102400", Any, ReadOnly, Works,
+        "SO_RCVBUF of accepted sockets. It counts only above 4 MiB, because a fixed size ends the kernel's own \
+         tuning.";
+    "socket.listen.backlog.size", Int, "50", AtLeast(1), ReadOnly, Works,
+        "Connections that the system may queue before the broker accepts them. Milena asks for at least 4,096.";
+    "socket.connection.setup.timeout.ms", Long, "10000", Any, ReadOnly, Works,
         "How long the broker first waits for a connection that it opens.";
-    "socket.connection.setup.timeout.max.ms", Long, "30000", Any, ReadOnly, NoEffectYet,
+    "socket.connection.setup.timeout.max.ms", Long, "30000", Any, ReadOnly, Works,
         "The longest wait for a connection the broker opens, after repeated failures.";
     "max.connections", Int, "2147483647", AtLeast(0), ClusterWide, Works,
         "The most connections that the broker accepts at a time, over all listeners. Other brokers and controllers can \
@@ -57,49 +63,56 @@ configs! { pub(super) static NETWORK, Kafka:
     "max.connections.per.ip.overrides", String, "", Any, ClusterWide, Works,
         "Limits for single addresses that replace `max.connections.per.ip`: `address:count` pairs. Of host names, only \
          `localhost` works.";
-    "max.connection.creation.rate", Int, "2147483647", AtLeast(0), ClusterWide, NoEffectYet,
-        "New connections accepted per second, over all listeners.";
+    "max.connection.creation.rate", Int, "2147483647", AtLeast(0), ClusterWide, Works,
+        "New connections accepted per second, over all listeners but those for nodes. \
+         `listener.name.<listener>.max.connection.creation.rate` limits one listener. Above the rate, each \
+         connection waits for up to a second.";
     "connections.max.idle.ms", Long, "600000", Any, ReadOnly, Works,
         "A connection without traffic for this long is closed. A negative value means never.";
     "connections.max.reauth.ms", Long, "0", Any, ReadOnly, Works,
         "How long a SASL session lasts before the client must authenticate again; 0 forever.";
     "connection.failed.authentication.delay.ms", Int, "100", AtLeast(0), ReadOnly, Works,
         "How long the answer to a failed authentication is delayed. Must be less than `connections.max.idle.ms`.";
-    "max.request.partition.size.limit", Int, "2000", AtLeast(1), ReadOnly, NoEffectYet,
+    "max.request.partition.size.limit", Int, "2000", AtLeast(1), ReadOnly, Works,
         "The most partitions in an answer to DescribeTopicPartitions.";
     "config.providers", List, "", AnyList, ClusterWide, Works,
         "Names of providers that resolve `${provider:key}` references. Apache Kafka's three work: for files, \
          directories and variables of the environment. Only the file can name providers.";
     "metric.reporters", List, "org.apache.kafka.common.metrics.JmxReporter", AnyList, ClusterWide, NoEffectYet,
         "Plugin classes that export metrics. Milena serves metrics at `milena.http.listener`.";
-    "kafka.metrics.reporters", List, "", AnyList, ReadOnly, NoEffectYet,
-        "Plugin classes that export the older kind of broker metrics.";
-    "kafka.metrics.polling.interval.secs", Int, "10", AtLeast(1), ReadOnly, NoEffectYet,
-        "How often the older reporters poll, in seconds.";
-    "metrics.num.samples", Int, "2", AtLeast(1), ReadOnly, NoEffectYet,
-        "Sample windows over which a rate is computed.";
-    "metrics.recording.level", String, "INFO", Any, ReadOnly, NoEffectYet,
-        "How detailed the recorded metrics are: INFO, DEBUG or TRACE.";
-    "metrics.sample.window.ms", Long, "30000", AtLeast(1), ReadOnly, NoEffectYet,
-        "Length of one sample window.";
-    "telemetry.max.bytes", Int, "1048576", AtLeast(1), ReadOnly, NoEffectYet,
-        "The largest metrics push accepted from a client.";
-    "quota.window.num", Int, "11", AtLeast(1), ReadOnly, NoEffectYet,
-        "Windows kept in memory for client quotas.";
-    "quota.window.size.seconds", Int, "1", AtLeast(1), ReadOnly, NoEffectYet,
-        "Length of one client quota window.";
-    "replication.quota.window.num", Int, "11", AtLeast(1), ReadOnly, NoEffectYet,
-        "Windows kept in memory for the replication quota.";
-    "replication.quota.window.size.seconds", Int, "1", AtLeast(1), ReadOnly, NoEffectYet,
-        "Length of one replication quota window.";
-    "alter.log.dirs.replication.quota.window.num", Int, "11", AtLeast(1), ReadOnly, NoEffectYet,
-        "Windows kept in memory for the quota on moves between log directories.";
-    "alter.log.dirs.replication.quota.window.size.seconds", Int, "1", AtLeast(1), ReadOnly, NoEffectYet,
-        "Length of one window of the quota on moves between log directories.";
-    "controller.quota.window.num", Int, "11", AtLeast(1), ReadOnly, NoEffectYet,
-        "Windows kept in memory for the quota on controller mutations.";
-    "controller.quota.window.size.seconds", Int, "1", AtLeast(1), ReadOnly, NoEffectYet,
+    "kafka.metrics.reporters", List, "", AnyList, ReadOnly, NotNeeded,
+        "Plugin classes that export the older kind of broker metrics. Milena loads no plugins, and warns if this is \
+         set.";
+    "kafka.metrics.polling.interval.secs", Int, "10", AtLeast(1), ReadOnly, NotNeeded,
+        "How often the older reporters poll, in seconds. Milena loads no plugins.";
+    "metrics.num.samples", Int, "2", AtLeast(1), ReadOnly, NotNeeded,
+        "Sample windows over which a rate is computed. Milena's rates and times are those of about the last minute.";
+    "metrics.recording.level", String, "INFO", Any, ReadOnly, NotNeeded,
+        "How detailed the recorded metrics are: INFO, DEBUG or TRACE. Milena always serves all of its metrics.";
+    "metrics.sample.window.ms", Long, "30000", AtLeast(1), ReadOnly, NotNeeded,
+        "Length of one sample window. Milena's rates and times are those of about the last minute.";
+    "telemetry.max.bytes", Int, "1048576", AtLeast(1), ReadOnly, Works,
+        "The largest metrics push accepted from a client, also when it is unpacked.";
+    "quota.window.num", Int, "11", AtLeast(1), ReadOnly, Works,
+        "A client that has rested may use the quota of this many windows at once, less one.";
+    "quota.window.size.seconds", Int, "1", AtLeast(1), ReadOnly, Works,
+        "Length of one client quota window, and the longest wait for `request_percentage`.";
+    "replication.quota.window.num", Int, "11", AtLeast(1), ReadOnly, NotNeeded,
+        "Windows kept in memory for the replication quota. Milena spreads throttled copies evenly, and keeps no \
+         windows.";
+    "replication.quota.window.size.seconds", Int, "1", AtLeast(1), ReadOnly, NotNeeded,
+        "Length of one replication quota window. Milena spreads throttled copies evenly, and keeps no windows.";
+    "alter.log.dirs.replication.quota.window.num", Int, "11", AtLeast(1), ReadOnly, NotNeeded,
+        "Windows kept in memory for the quota on moves between log directories. Milena spreads throttled copies \
+         evenly, and keeps no windows.";
+    "alter.log.dirs.replication.quota.window.size.seconds", Int, "1", AtLeast(1), ReadOnly, NotNeeded,
+        "Length of one window of the quota on moves between log directories. Milena spreads throttled copies evenly, \
+         and keeps no windows.";
+    "controller.quota.window.num", Int, "11", AtLeast(1), ReadOnly, Works,
+        "A client that has rested may use the `controller_mutation_rate` of this many windows at once.";
+    "controller.quota.window.size.seconds", Int, "1", AtLeast(1), ReadOnly, Works,
         "Length of one window of the quota on controller mutations.";
-    "client.quota.callback.class", Class, none, Any, ReadOnly, NoEffectYet,
-        "Plugin class that decides which quota applies to a client. Milena enforces no quotas.";
+    "client.quota.callback.class", Class, none, Any, ReadOnly, NotNeeded,
+        "Plugin class that decides which quota applies to a client. Milena loads no plugins: it warns if this is \
+         set, and uses the quotas of the cluster.";
 }

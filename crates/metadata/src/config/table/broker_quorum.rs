@@ -25,7 +25,7 @@ configs! { pub(super) static QUORUM, Kafka:
         "The longest wait after a lost election.";
     "controller.quorum.fetch.timeout.ms", Int, "2000", AtLeast(0), ReadOnly, Works,
         "How long a follower goes without the leader before it starts an election.";
-    "controller.quorum.append.linger.ms", Int, "25", AtLeast(0), ReadOnly, NoEffectYet,
+    "controller.quorum.append.linger.ms", Int, "25", AtLeast(0), ReadOnly, NotNeeded,
         "How long the leader collects metadata records before it writes them. Milena does not wait: each write \
          contains what arrived during the last one.";
     "controller.quorum.request.timeout.ms", Int, "2000", AtLeast(0), ReadOnly, Works,
@@ -34,18 +34,18 @@ configs! { pub(super) static QUORUM, Kafka:
         "How long a failed quorum request waits before it is sent again.";
     "controller.quorum.auto.join.enable", Boolean, "false", Any, ReadOnly, Works,
         "Whether a controller that is not a voter asks to become one.";
-    "controller.quorum.fetch.max.bytes", Int, "1048576", AtLeast(1), ReadOnly, NoEffectYet,
-        "The most bytes that a quorum fetch requests.";
-    "controller.quorum.fetch.snapshot.max.bytes", Int, "1048576", AtLeast(1), ReadOnly, NoEffectYet,
-        "The most bytes of a snapshot that are fetched at a time.";
-    "controller.socket.timeout.ms", Int, "30000", Any, ReadOnly, NoEffectYet,
-        "How long a broker waits for the controller's answer.";
+    "controller.quorum.fetch.max.bytes", Int, "1048576", AtLeast(1), ReadOnly, NotNeeded,
+        "The most bytes that a quorum fetch requests. Milena asks for 1 MiB, and gets a larger batch whole.";
+    "controller.quorum.fetch.snapshot.max.bytes", Int, "1048576", AtLeast(1), ReadOnly, NotNeeded,
+        "The most bytes of a snapshot that are fetched at a time. Milena asks for 1 MiB.";
+    "controller.socket.timeout.ms", Int, "30000", Any, ReadOnly, NotNeeded,
+        "How long a broker waits for the controller's answer. Milena has a time limit for each kind of request.";
     "broker.heartbeat.interval.ms", Int, "2000", Any, ReadOnly, Works,
         "How often a broker sends a heartbeat to the controller. At most half of `broker.session.timeout.ms`.";
     "broker.session.timeout.ms", Int, "9000", Any, ReadOnly, Works,
         "A broker is fenced after this long without a heartbeat.";
-    "initial.broker.registration.timeout.ms", Int, "60000", Any, ReadOnly, NoEffectYet,
-        "A broker that cannot register within this time stops.";
+    "initial.broker.registration.timeout.ms", Int, "60000", Any, ReadOnly, NotNeeded,
+        "How long a broker tries to register before it stops. Milena goes on trying, and logs what it waits for.";
     "metadata.log.dir", String, none, Any, ReadOnly, Works,
         "The directory of the metadata log. Unset: the first log directory.";
     "metadata.log.segment.bytes", Int, "1073741824", AtLeast(8_388_608), ReadOnly, Works,
@@ -56,8 +56,9 @@ configs! { pub(super) static QUORUM, Kafka:
         "Bytes of metadata records after which a snapshot is taken.";
     "metadata.log.max.snapshot.interval.ms", Long, "3600000", AtLeast(0), ReadOnly, Works,
         "Age of the oldest record outside a snapshot after which one is taken; 0 for never by age.";
-    "metadata.max.idle.interval.ms", Int, "500", AtLeast(0), ReadOnly, NoEffectYet,
-        "How often the controller writes a no-op record when nothing else happens; 0 for never.";
+    "metadata.max.idle.interval.ms", Int, "500", AtLeast(0), ReadOnly, NotNeeded,
+        "How often the controller writes a no-op record when nothing else happens; 0 for never. Milena writes one \
+         only when a decision depends on the time.";
     "metadata.max.retention.bytes", Long, "104857600", Any, ReadOnly, Works,
         "Bytes of metadata log and snapshots kept before the oldest are deleted.";
     "metadata.max.retention.ms", Long, "604800000", Any, ReadOnly, Works,

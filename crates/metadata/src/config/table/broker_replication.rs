@@ -31,10 +31,11 @@ configs! { pub(super) static REPLICATION, Kafka:
         "Bytes that a follower requests in total.";
     "replica.socket.timeout.ms", Int, "30000", Any, ReadOnly, Works,
         "How long a follower waits for the leader's answer. At least `replica.fetch.wait.max.ms`.";
-    "replica.socket.receive.buffer.bytes", Int, "65536", Any, ReadOnly, NoEffectYet,
-        "SO_RCVBUF of the sockets followers fetch with.";
-    "replica.high.watermark.checkpoint.interval.ms", Long, "5000", Any, ReadOnly, NoEffectYet,
-        "How often high watermarks are saved.";
+    "replica.socket.receive.buffer.bytes", Int, "65536", Any, ReadOnly, Works,
+        "SO_RCVBUF of the sockets that followers fetch with. It counts only above 4 MiB, because a fixed size ends \
+         the kernel's own tuning.";
+    "replica.high.watermark.checkpoint.interval.ms", Long, "5000", Any, ReadOnly, NotNeeded,
+        "How often high watermarks are saved. Milena saves them with its other checkpoints.";
     "replica.selector.class", String, none, Any, ReadOnly, Works,
         "Set it to `org.apache.kafka.common.replica.RackAwareReplicaSelector` to send consumers that name their rack \
          (`client.rack`) to a replica there. With another class or none, all read from the leader.";
@@ -46,14 +47,14 @@ configs! { pub(super) static REPLICATION, Kafka:
         "Whether leadership returns to the preferred replicas automatically.";
     "leader.imbalance.check.interval.seconds", Long, "300", AtLeast(1), ReadOnly, Works,
         "How often the controller looks for leaders that are not the preferred ones.";
-    "controlled.shutdown.enable", Boolean, "true", Any, ReadOnly, NoEffectYet,
+    "controlled.shutdown.enable", Boolean, "true", Any, ReadOnly, Works,
         "Whether a broker hands over its partitions before it stops.";
     "follower.fetch.last.tiered.offset.enable", Boolean, "false", Any, ClusterWide, Works,
         "Whether a new follower of a tiered topic starts at the last offset that is in the remote tier.";
-    "fetch.purgatory.purge.interval.requests", Int, "1000", Any, ReadOnly, NoEffectYet,
+    "fetch.purgatory.purge.interval.requests", Int, "1000", Any, ReadOnly, NotNeeded,
         "Waiting fetches after which finished ones are removed. Milena removes them at once.";
-    "producer.purgatory.purge.interval.requests", Int, "1000", Any, ReadOnly, NoEffectYet,
+    "producer.purgatory.purge.interval.requests", Int, "1000", Any, ReadOnly, NotNeeded,
         "Waiting produces after which finished ones are removed. Milena removes them at once.";
-    "delete.records.purgatory.purge.interval.requests", Int, "1", Any, ReadOnly, NoEffectYet,
+    "delete.records.purgatory.purge.interval.requests", Int, "1", Any, ReadOnly, NotNeeded,
         "Waiting DeleteRecords after which finished ones are removed. Milena removes them at once.";
 }

@@ -58,10 +58,10 @@ configs! { pub(super) static GROUP, Kafka:
 }
 
 configs! { pub(super) static CLIENT_METRICS, Kafka:
-    "interval.ms", Int, "300000", Between(100, 3_600_000), Resource, NoEffectYet,
+    "interval.ms", Int, "300000", Between(100, 3_600_000), Resource, Works,
         "How often matching clients push their metrics.";
-    "match", List, "", AnyList, Resource, NoEffectYet,
+    "match", List, "", AnyList, Resource, Works,
         "Which clients this applies to, as `selector=pattern` pairs; empty for all.";
-    "metrics", List, "", AnyList, Resource, NoEffectYet,
+    "metrics", List, "", AnyList, Resource, Works,
         "Prefixes of the requested metric names; `*` for all.";
 }

@@ -6,29 +6,29 @@
 use super::prelude::*;
 
 configs! { pub(super) static INTERNAL, Internal:
-    "remote.log.index.file.cache.ttl.ms", Long, "900000", AtLeast(-1), ReadOnly, NoEffectYet,
-        "How long the index of a remote segment stays cached unused.";
-    "remote.log.manager.task.retry.backoff.ms", Long, "500", AtLeast(1), ReadOnly, NoEffectYet,
-        "The first wait after a failed remote log task.";
-    "remote.log.manager.task.retry.backoff.max.ms", Long, "30000", AtLeast(1), ReadOnly, NoEffectYet,
-        "The longest wait after a failed remote log task.";
-    "remote.log.manager.task.retry.jitter", Double, "0.2", Fraction(0.0, 0.5), ReadOnly, NoEffectYet,
-        "Random share of that wait.";
+    "remote.log.index.file.cache.ttl.ms", Long, "900000", AtLeast(-1), ReadOnly, NotNeeded,
+        "How long the index of a remote segment stays cached unused. Milena closes unused copies by itself.";
+    "remote.log.manager.task.retry.backoff.ms", Long, "500", AtLeast(1), ReadOnly, NotNeeded,
+        "The first wait after a failed remote log task. Apache Kafka does not read it either.";
+    "remote.log.manager.task.retry.backoff.max.ms", Long, "30000", AtLeast(1), ReadOnly, NotNeeded,
+        "The longest wait after a failed remote log task. Apache Kafka does not read it either.";
+    "remote.log.manager.task.retry.jitter", Double, "0.2", Fraction(0.0, 0.5), ReadOnly, NotNeeded,
+        "Random share of that wait. Apache Kafka does not read it either.";
     "unstable.api.versions.enable", Boolean, "false", Any, ReadOnly, Works,
         "Whether API versions that are not final yet are offered.";
     "unstable.feature.versions.enable", Boolean, "false", Any, ReadOnly, Works,
         "Whether feature levels that are not final yet are accepted.";
-    "controller.performance.sample.period.ms", Long, "60000", AtLeast(100), ReadOnly, NoEffectYet,
-        "How often the controller logs how long its events take.";
-    "controller.performance.always.log.threshold.ms", Long, "2000", AtLeast(0), ReadOnly, NoEffectYet,
-        "Controller events longer than this are always logged.";
-    "server.max.startup.time.ms", Long, "9223372036854775807", AtLeast(0), ReadOnly, NoEffectYet,
-        "How long a start may take.";
-    "internal.metadata.log.segment.bytes", Int, none, Any, ReadOnly, NoEffectYet,
+    "controller.performance.sample.period.ms", Long, "60000", AtLeast(100), ReadOnly, NotNeeded,
+        "How often the controller logs how long its events take. Milena has these times in its metrics.";
+    "controller.performance.always.log.threshold.ms", Long, "2000", AtLeast(0), ReadOnly, NotNeeded,
+        "Controller events longer than this are always logged. Milena has these times in its metrics.";
+    "server.max.startup.time.ms", Long, "9223372036854775807", AtLeast(0), ReadOnly, NotNeeded,
+        "How long a start may take. Milena goes on waiting, and logs what it waits for.";
+    "internal.metadata.log.segment.bytes", Int, none, Any, ReadOnly, NotNeeded,
         "Segment size of the metadata log, without its minimum; for tests.";
-    "internal.metadata.max.batch.size.in.bytes", Int, "8388608", Any, ReadOnly, NoEffectYet,
+    "internal.metadata.max.batch.size.in.bytes", Int, "8388608", Any, ReadOnly, NotNeeded,
         "The largest batch of the metadata log; for tests.";
-    "internal.metadata.delete.delay.millis", Long, "60000", Any, ReadOnly, NoEffectYet,
+    "internal.metadata.delete.delay.millis", Long, "60000", Any, ReadOnly, NotNeeded,
         "How long deleted files of the metadata log are kept; for tests.";
     "unclean.leader.election.interval.ms", Long, "300000", AtLeast(1), ReadOnly, Works,
         "How often the controller looks for partitions that need an unclean election.";
@@ -36,8 +36,8 @@ configs! { pub(super) static INTERNAL, Internal:
         "How often a subscription by pattern is matched again. Milena does so whenever a topic comes or goes.";
     "group.share.initialize.retry.interval.ms", Int, "30000", AtLeast(1), ReadOnly, Works,
         "How long to wait before the initialization of a share partition is retried.";
-    "log.initial.task.delay.ms", Long, "30000", AtLeast(0), ReadOnly, NoEffectYet,
-        "How long after the start background work on the logs begins.";
+    "log.initial.task.delay.ms", Long, "30000", AtLeast(0), ReadOnly, NotNeeded,
+        "How long after the start background work on the logs begins. Milena spreads that work out by itself.";
     "group.share.persister.class.name", String, "org.apache.kafka.server.share.persister.DefaultStatePersister",
         Any, ReadOnly, Works,
         "Class that stores the state of share groups; nothing is stored if it is empty.";
@@ -45,8 +45,8 @@ configs! { pub(super) static INTERNAL, Internal:
         "How often obsolete records of the share state are deleted.";
     "share.coordinator.cold.partition.snapshot.interval.ms", Int, "300000", AtLeast(1), ReadOnly, Works,
         "How often a snapshot of share partitions without traffic is written.";
-    "producer.id.expiration.check.interval.ms", Int, "600000", AtLeast(1), ReadOnly, NoEffectYet,
-        "How often partitions look for expired idempotent producers.";
+    "producer.id.expiration.check.interval.ms", Int, "600000", AtLeast(1), ReadOnly, NotNeeded,
+        "How often partitions look for expired idempotent producers. Milena looks whenever it checks retention.";
     "leader.replication.throttled.rate", Long, "9223372036854775807", AtLeast(0), ClusterWide, Works,
         "The most bytes per second that this leader sends to throttled replicas.";
     "follower.replication.throttled.rate", Long, "9223372036854775807", AtLeast(0), ClusterWide, Works,

@@ -69,7 +69,7 @@ const CONFIGS: &[(&str, &str, [Fate; 3])] = &[
     ("inter.broker.listener.name", "TLS", OF_THE_NODE),
     ("listener.security.protocol.map", "IN:SSL,TLS:SSL,CONTROLLER:SASL_SSL", OF_THE_NODE),
     ("listeners", "IN://:1,TLS://:2,CONTROLLER://:3", OF_THE_NODE),
-    ("max.connection.creation.rate", "7", [Harmless("it only delays connections"); 3]),
+    ("max.connection.creation.rate", "7", OF_A_LISTENER_ELSEWHERE),
     ("max.connections", "7", OF_A_LISTENER_ELSEWHERE),
     ("max.connections.per.ip", "7", OF_THE_NODE_ELSEWHERE),
     ("max.connections.per.ip.overrides", "10.0.0.1:7,10.0.0.2:0", OF_THE_NODE_ELSEWHERE),

@@ -70,10 +70,10 @@ fn one_bad_key_refuses_the_whole_resource() {
 
 #[test]
 fn what_is_not_supported_yet_is_accepted_at_its_default_only() {
-    const NAME: &str = "remote.log.index.file.cache.total.size.bytes";
-    assert_eq!(set(Broker, "1", NAME, "1073741824"), 0);
-    assert_eq!(set(Broker, "1", NAME, "01073741824"), 0, "written otherwise, the same value");
-    assert_eq!(set(Broker, "1", NAME, "2"), 40);
+    const NAME: &str = "metric.reporters";
+    assert_eq!(set(Broker, "1", NAME, "org.apache.kafka.common.metrics.JmxReporter"), 0);
+    assert_eq!(set(Broker, "1", NAME, " org.apache.kafka.common.metrics.JmxReporter"), 0, "written otherwise");
+    assert_eq!(set(Broker, "1", NAME, "my.Reporter"), 40);
 }
 
 #[test]

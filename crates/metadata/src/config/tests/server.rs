@@ -186,10 +186,10 @@ fn what_apache_kafka_reads_otherwise_is_told() {
 
 #[test]
 fn what_has_no_effect_yet_is_told_only_if_it_was_changed() {
-    let file = "num.io.threads=16\nnum.network.threads=3\nbackground.threads=1\n\
+    let file = "num.io.threads=16\nsasl.login.retry.backoff.ms=100\nmetric.reporters=my.Reporter\n\
                 transaction.state.log.load.buffer.size=1\nlistener.name.plaintext.max.connections=7\n\
                 listener.name.plaintext.num.io.threads=7";
-    let expected = ["num.io.threads", "background.threads", "listener.name.plaintext.num.io.threads"];
+    let expected = ["metric.reporters", "listener.name.plaintext.num.io.threads"];
     assert_eq!(without_effect(file), expected);
     let told = told("log.cleanup.policy=compact\nbroker.heartbeat.interval.ms=9000");
     assert_eq!(told.len(), 1, "{told:?}");

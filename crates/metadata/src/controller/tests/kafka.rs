@@ -94,7 +94,12 @@ fn a_topic_with_configs_gets_kafkas_records() {
     let MetadataRecord::Topic(kafkas_topic) = &kafkas[0] else { panic!("{kafkas:?}") };
     let configs = [("min.insync.replicas", Some("1")), ("retention.ms", Some("5000"))];
     let request = CreateTopicsRequest { topics: vec![with_configs("t1", &configs)], ..Default::default() };
-    assert_eq!(controller.create_topics(&request, &mut || kafkas_topic.topic_id).records, kafkas);
+    assert_eq!(
+        controller
+            .create_topics(&request, &mut || kafkas_topic.topic_id, &mut crate::controller::Mutations::default())
+            .records,
+        kafkas
+    );
 }
 
 #[test]

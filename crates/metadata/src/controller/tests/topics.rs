@@ -293,7 +293,7 @@ fn min_insync_replicas_at_creation_voids_eligible_replicas_between_configs_and_p
 
 fn delete(world: &mut World, topics: Vec<DeleteTopicState<'_>>) -> Vec<(Option<String>, Uuid, ErrorCode)> {
     let request = DeleteTopicsRequest { topics, timeout_ms: 1000, ..Default::default() };
-    let outcome = world.controller.delete_topics(&request);
+    let outcome = world.controller.delete_topics(&request, &mut crate::controller::Mutations::default());
     let responses = world.apply(outcome).responses;
     responses.into_iter().map(|r| (r.name.map(|n| n.to_text().into_owned()), r.topic_id, r.error_code)).collect()
 }
@@ -363,7 +363,7 @@ fn more(name: &str, count: i32) -> CreatePartitionsTopic<'_> {
 
 fn add(world: &mut World, topics: Vec<CreatePartitionsTopic<'_>>) -> Vec<ErrorCode> {
     let request = CreatePartitionsRequest { topics, timeout_ms: 1000, validate_only: false };
-    let outcome = world.controller.create_partitions(&request);
+    let outcome = world.controller.create_partitions(&request, &mut crate::controller::Mutations::default());
     world.apply(outcome).results.iter().map(|result| result.error_code).collect()
 }
 

@@ -18,7 +18,11 @@ use std::{
 use parking_lot::Mutex;
 use rustix::{
     buffer::spare_capacity,
-    event::epoll::{self, EventData, EventFlags},
+    event::{
+        PollFd, PollFlags, Timespec,
+        epoll::{self, EventData, EventFlags},
+        poll,
+    },
     io::{Errno, retry_on_intr},
     net::{RecvFlags, SendFlags, recv, send},
 };
@@ -176,6 +180,19 @@ impl Socket {
     /// The system has no memory to watch the socket.
     pub fn wake_when_readable(&self, cx: &Context<'_>) -> io::Result<()> {
         self.wake_at(EventFlags::IN, cx)
+    }
+
+    /// Whether the other side has closed, also behind bytes that are not read yet. If not, this wakes the task then.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn poll_closed(&self, cx: &Context<'_>) -> io::Result<bool> {
+        let mut watched = [PollFd::new(self, PollFlags::RDHUP)];
+        let is_closed = retry_on_intr(|| poll(&mut watched, Some(&Timespec::default())))? > 0;
+        if !is_closed {
+            self.wake_at(EventFlags::RDHUP, cx)?;
+        }
+        Ok(is_closed)
     }
 
     /// Waits until a socket that was full takes more.

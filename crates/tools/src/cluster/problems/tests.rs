@@ -63,6 +63,7 @@ fn snapshot(down: &[i32], topics: &[OfTopic<'_>]) -> ClusterSnapshot {
         stores: SortedMap::new(),
         forgotten: Vec::new(),
         uncompacted: Vec::new(),
+        usage: Vec::new(),
         certificates: SortedMap::new(),
         looks: SortedMap::new(),
         clashes: Vec::new(),

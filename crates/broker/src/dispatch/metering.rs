@@ -1,0 +1,114 @@
+//! Counts a request for the quotas of its client, names the wait in the answer, and mutes the connection.
+//!
+//! Source: KIP-219; Kafka `RequestHandlerHelper`, `ThrottledChannel`.
+
+use std::{sync::Arc, time::Duration};
+
+use metadata::image::quotas::QuotaType;
+use protocol::{
+    Decode as _,
+    api::{Api, ApiKey, FRAME_SIZE_LEN, RequestHeader},
+    codec::{Message as _, Reader},
+    messages::produce::ProduceRequest,
+    types::{Monotonic, Now, Str},
+};
+
+use crate::{
+    answer::{Answer, Response},
+    node::Node,
+    request::{Context, Peer, Rights},
+};
+
+/// The longest time that a new connection waits for the debt of its client. It cannot be told, so this stays
+/// well below the timeouts of clients.
+const FIRST_PRODUCE_MS: u64 = 5000;
+
+/// Applies the quotas to the answer of a request.
+pub(super) fn apply(node: &Node, cx: &Context<'_>, answer: Answer, now: Monotonic) -> Answer {
+    if !node.quotas.are_set() || cx.is_free() {
+        return answer;
+    }
+    let (to, meter) = (cx.to, |of| cx.meter(node, of, now));
+    // Nothing could tell a producer with acks=0 why it waits, and its bytes are limited anyway.
+    let timed = meter(QuotaType::Request).filter(|_| !matches!(answer, Answer::None));
+    let mut until = timed.as_ref().map_or(now, |meter| meter.waits_until());
+    if to.api.key == ApiKey::PRODUCE
+        && let Some(meter) = meter(QuotaType::Produce)
+    {
+        until = until.max(node.quotas.charge(&meter, (FRAME_SIZE_LEN + cx.frame.len()) as f64, now).unwrap_or(now));
+    }
+    let fetches = matches!(to.api.key, ApiKey::FETCH | ApiKey::SHARE_FETCH).then(|| meter(QuotaType::Fetch)).flatten();
+    let tenant = &mut *cx.peer.tenant.borrow_mut();
+    (tenant.timed, tenant.muted_until) = (timed, if until > now { until } else { Monotonic::default() });
+    // The controller has named the wait for these. It cannot mute the client of a broker.
+    let mutates = matches!(to.api.key, ApiKey::CREATE_TOPICS | ApiKey::CREATE_PARTITIONS | ApiKey::DELETE_TOPICS);
+    if until <= now && fetches.is_none() && !mutates {
+        return answer;
+    }
+    let fetches = fetches.map(|meter| (meter, Arc::clone(&node.quotas), tenant.turn_at));
+    answer.then(now, move |response: &mut Response, now| {
+        let for_bytes = fetches.and_then(|(meter, quotas, turn_at)| {
+            // The records are locked until their acknowledgement, which needs this connection. The next fetch waits.
+            if to.api.key == ApiKey::SHARE_FETCH && turn_at.is_none() {
+                meter.count(response.len() as f64, now);
+                return None;
+            }
+            quotas.charge(&meter, response.len() as f64, now).map(|until| turn_at.map_or(until, |at| at.min(until)))
+        });
+        let wait = until.max(for_bytes.unwrap_or(now)).since(now);
+        if !wait.is_zero() || mutates {
+            let wait = response.throttle(to, wait);
+            response.muted_until = response.muted_until.max(if wait.is_zero() { <_>::default() } else { now + wait });
+        }
+    })
+}
+
+/// Counts the time that the last request of a connection has taken in its handler. `took` is only called if a quota
+/// asks for that.
+pub fn count_time(node: &Node, peer: &mut Peer, took: impl FnOnce() -> Duration, now: Now) {
+    if let Some(meter) = peer.tenant.get_mut().timed.take() {
+        node.quotas.charge(&meter, took().as_secs_f64() * 100.0, now.mono);
+    }
+}
+
+fn header<'a>(reader: &mut Reader<'a>) -> Option<RequestHeader<'a>> {
+    let mut header = RequestHeader::decode_start(reader).ok().filter(|header| header.api_key == ApiKey::PRODUCE)?;
+    header.decode_rest(reader, Api::of(header.api_key)?.request_header_version(header.api_version)).ok()?;
+    Some(header)
+}
+
+/// When to ask again whether a request may start; `None` if it may now.
+///
+/// A mute holds for one connection, so a producer could escape it with a new one for each request. If its debt is
+/// larger than its bucket, the first Produce of a connection waits for the difference.
+#[must_use]
+pub fn held_until(node: &Node, peer: &mut Peer, frame: &[u8], now: Now) -> Option<Monotonic> {
+    let (tenant, now) = (peer.tenant.get_mut(), now.mono);
+    if tenant.first_produce_at.is_some_and(|at| at <= now) || !node.quotas.are_set() {
+        return None;
+    }
+    let client_id = header(&mut Reader::new(frame))?.client_id;
+    let client = (&*peer.principal.name, client_id.as_ref().map_or(&[][..], Str::as_bytes));
+    let meter = node.quotas.meter(tenant, QuotaType::Produce, client, now);
+    let is_node = |authorizer| Rights::new(authorizer, node.image(), peer, "Produce", now).is_node();
+    let is_free = peer.claims_to_be_node(client_id.as_ref()) && node.authorizer.as_ref().is_none_or(is_node);
+    let tenant = peer.tenant.get_mut();
+    let seconds = meter.filter(|_| !is_free).map_or(0.0, |meter| {
+        let (balance, limit) = meter.balance(now);
+        -balance / limit - node.quotas.burst(QuotaType::Produce)
+    });
+    let due = now.plus_ms(((seconds * 1000.0) as u64).min(FIRST_PRODUCE_MS));
+    let at = *tenant.first_produce_at.insert(tenant.first_produce_at.map_or(due, |at| at.min(due)));
+    // The quota may be raised meanwhile.
+    (at > now).then(|| at.min(now.plus_ms(1000)))
+}
+
+/// Whether these bytes begin a Produce with acks=0. Its client may close the connection, and still mean it.
+#[must_use]
+pub fn expects_no_answer(frame: &[u8]) -> bool {
+    let reader = &mut Reader::new(frame);
+    header(reader).is_some_and(|header| {
+        let format = ProduceRequest::SCHEMA.format(header.api_version);
+        Str::decode_nullable(reader, format).is_ok() && i16::decode(reader, format) == Ok(0)
+    })
+}

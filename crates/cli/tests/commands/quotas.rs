@@ -1,0 +1,75 @@
+//! `milena quota`, and how people learn that a client waits.
+
+use serde_json::{Value, json};
+
+use crate::{
+    console::Console,
+    remedies::site::{Site, succeeds},
+};
+
+fn json_of(site: &Site, words: &str) -> Value {
+    serde_json::from_str(&site.ok(&format!("{words} -o json"))).unwrap()
+}
+
+#[test]
+fn quotas_are_set_explained_and_removed() {
+    let site = Site::of(&[1], &[]);
+    assert!(site.ok("quota list").starts_with("The cluster has no quotas."));
+    assert_eq!(
+        site.ok("quota set --user User:etl --produce 10MiB --consume 20MiB/s"),
+        "Changed user etl: producer_byte_rate = 10.0 MiB/s, consumer_byte_rate = 20.0 MiB/s\n"
+    );
+    site.ok("quota set --default-user --client-id night --produce 1MiB --request-time 50");
+    site.ok("quota set --default-ip --connections 200");
+    let checked = json_of(&site, "quota check --user etl --client-id night --ip 10.0.0.7");
+    let limits = checked.as_array().unwrap().iter().map(|check| check["quota"]["limit"].as_f64());
+    assert_eq!(limits.collect::<Vec<_>>(), [Some(10_485_760.0), Some(20_971_520.0), Some(50.0), None, Some(200.0)]);
+    assert_eq!(checked[0]["overridden"][0]["entity"], json!({ "user": null, "client-id": "night" }));
+    let text = site.ok("quota check --user etl --client-id night");
+    assert!(text.contains("that of user etl, before 1.0 MiB/s of "), "{text}");
+
+    site.ok("quota remove --user etl --consume");
+    site.ok("quota remove --default-user --client-id night");
+    assert_eq!(json_of(&site, "quota list")["quotas"].as_array().unwrap().len(), 2);
+    for (words, said) in [
+        ("quota remove --user etl --consume", "has no such quota"),
+        ("quota set --user etl --connections 1", "--connections is for --ip"),
+        ("quota set --user etl --produce 0", "at least one byte"),
+        ("quota set --ip nowhere --connections 1", "not a valid IP"),
+    ] {
+        let output = site.run(words, "");
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert!(!output.status.success() && error.contains(said), "{words}: {error}");
+    }
+}
+
+#[test]
+fn a_client_that_waits_says_so_and_the_cluster_names_it_with_its_quota() {
+    let site = Site::of(&[1], &[]);
+    site.create("orders", "");
+    site.ok("quota set --default-user --produce 1000");
+    // The first request puts it in debt for a quarter of an hour.
+    let output = site.run("produce orders", &format!("{}\n", "x".repeat(900_000)));
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.success() && said.contains("quota"), "{said}");
+    let problem = site.problem("clients_throttled", "user ANONYMOUS waits");
+    assert!(problem.text.contains("the producer_byte_rate of the default user is 1000 B/s"), "{}", problem.text);
+    let usage = &json_of(&site, "quota list")["usage"][0];
+    assert_eq!((&usage["client"], &usage["broker"]), (&json!({ "user": "ANONYMOUS" }), &json!(1)));
+    let page = Console::with(&["-b", &site.address(1)]).answered("/quotas");
+    assert!(page.contains("user ANONYMOUS") && page.contains("1000 B/s"), "{page}");
+
+    succeeds(&problem.command("quota set").replace("LIMIT", "100MiB"), "");
+    site.produce("orders", "a\n");
+    site.ok("quota remove --default-user");
+    site.recovers_from("clients_throttled");
+}
+
+#[test]
+fn a_command_waits_for_its_quota_of_partitions_and_tries_again() {
+    let site = Site::of(&[1], &[]);
+    site.ok("quota set --default-user --partitions 2");
+    site.ok("topic create first -p 26");
+    site.ok("topic create second -p 1");
+    assert_eq!(site.ok("topic list").matches("second").count(), 1);
+}

@@ -1,0 +1,225 @@
+//! The quotas of a cluster, which of them counts for a client, and how much of them is used.
+
+use std::net::IpAddr;
+
+use client::{Admin, admin::AdminError, escape::for_shell};
+use metadata::image::QuotasImage;
+pub use metadata::image::quotas::{CLIENT_ID, Entity, IP, QuotaType, USER};
+use protocol::types::BrokerId;
+use serde_json::{Value, json};
+
+use crate::{ToJson, cluster::join_all, error::OperationError, human, listing};
+
+/// The list in which a broker of Milena shows its meters.
+pub(crate) const METERS: &str = "milena.quotas";
+
+/// A limit or a rate, as in `10.0 MiB/s`.
+#[must_use]
+pub fn amount(of: QuotaType, value: f64) -> String {
+    let digits = format!("{value:.3e}").parse().unwrap_or(value);
+    let number = if value >= 1000.0 { value.round() } else { digits };
+    match of {
+        QuotaType::Produce | QuotaType::Fetch => format!("{}/s", human::size(value as i64)),
+        QuotaType::Request => format!("{number} % of a thread"),
+        QuotaType::Mutation => format!("{number} partitions/s"),
+        QuotaType::Connection => format!("{number} connections/s"),
+    }
+}
+
+/// The option of `milena quota` for a type.
+#[must_use]
+pub fn option(of: QuotaType) -> &'static str {
+    match of {
+        QuotaType::Produce => "--produce",
+        QuotaType::Fetch => "--consume",
+        QuotaType::Request => "--request-time",
+        QuotaType::Mutation => "--partitions",
+        QuotaType::Connection => "--connections",
+    }
+}
+
+/// The options of `milena quota` for an entity.
+#[must_use]
+pub fn options(entity: &Entity) -> String {
+    let option = |(of, name): (&str, Option<&str>)| match name {
+        Some(name) => format!("--{of}={}", for_shell(name)),
+        None => format!("--default-{of}"),
+    };
+    entity.parts().map(option).collect::<Vec<_>>().join(" ")
+}
+
+/// An entity as an object, such as `{"user": "etl", "client-id": null}`. Null is the default.
+#[must_use]
+pub fn entity_json(entity: &Entity) -> Value {
+    entity.parts().collect()
+}
+
+/// A limit, and whose it is.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Quota {
+    pub entity: Entity,
+    pub of: QuotaType,
+    pub limit: f64,
+}
+
+impl ToJson for Quota {
+    fn to_json(&self) -> Value {
+        json!({ "entity": entity_json(&self.entity), "key": self.of.key(), "limit": self.limit })
+    }
+}
+
+/// What the clients that share a meter have used at one broker, in the last minute.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Usage {
+    pub broker: BrokerId,
+    /// Who they are, as far as their quota tells them apart.
+    pub client: Entity,
+    pub quota: Quota,
+    pub rate: f64,
+    /// The share of the time in which they had to wait.
+    pub waiting: f64,
+}
+
+impl Usage {
+    /// Reads a row of [`METERS`].
+    pub(crate) fn parse(broker: BrokerId, row: &[impl AsRef<str>]) -> Option<Self> {
+        let row = row.iter().map(AsRef::as_ref).collect::<Vec<_>>();
+        let entity = |fields: &[&str]| {
+            let parts = [USER, CLIENT_ID, IP].into_iter().zip(fields).filter(|(_, field)| !field.is_empty());
+            Entity::new(parts.map(|(of, field)| (of, field.strip_prefix('='))))
+        };
+        let [key, limit, rate, waiting, ..] = row[..] else { return None };
+        let quota =
+            Quota { entity: entity(row.get(7..10)?), of: QuotaType::from_key(key)?, limit: limit.parse().ok()? };
+        Some(Self {
+            broker,
+            client: entity(&row[4..7]),
+            quota,
+            rate: rate.parse().ok()?,
+            waiting: waiting.parse().ok()?,
+        })
+    }
+
+    /// Such as `62 %`.
+    #[must_use]
+    pub fn waits(&self) -> String {
+        format!("{:.0} %", self.waiting * 100.0)
+    }
+}
+
+impl ToJson for Usage {
+    fn to_json(&self) -> Value {
+        json!({
+            "broker": self.broker.0,
+            "client": entity_json(&self.client),
+            "quota": self.quota.to_json(),
+            "rate": self.rate,
+            "waiting": self.waiting,
+        })
+    }
+}
+
+/// All quotas, and their use.
+#[derive(Debug)]
+pub struct Quotas {
+    pub quotas: Vec<Quota>,
+    /// Those that wait most come first.
+    pub usage: Vec<Usage>,
+    /// The brokers whose use is missing, and why.
+    pub unanswered: Vec<(BrokerId, String)>,
+}
+
+impl Quotas {
+    /// Says which use may be missing, although all brokers have answered.
+    #[must_use]
+    pub fn caveat(&self) -> Option<&'static str> {
+        let is_mutation = |quota: &Quota| quota.of == QuotaType::Mutation;
+        (self.quotas.iter().any(is_mutation) && !self.usage.iter().any(|usage| is_mutation(&usage.quota))).then_some(
+            "The active controller counts controller_mutation_rate. If it is no broker, only its log and its metrics \
+             show that use.",
+        )
+    }
+}
+
+impl ToJson for Quotas {
+    fn to_json(&self) -> Value {
+        let unanswered = self.unanswered.iter().map(|(id, why)| json!({ "broker": id.0, "error": why }));
+        json!({
+            "quotas": self.quotas.iter().map(ToJson::to_json).collect::<Value>(),
+            "usage": self.usage.iter().map(ToJson::to_json).collect::<Value>(),
+            "unanswered": unanswered.collect::<Value>(),
+        })
+    }
+}
+
+/// The quotas as the brokers have them.
+pub async fn image(admin: &Admin) -> Result<QuotasImage, AdminError> {
+    let mut image = QuotasImage::default();
+    for one in admin.repeating(async || admin.quotas().await).await? {
+        let entity = Entity::new(one.entity);
+        one.values.iter().for_each(|(key, value)| image.set(entity.clone(), key, Some(*value)));
+    }
+    Ok(image)
+}
+
+/// Asks for the quotas, and each broker for their use.
+pub async fn list(admin: &Admin) -> Result<Quotas, OperationError> {
+    let image = image(admin).await?;
+    let known = |(entity, key, limit): (&Entity, _, _)| {
+        Some(Quota { entity: entity.clone(), of: QuotaType::from_key(key)?, limit })
+    };
+    let mut all =
+        Quotas { quotas: image.iter().filter_map(known).collect(), usage: Vec::new(), unanswered: Vec::new() };
+    if all.quotas.is_empty() {
+        return Ok(all);
+    }
+    let nodes = admin.repeating(async || admin.describe_cluster().await).await?.nodes;
+    let asked = nodes.iter().filter(|node| !node.fenced).map(async |node| {
+        (node.id, tokio::time::timeout(crate::cluster::ANSWER_TIMEOUT, listing::of(admin, node.id, METERS)).await)
+    });
+    for (id, answer) in join_all(asked).await {
+        let missing = match answer {
+            Ok(Ok(Some(listing))) => {
+                all.usage.extend(listing.rows.iter().filter_map(|row| Usage::parse(id, row)));
+                let more = human::counted(listing.left_out as i64, "more client");
+                (listing.left_out > 0).then(|| format!("it has {more} than it lists"))
+            }
+            Ok(Ok(None)) => Some("it runs Apache Kafka or an earlier Milena".to_owned()),
+            Ok(Err(error)) => Some(error.to_string()),
+            Err(_) => Some("it does not answer".to_owned()),
+        };
+        all.unanswered.extend(missing.map(|why| (id, why)));
+    }
+    let share = |usage: &Usage| usage.rate / usage.quota.limit;
+    all.usage.sort_by(|one, other| other.waiting.total_cmp(&one.waiting).then(share(other).total_cmp(&share(one))));
+    Ok(all)
+}
+
+/// Which quota of a type counts for a client.
+#[derive(Debug)]
+pub struct Check {
+    pub of: QuotaType,
+    /// All that would fit, the strongest first. Only that one counts.
+    pub fitting: Vec<Quota>,
+}
+
+impl ToJson for Check {
+    fn to_json(&self) -> Value {
+        let mut fitting = self.fitting.iter().map(ToJson::to_json);
+        json!({ "key": self.of.key(), "quota": fitting.next(), "overridden": fitting.collect::<Value>() })
+    }
+}
+
+/// The quotas of a user with a client id, and those of an address.
+#[must_use]
+pub fn check(image: &QuotasImage, client: Option<(&str, &str)>, address: Option<IpAddr>) -> Vec<Check> {
+    let of_type = |of: QuotaType| {
+        let levels = match of {
+            QuotaType::Connection => image.levels_of_address(address?),
+            _ => client.map(|(user, client_id)| Entity::levels(user, client_id).into())?,
+        };
+        let quota = |entity| Some(Quota { limit: image.get(&entity, of.key())?, entity, of });
+        Some(Check { of, fitting: levels.into_iter().filter_map(quota).collect() })
+    };
+    QuotaType::ALL.into_iter().filter_map(of_type).collect()
+}
