@@ -6,7 +6,7 @@ use crate::decoding;
 
 /// Reads the points.
 pub fn run(input: &[u8]) {
-    let Ok((points, _)) = decoding("metrics", input.len(), || otlp::read(input, &["*".to_owned()])) else { return };
+    let Ok((points, _)) = decoding("metrics", input.len(), || otlp::read(input, &[String::new()])) else { return };
     let is_name = |name: &str| {
         name.starts_with(|first: char| first.is_ascii_alphabetic())
             && name.chars().all(|char| char.is_ascii_alphanumeric() || char == '_')

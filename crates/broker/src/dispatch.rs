@@ -228,7 +228,10 @@ fn route(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: Now) -> Re
         ApiKey::DESCRIBE_CLIENT_QUOTAS => run(node, cx, reader, now, h::client_quotas::describe),
         ApiKey::DESCRIBE_DELEGATION_TOKEN => run(node, cx, reader, now, h::delegation_tokens::describe),
         ApiKey::GET_TELEMETRY_SUBSCRIPTIONS => run(node, cx, reader, now, h::telemetry::subscriptions),
-        ApiKey::PUSH_TELEMETRY => run(node, cx, reader, now, h::telemetry::push),
+        ApiKey::PUSH_TELEMETRY => match h::telemetry::without_null(&cx.frame[reader.position()..]) {
+            Some(body) => run(node, cx, &mut Reader::new(&body), now, h::telemetry::push),
+            None => run(node, cx, reader, now, h::telemetry::push),
+        },
         ApiKey::DESCRIBE_USER_SCRAM_CREDENTIALS => run(node, cx, reader, now, h::scram_users::describe),
         ApiKey::DESCRIBE_CONFIGS => run(node, cx, reader, now, h::describe_configs::handle),
         ApiKey::ALTER_REPLICA_LOG_DIRS => run(node, cx, reader, now, h::alter_replica_log_dirs::handle),

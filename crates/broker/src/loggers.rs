@@ -58,9 +58,10 @@ const CLEANER: &[&str] = &["milena_broker::replicas::cleaner"];
 const CONTROLLER: &[&str] = &["milena_broker::controller"];
 const HANDLERS: &[&str] = &["milena_broker::handlers", "milena_broker::dispatch"];
 const NETWORK: &[&str] = &["milena_server::net"];
+const QUOTAS: &[&str] = &["milena_broker::quotas"];
 
 /// Apache Kafka's names, with the targets of their lines here.
-const OF_KAFKA: [(&str, &[&str]); 25] = [
+const OF_KAFKA: [(&str, &[&str]); 27] = [
     ("kafka", &["milena"]),
     (AUTHORIZER, &[AUTHORIZER]),
     ("kafka.cluster.Replica", &["milena_broker::replicas::partition"]),
@@ -82,6 +83,8 @@ const OF_KAFKA: [(&str, &[&str]); 25] = [
     ("org.apache.kafka.coordinator", &["milena_broker::coordinators"]),
     ("org.apache.kafka.raft", &["milena_broker::quorum"]),
     ("org.apache.kafka.server.log.remote.storage", &["milena_broker::replicas::remote"]),
+    ("org.apache.kafka.server.quota.ClientQuotaManager", QUOTAS),
+    ("org.apache.kafka.server.quota.ClientQuotaManager$ThrottledChannelReaper", QUOTAS),
     ("org.apache.kafka.storage.internals.log.Cleaner", CLEANER),
     ("org.apache.kafka.storage.internals.log.LogCleaner", CLEANER),
     ("org.apache.kafka.storage.internals.log.LogCleaner$CleanerThread", CLEANER),

@@ -116,7 +116,7 @@ impl Quotas {
         self.bursts[usize::from(of != QuotaType::Mutation)]
     }
 
-    /// The longest wait for the time in handlers, and for a connection.
+    /// The longest wait for the time in handlers, for a fetch, and for a connection.
     #[must_use]
     pub fn window(&self) -> Duration {
         self.window

@@ -120,7 +120,8 @@ impl Telemetry {
             metrics.extend(subscription.metrics.iter().cloned());
             interval_ms = Some(interval_ms.unwrap_or(Subscription::INTERVAL_MS).min(subscription.interval_ms));
         }
-        let metrics = if metrics.contains("*") { vec!["*".to_owned()] } else { metrics.into_iter().collect() };
+        // Each name begins with the empty prefix. franz-go does not know `*`.
+        let metrics = if metrics.contains("*") { vec![String::new()] } else { metrics.into_iter().collect() };
         let interval_ms = interval_ms.unwrap_or(Subscription::INTERVAL_MS);
         let id = foldhash::quality::FixedState::default().hash_one((&metrics, interval_ms, &client[0])) as i32;
         Wanted { id, metrics, interval_ms }

@@ -159,7 +159,6 @@ fn point(name: Option<&str>, is_counter: bool, bytes: &[u8]) -> Result<Option<Po
 }
 
 /// The points of a push whose names begin with one of `prefixes`, sorted and each once, and how many others it has.
-/// The prefix `*` stands for all.
 ///
 /// # Errors
 /// The bytes are not `MetricsData`.
@@ -167,7 +166,7 @@ pub fn read(bytes: &[u8], prefixes: &[String]) -> Result<(Vec<Point>, usize), Un
     let (mut points, mut dropped) = (Vec::new(), 0);
     let mut metric = |metric| {
         let name = name_in(metric)?;
-        let is_wanted = prefixes.iter().any(|prefix| prefix == "*" || name.starts_with(prefix.as_bytes()));
+        let is_wanted = prefixes.iter().any(|prefix| name.starts_with(prefix.as_bytes()));
         let is_of_client = |name: &str| OF_CLIENTS.iter().any(|prefix| name.starts_with(prefix));
         let name = is_wanted.then(|| name_of(name)).flatten();
         let name = name.map(|name| if is_of_client(&name) { name } else { format!("client_{name}").into() });

@@ -53,7 +53,9 @@ pub(super) fn apply(node: &Node, cx: &Context<'_>, answer: Answer, now: Monotoni
                 meter.count(response.len() as f64, now);
                 return None;
             }
-            quotas.charge(&meter, response.len() as f64, now).map(|until| turn_at.map_or(until, |at| at.min(until)))
+            // If empty answers counted, they could keep a low quota in debt for ever.
+            let bytes = if turn_at.is_some() { 0.0 } else { response.len() as f64 };
+            quotas.charge(&meter, bytes, now).map(|until| turn_at.map_or(until, |at| at.min(until)))
         });
         let wait = until.max(for_bytes.unwrap_or(now)).since(now);
         if !wait.is_zero() || mutates {

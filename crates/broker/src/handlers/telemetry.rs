@@ -84,6 +84,15 @@ pub fn subscriptions(
     with_instance(node, cx, id, answer).into()
 }
 
+/// librdkafka before 2.10.1 pushes null if no metric matches, which the protocol does not allow. Returns such a body
+/// with empty metrics.
+#[must_use]
+pub fn without_null(body: &[u8]) -> Option<Vec<u8>> {
+    const BEFORE_METRICS: usize = 22;
+    let (before, rest) = body.split_at_checked(BEFORE_METRICS)?;
+    (rest == [0, 0]).then(|| [before, &[1, 0]].concat())
+}
+
 /// Answers PushTelemetry.
 pub fn push(
     node: &Node,

@@ -157,11 +157,10 @@ impl Meter {
                 state.bucket.take(-amount);
                 state.running.used -= amount;
             }
-            // The consumer needs its connection for other requests. Its fetches stay empty for the rest of the debt.
-            QuotaType::Fetch => wait = wait.min(Duration::from_secs_f64(self.burst)),
-            QuotaType::Produce | QuotaType::Mutation => {}
+            QuotaType::Produce | QuotaType::Fetch | QuotaType::Mutation => {}
         }
-        if matches!(self.key.of, QuotaType::Request | QuotaType::Connection) {
+        // A consumer may send its heartbeats on the same connection. Its fetches stay empty for the rest of the debt.
+        if matches!(self.key.of, QuotaType::Request | QuotaType::Connection | QuotaType::Fetch) {
             wait = wait.min(window);
         }
         state.debt.1 = now + wait;

@@ -138,10 +138,10 @@ fn a_batch_that_is_larger_than_the_bucket_is_delivered_and_paid_for_afterwards()
         let response = node.ask(12, &fetch_request(&[("t", &[fetch_partition(0, offset)])]));
         (response.throttle_time_ms / 1000, values(&bytes(&only_fetched(response))))
     };
-    assert_eq!(fetch(0), (10, vec![large]));
-    assert_eq!(fetch(1), (10, vec![]), "a consumer in debt reads nothing");
+    assert_eq!(fetch(0), (1, vec![large]));
+    assert_eq!(fetch(1), (1, vec![]), "a consumer in debt reads nothing");
     node.pass_ms(180_000);
-    assert_eq!(fetch(1), (10, vec![]));
+    assert_eq!(fetch(1), (1, vec![]));
     node.pass_ms(12_000);
     assert_eq!(fetch(1), (0, vec!["next".to_owned()]));
 }

@@ -299,7 +299,7 @@ fn a_member_above_its_quota_loses_no_delivery_attempt() {
     assert_eq!((s.get(member).1, member.wait_ms), (1, 0), "nothing holds up its acknowledgement");
     s.node.produced("t", batch(&["next"]));
     assert!(s.fetch(member, &[(0, 0, ACCEPT)]).is_none_or(|data| data.acquired_records.is_empty()));
-    assert!(member.wait_ms > 4000);
+    assert_eq!(member.wait_ms, 1000);
     s.node.pass_ms(6000);
     assert_eq!(s.get(member), (strings(&["next"]), 1));
 }

@@ -13,7 +13,7 @@ use protocol::{
 };
 
 use crate::{
-    node::TestNode,
+    node::{Got, TestNode},
     requests::{set_configs, software},
 };
 
@@ -124,6 +124,10 @@ fn a_wrong_push_gets_its_error_and_is_not_kept() {
         assert_eq!((push(&node, &request), kept(&node).is_empty()), (error, error != 0));
     }
     assert_eq!(push(&node, &PushTelemetryRequest::default()), 42);
+
+    let mut with_null = node.frame(0, &push_of(&ask(&node, "tester", Uuid::ZERO), Vec::new()));
+    *with_null.iter_mut().nth_back(1).expect("the length of its metrics") = 0;
+    assert_ne!(node.exchange_frame(&with_null), Got::Closed, "librdkafka sends that");
 }
 
 #[test]

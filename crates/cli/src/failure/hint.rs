@@ -141,9 +141,6 @@ fn of_code(error: &(dyn std::error::Error + 'static), attempt: &Attempt) -> Opti
         (ErrorCode::INVALID_RECORD, "produce") if said.contains("compacted topic") => {
             "Give each record a key: with --key-separator : each line is KEY:VALUE.".to_owned()
         }
-        (ErrorCode::INVALID_REQUEST, "config describe") if attempt.value("kind") == Some("broker-logger") => {
-            "Only Apache Kafka has broker-logger. Milena takes its log levels from --log when it starts.".to_owned()
-        }
         _ => return None,
     })
 }

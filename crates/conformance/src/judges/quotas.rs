@@ -45,7 +45,7 @@ pub fn judge(kafka: &Kafka, python: &Path, milena: &Path, home: &Path) -> Result
     let ask = |words: &str| run(Command::new(milena).args(["-b", &address]).args(words.split(' ')));
     let quota = format!("--alter --entity-type clients --entity-default --add-config producer_byte_rate={QUOTA}");
     run(kafka.program("configs").args(["--bootstrap-server", &address]).args(quota.split(' ')))?;
-    ask("config alter client-metrics all --set metrics=org.apache.kafka.producer. --set interval.ms=500")?;
+    ask("config alter client-metrics all --set metrics=* --set interval.ms=500")?;
 
     let mut java = kafka.program("producer-perf-test");
     java.args("--topic java --num-records 1000000000 --record-size 1000 --throughput -1".split(' '));

@@ -97,7 +97,7 @@ impl TopicRules {
         })
     }
 
-    /// The same, but rules that cannot be read let no topic be created. A controller of Apache Kafka stores any text.
+    /// The same, but rules that cannot be read refuse every change. A controller of Apache Kafka stores any text.
     #[must_use]
     pub fn or_refusing(layers: BrokerLayers<'_>) -> Self {
         Self::of(layers).unwrap_or_else(|why| Self { unreadable: Some(why), ..Self::default() })
@@ -107,16 +107,17 @@ impl TopicRules {
         topic_name::has_state_of_brokers(topic) || topic == SCHEMAS
     }
 
-    fn limits(&self, topic: &str) -> impl Iterator<Item = &Limit> {
-        self.limits.iter().take(if Self::is_exempt(topic) { 0 } else { usize::MAX })
+    fn limits(&self, topic: &str) -> Result<&[Limit], Violation> {
+        match &self.unreadable {
+            _ if Self::is_exempt(topic) => Ok(&[]),
+            Some(why) => Err(Violation(format!("The rules for topics cannot be read: {why}"))),
+            None => Ok(&self.limits),
+        }
     }
 
     /// # Errors
     /// A new topic cannot have this name.
     pub fn check_name(&self, topic: &str) -> Result<(), Violation> {
-        if let Some(why) = self.unreadable.as_ref().filter(|_| !Self::is_exempt(topic)) {
-            return Err(Violation(format!("The rules for topics cannot be read: {why}")));
-        }
         match &self.pattern {
             Some((pattern, text)) if !Self::is_exempt(topic) && !pattern.matches(topic) => {
                 Err(Violation(format!("The name does not match {NAME_PATTERN}, which is {text}")))
@@ -130,7 +131,10 @@ impl TopicRules {
     /// # Errors
     /// The number is outside its limit.
     pub fn check_count(&self, topic: &str, name: &str, count: usize) -> Result<(), Violation> {
-        self.limits(topic).filter(|limit| limit.name == name).try_for_each(|limit| limit.check(count as f64, count))
+        self.limits(topic)?
+            .iter()
+            .filter(|limit| limit.name == name)
+            .try_for_each(|limit| limit.check(count as f64, count))
     }
 
     /// Checks the configs that a topic would have. `before` is `None` for a new one.
@@ -144,7 +148,7 @@ impl TopicRules {
         before: Option<&Overrides>,
         after: &Overrides,
     ) -> Result<(), Violation> {
-        for limit in self.limits(topic) {
+        for limit in self.limits(topic)? {
             let Some(value) = number(layers, after, &limit.name) else { continue };
             if before.is_none_or(|before| number(layers, before, &limit.name) != Some(value)) {
                 let shown = if value.is_finite() { value.to_string() } else { "endless".to_owned() };

@@ -257,11 +257,14 @@ impl Link {
         }
     }
 
-    /// Connects, and notes how that went. After each attempt that has timed out, the next has twice the time.
+    /// Connects, and notes how that went. So many attempts before it have timed out.
     async fn connect(&self, timed_out: u32) -> Result<Connected, Unconnected> {
         let ms = |name| u64::try_from(BrokerLayers::of_file(&self.node.config.file).long(name)).unwrap_or(0).max(1);
+        const MOST: &str = "socket.connection.setup.timeout.max.ms";
         let first = ms("socket.connection.setup.timeout.ms");
-        let limit = first.saturating_mul(1 << timed_out.min(16)).min(ms("socket.connection.setup.timeout.max.ms"));
+        // Long attempts find a node late that has come back, so they only grow if the operator asks for it.
+        let doublings = if self.node.config.file.contains_key(MOST) { timed_out.min(16) } else { 0 };
+        let limit = first.saturating_mul(1 << doublings).min(ms(MOST));
         let connected = self.open(Duration::from_millis(limit)).await;
         match &connected {
             Ok(_) => self.failures.connected(self.destination),

@@ -52,7 +52,7 @@ configs! { pub(super) static NETWORK, Kafka:
     "socket.connection.setup.timeout.ms", Long, "10000", Any, ReadOnly, Works,
         "How long the broker first waits for a connection that it opens.";
     "socket.connection.setup.timeout.max.ms", Long, "30000", Any, ReadOnly, Works,
-        "The longest wait for a connection the broker opens, after repeated failures.";
+        "If this is set, the wait doubles after each attempt that times out, up to this time.";
     "max.connections", Int, "2147483647", AtLeast(0), ClusterWide, Works,
         "The most connections that the broker accepts at a time, over all listeners. Other brokers and controllers can \
          still connect to listeners of their own. `listener.name.<listener>.max.connections` limits one listener. \
@@ -96,7 +96,7 @@ configs! { pub(super) static NETWORK, Kafka:
     "quota.window.num", Int, "11", AtLeast(1), ReadOnly, Works,
         "A client that has rested may use the quota of this many windows at once, less one.";
     "quota.window.size.seconds", Int, "1", AtLeast(1), ReadOnly, Works,
-        "Length of one client quota window, and the longest wait for `request_percentage`.";
+        "Length of one client quota window, and the longest wait after a fetch or for `request_percentage`.";
     "replication.quota.window.num", Int, "11", AtLeast(1), ReadOnly, NotNeeded,
         "Windows kept in memory for the replication quota. Milena spreads throttled copies evenly, and keeps no \
          windows.";
