@@ -30,14 +30,11 @@ pub(super) const CAPABILITIES: &[(&str, &str)] = &[
         "Milena lacks Kerberos, OAUTHBEARER and delegation tokens. It has TLS, PLAIN and SCRAM, but we have not run \
          these classes",
     ),
-    ("quotas", "Milena lacks quotas"),
-    ("log levels", "Milena cannot change the log level of a running broker"),
-    ("client telemetry", "Milena does not collect metrics from clients (KIP-714)"),
+    ("log levels", "This test expects the level ERROR of its own JVM, and a node begins with INFO"),
     (
         "damaged records",
         "On purpose: consumers get an error for damaged records, see [differences](decisions/differences.md)",
     ),
-    ("every API", "These tests expect all of Kafka's APIs; Milena advertises only those that work"),
     ("configs of Milena", "On purpose: these tests expect only Kafka's configs, and Milena has some of its own"),
     ("unknown listeners", "On purpose: these tests set TLS configs for a listener that does not exist"),
     ("wording", "On purpose: these tests compare an error message word by word, or rely on the order of a list"),
@@ -188,7 +185,8 @@ mod tests {
 
     #[test]
     fn the_list_of_failures_can_only_shrink() {
-        let mut record = Record::parse("Test\t*\tquotas\nTest\tgood\tpass\nTest\tbad\tauthorization\n").unwrap();
+        let mut record =
+            Record::parse("Test\t*\tauthentication\nTest\tgood\tpass\nTest\tbad\tauthorization\n").unwrap();
         let expected = [
             ("good", Seen::Passed(TIME)),
             ("bad", Seen::Failed("no".into())),
@@ -204,7 +202,7 @@ mod tests {
             [
                 "Test#bad passes, but is listed as lacking authorization",
                 "Test#good fails and is not listed: no",
-                "Test#third passes, but is listed as lacking quotas"
+                "Test#third passes, but is listed as lacking authentication"
             ]
         );
         let tests = |methods: &[&str]| {
@@ -221,7 +219,8 @@ mod tests {
         assert!(record.0.contains_key(&("Test".to_owned(), "*".to_owned())), "nobody has tried the other");
         record.take(&run(&expected), &tests(&["good", "bad", "third", "another", "inside"]));
         let lines = record.0.iter().map(|((_, method), known)| (&**method, known.word())).collect::<Vec<_>>();
-        let all = [("another", "quotas"), ("bad", "pass"), ("good", "pass"), ("inside", "jvm"), ("third", "pass")];
+        let all =
+            [("another", "authentication"), ("bad", "pass"), ("good", "pass"), ("inside", "jvm"), ("third", "pass")];
         assert_eq!(lines, all);
     }
 
