@@ -168,6 +168,26 @@ QUERIES = [
     ),
     "SELECT id FROM orders ORDER BY id OFFSET 3 ROWS FETCH FIRST 5 ROWS ONLY",
     "SELECT count(*) AS n FROM (SELECT id, id, id::TEXT, 1, 1 FROM orders) WHERE now() < TIMESTAMP '9999-12-31'",
+    "SELECT sum(id) AS n FROM (SELECT id FROM orders ORDER BY amount, id OFFSET 99) WHERE id NOT IN (SELECT 1)",
+    "SELECT id, (SELECT count(*) FROM orders b WHERE b.customer.name = 'c' || a.id) AS n FROM orders a WHERE id < 20",
+    "SELECT * FROM (SELECT count(*) AS n FROM orders) WHERE (SELECT count(*) FROM orders WHERE id < 3) = 0",
+    "SELECT id FROM orders WHERE id < 3 AND TIMESTAMPTZ '2024-03-01 00:00:00Z' BETWEEN '0001-01-01' AND '9999-12-31'",
+    "SELECT id FROM orders WHERE id < 40 AND amount > (SELECT min(amount) FROM orders) ORDER BY -amount, id",
+    "SELECT extract(epoch FROM (id || '')::INTERVAL + '1.5'::INTERVAL) AS s FROM orders WHERE id = 0",
+    "SELECT count(*) AS n FROM orders WHERE to_timestamp(id) NOT IN ('9999-12-31', '1970-01-01')",
+    "SELECT -rank() OVER (ORDER BY id) AS r FROM orders WHERE id < 3 AND to_timestamp(id) < '9999-12-31'",
+    (
+        "SELECT extract(epoch FROM TIMESTAMP '2024-01-31' + id * INTERVAL '1 month 1 day' + INTERVAL '1 day' / 3) AS s "
+        "FROM orders WHERE id < 3"
+    ),
+    (
+        "SELECT c.id, l.n FROM orders a LEFT JOIN LATERAL (SELECT count(*) AS n FROM orders b WHERE b.amount = a.id) l "
+        "ON true FULL JOIN (SELECT id FROM orders WHERE id < 3) c ON c.id = a.id WHERE c.id < 3"
+    ),
+    (
+        "SELECT sum(id) AS n FROM (SELECT 'b' AS k, id FROM orders WHERE id < 3 UNION ALL "
+        "SELECT upper('a'), id + 9 FROM orders WHERE id < 3 ORDER BY k, id LIMIT 3 OFFSET 1)"
+    ),
 ]
 
 COLUMNS = """{id: 'BIGINT', country: 'VARCHAR', amount: 'BIGINT', big: 'BIGINT', huge: 'HUGEINT', paid: 'BOOLEAN',

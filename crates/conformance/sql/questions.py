@@ -8,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import answers
+import drawn
 import server
 import states
 from programs import Site, ask_all, dev
@@ -23,6 +24,7 @@ def main() -> None:
     questions: dict[str, Callable[[Site], str]] = {
         "DuckDB agrees": answers.duckdb_agrees,
         "the same on Apache Kafka": on_kafka,
+        "random queries": drawn.duckdb_agrees,
         "push-down": answers.push_down,
         "bad records": answers.bad_records,
         "latest": states.latest,

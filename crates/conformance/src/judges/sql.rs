@@ -25,9 +25,10 @@ const PYTHON: &str = "confluent-kafka[avro,json,protobuf]==2.16.1 duckdb==2.0.1 
 
 const JDBC: &str = "org.postgresql:postgresql:42.7.15";
 
-const QUESTIONS: [&str; 12] = [
+const QUESTIONS: [&str; 13] = [
     "DuckDB agrees",
     "the same on Apache Kafka",
+    "random queries",
     "push-down",
     "bad records",
     "latest",

@@ -7,10 +7,12 @@
 //! - `constants`: a column that was constant is sorted again once it may not be.
 //! - `rules`: the optimiser leaves some plans alone. `lists`: they keep their order. `zones`: `AT TIME ZONE`.
 //! - `digits`: a float equals the decimal that it prints as. `distinct`: `DISTINCT ON` as a window.
+//! - `correlation`: a subquery may depend on an outer value through a field.
 //! - `planning`: a division keeps its fraction, and a timestamp its microseconds.
 //! - `refusals`: what it would answer wrongly, and has another way in SQL.
 
 mod constants;
+mod correlation;
 mod digits;
 mod distinct;
 mod expressions;
@@ -56,8 +58,9 @@ pub(super) fn register(state: &mut SessionState) -> Result<()> {
         state.register_udaf(Arc::new(lists::Forward(state.udaf(name)?).into()))?;
     }
     state.register_udf(Arc::new(AtZone::new().into()))?;
+    state.register_function_rewrite(Arc::new(planning::Operands))?;
     state.add_analyzer_rule(Arc::new(expressions::Rule));
-    for function in [planning::Finer::TIME, planning::Finer::SERIES, planning::Finer::NUMBER] {
+    for function in [planning::Finer::TIME, planning::Finer::SERIES, planning::Finer::NUMBER, planning::Finer::SIGNED] {
         state.register_udf(Arc::new(planning::Finer::new(function).into()))?;
     }
     state.register_relation_planner(Arc::new(keys::Subqueries))?;

@@ -1,5 +1,6 @@
 //! The engine drops a sort by a column that it knows to be constant, or to follow from a unique key. It keeps that
-//! knowledge through outer joins, `ROLLUP` and `unnest`, which make it false. Here it is forgotten.
+//! knowledge through outer joins, unions, `ROLLUP` and `unnest`, which make it false. So whatever needs an order
+//! forgets what is known of its input.
 
 use std::{fmt, sync::Arc};
 
@@ -11,12 +12,16 @@ use datafusion::{
     config::ConfigOptions,
     execution::{SendableRecordBatchStream, TaskContext},
     physical_expr::EquivalenceProperties,
-    physical_optimizer::PhysicalOptimizerRule,
+    physical_optimizer::{PhysicalOptimizerRule, output_requirements::OutputRequirementExec},
     physical_plan::{
-        DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties,
+        DisplayAs, DisplayFormatType, Distribution, ExecutionPlan, Partitioning, PlanProperties,
         aggregates::{AggregateExec, AggregateMode},
         joins::{HashJoinExec, NestedLoopJoinExec},
+        limit::{GlobalLimitExec, LocalLimitExec},
+        scalar_subquery::ScalarSubqueryExec,
+        sorts::sort::SortExec,
         unnest::UnnestExec,
+        windows::{BoundedWindowAggExec, WindowAggExec},
     },
 };
 
@@ -37,13 +42,36 @@ impl PhysicalOptimizerRule for Rule {
         plan.transform_up(|plan| {
             let join = plan.downcast_ref::<HashJoinExec>().map(HashJoinExec::join_type);
             let join = join.or_else(|| plan.downcast_ref::<NestedLoopJoinExec>().map(NestedLoopJoinExec::join_type));
-            let sets = plan.downcast_ref::<AggregateExec>().filter(|it| it.group_expr().has_grouping_set());
-            let adds_rows = matches!(join, Some(JoinType::Left | JoinType::Right | JoinType::Full))
-                || sets.is_some_and(|it| *it.mode() == AggregateMode::Partial)
-                || plan.is::<UnnestExec>();
-            Ok(if adds_rows { Transformed::yes(Forget::above(plan)) } else { Transformed::no(plan) })
+            // Also, a projection that moves into a mark join picks other columns.
+            if join.is_some_and(|it| *it != JoinType::Inner) || plan.is::<UnnestExec>() {
+                return Ok(Transformed::yes(Forget::above(plan)));
+            }
+            if plan.is::<GlobalLimitExec>() || plan.is::<LocalLimitExec>() || plan.is::<ScalarSubqueryExec>() {
+                return plan.map_children(keep_order);
+            }
+            let groups = plan.downcast_ref::<AggregateExec>().is_some_and(|it| {
+                matches!(it.mode(), AggregateMode::Partial | AggregateMode::Single | AggregateMode::SinglePartitioned)
+            });
+            if !(groups || plan.is::<SortExec>() || plan.is::<WindowAggExec>() || plan.is::<BoundedWindowAggExec>()) {
+                return Ok(Transformed::no(plan));
+            }
+            let sets = plan.downcast_ref::<AggregateExec>().is_some_and(|it| it.group_expr().has_grouping_set());
+            let plan = plan.map_children(|input| Ok(Transformed::yes(Forget::above(input))))?;
+            Ok(plan.update_data(|plan| if sets { Forget::above(plan) } else { plan }))
         })
         .data()
+    }
+}
+
+/// The engine drops a sort below an `OFFSET`, or beside a scalar subquery, if nothing above it shows the keys.
+fn keep_order(plan: Arc<dyn ExecutionPlan>) -> Result<Transformed<Arc<dyn ExecutionPlan>>> {
+    match plan.downcast_ref::<SortExec>() {
+        Some(sort) if sort.fetch().is_none() => {
+            let order = Some(sort.expr().clone().into());
+            Ok(Transformed::yes(Arc::new(OutputRequirementExec::new(plan, order, Distribution::SinglePartition, None))))
+        }
+        None if plan.maintains_input_order() == [true] => plan.map_children(keep_order),
+        _ => Ok(Transformed::no(plan)),
     }
 }
 
@@ -83,6 +111,10 @@ impl ExecutionPlan for Forget {
 
     fn benefits_from_input_partitioning(&self) -> Vec<bool> {
         vec![false]
+    }
+
+    fn supports_limit_pushdown(&self) -> bool {
+        true
     }
 
     fn with_new_children(self: Arc<Self>, mut children: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {

@@ -51,7 +51,7 @@ impl AnalyzerRule for Rule {
             let plan = plan.map_expressions(|expr| {
                 if let Expr::GroupingSet(_) = expr { expr.map_children(named) } else { named(expr) }
             })?;
-            plan.map_data(super::distinct::rewrite)
+            plan.map_data(super::distinct::rewrite)?.map_data(super::correlation::rewrite)
         };
         Ok(plan.transform_up_with_subqueries(rewrite_plan)?.data)
     }
@@ -63,9 +63,12 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         Expr::WindowFunction(window) => sliding::replace(window),
         Expr::Cast(Cast { expr: inner, field }) | Expr::TryCast(TryCast { expr: inner, field }) => {
             to_time(inner, field.data_type(), schema)?;
+            if matches!(field.data_type(), DataType::Interval(_)) && inner.get_type(schema)?.is_string() {
+                **inner = super::intervals::with_unit((**inner).clone())?;
+            }
             if field.data_type().is_decimal() && inner.get_type(schema)?.is_floating() {
                 **inner = super::digits::of((**inner).clone());
-                return Ok(Transformed::yes(hidden_value(expr.clone(), expr.get_type(schema)?)));
+                return Ok(Transformed::yes(hidden(expr)));
             }
         }
         _ => {}
@@ -82,9 +85,9 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             | Expr::InList(_)
     );
     let Some(Ok(result)) = computes.then(|| expr.get_type(schema)) else { return Ok(Transformed::no(expr)) };
-    let call = |operator, operands| {
-        let function =
-            Exact { operator, result: result.clone(), signature: Signature::variadic_any(Volatility::Immutable) };
+    let call = |operator: Option<Operator>, operands| {
+        let operation = operator.map(|operator| (operator, result.clone()));
+        let function = Exact { operation, signature: Signature::variadic_any(Volatility::Immutable) };
         Ok(Transformed::yes(ScalarUDF::from(function).call(operands)))
     };
     // A decimal gets more digits from each operation, until it has all that there are.
@@ -102,7 +105,7 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             call(Some(Minus), vec![lit(ScalarValue::new_zero(&result)?), *operand])
         }
         // The float that prints as 19.99 has to equal the double 19.99.
-        Expr::Cast(Cast { expr: inner, .. })
+        Expr::Cast(Cast { expr: inner, .. }) | Expr::TryCast(TryCast { expr: inner, .. })
             if result == DataType::Float64
                 && inner
                     .get_type(schema)
@@ -182,14 +185,10 @@ fn cuts_times(test: &Expr, schema: &DFSchema) -> Result<bool> {
     Ok(cuts && test.get_type(schema)? == DataType::Boolean)
 }
 
-/// A test at which the optimiser cannot look from outside.
-pub(super) fn hidden(test: Expr) -> Expr {
-    hidden_value(test, DataType::Boolean)
-}
-
-pub(super) fn hidden_value(value: Expr, result: DataType) -> Expr {
-    let signature = Signature::variadic_any(Volatility::Immutable);
-    ScalarUDF::from(Exact { operator: None, result, signature }).call(vec![value])
+/// A value at which the optimiser cannot look from outside.
+pub(super) fn hidden(value: Expr) -> Expr {
+    ScalarUDF::from(Exact { operation: None, signature: Signature::variadic_any(Volatility::Immutable) })
+        .call(vec![value])
 }
 
 /// Whether two values may come out of a cast as one, as others or not at all. The optimiser moves a cast from one side
@@ -213,14 +212,20 @@ fn changes_values(from: &DataType, to: &DataType) -> bool {
 /// look. Then it also drops the sign of a zero and of NaN, which the engine would take for less than 0.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Exact {
-    operator: Option<Operator>,
-    result: DataType,
+    /// With the type of its result.
+    operation: Option<(Operator, DataType)>,
     signature: Signature,
+}
+
+impl Exact {
+    fn operator(&self) -> Option<Operator> {
+        self.operation.as_ref().map(|(operator, _)| *operator)
+    }
 }
 
 impl ScalarUDFImpl for Exact {
     fn name(&self) -> &str {
-        match self.operator {
+        match self.operator() {
             Some(Operator::Plus) => "checked_add",
             Some(Operator::Minus) => "checked_sub",
             Some(Operator::Multiply) => "checked_mul",
@@ -234,17 +239,18 @@ impl ScalarUDFImpl for Exact {
         &self.signature
     }
 
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(self.result.clone())
+    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
+        Ok(self.operation.as_ref().map_or(&types[0], |(_, result)| result).clone())
     }
 
     fn return_field_from_args(&self, args: ReturnFieldArgs<'_>) -> Result<FieldRef> {
         let is_optional = args.arg_fields.iter().any(|field| field.is_nullable());
-        Ok(Arc::new(Field::new(self.name(), self.result.clone(), is_optional)))
+        let result = self.return_type(&[args.arg_fields[0].data_type().clone()])?;
+        Ok(Arc::new(Field::new(self.name(), result, is_optional)))
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let kernel = match self.operator {
+        let kernel = match self.operator() {
             Some(Operator::Plus) => numeric::add,
             Some(Operator::Minus) => numeric::sub,
             Some(Operator::Multiply) => numeric::mul,
@@ -254,7 +260,8 @@ impl ScalarUDFImpl for Exact {
         };
         match datum::apply(&args.args[0], &args.args[1], |left, right| kernel(left, right).and_then(within_precision)) {
             Err(DataFusionError::ArrowError(ref error, _)) if let ArrowError::ArithmeticOverflow(_) = **error => {
-                let (operator, of) = (self.operator.unwrap_or(Operator::Plus), crate::sql::type_name(&self.result));
+                let (operator, of) =
+                    (self.operator().unwrap_or(Operator::Plus), crate::sql::type_name(args.return_type()));
                 exec_err!("a result of {operator} is too large for {of}; CAST(… AS DOUBLE) holds more")
             }
             result => result,

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use datafusion::{
     arrow::{
         array::AsArray as _,
-        datatypes::{DataType, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit, TimeUnit},
+        compute::kernels::arity::try_binary,
+        datatypes::{DataType, Float64Type, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit, TimeUnit},
         error::ArrowError,
     },
     common::{
@@ -20,7 +21,7 @@ use datafusion::{
     physical_expr_common::datum,
 };
 
-const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
+pub(super) const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 const DAY_NANOS: i128 = 86_400_000_000_000;
 
 /// An interval as days and less than a day. Anything else stays.
@@ -117,5 +118,65 @@ impl ScalarUDFImpl for InDays {
             let all = one.get().0.as_primitive::<IntervalMonthDayNanoType>();
             Ok(Arc::new(all.try_unary::<_, IntervalMonthDayNanoType, _>(in_days)?))
         })
+    }
+}
+
+/// The text of an interval, in which a bare number means seconds, as in Postgres. The engine would take months.
+pub(super) fn with_unit(text: Expr) -> Result<Expr> {
+    use datafusion::logical_expr::{Operator, binary_expr, lit, when};
+    let text = cast(text, DataType::Utf8);
+    let is_number = binary_expr(text.clone(), Operator::RegexMatch, lit(r"^\s*[-+]?[0-9.]+\s*$"));
+    when(is_number, binary_expr(text.clone(), Operator::StringConcat, lit(" seconds"))).otherwise(text)
+}
+
+/// An interval times a number, or divided by it. As in Postgres, a fraction of a month becomes days, and one of a day
+/// becomes hours.
+pub(super) fn scaled(interval: Expr, number: Expr, divides: bool) -> Expr {
+    let function = Scaled { signature: Signature::any(2, Volatility::Immutable), divides };
+    ScalarUDF::from(function).call(vec![cast(interval, INTERVAL), cast(number, DataType::Float64)])
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Scaled {
+    signature: Signature,
+    divides: bool,
+}
+
+impl Scaled {
+    fn of(&self, interval: IntervalMonthDayNano, number: f64) -> Option<IntervalMonthDayNano> {
+        let scale = |part: f64| if self.divides { part / number } else { part * number };
+        // A third of three days has to be a day, however the double is rounded.
+        let whole = |part: f64| ((part * 1e9).round() / 1e9).trunc();
+        let months = scale(interval.months.into());
+        let (own_days, more_days) = (scale(interval.days.into()), (months - whole(months)) * 30.0);
+        let rest = own_days - whole(own_days) + more_days - whole(more_days);
+        let days = whole(own_days) + whole(more_days) + whole(rest);
+        let micros = (scale(interval.nanoseconds as f64 / 1e3) + (rest - whole(rest)) * 86_400e6).round();
+        let fits = months.abs() < 2e9 && days.abs() < 2e9 && micros.abs() < 9e15;
+        fits.then(|| IntervalMonthDayNano::new(whole(months) as i32, days as i32, micros as i64 * 1000))
+    }
+}
+
+impl ScalarUDFImpl for Scaled {
+    fn name(&self) -> &str {
+        if self.divides { "interval_div" } else { "interval_mul" }
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
+        Ok(INTERVAL)
+    }
+
+    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let all = ColumnarValue::values_to_arrays(&args.args)?;
+        let (intervals, numbers) =
+            (all[0].as_primitive::<IntervalMonthDayNanoType>(), all[1].as_primitive::<Float64Type>());
+        let scaled = try_binary::<_, _, _, IntervalMonthDayNanoType>(intervals, numbers, |interval, number| {
+            self.of(interval, number).ok_or_else(|| ArrowError::CastError("an interval is too long".into()))
+        })?;
+        Ok(ColumnarValue::Array(Arc::new(scaled)))
     }
 }

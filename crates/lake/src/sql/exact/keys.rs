@@ -13,7 +13,7 @@ use datafusion::{
     sql::sqlparser::ast::TableFactor,
 };
 
-use super::expressions::hidden_value;
+use super::expressions::hidden;
 
 thread_local! {
     /// The engine asks again about the relation that it is asked to plan.
@@ -42,12 +42,12 @@ impl RelationPlanner for Subqueries {
         };
         // A lateral one has to show the columns of its condition.
         if plan.exists(has_keys)? && !plan.exists(|it| Ok(it.contains_outer_reference()))? {
-            let hidden = plan.schema().iter().map(|(table, field)| {
+            let columns = plan.schema().iter().map(|(table, field)| {
                 let column = Expr::Column(Column::from((table, field)));
-                hidden_value(column, field.data_type().clone()).alias_qualified(table.cloned(), field.name())
+                hidden(column).alias_qualified(table.cloned(), field.name())
             });
-            let hidden = hidden.collect::<Vec<_>>();
-            plan = LogicalPlanBuilder::from(plan).project(hidden)?.build()?;
+            let columns = columns.collect::<Vec<_>>();
+            plan = LogicalPlanBuilder::from(plan).project(columns)?.build()?;
         }
         Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
     }

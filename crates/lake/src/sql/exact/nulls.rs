@@ -9,7 +9,7 @@ use datafusion::{
     logical_expr::{BinaryExpr, Expr, ExprSchemable as _, Operator, lit, when},
 };
 
-use super::expressions::{hidden, hidden_value};
+use super::expressions::hidden;
 
 /// Hides the tests for which that matters. In a condition, null and false mean the same.
 pub(super) fn keep(expr: Expr, is_condition: bool, schema: &DFSchema) -> Result<Expr> {
@@ -56,8 +56,7 @@ pub(super) fn of_keys(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>
         }
         // Other conditions on the column would be copied into the subquery, and remove its null.
         Expr::InSubquery(mut test) if test.negated => {
-            let of = test.expr.get_type(schema)?;
-            *test.expr = hidden_value(*test.expr, of);
+            *test.expr = hidden(*test.expr);
             Expr::InSubquery(test)
         }
         other => return Ok(Transformed::no(other)),

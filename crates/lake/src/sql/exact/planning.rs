@@ -4,15 +4,22 @@ use std::ops::ControlFlow;
 
 use datafusion::{
     arrow::datatypes::{DataType, TimeUnit},
-    common::{DFSchema, Result, plan_err},
+    common::{
+        DFSchema, Result,
+        config::ConfigOptions,
+        plan_err,
+        tree_node::{Transformed, TreeNode as _, TreeNodeRecursion},
+    },
     logical_expr::{
-        ColumnarValue, Expr, ExprSchemable as _, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
-        cast,
+        ColumnarValue, Expr, ExprSchemable as _, Operator, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
+        Volatility, cast,
+        expr_rewriter::FunctionRewrite,
         planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
     },
     sql::sqlparser::ast::{self, BinaryOperator},
 };
 
+use super::intervals;
 use crate::{rows::columns::UTC, sql::spelling::wrap};
 
 /// These would give their result the type of their argument, and so lose digits.
@@ -28,7 +35,17 @@ impl ExprPlanner for Operators {
         let is_exact = |operand: &Expr| {
             operand.get_type(schema).is_ok_and(|of| of.is_integer() || of.is_decimal() || of.is_null())
         };
+        let is_span =
+            |operand: &Expr| matches!(operand.get_type(schema), Ok(DataType::Interval(_) | DataType::Duration(_)));
+        let is_number = |operand: &Expr| operand.get_type(schema).is_ok_and(|of| of.is_numeric());
         match expr.op {
+            BinaryOperator::Multiply if is_number(&expr.left) && is_span(&expr.right) => {
+                return Ok(PlannerResult::Planned(intervals::scaled(expr.right, expr.left, false)));
+            }
+            BinaryOperator::Multiply | BinaryOperator::Divide if is_span(&expr.left) && is_number(&expr.right) => {
+                let divides = expr.op == BinaryOperator::Divide;
+                return Ok(PlannerResult::Planned(intervals::scaled(expr.left, expr.right, divides)));
+            }
             BinaryOperator::Divide if is_exact(&expr.left) && is_exact(&expr.right) => {
                 // A parameter gets its type from the other operand.
                 let double = |it: Expr| if let Expr::Placeholder(_) = it { it } else { cast(it, DataType::Float64) };
@@ -64,6 +81,11 @@ pub(in crate::sql) fn refine_types(statement: &mut ast::Statement) {
         if may_be_coarse(expr) {
             wrap(expr, Finer::TIME, []);
         }
+        if let ast::Expr::UnaryOp { op: ast::UnaryOperator::Minus, expr: operand } = expr
+            && !matches!(**operand, ast::Expr::Value(_) | ast::Expr::Interval(_))
+        {
+            wrap(operand, Finer::SIGNED, []);
+        }
         if let ast::Expr::Function(ast::Function { name, args: ast::FunctionArguments::List(list), .. }) = expr
             && KEEPING_TYPES.contains(&&*name.to_string().to_ascii_lowercase())
         {
@@ -95,8 +117,8 @@ fn may_be_coarse(expr: &ast::Expr) -> bool {
     }
 }
 
-/// Its argument in a finer type: a coarse timestamp in microseconds, the bound of a series in nanoseconds, or an exact
-/// number as a double.
+/// Its argument in a finer type: a coarse timestamp in microseconds, the bound of a series in nanoseconds, an exact
+/// number as a double, or a rank with a sign.
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(in crate::sql) struct Finer(&'static str, Signature);
 
@@ -104,6 +126,7 @@ impl Finer {
     pub(super) const TIME: &str = "in_microseconds";
     pub(in crate::sql) const SERIES: &str = "in_nanoseconds";
     pub(super) const NUMBER: &str = "with_fraction";
+    pub(super) const SIGNED: &str = "with_sign";
 
     pub(super) fn new(name: &'static str) -> Self {
         Self(name, Signature::any(1 + usize::from(name == Self::SERIES), Volatility::Immutable))
@@ -132,6 +155,7 @@ impl ScalarUDFImpl for Finer {
                 DataType::Timestamp(TimeUnit::Microsecond, zone)
             }
             exact if self.0 == Self::NUMBER && (exact.is_integer() || exact.is_decimal()) => DataType::Float64,
+            rank if self.0 == Self::SIGNED && rank.is_unsigned_integer() => DataType::Int64,
             other => other,
         })
     }
@@ -141,5 +165,52 @@ impl ScalarUDFImpl for Finer {
         let by_text = rounds_twice(&value.data_type()) && *args.return_type() == DataType::Float64;
         let value = if by_text { value.cast_to(&DataType::Utf8, None)? } else { value.clone() };
         value.cast_to(args.return_type(), None)
+    }
+}
+
+/// A text that is compared with a time gets its type. The engine would take nanoseconds, which end in 2262.
+#[derive(Debug)]
+pub(super) struct Operands;
+
+impl FunctionRewrite for Operands {
+    fn name(&self) -> &str {
+        "operands"
+    }
+
+    fn rewrite(&self, expr: Expr, schema: &DFSchema, _: &ConfigOptions) -> Result<Transformed<Expr>> {
+        use Operator::{Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq};
+        let operands = match &expr {
+            Expr::BinaryExpr(it)
+                if matches!(it.op, Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom) =>
+            {
+                [&*it.left, &*it.right]
+            }
+            Expr::Between(it) => [&*it.expr; 2],
+            Expr::InList(it) => [&*it.expr; 2],
+            _ => return Ok(Transformed::no(expr)),
+        };
+        let of = operands.iter().find_map(|operand| match operand.get_type(schema).ok()? {
+            DataType::Duration(_) => Some(intervals::INTERVAL),
+            DataType::Timestamp(_, zone) => Some(DataType::Timestamp(TimeUnit::Microsecond, zone)),
+            _ => None,
+        });
+        let Some(of) = of else { return Ok(Transformed::no(expr)) };
+        let needs_type = |operand: &Expr| {
+            let text = operand.as_literal().and_then(|it| it.try_as_str()?);
+            text.is_some_and(|text| of == intervals::INTERVAL || !("1678".."2262").contains(&text.trim()))
+        };
+        let mut has_text = false;
+        expr.apply_children(|operand| {
+            has_text |= needs_type(operand);
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        expr.map_children(|operand| {
+            let is_text = operand.as_literal().is_some_and(|it| it.try_as_str().is_some());
+            let is_finer = matches!(operand.get_type(schema), Ok(DataType::Timestamp(TimeUnit::Nanosecond, _)));
+            match has_text && (is_text || is_finer) {
+                true => Ok(Transformed::yes(cast(operand, of.clone()))),
+                false => Ok(Transformed::no(operand)),
+            }
+        })
     }
 }

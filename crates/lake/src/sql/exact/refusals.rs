@@ -383,6 +383,9 @@ fn of_correlated(Subquery { subquery, outer_ref_columns, .. }: &Subquery, is_tes
         found = found.or(match plan {
             _ if outer_ref_columns.is_empty() || plan.all_out_ref_exprs().is_empty() => None,
             LogicalPlan::Limit(limit) if limit.skip.is_some() => Some(("OFFSET in a correlated subquery", "count(*)")),
+            LogicalPlan::Filter(filter) if filter.predicate.contains_outer() && has_aggregate(&filter.input) => {
+                Some(("an outer column in a condition on an aggregate of a subquery", "CASE around the subquery"))
+            }
             LogicalPlan::Join(join) if join.join_type.is_outer() => {
                 Some(("an outer column inside an outer join of a subquery", "it in the subquery's WHERE"))
             }
@@ -394,4 +397,10 @@ fn of_correlated(Subquery { subquery, outer_ref_columns, .. }: &Subquery, is_tes
         Ok(TreeNodeRecursion::Continue)
     });
     found
+}
+
+/// Whether it has an aggregate that gives a row for no rows, and depends on an outer column.
+fn has_aggregate(plan: &LogicalPlan) -> bool {
+    let is_total = |plan: &LogicalPlan| matches!(plan, LogicalPlan::Aggregate(it) if it.group_expr.is_empty());
+    plan.exists(|plan| Ok(is_total(plan) && !plan.all_out_ref_exprs().is_empty())).unwrap_or(true)
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use datafusion::{
     common::{Result, tree_node::Transformed},
-    logical_expr::{Expr, LogicalPlan},
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, col},
     optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule},
 };
 
@@ -19,11 +19,22 @@ pub(in crate::sql) fn optimizer_rules() -> Vec<Rule> {
             "single_distinct_aggregation_to_group_by" => has_sum,
             // It drops the keys of a sort behind one that was unique before an `unnest`.
             "eliminate_duplicated_expr" => |plan: &LogicalPlan| matches!(plan, LogicalPlan::Sort(_)),
+            // It moves a condition without columns below an aggregate that gives a row for no rows.
+            "push_down_filter" => filters_total,
+            "decorrelate_lateral_join" => return Some(Arc::new(SameColumns(rule))),
             _ => return Some(rule),
         };
         Some(Arc::new(Limited { rule, skips }))
     };
     Optimizer::new().rules.into_iter().filter_map(limit).collect()
+}
+
+fn filters_total(plan: &LogicalPlan) -> bool {
+    let LogicalPlan::Filter(filter) = plan else { return false };
+    match &*filter.input {
+        LogicalPlan::Aggregate(aggregate) => matches!(aggregate.group_expr[..], [] | [Expr::GroupingSet(_)]),
+        input => filters_total(input),
+    }
 }
 
 fn has_sum(plan: &LogicalPlan) -> bool {
@@ -49,5 +60,31 @@ impl OptimizerRule for Limited {
 
     fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
         if (self.skips)(&plan) { Ok(Transformed::no(plan)) } else { self.rule.rewrite(plan, config) }
+    }
+}
+
+/// A lateral join gets further columns from its rule. Those of a later join would then be taken for others.
+#[derive(Debug)]
+struct SameColumns(Rule);
+
+impl OptimizerRule for SameColumns {
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    /// From above, it would miss a second lateral join.
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        Some(ApplyOrder::BottomUp)
+    }
+
+    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+        let schema = Arc::clone(plan.schema());
+        match self.0.rewrite(plan, config)? {
+            Transformed { data, transformed: true, .. } => {
+                let columns = schema.columns().into_iter().map(col);
+                LogicalPlanBuilder::from(data).project(columns)?.build().map(Transformed::yes)
+            }
+            same => Ok(same),
+        }
     }
 }
