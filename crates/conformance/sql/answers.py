@@ -175,6 +175,7 @@ QUERIES = [
     "SELECT id FROM orders WHERE id < 40 AND amount > (SELECT min(amount) FROM orders) ORDER BY -amount, id",
     "SELECT extract(epoch FROM (id || '')::INTERVAL + '1.5'::INTERVAL) AS s FROM orders WHERE id = 0",
     "SELECT count(*) AS n FROM orders WHERE to_timestamp(id) NOT IN ('9999-12-31', '1970-01-01')",
+    "SELECT id FROM orders WHERE id < 9 AND id NOT IN (3, 4, 5, CASE id WHEN 1 THEN id WHEN 2 THEN 7 END)",
     "SELECT -rank() OVER (ORDER BY id) AS r FROM orders WHERE id < 3 AND to_timestamp(id) < '9999-12-31'",
     (
         "SELECT extract(epoch FROM TIMESTAMP '2024-01-31' + id * INTERVAL '1 month 1 day' + INTERVAL '1 day' / 3) AS s "

@@ -195,6 +195,15 @@ impl From<DataFusionError> for SqlError {
                 let known = known.collect::<indexmap::IndexSet<_>>().into_iter().collect();
                 Self::NoColumn { name: field.flat_name(), known, of_table: false }
             }
+            DataFusionError::SchemaError(error, _)
+                if let SchemaError::AmbiguousReference { field } = &**error
+                    && field.relation.is_some() =>
+            {
+                Self::Refused(format!(
+                    "the alias {} beside a column of that name is not supported; use another",
+                    field.name
+                ))
+            }
             DataFusionError::SchemaError(..) | DataFusionError::Plan(_) => Self::Invalid(clause(&root.message())),
             DataFusionError::NotImplemented(what) if what.contains("Subquery") || what.contains("OuterReference") => {
                 Self::Refused("this correlated subquery is not supported; use a join or a window".to_owned())

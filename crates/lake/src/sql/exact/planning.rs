@@ -13,8 +13,10 @@ use datafusion::{
     logical_expr::{
         ColumnarValue, Expr, ExprSchemable as _, Operator, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
         Volatility, cast,
+        expr::InList,
         expr_rewriter::FunctionRewrite,
         planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
+        utils::disjunction,
     },
     sql::sqlparser::ast::{self, BinaryOperator},
 };
@@ -168,6 +170,20 @@ impl ScalarUDFImpl for Finer {
     }
 }
 
+fn is_constant(expr: &Expr) -> bool {
+    !expr.any_column_refs() && !expr.contains_outer()
+}
+
+/// The engine takes a `CASE` in a list for the constant that it gives for no rows. So each item with a column gets a
+/// comparison of its own.
+fn compared(InList { expr, list, negated }: InList) -> Expr {
+    let (constants, others): (Vec<_>, Vec<_>) = list.into_iter().partition(is_constant);
+    let of_constants = (!constants.is_empty()).then(|| (*expr).clone().in_list(constants, false));
+    let any = disjunction(others.into_iter().map(|item| (*expr).clone().eq(item)).chain(of_constants));
+    let any = any.expect("an item has a column");
+    if negated { !any } else { any }
+}
+
 /// A text that is compared with a time gets its type. The engine would take nanoseconds, which end in 2262.
 #[derive(Debug)]
 pub(super) struct Operands;
@@ -186,6 +202,7 @@ impl FunctionRewrite for Operands {
                 [&*it.left, &*it.right]
             }
             Expr::Between(it) => [&*it.expr; 2],
+            Expr::InList(it) if !it.list.iter().all(is_constant) => return Ok(Transformed::yes(compared(it.clone()))),
             Expr::InList(it) => [&*it.expr; 2],
             _ => return Ok(Transformed::no(expr)),
         };
