@@ -6,14 +6,17 @@
 //! socket is dropped.
 //!
 //! A response may name a wait, during which the broker starts no request of this connection. That time does not count
-//! for any timeout.
+//! for any timeout. Only a wait for partitions that is longer than the timeout leads to a new connection.
 //!
 //! A new connection first sends ApiVersions in version 4. A broker that is too old responds in version 0 with
 //! UNSUPPORTED_VERSION. Then the request is repeated in version 0, which every broker supports (KIP-35, KIP-511).
 
 use std::{
     io,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -75,6 +78,8 @@ pub struct ConnectOptions {
     pub last_change: LastChange,
     /// Called with the address of a broker and each wait that it names.
     pub on_wait: fn(&str, Duration),
+    /// The milliseconds of these waits, without those for writing and reading records.
+    pub waited_ms: Arc<AtomicU64>,
 }
 
 impl Default for ConnectOptions {
@@ -87,6 +92,7 @@ impl Default for ConnectOptions {
             login: None,
             last_change: LastChange::default(),
             on_wait: |_, _| {},
+            waited_ms: Arc::default(),
         }
     }
 }
@@ -238,7 +244,7 @@ impl Connection {
         let (outgoing, frames) = mpsc::channel(QUEUE_LEN);
         tokio::spawn(write_frames(write_half, frames, Arc::clone(&waiting), owned()));
         let reader =
-            tokio::spawn(read_frames(read_half, Arc::clone(&waiting), owned(), options.on_wait)).abort_handle();
+            tokio::spawn(read_frames(read_half, Arc::clone(&waiting), owned(), options.clone())).abort_handle();
         let shared =
             Shared { address: owned(), options: options.clone(), versions, waiting, outgoing, reader, renew_at };
         Ok(Self { shared: Arc::new(shared) })
@@ -404,12 +410,7 @@ async fn write_frames(
     }
 }
 
-async fn read_frames(
-    socket: ReadHalf<Stream>,
-    waiting: Arc<Mutex<Waiting>>,
-    address: String,
-    on_wait: fn(&str, Duration),
-) {
+async fn read_frames(socket: ReadHalf<Stream>, waiting: Arc<Mutex<Waiting>>, address: String, options: ConnectOptions) {
     let mut socket = BufReader::with_capacity(READ_BUFFER_SIZE, socket);
     loop {
         let frame = match read_frame(&mut socket).await {
@@ -422,8 +423,16 @@ async fn read_frames(
         let Some((sender, api, version)) = lock(&waiting).senders.remove(&id) else { continue };
         if let Some(ms @ 1..) = Api::of(api).and_then(|api| api.throttle_time(&frame, version)) {
             let wait = Duration::from_millis(ms.unsigned_abs().into());
-            lock(&waiting).throttled_until = Some(Instant::now() + wait);
-            on_wait(&address, wait);
+            let is_for_records = [ApiKey::PRODUCE, ApiKey::FETCH].contains(&api);
+            if !is_for_records {
+                options.waited_ms.fetch_add(ms.unsigned_abs().into(), Ordering::Relaxed);
+            }
+            match is_for_records || wait <= options.request_timeout {
+                true => lock(&waiting).throttled_until = Some(Instant::now() + wait),
+                // A debt for partitions can take hours, and must not keep a command beyond its timeout.
+                false => lock(&waiting).is_blocked = true,
+            }
+            (options.on_wait)(&address, wait);
         }
         let _ = sender.send(frame);
     }

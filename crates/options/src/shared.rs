@@ -90,9 +90,6 @@ fn note_wait(address: &str, wait: std::time::Duration) {
         // A disk that is nearly full causes waits of up to a second.
         let why = if ms > 1000 { "a quota" } else { "a quota, or a disk that is nearly full" };
         let wait = tools::human::duration(ms);
-        _ = writeln!(
-            std::io::stderr(),
-            "note: {address} slows this command down because of {why}; it waits {wait} now"
-        );
+        _ = writeln!(std::io::stderr(), "note: {address} slows this command down because of {why}; the wait is {wait}");
     }
 }

@@ -19,10 +19,6 @@ use crate::{
     request::{Context, Peer, Rights},
 };
 
-/// The longest time that a new connection waits for the debt of its client. It cannot be told, so this stays
-/// well below the timeouts of clients.
-const FIRST_PRODUCE_MS: u64 = 5000;
-
 /// Applies the quotas to the answer of a request.
 pub(super) fn apply(node: &Node, cx: &Context<'_>, answer: Answer, now: Monotonic) -> Answer {
     if !node.quotas.are_set() || cx.is_free() {
@@ -79,10 +75,10 @@ fn header<'a>(reader: &mut Reader<'a>) -> Option<RequestHeader<'a>> {
     Some(header)
 }
 
-/// When to ask again whether a request may start; `None` if it may now.
+/// Until when a request may not start; `None` if it may now. A raised quota can make that sooner.
 ///
 /// A mute holds for one connection, so a producer could escape it with a new one for each request. If its debt is
-/// larger than its bucket, the first Produce of a connection waits for the difference.
+/// larger than its bucket, the first Produce of a connection waits for the difference. Then it is its turn.
 #[must_use]
 pub fn held_until(node: &Node, peer: &mut Peer, frame: &[u8], now: Now) -> Option<Monotonic> {
     let (tenant, now) = (peer.tenant.get_mut(), now.mono);
@@ -99,10 +95,9 @@ pub fn held_until(node: &Node, peer: &mut Peer, frame: &[u8], now: Now) -> Optio
         let (balance, limit) = meter.balance(now);
         -balance / limit - node.quotas.burst(QuotaType::Produce)
     });
-    let due = now.plus_ms(((seconds * 1000.0) as u64).min(FIRST_PRODUCE_MS));
+    let due = now.plus_ms((seconds * 1000.0).min(i32::MAX.into()) as u64);
     let at = *tenant.first_produce_at.insert(tenant.first_produce_at.map_or(due, |at| at.min(due)));
-    // The quota may be raised meanwhile.
-    (at > now).then(|| at.min(now.plus_ms(1000)))
+    (at > now).then_some(at)
 }
 
 /// Whether these bytes begin a Produce with acks=0. Its client may close the connection, and still mean it.

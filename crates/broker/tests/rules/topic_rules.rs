@@ -52,7 +52,7 @@ fn a_new_topic_is_judged_with_its_defaults() {
     assert_eq!(rule(&node, LIMITS, "partitions=2..4,retention.ms=..1000"), ErrorCode::NONE);
     assert!(create(&node, "x-sales.orders", 2, Some("1")).contains(PATTERN));
     for (partitions, retention, words) in [
-        (5, Some("1"), "partitions would be 5, but milena.topic.limits has partitions=2..4."),
+        (5, Some("1"), "partitions would be 5, but milena.topic.limits has 'partitions=2..4'."),
         (-1, Some("1"), "partitions would be 1,"),
         (2, Some("1001"), "retention.ms would be 1001,"),
         (2, Some("-1"), "retention.ms would be endless,"),
@@ -109,8 +109,15 @@ fn a_reassignment_cannot_leave_the_limit_of_replicas() {
 #[test]
 fn a_rule_that_cannot_be_read_is_refused() {
     let node = TestNode::new();
-    for limits in ["partitions", "partitions=4", "partitions=5..4", "cleanup.policy=..1", "size=..1", "partitions=..a"]
-    {
+    for limits in [
+        "partitions",
+        "partitions=4",
+        "partitions=..",
+        "partitions=5..4",
+        "cleanup.policy=..1",
+        "size=..1",
+        "partitions=..a",
+    ] {
         assert_ne!(rule(&node, LIMITS, limits), ErrorCode::NONE, "{limits}");
     }
     assert_ne!(rule(&node, PATTERN, "[a-z"), ErrorCode::NONE);

@@ -124,7 +124,9 @@ fn needed<'a>(error: &Error, attempt: &'a Attempt) -> Vec<Right<'a>> {
             on("describe", "topic", &[]),
             on("describe-configs", "topic", &[]),
         ],
-        "cluster connections" => vec![cluster("describe-configs")],
+        "cluster connections" | "quota list" | "quota check" => vec![cluster("describe-configs")],
+        "quota set" => vec![cluster("alter-configs")],
+        "quota remove" => vec![cluster("describe-configs"), cluster("alter-configs")],
         "cluster balance" | "cluster drain" | "topic replicas" => vec![
             cluster("alter"),
             cluster("alter-configs"),

@@ -73,3 +73,22 @@ fn a_command_waits_for_its_quota_of_partitions_and_tries_again() {
     site.ok("topic create second -p 1");
     assert_eq!(site.ok("topic list").matches("second").count(), 1);
 }
+
+#[test]
+fn a_quota_keeps_no_command_beyond_its_timeout_and_gets_no_broker_called_frozen() {
+    let site = Site::of(&[1], &[]);
+    let fails = |words: &str| {
+        let output = site.run(words, "");
+        assert!(!output.status.success(), "{words}");
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    site.ok("quota set --default-user --partitions 0.0001");
+    site.ok("topic create first");
+    for words in ["topic create second", "topic alter first --partitions 2", "topic delete first"] {
+        let said = fails(&format!("{words} --timeout 3s"));
+        assert!(said.contains("controller_mutation_rate"), "{said}");
+    }
+    site.ok("quota set --default-user --request-time 0.000001");
+    let said = fails("cluster describe");
+    assert!(said.contains("request_percentage") && !said.contains("frozen"), "{said}");
+}

@@ -43,7 +43,7 @@ struct Limit {
 
 impl Limit {
     fn parse(text: &str) -> Result<Self, String> {
-        let unreadable = || format!("{LIMITS}: write each limit as NAME=LEAST..MOST, NAME=..MOST or NAME=LEAST..");
+        let unreadable = || format!("{LIMITS}: write each limit as NAME=LEAST..MOST, NAME=LEAST.. or NAME=..MOST");
         let (name, range) = text.split_once('=').ok_or_else(unreadable)?;
         let (name, (least, most)) = (name.trim(), range.split_once("..").ok_or_else(unreadable)?);
         let is_number = |kind| matches!(kind, Kind::Int | Kind::Short | Kind::Long | Kind::Double);
@@ -58,6 +58,9 @@ impl Limit {
             "" => Ok(open),
             text => text.parse::<f64>().ok().filter(|it| it.is_finite()).ok_or_else(unreadable),
         };
+        if [least, most].iter().all(|end| end.trim().is_empty()) {
+            return Err(unreadable());
+        }
         let (least, most) = (end(least, f64::NEG_INFINITY)?, end(most, f64::INFINITY)?);
         if least > most || most < 0.0 {
             return Err(format!("{LIMITS}: no value of {name} is within its limit; leave an end out for no limit"));
@@ -69,7 +72,7 @@ impl Limit {
         if (self.least..=self.most).contains(&value) {
             return Ok(());
         }
-        Err(Violation(format!("{} would be {shown}, but {LIMITS} has {}.", self.name, self.text)))
+        Err(Violation(format!("{} would be {shown}, but {LIMITS} has '{}'.", self.name, self.text)))
     }
 }
 
@@ -120,7 +123,7 @@ impl TopicRules {
     pub fn check_name(&self, topic: &str) -> Result<(), Violation> {
         match &self.pattern {
             Some((pattern, text)) if !Self::is_exempt(topic) && !pattern.matches(topic) => {
-                Err(Violation(format!("The name does not match {NAME_PATTERN}, which is {text}")))
+                Err(Violation(format!("The name does not match {NAME_PATTERN}, which is '{text}'.")))
             }
             _ => Ok(()),
         }

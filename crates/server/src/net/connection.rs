@@ -134,6 +134,8 @@ struct Connection {
     under_way: UnderWay,
     /// Until when a mute or an earlier request may have held up the next one.
     unblocked: Monotonic,
+    /// Until when its first Produce waits for the debt of its client.
+    held_until: Option<Monotonic>,
     /// Whether it has had a Produce with acks=0. Such a client takes what it has sent for written.
     is_without_acks: bool,
     output: Output,
@@ -185,6 +187,7 @@ pub async fn serve(socket: Socket, peer: Peer, shared: Arc<Shared>, admitted: Ad
         pipeline: Pipeline::default(),
         under_way: UnderWay::default(),
         unblocked: active,
+        held_until: None,
         is_without_acks: false,
         output: Output::default(),
         timer: Box::pin(tokio::time::sleep(std::time::Duration::ZERO)),
@@ -349,7 +352,8 @@ impl Connection {
 
     /// Whether the client has closed the connection during a long mute, and no longer wants what it has sent.
     fn has_given_up(&self, cx: &Context<'_>, now: Monotonic) -> io::Result<bool> {
-        let is_long = self.pipeline.muted_until().is_some_and(|until| until > now.plus_ms(LONG_MUTE_MS));
+        let is_long =
+            self.pipeline.muted_until().max(self.held_until).is_some_and(|until| until > now.plus_ms(LONG_MUTE_MS));
         if !is_long
             || !self.pipeline.is_empty()
             || self.is_without_acks && !self.buffer.bytes().is_empty()
@@ -376,8 +380,10 @@ impl Connection {
                 NextFrame::Whole(frame) if self.pipeline.may_start(frame) => {
                     let Shared { node, clock, requests, .. } = &*self.shared;
                     let now = clock.now();
-                    if let Some(until) = held_until(node, &mut self.peer, frame, now) {
-                        self.pipeline.mute(until);
+                    self.held_until = held_until(node, &mut self.peer, frame, now);
+                    if let Some(until) = self.held_until {
+                        // The quota may be raised meanwhile.
+                        self.pipeline.mute(until.min(now.mono.plus_ms(LONG_MUTE_MS)));
                         break;
                     }
                     done += FRAME_SIZE_LEN + frame.len();

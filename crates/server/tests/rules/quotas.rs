@@ -66,16 +66,16 @@ fn a_producer_that_obeys_no_wait_gets_one_request_beyond_its_quota() {
 
 #[test]
 fn a_muted_connection_that_its_client_closes_is_freed_at_once() {
-    let (server, mut admin) = server("user", "producer_byte_rate", 1.0);
     // With few requests the server reads the end of the stream, and with many it does not.
     for more in [0, 1, 12] {
+        let (server, mut admin) = server("user", "producer_byte_rate", 1.0);
         let mut producer = server.connect();
         assert!(producer.ask(9, &record(1)).throttle_time_ms > 3_600_000);
         (0..more).for_each(|_| _ = producer.request(9, &record(1)));
         producer.half_close();
         producer.assert_closed("it has given up");
+        assert_eq!(end(&mut admin), 1);
     }
-    assert_eq!(end(&mut admin), 3);
 }
 
 #[test]
@@ -90,12 +90,22 @@ fn requests_without_acks_are_appended_although_their_client_has_left() {
 }
 
 #[test]
-fn a_producer_cannot_escape_its_debt_with_a_new_connection() {
-    let (server, _admin) = server("user", "producer_byte_rate", 1.0);
+fn a_producer_cannot_escape_its_debt_with_new_connections() {
+    let (server, mut admin) = server("user", "producer_byte_rate", 1.0);
     server.connect().ask(9, &record(1));
-    let began = server.server().clock().mono();
-    server.connect().ask(9, &record(1));
-    assert!(server.server().clock().mono().since(began) >= Duration::from_secs(5));
+    let mut others = [1, 1, 0].map(|acks| {
+        let mut producer = server.connect();
+        producer.request(9, &record(acks));
+        producer
+    });
+    others[1..].iter().for_each(Client::half_close);
+    others[1].assert_closed("it has given up");
+    Notify::default().pause(Duration::from_secs(6));
+    assert_eq!(end(&mut admin), 1);
+    set(&mut admin, "user", "producer_byte_rate", 1e6);
+    assert_eq!(others[0].next_answered(), 1);
+    others[2].assert_closed("it is written");
+    assert_eq!(end(&mut admin), 3);
 }
 
 #[test]

@@ -140,6 +140,8 @@ struct Answers {
 impl ClusterSnapshot {
     /// Asks all brokers. What does not answer in time is in `missing`.
     pub(super) async fn take(admin: &Admin, overdue_ms: i64) -> Result<Self, AdminError> {
+        let waited_ms = || admin.cluster().options().connect.waited_ms.load(std::sync::atomic::Ordering::Relaxed);
+        let waited_before = waited_ms();
         let (cluster, topics) = tokio::join!(admin.describe_cluster(), admin.topics(None));
         let (mut cluster, topics) = (cluster?, topics?);
         let taken_at = now();
@@ -164,6 +166,13 @@ impl ClusterSnapshot {
             until(first, sight::of_transactions(admin, &topics)),
         );
 
+        // Otherwise brokers that only keep this client waiting would be called frozen.
+        if Instant::now() >= first && waited_ms() - waited_before >= 1000 {
+            let message = "a quota slows this client down so much that it cannot tell which brokers answer; raise its \
+                           request_percentage with `milena quota set`, or ask as another user";
+            let code = protocol::ErrorCode::THROTTLING_QUOTA_EXCEEDED;
+            return Err(AdminError::Refused(client::admin::Refusal { code, message: message.to_owned() }));
+        }
         let (quorum, moves) = controller;
         let mut quorum = match quorum {
             Err(AdminError::Cluster(ClusterError::Call(CallError::TimedOut { .. }))) => {
