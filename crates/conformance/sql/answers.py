@@ -176,6 +176,15 @@ QUERIES = [
     "SELECT extract(epoch FROM (id || '')::INTERVAL + '1.5'::INTERVAL) AS s FROM orders WHERE id = 0",
     "SELECT count(*) AS n FROM orders WHERE to_timestamp(id) NOT IN ('9999-12-31', '1970-01-01')",
     "SELECT id FROM orders WHERE id < 9 AND id NOT IN (3, 4, 5, CASE id WHEN 1 THEN id WHEN 2 THEN 7 END)",
+    "WITH r AS (SELECT id, random() AS z FROM orders) SELECT count(*) AS n FROM r a JOIN r b USING (id, z)",
+    (
+        "WITH r AS (SELECT id, repeat('x', 2000) || random() AS z FROM orders), s AS (SELECT * FROM r LIMIT 5000) "
+        "SELECT count(*) AS n FROM s a JOIN s b USING (id) WHERE a.z = b.z AND a.z IN (SELECT z FROM r)"
+    ),
+    (
+        "SELECT to_timestamp(id / 4)::TEXT AS a, 'at ' || to_timestamp(id)::TIMESTAMP AS b, "
+        "concat(to_timestamp(id), '') AS c FROM orders WHERE id < 3"
+    ),
     "SELECT -rank() OVER (ORDER BY id) AS r FROM orders WHERE id < 3 AND to_timestamp(id) < '9999-12-31'",
     (
         "SELECT extract(epoch FROM TIMESTAMP '2024-01-31' + id * INTERVAL '1 month 1 day' + INTERVAL '1 day' / 3) AS s "

@@ -41,6 +41,7 @@ FORMS = {
     "text": [
         *["upper({text})", "lower({text})", "({text} || {text})", "substr({text}, 1, 1)", "left({text}, 2)"],
         *["concat({text}, {int})", "concat_ws('-', {text}, {text})", "{int}::TEXT", "{date}::TEXT", "trim({text})"],
+        "{time}::TEXT",
         *["replace({text}, 'n', 'x')", "split_part({text}, 'n', 1)"],
     ],
     "bool": [

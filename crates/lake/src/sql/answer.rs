@@ -18,7 +18,7 @@ use datafusion::{
     common::TableReference,
     execution::{SendableRecordBatchStream, SessionState},
     logical_expr::LogicalPlan,
-    physical_plan::{EmptyRecordBatchStream, execute_stream},
+    physical_plan::{EmptyRecordBatchStream, ExecutionPlan, execute_stream},
     prelude::SQLOptions,
     sql::{parser, planner::object_name_to_table_reference, sqlparser::ast},
 };
@@ -101,10 +101,21 @@ impl Answer {
             let mut fitting = run.rows_per_batch.subscribe();
             let mut could_spill = false;
             let attempt = async {
-                let plan = state.create_physical_plan(&adapt(plan)?).await?;
-                let other = super::memory::with_spilling_sorts(&plan)?;
-                could_spill = other.is_some() && !spills;
-                let stream = execute_stream(other.filter(|_| spills).unwrap_or(plan), state.task_ctx())?;
+                let (plan, mut shared, context) = (adapt(plan)?, exact::Shared::default(), state.task_ctx());
+                let mut start = |plan: Arc<dyn ExecutionPlan>| {
+                    let other = super::memory::with_spilling_sorts(&plan)?;
+                    could_spill |= other.is_some() && !spills;
+                    execute_stream(other.filter(|_| spills).unwrap_or(plan), Arc::clone(&context))
+                };
+                for first in exact::Shared::find(query, &plan)? {
+                    let own = shared.apply(LogicalPlan::SubqueryAlias(first.clone()))?;
+                    let rows = start(state.create_physical_plan(&own).await?)?;
+                    tokio::select! {
+                        kept = shared.keep(first, rows, &context) => kept?,
+                        () = super::memory::exceeded(user.engine.limits.memory) => return Err(SqlError::Memory),
+                    }
+                }
+                let stream = start(state.create_physical_plan(&shared.apply(plan)?).await?)?;
                 let is_plan = matches!(query, ast::Statement::Explain { .. });
                 let schema = named(&stream.schema(), query);
                 Self { schema, run: Some(Arc::clone(&run)), is_plan, ..Self::of_stream(stream) }.hold().await

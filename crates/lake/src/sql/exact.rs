@@ -8,6 +8,7 @@
 //! - `rules`: the optimiser leaves some plans alone. `lists`: they keep their order. `zones`: `AT TIME ZONE`.
 //! - `digits`: a float equals the decimal that it prints as. `distinct`: `DISTINCT ON` as a window.
 //! - `correlation`: a subquery may depend on an outer value through a field.
+//! - `shared`: all uses of a query of `WITH` see the same rows. `texts`: a time as text.
 //! - `planning`: a division keeps its fraction, and a timestamp its microseconds.
 //! - `refusals`: what it would answer wrongly, and has another way in SQL.
 
@@ -23,8 +24,10 @@ mod nulls;
 mod planning;
 mod refusals;
 mod rules;
+mod shared;
 mod sliding;
 mod sums;
+mod texts;
 mod zones;
 
 use std::sync::Arc;
@@ -40,6 +43,7 @@ pub(super) use self::{
     planning::{Finer, refine_types},
     refusals::{check_plan, check_statement},
     rules::optimizer_rules,
+    shared::Shared,
     zones::AtZone,
 };
 

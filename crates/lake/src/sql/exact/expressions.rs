@@ -63,6 +63,10 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         Expr::WindowFunction(window) => sliding::replace(window),
         Expr::Cast(Cast { expr: inner, field }) | Expr::TryCast(TryCast { expr: inner, field }) => {
             to_time(inner, field.data_type(), schema)?;
+            if field.data_type().is_string() && matches!(inner.get_type(schema)?, DataType::Timestamp(..)) {
+                **inner = super::texts::of_time((**inner).clone());
+                return Ok(Transformed::yes(expr));
+            }
             if matches!(field.data_type(), DataType::Interval(_)) && inner.get_type(schema)?.is_string() {
                 **inner = super::intervals::with_unit((**inner).clone())?;
             }
