@@ -21,6 +21,7 @@ use crate::{logging::cut, pace::Bucket, published::Published};
 
 mod meter;
 
+pub(crate) use meter::Reservation;
 pub use meter::{Key, Meter, Usage};
 
 /// The most meters of a node. Beyond that, the new client ids of a user share one.
@@ -36,7 +37,7 @@ const NAME_BYTES_MAX: usize = 200;
 const LINES_PER_SECOND: f64 = 10.0;
 
 /// What a connection has to do with quotas.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Tenant {
     /// The quotas and the client id that `meters` are for.
     epoch: u64,
@@ -49,6 +50,8 @@ pub(crate) struct Tenant {
     pub(crate) muted_until: Monotonic,
     /// When its first Produce may start at the latest.
     pub(crate) first_produce_at: Option<Monotonic>,
+    /// The bytes of that request while it waits, so that later connections wait behind it.
+    pub(crate) reserved: Option<Reservation>,
     /// Set while its fetches read nothing: the end of the debt that the first of them has met. Then it is its turn,
     /// however much others have read since.
     pub(crate) turn_at: Option<Monotonic>,

@@ -13,10 +13,7 @@
 
 use std::{
     io,
-    sync::{
-        Arc, Mutex, MutexGuard,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -78,8 +75,16 @@ pub struct ConnectOptions {
     pub last_change: LastChange,
     /// Called with the address of a broker and each wait that it names.
     pub on_wait: fn(&str, Duration),
-    /// The milliseconds of these waits, without those for writing and reading records.
-    pub waited_ms: Arc<AtomicU64>,
+    /// The sum of these waits for each address, without those for writing and reading records.
+    pub waited: Arc<Mutex<SortedMap<String, Duration>>>,
+}
+
+impl ConnectOptions {
+    /// A copy of [`Self::waited`].
+    #[must_use]
+    pub fn waits(&self) -> SortedMap<String, Duration> {
+        lock(&self.waited).clone()
+    }
 }
 
 impl Default for ConnectOptions {
@@ -92,7 +97,7 @@ impl Default for ConnectOptions {
             login: None,
             last_change: LastChange::default(),
             on_wait: |_, _| {},
-            waited_ms: Arc::default(),
+            waited: Arc::default(),
         }
     }
 }
@@ -388,8 +393,8 @@ impl Connection {
     }
 }
 
-fn lock(waiting: &Mutex<Waiting>) -> MutexGuard<'_, Waiting> {
-    waiting.lock().expect("nothing panics while it holds this lock")
+fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().expect("nothing panics while it holds this lock")
 }
 
 async fn write_frames(
@@ -425,7 +430,7 @@ async fn read_frames(socket: ReadHalf<Stream>, waiting: Arc<Mutex<Waiting>>, add
             let wait = Duration::from_millis(ms.unsigned_abs().into());
             let is_for_records = [ApiKey::PRODUCE, ApiKey::FETCH].contains(&api);
             if !is_for_records {
-                options.waited_ms.fetch_add(ms.unsigned_abs().into(), Ordering::Relaxed);
+                *lock(&options.waited).entry(address.clone()).or_default() += wait;
             }
             match is_for_records || wait <= options.request_timeout {
                 true => lock(&waiting).throttled_until = Some(Instant::now() + wait),

@@ -185,6 +185,22 @@ QUERIES = [
         "SELECT to_timestamp(id / 4)::TEXT AS a, 'at ' || to_timestamp(id)::TIMESTAMP AS b, "
         "concat(to_timestamp(id), '') AS c FROM orders WHERE id < 3"
     ),
+    (
+        "SELECT * FROM (WITH s AS (SELECT count(*) AS n FROM range(1, 3)) SELECT n FROM s) "
+        "UNION ALL SELECT * FROM (WITH s AS (SELECT count(*) AS n FROM range(1, 100)) SELECT n FROM s) ORDER BY n"
+    ),
+    (
+        "WITH c AS (SELECT country FROM orders WHERE id < -9 LIMIT 5) SELECT count(*) AS n "
+        "FROM (SELECT country FROM c GROUP BY ROLLUP(country)) UNION ALL SELECT count(*) FROM c ORDER BY n"
+    ),
+    (
+        "WITH c AS (SELECT l.id, random() AS r FROM orders a, LATERAL (SELECT id FROM orders b WHERE b.id = a.id) l) "
+        "SELECT count(*) AS n FROM (SELECT * FROM c EXCEPT SELECT * FROM c)"
+    ),
+    (
+        "WITH c AS (SELECT max(id) AS id FROM orders UNION ALL SELECT DISTINCT amount FROM orders) "
+        "SELECT count(*) AS n FROM c a JOIN c b ON a.id = b.id"
+    ),
     "SELECT -rank() OVER (ORDER BY id) AS r FROM orders WHERE id < 3 AND to_timestamp(id) < '9999-12-31'",
     (
         "SELECT extract(epoch FROM TIMESTAMP '2024-01-31' + id * INTERVAL '1 month 1 day' + INTERVAL '1 day' / 3) AS s "

@@ -16,6 +16,7 @@ use protocol::{
 use crate::{
     answer::{Answer, Response},
     node::Node,
+    quotas::Reservation,
     request::{Context, Peer, Rights},
 };
 
@@ -83,6 +84,7 @@ fn header<'a>(reader: &mut Reader<'a>) -> Option<RequestHeader<'a>> {
 pub fn held_until(node: &Node, peer: &mut Peer, frame: &[u8], now: Now) -> Option<Monotonic> {
     let (tenant, now) = (peer.tenant.get_mut(), now.mono);
     if tenant.first_produce_at.is_some_and(|at| at <= now) || !node.quotas.are_set() {
+        tenant.reserved = None;
         return None;
     }
     let client_id = header(&mut Reader::new(frame))?.client_id;
@@ -91,12 +93,15 @@ pub fn held_until(node: &Node, peer: &mut Peer, frame: &[u8], now: Now) -> Optio
     let is_node = |authorizer| Rights::new(authorizer, node.image(), peer, "Produce", now).is_node();
     let is_free = peer.claims_to_be_node(client_id.as_ref()) && node.authorizer.as_ref().is_none_or(is_node);
     let tenant = peer.tenant.get_mut();
-    let seconds = meter.filter(|_| !is_free).map_or(0.0, |meter| {
+    let meter = meter.filter(|_| !is_free);
+    let seconds = meter.as_ref().map_or(0.0, |meter| {
         let (balance, limit) = meter.balance(now);
         -balance / limit - node.quotas.burst(QuotaType::Produce)
     });
     let due = now.plus_ms((seconds * 1000.0).min(i32::MAX.into()) as u64);
     let at = *tenant.first_produce_at.insert(tenant.first_produce_at.map_or(due, |at| at.min(due)));
+    let reserve = || meter.map(|meter| Reservation::new(meter, frame.len() as f64));
+    tenant.reserved = tenant.reserved.take().or_else(reserve).filter(|_| at > now);
     (at > now).then_some(at)
 }
 

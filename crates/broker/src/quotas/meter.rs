@@ -196,3 +196,20 @@ impl Meter {
         })
     }
 }
+
+/// A part of a meter's debt that is not used yet. It is given back when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Reservation(Arc<Meter>, f64);
+
+impl Reservation {
+    pub(crate) fn new(meter: Arc<Meter>, amount: f64) -> Self {
+        meter.state.lock().bucket.take(amount);
+        Self(meter, amount)
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.0.state.lock().bucket.take(-self.1);
+    }
+}

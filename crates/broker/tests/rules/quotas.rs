@@ -1,6 +1,6 @@
 //! Quotas: which one counts, how long a client waits, and that nodes never do.
 
-use broker::answer::Answer;
+use broker::{answer::Answer, dispatch::held_until};
 use protocol::{
     ErrorCode,
     messages::{
@@ -114,6 +114,23 @@ fn a_request_mutes_its_connection_before_it_is_answered_and_without_an_answer() 
         assert!(!matches!(answer, Answer::Now(_)), "it is not synced yet");
         assert_eq!(muted_until.since(node.now().mono).as_secs(), 10, "acks={acks}");
     }
+}
+
+#[test]
+fn new_connections_of_a_client_in_debt_wait_one_behind_the_other() {
+    let node = with_topic();
+    set(&node, "user", PRODUCE, 1000.0);
+    assert_eq!(write(&node, "a", 50_000), 40);
+    let frame = node.frame(11, &of_size(20_000));
+    let held = || {
+        let mut peer = node.new_peer();
+        let until = held_until(&node.node, &mut peer, &frame[4..], node.now());
+        (until.map(|until| until.since(node.now().mono).as_secs()), peer)
+    };
+    let all = [held(), held(), held()];
+    assert_eq!(all.each_ref().map(|(seconds, _)| *seconds), [Some(30), Some(50), Some(70)]);
+    drop(all);
+    assert_eq!(held().0, Some(30), "those that have given up owe nothing");
 }
 
 #[test]

@@ -108,7 +108,7 @@ impl Answer {
                     execute_stream(other.filter(|_| spills).unwrap_or(plan), Arc::clone(&context))
                 };
                 for first in exact::Shared::find(query, &plan)? {
-                    let own = shared.apply(LogicalPlan::SubqueryAlias(first.clone()))?;
+                    let own = shared.apply(first.plan())?;
                     let rows = start(state.create_physical_plan(&own).await?)?;
                     tokio::select! {
                         kept = shared.keep(first, rows, &context) => kept?,
@@ -133,6 +133,7 @@ impl Answer {
                 Some(Err(SqlError::Narrow { topic, widening }))
                     if !widened.contains(&(topic.clone(), widening.clone())) =>
                 {
+                    user.widen(&topic, &widening);
                     widened.push((topic, widening));
                 }
                 Some(Err(SqlError::Memory)) if could_spill => spills = true,

@@ -70,6 +70,9 @@ const LINGER: std::time::Duration = std::time::Duration::from_secs(1);
 /// A mute that is longer is not that of a full disk, nor of the time in handlers.
 const LONG_MUTE_MS: u64 = 1000;
 
+/// A closed connection is not kept longer for its first Produce, or a client above its quota could pile them up.
+const HELD_MS_MAX: u64 = 60_000;
+
 const TRIES_TLS: &str = "the client uses TLS, but the listener does not: change its security.protocol";
 
 /// What a connection counts for.
@@ -350,15 +353,18 @@ impl Connection {
         matches!(next_frame(self.buffer.bytes(), self.frame_max()), NextFrame::Whole(_))
     }
 
+    /// Whether its buffer may have records that the client takes for written.
+    fn has_unanswered_records(&self) -> bool {
+        let next = self.buffer.bytes().get(FRAME_SIZE_LEN..);
+        next.is_some_and(|frame| self.is_without_acks || expects_no_answer(frame))
+    }
+
     /// Whether the client has closed the connection during a long mute, and no longer wants what it has sent.
     fn has_given_up(&self, cx: &Context<'_>, now: Monotonic) -> io::Result<bool> {
         let is_long =
             self.pipeline.muted_until().max(self.held_until).is_some_and(|until| until > now.plus_ms(LONG_MUTE_MS));
-        if !is_long
-            || !self.pipeline.is_empty()
-            || self.is_without_acks && !self.buffer.bytes().is_empty()
-            || self.buffer.bytes().get(FRAME_SIZE_LEN..).is_some_and(expects_no_answer)
-        {
+        let is_hopeless = self.held_until.is_some_and(|until| until > now.plus_ms(HELD_MS_MAX));
+        if !is_long || !self.pipeline.is_empty() || self.has_unanswered_records() && !is_hopeless {
             return Ok(false);
         }
         Ok(self.input_closed || !self.wants_input() && self.socket.poll_closed(cx)?)
@@ -483,7 +489,7 @@ impl Connection {
             if self.has_given_up(cx, now.mono)? {
                 return Poll::Ready(Err(End::Finished));
             }
-            if self.pipeline.is_empty() && !(self.is_without_acks && self.has_request()) {
+            if self.pipeline.is_empty() && !(self.pipeline.is_muted() && self.has_unanswered_records()) {
                 self.admitted.seat.note_idle(now.mono);
             }
             if self.wants_input()

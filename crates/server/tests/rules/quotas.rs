@@ -98,14 +98,14 @@ fn a_producer_cannot_escape_its_debt_with_new_connections() {
         producer.request(9, &record(acks));
         producer
     });
-    others[1..].iter().for_each(Client::half_close);
-    others[1].assert_closed("it has given up");
+    for producer in &mut others[1..] {
+        producer.half_close();
+        producer.assert_closed("it has given up");
+    }
     Notify::default().pause(Duration::from_secs(6));
     assert_eq!(end(&mut admin), 1);
     set(&mut admin, "user", "producer_byte_rate", 1e6);
-    assert_eq!(others[0].next_answered(), 1);
-    others[2].assert_closed("it is written");
-    assert_eq!(end(&mut admin), 3);
+    assert_eq!((others[0].next_answered(), end(&mut admin)), (1, 2));
 }
 
 #[test]

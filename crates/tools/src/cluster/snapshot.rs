@@ -140,13 +140,12 @@ struct Answers {
 impl ClusterSnapshot {
     /// Asks all brokers. What does not answer in time is in `missing`.
     pub(super) async fn take(admin: &Admin, overdue_ms: i64) -> Result<Self, AdminError> {
-        let waited_ms = || admin.cluster().options().connect.waited_ms.load(std::sync::atomic::Ordering::Relaxed);
-        let waited_before = waited_ms();
         let (cluster, topics) = tokio::join!(admin.describe_cluster(), admin.topics(None));
         let (mut cluster, topics) = (cluster?, topics?);
         let taken_at = now();
         let (first, by) = (Instant::now() + ANSWER_TIMEOUT, Instant::now() + SNAPSHOT_TIMEOUT);
-        let mut missing = Vec::new();
+        let (mut missing, connect) = (Vec::new(), &admin.cluster().options().connect);
+        let waited = connect.waits();
 
         let up = cluster.nodes.iter().filter(|node| !node.fenced);
         let clashes = Clash::among(up.clone().map(|node| (node.id, format!("{}:{}", node.host, node.port))));
@@ -167,7 +166,9 @@ impl ClusterSnapshot {
         );
 
         // Otherwise brokers that only keep this client waiting would be called frozen.
-        if Instant::now() >= first && waited_ms() - waited_before >= 1000 {
+        let is_slowed =
+            |(at, sum): (&String, &_)| *sum >= waited.get(at).copied().unwrap_or_default() + ANSWER_TIMEOUT / 2;
+        if Instant::now() >= first && connect.waits().iter().any(is_slowed) {
             let message = "a quota slows this client down so much that it cannot tell which brokers answer; raise its \
                            request_percentage with `milena quota set`, or ask as another user";
             let code = protocol::ErrorCode::THROTTLING_QUOTA_EXCEEDED;

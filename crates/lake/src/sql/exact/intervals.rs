@@ -121,11 +121,11 @@ impl ScalarUDFImpl for InDays {
     }
 }
 
-/// The text of an interval, in which a bare number means seconds, as in Postgres. The engine would take months.
+/// The text of an interval, in which a last number without a unit means seconds, as in Postgres. The engine would take months.
 pub(super) fn with_unit(text: Expr) -> Result<Expr> {
     use datafusion::logical_expr::{Operator, binary_expr, lit, when};
     let text = cast(text, DataType::Utf8);
-    let is_number = binary_expr(text.clone(), Operator::RegexMatch, lit(r"^\s*[-+]?[0-9.]+\s*$"));
+    let is_number = binary_expr(text.clone(), Operator::RegexMatch, lit(r"(^|\s)[-+]?[0-9.]+\s*$"));
     when(is_number, binary_expr(text.clone(), Operator::StringConcat, lit(" seconds"))).otherwise(text)
 }
 

@@ -179,8 +179,13 @@ fn is_constant(expr: &Expr) -> bool {
 fn compared(InList { expr, list, negated }: InList) -> Expr {
     let (constants, others): (Vec<_>, Vec<_>) = list.into_iter().partition(is_constant);
     let of_constants = (!constants.is_empty()).then(|| (*expr).clone().in_list(constants, false));
-    let any = disjunction(others.into_iter().map(|item| (*expr).clone().eq(item)).chain(of_constants));
-    let any = any.expect("an item has a column");
+    let mut tests = others.into_iter().map(|item| (*expr).clone().eq(item)).chain(of_constants).collect::<Vec<_>>();
+    // In pairs, so that a long list makes no deep tree.
+    while tests.len() > 1 {
+        let mut rest = tests.into_iter();
+        tests = std::iter::from_fn(|| disjunction(rest.by_ref().take(2))).collect();
+    }
+    let any = tests.pop().expect("an item has a column");
     if negated { !any } else { any }
 }
 
@@ -202,7 +207,9 @@ impl FunctionRewrite for Operands {
                 [&*it.left, &*it.right]
             }
             Expr::Between(it) => [&*it.expr; 2],
-            Expr::InList(it) if !it.list.iter().all(is_constant) => return Ok(Transformed::yes(compared(it.clone()))),
+            Expr::InList(it) if !it.list.iter().all(is_constant) && !it.expr.is_volatile() => {
+                return Ok(Transformed::yes(compared(it.clone())));
+            }
             Expr::InList(it) => [&*it.expr; 2],
             _ => return Ok(Transformed::no(expr)),
         };

@@ -4,50 +4,76 @@
 use std::{collections::HashMap, ops::ControlFlow, sync::Arc};
 
 use datafusion::{
-    arrow::datatypes::SchemaRef,
-    catalog::{TableProvider, streaming::StreamingTable},
     common::{
         Result,
-        tree_node::{Transformed, TreeNodeRecursion},
+        tree_node::{Transformed, TreeNode as _, TreeNodeRecursion},
     },
-    datasource::{MemTable, provider_as_source},
-    execution::{SendableRecordBatchStream, TaskContext, disk_manager::RefCountedTempFile},
+    datasource::{cte_worktable::CteWorkTable, provider_as_source, source_as_provider},
+    execution::{SendableRecordBatchStream, TaskContext},
     logical_expr::{Distinct, Expr, LogicalPlan, LogicalPlanBuilder, SubqueryAlias},
-    physical_plan::{
-        SpillManager,
-        metrics::{ExecutionPlanMetricsSet, SpillMetrics},
-        stream::RecordBatchStreamAdapter,
-        streaming::PartitionStream,
-    },
     sql::sqlparser::ast::{self, Visit as _},
 };
-use futures::{StreamExt as _, TryStreamExt as _};
 
-/// More rows go to a file.
-const MEMORY_BYTES: usize = 8 << 20;
+mod rows;
+
+/// A query of `WITH`.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(in crate::sql) struct Definition {
+    query: SubqueryAlias,
+    /// The addresses of its tables. To the engine, two calls of a table function are equal whatever their arguments.
+    tables: Vec<usize>,
+}
+
+impl Definition {
+    fn of(plan: &LogicalPlan) -> Option<Self> {
+        let LogicalPlan::SubqueryAlias(query) = plan else { return None };
+        let mut tables = Vec::new();
+        _ = plan.apply_with_subqueries(|plan| {
+            if let LogicalPlan::TableScan(scan) = plan {
+                tables.push(Arc::as_ptr(&scan.source).addr());
+            }
+            Ok(TreeNodeRecursion::Continue)
+        });
+        Some(Self { query: query.clone(), tables })
+    }
+
+    pub(in crate::sql) fn plan(&self) -> LogicalPlan {
+        LogicalPlan::SubqueryAlias(self.query.clone())
+    }
+}
 
 /// The queries that have run, each with the scan of its rows.
 #[derive(Default)]
-pub(in crate::sql) struct Shared(HashMap<SubqueryAlias, LogicalPlan>);
+pub(in crate::sql) struct Shared(HashMap<Definition, LogicalPlan>);
 
 impl Shared {
     /// The queries that have to run first, in that order.
-    pub(in crate::sql) fn find(statement: &ast::Statement, plan: &LogicalPlan) -> Result<Vec<SubqueryAlias>> {
-        let (mut names, mut uses) = (Names(Vec::new()), indexmap::IndexMap::<_, usize>::new());
+    pub(in crate::sql) fn find(statement: &ast::Statement, plan: &LogicalPlan) -> Result<Vec<Definition>> {
+        let mut names = Names(Vec::new());
         _ = statement.visit(&mut names);
         if names.0.is_empty() || matches!(statement, ast::Statement::Explain { .. }) {
             return Ok(Vec::new());
         }
-        plan.clone().transform_up_with_subqueries(|plan| {
-            if let LogicalPlan::SubqueryAlias(query) = &plan
-                && names.0.iter().any(|name| name == query.alias.table())
-            {
-                *uses.entry(query.clone()).or_default() += 1;
-            }
-            Ok(Transformed::no(plan))
-        })?;
-        let shared = uses.into_iter().filter(|(_, count)| *count > 1).map(|(query, _)| query);
-        Ok(shared.filter(|query| may_differ(&query.input) && query.input.all_out_ref_exprs().is_empty()).collect())
+        let candidate = |plan: &LogicalPlan| {
+            let is_named = |query: &SubqueryAlias| names.0.iter().any(|name| name == query.alias.table());
+            let is_named = matches!(plan, LogicalPlan::SubqueryAlias(query) if is_named(query));
+            (is_named && may_differ(plan) && stands_alone(plan)).then(|| Definition::of(plan)).flatten()
+        };
+        let (mut uses, mut order) = (HashMap::<_, usize>::new(), indexmap::IndexSet::new());
+        plan.clone().transform_down_up_with_subqueries(
+            |plan| {
+                let count =
+                    candidate(&plan).map(|query| *uses.entry(query).and_modify(|count| *count += 1).or_insert(1));
+                // What is within it runs only once.
+                let next = if count > Some(1) { TreeNodeRecursion::Jump } else { TreeNodeRecursion::Continue };
+                Ok(Transformed::new(plan, false, next))
+            },
+            |plan| {
+                order.extend(candidate(&plan));
+                Ok(Transformed::no(plan))
+            },
+        )?;
+        Ok(order.into_iter().filter(|query| uses.get(query).is_some_and(|count| *count > 1)).collect())
     }
 
     /// Lets a plan read the rows of those that have run.
@@ -55,43 +81,22 @@ impl Shared {
         if self.0.is_empty() {
             return Ok(plan);
         }
-        let replaced = plan.transform_down_with_subqueries(|plan| match &plan {
-            LogicalPlan::SubqueryAlias(query) if let Some(scan) = self.0.get(query) => {
-                Ok(Transformed::yes(scan.clone()))
-            }
-            _ => Ok(Transformed::no(plan)),
-        })?;
-        Ok(replaced.data)
+        let replace = |plan| match Definition::of(&plan).and_then(|query| self.0.get(&query)) {
+            Some(scan) => Ok(Transformed::yes(scan.clone())),
+            None => Ok(Transformed::no(plan)),
+        };
+        Ok(plan.transform_down_with_subqueries(replace)?.data)
     }
 
     pub(in crate::sql) async fn keep(
         &mut self,
-        query: SubqueryAlias,
-        mut rows: SendableRecordBatchStream,
+        definition: Definition,
+        stream: SendableRecordBatchStream,
         context: &TaskContext,
     ) -> Result<()> {
-        let (schema, mut batches, mut bytes) = (rows.schema(), Vec::new(), 0);
-        while bytes <= MEMORY_BYTES
-            && let Some(batch) = rows.try_next().await?
-        {
-            bytes += batch.get_array_memory_size();
-            batches.push(batch);
-        }
-        let table: Arc<dyn TableProvider> = if bytes <= MEMORY_BYTES {
-            Arc::new(MemTable::try_new(schema, vec![batches])?)
-        } else {
-            let metrics = SpillMetrics::new(&ExecutionPlanMetricsSet::new(), 0);
-            let files = SpillManager::new(context.runtime_env(), metrics, Arc::clone(&schema));
-            let mut file = files.create_in_progress_file("WITH")?;
-            let mut all = futures::stream::iter(batches).map(Ok).chain(rows);
-            while let Some(batch) = all.try_next().await? {
-                file.append_batch(&batch)?;
-            }
-            let file = Spilled { file: file.finish()?.expect("it has rows"), files };
-            Arc::new(StreamingTable::try_new(schema, vec![Arc::new(file)])?)
-        };
-        let scan = LogicalPlanBuilder::scan(query.alias.clone(), provider_as_source(table), None)?.build()?;
-        self.0.insert(query, scan);
+        let table = provider_as_source(Arc::new(rows::Table::collect(stream, context).await?));
+        let scan = LogicalPlanBuilder::scan(definition.query.alias.clone(), table, None)?.build()?;
+        self.0.insert(definition, scan);
         Ok(())
     }
 }
@@ -115,22 +120,20 @@ fn may_differ(plan: &LogicalPlan) -> bool {
         let differs = picks || plan.expressions().iter().any(Expr::is_volatile);
         Ok(if differs { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     });
-    !matches!(walk, Ok(TreeNodeRecursion::Continue))
+    matches!(walk, Ok(TreeNodeRecursion::Stop))
 }
 
-#[derive(Debug)]
-struct Spilled {
-    files: SpillManager,
-    file: RefCountedTempFile,
-}
-
-impl PartitionStream for Spilled {
-    fn schema(&self) -> &SchemaRef {
-        self.files.schema()
-    }
-
-    fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
-        let rows = futures::stream::iter([self.files.read_spill_as_stream(self.file.clone(), None)]).try_flatten();
-        Box::pin(RecordBatchStreamAdapter::new(Arc::clone(self.schema()), rows))
-    }
+/// Whether it needs neither an outer row, nor the last round of a recursion around it.
+fn stands_alone(plan: &LogicalPlan) -> bool {
+    let walk = plan.apply(|plan| {
+        Ok(match plan {
+            LogicalPlan::Subquery(_) | LogicalPlan::RecursiveQuery(_) => TreeNodeRecursion::Jump,
+            LogicalPlan::TableScan(scan) if source_as_provider(&scan.source)?.is::<CteWorkTable>() => {
+                TreeNodeRecursion::Stop
+            }
+            _ if plan.contains_outer_reference() => TreeNodeRecursion::Stop,
+            _ => TreeNodeRecursion::Continue,
+        })
+    });
+    matches!(walk, Ok(TreeNodeRecursion::Continue | TreeNodeRecursion::Jump))
 }
