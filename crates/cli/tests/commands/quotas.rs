@@ -56,7 +56,7 @@ fn a_client_that_waits_says_so_and_the_cluster_names_it_with_its_quota() {
     assert!(problem.text.contains("the producer_byte_rate of the default user is 1000 B/s"), "{}", problem.text);
     let usage = &json_of(&site, "quota list")["usage"][0];
     assert_eq!((&usage["client"], &usage["broker"]), (&json!({ "user": "ANONYMOUS" }), &json!(1)));
-    let page = Console::with(&["-b", &site.address(1)]).answered("/quotas");
+    let page = Console::with(&["-b", &site.address(1)]).answered("/console/quotas");
     assert!(page.contains("user ANONYMOUS") && page.contains("1000 B/s"), "{page}");
 
     succeeds(&problem.command("quota set").replace("LIMIT", "100MiB"), "");
