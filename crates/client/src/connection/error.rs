@@ -115,6 +115,9 @@ impl fmt::Display for ConnectError {
             Self::Refused { address } => write!(f, "nothing listens on {address}"),
             Self::TimedOut { address, after } => write!(f, "{address} did not answer within {:?}", in_millis(*after)),
             Self::Io { address, error } => write!(f, "cannot connect to {address}: {error}"),
+            Self::NotKafka { address, guess: CLOSED } => {
+                write!(f, "{address}: {CLOSED}; it may be no broker, or refuse for a limit or a quota of connections")
+            }
             Self::NotKafka { address, guess } => write!(f, "{address} does not speak Kafka's protocol: {guess}"),
             Self::Tls { address, error } => write!(f, "{address}: there is no TLS connection: {error}"),
             Self::Login { address, error } => write!(f, "{address}: {error}"),

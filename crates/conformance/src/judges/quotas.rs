@@ -1,5 +1,5 @@
-//! Java and librdkafka write as fast as they can under a quota. They get no more than it allows, and the metrics that
-//! they push say that they were told to wait.
+//! Java and librdkafka try to write ten times their quota, or more. They get no more than it allows, and the node
+//! shows the metrics that they push.
 
 use std::{
     io::{Read as _, Write as _},
@@ -48,27 +48,27 @@ pub fn judge(kafka: &Kafka, python: &Path, milena: &Path, home: &Path) -> Result
     ask("config alter client-metrics all --set metrics=* --set interval.ms=500")?;
 
     let mut java = kafka.program("producer-perf-test");
-    java.args("--topic java --num-records 1000000000 --record-size 1000 --throughput -1".split(' '));
+    java.args("--topic java --num-records 1000000000 --record-size 1000 --throughput 1000".split(' '));
     java.args(["--bootstrap-server", &address, "--command-property", "client.id=java", "buffer.memory=1000000"]);
     let mut librdkafka = Command::new(python);
     librdkafka.args(["-c", LIBRDKAFKA, &address]);
     let verdict = |name: &str, command: &mut Command| {
         let (begin, _client) = (Instant::now(), Background::start(command)?);
-        let has_waited = |line: &&str| {
-            let value = line.rsplit(' ').next().and_then(|value| value.parse::<f64>().ok());
-            line.starts_with("kafka_producer_produce_throttle_time_max{")
-                && line.contains(&format!("client_id=\"{name}\""))
-                && value.is_some_and(|ms| ms > 0.0)
+        let shows = |path: &str, start: &str| {
+            let is_above_zero = |line: &str| line.rsplit(' ').next()?.parse::<f64>().ok().filter(|value| *value > 0.0);
+            let is_own = |line: &&str| line.starts_with(start) && line.contains(&format!("client_id=\"{name}\""));
+            process::until(start, LIMIT, || page(&http, path).ok()?.lines().filter(is_own).find_map(is_above_zero))
         };
-        let pushed =
-            || Some(page(&http, "/metrics/clients").ok()?.lines().any(|line| has_waited(&line))).filter(|it| *it);
-        process::until("a push with a throttle time", LIMIT, pushed)?;
+        shows("/metrics", "kafka_server_produce_throttle_time")?;
         std::thread::sleep(Duration::from_secs(2));
         let series = format!("kafka_log_log_size{{topic=\"{name}\",partition=\"0\"}} ");
         let metrics = page(&http, "/metrics")?;
         let bytes = metrics.lines().find_map(|line| line.strip_prefix(&series)).context("no size")?.parse::<f64>()?;
         let (got, took) = (bytes / QUOTA, begin.elapsed().as_secs_f64());
         ensure!((9.0..took + 11.0).contains(&got), "{got:.1} s of its quota in {took:.1} s");
+        // A Java client pushes nothing while it is throttled.
+        ask(&format!("quota set --client-id {name} --produce 2MiB"))?;
+        shows("/metrics/clients", "kafka_producer_")?;
         Ok(format!("{got:.1} s of its quota in {took:.1} s"))
     };
     let verdicts = vec![("Java", verdict("java", &mut java)), ("librdkafka", verdict("librdkafka", &mut librdkafka))];
