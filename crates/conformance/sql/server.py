@@ -71,7 +71,7 @@ def psql(site: Site) -> str:
 
 
 def with_psycopg(site: Site) -> str:
-    fill(site, "visits")
+    fill(site, "stays")
     values = [
         *[True, -7, 2**62, 0.1, Decimal("-12345.06700"), Decimal("0.0001"), "it's \\ $1; --", b"\0\xff", None],
         *[datetime.date(1999, 12, 31), datetime.time(1, 2, 3, 4), datetime.timedelta(2, 3, 4)],
@@ -82,32 +82,32 @@ def with_psycopg(site: Site) -> str:
         for value, is_binary in [(value, is_binary) for value in values for is_binary in (False, True)]:
             row = one.execute(b"SELECT %b" if is_binary else b"SELECT %t", [value], binary=is_binary).fetchone()
             expect(f"a value there and back, binary {is_binary}", row, (value,))
-        count = b"SELECT count(*) FROM visits WHERE orderId >= %s AND kafka_key <> ALL(%s) LIMIT %s"
+        count = b"SELECT count(*) FROM stays WHERE orderId >= %s AND kafka_key <> ALL(%s) LIMIT %s"
         for due in [8, 9]:
             expect(
                 "a prepared statement", one.execute(count, ["90", ["k91", "k92"], 1], prepare=True).fetchone(), (due,)
             )
-            site.write("visits", [plain({"orderId": 500}, "new")])
+            site.write("stays", [plain({"orderId": 500}, "new")])
         with one.transaction(), one.cursor("pages") as cursor:
-            cursor.execute("SELECT orderId FROM visits")
+            cursor.execute("SELECT orderId FROM stays")
             expect("a cursor", [cursor.fetchmany(2), len(cursor.fetchall())], [[(0,), (1,)], 100])
 
         notices: list[str] = []
         one.add_notice_handler(lambda notice: notices.append(str(notice.message_primary)))
-        site.write("visits", [plain({"orderId": "text"})])
-        one.execute("SELECT sum(orderId) FROM visits")
-        expect_in("a warning", "1 record of topic 'visits'", " ".join(notices))
+        site.write("stays", [plain({"orderId": "text"})])
+        one.execute("SELECT sum(orderId) FROM stays")
+        expect_in("a warning", "1 record of topic 'stays'", " ".join(notices))
 
         tables = f"SELECT CASE WHEN {IN_SEARCH_PATH} THEN table_name ELSE table_schema || '.' || table_name END "
         found = one.execute(f"{tables} FROM information_schema.tables".encode()).fetchall()
-        expect("a picker of tables", {("visits",), ("latest.visits",)} <= set(found), True)
-        columns = "SELECT column_name, data_type FROM information_schema.columns WHERE table_name = 'visits' AND "
-        found = one.execute(f"{columns} table_schema = (parse_ident('public.visits'))[1]".encode()).fetchall()
+        expect("a picker of tables", {("stays",), ("latest.stays",)} <= set(found), True)
+        columns = "SELECT column_name, data_type FROM information_schema.columns WHERE table_name = 'stays' AND "
+        found = one.execute(f"{columns} table_schema = (parse_ident('public.stays'))[1]".encode()).fetchall()
         expect("a picker of columns", found[:3], [("orderId", "bigint"), ("price", "double precision"), ("to", "json")])
-        expect("a field user", one.execute("SELECT user FROM (SELECT 'x' AS user FROM visits)").fetchone(), ("x",))
+        expect("a field user", one.execute("SELECT user FROM (SELECT 'x' AS user FROM stays)").fetchone(), ("x",))
         local = one.execute("SELECT TIMESTAMP '2026-01-01 12:00:00' = %s", ["2026-01-01 12:00:00+02"]).fetchone()
         expect("a time with a zone in place of one without", local, (True,))
-        expect("a subquery", one.execute("SELECT (SELECT min(orderId) + 1 FROM visits)").fetchone(), (1,))
+        expect("a subquery", one.execute("SELECT (SELECT min(orderId) + 1 FROM stays)").fetchone(), (1,))
 
         for sql in [
             "COPY (SELECT 1) TO 'written.csv'",
