@@ -121,7 +121,8 @@ impl ScalarUDFImpl for InDays {
     }
 }
 
-/// The text of an interval, in which a last number without a unit means seconds, as in Postgres. The engine would take months.
+/// The text of an interval, in which a last number without a unit means seconds, as in Postgres. The engine
+/// would take months.
 pub(super) fn with_unit(text: Expr) -> Result<Expr> {
     use datafusion::logical_expr::{Operator, binary_expr, lit, when};
     let text = cast(text, DataType::Utf8);

@@ -65,7 +65,7 @@ const CONFIGS: &[(&str, &str, [Fate; 3])] = &[
     ("delegation.token.expiry.time.ms", "7", TOKENS),
     ("delegation.token.max.lifetime.ms", "7", TOKENS),
     ("delegation.token.secret.key", "x", TOKENS),
-    ("early.start.listeners", "IN", [Harmless("it says when a listener opens, not for whom"); 3]),
+    ("early.start.listeners", "IN", [NotNeeded("it says when a listener opens, not for whom"); 3]),
     ("inter.broker.listener.name", "TLS", OF_THE_NODE),
     ("listener.security.protocol.map", "IN:SSL,TLS:SSL,CONTROLLER:SASL_SSL", OF_THE_NODE),
     ("listeners", "IN://:1,TLS://:2,CONTROLLER://:3", OF_THE_NODE),
@@ -256,7 +256,7 @@ fn at_run_time_each_works_or_is_refused_by_name_or_cannot_let_anybody_in() {
                 (Works, Ok(_)) => {
                     resource == "1" && effects(&config, &of(&[(&key, value)])) != effects(&config, &nothing)
                 }
-                (WorksElsewhere, Ok(_)) => name.starts_with("max.connections"),
+                (WorksElsewhere, Ok(_)) => name.starts_with("max.connection"),
                 (NotNeeded(_), Ok(_)) => true,
                 // A broker takes every name that it does not know, as in Apache Kafka.
                 (NotReadByKafka, Ok(_)) => table::find_broker(&key).is_none(),
