@@ -65,7 +65,11 @@ const CONFIGS: &[(&str, &str, [Fate; 3])] = &[
     ("delegation.token.expiry.time.ms", "7", TOKENS),
     ("delegation.token.max.lifetime.ms", "7", TOKENS),
     ("delegation.token.secret.key", "x", TOKENS),
-    ("early.start.listeners", "IN", [NotNeeded("it says when a listener opens, not for whom"); 3]),
+    (
+        "early.start.listeners",
+        "IN",
+        [NotNeeded("it says when a listener opens, not for whom"), NotReadByKafka, NotReadByKafka],
+    ),
     ("inter.broker.listener.name", "TLS", OF_THE_NODE),
     ("listener.security.protocol.map", "IN:SSL,TLS:SSL,CONTROLLER:SASL_SSL", OF_THE_NODE),
     ("listeners", "IN://:1,TLS://:2,CONTROLLER://:3", OF_THE_NODE),
