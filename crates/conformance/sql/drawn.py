@@ -19,6 +19,7 @@ from grammar import Grammar, Value
 from programs import Row, Site, Wrong, dev, plain, send
 from server import connect
 
+# Beyond these, seed 8465 differs: DuckDB gives 24 rows for a query over a subquery with LIMIT 3.
 SEEDS = range(400)
 MARCH = 1_709_251_200_000
 
