@@ -144,7 +144,11 @@ fn try_dispatch(
     if !is_own && tracing::enabled!(target: REQUESTS, tracing::Level::DEBUG) {
         let (principal, client_id) = (cut(&peer.principal.to_string()), cx.asker().client_id);
         let (address, listener, bytes) = (peer.address, &*peer.listener, frame.len());
-        tracing::debug!(target: REQUESTS, api = api.name, version, principal, client_id, %address, listener, bytes, "request");
+        tracing::debug!(
+            target: REQUESTS,
+            api = api.name, version, principal, client_id, %address, listener, bytes,
+            "request"
+        );
     }
     Ok(metering::apply(node, &cx, route(node, &cx, &mut reader, now)?, now.mono))
 }

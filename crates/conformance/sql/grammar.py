@@ -176,7 +176,8 @@ class Grammar:
             sql = f"SELECT unnest({items}) AS c0, {other.sql} AS c1 FROM {source}"
             if self.chance(50):
                 other = next(it for it in scope if it.sql == key)
-                sql = f"SELECT unnest(l) AS c0, c1 FROM (SELECT array_agg({item.sql}) AS l, {key} AS c1 FROM {source} GROUP BY {key})"
+                lists = f"SELECT array_agg({item.sql}) AS l, {key} AS c1 FROM {source} GROUP BY {key}"
+                sql = f"SELECT unnest(l) AS c0, c1 FROM ({lists})"
             return f"({sql}) {alias}", [Value(f"{alias}.c0", item.kind), Value(f"{alias}.c1", other.kind)]
         if depth > 0 and self.chance(60):
             query = self.query(depth - 1)

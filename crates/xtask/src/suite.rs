@@ -30,8 +30,9 @@ use crate::{LINTS_DEBUG_BUILDS, cargo, conformance, niced, root, target_director
                         or a check\n(kcat, confluent-kafka, kafka-python, kafkajs, kafka-go, java, \
                         kafka-tools, dump-log, kill-9, moves, directories, tiers, power-cut, failing-disk, wire, \
                         coordinators, configs, console, application-tests, quotas, registry, sql, tables, \
-                        kafka-tests). Only by name: streams (Kafka Streams applications), connect, objects (tiered topics in \
-                        object stores), engines (tables in Spark, and in all object stores).\n\n\
+                        kafka-tests). Only by name: streams (Kafka Streams applications), connect, objects \
+                        (tiered topics in object stores), engines (tables in Spark, and in all object \
+                        stores).\n\n\
                         Examples:\n  cargo xtask test --quick\n  cargo xtask test --only fmt,lint\n  \
                         cargo xtask test --only kafkajs\n  cargo xtask test --against kafka"
 )]

@@ -180,8 +180,8 @@ impl Rights {
         // Tools search for exactly these words.
         let line = |permission| {
             format!(
-                "Principal = {} is {permission} operation = {} from host = {} on resource = {}:LITERAL:{} for request = \
-                 {} with resourceRefCount = 1 based on rule {}",
+                "Principal = {} is {permission} operation = {} from host = {} on resource = {}:LITERAL:{} \
+                 for request = {} with resourceRefCount = 1 based on rule {}",
                 printable(&self.names.principal),
                 operation.name(),
                 self.names.host,

@@ -91,7 +91,7 @@ fn clients_share_a_meter_if_they_agree_in_what_their_quota_names() {
 }
 
 #[test]
-fn a_producer_that_waits_as_it_is_told_gets_its_quota_evenly() {
+fn a_producer_that_obeys_its_waits_gets_its_quota_evenly() {
     let node = with_topic();
     set(&node, "user", PRODUCE, 100_000.0);
     let (since, mut sent, mut longest) = (node.elapsed_ms(), 0, 0);

@@ -80,7 +80,8 @@ configs! { pub(super) static LOG, Kafka:
     "log.flush.offset.checkpoint.interval.ms", Int, "60000", AtLeast(0), ReadOnly, Works,
         "How often the recovery points are saved.";
     "log.flush.start.offset.checkpoint.interval.ms", Int, "60000", AtLeast(0), ReadOnly, NotNeeded,
-        "How often the log start offsets are saved. Milena saves them before it answers DeleteRecords, and with its checkpoints.";
+        "How often the log start offsets are saved. Milena saves them before it answers DeleteRecords, and with its \
+         checkpoints.";
     "log.message.timestamp.type", String, "CreateTime", OneOf(&["CreateTime", "LogAppendTime"]), ClusterWide, Works,
         "Who sets the timestamps of records: the producer (`CreateTime`) or the broker (`LogAppendTime`).";
     "log.message.timestamp.before.max.ms", Long, "9223372036854775807", AtLeast(0), ClusterWide, Works,

@@ -38,7 +38,8 @@ configs! { pub(super) static BROKER, Milena:
     "milena.ssl.key.location", String, "", Any, PerListener, Works,
         "File of the private key as PEM, if `ssl.keystore.location` has only the certificates; empty for none.";
     "milena.topic.limits", List, "", AnyList, ClusterWide, Works,
-        "Limits for new and changed topics, such as `partitions=..64,replication.factor=3..,retention.ms=..2592000000`. \
+        "Limits for new and changed topics, such as \
+         `partitions=..64,replication.factor=3..,retention.ms=..2592000000`. \
          Any numeric config of topics can have one. The value at the active controller counts.";
     "milena.topic.name.pattern", String, "", Any, ClusterWide, Works,
         "A regular expression that the whole name of a new topic has to match; empty for none. The value at the active \
