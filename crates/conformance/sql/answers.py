@@ -158,6 +158,23 @@ QUERIES = [
     "SELECT count(*) AS n FROM orders WHERE extract(year FROM to_timestamp(id)) < 9999",
     "SELECT paid, corr(1700000000 + id % 9, amount) AS c FROM orders GROUP BY paid",
     "SELECT 'k' AS k, count(*) AS n FROM orders WHERE country = 'none' GROUP BY 1",
+    "SELECT count(DISTINCT (id, note)) AS n, count(DISTINCT customer) AS c, count(DISTINCT items) AS i FROM orders",
+    "SELECT 7 * mod(id + 1, 2 + 1) AS k, count(DISTINCT (paid, note)) AS n FROM orders GROUP BY 1",
+    "SELECT count(DISTINCT date(DATE '2020-01-01' + id * INTERVAL '1 hour')) AS n FROM orders",
+    " UNION ALL ".join(
+        f"(WITH t AS (SELECT {key} AS k, count(*) AS n FROM orders GROUP BY 1) "
+        "SELECT k, n FROM t WHERE n = (SELECT max(n) FROM t))"
+        for key in ["amount", "id % 2"]
+    ),
+    "SELECT (SELECT count(*) FROM generate_series(1, 5)) AS a, (SELECT count(*) FROM generate_series(1, 9)) AS b",
+    (
+        "SELECT count(*) AS n FROM orders a "
+        "WHERE a.id % 9 IN (100, (SELECT count(*) FROM orders b WHERE b.amount = a.id), 200, 300)"
+    ),
+    (
+        "SELECT array_agg(id ORDER BY span) AS ids "
+        "FROM (VALUES (1, INTERVAL '25 hours'), (2, INTERVAL '1 day')) v(id, span)"
+    ),
     "SELECT sum(ifnull((id / 4)::DECIMAL(9, 2), 0) % 1) AS n FROM orders",
     "SELECT paid, sum(id) / sum(sum(id)) OVER () AS part FROM orders GROUP BY paid",
     "SELECT substr(country, 1, 1) AS c, count(*) AS n FROM orders GROUP BY country ORDER BY substr(country, 1, 1)",
@@ -317,6 +334,11 @@ def duckdb_agrees(site: Site) -> str:
     site.refuses(lateral.format("", ">"), "column = outer value")
     site.refuses(lateral.format("", ">").replace("DISTINCT", "").replace(") l", " GROUP BY paid) l"), "column = outer")
     site.refuses("SELECT coalesce(kafka_timestamp, current_date) AT TIME ZONE 'UTC' FROM orders", "TIMESTAMPTZ")
+    rounds = "r(n, x) AS (SELECT 0, 0e0 UNION ALL SELECT n + 1, p.x FROM r, p WHERE n < 3)"
+    chance = f"WITH RECURSIVE p AS (SELECT random() AS x), {rounds} SELECT count(DISTINCT x) FROM r WHERE n > 0"
+    expect("a query of WITH in each round", site.values(chance), [1])
+    site.refuses("SELECT t AT TIME ZONE 'UTC' FROM (VALUES (DATE '2024-03-05'), (now())) v(t)", "TIMESTAMPTZ")
+    site.refuses(f"SELECT t FROM {texts} INTERSECT SELECT DATE '2024-03-05'", "between text and dates")
     site.rows("SELECT substr(country, 1, 1), count(*) FROM orders GROUP BY country ORDER BY substr(country, 1, 1)")
     twice = site.rows("SELECT kafka_offset, * FROM raw.orders LIMIT 1")[0]
     expect("a column beside *", twice["kafka_offset_2"], twice["kafka_offset"])

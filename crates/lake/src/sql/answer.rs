@@ -107,7 +107,12 @@ impl Answer {
                     could_spill |= other.is_some() && !spills;
                     execute_stream(other.filter(|_| spills).unwrap_or(plan), Arc::clone(&context))
                 };
-                for first in exact::Shared::find(query, &plan)? {
+                let firsts = exact::Shared::find(query, &plan)?;
+                if !firsts.is_empty() {
+                    // This fixes the ends of all partitions, before any part runs.
+                    state.create_physical_plan(&plan).await?;
+                }
+                for first in firsts {
                     let own = shared.apply(first.plan())?;
                     let rows = start(state.create_physical_plan(&own).await?)?;
                     tokio::select! {

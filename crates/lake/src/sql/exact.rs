@@ -7,7 +7,7 @@
 //! - `constants`: a column that was constant is sorted again once it may not be.
 //! - `rules`: the optimiser leaves some plans alone. `lists`: they keep their order. `zones`: `AT TIME ZONE`.
 //! - `digits`: a float equals the decimal that it prints as. `distinct`: `DISTINCT ON` as a window.
-//! - `correlation`: a subquery may depend on an outer value through a field.
+//! - `correlation`: a subquery may depend on an outer value through a field. `pairs`: counting distinct structs.
 //! - `shared`: all uses of a query of `WITH` see the same rows. `texts`: a time as text.
 //! - `planning`: a division keeps its fraction, and a timestamp its microseconds.
 //! - `refusals`: what it would answer wrongly, and has another way in SQL.
@@ -21,6 +21,7 @@ mod intervals;
 mod keys;
 mod lists;
 mod nulls;
+mod pairs;
 mod planning;
 mod refusals;
 mod rules;

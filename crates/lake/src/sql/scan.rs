@@ -3,7 +3,10 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use client::{Cluster, cluster::Topic, consumer::RangeReader};
@@ -98,6 +101,8 @@ impl Work {
 
 #[derive(Debug)]
 pub(super) struct Scan {
+    /// Tells it from other scans of its topic.
+    id: usize,
     source: Arc<Source>,
     projection: Arc<[usize]>,
     shares: Vec<Work>,
@@ -118,7 +123,15 @@ impl Scan {
             EmissionType::Incremental,
             Boundedness::Bounded,
         ));
-        Ok(Self { source, projection: projection.into(), shares, limit, properties })
+        static COUNT: AtomicUsize = AtomicUsize::new(0);
+        Ok(Self {
+            id: COUNT.fetch_add(1, Ordering::Relaxed),
+            source,
+            projection: projection.into(),
+            shares,
+            limit,
+            properties,
+        })
     }
 }
 
@@ -184,7 +197,7 @@ impl ExecutionPlan for Scan {
             rows: Rows::new(Arc::clone(&source.layout), &self.projection)?,
             decoder: source.decoder.clone(),
             source: Arc::clone(&source),
-            scan: self.projection.as_ptr().addr(),
+            scan: self.id,
             left: self.limit.unwrap_or(usize::MAX),
             misfits: None,
             batches: stream.tx(),

@@ -89,6 +89,7 @@ impl VisitorMut for Speller {
     }
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        spell_operator(expr);
         if let Expr::Exists { subquery, .. } | Expr::InSubquery { subquery, .. } = expr {
             order::drop_unused(subquery);
             if let (SetExpr::Select(select), None, None) =
@@ -140,6 +141,30 @@ impl VisitorMut for Speller {
             _ => conditions::regroup(expr),
         }
         ControlFlow::Continue(())
+    }
+}
+
+/// The engine has `mod` only as an operator, and `date` only as a cast.
+fn spell_operator(call: &mut Expr) {
+    let Expr::Function(ast::Function { name, args: FunctionArguments::List(list), over: None, filter: None, .. }) =
+        call
+    else {
+        return;
+    };
+    let operand = |arg: &FunctionArg| match arg {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(Box::new(expr.clone())),
+        _ => None,
+    };
+    match (&*name.to_string().to_ascii_lowercase(), &list.args[..]) {
+        ("mod", [left, right]) if let (Some(left), Some(right)) = (operand(left), operand(right)) => {
+            let [left, right] = [left, right].map(|operand| Box::new(Expr::Nested(operand)));
+            *call = Expr::Nested(Box::new(Expr::BinaryOp { left, op: ast::BinaryOperator::Modulo, right }));
+        }
+        ("date", [value]) if let Some(expr) = operand(value) => {
+            let data_type = ast::DataType::Date;
+            *call = Expr::Cast { kind: ast::CastKind::Cast, expr, data_type, array: false, format: None };
+        }
+        _ => {}
     }
 }
 

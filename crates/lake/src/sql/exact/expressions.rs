@@ -61,6 +61,7 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     use Operator::{Divide, Minus, Modulo, Multiply, Plus};
     match &mut expr {
         Expr::WindowFunction(window) => sliding::replace(window),
+        Expr::AggregateFunction(call) => super::pairs::pack(call, schema),
         Expr::Cast(Cast { expr: inner, field }) | Expr::TryCast(TryCast { expr: inner, field }) => {
             to_time(inner, field.data_type(), schema)?;
             if field.data_type().is_string() && matches!(inner.get_type(schema)?, DataType::Timestamp(..)) {

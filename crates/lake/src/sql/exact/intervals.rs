@@ -37,8 +37,13 @@ fn in_days(expr: Expr, schema: &DFSchema, is_result: bool) -> Expr {
     }
 }
 
-pub(super) fn rewrite(expr: Expr, schema: &DFSchema) -> Result<Expr> {
+pub(super) fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Expr> {
     use Operator::{Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq};
+    if let Expr::AggregateFunction(call) = &mut expr
+        && !call.params.distinct
+    {
+        call.params.order_by.iter_mut().for_each(|key| key.expr = by_length(key.expr.clone(), schema));
+    }
     let orders = |name: &str| ["min", "max", "least", "greatest"].contains(&name);
     let compares = match &expr {
         Expr::BinaryExpr(BinaryExpr { op, .. }) => {
@@ -176,7 +181,10 @@ impl ScalarUDFImpl for Scaled {
         let (intervals, numbers) =
             (all[0].as_primitive::<IntervalMonthDayNanoType>(), all[1].as_primitive::<Float64Type>());
         let scaled = try_binary::<_, _, _, IntervalMonthDayNanoType>(intervals, numbers, |interval, number| {
-            self.of(interval, number).ok_or_else(|| ArrowError::CastError("an interval is too long".into()))
+            self.of(interval, number).ok_or_else(|| match self.divides && number == 0.0 {
+                true => ArrowError::DivideByZero,
+                false => ArrowError::CastError("an interval is too long".into()),
+            })
         })?;
         Ok(ColumnarValue::Array(Arc::new(scaled)))
     }

@@ -5,7 +5,10 @@
 use std::cell::Cell;
 
 use datafusion::{
-    common::{Column, Result, tree_node::TreeNode as _},
+    common::{
+        Column, Result, TableReference,
+        tree_node::{Transformed, TreeNode as _},
+    },
     logical_expr::{
         Expr, LogicalPlan, LogicalPlanBuilder,
         planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning},
@@ -32,10 +35,14 @@ impl RelationPlanner for Subqueries {
         if IS_ASKED_AGAIN.take() || !matches!(relation, TableFactor::Table { .. } | TableFactor::Derived { .. }) {
             return Ok(RelationPlanning::Original(Box::new(relation)));
         }
+        let call = matches!(relation, TableFactor::Table { args: Some(_), .. }).then(|| relation.to_string());
         IS_ASKED_AGAIN.set(true);
         let plan = context.plan(relation);
         IS_ASKED_AGAIN.set(false);
         let mut plan = plan?;
+        if let Some(call) = call {
+            plan = plan.transform_up(|plan| named(plan, &call))?.data;
+        }
         let has_keys = |plan: &LogicalPlan| match plan {
             LogicalPlan::Aggregate(aggregate) => Ok(!aggregate.group_expr.is_empty()),
             plan => Ok(matches!(plan, LogicalPlan::Distinct(_) | LogicalPlan::Limit(_) | LogicalPlan::Window(_))),
@@ -51,4 +58,11 @@ impl RelationPlanner for Subqueries {
         }
         Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
     }
+}
+
+/// All calls of a table function have one name, so the engine would take two subqueries over them for the same.
+fn named(plan: LogicalPlan, call: &str) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::TableScan(scan) = plan else { return Ok(Transformed::no(plan)) };
+    let own = LogicalPlanBuilder::scan(TableReference::bare(call), scan.source, None)?;
+    Ok(Transformed::yes(own.alias(scan.table_name)?.build()?))
 }

@@ -171,7 +171,7 @@ impl ScalarUDFImpl for Finer {
 }
 
 fn is_constant(expr: &Expr) -> bool {
-    !expr.any_column_refs() && !expr.contains_outer()
+    !expr.any_column_refs() && !expr.contains_outer() && !expr.contains_scalar_subquery()
 }
 
 /// The engine takes a `CASE` in a list for the constant that it gives for no rows. So each item with a column gets a
@@ -199,6 +199,12 @@ impl FunctionRewrite for Operands {
     }
 
     fn rewrite(&self, expr: Expr, schema: &DFSchema, _: &ConfigOptions) -> Result<Transformed<Expr>> {
+        Self::typed(expr, schema)
+    }
+}
+
+impl Operands {
+    fn typed(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         use Operator::{Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq};
         let operands = match &expr {
             Expr::BinaryExpr(it)
@@ -208,7 +214,8 @@ impl FunctionRewrite for Operands {
             }
             Expr::Between(it) => [&*it.expr; 2],
             Expr::InList(it) if !it.list.iter().all(is_constant) && !it.expr.is_volatile() => {
-                return Ok(Transformed::yes(compared(it.clone())));
+                let tests = compared(it.clone()).transform_up(|test| Self::typed(test, schema))?;
+                return Ok(Transformed::yes(tests.data));
             }
             Expr::InList(it) => [&*it.expr; 2],
             _ => return Ok(Transformed::no(expr)),

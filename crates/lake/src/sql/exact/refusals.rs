@@ -4,9 +4,13 @@ use std::ops::ControlFlow;
 
 use datafusion::{
     arrow::datatypes::DataType,
-    common::tree_node::{TreeNode as _, TreeNodeRecursion},
+    common::{
+        DFSchema,
+        tree_node::{TreeNode as _, TreeNodeRecursion},
+    },
     logical_expr::{
-        BinaryExpr, Distinct, Expr, ExprSchemable as _, LogicalPlan, Operator, Subquery, WindowFrameBound,
+        BinaryExpr, Cast, Distinct, Expr, ExprSchemable as _, Join, JoinType, LogicalPlan, Operator, Subquery,
+        WindowFrameBound,
         utils::{merge_schema, split_conjunction},
     },
     sql::sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, TableFactor, Visit as _, Visitor},
@@ -170,6 +174,7 @@ pub(in crate::sql) fn check_plan(plan: &LogicalPlan) -> Result<(), SqlError> {
         loses_zones |= mixes(plan, &["coalesce", "greatest", "least", "nullif", "make_array"], is_instant, |of| {
             *of == DataType::Date32
         });
+        loses_zones |= matches!(plan, LogicalPlan::Values(it) if it.values.iter().flatten().any(drops_zone));
         let place = if let LogicalPlan::Filter(_) | LogicalPlan::Join(_) = plan { Place::And } else { Place::Value };
         found = found.or_else(|| plan.expressions().iter().find_map(|expr| of_subqueries(expr, place)));
         found = found.or_else(|| of_defaults(plan)).or_else(|| of_mixed_types(plan)).or_else(|| of_orders(plan));
@@ -178,6 +183,13 @@ pub(in crate::sql) fn check_plan(plan: &LogicalPlan) -> Result<(), SqlError> {
     })?;
     let of_zones = ("a mix of dates and times in a query with AT TIME ZONE", "a CAST of the date to TIMESTAMPTZ");
     found.or((uses_zones && loses_zones).then_some(of_zones)).map_or(Ok(()), |refusal| Err(refused(refusal)))
+}
+
+/// Whether the engine has cast it to a type without a zone. A cast that a user writes is inside a function here.
+fn drops_zone(value: &Expr) -> bool {
+    let Expr::Cast(Cast { expr, field }) = value else { return false };
+    matches!(expr.get_type(&DFSchema::empty()), Ok(DataType::Timestamp(_, Some(_))))
+        && matches!(field.data_type(), DataType::Timestamp(_, None))
 }
 
 /// A condition on an outer column moves out of its subquery, also past what has to come after it.
@@ -243,6 +255,16 @@ fn free_columns(plan: &LogicalPlan) -> Vec<Expr> {
 
 /// The text would lose its time of day.
 fn of_cut_times(plan: &LogicalPlan) -> Option<Refusal> {
+    let is_mix = |one: &DataType, other: &DataType| one.is_string() && *other == DataType::Date32;
+    // `INTERSECT` and `EXCEPT`.
+    if let LogicalPlan::Join(join @ Join { join_type: JoinType::LeftSemi | JoinType::LeftAnti, .. }) = plan {
+        let types = |(left, right): &(Expr, Expr)| {
+            left.get_type(join.left.schema()).ok().zip(right.get_type(join.right.schema()).ok())
+        };
+        if join.on.iter().filter_map(types).any(|(left, right)| is_mix(&left, &right) || is_mix(&right, &left)) {
+            return Some(("INTERSECT or EXCEPT between text and dates", "a CAST of the text"));
+        }
+    }
     let schema = merge_schema(&plan.inputs());
     let cuts = |expr: &Expr| {
         let Expr::InSubquery(within) = expr else { return Ok(false) };

@@ -5,7 +5,7 @@ use std::{collections::HashMap, ops::ControlFlow, sync::Arc};
 
 use datafusion::{
     common::{
-        Result,
+        Result, TableReference,
         tree_node::{Transformed, TreeNode as _, TreeNodeRecursion},
     },
     datasource::{cte_worktable::CteWorkTable, provider_as_source, source_as_provider},
@@ -73,6 +73,14 @@ impl Shared {
                 Ok(Transformed::no(plan))
             },
         )?;
+        // Each round of a recursion is a use.
+        plan.apply_with_subqueries(|plan| {
+            let LogicalPlan::RecursiveQuery(recursion) = plan else { return Ok(TreeNodeRecursion::Continue) };
+            recursion.recursive_term.apply_with_subqueries(|plan| {
+                uses.extend(candidate(plan).map(|query| (query, 2)));
+                Ok(TreeNodeRecursion::Continue)
+            })
+        })?;
         Ok(order.into_iter().filter(|query| uses.get(query).is_some_and(|count| *count > 1)).collect())
     }
 
@@ -95,7 +103,9 @@ impl Shared {
         context: &TaskContext,
     ) -> Result<()> {
         let table = provider_as_source(Arc::new(rows::Table::collect(stream, context).await?));
-        let scan = LogicalPlanBuilder::scan(definition.query.alias.clone(), table, None)?.build()?;
+        // The engine tells scans apart by their names, and runs equal subqueries once.
+        let scan = LogicalPlanBuilder::scan(TableReference::bare(format!("with {}", self.0.len())), table, None)?;
+        let scan = scan.alias(definition.query.alias.clone())?.build()?;
         self.0.insert(definition, scan);
         Ok(())
     }

@@ -5,7 +5,8 @@ use std::{fmt, sync::Arc};
 use async_trait::async_trait;
 use datafusion::{
     arrow::{
-        array::{RecordBatch, RecordBatchOptions},
+        array::{RecordBatch, RecordBatchOptions, UInt64Array},
+        compute::take_record_batch,
         datatypes::{Schema, SchemaRef},
     },
     catalog::{Session, TableProvider},
@@ -125,9 +126,18 @@ impl ExecutionPlan for Scan {
     fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let Rows { files, first, rest, .. } = &*self.rows;
         let rest = rest.clone().map(|file| files.read_spill_as_stream(file, None)).transpose()?;
-        let all = futures::stream::iter(first.clone()).map(Ok).chain(futures::stream::iter(rest).flatten());
-        let columns = self.columns.clone();
-        let projected = all.map(move |batch: Result<RecordBatch>| Ok(batch?.project(&columns)?));
+        let [columns, of_file] = [(); 2].map(|()| self.columns.clone());
+        let first = futures::stream::iter(first.clone()).map(move |batch| Ok(batch.project(&columns)?));
+        let rest = futures::stream::iter(rest).flatten().map(move |batch| copied(batch?.project(&of_file)?));
+        let projected = first.chain(rest);
         Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), projected)))
     }
+}
+
+/// All columns of a batch from a file share one buffer, which a join would keep, and count for each of them.
+fn copied(batch: RecordBatch) -> Result<RecordBatch> {
+    if batch.num_columns() == 0 {
+        return Ok(batch);
+    }
+    Ok(take_record_batch(&batch, &UInt64Array::from_iter_values(0..batch.num_rows() as u64))?)
 }
