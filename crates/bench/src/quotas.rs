@@ -54,24 +54,30 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64, home: &Pa
         })?;
         let tenth = (cost.0.iter().map(|[_, free]| free[1]).sum::<f64>() / rounds as f64 / 10.0) as u64;
         set(&limited, &[LOAD.to_owned()], tenth as f64)?;
-        let beside = Rounds::measure("neighbour", rounds, |side| {
+        let throttled = || {
             with_topic(&limited, home, (BUCKET + SECONDS) * tenth, |topic| {
-                if side == Side::Baseline {
-                    let begin = Instant::now();
-                    return latencies(&limited, || begin.elapsed().as_secs() >= SECONDS);
-                }
                 write(&limited, topic, &payload, (BUCKET + 1) * tenth)?;
-                thread::scope(|scope| {
-                    let load = scope.spawn(|| write(&limited, topic, &payload, SECONDS * tenth));
-                    let latencies = latencies(&limited, || load.is_finished());
-                    load.join().expect("no panic").and(latencies)
-                })
+                latencies_beside(&limited, || write(&limited, topic, &payload, SECONDS * tenth))
             })
+        };
+        let beside = Rounds::measure("neighbour", rounds, |side| match side {
+            Side::Measured => throttled(),
+            Side::Baseline => {
+                let begin = Instant::now();
+                latencies(&limited, || begin.elapsed().as_secs() >= SECONDS)
+            }
+        })?;
+        let floor = Rounds::measure("floor", rounds, |side| match side {
+            Side::Measured => throttled(),
+            Side::Baseline => with_topic(&free, home, SECONDS * tenth, |topic| {
+                latencies_beside(&free, || write_evenly(&free, topic, &payload, tenth))
+            }),
         })?;
         let lines = [
             cost.line(0, "CPU seconds per GiB with 10,000 quotas, and with none", Aim::AtMost(1.02)),
             beside.line(0, "median in µs beside a throttled client, and alone", Aim::None),
             beside.line(1, "99th percentile in µs", Aim::AtMost(1.1)),
+            floor.line(1, "the same, and beside a client that keeps to that rate by itself", Aim::None),
         ];
         pairs::print(
             &format!("Quotas of {}; the client is throttled to {} MB/s", limited.name, tenth / 1_000_000),
@@ -106,6 +112,27 @@ fn with_topic<T>(system: &System, home: &Path, bytes: u64, pass: impl FnOnce(&To
 /// The load obeys no wait.
 fn write(system: &System, topic: &Topic, payload: &Payload, bytes: u64) -> Result<()> {
     produce::run(&system.target, topic, payload, 4, 5, bytes.div_ceil(payload.bytes.len() as u64)).map(drop)
+}
+
+/// Writes `rate` bytes in each second, one request at a time.
+fn write_evenly(system: &System, topic: &Topic, payload: &Payload, rate: u64) -> Result<()> {
+    let (mut connection, mut frames) = (Connection::open(&system.target)?, payload.frames(&system.target, topic)?);
+    let (begin, size, partitions) = (Instant::now(), payload.bytes.len() as u64, frames.len());
+    for number in 0..SECONDS * rate / size {
+        thread::sleep(Duration::from_secs_f64((number * size) as f64 / rate as f64).saturating_sub(begin.elapsed()));
+        let frame = &mut frames[number as usize % partitions];
+        connection.send_frame(&mut frame.head, &payload.bytes, &frame.tail)?;
+        connection.receive()?;
+    }
+    Ok(())
+}
+
+fn latencies_beside(system: &System, load: impl FnOnce() -> Result<()> + Send) -> Result<[f64; 2]> {
+    thread::scope(|scope| {
+        let load = scope.spawn(load);
+        let latencies = latencies(system, || load.is_finished());
+        load.join().expect("no panic").and(latencies)
+    })
 }
 
 /// The median and the 99th percentile of a client without a quota, in microseconds.

@@ -13,6 +13,7 @@
 
 use std::{
     io,
+    ops::Range,
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
@@ -35,7 +36,7 @@ use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, BufReader, ReadHalf, WriteHalf},
     net::TcpStream,
     sync::{mpsc, oneshot},
-    time::{Instant, timeout, timeout_at},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 mod error;
@@ -55,6 +56,10 @@ const QUEUE_LEN: usize = 64;
 const READ_BUFFER_SIZE: usize = 64 * 1024;
 /// After which part of its login's lifetime a connection is replaced.
 const RENEWED_PERCENT: u64 = 85;
+/// How long a broker holds a connection that is above the quota of its address, before it closes it.
+const HELD: Range<Duration> = Duration::from_millis(30)..Duration::from_millis(1500);
+/// How often to connect again if the peer closes the connection sooner or later than that.
+const RETRIES: u32 = 2;
 /// The name of the client software in ApiVersions.
 const SOFTWARE_NAME: &str = "milena";
 
@@ -75,7 +80,7 @@ pub struct ConnectOptions {
     pub last_change: LastChange,
     /// Called with the address of a broker and each wait that it names.
     pub on_wait: fn(&str, Duration),
-    /// The sum of these waits for each address, without those for writing and reading records.
+    /// The sum of these waits for each address, without those for records, and with the time that it held connections.
     pub waited: Arc<Mutex<SortedMap<String, Duration>>>,
 }
 
@@ -207,7 +212,8 @@ impl Submitted {
 }
 
 impl Connection {
-    /// Connects to `address` (`host:port`), and asks for the supported versions.
+    /// Connects to `address` (`host:port`), and asks for the supported versions. It tries again while a quota of
+    /// connections turns it away.
     ///
     /// # Errors
     /// The address cannot be reached, is not a Kafka broker, or did not respond in time.
@@ -215,11 +221,27 @@ impl Connection {
     /// # Panics
     /// Outside a tokio runtime with IO and time.
     pub async fn connect(address: &str, options: &ConnectOptions) -> Result<Self, ConnectError> {
-        let after = options.connect_timeout;
-        match timeout(after, Self::connect_unbounded(address, options)).await {
-            Ok(result) => result,
-            Err(_) => Err(ConnectError::TimedOut { address: address.to_owned(), after }),
-        }
+        let (after, mut last, mut at_once) = (options.connect_timeout, None, 0);
+        let attempts = async {
+            loop {
+                let begin = Instant::now();
+                let error = match Self::connect_unbounded(address, options).await {
+                    Err(error) if error.is_turned_away() => error,
+                    result => return result,
+                };
+                if HELD.contains(&begin.elapsed()) {
+                    *lock(&options.waited).entry(address.to_owned()).or_default() += begin.elapsed();
+                } else if at_once == RETRIES {
+                    return Err(error);
+                } else {
+                    at_once += 1;
+                    sleep(HELD.start).await;
+                }
+                last = Some(error);
+            }
+        };
+        let result = timeout(after, attempts).await;
+        result.unwrap_or_else(|_| Err(last.unwrap_or(ConnectError::TimedOut { address: address.to_owned(), after })))
     }
 
     async fn connect_unbounded(address: &str, options: &ConnectOptions) -> Result<Self, ConnectError> {

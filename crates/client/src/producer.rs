@@ -24,8 +24,9 @@ use protocol::{
 };
 
 use crate::{
+    admin::Admin,
     cluster::{Attempt, Cluster, ClusterError, Node, Retry, owned},
-    connection::Submitted,
+    connection::{CallError, Submitted},
     instant::now,
     partitioner::{any_partition, partition_of},
 };
@@ -329,7 +330,15 @@ impl Producer {
         if let Some(&count) = self.partition_counts.get(topic) {
             return Ok(count);
         }
-        let found = self.cluster.topic(topic, self.options.create_topics).await?;
+        let found = match self.cluster.topic(topic, self.options.create_topics).await {
+            Err(ClusterError::Topic { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, .. })
+                if self.options.create_topics
+                    && let Some(refusal) = Admin::new(self.cluster.clone()).why_not_created(topic).await =>
+            {
+                return Err(ProduceError::NotCreated { topic: topic.to_owned(), refusal });
+            }
+            found => found?,
+        };
         let count = i32::try_from(found.partitions.len()).unwrap_or(i32::MAX);
         if count == 0 {
             let code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
@@ -443,10 +452,13 @@ impl Producer {
             partitions.iter().for_each(|partition| self.note_attempt(partition));
             if self.options.acks != Acks::None {
                 round.push((partitions, Some(submitted)));
-            } else if submitted.answer(self.answer_timeout()).await.is_ok() {
-                round.push((partitions, None));
-            } else {
-                keep_worse(troubled, ProduceError::Unconfirmed { leader });
+                continue;
+            }
+            // Nothing is sent twice, so there is no reason to keep time for another leader.
+            match submitted.answer(self.options.delivery_timeout).await {
+                Ok(_) => round.push((partitions, None)),
+                Err(CallError::TimedOut { after, .. }) => keep_worse(troubled, ProduceError::Held { leader, after }),
+                Err(_) => keep_worse(troubled, ProduceError::Unconfirmed { leader }),
             }
         }
         round

@@ -367,7 +367,8 @@ fn print_description(out: &mut Out, described: &TopicDescription) -> Result<()> 
     }
     if !described.unreachable.is_empty() {
         problems.push(
-            "  Such a broker may be stopped or frozen. If not, others may still have connections that work.".to_owned(),
+            "  Such a broker may be stopped or frozen, or limit connections. Those of others may still work."
+                .to_owned(),
         );
     }
     out.table(&table, 2)?;

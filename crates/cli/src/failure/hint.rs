@@ -115,7 +115,12 @@ fn of_code(error: &(dyn std::error::Error + 'static), attempt: &Attempt) -> Opti
         (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "topic delete") => {
             "`milena topic list` shows all topics. Use --if-exists to ignore this.".to_owned()
         }
-        (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "produce" | "consume") => {
+        (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "produce") => format!(
+            "`milena topic list` shows all topics; `milena topic create {}` creates this one, or names the quota or \
+             the right that is in the way.",
+            topic?
+        ),
+        (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "consume") => {
             format!("`milena topic list` shows all topics; `milena topic create {}` creates this one.", topic?)
         }
         (ErrorCode::TOPIC_ALREADY_EXISTS, _) => {

@@ -88,7 +88,33 @@ fn a_quota_keeps_no_command_beyond_its_timeout_and_gets_no_broker_called_frozen(
         let said = fails(&format!("{words} --timeout 3s"));
         assert!(said.contains("controller_mutation_rate"), "{said}");
     }
+    let said = String::from_utf8(site.run("produce third --timeout 3s", "a\n").stderr).unwrap();
+    assert!(said.contains("topic create third") && said.contains("quota"), "{said}");
     site.ok("quota set --default-user --request-time 0.000001");
     let said = fails("cluster describe");
     assert!(said.contains("request_percentage") && !said.contains("frozen"), "{said}");
+}
+
+#[test]
+fn a_producer_names_what_holds_it_although_the_protocol_cannot() {
+    let site = Site::of(&[1], &[]);
+    let said = |words: &str, input: &str| String::from_utf8(site.run(words, input).stderr).unwrap();
+    site.create("orders", "");
+    site.ok("config alter broker default --set milena.topic.name.pattern=o.*");
+    let refused = said("produce payments --timeout 3s", "a\n");
+    assert!(refused.contains("milena.topic.name.pattern"), "{refused}");
+
+    site.ok("quota set --default-user --produce 1000");
+    let held = said("produce orders --acks 0 --timeout 3s", &format!("{}\n", "x".repeat(900_000)));
+    assert!(held.contains("quota") && !held.contains("refused"), "{held}");
+    let in_debt = said("produce orders --timeout 3s", "a\n");
+    assert!(in_debt.contains("quota"), "{in_debt}");
+}
+
+#[test]
+fn commands_connect_again_while_the_quota_of_their_address_turns_them_away() {
+    let site = Site::of(&[1], &[]);
+    site.ok("quota set --default-ip --connections 1");
+    // Ten pass at once.
+    (0..14).for_each(|_| _ = site.ok("topic list"));
 }

@@ -121,6 +121,17 @@ impl Admin {
         Ok(result?)
     }
 
+    /// The rule that keeps a broker from creating a topic on its first use. Metadata does not name it.
+    pub(crate) async fn why_not_created(&self, name: &str) -> Option<Refusal> {
+        let topic = NewTopic { name: name.to_owned(), ..NewTopic::default() };
+        let request =
+            CreateTopicsRequest { topics: vec![creatable(&topic)], timeout_ms: CHANGE_TIMEOUT_MS, validate_only: true };
+        let answer = self.cluster.connection(Node::Controller).await.ok()?.change(&request, true).await.ok()?;
+        let result = answer.read::<CreateTopicsRequest<'_>>().ok()?.topics.pop()?;
+        let refusal = Refusal::check(result.error_code, result.error_message.as_ref()).err()?;
+        (refusal.code == ErrorCode::POLICY_VIOLATION).then_some(refusal)
+    }
+
     /// Deletes topics by name, with a result for each.
     ///
     /// # Errors

@@ -55,7 +55,8 @@ fn address(server: &str) -> Result<String, BootstrapError> {
     };
     let is_host = match host.strip_prefix('[').map(|host| host.strip_suffix(']')) {
         Some(host) => host.is_some_and(is_v6),
-        None => !host.is_empty() && !host.contains([':', '/', '[', ']']),
+        // The resolver would take 9092 for the address 0.0.35.132.
+        None => !host.is_empty() && address.parse::<u16>().is_err() && !host.contains([':', '/', '[', ']']),
     };
     if is_host && port != 0 { Ok(format!("{host}:{port}")) } else { Err(wrong()) }
 }
@@ -87,9 +88,7 @@ mod tests {
 
     #[test]
     fn what_is_no_address_is_named() {
-        for server in
-            [":9092", "kafka:", "kafka:port", "kafka:99999", "kafka:0", "a:1:2", "kafka/topic", "[kafka]:1", "x://"]
-        {
+        for server in ":9092 9092 kafka: kafka:port kafka:99999 kafka:0 a:1:2 kafka/topic [kafka]:1 x://".split(' ') {
             assert_eq!(parse(server), Err(BootstrapError::Address { server: server.to_owned() }));
         }
         for server in ["", " ", ",", "\r\n"] {

@@ -90,6 +90,17 @@ impl ConnectError {
         }
     }
 
+    /// Whether the peer has closed the connection without a word, as a broker does for a limit or a quota.
+    #[must_use]
+    pub fn is_turned_away(&self) -> bool {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+        match self {
+            Self::NotKafka { guess, .. } => *guess == CLOSED,
+            Self::Tls { error, .. } => matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof),
+            _ => false,
+        }
+    }
+
     /// The address.
     #[must_use]
     pub fn address(&self) -> &str {

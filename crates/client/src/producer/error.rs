@@ -1,10 +1,10 @@
 //! Why records were not written.
 
-use std::fmt;
+use std::{fmt, time::Duration};
 
 use protocol::{ErrorCode, types::TopicPartition};
 
-use crate::cluster::ClusterError;
+use crate::{admin::Refusal, cluster::ClusterError};
 
 /// Why records were not written, or may not have been written.
 #[derive(Clone, Debug)]
@@ -25,10 +25,24 @@ pub enum ProduceError {
         /// The partition.
         partition: TopicPartition,
     },
-    /// With acks=0, the leader has closed the connection or is silent. That is also how it refuses a batch.
+    /// With acks=0, the leader has closed the connection. That is also how it refuses a batch.
     Unconfirmed {
         /// The leader.
         leader: protocol::types::BrokerId,
+    },
+    /// With acks=0, the leader is silent. That is also how it makes a client wait for its quota.
+    Held {
+        /// The leader.
+        leader: protocol::types::BrokerId,
+        /// How long we waited.
+        after: Duration,
+    },
+    /// The topic does not exist, and a rule keeps the cluster from creating it.
+    NotCreated {
+        /// The name.
+        topic: String,
+        /// What the controller says.
+        refusal: Refusal,
     },
     /// The topic that has taken the earlier records is gone, and another has its name.
     Recreated {
@@ -77,6 +91,8 @@ impl ProduceError {
             }
             Self::Unanswered { .. }
             | Self::Unconfirmed { .. }
+            | Self::Held { .. }
+            | Self::NotCreated { .. }
             | Self::Recreated { .. }
             | Self::Fenced { .. }
             | Self::IdempotenceNeedsAcksAll => false,
@@ -103,6 +119,14 @@ impl fmt::Display for ProduceError {
                 f,
                 "broker {leader} has refused records, or has gone. With acks=0 it does not say which or why; try acks=1"
             ),
+            Self::Held { leader, after } => write!(
+                f,
+                "broker {leader} has been silent for {after:?}, and may have written the records. With acks=0, it \
+                 cannot say that a quota makes this client wait; try acks=1"
+            ),
+            Self::NotCreated { topic, refusal } => {
+                write!(f, "there is no topic '{topic}', and the cluster does not create it: {refusal}")
+            }
             Self::Recreated { topic } => {
                 write!(f, "the topic {topic} was deleted and created again, so the records so far are gone")
             }

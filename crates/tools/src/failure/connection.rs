@@ -16,6 +16,9 @@ pub(super) fn of_bootstrap(tried: &[ConnectError], origin: &Origin) -> String {
     match tried.first() {
         Some(ConnectError::Address { .. }) => format!("Write {servers} as host:port, for example localhost:9092."),
         Some(ConnectError::Resolve { .. }) => format!("Check the name of the host in {servers}."),
+        Some(error) if error.is_turned_away() => {
+            format!("Is this the port of a broker? If so, its log names the limit. {another}")
+        }
         Some(ConnectError::NotKafka { .. } | ConnectError::Refusal { .. }) => {
             format!("Is this the port of a broker? {another}")
         }

@@ -8,16 +8,21 @@ use metadata::{
     config::{ResourceType, table},
     controller::create_topics::PARTITIONS_MAX,
 };
-use protocol::ErrorCode;
+use protocol::{ErrorCode, api::ApiKey};
 
 use super::{Origin, cluster_error, connection, is_denied, refusal, refused_with};
 use crate::{error::chain, human};
 
 const WHICH_ARE_DOWN: &str = "`milena cluster describe` shows which brokers are down, and what to do.";
+const NOT_TAKEN: &str = "`milena cluster describe` shows which nodes do not answer, and which clients wait for a \
+                         quota. Use --timeout to wait longer.";
 
 pub(super) fn of(error: &(dyn Error + 'static), origin: &Origin) -> Option<String> {
     if is_denied(error) {
         return Some("The ACLs do not allow this user that. `milena acl add --help` shows how to allow it.".to_owned());
+    }
+    if chain(error).any(|cause| matches!(cause.downcast_ref(), Some(ProduceError::Held { .. }))) {
+        return Some(NOT_TAKEN.to_owned());
     }
     let of_cluster = cluster_error(error).and_then(|error| of_cluster(error, origin));
     of_cluster.or_else(|| of_message(error)).or_else(|| of_code(error, origin))
@@ -29,6 +34,9 @@ fn of_cluster(error: &ClusterError, origin: &Origin) -> Option<String> {
         ClusterError::Broker { error, .. } => match connection::of_settings(error, origin) {
             // A broker that dies also ends a handshake.
             Some(hint) if !error.is_retriable() => return Some(hint),
+            _ if error.is_turned_away() => {
+                "If this broker is up (see `milena cluster describe`), its log names the limit or the quota."
+            }
             _ => {
                 "The cluster answered, but this broker did not. It may be down (see `milena cluster describe`), or its \
                  advertised.listeners may name an address that does not work from here."
@@ -53,6 +61,7 @@ fn of_cluster(error: &ClusterError, origin: &Origin) -> Option<String> {
             ));
         }
         ClusterError::Call(CallError::Closed { .. }) => "The broker may have stopped. If not, its log has the reason.",
+        ClusterError::Call(CallError::TimedOut { api: ApiKey::PRODUCE, .. }) => NOT_TAKEN,
         ClusterError::Call(CallError::TimedOut { .. }) => {
             "`milena cluster describe` shows which nodes do not answer. Use --timeout to wait longer."
         }
