@@ -159,6 +159,7 @@ QUERIES = [
     "SELECT paid, corr(1700000000 + id % 9, amount) AS c FROM orders GROUP BY paid",
     "SELECT 'k' AS k, count(*) AS n FROM orders WHERE country = 'none' GROUP BY 1",
     "SELECT count(DISTINCT (id, note)) AS n, count(DISTINCT customer) AS c, count(DISTINCT items) AS i FROM orders",
+    "SELECT count(DISTINCT (id % 2, paid)) AS n FROM orders",
     "SELECT 7 * mod(id + 1, 2 + 1) AS k, count(DISTINCT (paid, note)) AS n FROM orders GROUP BY 1",
     "SELECT count(DISTINCT date(DATE '2020-01-01' + id * INTERVAL '1 hour')) AS n FROM orders",
     " UNION ALL ".join(
@@ -339,6 +340,10 @@ def duckdb_agrees(site: Site) -> str:
     expect("a query of WITH in each round", site.values(chance), [1])
     site.refuses("SELECT t AT TIME ZONE 'UTC' FROM (VALUES (DATE '2024-03-05'), (now())) v(t)", "TIMESTAMPTZ")
     site.refuses(f"SELECT t FROM {texts} INTERSECT SELECT DATE '2024-03-05'", "between text and dates")
+    site.refuses("SELECT date(id) FROM orders", "to_timestamp")
+    site.refuses("SELECT array_agg(DISTINCT s ORDER BY s) FROM (VALUES (INTERVAL '1 day')) v(s)", "in a subquery")
+    inner = "SELECT id FROM orders WHERE id IN (SELECT n + 1 FROM r) AND id < 4"
+    site.refuses(f"WITH RECURSIVE r(n) AS (SELECT 1::BIGINT UNION ALL {inner}) SELECT * FROM r", "use one join")
     site.rows("SELECT substr(country, 1, 1), count(*) FROM orders GROUP BY country ORDER BY substr(country, 1, 1)")
     twice = site.rows("SELECT kafka_offset, * FROM raw.orders LIMIT 1")[0]
     expect("a column beside *", twice["kafka_offset_2"], twice["kafka_offset"])

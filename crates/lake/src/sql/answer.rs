@@ -109,8 +109,13 @@ impl Answer {
                 };
                 let firsts = exact::Shared::find(query, &plan)?;
                 if !firsts.is_empty() {
-                    // This fixes the ends of all partitions, before any part runs.
-                    state.create_physical_plan(&plan).await?;
+                    // Planning fixes the ends of all partitions, before any part runs. Each part is planned once.
+                    let mut empty = exact::Shared::default();
+                    for first in &firsts {
+                        let schema = state.create_physical_plan(&empty.apply(first.plan())?).await?.schema();
+                        empty.keep(first.clone(), Box::pin(EmptyRecordBatchStream::new(schema)), &context).await?;
+                    }
+                    state.create_physical_plan(&empty.apply(plan.clone())?).await?;
                 }
                 for first in firsts {
                     let own = shared.apply(first.plan())?;

@@ -213,6 +213,9 @@ impl From<DataFusionError> for SqlError {
             DataFusionError::Internal(what) if what.contains("expr.is_empty(): Unnest") => {
                 Self::Refused("beside unnest, ORDER BY takes only what the list of SELECT has".to_owned())
             }
+            DataFusionError::Execution(what) | DataFusionError::Internal(what) if what.contains("empty work table") => {
+                Self::Refused("a recursion cannot read its own rows twice, or in a subquery; use one join".to_owned())
+            }
             DataFusionError::ResourcesExhausted(_) => Self::Memory,
             DataFusionError::IoError(error) => Self::Spill(error.to_string()),
             DataFusionError::ArrowError(error, _) => match &**error {

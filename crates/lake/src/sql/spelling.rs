@@ -137,10 +137,22 @@ impl VisitorMut for Speller {
                 };
                 other.into_iter().for_each(|other| *name = vec![Ident::new(other)].into());
                 spell_series(name, &mut list.args);
+                list.args.iter_mut().for_each(spell_row);
             }
             _ => conditions::regroup(expr),
         }
         ControlFlow::Continue(())
+    }
+}
+
+/// The engine takes `(a, b)` only if it begins with a column or a constant.
+fn spell_row(argument: &mut FunctionArg) {
+    let FunctionArg::Unnamed(FunctionArgExpr::Expr(row)) = argument else { return };
+    let Expr::Tuple(items) = row else { return };
+    let items = std::mem::take(items).into_iter().map(|item| FunctionArg::Unnamed(FunctionArgExpr::Expr(item)));
+    wrap(row, "struct", []);
+    if let Expr::Function(ast::Function { args: FunctionArguments::List(list), .. }) = row {
+        list.args = items.collect();
     }
 }
 

@@ -159,14 +159,16 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     }
 }
 
-/// Prepares what is cast to a timestamp.
+/// Prepares what is cast to a timestamp or a date.
 fn to_time(value: &mut Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
     match (value, to) {
         // The engine's parser needs the seconds.
         (Expr::Literal(ScalarValue::Utf8(Some(text)), _), DataType::Timestamp(..)) => {
             text.push_str(if text.len() == 16 && text.as_bytes()[13] == b':' { ":00" } else { "" });
         }
-        (value, DataType::Timestamp(unit, _)) if *unit != TimeUnit::Second && value.get_type(schema)?.is_numeric() => {
+        (_, DataType::Timestamp(TimeUnit::Second, _)) => {}
+        // As a date, it would count days.
+        (value, DataType::Timestamp(..) | DataType::Date32) if value.get_type(schema)?.is_numeric() => {
             return plan_err!("this number is no time; use to_timestamp(seconds) or to_timestamp_millis(milliseconds)");
         }
         _ => {}

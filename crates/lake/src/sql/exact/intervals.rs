@@ -11,7 +11,7 @@ use datafusion::{
         error::ArrowError,
     },
     common::{
-        DFSchema, Result,
+        DFSchema, Result, plan_err,
         tree_node::{Transformed, TreeNode as _},
     },
     logical_expr::{
@@ -39,9 +39,12 @@ fn in_days(expr: Expr, schema: &DFSchema, is_result: bool) -> Expr {
 
 pub(super) fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Expr> {
     use Operator::{Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq};
-    if let Expr::AggregateFunction(call) = &mut expr
-        && !call.params.distinct
-    {
+    if let Expr::AggregateFunction(call) = &mut expr {
+        if call.params.distinct
+            && call.params.order_by.iter().any(|key| key.expr.get_type(schema).ok() == Some(INTERVAL))
+        {
+            return plan_err!("DISTINCT beside ORDER BY an interval is not supported; use DISTINCT in a subquery");
+        }
         call.params.order_by.iter_mut().for_each(|key| key.expr = by_length(key.expr.clone(), schema));
     }
     let orders = |name: &str| ["min", "max", "least", "greatest"].contains(&name);
