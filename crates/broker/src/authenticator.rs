@@ -8,13 +8,20 @@
 //! before the login closes the connection. After a failed login, the answer waits a moment, so that nobody can try many
 //! passwords, and then the connection closes.
 //!
-//! If logins end after a while (`connections.max.reauth.ms`), the client logs in again on the same connection, as the
-//! same principal.
+//! A login ends with its token, or after `connections.max.reauth.ms`. Before that, the client logs in again on the same
+//! connection, as the same principal.
+//!
+//! A login may wait for the keys of a provider, or for Kerberos. Its request then gets an empty response once the reply
+//! is there, and [`Authenticator::resume`] gives the real one.
 //!
 //! Source: KIP-43, KIP-152, KIP-368; Kafka `SaslServerAuthenticator`.
 
-use std::task::{Poll, Waker};
+use std::{
+    sync::Arc,
+    task::{Poll, Waker},
+};
 
+use parking_lot::Mutex;
 use protocol::{
     ErrorCode,
     api::{Api, ApiKey, RequestHeader},
@@ -28,21 +35,22 @@ use protocol::{
 };
 use security::{
     Mechanism, Principal,
-    sasl::{Refusal, Server, Step},
+    sasl::{self, Admitted, Refusal, Server, Step},
 };
 
 use crate::{
-    answer::{Addressed, Answer, Body, Pending, Response},
+    answer::{Addressed, Answer, Body, Pending, Reply, Response, Wait},
     request::Peer,
 };
 
 mod configs;
 mod logins;
+mod tokens;
 
 pub use configs::{Driver, SecurityConfigs};
-pub use logins::{Counts, Logins};
+pub use logins::{Authorities, Counts, Logins};
 
-/// The largest request before the login. Names and passwords are short.
+/// The largest request before the login, unless that is by a token or a ticket. Names and passwords are short.
 pub const FRAME_MAX: usize = 16 * 1024;
 
 /// How long a login may take, a TLS handshake included.
@@ -58,6 +66,9 @@ pub const NO_LOGIN: &str = "a request before the login";
 /// new.
 const VERSIONS_MAX: u8 = 3;
 
+/// Ten years.
+const LIFETIME_MAX_MS: i64 = 10 * 365 * 86_400_000;
+
 /// The shortest time between two logins on one connection.
 const AGAIN_MS: u64 = 1000;
 
@@ -68,14 +79,9 @@ enum State {
         versions_asked: u8,
     },
     /// The client and the mechanism exchange messages.
-    Exchanges {
-        mechanism: Mechanism,
-        server: Server,
-        /// Whether the messages are in SaslAuthenticate requests. After SaslHandshake 0, they come alone.
-        are_requests: bool,
-        /// When the last login on this connection began.
-        since: Monotonic,
-    },
+    Exchanges(Box<Exchange>),
+    /// The mechanism waits for the reply to its question, which appears in this place.
+    Waits(Box<Exchange>, Arc<Mutex<Option<sasl::Reply>>>),
     LoggedIn {
         mechanism: Mechanism,
         since: Monotonic,
@@ -85,10 +91,58 @@ enum State {
     Over,
 }
 
+#[derive(Debug)]
+struct Exchange {
+    mechanism: Mechanism,
+    server: Server,
+    number: u64,
+    /// Whether the messages are in SaslAuthenticate requests. After SaslHandshake 0, they come alone.
+    are_requests: bool,
+    /// The request with the last message.
+    to: Option<Addressed>,
+    /// When the last login on this connection began.
+    since: Monotonic,
+    /// Whether the client has learnt that its token is not valid.
+    is_refused: bool,
+}
+
+impl Exchange {
+    fn respond(&self, response: SaslAuthenticateResponse<'static>) -> Option<Response> {
+        match self.to {
+            Some(to) => response.respond(to).ok(),
+            None if response.error_code.is_error() => None,
+            None => {
+                let size = (response.auth_bytes.len() as i32).to_be_bytes();
+                Some(Response { bytes: [&size[..], &response.auth_bytes].concat(), ..Response::default() })
+            }
+        }
+    }
+
+    /// `lifetime_ms` is 0 unless the login is over, and ends.
+    fn say(&self, message: Vec<u8>, lifetime_ms: u64) -> Answer {
+        let response = SaslAuthenticateResponse {
+            auth_bytes: message.into(),
+            session_lifetime_ms: i64::try_from(lifetime_ms).unwrap_or(i64::MAX),
+            error_message: None,
+            ..SaslAuthenticateResponse::default()
+        };
+        self.respond(response).map_or(Answer::Close("cannot encode a response"), Answer::Now)
+    }
+
+    fn refusal(&self, message: String) -> Option<Response> {
+        self.respond(SaslAuthenticateResponse {
+            error_code: ErrorCode::SASL_AUTHENTICATION_FAILED,
+            error_message: Some(message.into()),
+            ..SaslAuthenticateResponse::default()
+        })
+    }
+}
+
 /// The login of one connection.
 #[derive(Debug)]
 pub struct Authenticator {
     state: State,
+    frame_max: usize,
     /// Whether the client has logged in on this connection before.
     is_again: bool,
     /// When the login must be over.
@@ -99,7 +153,29 @@ impl Authenticator {
     /// The authenticator of a new connection.
     #[must_use]
     pub fn new(now: Monotonic) -> Self {
-        Self { state: State::Begins { versions_asked: 0 }, is_again: false, deadline: now.plus_ms(LOGIN_MS) }
+        let state = State::Begins { versions_asked: 0 };
+        Self { state, frame_max: FRAME_MAX, is_again: false, deadline: now.plus_ms(LOGIN_MS) }
+    }
+
+    /// The largest request until the client has logged in.
+    #[must_use]
+    pub fn frame_max(&self) -> usize {
+        self.frame_max
+    }
+
+    /// Whether to call [`resume`](Self::resume).
+    #[must_use]
+    pub fn is_waiting(&self) -> bool {
+        matches!(self.state, State::Waits(..))
+    }
+
+    /// The answer to a request that has waited, once there is one. Call it before the next request starts.
+    pub fn resume(&mut self, logins: &Logins, peer: &mut Peer, now: Now) -> Option<Answer> {
+        let State::Waits(_, place) = &self.state else { return None };
+        let reply = place.lock().take()?;
+        let State::Waits(mut exchange, _) = std::mem::replace(&mut self.state, State::Over) else { return None };
+        let step = exchange.server.resume(reply, now.wall);
+        Some(self.follow(logins, peer, exchange, step, now))
     }
 
     /// Whether the client has logged in.
@@ -116,7 +192,7 @@ impl Authenticator {
 
     /// Handles a request of the login. `None` if it is an ordinary request that may be served.
     pub fn take(&mut self, logins: &Logins, peer: &mut Peer, frame: &[u8], now: Now) -> Option<Answer> {
-        if let State::Exchanges { are_requests: false, .. } = self.state {
+        if matches!(&self.state, State::Exchanges(exchange) if !exchange.are_requests) {
             return Some(self.exchange(logins, peer, frame, None, now));
         }
         let mut reader = Reader::new(frame);
@@ -138,7 +214,7 @@ impl Authenticator {
                 return None;
             }
             (State::Begins { .. }, ApiKey::SASL_HANDSHAKE)
-            | (State::Exchanges { .. }, ApiKey::SASL_AUTHENTICATE | ApiKey::API_VERSIONS) => {}
+            | (State::Exchanges(_), ApiKey::SASL_AUTHENTICATE | ApiKey::API_VERSIONS) => {}
             (_, key) => {
                 logins.note_unauthenticated(peer, key, now);
                 return Some(self.close(NO_LOGIN));
@@ -187,11 +263,17 @@ impl Authenticator {
         match chosen.filter(|mechanism| last.is_none_or(|last| last == *mechanism)) {
             // Without an error: clients give up after a failed login, but connect again after this.
             Some(mechanism) if !logins.knows_users(mechanism) => self.close("this node has not read its users yet"),
-            Some(mechanism) => {
-                let server = Server::new(mechanism, logins.nonce());
-                self.state = State::Exchanges { mechanism, server, are_requests: to.version > 0, since: now.mono };
-                Answer::of(response.into(), to)
-            }
+            Some(mechanism) => match logins.server(&peer.listener, mechanism) {
+                Ok(server) => {
+                    let (number, are_requests, since) = (logins.number(), to.version > 0, now.mono);
+                    let exchange =
+                        Exchange { mechanism, server, number, are_requests, to: None, since, is_refused: false };
+                    (self.state, self.frame_max) =
+                        (State::Exchanges(exchange.into()), logins.frame_max(&peer.listener, mechanism));
+                    Answer::of(response.into(), to)
+                }
+                Err(error) => self.give_up(logins, peer, &error.to_string(), now),
+            },
             None => {
                 response.error_code = ErrorCode::UNSUPPORTED_SASL_MECHANISM;
                 let reason = format!("the mechanism {name} is not enabled");
@@ -209,99 +291,131 @@ impl Authenticator {
         to: Option<Addressed>,
         now: Now,
     ) -> Answer {
-        let State::Exchanges { mechanism, mut server, are_requests, since } =
-            std::mem::replace(&mut self.state, State::Over)
-        else {
+        let State::Exchanges(mut exchange) = std::mem::replace(&mut self.state, State::Over) else {
             return Answer::Close("a message without a login");
         };
-        let answer = |response: SaslAuthenticateResponse<'static>| match to {
-            Some(to) => response.respond(to).ok(),
-            None if response.error_code.is_error() => None,
-            None => {
-                let size = (response.auth_bytes.len() as i32).to_be_bytes();
-                Some(Response { bytes: [&size[..], &response.auth_bytes].concat(), ..Response::default() })
-            }
-        };
-        let (step, during) = (
-            server.step(message, &logins.accounts(&peer.listener)),
-            if self.is_again { "re-authentication" } else { "authentication" },
-        );
-        let (said, lifetime_ms) = match step {
-            Step::Challenge(challenge) => {
-                self.state = State::Exchanges { mechanism, server, are_requests, since };
-                (challenge, None)
-            }
-            Step::Done { user, .. } if self.is_again && *user != *peer.principal.name => {
-                let reason = format!("{} cannot become {user} on the same connection", peer.principal);
-                return self.refuse(
-                    logins,
-                    peer,
-                    mechanism,
-                    during,
-                    Refusal { reason, client_message: None },
-                    answer,
-                    now,
-                );
-            }
-            Step::Done { user, last } => {
-                let lifetime_ms = logins.lifetime_ms(&peer.listener, mechanism);
-                let ends_at = lifetime_ms.map(|ms| now.mono.plus_ms(ms));
-                self.state = State::LoggedIn { mechanism, since, ends_at };
-                if !self.is_again {
-                    peer.log_in(Principal::user(&user));
-                }
-                logins.succeeded(peer, self.is_again);
-                (last, lifetime_ms)
-            }
-            Step::Refuse(refusal) => {
-                return self.refuse(logins, peer, mechanism, during, refusal, answer, now);
-            }
-        };
-        let response = SaslAuthenticateResponse {
-            auth_bytes: said.into(),
-            session_lifetime_ms: lifetime_ms.map_or(0, |ms| i64::try_from(ms).unwrap_or(i64::MAX)),
-            error_message: None,
-            ..SaslAuthenticateResponse::default()
-        };
-        answer(response).map_or(Answer::Close("cannot encode a response"), Answer::Now)
+        exchange.to = to;
+        if exchange.is_refused {
+            return delayed(logins, exchange.refusal(Server::INVALID_TOKEN.to_owned()), now);
+        }
+        let step = exchange.server.step(message, &logins.accounts(&peer.listener, now), now.wall);
+        self.follow(logins, peer, exchange, step, now)
     }
 
-    #[allow(clippy::too_many_arguments, reason = "they belong to one failed login")]
-    fn refuse(
+    /// Does what the mechanism says.
+    fn follow(
         &mut self,
         logins: &Logins,
-        peer: &Peer,
-        mechanism: Mechanism,
-        during: &str,
-        refusal: Refusal,
-        answer: impl Fn(SaslAuthenticateResponse<'static>) -> Option<Response>,
+        peer: &mut Peer,
+        mut exchange: Box<Exchange>,
+        step: Step,
         now: Now,
     ) -> Answer {
-        let message = refusal.client_message.map_or_else(
-            || {
-                format!(
-                    "Authentication failed during {during} due to invalid credentials with SASL mechanism {mechanism}"
-                )
-            },
-            str::to_owned,
-        );
-        let response = SaslAuthenticateResponse {
-            error_code: ErrorCode::SASL_AUTHENTICATION_FAILED,
-            error_message: Some(message.into()),
-            ..SaslAuthenticateResponse::default()
+        let challenge = match step {
+            Step::Challenge(challenge) => challenge,
+            // The client may leave without its next message.
+            Step::InvalidToken(reason) => {
+                logins.failed(peer, "failed login", &reason, now);
+                exchange.is_refused = true;
+                Server::INVALID_TOKEN.into()
+            }
+            Step::Ask(question) => {
+                return match logins.ask(&peer.listener, &exchange.server, exchange.number, question) {
+                    Reply::Now(reply) => {
+                        let step = exchange.server.resume(reply, now.wall);
+                        self.follow(logins, peer, exchange, step, now)
+                    }
+                    Reply::Later(wait) => {
+                        let place = Arc::default();
+                        self.state = State::Waits(exchange, Arc::clone(&place));
+                        Answer::Later(Box::new(Asked { wait, place }))
+                    }
+                    Reply::None | Reply::Close(_) => self.close("a question without a reply"),
+                };
+            }
+            Step::Done(admitted) => return self.admit(logins, peer, &exchange, admitted, now),
+            Step::Unavailable(reason) => return self.give_up(logins, peer, &reason, now),
+            Step::Refuse(refusal) => return self.refuse(logins, peer, &exchange, &refusal, now),
         };
-        self.fail(logins, peer, &refusal.reason, answer(response), now)
+        let answer = exchange.say(challenge, 0);
+        self.state = State::Exchanges(exchange);
+        answer
+    }
+
+    fn admit(&mut self, logins: &Logins, peer: &mut Peer, exchange: &Exchange, admitted: Admitted, now: Now) -> Answer {
+        let (Admitted { user, last, ends_at, by_token }, Exchange { mechanism, since, .. }) = (admitted, exchange);
+        let principal = Principal { by_token, ..Principal::user(&user) };
+        if self.is_again && principal != *peer.principal {
+            let reason = format!("{} cannot become {user} on the same connection", peer.principal);
+            return self.refuse(logins, peer, exchange, &Refusal { reason, client_message: None }, now);
+        }
+        // To a client, 0 means for ever. It counts the time in nanoseconds, which must not overflow.
+        let left_ms = ends_at.map(|end| end.0.saturating_sub(now.wall.0).clamp(1, LIFETIME_MAX_MS).unsigned_abs());
+        let lifetime_ms = left_ms.into_iter().chain(logins.lifetime_ms(&peer.listener, *mechanism)).min();
+        let ends_at = lifetime_ms.map(|ms| now.mono.plus_ms(ms));
+        self.state = State::LoggedIn { mechanism: *mechanism, since: *since, ends_at };
+        if !self.is_again {
+            peer.log_in(principal);
+        }
+        logins.succeeded(peer, self.is_again);
+        match (mechanism, exchange.to) {
+            // It has no last message.
+            (Mechanism::Gssapi, None) => Answer::Now(Response::default()),
+            _ => exchange.say(last, lifetime_ms.unwrap_or(0)),
+        }
+    }
+
+    /// Closes without an error: clients give up after a failed login, but connect again after this.
+    fn give_up(&mut self, logins: &Logins, peer: &Peer, reason: &str, now: Now) -> Answer {
+        logins.failed(peer, "login that cannot be checked", reason, now);
+        self.close(FAILED)
+    }
+
+    fn refuse(&mut self, logins: &Logins, peer: &Peer, exchange: &Exchange, refusal: &Refusal, now: Now) -> Answer {
+        let (during, mechanism) =
+            (if self.is_again { "re-authentication" } else { "authentication" }, exchange.mechanism);
+        let usual = || {
+            format!("Authentication failed during {during} due to invalid credentials with SASL mechanism {mechanism}")
+        };
+        let response = exchange.refusal(refusal.client_message.map_or_else(usual, str::to_owned));
+        self.fail(logins, peer, &refusal.reason, response, now)
     }
 
     fn fail(&mut self, logins: &Logins, peer: &Peer, reason: &str, response: Option<Response>, now: Now) -> Answer {
         self.state = State::Over;
         logins.failed(peer, "failed login", reason, now);
-        let failure = DelayedFailure { response, at: now.mono.plus_ms(logins.failure_delay_ms()) };
-        Answer::Last(Box::new(failure), FAILED)
+        delayed(logins, response, now)
     }
 }
 
-/// The answer to a failed login, which wait
+fn delayed(logins: &Logins, response: Option<Response>, now: Now) -> Answer {
+    Answer::Last(Box::new(DelayedFailure { response, at: now.mono.plus_ms(logins.failure_delay_ms()) }), FAILED)
+}
+
+/// Waits for the reply to a question, and puts it in its place.
+struct Asked {
+    wait: Box<dyn Wait<Answer = sasl::Reply> + Send>,
+    place: Arc<Mutex<Option<sasl::Reply>>>,
+}
+
+impl Pending for Asked {
+    fn poll(&mut self, now: Now, waker: &Waker) -> Poll<Result<Response, &'static str>> {
+        self.wait.poll(now, waker).map(|reply| {
+            *self.place.lock() = Some(reply.map_err(|_| "the node stops")?);
+            Ok(Response::default())
+        })
+    }
+
+    fn deadline(&self) -> Option<Monotonic> {
+        self.wait.deadline()
+    }
+
+    fn is_appended(&self) -> bool {
+        false
+    }
+}
+
+/// The answer to a failed login, which waits.
 struct DelayedFailure {
     response: Option<Response>,
     at: Monotonic,

@@ -474,14 +474,15 @@ impl QuorumController {
         }
         let mut done = active.look_who_follows(&self.quorum, now);
         while done.is_ok()
-            && let Some(outcome) = active.controller.due(&active.sessions, &mut active.timetable, now.mono)
+            && let Some(outcome) = (active.controller.due(&active.sessions, &mut active.timetable, now.mono))
+                .or_else(|| active.controller.sweep_due(&mut active.timetable, now))
         {
             let reason = match outcome.response {
                 Due::Fence(_) => "it has sent no heartbeat within broker.session.timeout.ms",
                 Due::Recover(_) => ALL_DIED,
                 Due::Balance => "auto.leader.rebalance.enable is true",
                 Due::Unclean => "unclean.leader.election.enable is true",
-                Due::Time => "time has passed",
+                Due::Time | Due::Sweep => "time has passed",
             };
             done = active.append(&self.quorum, outcome, reason.into(), now).map(|due| tracing::debug!("{due}"));
         }

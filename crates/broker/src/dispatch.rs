@@ -281,13 +281,12 @@ fn route(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: Now) -> Re
     }
 }
 
-/// Handles the requests that are for the active controller: all of [`FORWARDED`], and those for tokens, which a
-/// broker of Apache Kafka forwards, too.
+/// Handles the requests that are for the active controller: all of [`FORWARDED`].
 fn route_forwarded(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: Now) -> Result<Answer, DecodeError> {
     match cx.to.api.key {
-        ApiKey::CREATE_DELEGATION_TOKEN => run(node, cx, reader, now, h::delegation_tokens::create),
-        ApiKey::RENEW_DELEGATION_TOKEN => run(node, cx, reader, now, h::delegation_tokens::renew),
-        ApiKey::EXPIRE_DELEGATION_TOKEN => run(node, cx, reader, now, h::delegation_tokens::expire),
+        ApiKey::CREATE_DELEGATION_TOKEN => decide(node, cx, reader, now, h::delegation_tokens::create),
+        ApiKey::RENEW_DELEGATION_TOKEN => decide(node, cx, reader, now, h::delegation_tokens::renew),
+        ApiKey::EXPIRE_DELEGATION_TOKEN => decide(node, cx, reader, now, h::delegation_tokens::expire),
         ApiKey::ALTER_CLIENT_QUOTAS => decide(node, cx, reader, now, h::client_quotas::alter),
         ApiKey::CREATE_ACLS => decide(node, cx, reader, now, h::acls::create),
         ApiKey::DELETE_ACLS => decide(node, cx, reader, now, h::acls::delete),
@@ -404,8 +403,7 @@ fn open_envelope(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: No
         let mut reader = Reader::new(frame);
         let mut header = RequestHeader::decode_start(&mut reader).map_err(unsupported)?;
         let api = Api::of(header.api_key).ok_or(ErrorCode::UNSUPPORTED_VERSION)?;
-        let is_for_token = (ApiKey::CREATE_DELEGATION_TOKEN..=ApiKey::EXPIRE_DELEGATION_TOKEN).contains(&api.key);
-        if !FORWARDED.contains(&api.key) && !is_for_token {
+        if !FORWARDED.contains(&api.key) {
             return Err(ErrorCode::INVALID_REQUEST);
         }
         let version = header.api_version;

@@ -23,7 +23,11 @@ pub(crate) const ENTRIES_MAX: usize = 50;
 
 /// The start of a text that a client may have chosen.
 pub(crate) fn cut(text: &str) -> String {
-    match text.char_indices().nth(CHARS_MAX) {
+    cut_at(text, CHARS_MAX)
+}
+
+pub(crate) fn cut_at(text: &str, chars: usize) -> String {
+    match text.char_indices().nth(chars) {
         Some((end, _)) => format!("{}… ({} bytes)", &text[..end], text.len()),
         None => text.to_owned(),
     }

@@ -405,8 +405,9 @@ impl Node {
         let Some(authorizer) = &self.authorizer else { return true };
         let to = Destination::Broker { id: self.broker_id, purpose: Purpose::HangingTransactions };
         self.logins.credentials(to).is_ok_and(|own| {
-            let own = own.map_or_else(Principal::anonymous, |own| Arc::new(Principal::user(&own.user)));
-            authorizer.is_super_user(&own.to_string())
+            let user = |own: Arc<_>| self.logins.own_user(&own).map(|user| Arc::new(Principal::user(&user)));
+            own.map_or_else(|| Some(Principal::anonymous()), user)
+                .is_some_and(|own| authorizer.is_super_user(&own.to_string()))
         })
     }
 

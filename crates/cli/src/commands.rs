@@ -32,6 +32,7 @@ mod restore;
 pub(crate) mod schema;
 pub(crate) mod server;
 pub(crate) mod storage;
+pub(crate) mod token;
 pub(crate) mod topic;
 pub(crate) mod transaction;
 pub(crate) mod user;

@@ -71,6 +71,7 @@ enum Command {
     Transaction(commands::transaction::Transaction),
     Acl(commands::acl::Acl),
     User(commands::user::User),
+    Token(commands::token::Token),
     Quota(commands::quota::Quota),
     Cluster(commands::cluster::Cluster),
     Controller(commands::controller::Controller),
@@ -161,6 +162,7 @@ fn run(typed: Vec<OsString>) -> ExitCode {
             context::run(&command.shared, async |c| commands::transaction::run(c, &command).await)
         }
         Command::Acl(command) => context::run(&command.shared, async |c| commands::acl::run(c, &command).await),
+        Command::Token(command) => context::run(&command.shared, async |c| commands::token::run(c, &command).await),
         Command::Quota(command) => context::run(&command.shared, async |c| commands::quota::run(c, &command).await),
         Command::User(command) => context::run(&command.shared, async |c| commands::user::run(c, &command).await),
         Command::Console(command) => context::run(&command.shared, async |c| commands::console::run(c, &command).await),

@@ -14,7 +14,10 @@
 use std::{
     io,
     ops::Range,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -27,9 +30,9 @@ use protocol::{
     types::Str,
 };
 use security::{
-    Credentials,
+    Credentials, Mechanism,
     login::{Login, LoginError, Next},
-    sasl::scram::nonce as nonce_of,
+    sasl::{Failure, scram::nonce as nonce_of},
 };
 use tls::{Connector, Stream};
 use tokio::{
@@ -222,10 +225,11 @@ impl Connection {
     /// Outside a tokio runtime with IO and time.
     pub async fn connect(address: &str, options: &ConnectOptions) -> Result<Self, ConnectError> {
         let (after, mut last, mut at_once) = (options.connect_timeout, None, 0);
+        let is_asking = AtomicBool::new(false);
         let attempts = async {
             loop {
                 let begin = Instant::now();
-                let error = match Self::connect_unbounded(address, options).await {
+                let error = match Self::connect_unbounded(address, options, &is_asking).await {
                     Err(error) if error.is_turned_away() => error,
                     result => return result,
                 };
@@ -241,10 +245,23 @@ impl Connection {
             }
         };
         let result = timeout(after, attempts).await;
-        result.unwrap_or_else(|_| Err(last.unwrap_or(ConnectError::TimedOut { address: address.to_owned(), after })))
+        result.unwrap_or_else(|_| {
+            let address = address.to_owned();
+            let Some(login) = options.login.as_ref().filter(|_| is_asking.into_inner()) else {
+                return Err(last.unwrap_or(ConnectError::TimedOut { address, after }));
+            };
+            let whom = if login.mechanism == Mechanism::Gssapi { "the KDC" } else { "the identity provider" };
+            let error = LoginError::Credential(Failure::Unavailable(format!("{whom} does not answer in time")));
+            Err(ConnectError::Login { address, error })
+        })
     }
 
-    async fn connect_unbounded(address: &str, options: &ConnectOptions) -> Result<Self, ConnectError> {
+    /// `is_asking` says whether it waits for a token or a ticket.
+    async fn connect_unbounded(
+        address: &str,
+        options: &ConnectOptions,
+        is_asking: &AtomicBool,
+    ) -> Result<Self, ConnectError> {
         let owned = || address.to_owned();
         let host = match address.rsplit_once(':') {
             Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => host,
@@ -262,7 +279,7 @@ impl Connection {
         let mut stream = begun.map_err(|error| ConnectError::Tls { address: owned(), error: Arc::new(error) })?;
         let versions = negotiate(&mut stream, address, options).await?;
         let renew_at = match &options.login {
-            Some(credentials) => log_in(&mut stream, address, credentials, &versions).await?,
+            Some(credentials) => log_in(&mut stream, (address, host), credentials, &versions, is_asking).await?,
             None => None,
         };
 
@@ -557,24 +574,28 @@ async fn negotiate(stream: &mut Stream, address: &str, options: &ConnectOptions)
 /// Logs in. Returns when to connect again, because a login can end.
 async fn log_in(
     stream: &mut Stream,
-    address: &str,
+    (address, host): (&str, &str),
     credentials: &Credentials,
     versions: &Versions,
+    is_asking: &AtomicBool,
 ) -> Result<Option<Instant>, ConnectError> {
     let failed = |error| ConnectError::Login { address: address.to_owned(), error };
     let mut nonce = [0; 32];
     getrandom::fill(&mut nonce).map_err(|error| broken(address, io::Error::other(error.to_string())))?;
     let version = versions.range(ApiKey::SASL_AUTHENTICATE).map_or(0, |(_, max)| max);
-    let (mut login, mut frame) = Login::begin(credentials, nonce_of(&nonce, 0), version);
+    let (mut login, frame) = Login::begin(credentials, nonce_of(&nonce, 0), version);
+    let (session, mut next) = (identity::Session::new(credentials, host), Ok(Next::Send(frame)));
     loop {
-        stream.write_all(&frame).await.map_err(|error| broken(address, error))?;
-        let answer = match read_frame(stream).await {
-            Ok(Some(answer)) => answer,
-            Ok(None) => return Err(failed(LoginError::Server("it closed the connection"))),
-            Err(error) => return Err(broken(address, error.into())),
-        };
-        match login.receive(&answer).map_err(failed)? {
-            Next::Send(next) => frame = next,
+        is_asking.store(matches!(next, Ok(Next::Ask(_))), Ordering::Relaxed);
+        next = match next.map_err(failed)? {
+            Next::Send(frame) => {
+                stream.write_all(&frame).await.map_err(|error| broken(address, error))?;
+                match read_frame(stream).await.map_err(|error| broken(address, error.into()))? {
+                    Some(answer) => login.receive(&answer),
+                    None => Err(LoginError::Closed),
+                }
+            }
+            Next::Ask(question) => login.resume(session.answer(question).await),
             Next::Done { lifetime_ms } => {
                 return Ok(lifetime_ms.map(|ms| Instant::now() + Duration::from_millis(ms * RENEWED_PERCENT / 100)));
             }

@@ -417,7 +417,13 @@ fn install_tools(_: &Path) -> Result<Installed> {
     })
 }
 
-/// Installs a Debian package; returns what is missing if that is not possible.
+/// Installs those Debian packages that are not there, as [`install_package`] does.
+pub(crate) fn have_packages(names: &[&str]) -> Result<Option<String>> {
+    let missing: Vec<_> = names.iter().copied().filter(|name| !process::there_is("dpkg", &["-s", name])).collect();
+    if missing.is_empty() { Ok(None) } else { install_package(&missing.join(" ")) }
+}
+
+/// Installs a Debian package, or several with blanks between them; returns what is missing if that is not possible.
 ///
 /// # Errors
 /// Fails if the installation fails.
@@ -429,9 +435,9 @@ pub(crate) fn install_package(name: &str) -> Result<Option<String>> {
         return Ok(Some(format!("{name} (install it as root with apt-get install {name})")));
     }
     eprintln!("installing {name} with apt-get");
-    for args in [&["-q", "update"][..], &["-q", "-y", "install", name]] {
+    for args in ["-q update".to_owned(), format!("-q -y install {name}")] {
         let mut apt = Command::new("apt-get");
-        apt.args(args).env("DEBIAN_FRONTEND", "noninteractive");
+        apt.args(args.split(' ')).env("DEBIAN_FRONTEND", "noninteractive");
         process::run(&mut apt, "", INSTALLATION)?.success()?;
     }
     Ok(None)

@@ -13,8 +13,8 @@ use crate::certificates::Certificates;
 use crate::clients::{self, CLIENTS, Client, Installed, Outcome, Phase, Program, Scene};
 use crate::judges::disks::{Disks, Verdict};
 use crate::judges::{
-    application_tests, configs, connect, console, coordinators, directories, dump_log, kill_9, logins, moves, objects,
-    quotas, recorded, registry, sql, streams, tables, tiers, wire,
+    application_tests, configs, connect, console, coordinators, directories, dump_log, identity, kill_9, logins, moves,
+    objects, quotas, recorded, registry, sql, streams, tables, tiers, wire,
 };
 use crate::kafka::{self, Kafka};
 use crate::kafka_tests;
@@ -41,6 +41,7 @@ const CONFIGS: &str = "configs";
 const CONSOLE: &str = "console";
 const APPLICATION_TESTS: &str = "application-tests";
 const QUOTAS: &str = "quotas";
+const IDENTITY: &str = "identity";
 const REGISTRY: &str = "registry";
 const SQL: &str = "sql";
 const TABLES: &str = "tables";
@@ -51,7 +52,7 @@ const CONNECT: &str = "connect";
 const OBJECTS: &str = "objects";
 /// They only run if somebody names them, because they take too long for every run.
 const ON_REQUEST: [&str; 4] = [STREAMS, CONNECT, OBJECTS, ENGINES];
-const JUDGES: [&str; 18] = [
+const JUDGES: [&str; 19] = [
     DUMP_LOG,
     KILL_9,
     LOGINS,
@@ -66,6 +67,7 @@ const JUDGES: [&str; 18] = [
     CONSOLE,
     APPLICATION_TESTS,
     QUOTAS,
+    IDENTITY,
     REGISTRY,
     SQL,
     TABLES,
@@ -96,6 +98,9 @@ pub struct Options {
     /// The program `milena-lake`; without it, the checks `sql`, `tables` and `engines` do not run
     #[arg(long)]
     lake: Option<PathBuf>,
+    /// The program `milena-kerberos`; without it, the check `identity` does not run
+    #[arg(long)]
+    kerberos: Option<PathBuf>,
     /// Where the tests of the coordinator left the logs they wrote; without it only those of nodes are loaded.
     #[arg(long)]
     coordinator_logs: Option<PathBuf>,
@@ -217,18 +222,19 @@ impl Options {
                 Err(error) => judged(REGISTRY, "its programs", begin, Err(error), table),
             }
         }
-        let of_lake = [
-            (SQL, sql::judge as fn(&Path, &Path, &Path) -> _),
-            (TABLES, tables::judge),
-            (ENGINES, tables::judge_engines),
+        let of_two_programs = [
+            (IDENTITY, &self.kerberos, identity::judge as fn(&Path, &Path, &Path) -> _),
+            (SQL, &self.lake, sql::judge),
+            (TABLES, &self.lake, tables::judge),
+            (ENGINES, &self.lake, tables::judge_engines),
         ];
-        for (name, judge) in of_lake {
+        for (name, second, judge) in of_two_programs {
             let is_wanted = self.wants(name) && !(name == ENGINES && self.only.is_empty());
-            let Some((milena, lake)) = self.milena.as_ref().zip(self.lake.as_ref()).filter(|_| is_wanted) else {
+            let Some((milena, second)) = self.milena.as_ref().zip(second.as_ref()).filter(|_| is_wanted) else {
                 continue;
             };
             let begin = Instant::now();
-            match judge(milena, lake, &folder.join(name)) {
+            match judge(milena, second, &folder.join(name)) {
                 Ok(Ok(verdicts)) => verdicts.into_iter().for_each(|(question, verdict)| {
                     judged(name, question, begin, verdict.map_err(anyhow::Error::msg), table);
                 }),

@@ -6,7 +6,7 @@
 //! - `connection`: serves a connection, and limits the time and memory that a client can take.
 //! - `request`, `response`: what a page sees, and what it returns.
 //! - `io`: lets hyper use a stream of tokio.
-//! - [`client`]: the other end, for the commands that talk to a schema registry.
+//! - [`client`]: the other end, for schema registries and identity providers.
 //! - [`metrics`]: writes metrics for Prometheus.
 
 pub mod client;

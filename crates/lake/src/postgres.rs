@@ -73,19 +73,21 @@ pub(crate) async fn serve(
     let mut stop = std::pin::pin!(crate::stopped()?);
     let listener = TcpListener::bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
     let own = listener.local_addr()?;
-    let has_logins = options.connect.login.is_some();
+    // A client of Postgres cannot hand over a ticket.
+    let has_logins = options.connect.login.as_ref().is_some_and(|own| own.mechanism != security::Mechanism::Gssapi);
     if !own.ip().is_loopback() {
         if has_logins && tls.is_none() {
             bail!(Usage(format!(
                 "clients would send their passwords to {own} unencrypted; add --listen-config FILE with ssl.keystore.*"
             )));
         }
-        if !has_logins
-            && options.connect.tls.as_ref().is_some_and(|tls| tls.config.client_auth_cert_resolver.has_certs())
-        {
+        let tls = options.connect.tls.as_ref();
+        let has_certificate = tls.is_some_and(|tls| tls.config.client_auth_cert_resolver.has_certs());
+        if !has_logins && (has_certificate || options.connect.login.is_some()) {
             bail!(Usage(format!(
-                "anybody who reaches {own} would read with the certificate of this process; listen on \
-                 127.0.0.1, or log in by SASL"
+                "anybody who reaches {own} would read with the {} of this process; listen on 127.0.0.1, or log in \
+                 with a password or a token",
+                if options.connect.login.is_some() { "ticket" } else { "certificate" }
             )));
         }
     }

@@ -52,6 +52,7 @@ pub mod scram_users;
 pub mod sessions;
 mod tiers;
 pub mod timetable;
+pub mod tokens;
 pub mod unclean_recovery;
 pub mod unregister_broker;
 pub mod update_features;

@@ -21,9 +21,10 @@ pub mod delta;
 mod difference;
 pub mod directory;
 pub mod features;
-pub mod kept;
 pub mod loader;
 pub mod quotas;
+pub mod scram;
+pub mod tokens;
 pub mod topics;
 
 pub use acls::AclsImage;
@@ -31,9 +32,9 @@ pub use cluster::{BrokerRegistration, ClusterImage, ControllerRegistration, List
 pub use configs::{ConfigResource, Configs, ConfigsImage};
 pub use delta::Delta;
 pub use features::FeaturesImage;
-pub use kept::KeptImage;
 pub use loader::Loader;
 pub use quotas::QuotasImage;
+pub use scram::ScramImage;
 pub use topics::{LeaderRecoveryState, PartitionImage, TopicImage, TopicsImage};
 
 /// The result of the metadata log.
@@ -53,8 +54,9 @@ pub struct Image {
     pub acls: AclsImage,
     /// The limits of clients.
     pub quotas: QuotasImage,
-    /// Users, and records that this version only keeps.
-    pub kept: Arc<KeptImage>,
+    /// The users that log in by SCRAM.
+    pub scram: Arc<ScramImage>,
+    pub tokens: tokens::TokensImage,
 }
 
 /// The next producer id, and the broker that got the last block.
@@ -115,10 +117,10 @@ impl Image {
             MetadataRecord::ClientQuota(r) => self.quotas.replay(&r),
             MetadataRecord::AccessControlEntry(r) => self.acls.replay(r),
             MetadataRecord::RemoveAccessControlEntry(r) => self.acls.replay_remove(r.id),
-            MetadataRecord::UserScramCredential(r) => Arc::make_mut(&mut self.kept).replay_scram(r),
-            MetadataRecord::RemoveUserScramCredential(r) => Arc::make_mut(&mut self.kept).replay_remove_scram(r),
-            MetadataRecord::DelegationToken(r) => Arc::make_mut(&mut self.kept).replay_token(r),
-            MetadataRecord::RemoveDelegationToken(r) => Arc::make_mut(&mut self.kept).replay_remove_token(&r),
+            MetadataRecord::UserScramCredential(r) => Arc::make_mut(&mut self.scram).replay_scram(r),
+            MetadataRecord::RemoveUserScramCredential(r) => Arc::make_mut(&mut self.scram).replay_remove_scram(r),
+            MetadataRecord::DelegationToken(r) => self.tokens.replay(r),
+            MetadataRecord::RemoveDelegationToken(r) => self.tokens.replay_remove(&r.token_id.to_text()),
             // Since Kafka 4.0, the progress of a migration from ZooKeeper does not matter.
             MetadataRecord::NoOp(_) | MetadataRecord::ZkMigrationState(_) => {}
             record @ (MetadataRecord::BeginTransaction(_)
@@ -151,7 +153,8 @@ impl Image {
         }
         self.acls.write(&mut records);
         self.quotas.write(&mut records);
-        self.kept.write(&mut records);
+        self.scram.write(&mut records);
+        self.tokens.write(&mut records);
         records
     }
 }

@@ -66,6 +66,11 @@ impl MetadataVersion {
         self >= Self(11)
     }
 
+    /// The log can have delegation tokens.
+    pub(crate) fn has_delegation_tokens(self) -> bool {
+        self >= Self(14)
+    }
+
     /// Controllers register (KIP-919).
     #[must_use]
     pub fn has_controllers(self) -> bool {

@@ -15,7 +15,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use crate::{Credentials, Mechanism, Secret, secret};
+use crate::{Secret, secret};
 
 /// The class of the login module for PLAIN.
 pub const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
@@ -23,11 +23,11 @@ pub const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule
 /// The class of the login module for SCRAM.
 pub const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 
-/// The modules for mechanisms that Milena lacks. They have no say in a login by PLAIN or SCRAM.
-const OF_OTHER_MECHANISMS: [&str; 2] = [
-    "com.sun.security.auth.module.Krb5LoginModule",
-    "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
-];
+/// The class of the login module for GSSAPI.
+pub const KERBEROS: &str = "com.sun.security.auth.module.Krb5LoginModule";
+
+/// The class of the login module for OAUTHBEARER.
+pub const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 
 /// The values of system properties, by name.
 pub type SystemProperties<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -41,6 +41,17 @@ pub struct Module {
 }
 
 impl Module {
+    #[must_use]
+    pub fn new<'a>(class: &str, options: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
+        let options = options.into_iter().map(|(name, value)| (name.to_owned(), value.into()));
+        Self { class: class.to_owned(), options: options.collect() }
+    }
+
+    /// The names and values of its options.
+    pub fn options(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.options.iter().map(|(name, value)| (name.as_str(), value.reveal()))
+    }
+
     /// The value of an option. If it is there twice, the last one counts.
     #[must_use]
     pub fn option(&self, name: &str) -> Option<&str> {
@@ -53,11 +64,12 @@ impl Module {
     /// It is a plugin. That could replace the whole check of passwords, whatever its name is.
     pub fn is_known(&self) -> Result<(), JaasError> {
         let class = self.class.as_str();
-        if [PLAIN, SCRAM].contains(&class) || OF_OTHER_MECHANISMS.contains(&class) {
+        if [PLAIN, SCRAM, KERBEROS, OAUTH].contains(&class) {
             return Ok(());
         }
         let class = if secret::is_like_a_name(class) { class } else { "its login module" };
-        Err(JaasError(format!("Milena has no plugins, so it cannot run {class}; it has {PLAIN} and {SCRAM}")))
+        let own = format!("{PLAIN}, {SCRAM}, {OAUTH} and {KERBEROS}");
+        Err(JaasError(format!("Milena has no plugins, so it cannot run {class}; it has {own}")))
     }
 
     /// The module in the value of a config.
@@ -79,15 +91,6 @@ impl Module {
 pub fn password<'a>(modules: &'a [Module], user: &str) -> Option<&'a str> {
     let option = format!("user_{user}");
     modules.iter().filter(|module| module.class == PLAIN).find_map(|module| module.option(&option))
-}
-
-/// As whom to log in elsewhere. The modules for PLAIN and SCRAM serve both mechanisms; that of `mechanism` comes first.
-#[must_use]
-pub fn credentials(modules: &[Module], mechanism: Mechanism) -> Option<Credentials> {
-    let of = |class: &'static str| modules.iter().filter(move |module| module.class == class);
-    [mechanism.login_module(), PLAIN, SCRAM].into_iter().flat_map(of).find_map(|module| {
-        Some(Credentials::new(mechanism, module.option("username")?.to_owned(), module.option("password")?.into()))
-    })
 }
 
 /// The sections of a JAAS file.
@@ -197,7 +200,8 @@ fn sections(
 /// An option as a message may call it. An unknown name may be the rest of a password that lacks its quotes.
 fn called(name: &str) -> &str {
     let is_user = name.starts_with("user_") && !name.contains(|c: char| c == '=' || c.is_whitespace());
-    if is_user || ["username", "password"].contains(&name) { name } else { "an option" }
+    const KNOWN: [&str; 7] = ["username", "password", "clientId", "clientSecret", "scope", "keyTab", "principal"];
+    if is_user || KNOWN.contains(&name) || crate::oauth::is_option_of_strimzi(name) { name } else { "an option" }
 }
 
 fn module(tokens: &mut Tokens<'_>, properties: Option<SystemProperties<'_>>) -> Result<Module, JaasError> {

@@ -4,7 +4,9 @@
 //! so the simulator can log in as well.
 //!
 //! - [`principal`]: the name under which a client is known.
-//! - [`sasl`]: the mechanisms PLAIN and SCRAM, for both ends.
+//! - [`sasl`]: the mechanisms, for both ends.
+//! - [`jwt`], [`oauth`], [`kerberos`]: which tokens and tickets count, and how to get them, by [`settings`].
+//! - [`delegation`]: the passwords of delegation tokens.
 //! - [`login`]: the client's end, with Kafka's requests around the messages of the mechanism.
 //! - [`mapping`]: from the subject of a certificate to a principal.
 //! - [`pattern`]: regular expressions as Java writes them.
@@ -14,16 +16,22 @@
 //!
 //! Source: Kafka `org.apache.kafka.common.security`.
 
+pub mod credentials;
+pub mod delegation;
 pub mod jaas;
+pub mod jwt;
+pub mod kerberos;
 pub mod login;
 pub mod mapping;
+pub mod oauth;
 pub mod pattern;
 pub mod principal;
 pub mod sasl;
 pub mod secret;
+pub mod settings;
 pub mod ssl;
 
-pub use login::Credentials;
+pub use credentials::Credentials;
 pub use principal::Principal;
 pub use sasl::Mechanism;
 pub use secret::Secret;

@@ -5,7 +5,7 @@
 //!
 //! Source: KIP-43, KIP-152, KIP-368; Kafka `SaslClientAuthenticator`.
 
-use std::{fmt, sync::Mutex};
+use std::fmt;
 
 use protocol::{
     ErrorCode, api,
@@ -13,8 +13,9 @@ use protocol::{
 };
 
 use crate::{
-    Mechanism, Secret,
-    sasl::{plain_message, scram},
+    Credentials, Mechanism,
+    credentials::Source,
+    sasl::{Call, Failure, Question, Reply, gssapi, oauthbearer, plain_message, scram},
 };
 
 /// The version of SaslHandshake after which SaslAuthenticate follows. Every broker since Apache Kafka 1.0 has it.
@@ -23,42 +24,13 @@ const HANDSHAKE_VERSION: i16 = 1;
 /// The latest version of SaslAuthenticate.
 const AUTHENTICATE_VERSION: i16 = 2;
 
-/// How a client logs in.
-pub struct Credentials {
-    pub mechanism: Mechanism,
-    pub user: String,
-    pub password: Secret,
-    /// The last salted password. Nodes open several connections to each other, and each would take milliseconds.
-    salted: Mutex<Option<scram::Salted>>,
-}
-
-impl Credentials {
-    #[must_use]
-    pub fn new(mechanism: Mechanism, user: String, password: Secret) -> Self {
-        Self { mechanism, user, password, salted: Mutex::default() }
-    }
-}
-
-impl PartialEq for Credentials {
-    fn eq(&self, other: &Self) -> bool {
-        (self.mechanism, &self.user, &self.password) == (other.mechanism, &other.user, &other.password)
-    }
-}
-
-impl fmt::Debug for Credentials {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Credentials")
-            .field("mechanism", &self.mechanism)
-            .field("user", &self.user)
-            .finish_non_exhaustive()
-    }
-}
-
 /// What comes next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
     /// Send this frame, and pass the answer to [`Login::receive`].
     Send(Vec<u8>),
+    /// Pass the reply to [`Login::resume`].
+    Ask(Question),
     /// The login is over. The connection is good for so many milliseconds; `None` for as long as it lasts.
     Done { lifetime_ms: Option<u64> },
 }
@@ -74,6 +46,18 @@ pub enum LoginError {
     NotNeeded,
     /// The server does not know the password itself, or does not keep to the protocol.
     Server(&'static str),
+    /// The client gets no token or ticket.
+    Credential(Failure),
+    /// The server has closed the connection. It does so if it cannot check the credential now.
+    Closed,
+}
+
+impl LoginError {
+    /// Whether a later attempt may succeed.
+    #[must_use]
+    pub fn is_retriable(&self) -> bool {
+        matches!(self, Self::Credential(Failure::Unavailable(_)) | Self::Closed)
+    }
 }
 
 impl fmt::Display for LoginError {
@@ -85,6 +69,8 @@ impl fmt::Display for LoginError {
             Self::Refused { code, message } if message.is_empty() => write!(f, "the login failed: {code}"),
             Self::Refused { message, .. } => write!(f, "the login failed: {message}"),
             Self::NotNeeded => f.write_str("the listener wants no login: its security protocol is PLAINTEXT"),
+            Self::Credential(failure) => write!(f, "cannot log in: {failure}"),
+            Self::Closed => f.write_str("the server closed the connection during the login; its log has the reason"),
             Self::Server(reason) => write!(f, "the login failed, because the server is not to be trusted: {reason}"),
         }
     }
@@ -92,12 +78,22 @@ impl fmt::Display for LoginError {
 
 impl std::error::Error for LoginError {}
 
+/// What the client waits for: a message of the server, or a reply to its question.
+#[derive(Clone, Copy)]
 enum State {
     Handshake,
-    /// PLAIN has only one message, and so has SCRAM left after its proof.
+    /// The server's last message.
     Last,
     /// SCRAM, after its first message.
     Prove,
+    Token,
+    /// Those of GSSAPI, in their order.
+    Ticket,
+    Proof,
+    Trusted,
+    Offer,
+    Unwrapped,
+    Choice,
 }
 
 /// One login.
@@ -120,9 +116,10 @@ impl<'a> Login<'a> {
     /// login. `version_max` is the latest version of SaslAuthenticate that the server has.
     #[must_use]
     pub fn begin(credentials: &'a Credentials, nonce: String, version_max: i16) -> (Self, Vec<u8>) {
+        let is_token = matches!(credentials.source, Source::DelegationToken(_));
         let scram = match credentials.mechanism {
-            Mechanism::Plain => None,
-            Mechanism::Scram(hash) => Some(scram::Client::new(hash, &credentials.user, nonce)),
+            Mechanism::Scram(hash) => Some(scram::Client::new(hash, &credentials.user, nonce).with_token(is_token)),
+            _ => None,
         };
         let request = SaslHandshakeRequest { mechanism: credentials.mechanism.name().into() };
         let frame = api::request_frame(&request, HANDSHAKE_VERSION, 0, None).expect("a name is short");
@@ -131,7 +128,7 @@ impl<'a> Login<'a> {
 
     fn authenticate(&self, message: Vec<u8>) -> Next {
         let request = SaslAuthenticateRequest { auth_bytes: message.into() };
-        Next::Send(api::request_frame(&request, self.version, 0, None).expect("names and passwords are short"))
+        Next::Send(api::request_frame(&request, self.version, 0, None).expect("credentials are short"))
     }
 
     /// Takes the answer to the last frame, without its size.
@@ -159,27 +156,70 @@ impl<'a> Login<'a> {
             let message = response.error_message.map(|message| message.to_string()).unwrap_or_default();
             return Err(LoginError::Refused { code: response.error_code, message });
         }
-        let message = &*response.auth_bytes;
-        if let (State::Prove, Some(scram)) = (&self.state, &mut self.scram) {
-            let mut salted = self.credentials.salted.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-            let proof = scram.prove(message, self.credentials.password.reveal(), &mut salted);
-            drop(salted);
-            self.state = State::Last;
-            return Ok(self.authenticate(proof.map_err(LoginError::Server)?));
+        let (message, password) = (&*response.auth_bytes, self.password());
+        let ask = |call| Next::Ask(Question::Kerberos(call, message.to_vec()));
+        let next;
+        (self.state, next) = match (self.state, &mut self.scram) {
+            (State::Prove, Some(scram)) => {
+                let mut salted = self.credentials.salted.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+                let proof = scram.prove(message, password, &mut salted).map_err(LoginError::Server)?;
+                (State::Last, self.authenticate(proof))
+            }
+            (_, Some(scram)) if !scram.trusts(message) => {
+                return Err(LoginError::Server("it does not know the password"));
+            }
+            (State::Proof, _) => (State::Trusted, ask(Call::Continue)),
+            (State::Offer, _) => (State::Unwrapped, ask(Call::Unwrap)),
+            (State::Token, _) if !message.is_empty() => {
+                (State::Last, self.authenticate(oauthbearer::ACKNOWLEDGEMENT.to_vec()))
+            }
+            _ => {
+                return Ok(Next::Done {
+                    lifetime_ms: u64::try_from(response.session_lifetime_ms).ok().filter(|ms| *ms > 0),
+                });
+            }
+        };
+        Ok(next)
+    }
+
+    /// Takes the reply to its last question.
+    ///
+    /// # Errors
+    /// The login failed. Close the connection.
+    pub fn resume(&mut self, reply: Reply) -> Result<Next, LoginError> {
+        let bytes = reply.map_err(LoginError::Credential)?;
+        let (state, next) = match (self.state, &self.credentials.source) {
+            (_, Source::Provider(provider)) => {
+                (State::Token, self.authenticate(oauthbearer::message(&bytes, &provider.extensions)))
+            }
+            (State::Ticket, _) => (State::Proof, self.authenticate(bytes)),
+            (State::Trusted, _) => (State::Offer, self.authenticate(bytes)),
+            (State::Unwrapped, _) if gssapi::allows_no_layer(&bytes) => {
+                (State::Choice, Next::Ask(Question::Kerberos(Call::Wrap, gssapi::NO_LAYER.to_vec())))
+            }
+            (State::Choice, _) => (State::Last, self.authenticate(bytes)),
+            _ => return Err(LoginError::Server("it demands a security layer of SASL")),
+        };
+        self.state = state;
+        Ok(next)
+    }
+
+    fn password(&self) -> &'a str {
+        match &self.credentials.source {
+            Source::Password(password) | Source::DelegationToken(password) => password.reveal(),
+            Source::Provider(_) | Source::Kerberos(_) => "",
         }
-        if self.scram.as_ref().is_some_and(|scram| !scram.trusts(message)) {
-            return Err(LoginError::Server("it does not know the password"));
-        }
-        Ok(Next::Done { lifetime_ms: u64::try_from(response.session_lifetime_ms).ok().filter(|ms| *ms > 0) })
     }
 
     fn first(&mut self) -> Next {
-        let Credentials { user, password, .. } = self.credentials;
-        let (state, message) = match &self.scram {
-            None => (State::Last, plain_message(user, password.reveal())),
-            Some(scram) => (State::Prove, scram.first()),
+        let (state, next) = match (&self.credentials.source, &self.scram) {
+            (Source::Provider(_), _) => (State::Token, Next::Ask(Question::Token)),
+            // Only the caller knows the host.
+            (Source::Kerberos(_), _) => (State::Ticket, Next::Ask(Question::Kerberos(Call::Initiate, Vec::new()))),
+            (_, Some(scram)) => (State::Prove, self.authenticate(scram.first())),
+            (_, None) => (State::Last, self.authenticate(plain_message(&self.credentials.user, self.password()))),
         };
         self.state = state;
-        self.authenticate(message)
+        next
     }
 }

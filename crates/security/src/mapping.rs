@@ -35,7 +35,14 @@ impl fmt::Debug for Rules {
 #[derive(Clone)]
 enum Rule {
     Default,
-    Replace { pattern: Pattern, replacement: Vec<Piece>, case: Case },
+    Replace(Substitution, Case),
+}
+
+/// A pattern, and what replaces its matches.
+#[derive(Clone)]
+pub(crate) struct Substitution {
+    pattern: Pattern,
+    replacement: Vec<Piece>,
 }
 
 /// A part of a replacement.
@@ -101,7 +108,7 @@ impl Rules {
                         Some(b'U') => (Case::Upper, &after[1..]),
                         _ => (Case::Same, after),
                     };
-                    (Rule::replace(pattern, replacement, case)?, after)
+                    (Rule::Replace(Substitution::new(pattern, replacement)?, case), after)
                 }
             };
             let after = after.trim_start();
@@ -132,34 +139,43 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     Some((&text[..end], &text[end + 1..]))
 }
 
-impl Rule {
-    fn replace(pattern: &str, replacement: &str, case: Case) -> Result<Self, MappingError> {
+impl Substitution {
+    pub(crate) fn new(pattern: &str, replacement: &str) -> Result<Self, MappingError> {
         let pattern =
             Pattern::new(pattern).map_err(|reason| MappingError::Pattern { pattern: pattern.to_owned(), reason })?;
         let replacement = pieces(replacement, &pattern)
             .ok_or_else(|| MappingError::Replacement { replacement: replacement.to_owned() })?;
-        Ok(Self::Replace { pattern, replacement, case })
+        Ok(Self { pattern, replacement })
     }
 
-    fn apply(&self, subject: &str) -> Result<Option<String>, TooSlow> {
-        let Self::Replace { pattern, replacement, case } = self else { return Ok(Some(subject.to_owned())) };
-        let mut search = pattern.search(subject);
-        if !search.matches_all()? {
-            return Ok(None);
-        }
-        let (mut name, mut from, mut at) = (String::new(), 0, 0);
+    /// Replaces all matches, or the first.
+    pub(crate) fn apply(&self, text: &str, is_for_all: bool) -> Result<String, TooSlow> {
+        let (mut search, mut result, mut from, mut at) = (self.pattern.search(text), String::new(), 0, 0);
         // Java replaces each match, also the empty one that `.*` finds at the end.
         while let Some(found) = search.find(at)? {
-            name.push_str(&subject[from..found.start]);
-            for piece in replacement {
+            result.push_str(&text[from..found.start]);
+            for piece in &self.replacement {
                 match piece {
-                    Piece::Literal(c) => name.push(*c),
-                    Piece::Group(group) => name.push_str(search.group(*group).unwrap_or_default()),
+                    Piece::Literal(c) => result.push(*c),
+                    Piece::Group(group) => result.push_str(search.group(*group).unwrap_or_default()),
                 }
             }
             (from, at) = (found.end, found.end + usize::from(found.is_empty()));
+            if !is_for_all {
+                break;
+            }
         }
-        name.push_str(&subject[from..]);
+        Ok(result + &text[from..])
+    }
+}
+
+impl Rule {
+    fn apply(&self, subject: &str) -> Result<Option<String>, TooSlow> {
+        let Self::Replace(substitution, case) = self else { return Ok(Some(subject.to_owned())) };
+        if !substitution.pattern.search(subject).matches_all()? {
+            return Ok(None);
+        }
+        let name = substitution.apply(subject, true)?;
         Ok(Some(match case {
             Case::Same => name,
             Case::Lower => name.to_lowercase(),

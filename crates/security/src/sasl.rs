@@ -1,16 +1,25 @@
 //! The mechanisms with which clients log in, at the server's end. [`login`](crate::login) is the other one.
 //!
 //! A mechanism is an exchange of messages. [`Server::step`] takes one from the client, and returns what to answer.
+//! For a token or a ticket, it may first ask a [`Question`].
 //!
 //! Source: RFC 4616, RFC 5802; Kafka `PlainSaslServer`, `ScramSaslServer`.
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
+use protocol::types::Timestamp;
+
+pub(crate) mod gssapi;
+pub(crate) mod oauthbearer;
 mod plain;
+mod question;
 pub mod scram;
 
 pub(crate) use plain::message as plain_message;
+pub use question::{Call, Failure, Question, Reply};
 use scram::{Hash, Keys};
+
+use crate::{kerberos, oauth};
 
 /// A mechanism that both ends have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,10 +28,24 @@ pub enum Mechanism {
     Plain,
     /// Both ends prove that they know the password, without sending it.
     Scram(Hash),
+    /// The client sends a token of its identity provider.
+    OauthBearer,
+    /// The client sends a Kerberos ticket.
+    Gssapi,
 }
 
 impl Mechanism {
-    pub const ALL: [Self; 3] = [Self::Plain, Self::Scram(Hash::Sha256), Self::Scram(Hash::Sha512)];
+    pub const ALL: [Self; 5] =
+        [Self::Plain, Self::Scram(Hash::Sha256), Self::Scram(Hash::Sha512), Self::OauthBearer, Self::Gssapi];
+
+    /// All names, for a message.
+    pub const NAMES: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI";
+
+    /// Whether clients log in with a name and a password.
+    #[must_use]
+    pub fn has_passwords(self) -> bool {
+        matches!(self, Self::Plain | Self::Scram(_))
+    }
 
     /// The name in configs and requests.
     #[must_use]
@@ -30,6 +53,8 @@ impl Mechanism {
         match self {
             Self::Plain => "PLAIN",
             Self::Scram(hash) => hash.mechanism(),
+            Self::OauthBearer => "OAUTHBEARER",
+            Self::Gssapi => "GSSAPI",
         }
     }
 
@@ -45,6 +70,8 @@ impl Mechanism {
         match self {
             Self::Plain => crate::jaas::PLAIN,
             Self::Scram(_) => crate::jaas::SCRAM,
+            Self::OauthBearer => crate::jaas::OAUTH,
+            Self::Gssapi => crate::jaas::KERBEROS,
         }
     }
 }
@@ -65,6 +92,38 @@ pub trait Accounts {
 
     /// The keys of any user, always the same one. They hide which users exist.
     fn any_keys(&self, hash: Hash) -> Option<Keys>;
+
+    /// The keys of a delegation token, and as whom it logs in.
+    ///
+    /// # Errors
+    /// Why it cannot log in, for the log.
+    fn delegation_token(&self, hash: Hash, id: &str) -> Result<(Keys, Admitted), String>;
+}
+
+/// Which tokens or tickets a listener takes.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Validator {
+    Tokens(Box<oauth::Validation>),
+    Tickets(kerberos::Acceptor),
+}
+
+/// A client that has logged in.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Admitted {
+    pub user: String,
+    /// The server's last message.
+    pub last: Vec<u8>,
+    /// When its credential expires.
+    pub ends_at: Option<Timestamp>,
+    /// Whether that is a delegation token.
+    pub by_token: bool,
+}
+
+impl Admitted {
+    #[must_use]
+    pub fn user(user: String) -> Self {
+        Self { user, ..Self::default() }
+    }
 }
 
 /// What a server does after a message.
@@ -72,8 +131,13 @@ pub trait Accounts {
 pub enum Step {
     /// Sends this, and waits for the next message.
     Challenge(Vec<u8>),
-    /// The client has logged in as `user`. Sends `last`.
-    Done { user: String, last: Vec<u8> },
+    /// Passes the reply to [`Server::resume`].
+    Ask(Question),
+    Done(Admitted),
+    /// The token is refused for this reason. Sends [`Server::INVALID_TOKEN`], and fails the login at the next message.
+    InvalidToken(String),
+    /// The server cannot tell now, for this reason. Closes the connection, because a refusal makes clients give up.
+    Unavailable(String),
     /// The login has failed.
     Refuse(Refusal),
 }
@@ -92,6 +156,13 @@ impl Refusal {
         Self { reason: reason.into(), client_message: None }
     }
 
+    fn of_impostor(user: &str) -> Self {
+        Self::with_client_message(
+            "Authentication failed: Client requested an authorization id that is different from username",
+            format!("{user} asks to be somebody else"),
+        )
+    }
+
     fn with_client_message(client_message: &'static str, reason: impl Into<String>) -> Self {
         Self { reason: reason.into(), client_message: Some(client_message) }
     }
@@ -104,6 +175,7 @@ pub fn is_password(mechanism: Mechanism, user: &str, password: &str, accounts: &
     match mechanism {
         Mechanism::Plain => plain::check(&plain::message(user, password), accounts).is_ok(),
         Mechanism::Scram(hash) => scram::is_password(hash, user, password, accounts),
+        Mechanism::OauthBearer | Mechanism::Gssapi => false,
     }
 }
 
@@ -111,30 +183,73 @@ pub fn is_password(mechanism: Mechanism, user: &str, password: &str, accounts: &
 #[derive(Debug)]
 pub struct Server {
     mechanism: Mechanism,
-    scram: Option<scram::Begun>,
     nonce: String,
+    validator: Option<Arc<Validator>>,
+    scram: Option<scram::Begun>,
+    token: Option<oauthbearer::Begun>,
+    ticket: gssapi::Awaits,
 }
 
 impl Server {
+    /// The status for a token that is refused. It does not tell a stranger why.
+    pub const INVALID_TOKEN: &str = r#"{"status":"invalid_token"}"#;
+
     /// Waits for the first message. `nonce` must be printable, without commas, and new for each login.
     #[must_use]
     pub fn new(mechanism: Mechanism, nonce: String) -> Self {
-        Self { mechanism, scram: None, nonce }
+        Self { mechanism, nonce, validator: None, scram: None, token: None, ticket: <_>::default() }
+    }
+
+    /// The same for tokens or tickets.
+    #[must_use]
+    pub fn of(validator: Arc<Validator>) -> Self {
+        let mechanism = if let Validator::Tokens(_) = *validator { Mechanism::OauthBearer } else { Mechanism::Gssapi };
+        Self { validator: Some(validator), ..Self::new(mechanism, String::new()) }
+    }
+
+    /// What its questions are about.
+    #[must_use]
+    pub fn validator(&self) -> Option<&Arc<Validator>> {
+        self.validator.as_ref()
     }
 
     /// Takes a message of the client.
-    pub fn step(&mut self, message: &[u8], accounts: &dyn Accounts) -> Step {
-        let step = match (self.mechanism, self.scram.take()) {
-            (Mechanism::Plain, _) => plain::check(message, accounts),
-            (Mechanism::Scram(hash), None) => {
+    pub fn step(&mut self, message: &[u8], accounts: &dyn Accounts, now: Timestamp) -> Step {
+        let step = match (self.validator.as_deref(), self.mechanism, self.scram.take()) {
+            (Some(Validator::Tokens(validation)), ..) => Ok(match oauthbearer::Begun::new(message, validation) {
+                Ok((begun, Some(question))) => {
+                    self.token = Some(begun);
+                    Step::Ask(question)
+                }
+                Ok((begun, None)) => begun.finish(validation, now),
+                Err(refusal) => refusal,
+            }),
+            (Some(Validator::Tickets(acceptor)), ..) => self.ticket.step(message, &acceptor.rules),
+            (None, Mechanism::Plain, _) => plain::check(message, accounts),
+            (None, Mechanism::Scram(hash), None) => {
                 scram::Begun::new(hash, message, &self.nonce, accounts).map(|(begun, answer)| {
                     self.scram = Some(begun);
                     Step::Challenge(answer)
                 })
             }
-            (Mechanism::Scram(_), Some(begun)) => begun.finish(message),
+            (None, Mechanism::Scram(_), Some(begun)) => begun.finish(message),
+            (None, mechanism, _) => Err(Refusal::hidden(format!("{mechanism} is not configured"))),
         };
         step.unwrap_or_else(Step::Refuse)
+    }
+
+    /// Takes the reply to its last question.
+    pub fn resume(&mut self, reply: Reply, now: Timestamp) -> Step {
+        match (reply, self.validator.as_deref(), self.token.take()) {
+            (Err(Failure::Unavailable(reason)), ..) => Step::Unavailable(reason),
+            (Err(Failure::Refused(reason)), _, Some(_)) => Step::InvalidToken(reason),
+            (Err(Failure::Refused(reason)), _, None) => Step::Refuse(Refusal::hidden(reason)),
+            (Ok(_), Some(Validator::Tokens(validation)), Some(begun)) => begun.finish(validation, now),
+            (Ok(bytes), Some(Validator::Tickets(acceptor)), _) => {
+                self.ticket.step(&bytes, &acceptor.rules).unwrap_or_else(Step::Refuse)
+            }
+            (Ok(_), ..) => Step::Refuse(Refusal::hidden("there is a reply without a question")),
+        }
     }
 }
 
@@ -146,6 +261,7 @@ mod tests {
     struct Ann(Hash);
 
     const PASSWORD: &str = "a,=ü";
+    const NOW: Timestamp = Timestamp(0);
 
     impl Accounts for Ann {
         fn password(&self, user: &str) -> Option<String> {
@@ -159,18 +275,22 @@ mod tests {
         fn any_keys(&self, hash: Hash) -> Option<Keys> {
             Some(Keys::new(hash, &hash.salt(PASSWORD, b"salt", 4096), b"salt".to_vec(), 4096))
         }
+
+        fn delegation_token(&self, _: Hash, id: &str) -> Result<(Keys, Admitted), String> {
+            Err(format!("there is no token {id}"))
+        }
     }
 
     fn scram(hash: Hash, user: &str, password: &str) -> (Vec<Vec<u8>>, Result<String, Refusal>, bool) {
         let mut server = Server::new(Mechanism::Scram(hash), "of-server".to_owned());
         let mut client = scram::Client::new(hash, user, "of-client".to_owned());
         let accounts = Ann(hash);
-        let Step::Challenge(first) = server.step(&client.first(), &accounts) else { panic!("it always answers") };
+        let Step::Challenge(first) = server.step(&client.first(), &accounts, NOW) else { panic!("it always answers") };
         let proof = client.prove(&first, password, &mut None).unwrap();
-        let (result, last) = match server.step(&proof, &accounts) {
-            Step::Done { user, last } => (Ok(user), last),
+        let (result, last) = match server.step(&proof, &accounts, NOW) {
+            Step::Done(Admitted { user, last, .. }) => (Ok(user), last),
             Step::Refuse(refusal) => (Err(refusal), Vec::new()),
-            Step::Challenge(_) => panic!("there is nothing more to say"),
+            _ => panic!("there is nothing more to say"),
         };
         let trusts = client.trusts(&last);
         (vec![first, last], result, trusts)
@@ -194,11 +314,11 @@ mod tests {
     fn scram_lets_in_old_versions_of_librdkafka() {
         let log_in = |last: &str| {
             let mut server = Server::new(Mechanism::Scram(Hash::Sha256), "of-server".to_owned());
-            server.step(b"n,,n=ann,r=of-client", &Ann(Hash::Sha256));
-            server.step(last.as_bytes(), &Ann(Hash::Sha256))
+            server.step(b"n,,n=ann,r=of-client", &Ann(Hash::Sha256), NOW);
+            server.step(last.as_bytes(), &Ann(Hash::Sha256), NOW)
         };
         let last = "c=biws,r=of-clientof-clientof-server,p=fGJb8QLoFO19IcgKe4w5+DKHM8kqYvncNBixvwSlgbk=";
-        assert!(matches!(log_in(last), Step::Done { .. }));
+        assert!(matches!(log_in(last), Step::Done(_)));
         assert!(matches!(log_in(&last.replace("of-server", "")), Step::Refuse(_)), "the server's part is missing");
     }
 
@@ -219,8 +339,9 @@ mod tests {
 
     #[test]
     fn plain_compares_names_and_passwords() {
-        let check = |message: &[u8]| Server::new(Mechanism::Plain, String::new()).step(message, &Ann(Hash::Sha256));
-        let done = Step::Done { user: "ann".to_owned(), last: Vec::new() };
+        let check =
+            |message: &[u8]| Server::new(Mechanism::Plain, String::new()).step(message, &Ann(Hash::Sha256), NOW);
+        let done = Step::Done(Admitted::user("ann".to_owned()));
         assert_eq!(check(&plain_message("ann", PASSWORD)), done);
         assert_eq!(check("ann\0ann\0a,=ü".as_bytes()), done);
         for message in
@@ -246,7 +367,7 @@ mod tests {
             "n,a=bob,n=ann,r=x",
         ] {
             let mut server = Server::new(Mechanism::Scram(Hash::Sha256), "s".to_owned());
-            assert!(matches!(server.step(message.as_bytes(), &accounts), Step::Refuse(_)), "{message}");
+            assert!(matches!(server.step(message.as_bytes(), &accounts, NOW), Step::Refuse(_)), "{message}");
         }
     }
 }

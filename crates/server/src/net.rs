@@ -16,6 +16,7 @@
 //! - [`socket_buffers`]: sizes that replace those of the kernel.
 //! - [`tls`]: decrypts and encrypts, on listeners with TLS.
 //! - [`certificates`]: what this node shows and trusts, and when it reads that again.
+//! - [`authorities`]: checks tokens and tickets.
 //! - [`peers`]: connections to other nodes.
 //! - [`findings`]: tries new connections to other nodes, and looks whether the directories are still there.
 //! - [`meta_file`]: writes a deleted `meta.properties` again.
@@ -33,6 +34,7 @@ use std::{
 
 use crate::runtime::Clock;
 
+pub mod authorities;
 pub mod buffers;
 pub mod certificates;
 pub mod connection;
@@ -65,6 +67,7 @@ pub struct Shared {
     pub node: Arc<Node>,
     /// The certificates of the listeners.
     pub certificates: Arc<certificates::Certificates>,
+    pub authorities: Arc<authorities::Authorities>,
     /// Closes the connections of the controller's listeners, if the configs that admitted them were outdated.
     pub outdated: Arc<tokio::sync::Notify>,
     /// The clock of this process.

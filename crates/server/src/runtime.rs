@@ -10,6 +10,7 @@
 //! | `followers` | the connections on which this node fetches from leaders, and the writes of what arrives | yes |
 //! | `listeners` | accept the connections of clients, and run their timers; further ones read cold data | only those |
 //! | `nodes` | all other connections to other nodes, the HTTP listener, and signals | no |
+//! | `identity` | talks to identity providers, and to the process for Kerberos, if a login needs them | no |
 //! | one for each worker in [`work`](broker::work) | everything else | as the list says |
 
 use std::{
@@ -38,6 +39,7 @@ use crate::{
     metrics,
     net::{
         BindError, Limits, Listener, Shared,
+        authorities::Authorities,
         buffers::Buffers,
         certificates::{CertificateError, Certificates},
         host, listener, peers,
@@ -158,6 +160,8 @@ pub enum StartError {
     Bind(BindError),
     /// A listener cannot use TLS.
     Certificate(CertificateError),
+    /// A listener cannot accept tickets, for this reason.
+    Kerberos(String),
     /// A log directory is unusable, or the metadata log failed to open.
     Open(OpenError),
     /// The remote store of tiered topics cannot be used.
@@ -173,6 +177,7 @@ impl fmt::Display for StartError {
         match self {
             Self::Bind(error) => error.fmt(f),
             Self::Certificate(error) => error.fmt(f),
+            Self::Kerberos(reason) => f.write_str(reason),
             Self::Open(error) => error.fmt(f),
             Self::Store(error) => error.fmt(f),
             Self::Configs(refused) => write!(
@@ -360,6 +365,7 @@ impl Server {
         let disks = Disks::new(&config)?;
         let connection_limits = open_files::raise(&config)?;
         let runtimes = Runtimes::new(clock)?;
+        let authorities = Arc::new(Authorities::start(&config, &runtimes.nodes).map_err(StartError::Kerberos)?);
         let entered = runtimes.nodes.enter();
         let bound = bind_all(&mut config)?;
         let http = match &config.http_listener {
@@ -377,6 +383,7 @@ impl Server {
         let budget = config.network.queued_max_request_bytes.map_or(REQUEST_BYTES_DEFAULT, |bytes| bytes as usize);
         let node = Arc::new(Node::open(config, in_front(Arc::clone(&disks.all)), seed(), clock.now())?);
         node.logins.set_secret(secret());
+        node.logins.set_authorities(Arc::clone(&authorities) as _);
         let reconfiguration = Reconfiguration::begin(&node, &certificates);
 
         let (controllers, closed): (Vec<_>, Vec<_>) = bound.into_iter().partition(Listener::is_controller);
@@ -392,6 +399,7 @@ impl Server {
             creation_rate: <_>::default(),
             node,
             certificates,
+            authorities,
             outdated: Arc::clone(&reconfiguration.outdated),
             clock,
             buffers: Buffers::new(budget).into(),

@@ -68,7 +68,7 @@ use path::Purpose;
 pub use renewal::{Stamps, renewing_client};
 pub use revocation::{ListFile, ListProblem};
 pub use rustls;
-pub use store::Problem;
+pub use store::{Problem, private_key};
 pub use stream::{Stream, accept};
 use verifier::Verifier;
 

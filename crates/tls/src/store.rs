@@ -288,28 +288,39 @@ fn from_pem(
     password: Option<&Secret>,
     provider: &dyn KeyProvider,
 ) -> Result<CertifiedKey, Problem> {
-    let has_old_encryption = key.contains("Proc-Type: 4,ENCRYPTED");
+    let (key, chain) = match private_key(key, password) {
+        Err(problem @ (Problem::OldKeyFormat | Problem::NoKey | Problem::SeveralKeys)) => return Err(problem),
+        key => (key, certificates_of_pem(certificates)?),
+    };
+    certify(&key?, chain, provider)
+}
+
+/// The one private key in a text in PEM, in PKCS#8.
+///
+/// # Errors
+/// There is none or several, or the password does not fit.
+pub fn private_key(text: &str, password: Option<&Secret>) -> Result<Vec<u8>, Problem> {
+    let has_old_encryption = text.contains("Proc-Type: 4,ENCRYPTED");
     if has_old_encryption {
         return Err(Problem::OldKeyFormat);
     }
-    let mut keys = pem::entries(key, "PRIVATE KEY")?;
+    let mut keys = pem::entries(text, "PRIVATE KEY")?;
     let key = keys.pop().ok_or(Problem::NoKey)?;
     if !keys.is_empty() {
         return Err(Problem::SeveralKeys);
     }
-    let chain = certificates_of_pem(certificates)?;
-    let (label, key) = match key.label {
-        "RSA PRIVATE KEY" => ("PRIVATE KEY", key::of_pkcs1(&key.der)),
-        "EC PRIVATE KEY" => ("PRIVATE KEY", key::of_sec1(&key.der).ok_or(Problem::Key)?),
-        label => (label, key.der),
-    };
-    let entry = |is_encrypted| KeyEntry { key, is_encrypted, chain };
-    match (label, password) {
-        ("PRIVATE KEY", None) => entry(false).certify(&Secret::from(""), provider),
-        ("PRIVATE KEY", Some(_)) => Err(Problem::UnencryptedKey),
-        ("ENCRYPTED PRIVATE KEY", Some(password)) => entry(true)
-            .certify(password, provider)
-            .map_err(|found| if found == Problem::Cipher { Problem::KeyCipher } else { found }),
+    match (key.label, password) {
+        ("PRIVATE KEY", None) => Ok(key.der),
+        ("RSA PRIVATE KEY", None) => Ok(key::of_pkcs1(&key.der)),
+        ("EC PRIVATE KEY", None) => key::of_sec1(&key.der).ok_or(Problem::Key),
+        ("PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY", Some(_)) => Err(Problem::UnencryptedKey),
+        ("ENCRYPTED PRIVATE KEY", Some(password)) => {
+            encrypted::decrypt_key(&key.der, password.reveal()).map_err(|problem| match problem {
+                Problem::Password => Problem::KeyPassword,
+                Problem::Cipher => Problem::KeyCipher,
+                other => other,
+            })
+        }
         ("ENCRYPTED PRIVATE KEY", None) => Err(Problem::EncryptedKey),
         _ => Err(Problem::OldKeyFormat),
     }

@@ -1,6 +1,6 @@
 //! The file of `--command-config`: the same configs of a client that Kafka's tools read, or those of librdkafka.
 
-use std::{fmt, path::Path, time::Duration};
+use std::{cell::RefCell, fmt, path::Path, time::Duration};
 
 use client::ClusterOptions;
 use metadata::config::{
@@ -143,8 +143,9 @@ fn apply_to<'a>(
         let ms = ms.parse().map_err(within(&format!("request.timeout.ms: {ms} is not a number of milliseconds")))?;
         options.connect.request_timeout = options.connect.request_timeout.min(Duration::from_millis(ms));
     }
+    let asked = RefCell::new(Vec::new());
     match protocol.has_logins() {
-        true => options.connect.login = Some(credentials(properties, &mut translated, jvm)?.into()),
+        true => options.connect.login = Some(credentials(properties, &mut translated, jvm, &asked)?.into()),
         false => unused.extend(["sasl.jaas.config", "sasl.mechanism"].iter().filter(|name| text(name).is_some())),
     }
     if protocol.has_tls() {
@@ -158,42 +159,59 @@ fn apply_to<'a>(
         options.connect.tls = Some(tls::renewing_client(&config).map_err(|error| error.to_string())?);
     }
     options.registry = registry::options(properties, options.connect.login.as_deref());
-    unused.retain(|name| !translated.has_used(name) && !registry::is_read(name));
+    let was_asked = |name: &str| asked.borrow().iter().any(|asked: &String| asked == name);
+    unused.retain(|name| !translated.has_used(name) && !registry::is_read(name) && !was_asked(name));
     Ok(unused)
 }
 
+/// `asked` gets the names of the configs that count.
 fn credentials(
     properties: &Properties,
     translated: &mut librdkafka::Translated<'_>,
     jvm: &JvmOptions,
+    asked: &RefCell<Vec<String>>,
 ) -> Result<Credentials, String> {
-    const ALL: &str = "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512";
-    let Some(name) = translated.mechanism() else {
-        let jaas = properties.get("sasl.jaas.config").unwrap_or_default();
+    const ALL: &str = Mechanism::NAMES;
+    let line = properties.iter().filter(|entry| entry.key == "sasl.jaas.config").last();
+    let jaas = line.map_or("", |line| &line.value);
+    // It is the default of Java and of librdkafka.
+    let is_kerberos = jaas.contains(jaas::KERBEROS) || properties.iter().any(|it| it.key.starts_with("sasl.kerberos."));
+    let of_file = || Ok::<_, String>(jvm.jaas_file()?.section("KafkaClient").unwrap_or_default().to_vec());
+    let is_in_file = || of_file().is_ok_and(|all| all.iter().any(|module| module.class == jaas::KERBEROS));
+    let Some(name) = translated.mechanism().or_else(|| (is_kerberos || is_in_file()).then_some("GSSAPI")) else {
         let line = match () {
             () if jaas.contains(jaas::PLAIN) => "add sasl.mechanism=PLAIN".to_owned(),
             () if jaas.contains(jaas::SCRAM) => "add sasl.mechanism=SCRAM-SHA-512, or SCRAM-SHA-256".to_owned(),
+            () if jaas.contains(jaas::OAUTH) => "add sasl.mechanism=OAUTHBEARER".to_owned(),
             () => format!("set it to {ALL}"),
         };
         return Err(format!("sasl.mechanism is missing; {line}"));
     };
     let mechanism =
         Mechanism::from_name(name).ok_or_else(|| format!("sasl.mechanism: Milena does not have {name}; use {ALL}"))?;
-    let (modules, place) = match properties.iter().filter(|entry| entry.key == "sasl.jaas.config").last() {
+    let (mut modules, place) = match line {
         Some(Property { value, line, .. }) => {
             let place = line.map(|line| format!("line {line}: ")).unwrap_or_default() + "sasl.jaas.config";
             (vec![Module::parse(value).map_err(within(&place))?], place)
         }
-        None => {
-            if let Some((user, password)) = translated.login()? {
-                return Ok(Credentials::new(mechanism, user.to_owned(), password.into()));
-            }
-            let modules = jvm.jaas_file()?.section("KafkaClient").unwrap_or_default().to_vec();
-            (modules, "section KafkaClient of the JAAS file".to_owned())
+        None if mechanism.has_passwords()
+            && let Some((user, password)) = translated.login()? =>
+        {
+            return Ok(Credentials::new(mechanism, user.to_owned(), password.into()));
         }
+        None if !mechanism.has_passwords() && translated.names_user() => (Vec::new(), String::new()),
+        None => (of_file()?, "section KafkaClient of the JAAS file".to_owned()),
     };
     modules.iter().try_for_each(Module::is_known).map_err(within(&place))?;
-    jaas::credentials(&modules, mechanism).ok_or_else(|| {
+    if modules.is_empty() {
+        modules.extend(translated.module(mechanism)?);
+    }
+    let configs = |name: &str| {
+        let found = properties.get(name).map(|value| (name, value)).or_else(|| librdkafka::of_oauth(properties, name));
+        found.inspect(|(name, _)| asked.borrow_mut().push((*name).to_owned())).map(|(_, value)| value)
+    };
+    let read = Credentials::read(mechanism, &modules, &configs, &jvm.of_logins()).map_err(|error| error.to_string())?;
+    read.ok_or_else(|| {
         let class = mechanism.login_module();
         let line = format!("sasl.jaas.config={class} required username=\"NAME\" password=\"PASSWORD\";");
         format!("it does not say who you are; write {line}")
@@ -228,12 +246,13 @@ mod tests {
         let (options, unused) = read(&text).unwrap();
         assert_eq!(options.bootstrap, ClusterOptions::bootstrap("prod:9092").unwrap().bootstrap);
         let login = options.connect.login.unwrap();
-        assert_eq!((login.mechanism, &*login.user, login.password.reveal()), (Mechanism::Plain, "ann", "secret"));
+        assert_eq!((login.mechanism, &*login.user, login.password()), (Mechanism::Plain, "ann", Some("secret")));
         assert_eq!((options.connect.request_timeout, unused), (Duration::from_secs(5), vec!["acks".to_owned()]));
         for (text, reason) in [
             (text.replace("SASL_PLAINTEXT", "TLS"), "there is no TLS"),
             (text.replace("SASL_PLAINTEXT", "SASL_SSL") + "ssl.truststore.location=/nowhere.jks", "/nowhere.jks"),
-            (text.replace("=PLAIN\n", "=GSSAPI\n"), "does not have GSSAPI"),
+            (text.replace("=PLAIN\n", "=NTLM\n"), "does not have NTLM"),
+            (text.replace("=PLAIN\n", "=GSSAPI\n"), "needs the login module com.sun.security"),
             (text.replace("org.apache.kafka.common", "com.example"), "cannot run com.example."),
             (text.replace("sasl.jaas", "x"), "it does not say who you are"),
             (text.replace(" password=\"secret\"", ""), "it does not say who you are"),

@@ -13,6 +13,8 @@ use metadata::config::properties::{self, Properties};
 use security::{
     Secret,
     jaas::JaasFile,
+    oauth,
+    settings::Jvm,
     ssl::{CRL, TrustStore},
 };
 
@@ -35,6 +37,7 @@ const VARIABLES: [&str; 11] = [
 ];
 
 const JAAS_FILE: &str = "java.security.auth.login.config";
+const KEYTAB: &str = "KRB5_KTNAME";
 const TRUST_STORE: &str = "javax.net.ssl.trustStore";
 
 const ANOTHER_OPTION: &str = "its value seems to have another option in it; put a space between them";
@@ -72,7 +75,7 @@ const HARMLESS: [&str; 14] = [
     "jdk.tls.client.enableStatusRequestExtension",
     "jdk.tls.server.enableSessionTicketExtension",
     "jdk.tls.server.enableStatusRequestExtension",
-    // For Kerberos, which no listener can enable.
+    // For Java's login modules, which have no say in TLS.
     "com.sun.security.auth.",
 ];
 
@@ -98,6 +101,8 @@ pub struct JvmOptions {
     properties: Vec<SystemProperty>,
     /// The variables that name a file with further options.
     with_files: Vec<&'static str>,
+    /// The variables of Strimzi by the names of their options, and that for the keytab.
+    of_logins: Vec<(String, Secret)>,
 }
 
 impl JvmOptions {
@@ -114,6 +119,11 @@ impl JvmOptions {
     /// The options in the variables that `get` returns.
     pub fn read(get: impl Fn(&str) -> Option<String>) -> Self {
         let mut options = Self::default();
+        let spellings = |name: String| [name.to_uppercase().replace('.', "_"), name];
+        let of_strimzi = oauth::options_of_strimzi().filter_map(|name| {
+            spellings(name.clone()).iter().find_map(|variable| get(variable)).map(|value| (name, value.into()))
+        });
+        options.of_logins = of_strimzi.chain(get(KEYTAB).map(|path| (KEYTAB.to_owned(), path.into()))).collect();
         let debugs = get("KAFKA_DEBUG").is_some_and(|value| !value.is_empty());
         for variable in VARIABLES.into_iter().filter(|name| debugs || *name != "JAVA_DEBUG_OPTS") {
             let text = get(variable).unwrap_or_default();
@@ -158,6 +168,15 @@ impl JvmOptions {
         let text = small_file::read(Path::new(path)).map_err(|error| unusable(&error))?;
         let file = JaasFile::parse(&properties::text(&text), &|name| self.get(name));
         file.map_err(|error| format!("{path}: {error}"))
+    }
+
+    /// What counts for logins by OAUTHBEARER and GSSAPI.
+    pub fn of_logins(&self) -> Jvm {
+        let counts =
+            |name: &str| ["oauth.", "java.security.krb5.", "http.", "https."].iter().any(|it| name.starts_with(it));
+        let own = self.properties.iter().filter(|property| counts(&property.name));
+        let own = own.map(|SystemProperty { name, value, .. }| (name.clone(), value.trim_matches('"').into()));
+        Jvm { properties: self.of_logins.iter().cloned().chain(own).collect(), trust_store: self.trust_store() }
     }
 
     /// Fails if an option forbids this login module.

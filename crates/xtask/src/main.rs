@@ -115,8 +115,9 @@ fn lint_if_wanted(build: &mut Command) -> &mut Command {
     build.envs(wrapper.map(|wrapper| ("RUSTC_WORKSPACE_WRAPPER", wrapper)))
 }
 
-/// All crates but the lake. Its libraries would turn on features in those of `milena`, which no release has.
-const WORKSPACE: [&str; 2] = ["--workspace", "--exclude=milena-lake"];
+/// All crates but the other programs. Their libraries would turn on features in those of `milena`, which no release
+/// has, and that for Kerberos needs packages of the system.
+const WORKSPACE: [&str; 3] = ["--workspace", "--exclude=milena-lake", "--exclude=milena-kerberos"];
 
 /// A cargo command in the root of the repository.
 fn cargo() -> Command {

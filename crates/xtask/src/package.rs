@@ -23,14 +23,18 @@ pub(crate) struct Options {
     out: Option<PathBuf>,
 }
 
-/// Builds both programs and packs them.
+/// Builds all programs and packs them.
 pub(crate) fn run(options: &Options) -> Result<()> {
     ensure!(cargo().args(["build", "--release", "--features", "full"]).status()?.success(), "the build failed");
     // Together, the lake's libraries would turn on features in those of the broker.
-    ensure!(cargo().args(["build", "--release", "--package", "milena-lake"]).status()?.success(), "the build failed");
+    let others = ["milena-lake", "milena-kerberos"];
+    for name in others {
+        ensure!(cargo().args(["build", "--release", "--package", name]).status()?.success(), "the build failed");
+    }
     let target = target_directory()?;
     let out = options.out.clone().unwrap_or_else(|| target.join("package"));
-    for package in make(&target.join("release/milena"), &target.join("release/milena-lake"), &out)?.all() {
+    let built = |name| target.join("release").join(name);
+    for package in make(&built("milena"), &others.map(built), &out)?.all() {
         println!("{} ({:.1} MB)", package.display(), fs::metadata(package)?.len() as f64 / 1e6);
     }
     Ok(())
@@ -52,11 +56,8 @@ impl Packages {
 
 /// The binary, and what is known of it.
 struct Product {
-    path: PathBuf,
-    binary: Vec<u8>,
-    /// The second program.
-    lake_path: PathBuf,
-    lake: Vec<u8>,
+    /// `milena` comes first.
+    programs: Vec<(PathBuf, Vec<u8>)>,
     version: String,
     /// The least version of glibc it runs with.
     glibc: String,
@@ -65,19 +66,28 @@ struct Product {
 }
 
 impl Product {
-    fn programs(&self) -> [Entry; 2] {
-        [("milena", &self.binary), ("milena-lake", &self.lake)]
-            .map(|(name, bytes)| Entry::file(format!("usr/bin/{name}"), 0o755, bytes.clone()))
+    fn path(&self) -> &Path {
+        &self.programs[0].0
     }
 
-    fn read(path: &Path, lake_path: &Path) -> Result<Self> {
-        let lake = fs::read(lake_path).with_context(|| format!("reading {}", lake_path.display()))?;
-        let binary = fs::read(path).with_context(|| format!("reading {}", path.display()))?;
+    fn programs(&self) -> Vec<Entry> {
+        let entry = |(path, bytes): &(PathBuf, Vec<u8>)| {
+            Entry::file(format!("usr/bin/{}", path.file_stem().unwrap_or_default().display()), 0o755, bytes.clone())
+        };
+        self.programs.iter().map(entry).collect()
+    }
+
+    fn read(path: &Path, others: &[PathBuf]) -> Result<Self> {
+        let read =
+            |path: &Path| Ok((path.into(), fs::read(path).with_context(|| format!("reading {}", path.display()))?));
+        let programs = [path].into_iter().chain(others.iter().map(PathBuf::as_path)).map(read);
+        let programs = programs.collect::<Result<Vec<(PathBuf, _)>>>()?;
         let said = output_of(Command::new(path).arg("--version"))?;
         let version = said.split_whitespace().nth(1).context("milena --version names no version")?.to_owned();
         let seconds = fs::metadata(path)?.modified()?.duration_since(UNIX_EPOCH)?.as_secs();
-        let glibc = format!("2.{}", glibc(&binary).max(glibc(&lake)).context("the binary names no version of glibc")?);
-        Ok(Self { path: path.to_owned(), binary, lake_path: lake_path.to_owned(), lake, version, glibc, seconds })
+        let glibc = programs.iter().filter_map(|(_, bytes)| glibc(bytes)).max();
+        let glibc = format!("2.{}", glibc.context("the binary names no version of glibc")?);
+        Ok(Self { programs, version, glibc, seconds })
     }
 }
 
@@ -95,9 +105,9 @@ fn glibc(binary: &[u8]) -> Option<u32> {
     named.filter_map(|(at, _)| minor(at + PREFIX.len())).max()
 }
 
-/// Packs the two programs into the folder `out`.
-pub(crate) fn make(binary: &Path, lake: &Path, out: &Path) -> Result<Packages> {
-    let product = Product::read(binary, lake)?;
+/// Packs `milena` and the other programs into the folder `out`.
+pub(crate) fn make(binary: &Path, others: &[PathBuf], out: &Path) -> Result<Packages> {
+    let product = Product::read(binary, others)?;
     fs::create_dir_all(out)?;
     let files = files(&product, out)?;
     let name = format!("milena-{}-{}", product.version, std::env::consts::ARCH);
@@ -119,7 +129,7 @@ pub(crate) fn make(binary: &Path, lake: &Path, out: &Path) -> Result<Packages> {
 
 /// All that is installed, by its path without the first slash.
 fn files(product: &Product, scratch: &Path) -> Result<Vec<Entry>> {
-    let mut files = product.programs().to_vec();
+    let mut files = product.programs();
     for (from, to) in [
         ("packaging/server.properties", "etc/milena/server.properties"),
         ("packaging/milena.service", "usr/lib/systemd/system/milena.service"),
@@ -137,7 +147,7 @@ fn files(product: &Product, scratch: &Path) -> Result<Vec<Entry>> {
     if help.exists() {
         fs::remove_dir_all(&help)?;
     }
-    output_of(Command::new(&product.path).arg("help-files").arg(&help))?;
+    output_of(Command::new(product.path()).arg("help-files").arg(&help))?;
     let mut made: Vec<PathBuf> = fs::read_dir(&help)?.map(|file| Ok(file?.path())).collect::<Result<_>>()?;
     made.sort();
     for path in made {

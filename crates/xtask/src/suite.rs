@@ -8,6 +8,7 @@
 //! is `ok`, `fail`, `n/a` (the client does not have the feature), `left-out` (a toolchain is missing) or `impossible`
 //! (this machine does not allow the check, for example because it does not allow mounts).
 
+mod kerberos;
 mod packages;
 mod rust;
 
@@ -29,7 +30,7 @@ use crate::{LINTS_DEBUG_BUILDS, cargo, conformance, niced, root, target_director
     after_help = "Steps: fmt, lint, rust, lake, build, packages, clients. With --only, any other name is a client \
                         or a check\n(kcat, confluent-kafka, kafka-python, kafkajs, kafka-go, java, \
                         kafka-tools, dump-log, kill-9, moves, directories, tiers, power-cut, failing-disk, wire, \
-                        coordinators, configs, console, application-tests, quotas, registry, sql, tables, \
+                        coordinators, configs, console, application-tests, quotas, identity, registry, sql, tables, \
                         kafka-tests). Only by name: streams (Kafka Streams applications), connect, objects \
                         (tiered topics in object stores), engines (tables in Spark, and in all object \
                         stores).\n\n\
@@ -137,8 +138,10 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         count.command("fmt", cargo().args(["fmt", "--check"]))?;
     }
     if wanted("lint") {
-        let clippy = ["clippy", "-q", "--workspace", "--all-targets", rust::FULL, "--", "-D", "warnings"];
-        count.command("lint", cargo().args(clippy))?;
+        let mut clippy = cargo();
+        clippy.args(["clippy", "-q", "--workspace", "--all-targets", rust::FULL]);
+        clippy.args((!kerberos::can_be_built()).then_some("--exclude=milena-kerberos"));
+        count.command("lint", clippy.args(["--", "-D", "warnings"]))?;
     }
     let logs = target_directory()?.join("coordinator-logs");
     let meanwhile = (wanted("rust") && wanted("build")).then(build_meanwhile);
@@ -159,7 +162,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         count.command("build", cargo().args(["build", "-q", "--release"]).args(features))?;
     }
     if wanted("packages") {
-        count.timed("packages", |count| packages::run(&binary, &rust::lake()?, count))?;
+        count.timed("packages", |count| packages::run(&binary, &rust::lake()?, kerberos::program()?, count))?;
     }
     if wanted("clients") {
         let asks_coordinators = judges.is_empty() || judges.contains(&"coordinators");
@@ -213,6 +216,12 @@ fn clients(options: &Options, judges: &[&str], binary: &Path, logs: Option<&Path
     }
     if options.against == Against::Milena && (judges.is_empty() || judges.iter().any(|judge| OF_LAKE.contains(judge))) {
         runner.arg("--lake").arg(rust::lake()?);
+    }
+    if options.against == Against::Milena && (judges.is_empty() || judges.contains(&"identity")) {
+        match kerberos::program()? {
+            Some(program) => _ = runner.arg("--kerberos").arg(program),
+            None => count.left_out.push(format!("identity: {}", kerberos::PACKAGES.join(", "))),
+        }
     }
     if let (Against::Milena, Some(logs)) = (options.against, logs) {
         runner.arg("--coordinator-logs").arg(logs);

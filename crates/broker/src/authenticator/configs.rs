@@ -94,7 +94,7 @@ impl SecurityConfigs {
         let is_outdated = |old: Arc<Image>| {
             let layers = [&old, &new].map(|image| self.published.layers(image));
             self.config.controller_listeners.iter().any(|listener| {
-                let has_other_users = listener.protocol.has_logins() && !old.kept.has_same_users(&new.kept);
+                let has_other_users = listener.protocol.has_logins() && old.scram != new.scram;
                 has_other_users || !is_same_for(&listener.name, layers[0], layers[1])
             })
         };
@@ -156,9 +156,13 @@ impl SecurityConfigs {
             return Err(error.to_string());
         }
         // Open connections stay, so this would show only at the next start.
-        let before = self.config.obstacles_to_own_logins(self.current().layers());
-        let mut obstacles = self.config.obstacles_to_own_logins(configs.layers()).into_iter();
-        if let Some(obstacle) = obstacles.find(|obstacle| !before.contains(obstacle)) {
+        let obstacles = |layers: BrokerLayers<'_>| {
+            let validators = self.config.validators(self.config.logins(layers)).into_iter();
+            let of_clients = validators.filter_map(|(_, validator)| Some(validator.err()?.to_string()));
+            self.config.obstacles_to_own_logins(layers).into_iter().chain(of_clients).collect::<Vec<_>>()
+        };
+        let before = obstacles(self.current().layers());
+        if let Some(obstacle) = obstacles(configs.layers()).into_iter().find(|obstacle| !before.contains(obstacle)) {
             return Err(obstacle);
         }
         self.driver.get().map_or(Ok(()), |driver| driver.try_certificates(&configs, changed))

@@ -11,25 +11,34 @@ use std::{
 
 use metadata::{
     Image,
-    config::{BrokerLayers, ServerConfig, server},
+    config::{BrokerLayers, ServerConfig, resolved::Resolved, server},
+    controller::tokens::secret_key,
 };
 use parking_lot::Mutex;
-use protocol::{api::ApiKey, sorted::SortedMap, types::Now};
+use protocol::{
+    api::ApiKey,
+    sorted::SortedMap,
+    types::{Now, Timestamp},
+};
 use security::{
     Credentials, Mechanism, Principal,
     sasl::{
-        Accounts,
+        self, Accounts, Admitted, Failure, Question, Server, Validator,
         scram::{self, Hash, Keys},
     },
 };
 
-use super::SecurityConfigs;
+use super::{FRAME_MAX, SecurityConfigs, tokens::TokenCache};
 use crate::{
-    logging::cut,
+    answer::Reply,
+    logging::{cut, cut_at},
     outbox::Destination,
     published::Published,
     request::{LogLimit, Peer},
 };
+
+/// A reason may name a URL, a keytab, and two principals.
+const REASON_MAX: usize = 800;
 
 /// How many logins a listener has seen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -42,6 +51,15 @@ pub struct Counts {
     pub ended: u64,
 }
 
+/// What only the driver can do, because it talks to identity providers and to the process for Kerberos.
+pub trait Authorities: Send + Sync {
+    /// `login` is the same number for all questions of a login.
+    fn ask(&self, listener: &str, validator: &Validator, login: u64, question: Question) -> Reply<sasl::Reply>;
+}
+
+/// With the configs that it was read from.
+type Read = (Arc<Resolved>, Arc<Validator>);
+
 /// What all logins of a node share.
 pub struct Logins {
     config: Arc<ServerConfig>,
@@ -52,8 +70,11 @@ pub struct Logins {
     count: AtomicU64,
     counts: Mutex<SortedMap<Arc<str>, Counts>>,
     log_limit: LogLimit,
-    /// Who this node is, for brokers and for controllers. Kept for the salted password in it.
+    /// Who this node is, for brokers and for controllers. Kept for the salted password, the token or the tickets.
     own: Mutex<[Option<Arc<Credentials>>; 2]>,
+    authorities: OnceLock<Arc<dyn Authorities>>,
+    validators: Mutex<SortedMap<(Arc<str>, Mechanism), Read>>,
+    pub(crate) tokens: TokenCache,
 }
 
 impl fmt::Debug for Logins {
@@ -73,6 +94,9 @@ impl Logins {
             counts: Mutex::default(),
             log_limit: LogLimit::default(),
             own: Mutex::default(),
+            authorities: OnceLock::new(),
+            validators: Mutex::default(),
+            tokens: TokenCache::default(),
         }
     }
 
@@ -81,11 +105,46 @@ impl Logins {
         _ = self.secret.set(secret);
     }
 
+    /// Without them, nobody logs in by a signed token or a ticket.
+    pub fn set_authorities(&self, authorities: Arc<dyn Authorities>) {
+        _ = self.authorities.set(authorities);
+    }
+
+    /// A new number each time.
+    pub(super) fn number(&self) -> u64 {
+        self.count.fetch_add(1, Ordering::Relaxed)
+    }
+
     /// A new text that nobody can predict.
     #[must_use]
     pub fn nonce(&self) -> String {
-        let count = self.count.fetch_add(1, Ordering::Relaxed);
-        scram::nonce(self.secret.get().unwrap_or(&[0; 32]), count)
+        scram::nonce(self.secret.get().unwrap_or(&[0; 32]), self.number())
+    }
+
+    /// The server's end of a new login.
+    pub(super) fn server(&self, listener: &Arc<str>, mechanism: Mechanism) -> Result<Server, server::LoginConfigError> {
+        let (configs, key) = (self.configs.current(), (Arc::clone(listener), mechanism));
+        if let Some((_, known)) = self.validators.lock().get(&key).filter(|(of, _)| Arc::ptr_eq(of, &configs)) {
+            return Ok(Server::of(Arc::clone(known)));
+        }
+        let Some(validator) = self.config.logins(configs.layers()).validator(listener, mechanism)?.map(Arc::new) else {
+            return Ok(Server::new(mechanism, self.nonce()));
+        };
+        self.validators.lock().insert(key, (configs, Arc::clone(&validator)));
+        Ok(Server::of(validator))
+    }
+
+    pub(super) fn ask(&self, listener: &str, server: &Server, login: u64, question: Question) -> Reply<sasl::Reply> {
+        match self.authorities.get().zip(server.validator()) {
+            Some((authorities, validator)) => authorities.ask(listener, validator, login, question),
+            None => Err(Failure::Unavailable("this node cannot check tokens or tickets".to_owned())).into(),
+        }
+    }
+
+    /// The largest request of a login. Tokens and tickets with many groups are large.
+    pub(super) fn frame_max(&self, listener: &str, mechanism: Mechanism) -> usize {
+        let bytes = self.read(|logins| logins.request_bytes_max(listener, mechanism));
+        if mechanism.has_passwords() { bytes.min(FRAME_MAX) } else { bytes }
     }
 
     fn read<R>(&self, f: impl FnOnce(server::Logins<'_>) -> R) -> R {
@@ -106,7 +165,7 @@ impl Logins {
 
     /// Whether this node knows the users of a mechanism. Those of SCRAM are in the metadata.
     pub(super) fn knows_users(&self, mechanism: Mechanism) -> bool {
-        mechanism == Mechanism::Plain || self.configs.is_loaded()
+        !matches!(mechanism, Mechanism::Scram(_)) || self.configs.is_loaded()
     }
 
     pub(super) fn lifetime_ms(&self, listener: &str, mechanism: Mechanism) -> Option<u64> {
@@ -118,14 +177,20 @@ impl Logins {
         u64::try_from(delay).unwrap_or(0)
     }
 
-    pub(super) fn accounts<'a>(&'a self, listener: &'a str) -> impl Accounts + 'a {
-        AccountsOf { logins: self, listener, image: self.configs.image() }
+    pub(super) fn accounts<'a>(&'a self, listener: &'a str, now: Now) -> impl Accounts + 'a {
+        AccountsOf { logins: self, listener, image: self.configs.image(), now: now.wall }
     }
 
-    /// Whether a user could log in to a listener with a password, by any of its mechanisms. Counts and logs a failure.
+    /// Whether a user could log in with a password, by any mechanism of the first listener that takes passwords. Counts
+    /// and logs a failure.
     #[must_use]
-    pub fn check_password(&self, listener: &str, peer: &Peer, (user, password): (&str, &str), now: Now) -> bool {
-        let accounts = self.accounts(listener);
+    pub fn check_password(&self, peer: &Peer, (user, password): (&str, &str), now: Now) -> bool {
+        let mut listeners = self.config.listeners.iter().filter(|it| it.protocol.has_logins()).map(|it| &*it.name);
+        let Some(listener) = listeners.find(|name| self.enabled(name).iter().any(|it| it.has_passwords())) else {
+            self.failed(peer, "password", "no listener of this node has PLAIN or SCRAM", now);
+            return false;
+        };
+        let accounts = self.accounts(listener, now);
         let is_right = |mechanism| security::sasl::is_password(mechanism, user, password, &accounts);
         let is_right = self.enabled(listener).into_iter().any(is_right);
         if !is_right {
@@ -154,6 +219,15 @@ impl Logins {
             *known = Some(Arc::new(current));
         }
         Ok(known.clone())
+    }
+
+    /// The user as whom another broker knows this one, if the configs show that.
+    pub(crate) fn own_user(&self, own: &Credentials) -> Option<String> {
+        let listener = &self.config.inter_broker_listener_name;
+        match self.read(|logins| logins.validator(listener, own.mechanism)).ok()? {
+            Some(Validator::Tickets(acceptor)) => acceptor.rules.apply(&own.user, own.user.split_once('@')?.1).ok(),
+            _ => own.password().map(|_| own.user.clone()),
+        }
     }
 
     /// How many logins each listener has seen.
@@ -213,7 +287,7 @@ impl Logins {
         self.count(peer, |counts| counts.failed += 1);
         let (address, listener) = (peer.address, &peer.listener);
         if self.may_log(address.ip(), kind, now) {
-            tracing::info!(%address, %listener, reason = cut(reason), "a login has failed");
+            tracing::info!(%address, %listener, reason = cut_at(reason, REASON_MAX), "a login has failed");
         }
     }
 
@@ -238,6 +312,7 @@ struct AccountsOf<'a> {
     logins: &'a Logins,
     listener: &'a str,
     image: Arc<Image>,
+    now: Timestamp,
 }
 
 impl Accounts for AccountsOf<'_> {
@@ -248,10 +323,14 @@ impl Accounts for AccountsOf<'_> {
     }
 
     fn keys(&self, hash: Hash, user: &str) -> Option<Keys> {
-        self.image.kept.scram_keys(hash, user)
+        self.image.scram.scram_keys(hash, user)
     }
 
     fn any_keys(&self, hash: Hash) -> Option<Keys> {
-        self.image.kept.any_scram_keys(hash)
+        self.image.scram.any_scram_keys(hash)
+    }
+
+    fn delegation_token(&self, hash: Hash, id: &str) -> Result<(Keys, Admitted), String> {
+        self.logins.tokens.account(&self.image.tokens, secret_key(&self.logins.config.file), (hash, id), self.now)
     }
 }

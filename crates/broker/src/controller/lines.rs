@@ -50,6 +50,7 @@ pub(super) struct Touched {
     acls_removed: SortedSet<Uuid>,
     /// The names of users, with the codes of their mechanisms.
     users: SortedSet<(String, i8)>,
+    tokens: SortedSet<String>,
     quotas: SortedSet<(Entity, String)>,
     features: SortedSet<String>,
     brokers: SortedSet<BrokerId>,
@@ -90,8 +91,10 @@ impl Touched {
             R::BrokerRegistrationChange(r) => _ = self.brokers.insert(r.broker_id),
             R::FenceBroker(r) => _ = self.brokers.insert(r.id),
             R::UnfenceBroker(r) => _ = self.brokers.insert(r.id),
-            // This controller never writes these.
-            R::DelegationToken(_) | R::RemoveDelegationToken(_) | R::ZkMigrationState(_) => {}
+            R::DelegationToken(r) => _ = self.tokens.insert(r.token_id.to_string()),
+            R::RemoveDelegationToken(r) => _ = self.tokens.insert(r.token_id.to_string()),
+            // This controller never writes it.
+            R::ZkMigrationState(_) => {}
             // These only keep the books.
             R::ProducerIds(_) | R::RegisterController(_) | R::ClearElr(_) | R::NoOp(_) => {}
             R::BeginTransaction(_) | R::EndTransaction(_) | R::AbortTransaction(_) => {}

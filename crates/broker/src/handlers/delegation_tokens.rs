@@ -1,100 +1,199 @@
-//! The APIs of delegation tokens (keys 38 to 41). Milena has no tokens yet, so it answers as Apache Kafka does without
-//! `delegation.token.secret.key`: DELEGATION_TOKEN_AUTH_DISABLED, and DELEGATION_TOKEN_REQUEST_NOT_ALLOWED for a client
-//! that has no login of its own.
+//! The APIs of delegation tokens (keys 38 to 41). Only a client with a login of its own may use them.
+//!
+//! Source: KIP-48, KIP-373; Kafka `ControllerApis`, `DelegationTokenManager.filterToken`.
 
-use metadata::authorizer::{Operation, Resource, ResourceKind};
+use metadata::{
+    authorizer::{Operation, Resource, ResourceKind},
+    controller::{
+        Refuse as _,
+        tokens::{Change, Create, Expiry, Period, secret_key},
+    },
+    image::tokens::Token,
+};
 use protocol::{
     ErrorCode,
     messages::{
         create_delegation_token::{CreateDelegationTokenRequest, CreateDelegationTokenResponse},
-        describe_delegation_token::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse},
+        describe_delegation_token::{
+            DescribeDelegationTokenRequest, DescribeDelegationTokenResponse, DescribedDelegationToken,
+            DescribedDelegationTokenRenewer,
+        },
         expire_delegation_token::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse},
         renew_delegation_token::{RenewDelegationTokenRequest, RenewDelegationTokenResponse},
     },
+    sorted::SortedSet,
     types::{Now, Str, Timestamp},
 };
+use security::delegation::hmac;
 
 use crate::{
     answer::Reply,
+    controller::{Decision, NotController},
     node::Node,
     request::{Context, Principal},
 };
 
-fn error(cx: &Context<'_>) -> ErrorCode {
-    match cx.peer.principal.by_token || cx.peer.principal == Principal::anonymous() {
-        true => ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED,
-        false => ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED,
-    }
+const NOT_ALLOWED: ErrorCode = ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED;
+
+fn has_own_login(cx: &Context<'_>) -> bool {
+    !cx.peer.principal.by_token && cx.peer.principal != Principal::anonymous()
+}
+
+fn principal(kind: &Str<'_>, name: &Str<'_>) -> Principal {
+    Principal { kind: kind.to_text().into(), name: name.to_text().into(), by_token: false }
+}
+
+/// The type and the name in `User:name`.
+fn parts(principal: &dyn std::fmt::Display) -> [Str<'static>; 2] {
+    let text = principal.to_string();
+    let (kind, name) = text.split_once(':').unwrap_or(("", &text));
+    [kind, name].map(|part| part.to_owned().into())
+}
+
+/// Older versions have no requester.
+fn requester(cx: &Context<'_>, principal: &dyn std::fmt::Display) -> [Str<'static>; 2] {
+    if cx.version() >= 3 { parts(principal) } else { <_>::default() }
 }
 
 /// Answers CreateDelegationToken. A refusal still names the owner, and who has asked.
 pub fn create(
-    _: &Node,
+    node: &Node,
     cx: &Context<'_>,
     request: CreateDelegationTokenRequest<'_>,
-    _: Now,
-) -> Reply<CreateDelegationTokenResponse<'static>> {
-    let asker = [&cx.peer.principal.kind, &cx.peer.principal.name].map(|part| Str::from(part.to_string()));
-    let owner = match request.owner_principal_name.filter(|name| !name.is_empty()) {
-        Some(name) => [request.owner_principal_type.unwrap_or_default(), name].map(Str::into_owned),
+    now: Now,
+) -> Reply<Decision<CreateDelegationTokenResponse<'static>>> {
+    let asker = Principal { by_token: false, ..Principal::clone(&cx.peer.principal) };
+    let owner = match request.owner_principal_name.as_ref().filter(|name| !name.is_empty()) {
+        Some(name) => principal(&request.owner_principal_type.clone().unwrap_or_default(), name),
         None => asker.clone(),
     };
-    let name = format!("{}:{}", owner[0], owner[1]);
-    let error_code = match error(cx) {
-        error @ ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED => error,
-        _ if owner != asker && !cx.may(Operation::CreateTokens, Resource { kind: ResourceKind::User, name: &name }) => {
-            ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED
-        }
-        _ if request.renewers.iter().any(|renewer| renewer.principal_type != Principal::USER) => {
-            ErrorCode::INVALID_PRINCIPAL_TYPE
-        }
-        error => error,
-    };
-    let [principal_type, principal_name] = owner;
-    let [token_requester_principal_type, token_requester_principal_name] =
-        if cx.version() >= 3 { asker } else { <_>::default() };
-    CreateDelegationTokenResponse {
-        error_code,
+    let ([principal_type, principal_name], [token_requester_principal_type, token_requester_principal_name]) =
+        (parts(&owner), requester(cx, &asker));
+    let named = CreateDelegationTokenResponse {
         principal_type,
         principal_name,
         token_requester_principal_type,
         token_requester_principal_name,
-        issue_timestamp_ms: Timestamp::NONE,
-        expiry_timestamp_ms: Timestamp::NONE,
-        max_timestamp_ms: Timestamp::NONE,
-        ..CreateDelegationTokenResponse::default()
+        ..request.refuse(ErrorCode::NONE, "")
+    };
+    let renewers = request.renewers.iter().map(|it| principal(&it.principal_type, &it.principal_name));
+    let renewers: Vec<_> = renewers.collect();
+    let may_act_for = |name: &str| cx.may(Operation::CreateTokens, Resource { kind: ResourceKind::User, name });
+    let created = if !has_own_login(cx) {
+        Ok(Err(NOT_ALLOWED)).into()
+    } else if owner != asker && !may_act_for(&owner.to_string()) {
+        Ok(Err(ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED)).into()
+    } else if renewers.iter().chain([&owner]).any(|user| &*user.kind != Principal::USER) {
+        // In Apache Kafka, a token of Group:admin would log in as User:admin.
+        Ok(Err(ErrorCode::INVALID_PRINCIPAL_TYPE)).into()
+    } else {
+        let create = Create { owner, requester: asker, renewers, lifetime_ms: request.max_lifetime_ms, now: now.wall };
+        node.controller.decide(&create, cx.asker(), now)
+    };
+    let key = secret_key(&node.config.file).unwrap_or_default().to_owned();
+    created.map(move |decision: Decision<Result<Token, ErrorCode>>| {
+        Ok(match decision? {
+            Err(error_code) => CreateDelegationTokenResponse { error_code, ..named },
+            Ok(token) => CreateDelegationTokenResponse {
+                issue_timestamp_ms: token.issue_timestamp,
+                expiry_timestamp_ms: token.expiration_timestamp,
+                max_timestamp_ms: token.max_timestamp,
+                hmac: hmac(&key, &token.token_id.to_text()).into(),
+                token_id: token.token_id,
+                ..named
+            },
+        })
+    })
+}
+
+fn change(node: &Node, cx: &Context<'_>, hmac: &[u8], period: Period, now: Now) -> Reply<Decision<Expiry>> {
+    if !has_own_login(cx) {
+        return Ok(Err(NOT_ALLOWED)).into();
     }
-    .into()
+    let Some(image) = node.controller.image() else { return Err(NotController).into() };
+    let id = secret_key(&node.config.file).and_then(|key| node.logins.tokens.find(&image.tokens, key, hmac));
+    let change = Change { id, asker: Principal::clone(&cx.peer.principal), period, now: now.wall };
+    node.controller.decide(&change, cx.asker(), now)
+}
+
+fn fields(expiry: Expiry) -> (ErrorCode, Timestamp) {
+    expiry.map_or_else(|error| (error, Timestamp::NONE), |expiry| (ErrorCode::NONE, expiry))
 }
 
 /// Answers RenewDelegationToken.
 pub fn renew(
-    _: &Node,
+    node: &Node,
     cx: &Context<'_>,
-    _: RenewDelegationTokenRequest<'_>,
-    _: Now,
-) -> Reply<RenewDelegationTokenResponse> {
-    RenewDelegationTokenResponse { error_code: error(cx), expiry_timestamp_ms: Timestamp::NONE, throttle_time_ms: 0 }
-        .into()
+    request: RenewDelegationTokenRequest<'_>,
+    now: Now,
+) -> Reply<Decision<RenewDelegationTokenResponse>> {
+    change(node, cx, &request.hmac, Period::Renew(request.renew_period_ms), now).map(|decision| {
+        let (error_code, expiry_timestamp_ms) = fields(decision?);
+        Ok(RenewDelegationTokenResponse { error_code, expiry_timestamp_ms, throttle_time_ms: 0 })
+    })
 }
 
 /// Answers ExpireDelegationToken.
 pub fn expire(
-    _: &Node,
+    node: &Node,
     cx: &Context<'_>,
-    _: ExpireDelegationTokenRequest<'_>,
-    _: Now,
-) -> Reply<ExpireDelegationTokenResponse> {
-    ExpireDelegationTokenResponse { error_code: error(cx), expiry_timestamp_ms: Timestamp::NONE, throttle_time_ms: 0 }
-        .into()
+    request: ExpireDelegationTokenRequest<'_>,
+    now: Now,
+) -> Reply<Decision<ExpireDelegationTokenResponse>> {
+    change(node, cx, &request.hmac, Period::Expire(request.expiry_time_period_ms), now).map(|decision| {
+        let (error_code, expiry_timestamp_ms) = fields(decision?);
+        Ok(ExpireDelegationTokenResponse { error_code, expiry_timestamp_ms, throttle_time_ms: 0 })
+    })
 }
 
-/// Answers DescribeDelegationToken.
+/// Answers DescribeDelegationToken. The answer has the password of each token that the client may see.
 pub fn describe(
-    _: &Node,
+    node: &Node,
     cx: &Context<'_>,
-    _: DescribeDelegationTokenRequest<'_>,
+    request: DescribeDelegationTokenRequest<'_>,
     _: Now,
 ) -> Reply<DescribeDelegationTokenResponse<'static>> {
-    DescribeDelegationTokenResponse { error_code: error(cx), ..DescribeDelegationTokenResponse::default() }.into()
+    let refused = |error_code| DescribeDelegationTokenResponse { error_code, ..Default::default() }.into();
+    let key = match secret_key(&node.config.file) {
+        _ if !has_own_login(cx) => return refused(NOT_ALLOWED),
+        None => return refused(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED),
+        Some(_) if !node.published.is_loaded() => return refused(super::NOT_LOADED.0),
+        Some(key) => key,
+    };
+    let asked: Option<SortedSet<_>> = request
+        .owners
+        .map(|all| all.iter().map(|it| principal(&it.principal_type, &it.principal_name).to_string()).collect());
+    let (asker, image) = (cx.peer.principal.to_string(), node.image());
+    let is_shown = |(id, token): &(&String, &Token)| {
+        let users = || token.renewers.iter().chain([&token.owner, &token.requester]).map(Str::to_text);
+        asked.as_ref().is_none_or(|asked| users().any(|user| asked.contains(&*user)))
+            && (users().any(|user| user == asker)
+                || cx.sees(Operation::Describe, Resource { kind: ResourceKind::DelegationToken, name: id })
+                || cx.sees(
+                    Operation::DescribeTokens,
+                    Resource { kind: ResourceKind::User, name: &token.owner.to_text() },
+                ))
+    };
+    let described = |(id, token): (&String, &Token)| {
+        let ([principal_type, principal_name], [token_requester_principal_type, token_requester_principal_name]) =
+            (parts(&token.owner), requester(cx, &token.requester));
+        let renewer = |[principal_type, principal_name]: [_; 2]| DescribedDelegationTokenRenewer {
+            principal_type,
+            principal_name,
+        };
+        DescribedDelegationToken {
+            principal_type,
+            principal_name,
+            token_requester_principal_type,
+            token_requester_principal_name,
+            issue_timestamp: token.issue_timestamp,
+            expiry_timestamp: token.expiration_timestamp,
+            max_timestamp: token.max_timestamp,
+            token_id: token.token_id.clone(),
+            hmac: hmac(key, id).into(),
+            renewers: token.renewers.iter().map(|user| renewer(parts(user))).collect(),
+        }
+    };
+    let tokens = image.tokens.iter().filter(is_shown).map(described).collect();
+    DescribeDelegationTokenResponse { tokens, ..Default::default() }.into()
 }

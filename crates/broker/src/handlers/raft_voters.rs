@@ -75,7 +75,7 @@ fn voter(node: &Node, request: &AddRaftVoterRequest<'_>) -> Result<(Voter, Endpo
     check_cluster(node, request.cluster_id.as_ref())?;
     // The users of SCRAM are in the log that the voters must agree on first.
     let own = node.logins.credentials(Destination::Bootstrap(0)).ok().flatten();
-    if own.is_some_and(|own| own.mechanism != Mechanism::Plain) {
+    if own.is_some_and(|own| matches!(own.mechanism, Mechanism::Scram(_))) {
         let message =
             "several controllers cannot use SCRAM among themselves: set sasl.mechanism.controller.protocol=PLAIN";
         return Err((ErrorCode::INVALID_REQUEST, message.to_owned()));

@@ -32,7 +32,7 @@ pub fn describe(
     }
     let image = node.image();
     let mut users = SortedMap::<_, Vec<CredentialInfo>>::new();
-    for (name, mechanism, iterations) in image.kept.scram_users() {
+    for (name, mechanism, iterations) in image.scram.scram_users() {
         users.entry(name.clone()).or_default().push(CredentialInfo { mechanism, iterations });
     }
     let result = |user, credential_infos| DescribeUserScramCredentialsResult {

@@ -52,8 +52,11 @@ impl Door {
 
     /// Logs in. Returns how long the login lasts.
     fn log_in(&mut self, user: &str, password: &str) -> Result<Option<u64>, String> {
-        let credentials = Credentials::new(Mechanism::Plain, user.to_owned(), password.into());
-        let (mut login, mut frame) = Login::begin(&credentials, String::new(), 2);
+        self.log_in_with(&Credentials::new(Mechanism::Plain, user.to_owned(), password.into()))
+    }
+
+    fn log_in_with(&mut self, credentials: &Credentials) -> Result<Option<u64>, String> {
+        let (mut login, mut frame) = Login::begin(credentials, "nonce".to_owned(), 2);
         loop {
             let answer = match self.send(&frame) {
                 Answer::Now(response) => response.bytes,
@@ -68,6 +71,7 @@ impl Door {
             };
             match login.receive(&answer[FRAME_SIZE_LEN..]).map_err(|error| error.to_string())? {
                 Next::Send(next) => frame = next,
+                Next::Ask(question) => panic!("a password needs no {question:?}"),
                 Next::Done { lifetime_ms } => return Ok(lifetime_ms),
             }
         }
@@ -141,4 +145,31 @@ fn the_mechanism_must_be_enabled_and_old_clients_send_bare_messages() {
     let again = api::request_frame(&SaslAuthenticateRequest { auth_bytes: b"x"[..].into() }, 2, 1, None).unwrap();
     let Answer::Now(answer) = door.send(&again) else { panic!() };
     assert_eq!(decode_frame::<SaslAuthenticateRequest<'_>>(2, answer.bytes).error_code, ErrorCode::ILLEGAL_SASL_STATE);
+}
+
+#[test]
+fn a_delegation_token_logs_in_as_its_owner_until_it_expires() {
+    use protocol::messages::create_delegation_token::CreateDelegationTokenRequest;
+    use security::{delegation, jaas, sasl::scram::Hash};
+
+    let mut door = Door::new(&[
+        ("listener.name.plaintext.sasl.enabled.mechanisms", "SCRAM-SHA-256"),
+        ("delegation.token.secret.key", "dummy"),
+    ]);
+    door.node.log_in("ann");
+    let token = door.node.ask(3, &CreateDelegationTokenRequest { max_lifetime_ms: 9000, ..Default::default() });
+    let (id, password) = (token.token_id.to_string(), delegation::password(&token.hmac));
+    let log_in = |door: &mut Door, password: &str, is_token: &str| {
+        let module =
+            [jaas::Module::new(jaas::SCRAM, [("username", &*id), ("password", password), ("tokenauth", is_token)])];
+        let credentials = Credentials::read(Mechanism::Scram(Hash::Sha256), &module, &|_| None, &<_>::default());
+        door.authenticator = Authenticator::new(door.node.now().mono);
+        door.log_in_with(&credentials.unwrap().unwrap())
+    };
+    assert!(log_in(&mut door, "guess", "true").is_err() && log_in(&mut door, password.reveal(), "false").is_err());
+    let left = token.expiry_timestamp_ms.0 - door.node.now().wall.0;
+    assert_eq!(log_in(&mut door, password.reveal(), "true"), Ok(Some(left.unsigned_abs())));
+    assert_eq!((door.peer.principal.to_string(), door.peer.principal.by_token), ("User:ann".to_owned(), true));
+    door.node.pass_ms(left.unsigned_abs());
+    assert!(!door.is_served() && log_in(&mut door, password.reveal(), "true").is_err());
 }

@@ -20,6 +20,7 @@ mod consumer_groups;
 mod copies;
 mod cordons;
 mod decisions;
+mod delegation_tokens;
 mod effort;
 mod failover;
 mod far_tiers;

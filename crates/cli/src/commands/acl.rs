@@ -53,7 +53,8 @@ Operations:
   describe-tokens, two-phase-commit
 
 Kinds:
-  topic, group, cluster, transactional-id, delegation-token, user";
+  topic, group, cluster, transactional-id, delegation-token, user
+  A user's name is a principal, as in `create-tokens user User:etl`";
 
 #[derive(Debug, Subcommand)]
 enum Action {

@@ -144,7 +144,7 @@ struct Client {
 }
 
 /// ACLs name the same user as `User:NAME`, and a quota for that would count for nobody.
-fn user(text: &str) -> Result<String, &'static str> {
+pub(super) fn user(text: &str) -> Result<String, &'static str> {
     Some(text.strip_prefix("User:").unwrap_or(text))
         .filter(|name| !name.is_empty())
         .map(str::to_owned)

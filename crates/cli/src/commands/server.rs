@@ -172,11 +172,11 @@ fn serve(
         tracing::info!(node = %node.broker_id, cluster = node.cluster_id, dirs, "started");
         let image = node.image();
         scram_users::warn_of_differences(users, &image);
-        let tokens = image.kept.tokens();
-        if tokens > 0 {
+        let tokens = image.tokens.count();
+        if tokens > 0 && metadata::controller::tokens::secret_key(&node.config.file).is_none() {
             tracing::warn!(
                 tokens,
-                "Milena keeps the delegation tokens of this cluster, but nobody can log in by them yet"
+                "nobody can log in here by a delegation token: delegation.token.secret.key is not set"
             );
         }
     })

@@ -83,7 +83,7 @@ impl ConnectError {
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::NotKafka { guess, .. } => *guess == CLOSED,
-            Self::Login { .. } => false,
+            Self::Login { error, .. } => error.is_retriable(),
             // Otherwise, the connection has ended during the handshake.
             Self::Tls { error, .. } => error.kind() != io::ErrorKind::InvalidData,
             _ => true,

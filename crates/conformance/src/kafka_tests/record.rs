@@ -25,11 +25,7 @@ const QUICK: Duration = Duration::from_secs(3);
 /// Why a test fails or has not been run: the word in the file, and what it means.
 pub(super) const CAPABILITIES: &[(&str, &str)] = &[
     ("authorization", "Milena has ACLs, but we have not run this class"),
-    (
-        "authentication",
-        "Milena lacks Kerberos, OAUTHBEARER and delegation tokens. It has TLS, PLAIN and SCRAM, but we have not run \
-         these classes",
-    ),
+    ("authentication", "Milena has these logins, but we have not run these classes"),
     ("log levels", "This test expects the level ERROR of its own JVM, and a node begins with INFO"),
     (
         "damaged records",

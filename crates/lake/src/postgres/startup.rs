@@ -122,14 +122,16 @@ async fn log_in(
         return Err(error("3D000", format!("there is no database '{database}'; the only one is {DATABASE}")));
     }
     let mut options = server.options.clone();
-    if let Some(own) = &server.options.connect.login {
+    if let Some(own) = server.options.connect.login.as_ref().filter(|own| own.mechanism != security::Mechanism::Gssapi)
+    {
         output.put(b'R', |out| out.extend(3_i32.to_be_bytes()));
         output.flush().await?;
         let password = tokio::time::timeout(STARTUP_TIMEOUT, password(input)).await.map_err(|_| PgError::Closed)??;
         options.connect.login = Some(Arc::new(Credentials::new(own.mechanism, name.to_owned(), password)));
     }
     let user = server.user(options).await.map_err(|failed| {
-        let is_refusal = |tried: &ConnectError| matches!(tried, ConnectError::Login { .. });
+        let is_refusal =
+            |tried: &ConnectError| matches!(tried, ConnectError::Login { error, .. } if !error.is_retriable());
         match &failed {
             SqlError::Read(ConsumeError::Cluster(ClusterError::Unreachable { tried }))
                 if tried.iter().any(is_refusal) =>

@@ -7,7 +7,7 @@
 //!
 //! Source: Kafka `AbstractConfig.valuesWithPrefixOverride`, `SaslChannelBuilder`, `LoginManager`.
 
-use security::{jaas::Module, ssl::CRL};
+use security::{jaas::Module, oauth, ssl::CRL};
 
 use super::layers::BrokerLayers;
 use super::per_address;
@@ -26,12 +26,17 @@ pub(super) enum Verdict {
 }
 
 /// The configs that name Java code which decides who gets in, or as whom, with the classes that Milena stands for.
-/// Those are in the package [`KAFKA`].
-const PLUGINS: [(&str, &[&str]); 7] = [
+/// Those are in the package [`KAFKA`]. [`oauth::is_built_in`] has those of OAUTHBEARER.
+pub(super) const PLUGINS: [(&str, &[&str]); 9] = [
     ("principal.builder.class", &["authenticator.DefaultKafkaPrincipalBuilder"]),
-    ("sasl.client.callback.handler.class", &["authenticator.SaslClientCallbackHandler"]),
+    (
+        "sasl.client.callback.handler.class",
+        &["authenticator.SaslClientCallbackHandler", "kerberos.KerberosClientCallbackHandler"],
+    ),
     ("sasl.login.callback.handler.class", &["authenticator.AbstractLogin$DefaultLoginCallbackHandler"]),
-    ("sasl.login.class", &["authenticator.DefaultLogin"]),
+    ("sasl.login.class", &["authenticator.DefaultLogin", "kerberos.KerberosLogin"]),
+    ("sasl.oauthbearer.jwt.retriever.class", &[]),
+    ("sasl.oauthbearer.jwt.validator.class", &[]),
     ("sasl.server.callback.handler.class", &["plain.internals.PlainServerCallbackHandler"]),
     ("security.providers", &[]),
     ("ssl.engine.factory.class", &["ssl.DefaultSslEngineFactory", "ssl.CommonNameLoggingSslEngineFactory"]),
@@ -42,7 +47,7 @@ const KAFKA: &str = "org.apache.kafka.common.security.";
 /// The names of the trust managers that come with Java. Any other belongs to a plugin.
 const TRUST_MANAGERS: [&str; 5] = ["PKIX", "SunPKIX", "SunX509", "X509", "X.509"];
 
-/// The mechanisms in the names of configs: first those that Milena has, then those that no listener can enable.
+/// The mechanisms in the names of configs: first those with passwords.
 const MECHANISMS: [&str; 5] = ["plain", "scram-sha-256", "scram-sha-512", "gssapi", "oauthbearer"];
 
 const JAAS: &str = "sasl.jaas.config";
@@ -67,28 +72,29 @@ impl<'a> Prefix<'a> {
             None => Self { listener: Some(prefix), mechanism: None },
         })
     }
-
-    /// The mechanism, if it is one that Milena lacks.
-    fn lacking(self) -> Option<&'a str> {
-        self.mechanism.filter(|mechanism| MECHANISMS[3..].contains(mechanism))
-    }
 }
 
 /// The verdict on a config; `None` if its row in the table says what becomes of it.
 pub(super) fn verdict(key: &str, value: &str) -> Option<Verdict> {
     let value = value.trim();
-    let lacking = |prefix: Prefix<'_>| {
-        Some(Verdict::Ignored(format!("ignored; Milena does not have {}", prefix.lacking()?.to_ascii_uppercase())))
-    };
     for (name, built_in) in PLUGINS {
         let Some(prefix) = Prefix::of(key, name) else { continue };
         // The handler of PLAIN would refuse every login by SCRAM.
         let fits = name != "sasl.server.callback.handler.class" || prefix.mechanism.is_none_or(|m| m == "plain");
-        if value.is_empty() || fits && value.strip_prefix(KAFKA).is_some_and(|class| built_in.contains(&class)) {
+        let is_of_oauth = prefix.mechanism.is_none_or(|m| m == "oauthbearer") && oauth::is_built_in(name, value);
+        let is_of_kafka = fits && value.strip_prefix(KAFKA).is_some_and(|class| built_in.contains(&class));
+        if value.is_empty() || is_of_kafka || is_of_oauth {
             return Some(Verdict::BuiltIn);
         }
-        let reason = "Milena has no plugins, and without this one it could let in others";
-        return lacking(prefix).or_else(|| Some(Verdict::Refused(reason.to_owned())));
+        // A listener that enables the mechanism refuses it then.
+        let of_oauth = name.starts_with("sasl.oauthbearer.").then_some("oauthbearer");
+        return Some(match of_oauth.or(prefix.mechanism).filter(|mechanism| MECHANISMS[3..].contains(mechanism)) {
+            Some(mechanism) if name.starts_with("sasl.") => Verdict::Ignored(format!(
+                "Milena has no plugins, so {} cannot be used with this",
+                mechanism.to_uppercase()
+            )),
+            _ => Verdict::Refused("Milena has no plugins, and without this one it could let in others".to_owned()),
+        });
     }
     if Prefix::of(key, "ssl.trustmanager.algorithm").is_some()
         && !value.is_empty()
@@ -115,12 +121,18 @@ pub(super) fn verdict(key: &str, value: &str) -> Option<Verdict> {
         (listener, None) if def.name == JAAS => {
             write(format!("{LISTENER_PREFIX}{}.<mechanism>.{JAAS}", listener.unwrap_or("<listener>").to_lowercase()))
         }
-        (Some(listener), Some(_)) if ![JAAS, "connections.max.reauth.ms"].contains(&def.name) => {
+        (Some(listener), Some(mechanism)) if !table::works_for_a_mechanism(def.name, &mechanism.to_lowercase()) => {
             write(format!("{LISTENER_PREFIX}{}.{}", listener.to_lowercase(), def.name))
         }
         _ if key.bytes().any(|byte| byte.is_ascii_uppercase()) => write(key.to_ascii_lowercase()),
-        _ => lacking(prefix),
+        _ => None,
     }
+}
+
+/// Checks a login module that a client has set.
+pub(super) fn dynamic_module(module: &Module) -> Result<(), String> {
+    module.is_known().map_err(|error| error.to_string())?;
+    oauth::option_with_place(module).map_or(Ok(()), |name| Err(format!("only the file of a node can have {name}")))
 }
 
 /// The configs in the metadata that decide who gets in, and that Milena cannot follow: a sentence for each. Only
@@ -131,7 +143,7 @@ pub fn refused_in_metadata(layers: BrokerLayers<'_>) -> Vec<String> {
     let reason = |key: &str, text: &str| match verdict(key, text) {
         Some(Verdict::Refused(reason)) => Some(reason),
         Some(_) => None,
-        None if Prefix::of(key, JAAS).is_some() => Module::parse(text).ok()?.is_known().err().map(|e| e.to_string()),
+        None if Prefix::of(key, JAAS).is_some() => dynamic_module(&Module::parse(text).ok()?).err(),
         None if ["listeners", "listener.security.protocol.map"].contains(&key) => {
             let differs = value::parse(table::find_broker(key)?, text).ok() != file.value(key);
             differs.then(|| "it differs from the file, and Milena takes its listeners only from there".to_owned())

@@ -89,6 +89,8 @@ pub struct ServerConfig {
     pub ssl_principals: SortedMap<String, mapping::Rules>,
     /// The file with users and passwords, which [`with_logins`](Self::with_logins) sets.
     pub jaas_file: Arc<JaasFile>,
+    /// What the options of the JVM say about logins.
+    pub jvm: security::settings::Jvm,
     /// The trust store of listeners whose configs name none. Without it, they trust what the system trusts.
     pub default_trust_store: Option<TrustStore>,
     /// From `controller.quorum.voters`.
@@ -324,6 +326,7 @@ impl ServerConfig {
             controller_protocol: listeners.controller_protocol,
             ssl_principals,
             jaas_file: Arc::default(),
+            jvm: <_>::default(),
             default_trust_store: None,
             quorum_voters: voters(layers),
             quorum_bootstrap_servers: layers

@@ -140,7 +140,18 @@ pub fn works_for_a_listener(def: &ConfigDef) -> bool {
         "ssl.allow.san.changes",
         "ssl.principal.mapping.rules",
     ];
-    WORKING.contains(&def.name) || def.name.starts_with("ssl.") && def.mode != Mode::ReadOnly
+    let is_of_logins = ["sasl.kerberos.", "sasl.login.", "sasl.oauthbearer.", "sasl.server.max."];
+    WORKING.contains(&def.name)
+        || is_of_logins.iter().any(|start| def.name.starts_with(start))
+        || def.name.starts_with("ssl.") && def.mode != Mode::ReadOnly
+}
+
+/// Whether it also has one with the name of a mechanism behind that prefix, in lower case.
+pub fn works_for_a_mechanism(name: &str, mechanism: &str) -> bool {
+    let is_of_oauth = name.starts_with("sasl.oauthbearer.") || name.starts_with("sasl.login.") && name.ends_with(".ms");
+    ["sasl.jaas.config", "connections.max.reauth.ms"].contains(&name)
+        || name.ends_with(".class")
+        || is_of_oauth && mechanism == "oauthbearer"
 }
 
 /// What became of a broker config that Apache Kafka once had.

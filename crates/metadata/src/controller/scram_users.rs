@@ -84,7 +84,7 @@ impl Controller {
         for user in &request.deletions {
             add(&user.name, &|| {
                 let hash = hash(&user.name, user.mechanism)?;
-                if self.image().kept.scram_keys(hash, &user.name.to_text()).is_none() {
+                if self.image().scram.scram_keys(hash, &user.name.to_text()).is_none() {
                     let message = "Attempt to delete a user credential that does not exist";
                     return Err((ErrorCode::RESOURCE_NOT_FOUND, message));
                 }

@@ -6,7 +6,7 @@ use std::fmt;
 
 use protocol::{
     stored::metadata::NoOpRecord,
-    types::{BrokerId, Monotonic},
+    types::{BrokerId, Monotonic, Now},
 };
 
 use super::{Controller, Outcome, Sessions};
@@ -25,6 +25,8 @@ pub enum Due {
     Unclean,
     /// The log notes how long brokers or directories have been away; see [`unclean_recovery`](super::unclean_recovery).
     Time,
+    /// Expired delegation tokens are removed.
+    Sweep,
 }
 
 impl fmt::Display for Due {
@@ -40,6 +42,7 @@ impl fmt::Display for Due {
             }
             Self::Balance => f.write_str("partitions go back to their preferred leaders"),
             Self::Unclean => f.write_str("partitions without a leader get one that may lack records"),
+            Self::Sweep => f.write_str("expired delegation tokens are removed"),
             Self::Time => f.write_str("the metadata log notes how long brokers or log directories have been away"),
         }
     }
@@ -59,6 +62,9 @@ pub struct Timetable {
     fenced: Vec<BrokerId>,
     /// When to note the time in the log, if a broker or a log directory is away then.
     note_time_at: Option<Monotonic>,
+    /// When to remove expired delegation tokens. `None` without a key for them.
+    sweep_at: Option<Monotonic>,
+    sweep_ms: u64,
 }
 
 impl Timetable {
@@ -68,7 +74,10 @@ impl Timetable {
         let ms = |name: &str, factor: u64| u64::try_from(configs.long(name)).unwrap_or(0).saturating_mul(factor);
         let balance_ms = ms("leader.imbalance.check.interval.seconds", 1000);
         let unclean_ms = ms("unclean.leader.election.interval.ms", 1);
+        let sweep_ms = ms("delegation.token.expiry.check.interval.ms", 1);
         Self {
+            sweep_at: super::tokens::secret_key(configs.file).map(|_| now.plus_ms(sweep_ms)),
+            sweep_ms,
             balance_at: configs.boolean("auto.leader.rebalance.enable").then(|| now.plus_ms(balance_ms)),
             balance_ms,
             unclean_at: now.plus_ms(unclean_ms),
@@ -144,10 +153,21 @@ impl Controller {
         None
     }
 
+    /// Removes expired delegation tokens, if that is due. Call it like [`due`](Self::due).
+    #[must_use]
+    pub fn sweep_due(&self, timetable: &mut Timetable, now: Now) -> Option<Outcome<Due>> {
+        let at = timetable.sweep_at.as_mut().filter(|at| **at <= now.mono)?;
+        let outcome = self.sweep_tokens(now.wall);
+        if !outcome.response {
+            *at = now.mono.plus_ms(timetable.sweep_ms);
+        }
+        (!outcome.records.is_empty()).then(|| outcome.map(|_| Due::Sweep))
+    }
+
     /// When to call [`due`](Self::due) next if all brokers stay silent.
     #[must_use]
     pub fn next_due(&self, sessions: &Sessions, timetable: &Timetable) -> Monotonic {
-        let others = [timetable.balance_at, timetable.note_time_at, self.next_expiry(sessions)];
+        let others = [timetable.balance_at, timetable.note_time_at, timetable.sweep_at, self.next_expiry(sessions)];
         others.into_iter().flatten().fold(timetable.unclean_at, Monotonic::min)
     }
 }

@@ -214,7 +214,7 @@ impl Remote {
         let url = &self.urls[index];
         let own = url.login.as_ref().or(self.login.as_ref()).map(|login| basic(login.reveal()));
         let of_cluster = self.cluster_login.as_ref().filter(|_| self.asked_by.get() == Some(index) && url.is_private());
-        let login = own.or_else(|| of_cluster.map(|it| basic(&format!("{}:{}", it.user, it.password.reveal()))));
+        let login = own.or_else(|| of_cluster.and_then(|it| Some(basic(&format!("{}:{}", it.user, it.password()?)))));
         let host = format!("{}:{}", url.host, url.port);
         let mut headers = vec![("host", &*host), ("accept", CONTENT_TYPE), ("content-type", CONTENT_TYPE)];
         headers.push(("confluent-accept-unknown-properties", "true"));

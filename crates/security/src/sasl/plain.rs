@@ -4,7 +4,7 @@
 
 use subtle::ConstantTimeEq as _;
 
-use super::{Accounts, Refusal, Step};
+use super::{Accounts, Admitted, Refusal, Step};
 
 /// The message of a client.
 pub(crate) fn message(user: &str, password: &str) -> Vec<u8> {
@@ -41,10 +41,7 @@ pub(super) fn check(message: &[u8], accounts: &dyn Accounts) -> Result<Step, Ref
         ));
     }
     if !authorization_id.is_empty() && authorization_id != user {
-        return Err(Refusal::with_client_message(
-            "Authentication failed: Client requested an authorization id that is different from username",
-            format!("{user} asks to be somebody else"),
-        ));
+        return Err(Refusal::of_impostor(user));
     }
-    Ok(Step::Done { user: user.to_owned(), last: Vec::new() })
+    Ok(Step::Done(Admitted::user(user.to_owned())))
 }

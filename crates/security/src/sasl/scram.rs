@@ -16,7 +16,7 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::{Digest as _, Sha256, Sha512};
 use subtle::ConstantTimeEq as _;
 
-use super::{Accounts, Refusal, Step};
+use super::{Accounts, Admitted, Refusal, Step};
 
 /// The fewest rounds that are safe enough for Apache Kafka.
 pub const ROUNDS_MIN: u32 = 4096;
@@ -63,7 +63,7 @@ impl Hash {
         }
     }
 
-    fn hmac(self, key: &[u8], text: &[u8]) -> Vec<u8> {
+    pub(crate) fn hmac(self, key: &[u8], text: &[u8]) -> Vec<u8> {
         match self {
             Self::Sha256 => {
                 Hmac::<Sha256>::new_from_slice(key).map(|mac| mac.chain_update(text).finalize().into_bytes().to_vec())
@@ -176,9 +176,10 @@ fn unescaped(name: &str) -> Option<String> {
 #[derive(Debug)]
 pub(super) struct Begun {
     hash: Hash,
-    user: String,
-    /// `None` for an unknown user.
-    keys: Option<Keys>,
+    /// For the log.
+    name: String,
+    /// The error says why nobody can log in with that name.
+    account: Result<(Keys, Admitted), String>,
     /// Both nonces.
     nonce: String,
     /// The messages so far, as they are signed.
@@ -201,29 +202,37 @@ impl Begun {
         let user = attribute(parts.next(), "n").and_then(unescaped).filter(|user| !user.is_empty());
         let user = user.ok_or_else(invalid)?;
         let of_client = attribute(parts.next(), "r").filter(|nonce| !nonce.is_empty()).ok_or_else(invalid)?;
-        if parts.any(|extension| extension.eq_ignore_ascii_case("tokenauth=true")) {
-            return Err(Refusal::hidden("it uses a delegation token, which is not supported yet"));
-        }
+        let is_token = parts.any(|extension| extension.eq_ignore_ascii_case("tokenauth=true"));
         let authorization_id = match authorization_id {
             "" => None,
             given => Some(attribute(Some(given), "a").and_then(unescaped).ok_or_else(invalid)?),
         };
         if authorization_id.is_some_and(|id| id != user) {
-            return Err(Refusal::with_client_message(
-                "Authentication failed: Client requested an authorization id that is different from username",
-                format!("{user} asks to be somebody else"),
-            ));
+            return Err(Refusal::of_impostor(&user));
         }
-        let keys = accounts.keys(hash, &user);
-        let shown = keys.clone().unwrap_or_else(|| Keys::of_nobody(hash, &user, accounts.any_keys(hash).as_ref()));
+        let account = match is_token {
+            true => accounts.delegation_token(hash, &user),
+            false => match accounts.keys(hash, &user) {
+                Some(keys) => Ok((keys, Admitted::user(user.clone()))),
+                None => Err(format!("there is no user {user}")),
+            },
+        };
+        let shown = match &account {
+            Ok((keys, _)) => keys.clone(),
+            Err(_) => Keys::of_nobody(hash, &user, accounts.any_keys(hash).as_ref()),
+        };
+        let name = match is_token {
+            true => format!("the delegation token {user}; do all nodes have the same delegation.token.secret.key?"),
+            false => user,
+        };
         let nonce = format!("{of_client}{nonce}");
         let answer = format!("r={nonce},s={},i={}", BASE64.encode(&shown.salt), shown.rounds);
         let signed = format!("{bare},{answer}");
-        Ok((Self { hash, user, keys, nonce, signed }, answer.into_bytes()))
+        Ok((Self { hash, name, account, nonce, signed }, answer.into_bytes()))
     }
 
     pub(super) fn finish(self, message: &[u8]) -> Result<Step, Refusal> {
-        let Self { hash, user, keys, nonce, signed } = self;
+        let Self { hash, name, account, nonce, signed } = self;
         let invalid = || Refusal::hidden(format!("its last message is not valid for {}", hash.mechanism()));
         let text = std::str::from_utf8(message).map_err(|_| invalid())?;
         let (unproved, proof) = text.rsplit_once(",p=").ok_or_else(invalid)?;
@@ -235,7 +244,7 @@ impl Begun {
         if !attribute(parts.next(), "r").is_some_and(|given| given.ends_with(&nonce)) {
             return Err(invalid());
         }
-        let Some(keys) = keys else { return Err(Refusal::hidden(format!("there is no user {user}"))) };
+        let (keys, admitted) = account.map_err(Refusal::hidden)?;
         let signed = format!("{signed},{unproved}");
         let mut client_key = hash.hmac(&keys.stored_key, signed.as_bytes());
         if proof.len() != client_key.len() {
@@ -243,10 +252,10 @@ impl Begun {
         }
         client_key.iter_mut().zip(&proof).for_each(|(byte, other)| *byte ^= other);
         if !bool::from(hash.digest(&client_key).ct_eq(&keys.stored_key)) {
-            return Err(Refusal::hidden(format!("the password is wrong for {user}")));
+            return Err(Refusal::hidden(format!("the password is wrong for {name}")));
         }
         let signature = hash.hmac(&keys.server_key, signed.as_bytes());
-        Ok(Step::Done { user, last: format!("v={}", BASE64.encode(signature)).into_bytes() })
+        Ok(Step::Done(Admitted { last: format!("v={}", BASE64.encode(signature)).into_bytes(), ..admitted }))
     }
 }
 
@@ -272,6 +281,12 @@ impl Client {
     pub(crate) fn new(hash: Hash, user: &str, nonce: String) -> Self {
         let bare = format!("n={},r={nonce}", escaped(user));
         Self { hash, bare, nonce, expected: None }
+    }
+
+    /// The same, if the name is the id of a delegation token.
+    pub(crate) fn with_token(mut self, is_token: bool) -> Self {
+        self.bare.push_str(if is_token { ",tokenauth=true" } else { "" });
+        self
     }
 
     pub(crate) fn first(&self) -> Vec<u8> {

@@ -37,6 +37,15 @@ pub(super) fn write(shared: &Shared, out: &mut Writer) {
     per_listener("successful_reauthentication", "Logins that were renewed", |counts| counts.renewed);
     per_listener("expired_connections_killed", "Connections whose login had ended", |counts| counts.ended);
 
+    let ages = shared.authorities.ages();
+    if !ages.is_empty() {
+        let help = "How long ago the keys of the identity provider were fetched; +Inf before the first time";
+        let mut family = out.gauges("milena_oauth_keys_age_seconds", help);
+        for (listener, age) in &ages {
+            family.series(&[("listener", listener)], age.map_or(f64::INFINITY, |age| age.as_secs_f64()));
+        }
+    }
+
     let connections = shared.connections.load(Ordering::Relaxed);
     out.gauge("kafka_server_socketservermetrics_connection_count", "Connections", connections);
     let mut family = out.gauges("kafka_server_socket_server_metrics_connection_count", "Connections by listener");

@@ -341,7 +341,8 @@ impl Connection {
     /// The largest request that the client may send now.
     fn frame_max(&self) -> usize {
         let max = self.shared.limits.request_bytes_max;
-        if self.is_unauthenticated() { max.min(authenticator::FRAME_MAX) } else { max }
+        let of_login = self.authenticator.as_ref().map_or(authenticator::FRAME_MAX, |login| login.frame_max());
+        if self.is_unauthenticated() { max.min(of_login) } else { max }
     }
 
     /// Where its buffers are from.
@@ -378,6 +379,11 @@ impl Connection {
 
     /// Starts all complete requests that may be started.
     fn start_requests(&mut self) {
+        if let Some(login) = self.authenticator.as_mut().filter(|login| login.is_waiting())
+            && let Some(answer) = login.resume(&self.shared.node.logins, &mut self.peer, self.shared.clock.now())
+        {
+            self.pipeline.started(answer);
+        }
         let mut done = 0;
         while self.pipeline.closing().is_none() {
             match next_frame(&self.buffer.bytes()[done..], self.frame_max()) {

@@ -316,14 +316,19 @@ impl Link {
                 let error = io::Error::new(io::ErrorKind::Unsupported, "it is not the listener of a controller");
                 return Err(Unconnected(NoResponse::NoController, error));
             }
-            let renew_at = self.log_in(&mut stream, &versions).await?;
+            let renew_at = self.log_in(&mut stream, &host, &versions).await?;
             Ok(Connected { stream, versions, renew_at, lists_seen, _noted: noted })
         });
         connected.await.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into()))
     }
 
     /// Logs in, if the other node wants that. Returns when to do it again.
-    async fn log_in(&self, stream: &mut Stream, versions: &Versions) -> Result<Option<Monotonic>, Unconnected> {
+    async fn log_in(
+        &self,
+        stream: &mut Stream,
+        host: &str,
+        versions: &Versions,
+    ) -> Result<Option<Monotonic>, Unconnected> {
         let refused = |error: &dyn std::error::Error| {
             Unconnected(NoResponse::NotLoggedIn, io::Error::new(io::ErrorKind::PermissionDenied, error.to_string()))
         };
@@ -332,12 +337,15 @@ impl Link {
             return Ok(None);
         };
         let authenticate = Api::of(ApiKey::SASL_AUTHENTICATE).and_then(|api| versions.common(api)).unwrap_or(0);
-        let (mut login, mut frame) = Login::begin(&credentials, logins.nonce(), authenticate);
+        let (mut login, frame) = Login::begin(&credentials, logins.nonce(), authenticate);
+        let (session, mut next) = (identity::Session::new(&credentials, host), Ok(Next::Send(frame)));
         loop {
-            stream.write_all(&frame).await?;
-            let answer = read_frame(stream).await?;
-            match login.receive(&answer[api::FRAME_SIZE_LEN..]).map_err(|error| refused(&error))? {
-                Next::Send(next) => frame = next,
+            next = match next.map_err(|error| refused(&error))? {
+                Next::Send(frame) => {
+                    stream.write_all(&frame).await?;
+                    login.receive(&read_frame(stream).await?[api::FRAME_SIZE_LEN..])
+                }
+                Next::Ask(question) => login.resume(session.answer(question).await),
                 Next::Done { lifetime_ms } => {
                     return Ok(lifetime_ms.map(|ms| self.clock.now().mono.plus_ms(ms * RENEWED_PERCENT / 100)));
                 }

@@ -53,6 +53,7 @@ fn log_in(client: &mut Client, password: &str) -> Result<(), String> {
         let answer = client.receive().ok_or("closed")?;
         match login.receive(&answer[FRAME_SIZE_LEN..]).map_err(|error| error.to_string())? {
             Next::Send(next) => frame = next,
+            Next::Ask(question) => panic!("a password needs no {question:?}"),
             Next::Done { .. } => return Ok(()),
         }
     }

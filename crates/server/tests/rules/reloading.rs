@@ -216,6 +216,7 @@ impl Cluster {
             client.send(&frame);
             match login.receive(&client.receive()?[FRAME_SIZE_LEN..]).ok()? {
                 Next::Send(next) => frame = next,
+                Next::Ask(question) => panic!("a password needs no {question:?}"),
                 Next::Done { .. } => return Some(client),
             }
         }

@@ -8,7 +8,11 @@ use std::path::Path;
 
 use metadata::config::properties::{self, Properties};
 use protocol::sorted::SortedMap;
-use security::ssl::{CRL, KEY_FILE};
+use security::{
+    Mechanism,
+    jaas::Module,
+    ssl::{CRL, KEY_FILE},
+};
 
 use crate::small_file;
 
@@ -26,6 +30,20 @@ pub(super) const TLS: [&str; 7] = [
 /// Whether a message may repeat the value of this config.
 pub(super) fn is_shown(name: &str) -> bool {
     ["metadata.broker.list", "sasl.mechanisms", "sasl.username", "ssl.ca.location", "ssl.crl.location"].contains(&name)
+}
+
+/// What librdkafka's name for a config of OAUTHBEARER is, and what the file says under that name, in Java's words.
+pub(super) fn of_oauth<'a>(properties: &'a Properties, name: &str) -> Option<(&'static str, &'a str)> {
+    const GRANT: &str = "sasl.oauthbearer.grant.type";
+    const TEMPLATE: &str = "sasl.oauthbearer.assertion.jwt.template.file";
+    match name.strip_prefix("sasl.oauthbearer.")? {
+        "assertion.template.file" => Some((TEMPLATE, properties.get(TEMPLATE)?)),
+        "jwt.retriever.class" => match properties.get(GRANT)?.ends_with("jwt-bearer") {
+            true => Some((GRANT, "org.apache.kafka.common.security.oauthbearer.JwtBearerJwtRetriever")),
+            false => Some((GRANT, "")),
+        },
+        _ => None,
+    }
 }
 
 /// Reads a file by the names of both clients, and remembers which of librdkafka's it has used.
@@ -68,16 +86,57 @@ impl<'a> Translated<'a> {
         }
     }
 
+    /// Java's login module for what the file says about tickets or tokens.
+    pub(super) fn module(&mut self, mechanism: Mechanism) -> Result<Option<Module>, String> {
+        let mut options = Vec::new();
+        let mut add = |name: &str, value: Option<&'a str>| options.extend(value.map(|value| (name.to_owned(), value)));
+        match mechanism {
+            Mechanism::Gssapi => {
+                let keytab = self.take("sasl.kerberos.keytab");
+                if keytab.is_some() && self.get("sasl.kerberos.principal").is_none() {
+                    return Err("sasl.kerberos.keytab also needs sasl.kerberos.principal".to_owned());
+                }
+                add(if keytab.is_some() { "useKeyTab" } else { "useTicketCache" }, Some("true"));
+                add("keyTab", keytab);
+                add("principal", keytab.and_then(|_| self.take("sasl.kerberos.principal")));
+                add("serviceName", self.get("sasl.kerberos.service.name").or(Some("kafka")));
+            }
+            Mechanism::OauthBearer => {
+                self.take("sasl.oauthbearer.method");
+                add("clientId", self.take("sasl.oauthbearer.client.id"));
+                add("clientSecret", self.take("sasl.oauthbearer.client.secret"));
+                let authority = self.authority("https.ca.location", "https.ca.pem");
+                add(authority.map_or("", |(name, _)| name), authority.map(|(_, value)| value));
+                add("ssl.truststore.type", authority.map(|_| "PEM"));
+                let extensions = self.take("sasl.oauthbearer.extensions").unwrap_or_default().split(',');
+                for (name, value) in extensions.filter_map(|extension| extension.split_once('=')) {
+                    add(&format!("extension_{}", name.trim()), Some(value));
+                }
+            }
+            Mechanism::Plain | Mechanism::Scram(_) => return Ok(None),
+        }
+        Ok(Some(Module::new(mechanism.login_module(), options.iter().map(|(name, value)| (&**name, *value)))))
+    }
+
+    /// Whether the file itself says who logs in by a ticket or a token. Then a JAAS file does not count.
+    pub(super) fn names_user(&self) -> bool {
+        self.get("sasl.kerberos.keytab").or(self.get("sasl.oauthbearer.client.id")).is_some()
+    }
+
+    /// Java's config for the trusted certificates in a file or a text.
+    fn authority(&mut self, location: &'static str, text: &'static str) -> Option<(&'static str, &'a str)> {
+        // These two stand for the certificates of the system, which count anyway.
+        match self.get(location).is_some_and(|ca| ca != "probe" && !Path::new(ca).is_dir()) {
+            true => Some(("ssl.truststore.location", self.take(location)?)),
+            false => Some(("ssl.truststore.certificates", self.take(text)?)),
+        }
+    }
+
     /// Java's configs for what the file says about TLS in the words of librdkafka.
     pub(super) fn tls(&mut self) -> Result<SortedMap<&'static str, String>, String> {
         let mut configs = Vec::new();
         if self.get("ssl.truststore.location").or(self.get("ssl.truststore.certificates")).is_none() {
-            // These two stand for the certificates of the system, which count anyway.
-            let is_file = self.get("ssl.ca.location").is_some_and(|ca| ca != "probe" && !Path::new(ca).is_dir());
-            let trusted = match is_file {
-                true => self.take("ssl.ca.location").map(|file| ("ssl.truststore.location", file.to_owned())),
-                false => self.take("ssl.ca.pem").map(|pem| ("ssl.truststore.certificates", pem.to_owned())),
-            };
+            let trusted = self.authority("ssl.ca.location", "ssl.ca.pem").map(|(name, it)| (name, it.to_owned()));
             configs.extend(trusted.into_iter().flat_map(|store| [store, ("ssl.truststore.type", "PEM".to_owned())]));
         }
         let has_key_store = self.get("ssl.keystore.location").or(self.get("ssl.keystore.key")).is_some();

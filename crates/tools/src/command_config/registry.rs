@@ -19,7 +19,7 @@ pub(super) fn options(properties: &Properties, of_cluster: Option<&Credentials>)
     let own = |name: &str| properties.get(&format!("{PREFIX}{name}"));
     let any = |name| own(name).or_else(|| properties.get(name)).map(str::trim).filter(|text| !text.is_empty());
     let inherited = of_cluster.filter(|_| any(SOURCE) == Some("SASL_INHERIT"));
-    let inherited = inherited.map(|login| format!("{}:{}", login.user, login.password.reveal()));
+    let inherited = inherited.and_then(|login| Some(format!("{}:{}", login.user, login.password()?)));
     let has_tls = properties.iter().any(|entry| entry.key.starts_with("schema.registry.ssl."));
     let tls = || tls::client(&SslConfig::read(own).map_err(|it| it.to_string())?).map_err(|it| it.to_string());
     RegistryOptions {

@@ -58,6 +58,15 @@ pub(super) fn of_settings(error: &ConnectError, origin: &Origin) -> Option<Strin
         ConnectError::Login { error: LoginError::NotNeeded, .. } => {
             format!("Set security.protocol=PLAINTEXT in {file}, or SSL if it has SASL_SSL now.")
         }
+        ConnectError::Login { error: LoginError::Refused { message, .. }, .. }
+            if message.contains("invalid_token") || message.contains("GSSAPI") =>
+        {
+            "The log of the broker has the reason.".to_owned()
+        }
+        ConnectError::Login { error: LoginError::Credential(_), .. } => format!("Check the login in {file}."),
+        ConnectError::Login { error: LoginError::Closed, .. } => {
+            "The broker may be starting, or may not reach its identity provider. Try again.".to_owned()
+        }
         ConnectError::Login { error: LoginError::Refused { .. }, .. } => {
             format!("Check the user, the password and sasl.mechanism in {file}.")
         }

@@ -120,6 +120,16 @@ fn of_code(error: &(dyn Error + 'static), origin: &Origin) -> Option<String> {
         }
         ErrorCode::MESSAGE_TOO_LARGE => "The topic's max.message.bytes limits the size of a batch.",
         ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC => "A member of the group reads the topic; stop it first.",
+        ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED => {
+            "Set the same delegation.token.secret.key in the file of each node, and restart the nodes."
+        }
+        ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED => {
+            "Log in with SASL or a client certificate, by other means than a delegation token."
+        }
+        ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH => "Only its owner and its renewers can change a token.",
+        ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED => {
+            "An administrator can allow it with `milena acl add User:YOU create-tokens user User:OWNER`."
+        }
         ErrorCode::SECURITY_DISABLED => {
             "Everybody may do everything. To change that, add \
              authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer to the file of each node, \

@@ -29,8 +29,8 @@ pub(super) fn package(product: &Product, files: &[Entry], scripts: &Path) -> Res
     writeln!(control, "Maintainer: The Milena project\nSection: net\nPriority: optional")?;
     writeln!(control, "Installed-Size: {}", size.div_ceil(1024))?;
     writeln!(control, "Depends: libc6 (>= {}), libgcc-s1, passwd, util-linux", product.glibc)?;
-    // For object stores.
-    writeln!(control, "Recommends: ca-certificates")?;
+    // For object stores and identity providers, and for Kerberos.
+    writeln!(control, "Recommends: ca-certificates, libgssapi-krb5-2")?;
     writeln!(control, "Description: Apache Kafka's system in one binary")?;
     writeln!(control, " Broker, controller and command line, for the clients, tools and data directories of Kafka.")?;
     let script = |name: &str| {

@@ -107,6 +107,8 @@ fn root(product: &Product) -> Result<Vec<Entry>> {
         Entry::file("etc/group", 0o644, format!("root:x:0:\nmilena:x:{USER}:\n")),
         Entry::file("etc/nsswitch.conf", 0o644, "hosts: files dns\n"),
         Entry::directory("tmp", 0o1777),
+        // For the replay cache of Kerberos.
+        Entry::link("var/tmp", "../tmp"),
         Entry::file("etc/milena/image", 0o644, "This file tells Milena that it runs in its container image.\n"),
         Entry::link("bin", "usr/bin"),
         Entry::link("opt/kafka/bin", "../../usr/bin"),
@@ -119,8 +121,8 @@ fn root(product: &Product) -> Result<Vec<Entry>> {
     root.extend(programs.map(|name| Entry::link(format!("usr/bin/{name}"), "milena")));
     root.extend(SCRIPTS.map(|path| Entry::link(path, "/usr/bin/milena")));
     // `libc.so.6 => /lib/x86_64-linux-gnu/libc.so.6 (0x…)`; the loader comes without a name in front.
-    let linked =
-        output_of(Command::new("ldd").arg(&product.path))? + &output_of(Command::new("ldd").arg(&product.lake_path))?;
+    let linked = product.programs.iter().map(|(path, _)| output_of(Command::new("ldd").arg(path)));
+    let linked = linked.collect::<Result<String>>()?;
     for path in
         linked.split_whitespace().filter(|word| word.starts_with('/')).collect::<std::collections::BTreeSet<_>>()
     {

@@ -48,13 +48,13 @@ type Start = fn(&Packages, &Path, u16) -> Result<Command>;
 /// A check that starts containers.
 type Scene = fn(&mut Engine<'_>) -> Result<()>;
 
-/// Packs the two programs, and tries what came of it.
-pub(super) fn run(binary: &Path, lake: &Path, count: &mut Count) -> Result<()> {
+/// Packs the programs, and tries what came of it.
+pub(super) fn run(binary: &Path, lake: &Path, kerberos: Option<std::path::PathBuf>, count: &mut Count) -> Result<()> {
     let folder = binary.with_file_name("package");
     // It is a debug build, of which most is symbols.
     let stripped = lake.with_extension("stripped");
     output_of(Command::new("strip").arg("-o").arg(&stripped).arg(lake))?;
-    let packages = package::make(binary, &stripped, &folder)?;
+    let packages = package::make(binary, &[stripped].into_iter().chain(kerberos).collect::<Vec<_>>(), &folder)?;
     let may_mount = succeeds("unshare", &["-m", "mount", "-t", "tmpfs", "tmpfs", "/tmp"]);
     let has_dpkg = succeeds("dpkg", &["--version"]);
     let is_root = succeeds("chroot", &["/", "true"]);

@@ -23,6 +23,7 @@ impl Decided {
             changes.extend(removed.map(|acl| of_acl("removed an ACL", acl).was(rule(acl))));
         }
         changes.extend(touched.users.iter().filter_map(|(name, mechanism)| self.user(name, *mechanism)));
+        changes.extend(touched.tokens.iter().map(|id| self.token(id)));
         changes.extend(touched.quotas.iter().map(|(entity, key)| {
             let shown = |of: &Image| of.quotas.get(entity, key).map_or("(not set)".to_owned(), |it| it.to_string());
             Change::of("changed a quota", "quota of", entity)
@@ -93,7 +94,7 @@ impl Decided {
     fn user(&self, name: &str, mechanism: i8) -> Option<Change> {
         let hash = Hash::from_code(mechanism)?;
         let described = |image: &Image| {
-            image.kept.scram_keys(hash, name).map(|keys| format!("{}, {} iterations", hash.mechanism(), keys.rounds))
+            image.scram.scram_keys(hash, name).map(|keys| format!("{}, {} iterations", hash.mechanism(), keys.rounds))
         };
         let (old, new) = (described(&self.before), described(&self.after));
         let what = match (&old, &new) {
@@ -102,6 +103,20 @@ impl Decided {
             _ => "changed a SCRAM password",
         };
         Some(Change::of(what, "user", name).was(old).is(new))
+    }
+
+    fn token(&self, id: &str) -> Change {
+        let described = |image: &Image| {
+            let token = image.tokens.get(id)?;
+            Some(format!("of {}, until {} ms since 1970", cut(&token.owner.to_text()), token.expiration_timestamp.0))
+        };
+        let (old, new) = (described(&self.before), described(&self.after));
+        let what = match (&old, &new) {
+            (None, _) => "created a delegation token",
+            (_, None) => "removed a delegation token",
+            _ => "changed the expiry of a delegation token",
+        };
+        Change::of(what, "token", id).was(old).is(new)
     }
 
     fn feature(&self, name: &str) -> Option<Change> {

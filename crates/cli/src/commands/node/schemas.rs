@@ -36,15 +36,16 @@ pub(crate) fn attach(server: &Server, only_address: Option<String>) -> Registry 
     let connect = move || {
         let node = node.upgrade().ok_or("the node has stopped")?;
         let (config, to) = (&node.config, Destination::Broker { id: node.broker_id, purpose: Purpose::Fetch(0) });
-        let tls = certificates.to(to, config)?;
-        // The certificate is for the advertised host. In a container, that may only work from outside.
+        let (tls, login) = (certificates.to(to, config)?, node.logins.credentials(to).map_err(|it| it.to_string())?);
+        // The certificate and the principal are for the advertised host, which may only work outside a container.
         let advertised = config.advertised_listeners.iter().find(|own| own.name == config.inter_broker_listener_name);
         let advertised = advertised.map(|own| Address { host: own.host.clone(), port: own.port }.to_string());
-        let address = only_address.clone().or(if tls.is_some() { advertised } else { bound.clone() });
+        let needs_name = tls.is_some() || login.as_ref().is_some_and(|it| it.mechanism == security::Mechanism::Gssapi);
+        let address = only_address.clone().or(if needs_name { advertised } else { bound.clone() });
         let mut options = ClusterOptions::bootstrap(&address.unwrap_or_default()).map_err(|it| it.to_string())?;
         options.first_is = Some(node.broker_id);
         broker::request::REGISTRY.clone_into(&mut options.connect.client_id);
-        (options.connect.tls, options.connect.login) = (tls, node.logins.credentials(to).map_err(|it| it.to_string())?);
+        (options.connect.tls, options.connect.login) = (tls, login);
         Ok(options)
     };
     let registry = Registry::new(connect, Options::default());
@@ -64,17 +65,16 @@ impl Schemas for Ids {
     }
 }
 
-/// The users of the node's first listener with logins, if it has one.
+/// The users of the node, if it has logins.
 pub(crate) fn users(server: &Server) -> Option<Arc<dyn web::Users>> {
-    let listener = server.node().config.listeners.iter().find(|own| own.protocol.has_logins())?.name.clone();
-    Some(Arc::new(Users { node: Arc::downgrade(server.node()), listener, clock: server.clock() }))
+    server.node().config.listeners.iter().find(|own| own.protocol.has_logins())?;
+    Some(Arc::new(Users { node: Arc::downgrade(server.node()), clock: server.clock() }))
 }
 
 /// The node judges them itself. Asked over a connection, it would see its own address in place of theirs, and ACLs name
 /// hosts.
 struct Users {
     node: Weak<Node>,
-    listener: String,
     clock: Clock,
 }
 
@@ -84,9 +84,7 @@ fn peer(from: SocketAddr) -> Peer {
 
 impl web::Users for Users {
     fn check(&self, user: &str, password: &str, from: SocketAddr) -> bool {
-        let check = |node: Arc<Node>| {
-            node.logins.check_password(&self.listener, &peer(from), (user, password), self.clock.now())
-        };
+        let check = |node: Arc<Node>| node.logins.check_password(&peer(from), (user, password), self.clock.now());
         self.node.upgrade().is_some_and(check)
     }
 

@@ -142,7 +142,7 @@ fn with_options(
     if uses.tls || !with_logins.is_empty() {
         errors.extend(options.not_followed(uses).into_iter().map(rule));
     }
-    config.default_trust_store = options.trust_store();
+    (config.default_trust_store, config.jvm) = (options.trust_store(), options.of_logins());
     let jaas_file = if with_logins.is_empty() { Ok(JaasFile::default()) } else { options.jaas_file() };
     let (config, notices) = match jaas_file.map_err(|error| vec![rule(error)]).and_then(|file| config.with_logins(file))
     {

@@ -20,7 +20,7 @@ pub(super) fn warn_of_differences(wanted: &[ScramUser], image: &Image) {
             Keys::new(*hash, &salted, keys.salt.clone(), keys.rounds) == keys
         };
         // Without the option, the command changes all passwords of a user, but creates only one.
-        let (text, only) = match image.kept.scram_keys(*hash, name).map(is_right) {
+        let (text, only) = match image.scram.scram_keys(*hash, name).map(is_right) {
             Some(true) => continue,
             Some(false) => ("this user logs in with another password than the variables have", String::new()),
             None => {
@@ -31,7 +31,7 @@ pub(super) fn warn_of_differences(wanted: &[ScramUser], image: &Image) {
         tracing::warn!(user = name, mechanism = hash.mechanism(), "{text}; run `{command}` {OPTIONS}");
     }
     let mut others: Vec<String> = Vec::new();
-    for (name, code, _) in image.kept.scram_users() {
+    for (name, code, _) in image.scram.scram_users() {
         let name = name.to_string();
         let is_enabled = wanted.iter().any(|user| user.hash.code() == code);
         if is_enabled && wanted.iter().all(|user| user.name != name) && !others.contains(&name) {

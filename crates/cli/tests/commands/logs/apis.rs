@@ -69,8 +69,9 @@ fn logged(api: K) -> Option<Logged> {
         K::DESCRIBE_CLUSTER | K::DESCRIBE_QUORUM | K::LIST_PARTITION_REASSIGNMENTS => Reads,
         K::DESCRIBE_TRANSACTIONS | K::LIST_TRANSACTIONS => Reads,
         K::GET_TELEMETRY_SUBSCRIPTIONS | K::PUSH_TELEMETRY | K::DESCRIBE_DELEGATION_TOKEN => Reads,
-        // They are always refused.
-        K::CREATE_DELEGATION_TOKEN | K::RENEW_DELEGATION_TOKEN | K::EXPIRE_DELEGATION_TOKEN => Reads,
+        K::CREATE_DELEGATION_TOKEN => Changes(&["created a delegation token"]),
+        K::RENEW_DELEGATION_TOKEN => Changes(&["changed the expiry of a delegation token"]),
+        K::EXPIRE_DELEGATION_TOKEN => Changes(&["removed a delegation token"]),
         _ => return None,
     })
 }

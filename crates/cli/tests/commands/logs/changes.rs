@@ -18,7 +18,10 @@ use protocol::{
 use serde_json::json;
 
 use super::{AUDIT, AUTHORIZER, Client, Logs, STATE, apis, format, signal, start};
-use crate::{Node, SERVER_PROPERTIES, console::eventually, transactions::begin};
+use crate::{Node, SERVER_PROPERTIES, console::eventually, remedies::site::succeeds, transactions::begin};
+
+const ANN: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
+                   unsecuredLoginStringClaim_sub=ann;";
 
 /// A node with two log directories and an authorizer.
 fn node() -> (Node, Logs) {
@@ -30,7 +33,11 @@ fn node() -> (Node, Logs) {
          transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n\
          transaction.state.log.num.partitions=1\ntransaction.abort.timed.out.transaction.cleanup.interval.ms=100\n\
          share.coordinator.state.topic.replication.factor=1\nshare.coordinator.state.topic.min.isr=1\n\
-         share.coordinator.state.topic.num.partitions=1\n"
+         share.coordinator.state.topic.num.partitions=1\n\
+         listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0\n\
+         listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\n\
+         sasl.enabled.mechanisms=OAUTHBEARER\ndelegation.token.secret.key=hunter5\n\
+         listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config={ANN}\n"
     );
     format(data.path(), &properties, &["--standalone"]);
     let logs = Logs(vec![data.path().to_owned()]);
@@ -55,6 +62,7 @@ fn the_log_says_who_has_changed_what() {
     topics(&node, &client, &logs);
     configs(&node, &client, &logs);
     access(&node, &logs);
+    tokens(&node, &logs);
     groups(&node, &client, &logs);
     transactions(&node, &client, &logs);
     node.ok(&words("topic delete orders"));
@@ -159,6 +167,26 @@ fn configs(node: &Node, client: &Client, logs: &Logs) {
         vec![FeatureUpdateKey { feature, max_version_level: 0, upgrade_type: 2, ..Default::default() }];
     client.send(At::Controller, &UpdateFeaturesRequest { feature_updates, ..Default::default() });
     logs.one(json!({ "message": "changed a feature", "resource": "feature streams.version", "old": "1", "new": "0" }));
+}
+
+fn tokens(node: &Node, logs: &Logs) {
+    let file = node.data.path().join("ann.properties");
+    let login = format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\nsasl.jaas.config={ANN}");
+    std::fs::write(&file, login).unwrap();
+    let listening = logs.one(json!({ "message": "listening", "listener": "SASL_PLAINTEXT" }));
+    let address = listening["address"].as_str().unwrap();
+    let ask =
+        |words: &str| succeeds(&format!("milena token {words} -b {address} --command-config {}", file.display()), "");
+    let token: serde_json::Value = serde_json::from_str(&ask("create --renewer bob -o json")).unwrap();
+    let [id, password] = ["id", "password"].map(|key| token[key].as_str().unwrap());
+    let listed = ask("list");
+    assert!(listed.contains(id) && listed.contains("User:bob") && !listed.contains(password), "{listed}");
+    ask(&format!("renew {id} --for 1h"));
+    ask(&format!("expire {id}"));
+    logs.one(
+        json!({ "message": "removed a delegation token", "resource": format!("token {id}"), "principal": "User:ann" }),
+    );
+    assert!(!logs.text().contains(password));
 }
 
 fn access(node: &Node, logs: &Logs) {

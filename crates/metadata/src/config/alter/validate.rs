@@ -171,7 +171,7 @@ fn broker_config(name: &str, text: &str, is_default: bool, standing: Standing<'_
         match Module::parse(text) {
             // Only the node itself knows what references name.
             Err(_) if has_reference(text) => {}
-            module => module.and_then(|module| module.is_known()).map_err(reason)?,
+            module => module.map_err(|it| it.to_string()).and_then(|it| access::dynamic_module(&it)).map_err(reason)?,
         }
     }
     verdict?;

@@ -14,20 +14,29 @@ use std::{borrow::Cow, fmt};
 
 use security::{
     Credentials, Mechanism,
+    credentials::Source,
     jaas::{self, JaasFile, Module},
+    kerberos::Acceptor,
+    oauth::{Grant, Retrieval, Validation},
+    sasl::Validator,
+    settings::{Jvm, Settings},
 };
 
 use super::{About, Notice, SecurityProtocol, ServerConfig, ServerConfigError};
-use crate::config::layers::BrokerLayers;
-
-/// The mechanisms that people may bring, and what to use instead.
-const INSTEAD: &str = "use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512";
+use crate::config::{
+    ResourceType,
+    access::{self, PLUGINS, Verdict},
+    layers::BrokerLayers,
+    resolved::is_for,
+    table::{self, LISTENER_PREFIX},
+};
 
 /// The configs and the JAAS file that logins are read from.
 #[derive(Clone, Copy, Debug)]
 pub struct Logins<'a> {
     pub layers: BrokerLayers<'a>,
     pub jaas_file: &'a JaasFile,
+    pub jvm: &'a Jvm,
 }
 
 /// Why a mechanism cannot be used on a listener.
@@ -46,6 +55,87 @@ impl<'a> Logins<'a> {
     /// The value of a config for a listener, or for all.
     fn text(&self, listener: &str, name: &str) -> Option<&str> {
         self.layers.listener_text(listener, None, name).or_else(|| self.layers.text(name))
+    }
+
+    /// The value of a config for a mechanism, in the most specific of its forms. Those that need a restart, such as the
+    /// URLs, count only from the file.
+    fn setting(&self, listener: &str, mechanism: Mechanism, name: &str) -> Option<&'a str> {
+        let is_read_only = table::find(ResourceType::Broker, name)?.is_read_only();
+        let layers = if is_read_only { BrokerLayers::of_file(self.layers.file) } else { self.layers };
+        let own = table::works_for_a_mechanism(name, &mechanism.name().to_lowercase()).then_some(mechanism.name());
+        let own = layers.listener_text(listener, own, name);
+        own.or_else(|| layers.listener_text(listener, None, name)).or_else(|| layers.text(name))
+    }
+
+    /// Fails if OAUTHBEARER or GSSAPI would need a plugin, or a config that Apache Kafka has left in the metadata.
+    fn can_follow(&self, listener: &str, mechanism: Mechanism) -> Result<(), LoginConfigError> {
+        let prefix = format!("{LISTENER_PREFIX}{listener}.{mechanism}.").to_lowercase();
+        let is_used = |name: &&str| mechanism == Mechanism::OauthBearer || !name.starts_with("sasl.oauthbearer.");
+        for name in PLUGINS.map(|(name, _)| name).into_iter().filter(|name| name.starts_with("sasl.")).filter(is_used) {
+            let key = format!("{prefix}{name}");
+            let is_shared = !name.starts_with("sasl.oauthbearer.") && !self.layers.file.contains_key(&key);
+            let class = self.setting(listener, mechanism, name).filter(|_| !is_shared);
+            if class.is_some_and(|class| access::verdict(&key, class) != Some(Verdict::BuiltIn)) {
+                return Err(LoginConfigError(format!(
+                    "{key}: Milena has no plugins, and could let in others without it"
+                )));
+            }
+        }
+        let is_dropped = |(key, value): &(&String, &String)| {
+            let is_own =
+                key.starts_with(&prefix) || mechanism == Mechanism::OauthBearer && key.contains(".sasl.oauthbearer.");
+            let is_read_only = table::find_broker(key).is_some_and(|def| def.is_read_only());
+            is_own && is_read_only && is_for(key, listener) && self.layers.file.get(*key) != Some(value)
+        };
+        match self.layers.per_broker.iter().find(is_dropped) {
+            Some((key, _)) => Err(LoginConfigError(format!("{key} is a dynamic config; move it into the node's file"))),
+            None => Ok(()),
+        }
+    }
+
+    /// Which tokens or tickets a listener takes; `None` for a mechanism with passwords.
+    ///
+    /// # Errors
+    /// The settings are missing or wrong. The message names the config.
+    pub fn validator(&self, listener: &str, mechanism: Mechanism) -> Result<Option<Validator>, LoginConfigError> {
+        if mechanism.has_passwords() {
+            return Ok(None);
+        }
+        self.can_follow(listener, mechanism)?;
+        let about =
+            |reason: &dyn fmt::Display| LoginConfigError(format!("{mechanism} on listener {listener}: {reason}"));
+        let (modules, class) = (self.modules(listener, mechanism)?, mechanism.login_module());
+        let module = modules.iter().find(|module| module.class == class);
+        let module = module.ok_or_else(|| self.missing(listener, mechanism))?;
+        let settings = Settings { configs: &|name| self.setting(listener, mechanism, name), module, jvm: self.jvm };
+        let validator = match mechanism {
+            Mechanism::Gssapi => Acceptor::read(settings).map(Validator::Tickets),
+            _ => Validation::read(settings).map(|validation| Validator::Tokens(validation.into())),
+        };
+        validator.map(Some).map_err(|error| about(&error))
+    }
+
+    /// The largest request of a login.
+    #[must_use]
+    pub fn request_bytes_max(&self, listener: &str, mechanism: Mechanism) -> usize {
+        let bytes = self.setting(listener, mechanism, "sasl.server.max.receive.size");
+        bytes.and_then(|bytes| bytes.trim().parse().ok()).unwrap_or(usize::MAX)
+    }
+
+    fn missing(&self, listener: &str, mechanism: Mechanism) -> LoginConfigError {
+        let (config, class) = (jaas_config(listener, mechanism), mechanism.login_module());
+        let (options, or) = match mechanism {
+            Mechanism::Plain => (" user_NAME=\"PASSWORD\"", ""),
+            Mechanism::Gssapi => (
+                " useKeyTab=true keyTab=\"FILE\" principal=\"kafka/HOST@REALM\"",
+                " It is only the default of sasl.enabled.mechanisms, where you can name another mechanism",
+            ),
+            _ => ("", ""),
+        };
+        LoginConfigError(format!(
+            "listener {listener} uses {mechanism}, but nothing says who may log in; add {config}={class} \
+             required{options};{or}"
+        ))
     }
 
     /// The names of the mechanisms that clients may use on a listener.
@@ -70,8 +160,15 @@ impl<'a> Logins<'a> {
     pub fn modules(&self, listener: &str, mechanism: Mechanism) -> Result<Cow<'a, [Module]>, LoginConfigError> {
         let config = jaas_config(listener, mechanism);
         if let Some(text) = self.layers.listener_text(listener, Some(mechanism.name()), "sasl.jaas.config") {
-            let module = Module::parse(text).and_then(|module| module.is_known().map(|()| vec![module].into()));
-            return module.map_err(|error| LoginConfigError(format!("{config}: {error}")));
+            let is_dynamic = self.layers.per_broker.contains_key(&config);
+            let check = |module: Module| match is_dynamic {
+                true => access::dynamic_module(&module).map(|()| module),
+                false => module.is_known().map(|()| module).map_err(|error| error.to_string()),
+            };
+            let module = Module::parse(text).map_err(|error| error.to_string()).and_then(check);
+            return module
+                .map(|module| vec![module].into())
+                .map_err(|error| LoginConfigError(format!("{config}: {error}")));
         }
         for section in [format!("{}.KafkaServer", listener.to_lowercase()), "KafkaServer".to_owned()] {
             let Some(modules) = self.jaas_file.section(&section) else { continue };
@@ -79,11 +176,7 @@ impl<'a> Logins<'a> {
             known.map_err(|error| LoginConfigError(format!("section {section} of the JAAS file: {error}")))?;
             return Ok(modules.into());
         }
-        let users = if mechanism == Mechanism::Plain { " user_NAME=\"PASSWORD\"" } else { "" };
-        Err(LoginConfigError(format!(
-            "listener {listener} uses {mechanism}, but nothing says who may log in; add {config}={} required{users};",
-            mechanism.login_module()
-        )))
+        Err(self.missing(listener, mechanism))
     }
 
     /// The password with which a user may log in to a listener by PLAIN.
@@ -102,9 +195,20 @@ impl<'a> Logins<'a> {
             false => "sasl.mechanism.controller.protocol",
         };
         let mechanism = self.layers.text(name).unwrap_or_default().trim();
+        let instead = format!("use {}", Mechanism::NAMES);
         let mechanism = Mechanism::from_name(mechanism)
-            .ok_or_else(|| LoginConfigError(format!("{name}: Milena does not have {mechanism}; {INSTEAD}")))?;
-        jaas::credentials(&self.modules(listener, mechanism)?, mechanism).ok_or_else(|| {
+            .ok_or_else(|| LoginConfigError(format!("{name}: Milena does not have {mechanism}; {instead}")))?;
+        let modules = self.modules(listener, mechanism);
+        let has_module = modules.as_ref().is_ok_and(|all| all.iter().any(|module| module.class == jaas::KERBEROS));
+        if mechanism == Mechanism::Gssapi && !has_module && !self.enabled(listener).contains(&mechanism.to_string()) {
+            return Err(LoginConfigError(format!("{name}: GSSAPI is its default, but is not set up; {instead}")));
+        }
+        if !mechanism.has_passwords() {
+            self.can_follow(listener, mechanism)?;
+        }
+        let own = Credentials::read(mechanism, &modules?, &|name| self.setting(listener, mechanism, name), self.jvm);
+        let about = |error| LoginConfigError(format!("the login of this node at listener {listener}: {error}"));
+        own.map_err(about)?.ok_or_else(|| {
             LoginConfigError(format!(
                 "nothing says who this node is at listener {listener}; add username=\"NAME\" password=\"PASSWORD\" \
                  to {}",
@@ -127,7 +231,7 @@ impl ServerConfig {
     pub fn with_logins(mut self, jaas_file: JaasFile) -> Result<(Self, Vec<Notice>), Vec<ServerConfigError>> {
         self.jaas_file = jaas_file.into();
         let (mut errors, mut notices) = (Vec::new(), Vec::new());
-        let logins = self.logins(BrokerLayers::of_file(&self.file));
+        let (logins, instead) = (self.logins(BrokerLayers::of_file(&self.file)), format!("use {}", Mechanism::NAMES));
         for listener in self.listeners.iter().chain(&self.controller_listeners) {
             if !listener.protocol.has_logins() {
                 continue;
@@ -135,7 +239,7 @@ impl ServerConfig {
             let name = &listener.name;
             let enabled = logins.enabled(name);
             if enabled.is_empty() {
-                errors.push(format!("listener {name} needs a mechanism in sasl.enabled.mechanisms; {INSTEAD}"));
+                errors.push(format!("listener {name} needs a mechanism in sasl.enabled.mechanisms; {instead}"));
             }
             for mechanism in enabled {
                 match Mechanism::from_name(&mechanism) {
@@ -150,9 +254,28 @@ impl ServerConfig {
                     },
                     None => errors.push(format!(
                         "sasl.enabled.mechanisms: Milena does not have {mechanism}, which listener {name} would use; \
-                         {INSTEAD}"
+                         {instead}"
                     )),
                 }
+            }
+        }
+        for (listener, validator) in self.validators(logins) {
+            match validator {
+                Ok(Validator::Tokens(validation)) if validation.key_set.is_none() => notices.push(warning(
+                    jaas_config(listener, Mechanism::OauthBearer),
+                    format!(
+                        "listener {listener} takes unsigned tokens, so anybody can log in as anybody; set \
+                         sasl.oauthbearer.jwks.endpoint.url"
+                    ),
+                )),
+                Ok(Validator::Tokens(validation))
+                    if validation.rules.issuer.is_none() && validation.rules.needs_issue_time =>
+                {
+                    let text = format!("listener {listener} takes the tokens of every issuer that has these keys");
+                    notices.push(warning("sasl.oauthbearer.expected.issuer".to_owned(), text + "; set it"));
+                }
+                Ok(_) => {}
+                Err(error) => errors.push(error.to_string()),
             }
         }
         errors.extend(self.check_own_logins(logins, &mut notices));
@@ -161,6 +284,18 @@ impl ServerConfig {
             true => Ok((self, notices)),
             false => Err(errors.into_iter().map(ServerConfigError::Rule).collect()),
         }
+    }
+
+    /// What each listener with OAUTHBEARER or GSSAPI takes.
+    #[must_use]
+    pub fn validators(&self, logins: Logins<'_>) -> Vec<(&str, Result<Validator, LoginConfigError>)> {
+        let mut all = Vec::new();
+        for listener in self.listeners.iter().chain(&self.controller_listeners).filter(|it| it.protocol.has_logins()) {
+            for mechanism in logins.enabled(&listener.name).iter().filter_map(|name| Mechanism::from_name(name)) {
+                all.extend(logins.validator(&listener.name, mechanism).transpose().map(|it| (&*listener.name, it)));
+            }
+        }
+        all
     }
 
     /// Why this node and others could not log in to each other with `layers`, which may have dynamic configs.
@@ -198,11 +333,22 @@ impl ServerConfig {
                             own.mechanism
                         ));
                     }
+                    if let (Source::Provider(Retrieval { grant: Grant::Unsigned { .. }, .. }), true) =
+                        (&own.source, is_here)
+                        && let Ok(Some(Validator::Tokens(validation))) = logins.validator(listener, own.mechanism)
+                        && let Some(keys) = validation.key_set
+                    {
+                        errors.push(format!(
+                            "nodes would log in to {listener} with unsigned tokens, which {} rules out; set \
+                             sasl.oauthbearer.token.endpoint.url, and remove the options unsecuredLogin…",
+                            keys.endpoint.config
+                        ));
+                    }
                     let user = &own.user;
                     let doubt = match logins.password(listener, user) {
                         _ if !is_here || own.mechanism != Mechanism::Plain => None,
                         None => Some(format!("does not know that user itself: add user_{user}=\"PASSWORD\"")),
-                        Some(password) if password != own.password.reveal() => Some(format!(
+                        Some(password) if Some(&*password) != own.password() => Some(format!(
                             "password differs from user_{user}, so nodes with this file refuse each other"
                         )),
                         Some(_) => None,
@@ -211,10 +357,11 @@ impl ServerConfig {
                         let text = format!("this node logs in as {user} {text}, but {doubt}");
                         notices.push(warning(jaas_config(listener, Mechanism::Plain), text));
                     }
-                    notices.extend(self.doubt_about_controller(user).filter(|_| !for_brokers));
+                    notices
+                        .extend(self.doubt_about_controller(user).filter(|_| !for_brokers && own.password().is_some()));
                     // The users of SCRAM are in the log that the voters must agree on first.
                     let is_one_of_several = self.roles.controller && self.has_several_voters();
-                    if !for_brokers && is_one_of_several && own.mechanism != Mechanism::Plain {
+                    if !for_brokers && is_one_of_several && matches!(own.mechanism, Mechanism::Scram(_)) {
                         errors.push(format!(
                             "sasl.mechanism.controller.protocol: several controllers cannot use {} among themselves, \
                              because its users are in the log that they must agree on first; use PLAIN",
@@ -230,7 +377,7 @@ impl ServerConfig {
     /// Where logins are read from. `layers` has the configs that were set while the node runs.
     #[must_use]
     pub fn logins<'a>(&'a self, layers: BrokerLayers<'a>) -> Logins<'a> {
-        Logins { layers, jaas_file: &self.jaas_file }
+        Logins { layers, jaas_file: &self.jaas_file, jvm: &self.jvm }
     }
 
     /// The security protocol of a listener of this node.

@@ -12,13 +12,13 @@ configs! { pub(super) static SECURITY, Kafka:
     "principal.builder.class", Class, "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
         Any, PerBroker, WouldBreakAPromise,
         "Plugin class that derives a principal from a connection.";
-    "delegation.token.secret.key", Password, none, Any, ReadOnly, NoEffectYet,
+    "delegation.token.secret.key", Password, none, Any, ReadOnly, Works,
         "Secret that signs delegation tokens; the same on every node.";
-    "delegation.token.max.lifetime.ms", Long, "604800000", AtLeast(1), ReadOnly, NoEffectYet,
+    "delegation.token.max.lifetime.ms", Long, "604800000", AtLeast(1), ReadOnly, Works,
         "How long a delegation token can be renewed.";
-    "delegation.token.expiry.time.ms", Long, "86400000", AtLeast(1), ReadOnly, NoEffectYet,
+    "delegation.token.expiry.time.ms", Long, "86400000", AtLeast(1), ReadOnly, Works,
         "How long a delegation token lasts before it must be renewed.";
-    "delegation.token.expiry.check.interval.ms", Long, "3600000", AtLeast(1), ReadOnly, NoEffectYet,
+    "delegation.token.expiry.check.interval.ms", Long, "3600000", AtLeast(1), ReadOnly, Works,
         "How often expired delegation tokens are removed.";
     "security.providers", String, none, Any, ReadOnly, WouldBreakAPromise,
         "Java security providers to register.";

@@ -41,9 +41,12 @@ const OF_A_LISTENER: [Fate; 3] = [Works, Works, NotReadByKafka];
 const OF_A_LISTENER_ELSEWHERE: [Fate; 3] = [WorksElsewhere, WorksElsewhere, NotReadByKafka];
 const OF_JAVA: [Fate; 3] = [NotNeeded(WHICH_CODE), NotNeeded(WHICH_CODE), NotReadByKafka];
 const WHICH_CODE: &str = "it chooses among the algorithms and providers that come with Java; plugins are refused";
-const KERBEROS: [Fate; 3] = [Harmless("no listener can enable GSSAPI"); 3];
-const OAUTH: [Fate; 3] = [Harmless("no listener can enable OAUTHBEARER"); 3];
-const TOKENS: [Fate; 3] = [Harmless("nobody can log in by a delegation token"); 3];
+const KERBEROS: [Fate; 3] = [NotNeeded(BY_MIT), NotNeeded(BY_MIT), NotReadByKafka];
+const BY_MIT: &str = "MIT's library gets and renews tickets";
+/// The tests of `security` and the check `identity` see their effect.
+const OAUTH: [Fate; 3] = OF_A_LISTENER_ELSEWHERE;
+const TOKENS: [Fate; 3] = OF_THE_NODE_ELSEWHERE;
+const OAUTH_PLUGIN: [Fate; 3] = [Harmless("a listener with OAUTHBEARER refuses it"); 3];
 
 const OTHER_LOGIN: &str =
     r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="b" password="b" user_b="b";"#;
@@ -84,7 +87,7 @@ const CONFIGS: &[(&str, &str, [Fate; 3])] = &[
     ("principal.builder.class", "com.example.DefaultKafkaPrincipalBuilder", REFUSED),
     ("sasl.client.callback.handler.class", "com.example.SaslClientCallbackHandler", REFUSED),
     ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256", OF_A_LISTENER),
-    ("sasl.enabled.mechanisms", "PLAIN,OAUTHBEARER", [Refused, Refused, NotReadByKafka]),
+    ("sasl.enabled.mechanisms", "PLAIN,NTLM", [Refused, Refused, NotReadByKafka]),
     ("sasl.jaas.config", OTHER_LOGIN, [NotReadByKafka, NotReadByKafka, Works]),
     (
         "sasl.jaas.config",
@@ -93,8 +96,8 @@ const CONFIGS: &[(&str, &str, [Fate; 3])] = &[
     ),
     ("sasl.kerberos.kinit.cmd", "x", KERBEROS),
     ("sasl.kerberos.min.time.before.relogin", "7", KERBEROS),
-    ("sasl.kerberos.principal.to.local.rules", "x", KERBEROS),
-    ("sasl.kerberos.service.name", "x", KERBEROS),
+    ("sasl.kerberos.principal.to.local.rules", "x", OF_A_LISTENER_ELSEWHERE),
+    ("sasl.kerberos.service.name", "x", OF_A_LISTENER_ELSEWHERE),
     ("sasl.kerberos.ticket.renew.jitter", "0.1", KERBEROS),
     ("sasl.kerberos.ticket.renew.window.factor", "0.7", KERBEROS),
     ("sasl.login.callback.handler.class", "com.example.Mine", REFUSED),
@@ -130,14 +133,14 @@ const CONFIGS: &[(&str, &str, [Fate; 3])] = &[
     ("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", "7", OAUTH),
     ("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", "7", OAUTH),
     ("sasl.oauthbearer.jwks.endpoint.url", "x", OAUTH),
-    ("sasl.oauthbearer.jwt.retriever.class", "com.example.Mine", OAUTH),
-    ("sasl.oauthbearer.jwt.validator.class", "com.example.Mine", OAUTH),
+    ("sasl.oauthbearer.jwt.retriever.class", "com.example.Mine", OAUTH_PLUGIN),
+    ("sasl.oauthbearer.jwt.validator.class", "com.example.Mine", OAUTH_PLUGIN),
     ("sasl.oauthbearer.scope", "x", OAUTH),
     ("sasl.oauthbearer.scope.claim.name", "x", OAUTH),
     ("sasl.oauthbearer.sub.claim.name", "x", OAUTH),
     ("sasl.oauthbearer.token.endpoint.url", "x", OAUTH),
     ("sasl.server.callback.handler.class", "com.example.PlainServerCallbackHandler", REFUSED),
-    ("sasl.server.max.receive.size", "7", [Harmless("it bounds the size of a login, and Milena has its own bound"); 3]),
+    ("sasl.server.max.receive.size", "7", OF_A_LISTENER_ELSEWHERE),
     ("security.inter.broker.protocol", "SSL", [Refused, NotReadByKafka, NotReadByKafka]),
     ("security.providers", "com.example.Mine", REFUSED),
     ("ssl.allow.dn.changes", "true", OF_A_LISTENER_ELSEWHERE),
@@ -260,7 +263,7 @@ fn at_run_time_each_works_or_is_refused_by_name_or_cannot_let_anybody_in() {
                 (Works, Ok(_)) => {
                     resource == "1" && effects(&config, &of(&[(&key, value)])) != effects(&config, &nothing)
                 }
-                (WorksElsewhere, Ok(_)) => name.starts_with("max.connection"),
+                (WorksElsewhere, Ok(_)) => name.starts_with("max.connection") || name.starts_with("sasl."),
                 (NotNeeded(_), Ok(_)) => true,
                 // A broker takes every name that it does not know, as in Apache Kafka.
                 (NotReadByKafka, Ok(_)) => table::find_broker(&key).is_none(),
@@ -316,7 +319,19 @@ fn a_plugin_is_refused_for_every_listener_and_mechanism_that_could_use_it() {
     for prefix in ["in.scram-sha-256", "in.scram-sha-512", "controller.plain", "with.dots.plain", "IN.PLAIN"] {
         assert!(with(prefix, "com.example.Mine").unwrap_err().contains(class), "{prefix}");
     }
-    assert!(with("in.oauthbearer", "com.example.Mine").unwrap().contains("does not have OAUTHBEARER"));
+    assert!(with("in.oauthbearer", "com.example.Mine").unwrap().contains("OAUTHBEARER cannot be used with this"));
+    for (mechanism, module) in [
+        ("oauthbearer", format!("{} required unsecuredLoginStringClaim_sub=a;", security::jaas::OAUTH)),
+        ("gssapi", format!("{} required useKeyTab=true principal=a;", security::jaas::KERBEROS)),
+    ] {
+        let (prefix, name) = (format!("listener.name.in.{mechanism}."), mechanism.to_uppercase());
+        let lines = format!("listener.name.in.sasl.enabled.mechanisms=PLAIN,{name}\n{prefix}sasl.jaas.config={module}");
+        start(&lines).unwrap();
+        for class in [class, "sasl.login.class", "sasl.login.callback.handler.class"] {
+            let error = start(&format!("{lines}\n{prefix}{class}=com.example.Mine")).map(drop).unwrap_err();
+            assert!(error.contains(class), "{error}");
+        }
+    }
     let kafkas = "org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler";
     assert_eq!(with("in.plain", kafkas).unwrap(), "");
     assert!(with("in.scram-sha-512", kafkas).is_err());

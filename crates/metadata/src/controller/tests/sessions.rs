@@ -20,11 +20,11 @@ fn is_fenced(world: &World, id: i32) -> bool {
 fn silent_brokers_are_fenced_the_longest_silent_first() {
     let mut world = World::of(4);
     world.create_on("t", &[&[2, 3, 1], &[3, 2, 1]]);
-    assert_eq!(wait(&mut world, 1000), []);
+    assert_eq!(wait(&mut world, 1000), [0; 0]);
     world.beat(2, false);
     wait(&mut world, 1000);
     world.beat(1, false);
-    assert_eq!(wait(&mut world, SESSION_MS - 2001), []);
+    assert_eq!(wait(&mut world, SESSION_MS - 2001), [0; 0]);
     assert_eq!(wait(&mut world, 2000), [3, 4, 2]);
     assert_eq!(world.partition("t", 0).leader, Some(BrokerId(1)));
     assert_eq!((world.partition("t", 1).leader, world.partition("t", 1).isr), (Some(BrokerId(1)), ids(&[1])));
@@ -50,7 +50,7 @@ fn a_new_controller_gives_every_broker_at_work_a_fresh_session() {
     world.sessions = Sessions::begin(SESSION_MS, world.controller.image(), world.now);
     let former = |world: &World, id| world.sessions.former(world.controller.image(), BrokerId(id), world.now);
     assert_eq!((former(&world, 1), former(&world, 2)), (Former::Unknown, Former::Gone));
-    assert_eq!(wait(&mut world, SESSION_MS - 1), []);
+    assert_eq!(wait(&mut world, SESSION_MS - 1), [0; 0]);
     assert_eq!(former(&world, 1), Former::Unknown);
     assert_eq!(wait(&mut world, 1), [1]);
     assert_eq!(former(&world, 1), Former::Gone);
@@ -163,11 +163,11 @@ fn a_broker_that_hears_of_no_changes_gets_nothing_new_to_lead_and_nobody_waits_f
     }
     let knows = Offset(world.log_end - 1);
     pass_session(&mut world, &[4], knows);
-    assert_eq!(look_who_follows(&mut world), [], "there was nothing to hear");
+    assert_eq!(look_who_follows(&mut world), [0; 0], "there was nothing to hear");
     world.create_on("new", &[&[1]]);
     pass_session(&mut world, &[4], knows);
     assert_eq!(look_who_follows(&mut world), [4]);
-    assert_eq!(look_who_follows(&mut world), []);
+    assert_eq!(look_who_follows(&mut world), [0; 0]);
     assert!(!is_fenced(&world, 4));
     assert_eq!(leader_and_isr(&world, "led"), (Some(1), vec![1]));
     assert_eq!(leader_and_isr(&world, "alone"), (Some(4), vec![4]), "clients can still read it");

@@ -167,7 +167,7 @@ impl Users<'_, '_> {
             draft.fill(&enabled, mechanism.name());
         }
         let enabled = draft.list(if draft.get(&enabled).is_some() { &enabled } else { "sasl.enabled.mechanisms" });
-        for mechanism in enabled.iter().filter_map(|name| Mechanism::from_name(name)) {
+        for mechanism in enabled.iter().filter_map(|name| Mechanism::from_name(name)).filter(|it| it.has_passwords()) {
             let key = format!("{prefix}.{}.sasl.jaas.config", mechanism.name().to_lowercase());
             let has_module = self.is_in_a_file || self.draft.get(&key).is_some();
             if has_module && mechanism == Mechanism::Plain {
@@ -207,7 +207,7 @@ impl Users<'_, '_> {
     fn for_others(&mut self) {
         self.needs_users = false;
         for mechanism in self.draft.list("sasl.enabled.mechanisms").iter().filter_map(|it| Mechanism::from_name(it)) {
-            if mechanism != Mechanism::Plain {
+            if let Mechanism::Scram(_) = mechanism {
                 let clients = self.of(CLIENTS);
                 self.add_scram(mechanism, &clients);
             }

@@ -1,0 +1,159 @@
+//! `milena token`: delegation tokens. Commands name a token by its id, so its password is in no argument.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use clap::{Args, Subcommand};
+use client::{Admin, admin::DelegationToken, instant, units};
+use protocol::types::Timestamp;
+use security::jaas;
+use serde_json::{Value, json};
+
+use super::quota::user;
+use crate::{
+    context::{Context, Shared},
+    text::{self, Table},
+};
+
+/// Delegation tokens, with which workers log in as you
+#[derive(Debug, Args)]
+#[command(arg_required_else_help = true, after_help = crate::EXIT_CODES)]
+pub(crate) struct Token {
+    #[command(flatten)]
+    pub(crate) shared: Shared,
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Create a token, and print the configs with which a client uses it
+    ///
+    /// The output has its password. Messages go to standard error, so you can write the configs to a file.
+    #[command(after_help = "Examples:
+  milena token create > worker.properties
+  milena token create --owner etl --renewer scheduler --max-life 12h")]
+    Create {
+        /// The user as whom it logs in; that takes the right create-tokens on this user [default: you]
+        #[arg(long, value_name = "NAME", value_parser = user)]
+        owner: Option<String>,
+        /// Another user who may renew and expire it; may be repeated
+        #[arg(long = "renewer", value_name = "NAME", value_parser = user)]
+        renewers: Vec<String>,
+        /// For how long it can be renewed [default and most: delegation.token.max.lifetime.ms, 7d]
+        #[arg(long, value_name = "DURATION", value_parser = period)]
+        max_life: Option<i64>,
+    },
+    /// List the tokens that you may see, without their passwords
+    List,
+    /// Let a token last longer
+    #[command(after_help = "Examples:
+  milena token renew 4fQ0Zb3ZQ0mX1c9sT7yLpw --for 2h")]
+    Renew {
+        /// The id of the token
+        #[arg(allow_hyphen_values = true)]
+        id: String,
+        /// For how long from now [default and most: delegation.token.expiry.time.ms, 1d]
+        #[arg(long = "for", value_name = "DURATION", value_parser = period)]
+        period: Option<i64>,
+    },
+    /// Remove a token, or let it expire later; open connections stay until its old expiry
+    #[command(after_help = "Examples:
+  milena token expire 4fQ0Zb3ZQ0mX1c9sT7yLpw")]
+    Expire {
+        /// The id of the token
+        #[arg(allow_hyphen_values = true)]
+        id: String,
+        /// After how long from now [default: at once]
+        #[arg(long = "in", value_name = "DURATION", value_parser = period)]
+        period: Option<i64>,
+    },
+}
+
+/// In milliseconds. A number alone means seconds.
+fn period(text: &str) -> Result<i64, &'static str> {
+    let ms = units::duration(text, Duration::from_secs(1)).ok().and_then(|time| i64::try_from(time.as_millis()).ok());
+    ms.filter(|ms| *ms > 0).ok_or("write a duration above 0, such as 30m, 12h or 7d")
+}
+
+fn to_json(token: &DelegationToken) -> Value {
+    json!({
+        "id": token.id,
+        "owner": token.owner,
+        "renewers": token.renewers,
+        "issued_ms": token.issued.0,
+        "expires_ms": token.expires.0,
+        "renewable_until_ms": token.expires_at_most.0,
+    })
+}
+
+/// Runs the command.
+pub(crate) async fn run(context: &mut Context, command: &Token) -> Result<()> {
+    let admin = context.admin().await?;
+    match &command.action {
+        Action::Create { owner, renewers, max_life } => {
+            let token = admin.create_token(owner.as_deref(), renewers, *max_life).await?;
+            print_new(context, &token)
+        }
+        Action::List => print_all(context, &admin.tokens().await?),
+        Action::Renew { id, period } => {
+            let expires = admin.renew_token(&find(&admin, id).await?, *period).await?;
+            print_expiry(context, id, expires)
+        }
+        Action::Expire { id, period } => {
+            let expires = admin.expire_token(&find(&admin, id).await?, *period).await?;
+            match period.is_none() && !context.out.is_json() {
+                true => Ok(context.out.line(format!("Removed the token {id}."))?),
+                false => print_expiry(context, id, expires),
+            }
+        }
+    }
+}
+
+async fn find(admin: &Admin, id: &str) -> Result<DelegationToken> {
+    // The message does not repeat the id: people paste the password.
+    let token = admin.tokens().await?.into_iter().find(|token| token.id == id);
+    token.context("no token that you may see has this id; `milena token list` shows them")
+}
+
+fn print_expiry(context: &mut Context, id: &str, expires: Timestamp) -> Result<()> {
+    Ok(match context.out.is_json() {
+        true => context.out.json(&json!({ "id": id, "expires_ms": expires.0 })),
+        false => context.out.line(format!("The token {id} expires at {}.", instant::show(expires))),
+    }?)
+}
+
+fn print_new(context: &mut Context, token: &DelegationToken) -> Result<()> {
+    let password = token.password();
+    if context.out.is_json() {
+        let mut json = to_json(token);
+        json["password"] = password.reveal().into();
+        return Ok(context.out.json(&json)?);
+    }
+    let (id, expires) = (&token.id, instant::show(token.expires));
+    crate::terminal::note!("The token {id} logs in as {} until {expires}, on listeners with SCRAM.", token.owner);
+    let login = format!("username=\"{id}\" password=\"{}\" tokenauth=\"true\"", password.reveal());
+    let lines = [
+        format!("security.protocol={}", if context.uses_tls() { "SASL_SSL" } else { "SASL_PLAINTEXT" }),
+        "sasl.mechanism=SCRAM-SHA-512".to_owned(),
+        format!("sasl.jaas.config={} required {login};", jaas::SCRAM),
+    ];
+    Ok(lines.into_iter().try_for_each(|line| context.out.line(line))?)
+}
+
+fn print_all(context: &mut Context, tokens: &[DelegationToken]) -> Result<()> {
+    if context.out.is_json() {
+        return Ok(context.out.json(&tokens.iter().map(to_json).collect())?);
+    }
+    if tokens.is_empty() {
+        return Ok(context.out.line("There are no tokens that you may see. `milena token create` makes one.")?);
+    }
+    let mut table = Table::new(&["ID", "OWNER", "RENEWERS", "EXPIRES", "RENEWABLE UNTIL"]);
+    for token in tokens {
+        let renewers = text::or_dash(Some(text::list(&token.renewers)).filter(|list| !list.is_empty()));
+        let [expires, at_most] = [token.expires, token.expires_at_most].map(instant::show);
+        let expires = if token.expires < instant::now() { format!("{expires} (expired)") } else { expires };
+        table.row([token.id.clone(), token.owner.clone(), renewers, expires, at_most]);
+    }
+    Ok(context.out.table(&table, 0)?)
+}
