@@ -177,7 +177,7 @@ pub enum NoResponse {
     Disconnected,
     /// Too many requests wait for that destination already.
     Full,
-    /// The other node does not let this one log in.
+    /// The other node refuses this one, or this one has no certificate, token or ticket for it.
     NotLoggedIn,
     /// The request is for a controller, but something else listens there.
     NoController,
@@ -195,7 +195,7 @@ impl fmt::Display for NoResponse {
             Self::Refused => "the connection was refused",
             Self::Disconnected => "the connection was closed without an answer",
             Self::Full => "too many requests wait to be sent",
-            Self::NotLoggedIn => "the other node does not let this one log in",
+            Self::NotLoggedIn => "this node cannot log in there",
             Self::NoController => "it is not the listener of a controller",
             Self::Unsupported => "the other node does not support the request",
             Self::Unreadable => "the answer cannot be read",

@@ -3,7 +3,7 @@
 use std::{
     cell::RefCell,
     fmt,
-    io::{self, BufWriter, IsTerminal, StdoutLock, Write},
+    io::{self, BufWriter, IsTerminal, Write},
     process::ExitCode,
 };
 
@@ -15,9 +15,10 @@ use tokio::signal::unix::{SignalKind, signal};
 use tools::{
     List, ToJson,
     error::{Batch, BatchError},
+    failure::Origin,
 };
 
-use crate::{failure, terminal, text::Table};
+use crate::{embedded, failure, terminal, text::Table};
 
 /// The state of a running command.
 pub(crate) struct Context {
@@ -49,6 +50,17 @@ impl fmt::Display for Cut {
 impl std::error::Error for Cut {}
 
 impl Context {
+    /// The commands that it suggests begin with `program`.
+    pub(crate) fn new(options: ClusterOptions, program: String, json: bool) -> Self {
+        let (out, connected) = (Out { program, ..Out::new(json) }, RefCell::default());
+        Self { options, connected, out, epilogue: vec![], has_said_no: false, is_about_cluster: true }
+    }
+
+    /// Adds to an error what its hint depends on.
+    pub(crate) async fn explain(&self, error: anyhow::Error, origin: &Origin) -> anyhow::Error {
+        failure::explain(error, &self.options, origin, self.connected.take()).await
+    }
+
     /// How to connect to the cluster.
     pub(crate) fn options(&self) -> &ClusterOptions {
         &self.options
@@ -93,15 +105,7 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
         Err(error) => return if json { failure::report(Err(error), json) } else { failure::report_lines(Err(error)) },
     };
     terminal::before_a_question(format!("Cluster: {target}"));
-    let out = Out { program: target.program(), ..Out::new(json) };
-    let mut context = Context {
-        options: target.options.clone(),
-        connected: RefCell::default(),
-        out,
-        epilogue: vec![],
-        has_said_no: false,
-        is_about_cluster: true,
-    };
+    let mut context = Context::new(target.options.clone(), target.program(), json);
     let mut cut = None;
     let result = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Err(error) => Err(error).context("cannot start"),
@@ -114,7 +118,7 @@ pub(crate) fn run(shared: &Shared, command: impl AsyncFnOnce(&mut Context) -> Re
             cut = error.downcast_ref::<Cut>().map(|cut| cut.exit_code);
             let error =
                 if target.is_implied() && context.is_about_cluster { error.context(target.to_string()) } else { error };
-            Err(failure::explain(error, &context.options, &target.origin, context.connected.take()).await)
+            Err(context.explain(error, &target.origin).await)
         }),
     };
     let exit_code = match (cut, result) {
@@ -165,15 +169,16 @@ pub(crate) struct Out {
     bold: bool,
     /// How a command begins that this one suggests.
     pub(crate) program: String,
-    stdout: BufWriter<StdoutLock<'static>>,
+    stdout: BufWriter<Box<dyn Write>>,
 }
 
 impl Out {
     /// Standard output, for JSON or for text.
     pub(crate) fn new(json: bool) -> Self {
-        let stdout = io::stdout();
-        let bold = stdout.is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-        Self { json, bold, program: terminal::program(None, None), stdout: BufWriter::new(stdout.lock()) }
+        let bold = io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+        let (bold, stdout): (_, Box<dyn Write>) =
+            if embedded::is_on() { (false, Box::new(embedded::Lines)) } else { (bold, Box::new(io::stdout().lock())) };
+        Self { json, bold, program: terminal::program(None, None), stdout: BufWriter::new(stdout) }
     }
 
     /// Whether JSON is wanted.

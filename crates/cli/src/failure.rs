@@ -81,7 +81,7 @@ fn in_words(error: &Error, program: &str, kept: &[char]) -> String {
 }
 
 /// The error with the best hint that is known. The commands in the hint begin with `program`.
-fn failure(error: &Error, program: &str) -> Failure {
+pub(crate) fn failure(error: &Error, program: &str) -> Failure {
     let unknown = Attempt::default();
     let (error, attempt) = match error.downcast_ref::<During>() {
         Some(During { error, attempt }) => (error, attempt),

@@ -13,6 +13,7 @@
 mod ask;
 mod commands;
 mod context;
+mod embedded;
 mod failure;
 mod habits;
 mod image;
@@ -165,7 +166,10 @@ fn run(typed: Vec<OsString>) -> ExitCode {
         Command::Token(command) => context::run(&command.shared, async |c| commands::token::run(c, &command).await),
         Command::Quota(command) => context::run(&command.shared, async |c| commands::quota::run(c, &command).await),
         Command::User(command) => context::run(&command.shared, async |c| commands::user::run(c, &command).await),
-        Command::Console(command) => context::run(&command.shared, async |c| commands::console::run(c, &command).await),
+        Command::Console(mut command) => {
+            command.shared.may_lack_login = true;
+            context::run(&command.shared, async |c| commands::console::run(c, &command).await)
+        }
         Command::Cluster(command) => context::run(&command.shared, async |c| commands::cluster::run(c, &command).await),
         Command::Controller(command) => {
             context::run(&command.shared, async |c| commands::controller::run(c, &command).await)

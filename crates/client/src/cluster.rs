@@ -62,6 +62,8 @@ pub struct ClusterOptions {
     pub has_one_broker: bool,
     /// The broker that the first bootstrap server is known to be. Its advertised address need not work here.
     pub first_is: Option<BrokerId>,
+    /// Whether the listener wants a login that the file does not have. `None` if that would be an error.
+    pub lacks_login: Option<bool>,
     /// What the same file says about a schema registry.
     pub registry: RegistryOptions,
 }
@@ -88,6 +90,7 @@ impl ClusterOptions {
             retry_for: Duration::from_secs(60),
             has_one_broker: false,
             first_is: None,
+            lacks_login: None,
             registry: RegistryOptions::default(),
         })
     }
@@ -255,7 +258,9 @@ impl Cluster {
             return Ok(connection);
         }
         // Any broker that we know by now can also serve as a bootstrap server.
-        let addresses = self.shared.options.bootstrap.iter().cloned().chain(self.addresses());
+        let bootstrap = &self.shared.options.bootstrap;
+        let others = self.addresses().into_iter().filter(|address| !bootstrap.contains(address));
+        let addresses = bootstrap.iter().cloned().chain(others);
         let connection = first_to_answer(addresses.collect(), &self.shared.options.connect).await?;
         self.state().entry = Some(connection.clone());
         Ok(connection)

@@ -383,9 +383,9 @@ impl Producer {
     /// A batch could not be written.
     pub async fn send_full(&mut self) -> Result<(), ProduceError> {
         self.join_transaction().await?;
-        let mut retry = Retry::within(self.options.delivery_timeout);
+        let (mut retry, mut silent_since) = (Retry::within(self.options.delivery_timeout), None);
         while !self.full.is_empty() {
-            let mut troubled = None;
+            let (mut troubled, began) = (None, tokio::time::Instant::now());
             // All answers are read, also after an error: they say what is written.
             for (partitions, submitted) in self.submit_round(&mut troubled).await {
                 let outcome = match submitted {
@@ -402,6 +402,13 @@ impl Producer {
                         }
                     }
                 }
+            }
+            // The error is about all attempts without an answer, and not only the last one.
+            match &mut troubled {
+                Some(ProduceError::Cluster(ClusterError::Call(CallError::TimedOut { after, .. }))) => {
+                    *after += began - *silent_since.get_or_insert(began);
+                }
+                _ => silent_since = None,
             }
             match troubled {
                 None => retry = Retry::within(self.options.delivery_timeout),

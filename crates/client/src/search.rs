@@ -6,10 +6,7 @@
 use std::{ops::Range, sync::Arc};
 
 use memchr::memmem::Finder;
-use protocol::{
-    sorted::SortedMap,
-    types::{Offset, Timestamp, TopicPartition},
-};
+use protocol::types::{Offset, Timestamp};
 
 use crate::consumer::ConsumedRecord;
 
@@ -119,13 +116,6 @@ pub fn newest(records: &mut Vec<FoundRecord>, count: usize) {
     let place = |record: &FoundRecord| (record.timestamp, record.offset, record.partition);
     records.sort_by(|a, b| place(b).cmp(&place(a)).then_with(|| b.topic.cmp(&a.topic)));
     records.truncate(count);
-}
-
-/// Counts records by their partition.
-pub fn count(records: &[FoundRecord], counts: &mut SortedMap<TopicPartition, usize>) {
-    for run in records.chunk_by(|a, b| a.partition == b.partition && a.topic == b.topic) {
-        *counts.entry(TopicPartition::new(&*run[0].topic, run[0].partition)).or_insert(0) += run.len();
-    }
 }
 
 fn parts(record: &ConsumedRecord) -> impl Iterator<Item = &Vec<u8>> {

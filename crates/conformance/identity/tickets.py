@@ -69,10 +69,12 @@ def kerberos(site: Site) -> str:
 
     kdc.keytab("kafka/localhost").rename(site.home / "moved")
     succeeds, said = attempt(site.milena, "server", "--config", first.file)
+    checked = attempt(site.milena, "server", "--config", first.file, "--check")[1]
     (site.home / "moved").rename(kdc.keytab("kafka/localhost"))
     if succeeds:
         raise Wrong("a node starts without its keytab")
-    expect_in("cannot use the keyTab", said)
+    for text in [said, checked]:
+        expect_in("cannot use the keyTab", text)
     return "Java, librdkafka, commands and nodes"
 
 

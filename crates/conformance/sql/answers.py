@@ -159,6 +159,9 @@ QUERIES = [
     "SELECT paid, corr(1700000000 + id % 9, amount) AS c FROM orders GROUP BY paid",
     "SELECT 'k' AS k, count(*) AS n FROM orders WHERE country = 'none' GROUP BY 1",
     "SELECT count(DISTINCT (id, note)) AS n, count(DISTINCT customer) AS c, count(DISTINCT items) AS i FROM orders",
+    "SELECT count(try_cast(t AS DECIMAL(9, 2))) AS n, sum(try_cast(t AS DOUBLE)) AS s"
+    " FROM (VALUES (''), ('-'), ('.'), ('e'), (' 12 '), ('1.5')) v(t)",
+    "SELECT d, count(*) OVER (ORDER BY d RANGE INTERVAL 6 DAY PRECEDING) AS n FROM (VALUES (DATE '2024-03-05')) v(d)",
     "SELECT count(DISTINCT (id % 2, paid)) AS n FROM orders",
     "SELECT 7 * mod(id + 1, 2 + 1) AS k, count(DISTINCT (paid, note)) AS n FROM orders GROUP BY 1",
     "SELECT count(DISTINCT date(DATE '2020-01-01' + id * INTERVAL '1 hour')) AS n FROM orders",

@@ -17,5 +17,5 @@ mod request;
 mod response;
 
 pub use connection::{CLIENT_TIMEOUT, ExchangeError, converse, exchange};
-pub use request::{Request, Upload, UploadError, decoded_segment, encoded, is_local_name};
+pub use request::{Request, Upload, UploadError, decoded_segment, encoded, fields, is_local_name};
 pub use response::{Body, Response, Status};

@@ -62,6 +62,28 @@ impl Request {
         text.split_once(':').map(|(user, password)| (user.to_owned(), password.to_owned()))
     }
 
+    /// The token of `Authorization: Bearer` (RFC 6750).
+    #[must_use]
+    pub fn bearer_token(&self) -> Option<&str> {
+        let (scheme, token) = self.header("authorization")?.split_once(' ')?;
+        scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+    }
+
+    #[must_use]
+    pub fn cookie(&self, name: &str) -> Option<&str> {
+        let lines = self.headers.get_all("cookie").into_iter();
+        // Those of other programs on this host may have any bytes.
+        let mut all = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+        all.find_map(|pair| str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))
+    }
+
+    /// The last address in `X-Forwarded-For`, which the nearest proxy has added.
+    #[must_use]
+    pub fn forwarded_for(&self) -> Option<std::net::IpAddr> {
+        let line = self.headers.get_all("x-forwarded-for").into_iter().next_back()?;
+        line.to_str().ok()?.rsplit(',').next()?.trim().parse().ok()
+    }
+
     /// # Errors
     /// The response to a method other than GET and HEAD.
     pub fn only_reads(&self) -> Result<(), Response> {
@@ -86,17 +108,21 @@ impl Request {
 
     pub(crate) fn new(head: Parts) -> Self {
         let all = |name| head.headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
-        let pairs = head.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
-        let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
         Self {
             path: head.uri.path().to_owned(),
-            query: pairs.map(|(name, value)| (decoded(name), decoded(value))).collect(),
+            query: fields(head.uri.query().unwrap_or_default()).collect(),
             host: all("host").next().map(|host| without_port(&host).to_owned()).unwrap_or_default(),
             accept: all("accept").collect::<Vec<_>>().join(","),
             method: head.method,
             headers: head.headers,
         }
     }
+}
+
+/// The names and values of a query, or of the body of a form.
+pub fn fields(text: &str) -> impl Iterator<Item = (String, String)> {
+    let pairs = text.split('&').filter(|pair| !pair.is_empty()).map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+    pairs.map(|(name, value)| (decoded(name), decoded(value)))
 }
 
 /// The body of a request. A client that has sent `Expect: 100-continue` sends it only once it is read.

@@ -24,7 +24,9 @@ pub enum Status {
     NotAcceptable = 406,
     Conflict = 409,
     ContentTooLarge = 413,
+    UnsupportedMediaType = 415,
     UnprocessableContent = 422,
+    TooManyRequests = 429,
     InternalServerError = 500,
     ServiceUnavailable = 503,
 }
@@ -46,6 +48,8 @@ pub enum Body {
     Whole(String),
     /// The same, with its share of a limit on memory, which it keeps until the client has all.
     Counted(String, Option<OwnedSemaphorePermit>),
+    /// A file that need not be text.
+    Binary(Vec<u8>),
     /// Parts that the client gets as they come. The channel closes when the client leaves.
     Streamed(mpsc::Receiver<String>),
 }
@@ -108,6 +112,7 @@ impl hyper::body::Body for Body {
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         let part = match self.get_mut() {
             Self::Whole(text) | Self::Counted(text, _) if text.is_empty() => None,
+            Self::Binary(bytes) => Some(mem::take(bytes)).filter(|bytes| !bytes.is_empty()).map(Bytes::from),
             Self::Whole(text) => Some(mem::take(text).into()),
             Self::Counted(text, share) => Some(Bytes::from_owner(Share { text: mem::take(text), _of: share.take() })),
             Self::Streamed(parts) => ready!(parts.poll_recv(cx)).map(Bytes::from),
@@ -118,6 +123,7 @@ impl hyper::body::Body for Body {
     fn size_hint(&self) -> SizeHint {
         match self {
             Self::Whole(text) | Self::Counted(text, _) => SizeHint::with_exact(text.len() as u64),
+            Self::Binary(bytes) => SizeHint::with_exact(bytes.len() as u64),
             Self::Streamed(_) => SizeHint::default(),
         }
     }

@@ -143,6 +143,9 @@ async fn keep_running(identity: Identity, mut queue: mpsc::UnboundedReceiver<Req
             _ = receive(output, &waiting) => false,
             () = until_it_hangs(&waiting) => true,
         };
+        if queue.is_closed() {
+            return;
+        }
         _ = process.0.kill();
         let reason = match process.0.wait() {
             _ if hangs => format!("{PROGRAM} does not answer"),

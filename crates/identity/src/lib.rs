@@ -2,6 +2,7 @@
 //!
 //! - `key_set`, `keys`: the public keys of an identity provider, and the signatures that they have made.
 //! - `tokens`, `assertion`: a client's token, which a task renews.
+//! - [`openid`]: single sign-on for people in a browser.
 //! - `provider`: requests to the provider.
 //! - `kerberos`: the child process with MIT's library.
 //!
@@ -12,6 +13,7 @@ mod assertion;
 mod kerberos;
 mod key_set;
 mod keys;
+pub mod openid;
 mod provider;
 mod tokens;
 
@@ -60,7 +62,10 @@ fn now_ms() -> i64 {
     SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64)
 }
 
-fn random<const N: usize>() -> [u8; N] {
+/// # Panics
+/// If the system has no random numbers.
+#[must_use]
+pub fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     SystemRandom::new().fill(&mut bytes).expect("the system has random numbers");
     bytes

@@ -29,6 +29,9 @@ pub struct Shared {
     /// How long to keep trying, such as 500ms or 2m; a number alone means seconds
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = units::timeout, global = true)]
     timeout: Duration,
+    /// Whether a file with SASL need not say who logs in.
+    #[arg(skip)]
+    pub may_lack_login: bool,
 }
 
 impl Shared {
@@ -38,6 +41,7 @@ impl Shared {
     /// A file or a profile cannot be used.
     pub fn target(&self, warn: &mut dyn FnMut(String)) -> Result<Target, TargetError> {
         let mut options = ClusterOptions::bootstrap("localhost").expect("it is an address");
+        options.lacks_login = self.may_lack_login.then_some(false);
         options.retry_for = self.timeout;
         options.connect.connect_timeout = options.connect.connect_timeout.min(self.timeout);
         options.connect.request_timeout = self.timeout;

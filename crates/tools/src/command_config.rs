@@ -144,7 +144,12 @@ fn apply_to<'a>(
         options.connect.request_timeout = options.connect.request_timeout.min(Duration::from_millis(ms));
     }
     let asked = RefCell::new(Vec::new());
+    let names_login = |it: &Property| it.key.starts_with("sasl.") && !it.key.starts_with("sasl.mechanism");
+    let has_login = || {
+        properties.iter().any(names_login) || jvm.jaas_file().is_ok_and(|file| file.section("KafkaClient").is_some())
+    };
     match protocol.has_logins() {
+        true if options.lacks_login.is_some() && !has_login() => options.lacks_login = Some(true),
         true => options.connect.login = Some(credentials(properties, &mut translated, jvm, &asked)?.into()),
         false => unused.extend(["sasl.jaas.config", "sasl.mechanism"].iter().filter(|name| text(name).is_some())),
     }

@@ -35,6 +35,7 @@ pub mod target;
 pub mod tiered_storage;
 pub mod topic;
 pub mod transaction;
+pub mod writer;
 
 pub use client::units;
 pub use json::{List, ToJson};

@@ -152,6 +152,14 @@ impl ToJson for Quotas {
     }
 }
 
+#[must_use]
+pub fn all(image: &QuotasImage) -> Vec<Quota> {
+    let known = |(entity, key, limit): (&Entity, _, _)| {
+        Some(Quota { entity: entity.clone(), of: QuotaType::from_key(key)?, limit })
+    };
+    image.iter().filter_map(known).collect()
+}
+
 /// The quotas as the brokers have them.
 pub async fn image(admin: &Admin) -> Result<QuotasImage, AdminError> {
     let mut image = QuotasImage::default();
@@ -164,12 +172,7 @@ pub async fn image(admin: &Admin) -> Result<QuotasImage, AdminError> {
 
 /// Asks for the quotas, and each broker for their use.
 pub async fn list(admin: &Admin) -> Result<Quotas, OperationError> {
-    let image = image(admin).await?;
-    let known = |(entity, key, limit): (&Entity, _, _)| {
-        Some(Quota { entity: entity.clone(), of: QuotaType::from_key(key)?, limit })
-    };
-    let mut all =
-        Quotas { quotas: image.iter().filter_map(known).collect(), usage: Vec::new(), unanswered: Vec::new() };
+    let mut all = Quotas { quotas: all(&image(admin).await?), usage: Vec::new(), unanswered: Vec::new() };
     if all.quotas.is_empty() {
         return Ok(all);
     }

@@ -21,7 +21,11 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use crate::{Options, listener::Visitor};
+use crate::{
+    Options,
+    guesses::{Guesses, TOO_MANY},
+    listener::{NEEDS_TLS, Visitor},
+};
 
 /// Checking a password takes milliseconds, so for this long a right one is not checked again.
 const LOGIN_LIFETIME: Duration = Duration::from_secs(10);
@@ -47,6 +51,7 @@ pub(crate) struct Api {
     /// By user and a keyed hash of the password: until when a login holds.
     logins: RefCell<SortedMap<(String, u64), Instant>>,
     hasher: RandomState,
+    guesses: Guesses,
     checks: Arc<Semaphore>,
     large_bodies: Semaphore,
 }
@@ -54,7 +59,13 @@ pub(crate) struct Api {
 impl Default for Api {
     fn default() -> Self {
         let (checks, large_bodies) = (Arc::new(Semaphore::new(1)), Semaphore::new(LARGE_BODIES_MAX));
-        Self { logins: RefCell::default(), hasher: RandomState::new(), checks, large_bodies }
+        Self {
+            logins: RefCell::default(),
+            hasher: RandomState::new(),
+            guesses: Guesses::default(),
+            checks,
+            large_bodies,
+        }
     }
 }
 
@@ -150,17 +161,19 @@ impl Api {
     ) -> Result<Caller, ApiError> {
         let address = visitor.address.ip().to_canonical();
         if let Some(users) = options.users.as_ref().filter(|_| request.header("authorization").is_some()) {
-            let is_forwarded = request.header("x-forwarded-proto").is_some_and(|it| it.eq_ignore_ascii_case("https"))
-                && options.proxies.iter().any(|proxy| proxy.contains(address));
-            if !visitor.has_tls && !address.is_loopback() && !is_forwarded {
-                return Err(Code::FORBIDDEN.because(
-                    "Passwords need TLS here. Set listener.name.web.ssl.keystore.location on the node, or name a proxy \
-                     that has TLS in milena.web.proxies.",
-                ));
+            if !visitor.peer(request).may_send_secrets() {
+                return Err(Code::FORBIDDEN.because(NEEDS_TLS));
             }
             let login = request.basic_login();
             let login = login.ok_or_else(|| Code::UNAUTHORIZED.because("Only Authorization: Basic is supported."))?;
-            return self.log_in(users, login, visitor.address).await;
+            let checked = self.log_in(users, login.clone(), visitor.address);
+            let checked =
+                self.guesses.check(visitor.peer(request).client, (&login.0, &login.1), checked, Result::is_err);
+            let caller = checked.await.unwrap_or_else(|| Err(Code::UNAUTHORIZED.because(TOO_MANY)));
+            if caller.is_err() {
+                sleep(FAILURE_DELAY).await;
+            }
+            return caller;
         }
         let open = options.anonymous;
         if open.schema_changes || open.schemas && !call.is_change() {
@@ -188,7 +201,6 @@ impl Api {
             if !is_known() {
                 let (own, user, began) = (Arc::clone(users), key.0.clone(), Instant::now());
                 if !spawn_blocking(move || (own.check(&user, &password, from), place).0).await.unwrap_or(false) {
-                    sleep(FAILURE_DELAY).await;
                     return Err(Code::UNAUTHORIZED.because("The user or the password is wrong."));
                 }
                 let mut logins = self.logins.borrow_mut();
@@ -204,14 +216,8 @@ impl Api {
 
 impl Options {
     fn why_no_pages(&self) -> String {
-        match self.is_secured {
-            true => "This node has logins, ACLs or TLS, so it serves only the schema registry here.\n\
-                     For the console, run `milena console --command-config FILE`.\n"
-                .to_owned(),
-            false => {
-                let needed = Anonymous { pages: true, ..self.anonymous };
-                format!("The console is off here. {}{needed} switches it on.\n", self.anonymous_setting)
-            }
-        }
+        let needed = Anonymous { pages: true, ..self.anonymous };
+        let logins = if self.is_secured { ", because no listener has SASL for people to log in" } else { "" };
+        format!("The console is off here{logins}. {}{needed} opens it to everyone.\n", self.anonymous_setting)
     }
 }

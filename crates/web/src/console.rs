@@ -2,7 +2,7 @@
 
 use std::{error::Error, sync::Arc};
 
-use http::{Request, Response, Status};
+use http::{Response, Status};
 use protocol::types::Timestamp;
 use tools::{
     cluster::{ClusterSnapshot, Part, Sentence, Total},
@@ -14,33 +14,30 @@ use crate::{
     html,
     html::{Html, link},
     metrics,
+    site::Visit,
     state::{CachedSnapshot, State},
 };
 
 mod brokers;
+mod charts;
 mod configs;
+mod forms;
+mod frame;
 mod groups;
 mod health;
 mod json;
+pub(crate) mod login;
+pub(crate) mod moves;
 mod quotas;
 mod records;
-mod schemas;
+pub(crate) mod schemas;
 mod table;
 mod topics;
 mod transactions;
+mod users;
 
-/// The pages in the menu, by path and title.
-const MENU: [(&str, &str); 9] = [
-    ("/console", "Health"),
-    ("/console/topics", "Topics"),
-    ("/console/groups", "Groups"),
-    ("/console/records", "Records"),
-    ("/console/schemas", "Schemas"),
-    ("/console/brokers", "Brokers"),
-    ("/console/transactions", "Transactions"),
-    ("/console/quotas", "Quotas"),
-    ("/console/configs", "Configs"),
-];
+pub(crate) use frame::Around;
+use frame::whole;
 
 /// A page, before the menu is around it.
 struct Page {
@@ -54,10 +51,14 @@ impl Page {
     fn live(title: impl Into<String>, main: Html) -> Self {
         Self { title: title.into(), main, is_live: true }
     }
+
+    fn still(title: impl Into<String>, main: Html) -> Self {
+        Self { title: title.into(), main, is_live: false }
+    }
 }
 
 /// Why there is no page.
-enum Failure {
+pub(crate) enum Failure {
     /// The cluster did not answer.
     Cluster(String),
     /// There is no such thing.
@@ -80,58 +81,86 @@ impl<E: Error + 'static> From<E> for Failure {
     }
 }
 
-/// Answers a request.
-pub(crate) async fn answer(state: Arc<State>, request: Request, shows_records: bool) -> Response {
-    if !state.options.is_own_name(&request.host) {
-        let text = "Open the console by the address of this machine, or as localhost.\n\
-                    To allow another name, use `milena console --allow-host NAME`, or milena.web.hosts on a node.\n"
-            .to_owned();
-        return Response::text(Status::Forbidden, text);
+/// The style and the script, which need no login.
+pub(crate) fn file(path: &str) -> Option<Response> {
+    let (kind, text) = match path {
+        "/console/console.css" => ("text/css; charset=utf-8", include_str!("console/console.css")),
+        "/console/console.js" => ("text/javascript; charset=utf-8", include_str!("console/console.js")),
+        _ => return None,
+    };
+    Some(Response::new(Status::Ok, kind, text))
+}
+
+pub(crate) async fn answer(visit: &Visit) -> Response {
+    let Visit { state, request, .. } = visit;
+    let path = request.path.trim_end_matches('/');
+    if let Some(form) = forms::Kind::of(path) {
+        return forms::answer(visit, form).await;
+    }
+    if let Err(refusal) = request.only_reads() {
+        return refusal;
     }
     if request.accept.contains("application/json") && !request.accept.contains("text/html") {
-        return json::answer(&state, &request, shows_records).await;
+        return json::answer(visit).await;
     }
-    let file = |kind, text| Response::new(Status::Ok, kind, text);
-    let path = request.path.trim_end_matches('/');
+    let page = async {
+        match path {
+            "/console" => health::page(state).await,
+            "/console/topics" => topics::list(state, request).await,
+            "/console/topic" => topics::page(visit).await,
+            "/console/record" => records::single::page(visit).await,
+            "/console/groups" => groups::list(state, request).await,
+            "/console/group" => groups::page(visit).await,
+            "/console/schemas" => schemas::list(state, request).await,
+            "/console/schema" => schemas::page(state, request).await,
+            "/console/brokers" => brokers::page(visit).await,
+            "/console/users" | "/console/user" if !visit.open.records && !visit.open.changes => {
+                let needed = metadata::config::server::Anonymous { records: true, ..visit.open };
+                Err(Failure::Closed(format!("Users and rights are not shown here. {}", visit.how_to_open(needed))))
+            }
+            "/console/users" => users::list(state, request).await,
+            "/console/user" => users::page(state, request.get("name")).await,
+            "/console/quotas" => quotas::page(state).await,
+            "/console/transactions" if request.has("hanging") => transactions::hanging(state).await,
+            "/console/transactions" => transactions::page(state).await,
+            "/console/configs" => configs::page(state, request).await,
+            _ => Err(Failure::Missing("There is no such page.".to_owned())),
+        }
+    };
     let page = match path {
         "" => return redirect("/console"),
-        "/metrics" => return metrics::answer(&state).await,
-        "/console/console.css" => return file("text/css; charset=utf-8", include_str!("console/console.css")),
-        "/console/console.js" => return file("text/javascript; charset=utf-8", include_str!("console/console.js")),
-        "/console/find" => return find(&state, request.get("q")).await,
-        "/console/records" => return records::answer(&state, &request, shows_records).await,
-        "/console" => health::page(&state).await,
-        "/console/topics" => topics::list(&state, &request).await,
-        "/console/topic" => topics::page(&state, request.get("name")).await,
-        "/console/groups" => groups::list(&state, &request).await,
-        "/console/group" => groups::page(&state, request.get("id")).await,
-        "/console/schemas" => schemas::list(&state, &request).await,
-        "/console/schema" => schemas::page(&state, &request).await,
-        "/console/brokers" => brokers::page(&state).await,
-        "/console/quotas" => quotas::page(&state).await,
-        "/console/transactions" => transactions::page(&state).await,
-        "/console/configs" => configs::page(&state, &request).await,
-        _ => Err(Failure::Missing("There is no such page.".to_owned())),
+        "/metrics" => return metrics::answer(state).await,
+        "/console/find" => return find(state, request.get("q")).await,
+        "/console/records" => return records::answer(visit).await,
+        "/console/record/download" => match records::single::download(visit).await {
+            Ok(file) => return file,
+            Err(failure) => Err(failure),
+        },
+        _ => Box::pin(page).await,
     };
+    let around = Around::of(visit, !matches!(page, Err(Failure::Cluster(_)))).await;
     match page {
-        Ok(page) => html_page(Status::Ok, whole(path, &page)),
-        Err(failure) => failed(path, failure),
+        Ok(page) => html_page(Status::Ok, whole(&around, path, &page)),
+        Err(failure) => failed(&around, path, failure),
     }
 }
 
-fn failed(path: &str, failure: Failure) -> Response {
+pub(crate) fn failed(around: &Around, path: &str, failure: Failure) -> Response {
     let (status, title, text) = match failure {
         Failure::Missing(text) => (Status::NotFound, "Not found", text),
         Failure::Denied(error) => {
-            (Status::Forbidden, "Not authorized", format!("The ACLs do not let the console's user see this: {error}."))
+            (Status::Forbidden, "Not authorized", format!("The ACLs do not let {} see this: {error}.", around.who))
         }
         Failure::Closed(text) => (Status::Forbidden, "Not shown", text),
         Failure::Cluster(error) => (Status::ServiceUnavailable, "No answer", format!("{error}.")),
     };
     let main = html!("<h1>{}</h1><p>{}</p>", title, text);
     let is_live = status == Status::ServiceUnavailable;
-    html_page(status, whole(path, &Page { title: title.to_owned(), main, is_live }))
+    html_page(status, whole(around, path, &Page { title: title.to_owned(), main, is_live }))
 }
+
+/// No form has more fields.
+const FIELDS_MAX: usize = 32;
 
 /// The content type of pages.
 const HTML: &str = "text/html; charset=utf-8";
@@ -140,7 +169,7 @@ fn html_page(status: Status, text: String) -> Response {
     Response::new(status, HTML, text)
 }
 
-fn redirect(to: &str) -> Response {
+pub(crate) fn redirect(to: &str) -> Response {
     Response { headers: vec![("location", to.to_owned())], ..Response::text(Status::SeeOther, "") }
 }
 
@@ -166,47 +195,35 @@ async fn find(state: &Arc<State>, name: &str) -> Response {
     redirect(&link("/console/records", &[("text", name), ("topics", "*")]))
 }
 
-/// A page with its menu.
-fn whole(path: &str, page: &Page) -> String {
-    let Frame { before, after } = frame(path, &page.title, page.is_live);
-    before + &page.main.clone().into_text() + &after
+fn alert(content: Html) -> Html {
+    html!("<div class=\"problem stopped\" role=\"alert\">{}</div>", content)
 }
 
-/// What is before and after the content of a page.
-struct Frame {
-    before: String,
-    after: String,
-}
-
-fn frame(path: &str, title: &str, is_live: bool) -> Frame {
-    let menu = MENU.iter().map(|(to, name)| {
-        // The page of a topic belongs to that of all topics.
-        let is_here = path == *to || to.strip_suffix('s') == Some(path);
-        html!(
-            "<a href=\"{}\"{}>{}</a>",
-            *to,
-            if is_here { html!(" aria-current=\"page\"") } else { Html::default() },
-            *name
-        )
-    });
-    let before = html!(
-        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\
-         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
-         <title>{} – Milena</title><link rel=\"icon\" href=\"data:,\">\
-         <link rel=\"stylesheet\" href=\"/console/console.css\">\
-         <script src=\"/console/console.js\" async></script></head>\n<body{}>\
-         <a class=\"skip\" href=\"#main\">Skip to the content</a>\
-         <header><form action=\"/console/find\" role=\"search\"><label for=\"find\">Find</label>\
-         <input id=\"find\" name=\"q\" type=\"search\" placeholder=\"topic, group, broker, text\" required>\
-         <button>Find</button></form><nav aria-label=\"Pages\">{}</nav></header>\n<main id=\"main\">",
-        title,
-        if is_live { html!(" data-live") } else { Html::default() },
-        menu.collect::<Html>(),
-    );
-    Frame {
-        before: before.into_text(),
-        after: "</main>\n<p id=\"late\" role=\"status\"></p></body></html>\n".to_owned(),
+/// A link to a form, unless the console has none.
+fn action(state: &State, path: &str, query: &[(&str, &str)], text: &str) -> Html {
+    match state.options.is_readonly {
+        true => Html::default(),
+        false => html!("<a class=\"button\" href=\"{}\">{}</a>", link(path, query), text),
     }
+}
+
+/// The title of a page, and what one can do there.
+fn heading(title: &str, actions: impl IntoIterator<Item = Html>) -> Html {
+    let actions = actions.into_iter().collect::<Html>();
+    html!("<div class=\"heading\"><h1><bdi>{}</bdi></h1><div class=\"actions\">{}</div></div>", title, actions)
+}
+
+/// The line of figures at the top of a page.
+fn totals<const N: usize>(figures: [(&str, Html); N]) -> Html {
+    let figures = figures.into_iter().filter(|(_, figure)| *figure != Html::default());
+    let figures = figures.map(|(name, figure)| html!("<div><dt>{}</dt><dd>{}</dd></div>", name, figure));
+    html!("<dl class=\"totals\">{}</dl>", figures.collect::<Html>())
+}
+
+/// A text in which commands are between backticks.
+fn with_code(text: &str) -> Html {
+    let part = |(at, part)| if at % 2 == 0 { html!("{}", part) } else { html!("<code>{}</code>", part) };
+    text.split('`').enumerate().map(part).collect()
 }
 
 /// A time, which the browser shows in the reader's time zone.
@@ -214,6 +231,12 @@ fn time(at: Timestamp) -> Html {
     let text = client::instant::show(at);
     let short = text.get(..16).unwrap_or(&text).replace('T', " ");
     html!("<time datetime=\"{}\">{} UTC</time>", text, short)
+}
+
+/// The same to the millisecond, and without its age.
+fn exact_time(at: Timestamp) -> Html {
+    let text = client::instant::show(at);
+    html!("<time class=\"exact\" datetime=\"{}\">{}</time>", text, text.replace('T', " ").replace('Z', " UTC"))
 }
 
 /// When a snapshot was taken.
@@ -228,8 +251,8 @@ fn unknown(text: &str) -> Html {
 
 /// Says that a list has only what the user may see, where ACLs may apply.
 fn only_visible(state: &State, snapshot: &ClusterSnapshot) -> Option<Html> {
-    let may_hide = snapshot.is_restricted() || state.options.cluster.connect.login.is_some();
-    may_hide.then(|| html!("<p class=\"quiet\">This is only what the console's user may see.</p>"))
+    let may_hide = snapshot.is_restricted() || state.cluster_options().is_ok_and(|it| it.connect.login.is_some());
+    may_hide.then(|| html!("<p class=\"quiet\">This is only what {} may see.</p>", state.who()))
 }
 
 /// A state: its sign and its word, in its colour.
@@ -254,15 +277,7 @@ fn sentence(sentence: &Sentence, program: &str) -> Html {
             Some(Part::Topics(_)) => topic(text),
             Some(Part::Groups(_)) => group(text),
             Some(Part::Brokers(_)) => html!("<a href=\"/console/brokers\">{}</a>", text),
-            // Commands are between backticks.
-            _ => client::escape::with_program(text, program)
-                .split('`')
-                .enumerate()
-                .map(|(i, part)| match i % 2 {
-                    0 => html!("{}", part),
-                    _ => html!("<code>{}</code>", part),
-                })
-                .collect(),
+            _ => with_code(&client::escape::with_program(text, program)),
         });
     });
     whole

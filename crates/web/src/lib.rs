@@ -1,33 +1,44 @@
-//! The web console: what is wrong with a cluster, and its topics, groups, brokers, transactions, configs, schemas
-//! and records. The same listener serves the schema registry.
+//! The web console: a cluster's problems, topics, groups, records, users and brokers, with forms that change them. The
+//! same listener takes and serves records over HTTP, and serves the schema registry.
 //!
-//! It gets what it shows from [`tools`], as a Kafka client, so it also shows clusters of Apache Kafka. Each page is
-//! HTML that works without script.
+//! It is a Kafka client, so it also works with clusters of Apache Kafka, and their ACLs decide about each request. Each
+//! page is HTML that works without script.
 //!
-//! - `listener`: accepts browsers and serializers. `api` lets these reach the registry, and `pages` those the console.
-//! - [`html`]: pages in which all text stays text.
-//! - `state`: what all pages share: the connection to the cluster, and its last snapshot.
-//! - `console`: a file for each page.
+//! - `listener`: accepts connections. `api` lets them reach the registry, and `pages` the console's thread.
+//! - `site`: finds out who asks, with `logins`, `guesses` and the cookies of `seal`.
+//! - `state`: the connections and the last snapshot of one login. `history` has the points of its charts.
+//! - `console`: a file for each page. [`html`] keeps text from becoming markup.
+//! - [`commands`]: a form runs its `milena` command.
+//! - `rest`: records over HTTP.
 //! - `metrics`: the whole cluster for Prometheus.
-//! - `search`: finds records by their text.
+//! - `search`: finds records, and pages through them.
 
 use std::{io, net::TcpListener, sync::Arc};
 
 use client::ClusterOptions;
 use metadata::config::server::{Anonymous, Network};
 use registry::Registry;
+use security::{Mechanism, Secret};
 use tokio::task::LocalSet;
 
 mod api;
+pub mod commands;
 mod console;
+mod guesses;
+mod history;
 pub mod html;
 mod listener;
+mod logins;
 mod metrics;
 mod pages;
+mod rest;
+mod seal;
 mod search;
+mod site;
 mod state;
 
 pub use api::Users;
+pub use identity::openid::Client as OpenIdClient;
 
 /// What searches read in a second unless someone says otherwise: a fraction of what a disk gives.
 pub const READ_RATE: u64 = 64 * 1024 * 1024;
@@ -35,11 +46,28 @@ pub const READ_RATE: u64 = 64 * 1024 * 1024;
 /// What a listener shows to its next client; `None` if it has no certificate for now.
 pub type Certificates = dyn Fn() -> Option<tls::ServerConfigs> + Send + Sync;
 
+/// How to connect to the cluster now, or why that is not possible.
+pub type Connect = dyn Fn() -> Result<ClusterOptions, String> + Send + Sync;
+
+/// The same for a user with this mechanism.
+pub type ConnectBy = dyn Fn(Mechanism) -> Result<ClusterOptions, String> + Send + Sync;
+
 /// The settings of a console.
 #[derive(Clone)]
 pub struct Options {
-    /// How to connect to the cluster.
-    pub cluster: ClusterOptions,
+    /// With the console's own login, if it has one or needs none.
+    pub own: Option<Arc<Connect>>,
+    /// To the listener at which people log in, if they do.
+    pub people: Option<Arc<ConnectBy>>,
+    /// What tells its cookies from those of other clusters on this host.
+    pub realm: String,
+    /// What pages call the cluster, in place of its id.
+    pub name: Option<String>,
+    pub session_key: Option<Secret>,
+    /// The provider for single sign-on, with its name.
+    pub single_sign_on: Option<(String, identity::openid::Client)>,
+    pub is_readonly: bool,
+    pub commands: commands::Run,
     /// How the commands begin that pages suggest, such as `milena -b kafka:9092`.
     pub program: String,
     /// The names under which browsers may open the console, beside addresses and `localhost`.

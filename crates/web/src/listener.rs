@@ -6,7 +6,7 @@
 use std::{
     cell::{Cell, OnceCell, RefCell},
     io,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     rc::Rc,
     sync::Arc,
     time::Duration,
@@ -96,16 +96,15 @@ impl Visitor {
 
     async fn answer(&self, request: Request, upload: Upload) -> Response {
         let Listener { options, api, pages, unsent, .. } = &*self.listener;
-        let is_page = options.anonymous.pages && is_for_console(options, &request);
+        let is_page = options.has_pages() && is_for_console(options, &request);
+        // The answer to a change must arrive, or the client would repeat it.
+        let is_counted = !is_page || request.only_reads().is_ok();
         let mut response = match is_page {
             false => api.answer(options, self, request, upload).await,
-            true => {
-                self.work();
-                pages.answer(options, self, request).await
-            }
+            true => pages.answer(self, request, upload).await,
         };
         response.keeps_connection &= !self.has_tls || self.since.elapsed() < TLS_AGE_MAX;
-        if let Body::Whole(text) = &mut response.body {
+        if let (Body::Whole(text), true) = (&mut response.body, is_counted) {
             match Arc::clone(unsent).try_acquire_many_owned((text.len() >> 10).min(UNSENT_KIB_MAX / 2) as u32) {
                 Ok(share) => response.body = Body::Counted(std::mem::take(text), Some(share)),
                 Err(_) => {
@@ -128,7 +127,7 @@ fn is_for_console(options: &Options, request: &Request) -> bool {
         return !registry::is_route(&request.path);
     }
     let wants_json = request.accept.contains("application/json") && !request.accept.contains("schemaregistry");
-    request.accept.contains("text/html") || wants_json && options.is_own_name(&request.host)
+    request.accept.contains("text/html") || wants_json && options.anonymous.pages && options.is_own_name(&request.host)
 }
 
 /// Serves connections until the future is dropped. It needs a `LocalSet` around it.
@@ -171,7 +170,50 @@ pub(crate) async fn serve(socket: TcpListener, options: Options) -> io::Result<(
     }
 }
 
+impl Visitor {
+    fn is_proxy(&self) -> bool {
+        self.listener.options.proxies.iter().any(|proxy| proxy.contains(self.address.ip()))
+    }
+
+    /// Who has sent a request, and how.
+    pub(crate) fn peer(&self, request: &Request) -> Peer {
+        let own = self.address.ip().to_canonical();
+        let is_forwarded = request.header("x-forwarded-proto").is_some_and(|it| it.eq_ignore_ascii_case("https"));
+        Peer {
+            address: self.address,
+            client: request.forwarded_for().filter(|_| self.is_proxy()).unwrap_or(own).to_canonical(),
+            is_local: own.is_loopback(),
+            has_tls: self.has_tls || is_forwarded && (self.is_proxy() || own.is_loopback()),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Peer {
+    pub(crate) address: SocketAddr,
+    /// Behind a proxy of `milena.web.proxies`, the address that this names.
+    pub(crate) client: IpAddr,
+    pub(crate) is_local: bool,
+    /// Also if a proxy has it.
+    pub(crate) has_tls: bool,
+}
+
+pub(crate) const NEEDS_TLS: &str = "Passwords need TLS here. Set listener.name.web.ssl.keystore.location on the node, or \
+                                    name a proxy that has TLS in milena.web.proxies.";
+
+impl Peer {
+    pub(crate) fn may_send_secrets(self) -> bool {
+        self.has_tls || self.is_local
+    }
+}
+
 impl Options {
+    /// Whether anyone can open the console.
+    #[must_use]
+    pub fn has_pages(&self) -> bool {
+        self.anonymous.pages || self.people.is_some()
+    }
+
     /// Whether the console may be opened under a name. Another website may have given its own name our address, to use
     /// this listener through a visitor's browser.
     pub(crate) fn is_own_name(&self, host: &str) -> bool {

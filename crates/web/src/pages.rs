@@ -1,33 +1,32 @@
 //! Makes the pages on a thread of their own, so that no search delays a producer that asks for a schema.
 
-use std::{io, sync::Arc};
+use std::{io, rc::Rc};
 
-use http::{Request, Response, Status};
+use http::{Request, Response, Status, Upload, UploadError};
 use tokio::{
-    sync::{Semaphore, mpsc, oneshot},
+    sync::{mpsc, oneshot},
     task::{LocalSet, spawn_local},
+    time::timeout,
 };
 
-use crate::{Options, console, listener::Visitor, state::State};
+use crate::{
+    Options,
+    listener::Visitor,
+    site::{Asked, Site},
+};
 
-/// How many pages are made at once. Others wait.
-const PAGES_MAX: usize = 64;
+/// Anyone may send a body of this size. The rest is read once the console knows who asks.
+const FIRST_BYTES: usize = 64 << 10;
 
-/// A request, whether it may see records, and who waits for it.
-type Asked = (Request, bool, oneshot::Sender<Response>);
-
-pub(crate) struct Pages {
-    asked: mpsc::UnboundedSender<Asked>,
-    places: Semaphore,
-}
+pub(crate) struct Pages(mpsc::UnboundedSender<(Asked, oneshot::Sender<Response>)>);
 
 impl Pages {
     pub(crate) fn start(options: &Options) -> io::Result<Self> {
-        let ((asked, mut requests), state) =
-            (mpsc::unbounded_channel::<Asked>(), Arc::new(State::new(options.clone())));
+        let ((asked, mut requests), own) = (mpsc::unbounded_channel::<(_, oneshot::Sender<_>)>(), options.clone());
         let serve = move || async move {
-            while let Some((request, shows_records, mut reply)) = requests.recv().await {
-                let page = console::answer(Arc::clone(&state), request, shows_records);
+            let site = Rc::new(Site::new(own));
+            while let Some((asked, mut reply)) = requests.recv().await {
+                let page = Rc::clone(&site).answer(asked);
                 spawn_local(async move {
                     tokio::select! {
                         response = page => drop(reply.send(response)),
@@ -36,21 +35,24 @@ impl Pages {
                 });
             }
         };
-        if options.anonymous.pages {
+        if options.has_pages() {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            let thread = std::thread::Builder::new().name("console".to_owned());
+            let thread = std::thread::Builder::new().name("console".to_owned()).stack_size(8 << 20);
             thread.spawn(move || LocalSet::new().block_on(&runtime, serve()))?;
         }
-        Ok(Self { asked, places: Semaphore::new(PAGES_MAX) })
+        Ok(Self(asked))
     }
 
-    pub(crate) async fn answer(&self, options: &Options, visitor: &Visitor, request: Request) -> Response {
-        if let Err(refusal) = request.only_reads() {
-            return refusal;
-        }
-        let is_local = visitor.address.ip().to_canonical().is_loopback();
-        let (_place, (reply, page)) = (self.places.acquire().await, oneshot::channel());
-        _ = self.asked.send((request, options.anonymous.records || options.shows_records_locally && is_local, reply));
+    pub(crate) async fn answer(&self, visitor: &Visitor, request: Request, mut upload: Upload) -> Response {
+        let mut body = Vec::new();
+        let rest = match timeout(http::CLIENT_TIMEOUT, upload.read(&mut body, FIRST_BYTES)).await {
+            Ok(Ok(())) => None,
+            Ok(Err(UploadError::TooLarge)) => Some(upload),
+            _ => return Response::text(Status::BadRequest, "The body of the request has not arrived.\n"),
+        };
+        visitor.work();
+        let (peer, (reply, page)) = (visitor.peer(&request), oneshot::channel());
+        _ = self.0.send((Asked { request, peer, body, rest }, reply));
         page.await.unwrap_or_else(|_| Response::text(Status::InternalServerError, "The page has failed.\n"))
     }
 }

@@ -14,7 +14,7 @@ use client::{
 };
 use protocol::{
     sorted::SortedMap,
-    types::{BrokerId, Offset, Timestamp, TopicPartition},
+    types::{BrokerId, Timestamp, TopicPartition},
 };
 use tokio::{
     sync::mpsc,
@@ -25,8 +25,10 @@ use tools::{
     schemas::{Filter, Selector},
 };
 
+mod browse;
 mod reader;
 
+pub(crate) use browse::{Place, Window, browse};
 use reader::Reader;
 
 /// The length of the first slice.
@@ -206,30 +208,6 @@ pub(crate) async fn search(
         has_older = firsts.iter().any(|(partition, first)| *first < ends[partition]);
     }
     Outcome { count, next, has_older, gaps: reader.into_gaps() }
-}
-
-/// The newest records of some partitions.
-pub(crate) async fn last(cluster: &Cluster, pace: &Pace, query: &Query, count: usize) -> (Vec<FoundRecord>, Gaps) {
-    let mut reader = Reader::new(cluster, pace, query);
-    let mut ends = reader.ends().await;
-    let firsts = reader.offsets(&ends, OffsetSpec::Earliest).await;
-    let first = |partition: &TopicPartition| firsts.get(partition).copied().unwrap_or(Offset(i64::MAX));
-    let (mut records, mut length) = (Vec::new(), count as i64);
-    // Aborted transactions, markers and compaction leave offsets without records.
-    loop {
-        let is_short = |partition: &TopicPartition| !reader.has_failed(partition) && reader.found_in(partition) < count;
-        ends.retain(|partition, end| first(partition) < *end && is_short(partition));
-        if ends.is_empty() {
-            return (records, reader.into_gaps());
-        }
-        let start = |(partition, end): (&TopicPartition, &Offset)| {
-            (partition.clone(), first(partition).max(Offset(end.0.saturating_sub(length))))
-        };
-        let starts: PartitionOffsets = ends.iter().map(start).collect();
-        records.extend(reader.read(&starts, &ends, None).await);
-        newest(&mut records, count);
-        (ends, length) = (starts, length.saturating_mul(4));
-    }
 }
 
 #[cfg(test)]

@@ -1,15 +1,17 @@
-//! What all pages share.
+//! What the pages of one login share.
 
 use std::{
-    sync::Arc,
+    sync::{Arc, MutexGuard, OnceLock},
     time::{Duration, Instant},
 };
 
 use client::{
     Admin, Cluster, ClusterOptions,
-    admin::{AdminError, ClusterNode},
+    admin::{AdminError, ClusterNode, Refusal},
 };
-use protocol::sorted::SortedMap;
+use metadata::config::server::Anonymous;
+use protocol::{ErrorCode, sorted::SortedMap};
+use security::Credentials;
 use tokio::{
     sync::{Mutex, Semaphore},
     task::spawn_local,
@@ -17,7 +19,7 @@ use tokio::{
 };
 use tools::cluster::{self, ClusterReport};
 
-use crate::{Options, search::Pace};
+use crate::{Options, history::History, rest::Writers, search::Pace};
 
 /// For how long a snapshot is shown without asking the cluster.
 const FRESH: Duration = Duration::from_secs(5);
@@ -38,6 +40,21 @@ const CLUSTER_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long to wait for the answer to whether a snapshot still holds. Without one, the console takes another.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// After so long, a user logs in to the cluster again, so one who was removed is out.
+const LOGIN_LIFETIME: Duration = Duration::from_secs(10);
+
+/// How many sets of connections wait for the next reader, and for how long.
+const SPARE_MAX: usize = 4;
+const SPARE_LIFETIME: Duration = Duration::from_secs(30);
+
+/// About how much memory a snapshot takes for a partition, and for a group.
+const PARTITION_BYTES: usize = 600;
+const GROUP_BYTES: usize = 2000;
+
+pub(crate) fn lock<T>(shared: &std::sync::Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().expect("nothing panics while it holds this lock")
+}
+
 /// A snapshot of the cluster, and what is wrong in it.
 #[derive(Debug)]
 pub(crate) struct CachedSnapshot {
@@ -49,40 +66,143 @@ pub(crate) struct CachedSnapshot {
 }
 
 pub(crate) struct State {
-    pub(crate) options: Options,
+    pub(crate) options: Arc<Options>,
+    /// All logins share these.
     pub(crate) searches: Arc<Semaphore>,
-    pub(crate) pace: Pace,
+    pub(crate) pace: Arc<Pace>,
+    cluster_id: Arc<std::sync::Mutex<Option<String>>>,
+    /// `None` for the console's own.
+    pub(crate) login: Option<Arc<Credentials>>,
+    /// Tells its user from all others. It is never shown.
+    pub(crate) identity: String,
+    /// When the cluster has last accepted it.
+    accepted: Mutex<Option<Instant>>,
     /// The connections of the last snapshot.
     cluster: std::sync::Mutex<Option<Cluster>>,
+    spare: std::sync::Mutex<Vec<(Cluster, Instant)>>,
     last: std::sync::Mutex<Option<Arc<CachedSnapshot>>>,
+    /// When a form has last changed the cluster.
+    changed: std::sync::Mutex<Option<Instant>>,
     /// Held while a snapshot is taken. Has the last failure, and when it came.
     taking: Mutex<Option<(Instant, AdminError)>>,
+    pub(crate) history: std::sync::Mutex<History>,
+    pub(crate) writers: Writers,
+    own_registry: OnceLock<Option<registry::Registry>>,
 }
 
+type Shared = (Arc<Semaphore>, Arc<Pace>, Arc<std::sync::Mutex<Option<String>>>);
+
 impl State {
-    pub(crate) fn new(mut options: Options) -> Self {
-        options.cluster.retry_for = options.cluster.retry_for.min(CLUSTER_TIMEOUT);
-        options.cluster.connect.connect_timeout = options.cluster.connect.connect_timeout.min(CLUSTER_TIMEOUT);
-        // Milena's brokers tell their own command line more than Kafka's protocol has fields for.
-        "milena-cli".clone_into(&mut options.cluster.connect.client_id);
+    /// That of the console itself.
+    pub(crate) fn new(options: Arc<Options>) -> Self {
+        let (searches, pace) = (Semaphore::new(SEARCHES_MAX).into(), Pace::new(options.read_rate).into());
+        Self::with(options, (searches, pace, Arc::default()), None)
+    }
+
+    /// That of a user, whom the cluster has not seen yet.
+    pub(crate) fn of_user(&self, login: Credentials, identity: String) -> Self {
+        let shared = (Arc::clone(&self.searches), Arc::clone(&self.pace), Arc::clone(&self.cluster_id));
+        Self { identity, ..Self::with(Arc::clone(&self.options), shared, Some(login.into())) }
+    }
+
+    fn with(options: Arc<Options>, (searches, pace, cluster_id): Shared, login: Option<Arc<Credentials>>) -> Self {
+        let (accepted, cluster, spare, last, changed, taking, history, writers, own_registry) = Default::default();
         Self {
-            pace: Pace::new(options.read_rate),
             options,
-            searches: Arc::new(Semaphore::new(SEARCHES_MAX)),
-            cluster: std::sync::Mutex::default(),
-            last: std::sync::Mutex::default(),
-            taking: Mutex::default(),
+            searches,
+            pace,
+            cluster_id,
+            login,
+            identity: String::new(),
+            accepted,
+            cluster,
+            spare,
+            last,
+            changed,
+            taking,
+            history,
+            writers,
+            own_registry,
         }
+    }
+
+    pub(crate) fn user(&self) -> Option<&str> {
+        self.login.as_ref().map(|login| &*login.user)
+    }
+
+    /// What sentences call the user whose rights count.
+    pub(crate) fn who(&self) -> &'static str {
+        if self.login.is_some() { "you" } else { "the console's user" }
+    }
+
+    /// What the console lets through to the cluster.
+    pub(crate) fn open(&self) -> Anonymous {
+        if self.login.is_some() { Anonymous::ALL } else { self.options.anonymous }
     }
 
     /// The registry, if pages may show schemas.
     pub(crate) fn registry(&self) -> Option<registry::Client> {
-        self.options.anonymous.schemas.then(|| registry::Client::here(self.options.registry.clone()))
+        match self.options.own {
+            Some(_) => self.open().schemas.then(|| registry::Client::here(self.options.registry.clone())),
+            None => self.own_registry(),
+        }
+    }
+
+    /// A registry that reads and writes `_schemas` with this login.
+    pub(crate) fn own_registry(&self) -> Option<registry::Client> {
+        let start = || {
+            let (options, timeout) = (self.cluster_options().ok()?, Some(CLUSTER_TIMEOUT));
+            Some(registry::Registry::new(move || Ok(options.clone()), registry::Options { is_eager: false, timeout }))
+        };
+        self.own_registry.get_or_init(start).clone().map(registry::Client::here)
+    }
+
+    /// The id that the cluster has last given to any login.
+    pub(crate) async fn cluster_id(&self, may_ask: bool) -> Option<String> {
+        if may_ask
+            && lock(&self.cluster_id).is_none()
+            && let Ok(Ok(now)) = timeout(CHECK_TIMEOUT, async { self.admin().await?.describe_cluster().await }).await
+        {
+            *lock(&self.cluster_id) = Some(now.id);
+        }
+        lock(&self.cluster_id).clone()
+    }
+
+    /// Lets the cluster judge the login, unless it has just done so.
+    pub(crate) async fn log_in(&self) -> Result<(), AdminError> {
+        let mut accepted = self.accepted.lock().await;
+        if self.login.is_some() && accepted.is_none_or(|at| at.elapsed() > LOGIN_LIFETIME) {
+            self.reconnect().await?;
+            *accepted = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn snapshot_bytes(&self) -> usize {
+        self.last().map_or(0, |last| {
+            let snapshot = &last.report.snapshot;
+            let partitions: usize = snapshot.topics.iter().map(|topic| topic.partitions.len()).sum();
+            partitions * PARTITION_BYTES + snapshot.groups.all.len() * GROUP_BYTES
+        })
+    }
+
+    /// After a change, the next page takes a new snapshot.
+    pub(crate) fn outdate_snapshot(&self) {
+        *lock(&self.changed) = Some(Instant::now());
+    }
+
+    /// The last snapshot, unless it has begun before a change.
+    fn current(&self) -> Option<Arc<CachedSnapshot>> {
+        self.last().filter(|last| lock(&self.changed).is_none_or(|at| at < last.ended - last.took))
+    }
+
+    pub(crate) fn drop_snapshot(&self) {
+        *lock(&self.last) = None;
     }
 
     /// The connections that pages share, once the cluster has answered.
     pub(crate) async fn admin(&self) -> Result<Admin, AdminError> {
-        let known = self.cluster.lock().expect("nothing panics while it holds this lock").clone();
+        let known = lock(&self.cluster).clone();
         match known {
             Some(cluster) => Ok(Admin::new(cluster)),
             None => self.reconnect().await,
@@ -92,18 +212,29 @@ impl State {
     /// Replaces the shared connections. Old ones go on working after a certificate has expired or a password has
     /// changed, and would hide that no client can connect any more.
     async fn reconnect(&self) -> Result<Admin, AdminError> {
-        let mut options = self.cluster_options();
+        let mut options = self.cluster_options()?;
         options.connect.request_timeout = options.connect.request_timeout.min(CLUSTER_TIMEOUT);
         let cluster = Cluster::connect(options).await;
-        *self.cluster.lock().expect("nothing panics while it holds this lock") = cluster.as_ref().ok().cloned();
+        *lock(&self.cluster) = cluster.as_ref().ok().cloned();
         Ok(Admin::new(cluster?))
     }
 
     /// How to connect. Any broker of the last snapshot can stand in for the bootstrap servers, and those that did not
     /// answer then come last.
-    fn cluster_options(&self) -> ClusterOptions {
-        let mut options = self.options.cluster.clone();
-        let Some(last) = self.last() else { return options };
+    pub(crate) fn cluster_options(&self) -> Result<ClusterOptions, AdminError> {
+        let options = match (&self.login, &self.options.people, &self.options.own) {
+            (Some(login), Some(connect), _) => connect(login.mechanism),
+            (None, _, Some(connect)) => connect(),
+            _ => Err("the console has no login".to_owned()),
+        };
+        let mut options = options.map_err(|message| Refusal { code: ErrorCode::BROKER_NOT_AVAILABLE, message })?;
+        options.retry_for = options.retry_for.min(CLUSTER_TIMEOUT);
+        options.connect.connect_timeout = options.connect.connect_timeout.min(CLUSTER_TIMEOUT);
+        // Milena's brokers tell their own command line more than Kafka's protocol has fields for.
+        "milena-cli".clone_into(&mut options.connect.client_id);
+        (options.first_is, options.connect.last_change) = (None, <_>::default());
+        options.connect.login = self.login.clone().or(options.connect.login);
+        let Some(last) = self.last() else { return Ok(options) };
         let (snapshot, mut silent) = (&last.report.snapshot, Vec::new());
         for node in &snapshot.cluster.nodes {
             let host = if node.host.contains(':') { format!("[{}]", node.host) } else { node.host.clone() };
@@ -115,23 +246,41 @@ impl State {
             }
         }
         options.bootstrap.sort_by_key(|address| silent.contains(address));
-        options
+        Ok(options)
     }
 
     /// New connections, for work that can take long. A broker answers the requests of a connection one after the other,
     /// so a snapshot would have to wait for it.
     pub(crate) async fn connect(&self) -> Result<Cluster, AdminError> {
-        Ok(Cluster::connect(self.cluster_options()).await?)
+        Ok(Cluster::connect(self.cluster_options()?).await?)
     }
 
-    fn last(&self) -> Option<Arc<CachedSnapshot>> {
-        self.last.lock().expect("nothing panics while it holds this lock").clone()
+    /// The same, but the next reader can have them. If it fails or is dropped, they may be busy, and so they close.
+    pub(crate) async fn reading<T, E: From<AdminError>>(
+        &self,
+        read: impl AsyncFnOnce(&Cluster) -> Result<T, E>,
+    ) -> Result<T, E> {
+        lock(&self.spare).retain(|(_, since)| since.elapsed() < SPARE_LIFETIME);
+        let spare = lock(&self.spare).pop();
+        let (cluster, since) = match spare {
+            Some(spare) => spare,
+            None => (self.connect().await?, Instant::now()),
+        };
+        let found = read(&cluster).await?;
+        let mut spare = lock(&self.spare);
+        spare.truncate(SPARE_MAX - 1);
+        spare.push((cluster, since));
+        Ok(found)
+    }
+
+    pub(crate) fn last(&self) -> Option<Arc<CachedSnapshot>> {
+        lock(&self.last).clone()
     }
 
     /// The last snapshot, or a new one if that is due. Pages wait for it: the old one may say that all is well with a
     /// cluster that is gone.
     pub(crate) async fn snapshot(self: &Arc<Self>) -> Result<Arc<CachedSnapshot>, AdminError> {
-        if let Some(last) = self.last() {
+        if let Some(last) = self.current() {
             let (age, snapshot) = (last.ended.elapsed(), &last.report.snapshot);
             // A snapshot that took long because a broker is silent soon has other news.
             let may_rest = snapshot.missing.iter().all(|missing| missing.is_denied);
@@ -157,7 +306,7 @@ impl State {
     async fn take(&self) -> Result<Arc<CachedSnapshot>, AdminError> {
         let asked = Instant::now();
         let mut failed = self.taking.lock().await;
-        if let Some(last) = self.last().filter(|last| last.ended.elapsed() < FRESH) {
+        if let Some(last) = self.current().filter(|last| last.ended.elapsed() < FRESH) {
             return Ok(last);
         }
         // Pages that have waited for the same snapshot need not try it one after the other.
@@ -168,8 +317,10 @@ impl State {
         let taken = async { cluster::describe(&self.reconnect().await?).await };
         let report = taken.await.inspect_err(|error| *failed = Some((Instant::now(), error.clone())))?;
         let rates = self.last().map(|last| report.snapshot.rates(&last.report.snapshot)).unwrap_or_default();
+        *lock(&self.cluster_id) = Some(report.snapshot.cluster.id.clone());
+        lock(&self.history).add(&report.snapshot);
         let cached = Arc::new(CachedSnapshot { report, rates, ended: Instant::now(), took: began.elapsed() });
-        *self.last.lock().expect("nothing panics while it holds this lock") = Some(Arc::clone(&cached));
+        *lock(&self.last) = Some(Arc::clone(&cached));
         Ok(cached)
     }
 }

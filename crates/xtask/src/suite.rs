@@ -1,6 +1,6 @@
 //! `cargo xtask test` runs all tests. It draws nothing, so a commit gets the same verdict each time.
 //!
-//! Each step runs in its own process, one after the other; only the release build begins early. A failed step does not
+//! Each step runs in its own process, one after the other; only two builds begin early. A failed step does not
 //! end the run, so that you see everything that is wrong. We count each Rust test, each feature of each client, each
 //! other check, and each step that has nothing finer to count (formatting, lints, builds).
 //!
@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::ValueEnum;
 
-use crate::{LINTS_DEBUG_BUILDS, cargo, conformance, niced, root, target_directory, tool};
+use crate::{LINTS_DEBUG_BUILDS, cargo, conformance, lint_if_wanted, niced, root, target_directory, tool};
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -144,7 +144,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         count.command("lint", clippy.args(["--", "-D", "warnings"]))?;
     }
     let logs = target_directory()?.join("coordinator-logs");
-    let meanwhile = (wanted("rust") && wanted("build")).then(build_meanwhile);
+    let meanwhile = (wanted("rust") && wanted("build")).then(|| build_meanwhile(wanted("lake")));
     if wanted("rust") {
         let logs = wanted("clients").then_some(logs.as_path());
         count.timed("rust", |count| rust::run(options.quick, logs, count))?;
@@ -176,12 +176,14 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     finish(count)
 }
 
-/// Begins the release build, with the time that the Rust tests leave idle: often, the last crate or the last test keeps
-/// only one core busy. The step `build` says what does not compile.
-fn build_meanwhile() -> JoinHandle<()> {
-    let mut build = niced(cargo().get_program());
-    build.args(["build", "-q", "--release"]).stderr(Stdio::null());
-    thread::spawn(move || _ = build.status())
+/// Begins the release build, and then that of `milena-lake`, with the time that the Rust tests leave idle: many of them
+/// wait for nodes. The later steps say what does not compile.
+fn build_meanwhile(with_lake: bool) -> JoinHandle<()> {
+    let [mut release, mut lake] = [(); 2].map(|()| niced(cargo().get_program()));
+    release.args(["build", "-q", "--release"]);
+    lint_if_wanted(lake.args(rust::BUILD_LAKE));
+    let builds = [release].into_iter().chain(with_lake.then_some(lake));
+    thread::spawn(move || builds.for_each(|mut build| _ = build.stderr(Stdio::null()).status()))
 }
 
 /// Gives `conformance` the command `run`, and the files that it reads and writes.

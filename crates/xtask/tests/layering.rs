@@ -88,7 +88,10 @@ const LAYERS: &[Layer] = &[
             "objects",
         ],
     ),
-    shell("web", &["protocol", "metadata", "tls", "http", "client", "schema", "registry", "tools"]),
+    shell(
+        "web",
+        &["protocol", "security", "metadata", "tls", "identity", "http", "client", "schema", "registry", "tools"],
+    ),
     shell(
         "cli",
         &[

@@ -181,12 +181,21 @@ impl Logins {
         AccountsOf { logins: self, listener, image: self.configs.image(), now: now.wall }
     }
 
+    /// The first listener for clients that takes this mechanism, or another one with passwords in place of it. Otherwise
+    /// the first with logins.
+    #[must_use]
+    pub fn listener_for(&self, mechanism: Mechanism) -> Option<&str> {
+        let all = || self.config.listeners.iter().filter(|it| it.protocol.has_logins()).map(|it| &*it.name);
+        let fits = |own: &Mechanism| *own == mechanism || own.has_passwords() && mechanism.has_passwords();
+        all().find(|name| self.enabled(name).iter().any(fits)).or_else(|| all().next())
+    }
+
     /// Whether a user could log in with a password, by any mechanism of the first listener that takes passwords. Counts
     /// and logs a failure.
     #[must_use]
     pub fn check_password(&self, peer: &Peer, (user, password): (&str, &str), now: Now) -> bool {
-        let mut listeners = self.config.listeners.iter().filter(|it| it.protocol.has_logins()).map(|it| &*it.name);
-        let Some(listener) = listeners.find(|name| self.enabled(name).iter().any(|it| it.has_passwords())) else {
+        let listener = self.listener_for(Mechanism::Plain);
+        let Some(listener) = listener.filter(|name| self.enabled(name).iter().any(|it| it.has_passwords())) else {
             self.failed(peer, "password", "no listener of this node has PLAIN or SCRAM", now);
             return false;
         };

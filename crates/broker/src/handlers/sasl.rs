@@ -29,7 +29,7 @@ pub fn authenticate(
     _: SaslAuthenticateRequest<'_>,
     _: Now,
 ) -> Reply<SaslAuthenticateResponse<'static>> {
-    let error_message = Some("this listener does not authenticate: its security protocol is PLAINTEXT".into());
+    let error_message = Some("this listener does not authenticate, or this connection has logged in already".into());
     SaslAuthenticateResponse {
         error_code: ErrorCode::ILLEGAL_SASL_STATE,
         error_message,

@@ -11,7 +11,7 @@ use clap::Args;
 use client::ClusterOptions;
 use metadata::config::{
     ServerConfig,
-    server::{Anonymous, WEB, WebConfig},
+    server::{Anonymous, Network, Oidc, WEB, WebConfig},
     value::{Address, parse_address},
 };
 use registry::Registry;
@@ -32,14 +32,16 @@ const PORT: u16 = 8081;
 const CONNECTIONS_MAX: usize = 1024;
 const OPEN_FILES_SHARE: usize = 8;
 
-/// Show a cluster in the browser: what is wrong, topics, groups, brokers, records, schemas
+/// Work with a cluster in the browser: what is wrong, topics, groups, records, users, brokers, schemas
 ///
-/// The pages only read. If other machines can open them, they show no records. The same address serves the schema
-/// registry of the cluster, which takes changes only if --anonymous says so.
+/// If --command-config names a protocol with SASL but no user, people log in as users of the cluster. Otherwise everyone
+/// uses the console's own login, and --anonymous says for what: by default, it changes nothing, and shows no records
+/// to other machines. The same address serves the schema registry, and records over HTTP.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   milena console
   milena console -b kafka:9092 --command-config admin.properties
+  milena console --anonymous pages,records,changes,schemas --name staging
   milena console --listen 0.0.0.0:8081
   milena console --listen 0.0.0.0:8081 --allow-host console.kafka.svc
   milena console -b kafka:9092 --anonymous schemas,schema-changes")]
@@ -53,10 +55,21 @@ pub(crate) struct Console {
     /// name of this machine always work
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = host_name)]
     allow_host: Vec<String>,
-    /// What everyone who reaches it may use, with the console's own login: a list of pages, records, schemas and
-    /// schema-changes [default: pages,schemas, and on loopback also records]
+    /// What everyone who reaches it may use, with the console's own login: a list of pages, records, changes,
+    /// schemas and schema-changes [default: pages,schemas, and on loopback also records]
     #[arg(long, value_name = "WHAT,…")]
     anonymous: Option<Anonymous>,
+    /// What each page calls the cluster [default: its id]
+    #[arg(long, value_name = "TEXT")]
+    name: Option<String>,
+    /// Addresses or networks of proxies whose X-Forwarded-Proto and X-Forwarded-For are believed. Other machines can log
+    /// in only through one that has TLS
+    #[arg(long, value_name = "ADDRESS,…", value_delimiter = ',', value_parser = network)]
+    proxy: Vec<Network>,
+}
+
+fn network(text: &str) -> Result<Network, &'static str> {
+    Network::parse(text.trim()).ok_or("write an IP address or a network, such as 10.0.0.0/8")
 }
 
 /// Parses a name as browsers send it. Any other text would never match.
@@ -74,14 +87,25 @@ pub(crate) async fn run(context: &mut Context, command: &Console) -> Result<()> 
     let mut signals = StopSignals::catch()?;
     let bound = listening(&address.host, address.port);
     let (socket, address) = bound.with_context(|| format!("cannot listen on {}", command.listen))?;
-    let mut options = options(context.options(), address, registry(context.options(), true));
+    let lacks_login = context.options().lacks_login == Some(true);
+    let mut options = options(context.options(), address, registry(context.options(), !lacks_login));
+    (options.name, options.proxies) = (command.name.clone(), command.proxy.clone());
     options.program.clone_from(&context.out.program);
     options.hosts.extend(command.allow_host.iter().cloned());
     options.anonymous = command.anonymous.unwrap_or(Anonymous { schema_changes: false, ..options.anonymous });
+    if lacks_login {
+        if command.anonymous.is_some_and(|open| open != Anonymous::default()) {
+            bail!(crate::failure::Usage("--anonymous needs a login in the file of --command-config".to_owned()));
+        }
+        let cluster = context.options().clone();
+        (options.own, options.people) = (None, Some(Arc::new(move |_| Ok(cluster.clone())) as _));
+        (options.anonymous, options.anonymous_setting) =
+            (Anonymous::default(), "With a login of its own, --anonymous ");
+    }
     if context.out.is_json() {
         context.out.json(&json!({ "url": url(address, false) }))?;
     } else {
-        let what = if options.anonymous.pages { "console" } else { "schema registry" };
+        let what = if options.has_pages() { "console" } else { "schema registry" };
         context.out.line(format!("The {what} is at {}", url(address, false)))?;
         context.out.line("Ctrl-C stops it.")?;
     }
@@ -99,8 +123,16 @@ fn registry(cluster: &ClusterOptions, is_eager: bool) -> Registry {
 
 /// The settings for a cluster without logins.
 fn options(cluster: &ClusterOptions, address: SocketAddr, registry: Registry) -> web::Options {
+    let own = cluster.clone();
     web::Options {
-        cluster: cluster.clone(),
+        own: Some(Arc::new(move || Ok(own.clone()))),
+        people: None,
+        realm: address.port().to_string(),
+        name: None,
+        session_key: None,
+        single_sign_on: None,
+        is_readonly: false,
+        commands: crate::embedded::run,
         registry,
         program: crate::terminal::program(Some(&cluster.bootstrap), None),
         hosts: vec![server::net::host::canonical_name()],
@@ -114,6 +146,16 @@ fn options(cluster: &ClusterOptions, address: SocketAddr, registry: Registry) ->
         read_rate: web::READ_RATE,
         connections_max: CONNECTIONS_MAX.min(OsDisk.open_files_max() / OPEN_FILES_SHARE).max(1),
     }
+}
+
+/// Lets a console use the logins of the node that it runs in.
+fn secure(options: &mut web::Options, server: &Server, only_address: Option<String>) {
+    let (own, users) = (schemas::connections(server, only_address), schemas::users(server));
+    let people = Arc::clone(&own);
+    options.people = users.is_some().then(|| Arc::new(move |mechanism| people(Some(mechanism))) as _);
+    (options.own, options.users, options.is_secured) = (Some(Arc::new(move || own(None)) as _), users, true);
+    options.realm.clone_from(&server.node().cluster_id);
+    options.program += " --command-config FILE";
 }
 
 /// What to open in a browser.
@@ -165,21 +207,18 @@ impl Beside<'_> {
         let usual = if self.is_secured {
             Anonymous::default()
         } else {
-            Anonymous { schema_changes: true, ..options.anonymous }
+            Anonymous { schema_changes: true, changes: address.ip().is_loopback(), ..options.anonymous }
         };
         (options.anonymous, options.is_secured) = (self.anonymous.unwrap_or(usual), self.is_secured);
         options.shows_records_locally = self.anonymous.is_none();
         if let Some((server, _)) = self.node.filter(|_| self.is_secured) {
             let listener = &server.node().config.inter_broker_listener_name;
-            options.users = schemas::users(server);
+            secure(&mut options, server, Some(self.servers.clone()));
             options.tls = (!address.ip().is_loopback()).then(|| certificates(server, listener));
         }
-        let (url, open) = (url(address, options.tls.is_some()), options.anonymous);
+        let (url, open, has_pages) = (url(address, options.tls.is_some()), options.anonymous, options.has_pages());
         serve(socket, options)?;
-        Ok(Urls {
-            console: open.pages.then(|| url.clone()),
-            registry: (open.schemas || self.is_secured).then_some(url),
-        })
+        Ok(Urls { console: has_pages.then(|| url.clone()), registry: (open.schemas || self.is_secured).then_some(url) })
     }
 
     /// The same, as lines for people: a name and a value.
@@ -220,24 +259,34 @@ impl OfNode {
     pub(super) fn serve(self, server: &Server, registry: &Registry) -> Result<()> {
         let asked = server.listeners().iter().find(|listener| listener.name == self.asks);
         let asked = asked.map(|listener| listener.address.to_string()).unwrap_or_default();
-        let WebConfig { hosts, read_rate, anonymous, proxies, is_secured, .. } = self.config;
+        let WebConfig {
+            hosts, read_rate, anonymous, proxies, is_secured, name, is_readonly, session_key, oidc, ..
+        } = self.config;
         let mut options = options(&ClusterOptions::bootstrap(&asked)?, self.address, registry.clone());
         options.hosts.extend(hosts);
+        if is_secured {
+            secure(&mut options, server, None);
+        }
+        let single_sign_on = oidc.map(|Oidc { issuer, client_id: id, client_secret: secret, scope, name }| {
+            (name, web::OpenIdClient { issuer, id, secret, scope, jvm: server.node().config.jvm.clone() })
+        });
         let options = web::Options {
+            name,
+            is_readonly,
+            session_key,
+            single_sign_on,
             anonymous: anonymous.unwrap_or(options.anonymous),
             anonymous_setting: "milena.web.anonymous=",
-            users: schemas::users(server),
             tls: server.node().config.has_https(WEB).then(|| certificates(server, WEB)),
-            is_secured,
             proxies,
             read_rate,
             ..options
         };
-        let (address, anonymous) = (self.address, options.anonymous);
+        let (address, anonymous, has_pages) = (self.address, options.anonymous, options.has_pages());
         serve(self.socket, options)?;
         // Its ids then answer even if the first request comes in an outage.
         registry.refresh(std::time::Duration::ZERO, drop);
-        match anonymous.pages {
+        match has_pages {
             true => tracing::info!(%address, %anonymous, "serving the console and the schema registry"),
             false => tracing::info!(%address, %anonymous, "serving the schema registry"),
         }

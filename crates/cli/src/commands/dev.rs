@@ -69,8 +69,9 @@ pub(crate) struct Dev {
     /// USER.librdkafka.conf for librdkafka and kcat -F; for one node only, so not with --nodes 3
     #[arg(long)]
     secure: bool,
-    /// What the console and the schema registry serve without a login: none, or a list of pages, records, schemas and
-    /// schema-changes [default: all, but records only on this machine; with --secure none]
+    /// What the console and the schema registry serve without a login: none, or a list of pages, records, changes,
+    /// schemas and schema-changes [default: all, but changes only on loopback, and records only on this machine; with
+    /// --secure none]
     #[arg(long, value_name = "WHAT,…")]
     anonymous: Option<metadata::config::server::Anonymous>,
     /// How many nodes to run, each a process of its own; three survive the death of any one
@@ -240,11 +241,6 @@ fn run_one(command: &Dev, dir: &Dir, remote: Option<&Remote>, stop: &mut Stop, b
     // A wrong override must end the start before --secure marks the directory.
     let plain = overrides::apply(command, &mut file.clone())?;
     let secure = match command.secure {
-        true if command.anonymous.is_some_and(|open| open.pages) => {
-            bail!(crate::failure::Usage(
-                "the console has no logins, so --secure cannot go with --anonymous pages".into()
-            ))
-        }
         true => Some(Secure::prepare(&dir.path, &hosts)?),
         false if Secure::is_in(&dir.path) => {
             let dir = shown(&dir.path);

@@ -216,6 +216,9 @@ fn client_lines(name: &str, hash: Hash, uses_tls: bool) -> [String; 3] {
 
 /// Reads a line. On a terminal, it asks for it, and hides what is typed.
 fn read_password(name: &str) -> Result<String> {
+    if let Some(password) = crate::embedded::input() {
+        return Ok(password);
+    }
     let input = io::stdin();
     let _hidden = if input.is_terminal() {
         terminal::prompt(&format!("Password for {name}: "));

@@ -1,6 +1,6 @@
 //! What the user was trying to do when a command failed. The same error code calls for different hints.
 
-use std::{error::Error, ffi::OsString, sync::OnceLock, time::Duration};
+use std::{cell::RefCell, error::Error, ffi::OsString, time::Duration};
 
 use clap::{ArgMatches, CommandFactory as _};
 use client::{Admin, Cluster, ClusterOptions, cluster::ClusterError};
@@ -17,11 +17,13 @@ const LOOK_TIMEOUT: Duration = Duration::from_secs(3);
 /// How many topics of a pattern a hint names. For more, it has a placeholder.
 const MATCHES_MAX: usize = 10;
 
-static WORDS: OnceLock<Vec<OsString>> = OnceLock::new();
+thread_local! {
+    static WORDS: RefCell<Vec<OsString>> = const { RefCell::new(Vec::new()) };
+}
 
-/// Keeps the command line of this process. It is parsed again only if the command fails.
+/// Keeps the command line of this thread. It is parsed again only if the command fails.
 pub(crate) fn remember(words: &[OsString]) {
-    WORDS.get_or_init(|| words.to_vec());
+    WORDS.set(words.to_vec());
 }
 
 /// A command that has failed. By default, nothing is known about it.
@@ -44,9 +46,9 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    /// The command of this process.
+    /// The command of this thread.
     pub(super) fn of(options: &ClusterOptions, origin: &Origin) -> Self {
-        let words = WORDS.get().into_iter().flatten();
+        let words = WORDS.with_borrow(Vec::clone);
         let mut arguments = crate::Cli::command().try_get_matches_from(words).unwrap_or_default();
         let mut command = Vec::new();
         while let Some((name, inner)) = arguments.remove_subcommand() {

@@ -24,6 +24,9 @@ pub(super) fn eventually<T>(attempt: impl Fn() -> Option<T>) -> T {
     }
 }
 
+#[path = "console/records.rs"]
+mod records;
+
 /// `milena console` for a node.
 pub(super) struct Console {
     process: Child,
@@ -66,6 +69,17 @@ impl Console {
         let mut page = String::new();
         self.ask(path, host).read_to_string(&mut page).unwrap();
         page
+    }
+
+    /// The status and the body of the answer to a request with these lines in its head.
+    pub(super) fn send(&self, request: &str, lines: &[&str], body: &[u8]) -> (u16, String) {
+        let mut stream = TcpStream::connect(&self.address).unwrap();
+        let (lines, length) = (lines.iter().map(|line| format!("{line}\r\n")).collect::<String>(), body.len());
+        write!(stream, "{request} HTTP/1.0\r\nHost: localhost\r\n{lines}Content-Length: {length}\r\n\r\n").unwrap();
+        stream.write_all(body).unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).unwrap();
+        (answer[9..12].parse().unwrap(), answer.split_once("\r\n\r\n").unwrap().1.to_owned())
     }
 
     /// A page, as soon as the cluster answers.
@@ -340,7 +354,7 @@ fn a_name_cannot_reverse_the_text_of_a_page() {
     let console = Console::of(&node);
     for (path, text) in [
         ("/console/groups", r">g\u202e\x1b</a></bdi>"),
-        ("/console/group?id=g%E2%80%AE%1B", r"<h1>g\u202e\x1b</h1>"),
+        ("/console/group?id=g%E2%80%AE%1B", r"<h1><bdi>g\u202e\x1b</bdi></h1>"),
         ("/console/records?topics=orders", r"<bdi>\u202ea</bdi>"),
     ] {
         let page = console.page(path, "localhost");

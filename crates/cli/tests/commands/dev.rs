@@ -206,7 +206,7 @@ fn a_secured_node_names_its_logins_and_writes_files_for_librdkafka() {
     // The second start has another port.
     for _ in 0..2 {
         let dev = Dev::start(home.path(), "--secure --topic orders --override num.partitions=4");
-        assert_eq!((&dev.ready["topics"][0]["partitions"], &dev.ready["console"]), (&json!(4), &Value::Null));
+        assert_eq!((&dev.ready["topics"][0]["partitions"], dev.ready["console"].is_string()), (&json!(4), true));
         assert!(Path::new(dev.text("/security/ca_file")).is_file());
         for (user, visible) in [("admin", 1), ("app", 0)] {
             let of = |key| dev.text(&format!("/security/users/{user}/{key}"));

@@ -85,6 +85,8 @@ impl ProduceError {
     #[must_use]
     pub fn is_retriable(&self) -> bool {
         match self {
+            // A producer has reached the cluster before, so its only broker may be restarting.
+            Self::Cluster(ClusterError::Unreachable { tried }) => tried.iter().all(|error| error.is_retriable()),
             Self::Cluster(error) => error.is_retriable(),
             Self::Refused { code, .. } | Self::NoProducerId { code } | Self::Transaction { code, .. } => {
                 code.is_retriable()

@@ -6,72 +6,10 @@
 
 'use strict'
 
-const { spawn, spawnSync } = require('node:child_process')
-const readline = require('node:readline')
-const { chromium } = require('playwright-core')
-const axe = require('axe-core')
+const { spawnSync } = require('node:child_process')
+const { WAIT_TIMEOUT, check, children, examine, run, start, withBrowser } = require('./shared.cjs')
 
-const [milena, browserPath, picture] = process.argv.slice(2)
-
-/** How long to wait for what has to happen. A check that fails takes this long, others do not. */
-const WAIT_TIMEOUT = 60_000
-
-/** @type {import('node:child_process').ChildProcess[]} */
-const children = []
-
-/**
- * Starts a command, and returns its first line that matches.
- * @param {string[]} args
- * @param {RegExp} pattern
- * @returns {Promise<RegExpMatchArray>}
- */
-async function start (args, pattern) {
-  const child = spawn(milena, args, { stdio: ['ignore', 'pipe', 'inherit'] })
-  children.push(child)
-  for await (const line of readline.createInterface({ input: child.stdout })) {
-    const match = line.match(pattern)
-    if (match) return match
-  }
-  throw new Error(`milena ${args.join(' ')} ended without ${pattern}`)
-}
-
-/**
- * Runs a command to its end.
- * @param {string} server
- * @param {string[]} args
- * @param {string} [input]
- */
-function run (server, args, input = '') {
-  const done = spawnSync(milena, [...args, '-b', server], { input, encoding: 'utf8' })
-  if (done.status !== 0) throw new Error(`milena ${args.join(' ')}: ${done.stderr}`)
-}
-
-/**
- * Reports one check.
- * @param {string} name
- * @param {() => Promise<void>} check
- */
-async function check (name, check) {
-  try {
-    await check()
-    console.log(`${name}\tok\t`)
-  } catch (error) {
-    console.log(`${name}\tfail\t${String(error).replace(/\s+/g, ' ')}`)
-  }
-}
-
-/**
- * Fails if a page has a fault that keeps people out, or is wider than the screen.
- * @param {import('playwright-core').Page} page
- */
-async function examine (page) {
-  await page.evaluate(axe.source)
-  const { violations } = await page.evaluate(() => axe.run())
-  const faults = violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join(' ')}`)
-  if (faults.length > 0) throw new Error(`${page.url()}: ${faults.join('; ')}`)
-  const [width, screen] = await page.evaluate(() => [document.documentElement.scrollWidth, window.innerWidth])
-  if (width > screen) throw new Error(`${page.url()} is ${width} pixels wide`)
-}
+const picture = process.argv[4]
 
 /**
  * Adds the traffic of a small shop, so that the pages have something to show.
@@ -86,17 +24,17 @@ function addTraffic (server) {
   }
 }
 
-async function main () {
+/** @param {import('playwright-core').Browser} browser */
+async function main (browser) {
   const [, server] = await start(['dev', '--nodes', '3', '--ephemeral', '--port', '0'], /--bootstrap-server (\S+)/)
   run(server, ['topic', 'create', 'orders', '--replica-assignment', '3:1:2'])
   run(server, ['produce', 'orders'], '{"order":"order-4711","note":"<i>&</i>"}\n{"order":"order-4712"}\n')
   addTraffic(server)
   run(server, ['consume', 'orders', '--group', 'billing', '--format', ''])
   const [, url] = await start(['console', '--listen', '127.0.0.1:0', '-b', server], /(http:\/\/\S+)/)
-  const browser = await chromium.launch({ executablePath: browserPath, args: ['--no-sandbox'] })
 
   const pages = ['', '/topics', '/topic?name=orders', '/groups', '/group?id=billing', '/records?topics=orders',
-    '/brokers', '/transactions', '/configs?q=log']
+    '/record?topic=orders&partition=0&offset=0', '/users', '/brokers', '/transactions', '/configs?q=log']
   for (const [name, width, colorScheme] of [['every page', 1280, 'light'], ['every page on a phone', 390, 'dark']]) {
     await check(name, async () => {
       const page = await browser.newPage({ viewport: { width, height: 844 }, colorScheme, bypassCSP: true })
@@ -116,7 +54,7 @@ async function main () {
     await page.getByRole('searchbox').focus()
     await page.keyboard.type('order-4711')
     await page.keyboard.press('Enter')
-    await page.getByText('{"order":"order-4711","note":"<i>&</i>"}').waitFor({ timeout: WAIT_TIMEOUT })
+    await page.getByText('{ "order": "order-4711", "note": "<i>&</i>" }').waitFor({ timeout: WAIT_TIMEOUT })
     await page.getByText('That is all: 1 record.').waitFor({ timeout: WAIT_TIMEOUT })
     await context.close()
   })
@@ -142,12 +80,6 @@ async function main () {
     await page.screenshot({ path: picture })
     await page.close()
   })
-  await browser.close()
 }
 
-main()
-  .catch((error) => {
-    console.error(error)
-    process.exitCode = 1
-  })
-  .finally(() => children.reverse().forEach((child) => child.kill()))
+withBrowser(main)

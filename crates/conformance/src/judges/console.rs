@@ -1,26 +1,36 @@
 //! Is the console usable? `clients/console/console.cjs` opens it in Chromium, wide and narrow, light and dark, by
-//! keyboard and without script. axe looks for what keeps people out.
+//! keyboard and without script. axe looks for what keeps people out. `forms.cjs` logs in, and sends each form.
 //!
 //! It also takes the picture for the docs. With `UPDATE=1`, that replaces `docs/console.png`.
 
 use std::{fs, path::Path, process::Command, time::Duration};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 
 use super::{Verdicts, verdicts};
 use crate::{clients, process};
 
-const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Where Debian's package puts the browser. Playwright does not look for it.
 const CHROMIUM: &str = "/usr/bin/chromium";
 
 /// What npm installs.
-const PACKAGES: &str = "playwright-core@1 axe-core@4";
+const PACKAGES: &str = "playwright-core@1 axe-core@4 oidc-provider@9.16.1 @biomejs/biome@2.6.9";
 
 /// What is asked, in the order of the answers.
 const QUESTIONS: [&str; 5] =
     ["every page", "every page on a phone", "a record by its text", "a broker that dies", "a picture"];
+
+const OF_FORMS: [&str; 7] = [
+    "logins",
+    "two users",
+    "forms without script, and without the right",
+    "forms",
+    "forms on a phone",
+    "a stale plan",
+    "single sign-on",
+];
 
 /// Asks the binary `milena`. The inner `Err` says what is missing.
 ///
@@ -39,9 +49,23 @@ pub fn judge(milena: &Path, scratch: &Path) -> Result<Result<Verdicts, String>> 
     fs::create_dir_all(&home)?;
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
     let picture = if std::env::var_os("UPDATE").is_some() { &docs } else { &home }.join("console.png");
-    let mut node = Command::new("node");
-    node.arg(clients::sources().join("console/console.cjs")).arg(milena).arg(CHROMIUM).arg(picture);
-    node.env("NODE_PATH", modules);
-    let output = process::run(&mut node, "", WAIT_TIMEOUT)?;
-    verdicts(&output, &QUESTIONS, &home.join("output.txt")).map(Ok)
+    let sources = clients::sources().join("console");
+    let mut biome = Command::new(modules.join(".bin/biome"));
+    biome.args([
+        "lint",
+        "--error-on-warnings",
+        "--skip=suspicious/noRedundantUseStrict",
+        "--skip=performance",
+        "forms.cjs",
+        "shared.cjs",
+    ]);
+    process::run(biome.current_dir(&sources), "", WAIT_TIMEOUT)?.success().context("biome")?;
+    let ask = |script: &str, last: &Path, questions: &[&'static str]| {
+        let mut node = Command::new("node");
+        node.arg(sources.join(script)).arg(milena).arg(CHROMIUM).arg(last).env("NODE_PATH", &modules);
+        verdicts(&process::run(&mut node, "", WAIT_TIMEOUT)?, questions, &home.join(script).with_extension("txt"))
+    };
+    let mut all = ask("console.cjs", &picture, &QUESTIONS)?;
+    all.extend(ask("forms.cjs", &home, &OF_FORMS)?);
+    Ok(Ok(all))
 }

@@ -116,6 +116,12 @@ impl VisitorMut for Speller {
                 spell_time(data_type, &value.value);
             }
             Expr::Cast { .. } => named::name_cast(expr),
+            // The frame of a window takes it only as text.
+            Expr::Interval(ast::Interval { value, leading_field: Some(_), .. })
+                if let Expr::Value(ast::ValueWithSpan { value: ast::Value::Number(digits, _), .. }) = &**value =>
+            {
+                **value = Expr::value(ast::Value::SingleQuotedString(digits.clone()));
+            }
             Expr::AtTimeZone { timestamp, time_zone } => {
                 let zone = (**time_zone).clone();
                 *expr = (**timestamp).clone();

@@ -50,7 +50,7 @@ pub use logins::{LoginConfigError, Logins};
 pub use notice::{About, Notice};
 pub use roles::Roles;
 pub use ssl::{HTTP, WEB};
-pub use web::{Anonymous, Network, WebConfig};
+pub use web::{Anonymous, Network, Oidc, WebConfig};
 
 /// Plugins that Milena does without.
 const PLUGINS: [&str; 3] =

@@ -4,7 +4,8 @@ use std::{fmt, path::PathBuf};
 
 use crate::{
     Secret,
-    settings::{SettingError, Settings, wrong},
+    jaas::Module,
+    settings::{Jvm, SettingError, Settings, wrong},
     ssl::SslConfig,
 };
 
@@ -56,15 +57,27 @@ impl fmt::Display for Endpoint {
 }
 
 impl Endpoint {
+    /// A URL that no login module goes with. `config` is where it comes from.
+    ///
+    /// # Errors
+    /// It is none.
+    pub fn of_url(url: &str, config: &'static str, jvm: &Jvm) -> Result<Self, SettingError> {
+        let module = Module::new(crate::jaas::OAUTH, []);
+        Self::parse(Settings { configs: &|_| None, module: &module, jvm }, config, url)
+    }
+
     /// `None` if the config is not set. One of Strimzi's has its other settings in Strimzi's words, too.
     pub(super) fn read(settings: Settings<'_>, config: &'static str) -> Result<Option<Self>, SettingError> {
-        let Some(url) = settings.get(config) else { return Ok(None) };
+        settings.get(config).map(|url| Self::parse(settings, config, url)).transpose()
+    }
+
+    fn parse(settings: Settings<'_>, config: &'static str, url: &str) -> Result<Self, SettingError> {
         let invalid = || wrong(format!("{config}: write https://HOST/PATH, http://HOST/PATH or file:/PATH"));
         let Some((scheme, rest)) = url.split_once(':') else { return invalid() };
         let (scheme, rest) = match (&*scheme.to_ascii_lowercase(), rest.strip_prefix("//")) {
             ("file", path) => {
                 let path = path.map_or(rest, |path| path.strip_prefix("localhost").unwrap_or(path));
-                return Ok(Some(Self { config, place: Place::File(path.replace("%20", " ").into()) }));
+                return Ok(Self { config, place: Place::File(path.replace("%20", " ").into()) });
             }
             ("https", Some(rest)) => ("https", rest),
             ("http", Some(rest)) => ("http", rest),
@@ -96,7 +109,7 @@ impl Endpoint {
             read_ms: timeout("read")?,
             names_type: settings.flag("oauth.include.accept.header")?.unwrap_or(true),
         };
-        Ok(Some(Self { config, place: Place::Http(address.into()) }))
+        Ok(Self { config, place: Place::Http(address.into()) })
     }
 }
 

@@ -65,16 +65,23 @@ impl Authorities {
     pub fn start(config: &ServerConfig, runtime: &Runtime) -> Result<Self, String> {
         let (this, logins) = (Self::default(), config.logins(BrokerLayers::of_file(&config.file)));
         for (listener, validator) in config.validators(logins) {
-            match validator.map_err(|error| error.to_string())? {
-                Validator::Tokens(validation) => _ = validation.key_set.map(|keys| this.key_set(listener, &keys)),
-                Validator::Tickets(acceptor) => {
-                    let process = this.process(listener, &acceptor.identity);
-                    let checked = runtime.block_on(process.call(u64::MAX, Call::Check, Vec::new()));
-                    checked.map_err(|failure| format!("listener {listener}: {failure}"))?;
-                }
+            if let Validator::Tokens(validation) = validator.map_err(|error| error.to_string())? {
+                _ = validation.key_set.map(|keys| this.key_set(listener, &keys));
             }
         }
-        Ok(this)
+        runtime.block_on(this.try_keytabs(config)).map(|()| this)
+    }
+
+    /// # Errors
+    /// Why a listener could not accept tickets.
+    pub async fn try_keytabs(&self, config: &ServerConfig) -> Result<(), String> {
+        for (listener, validator) in config.validators(config.logins(BrokerLayers::of_file(&config.file))) {
+            if let Ok(Validator::Tickets(acceptor)) = validator {
+                let checked = self.process(listener, &acceptor.identity).call(u64::MAX, Call::Check, Vec::new()).await;
+                checked.map_err(|failure| format!("listener {listener}: {failure}"))?;
+            }
+        }
+        Ok(())
     }
 
     fn key_set(&self, listener: &str, config: &security::oauth::KeySet) -> Arc<KeySet> {

@@ -234,7 +234,15 @@ impl Certificates {
     /// # Errors
     /// Why that listener is closed.
     pub fn to(&self, destination: Destination, config: &ServerConfig) -> Result<Option<Connector>, String> {
-        let Some(kept) = self.of.get(listener_of(destination, config)).map(Mutex::lock) else { return Ok(None) };
+        self.to_listener(listener_of(destination, config))
+    }
+
+    /// The same for any listener.
+    ///
+    /// # Errors
+    /// Why the stores of that listener cannot be used.
+    pub fn to_listener(&self, listener: &str) -> Result<Option<Connector>, String> {
+        let Some(kept) = self.of.get(listener).map(Mutex::lock) else { return Ok(None) };
         kept.why_closed().map_or_else(|| Ok(Some(kept.connector.clone())), Err)
     }
 

@@ -60,6 +60,9 @@ pub fn obstacles(config: &ServerConfig) -> Vec<Obstacle> {
         }
         Err(error) => found.push(Obstacle::Start(error.into())),
     }
+    let keytabs = tokio::runtime::Builder::new_current_thread().build().map_err(|error| error.to_string());
+    let keytabs = keytabs.and_then(|runtime| runtime.block_on(super::Authorities::default().try_keytabs(config)));
+    found.extend(keytabs.err().map(|reason| Obstacle::Start(super::StartError::Kerberos(reason))));
     let all = config.all_log_dirs();
     let running = all.iter().find_map(|dir| Some((dir, log_dir::holder(Path::new(dir))?)));
     if let Some((dir, process)) = running {

@@ -63,9 +63,12 @@ pub(super) fn of_settings(error: &ConnectError, origin: &Origin) -> Option<Strin
         {
             "The log of the broker has the reason.".to_owned()
         }
+        ConnectError::Login { error: error @ LoginError::Credential(_), .. } if error.is_retriable() => {
+            format!("If the KDC or the identity provider is up, check its address in krb5.conf or in {file}.")
+        }
         ConnectError::Login { error: LoginError::Credential(_), .. } => format!("Check the login in {file}."),
         ConnectError::Login { error: LoginError::Closed, .. } => {
-            "The broker may be starting, or may not reach its identity provider. Try again.".to_owned()
+            "The broker may be starting, or cannot check tokens or tickets now. Try again, or see its log.".to_owned()
         }
         ConnectError::Login { error: LoginError::Refused { .. }, .. } => {
             format!("Check the user, the password and sasl.mechanism in {file}.")

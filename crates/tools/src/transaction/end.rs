@@ -36,6 +36,11 @@ impl TerminatePlan {
         Ok(Self(found))
     }
 
+    #[must_use]
+    pub fn transaction(&self) -> &TransactionDescription {
+        &self.0
+    }
+
     pub async fn apply(self, admin: &Admin) -> Result<Terminated, OperationError> {
         admin.terminate_transaction(&self.0.id).await.map_err(about("transactional id", &self.0.id))?;
         Ok(Terminated(self.0))

@@ -1,19 +1,26 @@
 //! The brokers and their disks.
 
-use std::sync::Arc;
-
 use tools::{cluster::ClusterSnapshot, human};
 
 use super::{
-    Failure, Page, only_visible, state_of,
+    Failure, Page, action, heading, moves, only_visible, state_of,
     table::{Column, table as a_table},
     taken,
 };
-use crate::{html, html::Html, state::State};
+use crate::{html, html::Html, site::Visit};
 
-pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
-    let cached = state.snapshot().await?;
-    let mut main = html!("<h1>Brokers</h1>{}", table(&cached.report.snapshot));
+pub(super) async fn page(visit: &Visit) -> Result<Page, Failure> {
+    let (state, cached) = (&visit.state, visit.state.snapshot().await?);
+    let mut main = heading("Brokers", [action(state, "/console/brokers/balance", &[], "Balance")]);
+    main.push(html!("{}{}", moves::section(visit).await, table(&cached.report.snapshot)));
+    let forms = cached.report.snapshot.cluster.nodes.iter().map(|node| {
+        let id = node.id.0.to_string();
+        match cached.report.snapshot.is_drained(node.id) {
+            true => action(state, "/console/brokers/refill", &[("id", &id)], &format!("Use broker {id} again")),
+            false => action(state, "/console/brokers/drain", &[("id", &id)], &format!("Drain broker {id}")),
+        }
+    });
+    main.push(html!("<div class=\"actions\">{}</div>", forms.collect::<Html>()));
     let mut dirs = Vec::new();
     for node in &cached.report.snapshot.cluster.nodes {
         dirs.extend(cached.report.snapshot.brokers.dirs(node.id).iter().map(|dir| (node.id, dir)));

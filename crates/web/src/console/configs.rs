@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use client::admin::{ConfigEntry, ConfigResource, ConfigSource, ResourceType};
+use client::admin::{ConfigEntry, ConfigSource, ResourceType};
 use http::Request;
 use tools::config::{self, Selection};
 
 use super::{
-    Failure, Page,
+    Failure, Page, action, heading,
     table::{Column, table},
 };
 use crate::{
@@ -30,35 +30,39 @@ pub(super) async fn page(of: &Arc<State>, request: &Request) -> Result<Page, Fai
     };
     let filter = request.get("q");
     let all = Selection { defaults: true, ..Selection::default() };
-    let entries = config::describe(&admin, ConfigResource { kind, name: name.clone() }, all).await?.entries;
+    let resource = config::resource(kind, &name).map_err(|why| Failure::Missing(format!("{why}.")))?;
+    let entries = config::describe(&admin, resource, all).await?.entries;
     let mut shown = entries.iter().filter(|entry| entry.name.contains(filter)).collect::<Vec<_>>();
     // Values that were set come first.
     shown.sort_by_key(|entry| (entry.source == ConfigSource::Default, &entry.name));
-    let brokers = cached.report.snapshot.cluster.nodes.iter().map(|node| {
-        let id = node.id.0.to_string();
+    let ids = cached.report.snapshot.cluster.nodes.iter().map(|node| node.id.0.to_string());
+    let brokers = ids.chain(["default".to_owned()]).map(|id| {
         let here = what == "broker" && id == name;
         let to = link("/console/configs", &[("name", &id), ("q", filter)]);
         html!(
-            "<a href=\"{}\"{}>broker {}</a> ",
+            "<a href=\"{}\"{}>{}</a> ",
             to,
             if here { html!(" aria-current=\"page\"") } else { Html::default() },
-            id
+            if id == "default" { "all brokers".to_owned() } else { format!("broker {id}") }
         )
     });
+    let title = match (what, &*name) {
+        ("broker", "default") => "Configs of all brokers".to_owned(),
+        _ => format!("Configs of {what} {name}"),
+    };
     let main = html!(
-        "<h1>Configs of {} {}</h1><nav class=\"turn\" aria-label=\"Brokers\">{}</nav>\
+        "{}<nav class=\"turn\" aria-label=\"Brokers\">{}</nav>\
          <form class=\"filter\" action=\"/console/configs\"><label for=\"q\">With this text in the name</label>\
          <input id=\"q\" name=\"q\" value=\"{}\"><input type=\"hidden\" name=\"kind\" value=\"{}\">\
          <input type=\"hidden\" name=\"name\" value=\"{}\"><button>Show</button></form>{}",
-        what,
-        name,
+        heading(&title, [action(of, "/console/configs/change", &[("kind", what), ("name", &name)], "Change configs")]),
         brokers.collect::<Html>(),
         filter,
         what,
         name,
         table_of(&shown),
     );
-    Ok(Page { title: format!("Configs of {what} {name}"), main, is_live: false })
+    Ok(Page::still(title, main))
 }
 
 /// Configs with their values.
@@ -71,5 +75,5 @@ pub(super) fn table_of(entries: &[&ConfigEntry]) -> Html {
         };
         [html!("{}", entry.name), value, html!("{}", entry.source.name())]
     });
-    table("Configs", [(Column::Name, "Config"), (Column::State, "Value"), (Column::Fact, "Set by")], rows)
+    table("Configs", [(Column::Name, "Config"), (Column::Long, "Value"), (Column::Fact, "Set by")], rows)
 }

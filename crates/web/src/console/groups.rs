@@ -1,9 +1,11 @@
 //! All groups, and a page for each.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
+use client::Admin;
 use http::Request;
 use protocol::sorted::SortedMap;
+use tokio::time::timeout;
 use tools::{
     cluster::{ClusterSnapshot, Groups, Total},
     failure::is_absent,
@@ -11,11 +13,14 @@ use tools::{
 };
 
 use super::{
-    Failure, Page, ago, count, group, only_visible, state_of,
+    Failure, Page, action, ago, charts, count, group, heading, only_visible, records, state_of,
     table::{Column, List, table},
-    taken, time, topic, total, unknown,
+    taken, time, topic, total, totals, unknown,
 };
-use crate::{html, html::Html, state::State};
+use crate::{html, html::Html, site::Visit, state::State};
+
+/// How long a page waits for the times of unread records.
+const AGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What is wrong with groups, by their ids.
 pub(super) fn troubles(Groups { slow, uncommitted, missed, ahead, .. }: &Groups) -> SortedMap<&str, &'static str> {
@@ -78,7 +83,8 @@ pub(super) async fn list(of: &Arc<State>, request: &Request) -> Result<Page, Fai
     Ok(Page::live("Groups", main))
 }
 
-pub(super) async fn page(of: &Arc<State>, id: &str) -> Result<Page, Failure> {
+pub(super) async fn page(visit: &Visit) -> Result<Page, Failure> {
+    let (of, id) = (&visit.state, visit.request.get("id"));
     let (cached, admin) = (of.snapshot().await?, of.admin().await?);
     let (snapshot, absent) = (&cached.report.snapshot, || Failure::Missing(format!("There is no group {id}.")));
     // Asking for a group creates the topic of offsets, so the list comes first, unless it may lack groups.
@@ -90,7 +96,24 @@ pub(super) async fn page(of: &Arc<State>, id: &str) -> Result<Page, Failure> {
         described => described?,
     };
     let described = &report.group;
-    let mut main = html!("<h1>{}</h1><p>{}</p>", id, state(&described.state, troubles(&snapshot.groups).get(id)));
+    let known = snapshot.groups.all.iter().find(|group| group.id == id);
+    let lag = Total::of(report.progress.iter().map(|one| one.lag())).or_else(|| snapshot.lag(known?, |_| true));
+    let lag = lag.map(|lag| Total { is_whole: lag.is_whole && error.is_none(), ..lag });
+    let behind = match lag {
+        Some(Total { known: 0, is_whole: true }) => html!("nothing"),
+        Some(_) if error.is_none() => html!("{}", age(&admin, id).await.map_or_else(|| "?".to_owned(), ago)),
+        _ => html!("?"),
+    };
+    let mut main = heading(id, [action(of, "/console/group/move", &[("id", id)], "Move offsets")]);
+    main.push(totals([
+        ("State", state(&described.state, troubles(&snapshot.groups).get(id))),
+        ("Unread records", total(lag, human::count)),
+        ("Behind by", behind),
+        ("Members", count(Some(described.members.len() as i64))),
+    ]));
+    let own = Some(&*visit.site.own).filter(|own| of.login.is_some() && shows_no_more(own, snapshot, id));
+    let watchers = own.into_iter().chain([&**of]).collect::<Vec<_>>();
+    main.push(charts::unread(&watchers, id, known.and_then(|known| snapshot.lag(known, |_| true))));
     match error {
         Some(error) => main.push(unknown(&format!("Offsets or partitions are missing here: {error}."))),
         None => main.extend(report.remarks().into_iter().map(|remark| html!("<p>{}</p>", remark))),
@@ -101,7 +124,13 @@ pub(super) async fn page(of: &Arc<State>, id: &str) -> Result<Page, Failure> {
             html!("{} <span class=\"quiet\">{}</span>", topic(&one.partition.topic), one.partition.partition),
             html!("{}", report.readers(&one.partition).next().map_or("no member", |member| &member.client_id)),
             count(one.position.as_ref().map(|position| position.offset.0)),
-            count(one.lag()),
+            match (one.lag(), &one.position) {
+                (Some(lag @ 1..), Some(position)) => {
+                    let to = records::link_to(&one.partition.topic, one.partition.partition, position.offset.0);
+                    html!("<a href=\"{}\">{}</a>", to, human::count(lag))
+                }
+                (lag, _) => count(lag),
+            },
         ]
     });
     let columns = [
@@ -111,7 +140,7 @@ pub(super) async fn page(of: &Arc<State>, id: &str) -> Result<Page, Failure> {
         (Column::Figure, "Unread records"),
     ];
     if !report.progress.is_empty() {
-        main.push(table("Partitions", columns, rows));
+        main.push(html!("<h2>Partitions</h2>{}", table("Partitions", columns, rows)));
     }
     let members = described.members.iter().map(|member| {
         [
@@ -144,4 +173,21 @@ pub(super) async fn page(of: &Arc<State>, id: &str) -> Result<Page, Failure> {
     main.extend(only_visible(of, snapshot));
     main.push(taken(&cached));
     Ok(Page::live(id, main))
+}
+
+/// The age of the oldest record that a group has not read.
+async fn age(admin: &Admin, id: &str) -> Option<i64> {
+    let report = timeout(AGE_TIMEOUT, tools::group::describe(admin, id)).await.ok()?.ok()?;
+    let behind = report.progress.iter().filter(|one| one.lag() != Some(0));
+    behind.map(|one| one.age_ms).collect::<Option<Vec<_>>>()?.into_iter().max()
+}
+
+/// Whether the console's own points for a group count only topics that a user's snapshot has, too.
+fn shows_no_more(own: &State, snapshot: &ClusterSnapshot, id: &str) -> bool {
+    let Some(last) = own.last().filter(|_| snapshot.groups.all.iter().any(|group| group.id == id)) else {
+        return false;
+    };
+    let all = &last.report.snapshot;
+    let is_hidden = |place: usize| snapshot.topics.binary_search_by(|it| it.name.cmp(&all.topics[place].name)).is_err();
+    all.groups.all.iter().find(|group| group.id == id).is_some_and(|group| all.lag(group, is_hidden).is_none())
 }

@@ -3,16 +3,25 @@
 use std::sync::Arc;
 
 use registry::Trouble;
-use tools::cluster::{Missing, Problem, Sentence, Severity};
+use tools::{
+    cluster::{Missing, Problem, Sentence, Severity, Total},
+    human,
+};
 
-use super::{Failure, Page, brokers, sentence, taken, time};
-use crate::{html, html::Html, state::State};
+use super::{Failure, Page, brokers, count, sentence, taken, time, total, totals};
+use crate::{
+    html,
+    html::Html,
+    state::{CachedSnapshot, State},
+};
 
 pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
     let cached = state.snapshot().await?;
     let (problems, missing) = (&cached.report.problems, &cached.report.snapshot.missing);
     let trouble = match state.admin().await {
-        Ok(admin) if state.options.anonymous.schemas => state.options.registry.trouble(&admin).await,
+        Ok(admin) if state.open().schemas && state.options.own.is_some() => {
+            state.options.registry.trouble(&admin).await
+        }
         _ => None,
     };
     let count = problems.iter().filter(|problem| problem.severity != Severity::Note).count() + trouble.iter().len();
@@ -27,7 +36,7 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
         (1, _) => "1 problem".to_owned(),
         (count, _) => format!("{count} problems"),
     };
-    let mut main = html!("<h1>{}</h1>", title);
+    let mut main = html!("<div class=\"heading\"><h1>{}</h1>{}</div>", title, taken(&cached));
     if count == 0 && missing.is_empty() && !is_catching_up && !is_checking {
         main.push(html!("<p><span class=\"state well\">● well</span> Every broker has answered.</p>"));
     }
@@ -40,8 +49,25 @@ pub(super) async fn page(state: &Arc<State>) -> Result<Page, Failure> {
     if !missing.is_empty() {
         main.push(unanswered(missing));
     }
-    main.push(html!("<h2>Brokers</h2>{}{}", brokers::table(&cached.report.snapshot), taken(&cached)));
+    main.push(html!("{}<h2>Brokers</h2>{}", figures(&cached), brokers::table(&cached.report.snapshot)));
     Ok(Page::live(title, main))
+}
+
+fn figures(cached: &CachedSnapshot) -> Html {
+    let snapshot = &cached.report.snapshot;
+    let (nodes, number) = (&snapshot.cluster.nodes, |number: usize| count(Some(number as i64)));
+    let up = nodes.iter().filter(|node| snapshot.brokers.state(node.id) == "up").count();
+    let rates = snapshot.topics.iter().map(|topic| cached.rates.get(&topic.name).map(|rate| rate.round() as i64));
+    let groups = Total { known: snapshot.groups.all.len() as i64, is_whole: !snapshot.may_lack_groups() };
+    totals([
+        ("Brokers up", html!("{} of {}", up, nodes.len())),
+        ("Controller", snapshot.controller().map_or_else(|| html!("?"), |id| html!("node {}", id.0))),
+        ("Topics", number(snapshot.topics.len())),
+        ("Partitions", number(snapshot.partitions().count())),
+        ("Groups", total(Some(groups), human::count)),
+        ("Records/s", total(Total::of(rates), human::count)),
+        ("Data", total(Total::of(nodes.iter().map(|node| snapshot.load(node.id).used_bytes)), human::size)),
+    ])
 }
 
 fn problem(problem: &Problem, program: &str) -> Html {

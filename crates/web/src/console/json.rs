@@ -11,13 +11,14 @@ use tools::{
     group, schemas, topic, transaction,
 };
 
-use crate::state::State;
+use crate::{site::Visit, state::State};
 
 const JSON: &str = "application/json";
 
-pub(super) async fn answer(state: &State, request: &Request, shows_records: bool) -> Response {
+pub(super) async fn answer(visit: &Visit) -> Response {
+    let Visit { state, request, .. } = visit;
     if request.path.trim_end_matches('/') == "/console/records" {
-        let (status, content) = super::records::json::answer(state, request, shows_records).await;
+        let (status, content) = super::records::json::answer(visit).await;
         return Response::new(status, JSON, escape::controls_except(&format!("{content:#}\n"), &['\n']));
     }
     match content(state, request).await {

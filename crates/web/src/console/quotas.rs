@@ -17,7 +17,11 @@ const ROWS_MAX: usize = 500;
 pub(super) async fn page(of: &Arc<State>) -> Result<Page, Failure> {
     let (all, program) = (quota::list(&of.admin().await?).await?, &of.options.program);
     if all.quotas.is_empty() {
-        let main = html!("<h1>Quotas</h1><p>The cluster has none. <code>{} quota set</code> sets one.</p>", program);
+        let main = html!(
+            "<h1>Quotas</h1><p>The cluster has none. The page of a <a href=\"/console/users\">user</a> or \
+             <code>{} quota set</code> sets one.</p>",
+            program
+        );
         return Ok(Page::live("Quotas", main));
     }
     let more = |count: usize| match count.checked_sub(ROWS_MAX) {

@@ -1,38 +1,40 @@
-//! Records: the newest of a topic, those with a text, and new ones as they arrive.
+//! Records: the newest of a topic, those from a place on, those with a text, and new ones as they arrive.
 
 use std::{sync::Arc, time::Duration};
 
 use client::{
     admin::{AdminError, OffsetSpec},
-    consumer::{Consumer, ConsumerOptions},
+    consumer::{Consumer, ConsumerOptions, Isolation},
+    search::{FoundRecord, Wanted},
 };
 use http::{Body, Request, Response, Status};
+use protocol::types::{Timestamp, TopicPartition};
 use tokio::{
     sync::{OwnedSemaphorePermit, mpsc},
     task::spawn_local,
+    time::timeout,
 };
-use tools::{
-    human,
-    schemas::{Counts, Filter},
-};
+use tools::{human, schemas::Counts, topic::TopicDescription};
 
-use super::{HTML, frame, html_page, time};
+use super::{Around, HTML, action, alert, frame::frame, heading, html_page, time};
 use crate::{
     html,
-    html::Html,
-    search::{self, Event, FOUND_MAX, Gaps, Outcome, Query},
+    html::{Html, link},
+    search::{self, Event, FOUND_MAX, Gaps, Outcome, Place, Query, Window},
+    site::Visit,
     state::State,
 };
 
 mod gaps;
+mod indent;
 pub(super) mod json;
 mod plan;
 mod record;
+pub(super) mod single;
 
-use plan::{Plan, SHOWN_MAX, link_but};
-use record::record;
+use plan::{Fields, Plan, SHOWN_MAX, link_but};
 
-/// How many records a topic's page shows.
+/// How many records a page shows, unless it is a search.
 const NEWEST: usize = 50;
 
 /// How far a search goes back, in minutes, and how to say it.
@@ -45,13 +47,16 @@ const SINCE: [(&str, &str); 6] = [
     ("0", "at any time"),
 ];
 
-fn why_hidden(state: &State) -> String {
-    let needed = metadata::config::server::Anonymous { records: true, ..state.options.anonymous };
-    format!(
-        "Records are only shown on the machine that the console runs on, or with {}{needed}.",
-        state.options.anonymous_setting
-    )
-}
+/// How many the page of a topic shows, and how long it waits for them.
+const GLIMPSE: usize = 5;
+const GLIMPSE_TIMEOUT: Duration = Duration::from_secs(2);
+const GLIMPSE_PARTITIONS_MAX: usize = 64;
+
+/// How many names of topics the form suggests.
+const SUGGESTED_MAX: usize = 500;
+
+/// How many of the records that a search finds are unfolded.
+const OPEN_MAX: usize = 10;
 
 const BUSY: &str = "Four searches are running. Stop one of them, or wait a moment.";
 
@@ -59,21 +64,23 @@ const BUSY: &str = "Four searches are running. Stop one of them, or wait a momen
 const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
 
 /// Answers a request with a page that grows.
-pub(super) async fn answer(state: &Arc<State>, request: &Request, shows_records: bool) -> Response {
-    let (frame, form) = (frame("/console/records", "Records", false), form(request));
+pub(super) async fn answer(visit: &Visit) -> Response {
+    let Visit { state, request, .. } = visit;
+    let frame = frame(&Around::of(visit, true).await, "/console/records", "Records", false);
     let whole = |text: Html| html_page(Status::Ok, format!("{}{}{}", frame.before, text.into_text(), frame.after));
-    if !shows_records {
-        return whole(html!("<h1>Records</h1><p>{}</p>", why_hidden(state)));
+    if let Some(why) = visit.why_no_records() {
+        return whole(html!("<h1>Records</h1><p>{}</p>", why));
     }
+    let form = form(state, request);
     if request.get("topics").is_empty() {
         return whole(form);
     }
-    let filter = match request.get("where").parse::<Filter>() {
-        Ok(filter) => filter,
+    let fields = match Fields::of(request) {
+        Ok(fields) => fields,
         Err(why) => {
             return Response {
                 status: Status::BadRequest,
-                ..whole(html!("{}<p role=\"alert\">{}</p>", form, why.to_string()))
+                ..whole(html!("{}{}", form, alert(html!("<p>{}</p>", why))))
             };
         }
     };
@@ -82,10 +89,20 @@ pub(super) async fn answer(state: &Arc<State>, request: &Request, shows_records:
     };
     let (page, parts) = mpsc::channel(16);
     let (state, request) = (Arc::clone(state), request.clone());
+    let session = visit.has_session.then(|| std::rc::Rc::clone(&visit.site));
     spawn_local(async move {
         let before = format!("{}{}", frame.before, form.into_text());
         if page.send(before).await.is_ok() {
-            let last = match fill(&state, &request, filter, &page, place).await {
+            let logged_out = async {
+                while session.as_ref().is_none_or(|site| site.sessions.proof(&site.seal, &request).is_some()) {
+                    tokio::time::sleep(SIGN_OF_LIFE).await;
+                }
+            };
+            let filled = tokio::select! {
+                filled = fill(&state, &request, fields, &page, place) => filled,
+                () = logged_out => Ok(html!("<p>The session has ended.</p>")),
+            };
+            let last = match filled {
                 Ok(last) => last,
                 Err(error) => html!("<p><span class=\"state stopped\">■ stopped</span> {}.</p>", error.to_string()),
             };
@@ -96,7 +113,7 @@ pub(super) async fn answer(state: &Arc<State>, request: &Request, shows_records:
     Response { body: Body::Streamed(parts), ..Response::new(Status::Ok, HTML, "") }
 }
 
-fn form(request: &Request) -> Html {
+fn form(state: &State, request: &Request) -> Html {
     let since = SINCE.iter().map(|(minutes, text)| {
         let is_chosen = request.get("since") == *minutes;
         html!(
@@ -107,23 +124,114 @@ fn form(request: &Request) -> Html {
         )
     });
     let checked = |name| if request.get(name).is_empty() { Html::default() } else { html!(" checked") };
+    let (last, name) = (state.last(), request.get("topics"));
+    let topics = last.iter().flat_map(|last| &last.report.snapshot.topics).filter(|topic| !topic.internal);
+    let is_one = !name.is_empty() && !name.contains(['*', ',']);
+    let has_more = ["where", "key", "all", "follow"].iter().any(|name| !request.get(name).is_empty())
+        || !["", SINCE[0].0].contains(&request.get("since"));
     html!(
-        "<h1>Records</h1><form class=\"search\" action=\"/console/records\">\
+        "{}<form class=\"search\" action=\"/console/records\">\
+         <label>Topics <input name=\"topics\" value=\"{}\" placeholder=\"orders*\" list=\"names\" required></label>\
          <label>Text <input name=\"text\" value=\"{}\" placeholder=\"any\"></label>\
+         <label>Partition <input name=\"partition\" value=\"{}\" placeholder=\"all\" inputmode=\"numeric\"></label>\
+         <label>Begin at <input name=\"start\" value=\"{}\" placeholder=\"offset, -1h or time\"></label>\
+         <button class=\"main\">Find records</button><details{}><summary>More options</summary><div>\
          <label>Where <input name=\"where\" value=\"{}\" placeholder=\"value.customer.id = 7\"></label>\
-         <label>Topics <input name=\"topics\" value=\"{}\" placeholder=\"orders*\" required></label>\
          <label>Written <select name=\"since\">{}</select></label>\
          <label class=\"check\"><input type=\"checkbox\" name=\"key\" value=\"1\"{}> the text is the whole key</label>\
          <label class=\"check\"><input type=\"checkbox\" name=\"all\" value=\"1\"{}> also of open and aborted transactions</label>\
          <label class=\"check\"><input type=\"checkbox\" name=\"follow\" value=\"1\"{}> show new ones as they arrive</label>\
-         <button>Find records</button></form>\n",
+         </div></details><datalist id=\"names\">{}</datalist></form>\n",
+        heading("Records", is_one.then(|| action(state, "/console/topic/write", &[("name", name)], "Write a record"))),
+        name,
         request.get("text"),
+        request.get("partition"),
+        request.get("start"),
+        if has_more { html!(" open") } else { Html::default() },
         request.get("where"),
-        request.get("topics"),
         since.collect::<Html>(),
         checked("key"),
         checked("all"),
         checked("follow"),
+        topics.take(SUGGESTED_MAX).map(|topic| html!("<option value=\"{}\"></option>", topic.name)).collect::<Html>(),
+    )
+}
+
+/// The address of a partition's records from an offset on.
+pub(super) fn link_to(topic: &str, partition: i32, offset: i64) -> String {
+    link(
+        "/console/records",
+        &[("topics", topic), ("partition", &partition.to_string()), ("start", &offset.to_string())],
+    )
+}
+
+/// The last few records, for the page of a topic. If they cannot be read, the page Records says why.
+pub(super) async fn newest(Visit { state, open, .. }: &Visit, of: &TopicDescription) -> Html {
+    let partitions = of.topic.partitions.iter().map(|one| (TopicPartition::new(&of.topic.name, one.index), one.leader));
+    let query = Query {
+        wanted: Wanted::new("", false),
+        filter: <_>::default(),
+        registry: state.registry(),
+        partitions: partitions.collect(),
+        since: Timestamp(0),
+        isolation: Isolation::ReadCommitted,
+    };
+    let read = state.reading(async |cluster| {
+        Ok::<_, AdminError>(search::browse(cluster, &state.pace, &query, &Place::End, GLIMPSE).await)
+    });
+    if open.records
+        && query.partitions.len() <= GLIMPSE_PARTITIONS_MAX
+        && let Ok(Ok(Window { records, gaps, .. })) = timeout(GLIMPSE_TIMEOUT, read).await
+        && gaps.is_empty()
+        && !records.is_empty()
+    {
+        let items = records.iter().map(record::glimpse).collect::<Html>();
+        return html!("<h2>Last records</h2><ol class=\"records glimpse\">{}</ol>", items);
+    }
+    Html::default()
+}
+
+fn list(records: &[FoundRecord], query: &Query, open: usize) -> Html {
+    let names_topic = query
+        .partitions
+        .keys()
+        .next()
+        .zip(query.partitions.keys().next_back())
+        .is_some_and(|(a, z)| a.topic != z.topic);
+    records.iter().enumerate().map(|(at, one)| record::item(one, names_topic, at < open)).collect()
+}
+
+/// A page of records from a place on, with links to the next ones.
+fn window(plan: &Plan, request: &Request, window: &Window) -> Html {
+    let Window { records, gaps, .. } = window;
+    let is_filtered = !request.get("text").is_empty() || !plan.query.filter.is_empty();
+    let count = human::counted(records.len() as i64, "record");
+    let title = match (records.len(), &plan.place) {
+        (0, _) if !gaps.is_empty() => "There are no records in what could be read.".to_owned(),
+        (0, Place::End) if request.get("all").is_empty() => "There are no committed records.".to_owned(),
+        (0, Place::End) => "There are no records.".to_owned(),
+        (0, _) if is_filtered => "No record from there on matches.".to_owned(),
+        (0, _) => "There are no records from there on.".to_owned(),
+        (1, Place::End) => "The newest record".to_owned(),
+        (_, Place::End) => format!("The newest {count}"),
+        (_, Place::Before(_)) => format!("{count}, the newest first"),
+        _ => format!("{count}, the oldest first"),
+    };
+    let [older, newer] = Plan::neighbours(request, window);
+    let mut links = Html::default();
+    for (to, text) in [(&older, "Older records"), (&newer, "Newer records")] {
+        links.extend(to.as_ref().map(|to| html!("<a class=\"button\" href=\"{}\">{}</a>", to, text)));
+    }
+    if links == Html::default() && (window.older.is_some() || window.newer.is_some()) {
+        links = html!("To see more, choose a topic or a partition.");
+    }
+    let items = list(records, &plan.query, if is_filtered { OPEN_MAX } else { 1 });
+    html!(
+        "{}<p class=\"quiet\">{}</p><ol class=\"records\">{}</ol><p class=\"actions\">{}</p>",
+        gaps::of(gaps, request),
+        title,
+        items,
+        links
     )
 }
 
@@ -131,41 +239,39 @@ fn form(request: &Request) -> Html {
 async fn fill(
     state: &Arc<State>,
     request: &Request,
-    filter: Filter,
+    fields: Fields,
     page: &mpsc::Sender<String>,
     _place: OwnedSemaphorePermit,
 ) -> Result<Html, AdminError> {
-    let plan = Plan::new(state, request, filter).await?;
+    let plan = Plan::new(state, request, fields).await?;
     let Plan { cluster, query, may_lack_topics, .. } = &plan;
     if query.partitions.is_empty() {
-        let visible = if *may_lack_topics { html!(" that the console's user may see") } else { Html::default() };
-        return Ok(html!("<p>No topic{} has the name {}.</p>", visible, request.get("topics")));
+        let visible = if *may_lack_topics { html!(" that {} may see", state.who()) } else { Html::default() };
+        let partition = Some(request.get("partition")).filter(|it| !it.is_empty());
+        let partition = partition.map(|index| format!(" and a partition {index}")).unwrap_or_default();
+        return Ok(html!("<p>No topic{} has the name {}{}.</p>", visible, request.get("topics"), partition));
     }
     // A closed page is noticed below.
     let say = async |text: Html| _ = page.send(text.into_text()).await;
     if *may_lack_topics {
-        say(html!("<p class=\"quiet\">Only the topics that the console's user may see are read.</p>")).await;
+        say(html!("<p class=\"quiet\">Only the topics that {} may see are read.</p>", state.who())).await;
     } else if !plan.unmatched.is_empty() {
         say(html!("<p>No topic has the name {}.</p>", plan.unmatched.join(" or "))).await;
     }
     if !request.get("follow").is_empty() {
         say(gaps::of(&Gaps::of(query), request)).await;
-        return follow(cluster, query, page).await;
+        return follow(state, cluster, query, page).await;
     }
     if !plan.is_search {
-        let (records, gaps) = tokio::select! {
-            last = search::last(cluster, &state.pace, query, NEWEST) => last,
-            () = page.closed() => return Ok(Html::default()),
+        let alive = async {
+            while timeout(SIGN_OF_LIFE, page.closed()).await.is_err() {
+                say(html!("\n")).await;
+            }
         };
-        let title = match records.len() {
-            0 if gaps.is_empty() && request.get("all").is_empty() => "There are no committed records.".to_owned(),
-            0 if gaps.is_empty() => "There are no records.".to_owned(),
-            0 => "There are no records in what could be read.".to_owned(),
-            1 => "The newest record".to_owned(),
-            count => format!("The newest {count} records"),
-        };
-        let (gaps, list) = (gaps::of(&gaps, request), records.iter().map(record).collect::<Html>());
-        return Ok(html!("{}<p class=\"quiet\">{}</p><ol class=\"records\">{}</ol>", gaps, title, list));
+        return Ok(tokio::select! {
+            found = search::browse(cluster, &state.pace, query, &plan.place, NEWEST) => window(&plan, request, &found),
+            () = alive => Html::default(),
+        });
     }
     let (events, mut received) = mpsc::channel(4);
     let answering = async {
@@ -174,8 +280,9 @@ async fn fill(
             let text = match event {
                 Event::Found(records) if records.is_empty() => continue,
                 Event::Found(records) => {
+                    let items = list(&records, query, OPEN_MAX.saturating_sub(count));
                     count += records.len();
-                    html!("<ol class=\"records\">{}</ol>\n", records.iter().map(record).collect::<Html>())
+                    html!("<ol class=\"records\">{}</ol>\n", items)
                 }
                 Event::Reached(at) => {
                     let count = human::counted(count as i64, "record");
@@ -240,7 +347,12 @@ fn conclusion(plan: &Plan, request: &Request, outcome: &Outcome) -> Html {
 }
 
 /// Sends new records until the page is closed.
-async fn follow(cluster: &client::Cluster, query: &Query, page: &mpsc::Sender<String>) -> Result<Html, AdminError> {
+async fn follow(
+    state: &State,
+    cluster: &client::Cluster,
+    query: &Query,
+    page: &mpsc::Sender<String>,
+) -> Result<Html, AdminError> {
     let options = ConsumerOptions { isolation: query.isolation, ..ConsumerOptions::default() };
     let mut consumer = Consumer::new(cluster.clone(), options);
     let led = query.partitions.iter().filter(|(_, leader)| leader.is_some());
@@ -257,13 +369,15 @@ async fn follow(cluster: &client::Cluster, query: &Query, page: &mpsc::Sender<St
         if page.send(text).await.is_err() {
             return Ok(Html::default());
         }
+        // Its connections would outlast the user.
+        state.log_in().await?;
         let records = match consumer.poll(SIGN_OF_LIFE).await {
             Ok(records) => records,
             Err(error) => return Ok(failed(error)),
         };
         let mut found = Vec::new();
         selector.select(records, Counts::default(), &mut found).await;
-        let mut items = found.iter().map(record).collect::<Html>();
+        let mut items = list(&found, query, 0);
         if let count @ 1.. = std::mem::take(&mut selector.undecodable) {
             let count = human::counted(count as i64, "record");
             items.push(html!(

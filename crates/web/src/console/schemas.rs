@@ -3,35 +3,37 @@
 use std::sync::Arc;
 
 use http::Request;
-use registry::{ApiError, Client, client::Stored, subject};
+use registry::{ApiError, Call, Caller, Client, Code, client::Stored, subject};
 use schema::Format;
+use serde_json::Value;
 use tools::{
     human,
     schemas::{self, Description, Difference},
 };
 
 use super::{
-    Failure, Page, state_of,
+    Failure, Page, action, heading, state_of,
     table::{Column, List, ROWS, table},
     topic,
 };
 use crate::{
     html,
     html::{Html, Lines, link},
+    site::Visit,
     state::State,
 };
 
 /// How many versions of a subject are compared with the one before.
 const COMPARED_MAX: usize = 20;
 
-fn client(state: &State) -> Result<Client, Failure> {
+pub(super) fn client(state: &State) -> Result<Client, Failure> {
     state.registry().ok_or_else(|| {
         let needed = metadata::config::server::Anonymous { schemas: true, ..state.options.anonymous };
         Failure::Closed(format!("Schemas are not shown here. {}{needed} shows them.", state.options.anonymous_setting))
     })
 }
 
-fn failed(error: ApiError) -> Failure {
+pub(super) fn failed(error: ApiError) -> Failure {
     match error.is_absent() {
         true => Failure::Missing(error.message),
         false => Failure::Cluster(error.message.trim_end_matches('.').to_owned()),
@@ -87,8 +89,8 @@ pub(super) async fn page(state: &Arc<State>, request: &Request) -> Result<Page, 
     let described = schemas::describe(&client, subject, number.unwrap_or("latest")).await.map_err(failed)?;
     let Description { shown, mode, referrers, .. } = &described;
     let mut main = html!(
-        "<h1><bdi>{}</bdi></h1><p>{}, level {}, mode {}</p>",
-        shown.subject(),
+        "{}<p>{}, level {}, mode {}</p>",
+        heading(shown.subject(), [action(state, "/console/schema/add", &[("subject", subject)], "Add a version")]),
         described.format(),
         described.level(),
         mode.as_deref().unwrap_or("not known")
@@ -170,4 +172,40 @@ pub(super) async fn of_topic(state: &State, name: &str) -> Html {
         }
     }
     links
+}
+
+/// Why a visit may change no schema, if that is so.
+pub(super) fn why_no_changes(visit: &Visit) -> Option<String> {
+    let options = &visit.site.options;
+    let needed = metadata::config::server::Anonymous { schemas: true, schema_changes: true, ..options.anonymous };
+    match options.is_readonly {
+        true => visit.why_no_changes(),
+        false => (!visit.open.schema_changes)
+            .then(|| format!("Schemas cannot be changed here. {}", visit.how_to_open(needed))),
+    }
+}
+
+/// Registers a schema unless the subject has it, and returns its id.
+pub(crate) async fn register(visit: &Visit, subject: &str, schema: &Value) -> Result<i32, ApiError> {
+    let Visit { state, peer, .. } = visit;
+    if let Some(client) = state.registry()
+        && let Ok(known) = client.call("POST", (&["subjects", subject], &[]), Some(schema)).await
+    {
+        return Ok(Stored(known).id());
+    }
+    if let Some(why) = why_no_changes(visit) {
+        return Err(Code::FORBIDDEN.because(why));
+    }
+    let caller = match (&state.login, &state.options.users) {
+        (None, _) => Caller::trusted("User:ANONYMOUS", peer.client.to_string()),
+        (Some(login), Some(users)) if login.mechanism.has_passwords() => users.caller(&login.user, peer.address),
+        // Only the brokers know who this is, so they decide by the rights on `_schemas`.
+        (Some(_), _) => {
+            let own = state.own_registry().ok_or_else(|| Code::UNREACHABLE.because("The node has stopped."))?;
+            return Ok(Stored(own.call("POST", (&["subjects", subject, "versions"], &[]), Some(schema)).await?).id());
+        }
+    };
+    let (path, body) = (format!("/subjects/{}/versions", http::encoded(subject)), schema.to_string().into_bytes());
+    let call = Call { method: "POST".to_owned(), path, query: Vec::new(), body, takes_new_fields: false };
+    Ok(Stored(serde_json::from_str(&state.options.registry.call(call, &caller).await?).unwrap_or_default()).id())
 }

@@ -22,6 +22,8 @@ pub(super) enum Column {
     /// A number.
     Number,
     Text,
+    /// A text that gets a line of its own on a narrow screen.
+    Long,
 }
 
 impl Column {
@@ -33,6 +35,7 @@ impl Column {
             Self::Fact => "figure",
             Self::Number => "number more",
             Self::Text => "more",
+            Self::Long => "long",
         }
     }
 }

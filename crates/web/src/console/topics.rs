@@ -2,23 +2,28 @@
 
 use std::{cmp::Reverse, sync::Arc};
 
-use client::cluster::{Partition, Topic};
+use client::{
+    Admin,
+    admin::{ConfigResource, ResourceType},
+    cluster::{Partition, Topic},
+};
 use http::Request;
 use protocol::{sorted::SortedMap, types::BrokerId};
 use tools::{
-    cluster::{ClusterSnapshot, Group, health::State as Health},
+    cluster::{ClusterSnapshot, Group, Total, health::State as Health},
     failure::is_absent,
     human,
 };
 
 use super::{
-    Failure, Page, configs, count, group, groups, only_visible, state_of,
+    Failure, Page, action, ago, charts, configs, count, group, groups, heading, only_visible, records, state_of,
     table::{Column, List, ROWS, table},
-    taken, topic, total, unknown,
+    taken, topic, total, totals, unknown,
 };
 use crate::{
     html,
     html::{Html, link},
+    site::Visit,
     state::State,
 };
 
@@ -80,7 +85,8 @@ pub(super) async fn list(of: &Arc<State>, request: &Request) -> Result<Page, Fai
         (Column::Number, "Records/s"),
         (Column::Figure, "On all disks"),
     ];
-    let mut main = html!("<h1>Topics</h1>{}{}{}", list.form(), table("Topics", columns, rows), around);
+    let title = heading("Topics", [action(of, "/console/topics/create", &[], "Create a topic")]);
+    let mut main = html!("{}{}{}{}", title, list.form(), table("Topics", columns, rows), around);
     main.extend(only_visible(of, snapshot));
     main.push(taken(&cached));
     Ok(Page::live("Topics", main))
@@ -111,7 +117,8 @@ fn readers(snapshot: &ClusterSnapshot, name: &str) -> Html {
     html!("<h2>Groups</h2>{}{}{}", gaps.unwrap_or_default(), table("Groups that read this topic", columns, rows), rest)
 }
 
-pub(super) async fn page(of: &Arc<State>, name: &str) -> Result<Page, Failure> {
+pub(super) async fn page(visit: &Visit) -> Result<Page, Failure> {
+    let (of, name) = (&visit.state, visit.request.get("name"));
     let (cached, admin) = (of.snapshot().await?, of.admin().await?);
     let snapshot = &cached.report.snapshot;
     let (described, error) = match tools::topic::describe_briefly(&admin, name, &snapshot.brokers).await {
@@ -123,7 +130,11 @@ pub(super) async fn page(of: &Arc<State>, name: &str) -> Result<Page, Failure> {
     let rows = described.iter().map(|(partition, one)| {
         let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0.to_string()).collect::<Vec<_>>().join(", ");
         [
-            html!("partition {}", partition.index),
+            html!(
+                "<a href=\"{}\">partition {}</a>",
+                link("/console/records", &[("topics", name), ("partition", &partition.index.to_string())]),
+                partition.index
+            ),
             state(snapshot, one.health.state, name, std::slice::from_ref(partition)),
             html!("{}", partition.leader.map_or_else(|| "none".to_owned(), |id| id.0.to_string())),
             html!("{}", ids(&partition.replicas)),
@@ -142,17 +153,53 @@ pub(super) async fn page(of: &Arc<State>, name: &str) -> Result<Page, Failure> {
         (Column::Figure, "Next offset"),
     ];
     let set = described.configs.iter().collect::<Vec<_>>();
+    let forms = [("write", "Write a record"), ("change", "Change this topic"), ("delete", "Delete this topic")];
+    let forms = forms.map(|(path, text)| action(of, &format!("/console/topic/{path}"), &[("name", name)], text));
+    let (chart, newest, retention) = tokio::join!(
+        charts::written(of, &admin, &described, visit.request.get("last") == "day"),
+        records::newest(visit, &described),
+        retention(&admin, name)
+    );
+    let records = total(Total::of(described.partitions.iter().map(|one| one.records())), human::count);
+    let figures = totals([
+        (if described.may_have_gaps { "Records, at most" } else { "Records" }, records),
+        ("On all disks", total(snapshot.topic_sizes().get(name).copied(), human::size)),
+        ("Records/s", count(cached.rates.get(name).map(|rate| rate.round() as i64))),
+        ("Partitions", count(Some(described.partitions.len() as i64))),
+        ("Keeps", html!("{}", retention.unwrap_or_else(|| "?".to_owned()))),
+    ]);
     let main = html!(
-        "<h1>{}</h1><p><a href=\"{}\">Newest records</a> · <a href=\"{}\">All configs</a>{}</p>{}{}{}{}{}",
-        name,
+        "{}{}{}<p><a href=\"{}\">Newest records</a> · <a href=\"{}\">All configs</a>{}</p>{}{}{}\
+         <h2>Partitions</h2>{}{}{}",
+        heading(name, forms),
+        error.map(|error| unknown(&format!("Configs or offsets are missing here: {error}."))).unwrap_or_default(),
+        figures,
         link("/console/records", &[("topics", name)]),
         link("/console/configs", &[("kind", "topic"), ("name", name)]),
         super::schemas::of_topic(of, name).await,
-        error.map(|error| unknown(&format!("Configs or offsets are missing here: {error}."))).unwrap_or_default(),
-        table("Partitions", columns, rows),
+        chart,
+        newest,
         readers(snapshot, name),
+        table("Partitions", columns, rows),
         if set.is_empty() { Html::default() } else { html!("<h2>Its own configs</h2>{}", configs::table_of(&set)) },
         taken(&cached),
     );
     Ok(Page::live(name, main))
+}
+
+/// Which records a topic keeps, in a few words.
+async fn retention(admin: &Admin, name: &str) -> Option<String> {
+    let names = ["cleanup.policy", "retention.ms", "retention.bytes"];
+    let resource = ConfigResource { kind: ResourceType::Topic, name: name.to_owned() };
+    let entries = admin.describe_configs(&resource, Some(&names), false).await.ok()?;
+    let [policy, ms, bytes] = names.map(|name| entries.iter().find(|entry| entry.name == name)?.value.as_deref());
+    let (policy, ms, bytes) = (policy?, ms?.parse::<i64>().ok()?, bytes?.parse::<i64>().ok()?);
+    let deletes = policy.contains("delete");
+    let limits = [
+        policy.contains("compact").then(|| "the last of each key".to_owned()),
+        (deletes && ms >= 0).then(|| ago(ms)),
+        (deletes && bytes >= 0).then(|| format!("{} per partition", human::size(bytes))),
+    ];
+    let limits = limits.into_iter().flatten().collect::<Vec<_>>();
+    Some(if limits.is_empty() { "everything".to_owned() } else { limits.join(", ") })
 }

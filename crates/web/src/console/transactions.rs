@@ -6,11 +6,13 @@ use protocol::{sorted::SortedMap, types::Timestamp};
 use tools::{human, transaction};
 
 use super::{
-    Failure, Page, ago, only_visible, state_of,
+    Failure, Page, action, ago, only_visible, state_of,
     table::{Column, table},
     taken, topic, unknown,
 };
 use crate::{html, html::Html, state::State};
+
+const END: &str = "/console/transactions/end";
 
 /// From this age on, a transaction is worth a look.
 const OPEN_MS: i64 = 10_000;
@@ -35,6 +37,7 @@ pub(super) async fn page(of: &Arc<State>) -> Result<Page, Failure> {
             state_of(class, &format!("{} open for {}", if age > LONG_MS { "▲" } else { "●" }, ago(age))),
             topics.collect::<Html>(),
             html!("{}", one.producer_id.0),
+            action(of, END, &[("id", &one.id)], &format!("End {}", one.id)),
         ]
     });
     let columns = [
@@ -42,17 +45,13 @@ pub(super) async fn page(of: &Arc<State>) -> Result<Page, Failure> {
         (Column::State, "State"),
         (Column::Text, "Topics"),
         (Column::Fact, "Producer id"),
+        (Column::Long, "Action"),
     ];
     let end = html!("{}{}", only_visible(of, &cached.report.snapshot).unwrap_or_default(), taken(&cached));
     let text = "Transactions may be missing here, because not all coordinators answer. The page Health says why.";
     let gaps = cached.report.snapshot.may_lack_transactions().then(|| unknown(text));
-    let none = || {
-        html!(
-            "<p>None has been open for more than 10 seconds, as far as the coordinators know. \
-         <code>{} transaction open</code> also asks the partitions, and finds those that hang.</p>",
-            of.options.program
-        )
-    };
+    let none = || html!("<p>None has been open for more than 10 seconds, as far as the coordinators know.</p>");
+    let end = html!("<p><a href=\"/console/transactions?hanging\">Ask the partitions for hanging ones</a></p>{}", end);
     let main = match open.is_empty() {
         true => html!("<h1>Transactions</h1>{}{}", gaps.unwrap_or_else(none), end),
         false => html!(
@@ -63,4 +62,35 @@ pub(super) async fn page(of: &Arc<State>) -> Result<Page, Failure> {
         ),
     };
     Ok(Page::live("Transactions", main))
+}
+
+/// Those that no coordinator will ever end. This asks each partition, so the page does not renew itself.
+pub(super) async fn hanging(of: &Arc<State>) -> Result<Page, Failure> {
+    let found = transaction::find_hanging(&client::Admin::new(of.connect().await?), &[]).await?;
+    let rows = found.items.iter().map(|one| {
+        let (place, [partition, start]) =
+            (&one.open.partition, [one.open.partition.partition.into(), one.open.start.0]);
+        let query = [("topic", &*place.topic), ("partition", &partition.to_string()), ("offset", &start.to_string())];
+        [
+            html!("{} <span class=\"quiet\">{}</span>", topic(&place.topic), partition),
+            html!("{}", one.decision.map_or("not decided", |decision| decision.done())),
+            html!("{}", human::count(start)),
+            action(of, END, &query, &format!("End {place} at {start}")),
+        ]
+    });
+    let columns = [
+        (Column::Name, "Partition"),
+        (Column::State, "Producer's decision"),
+        (Column::Figure, "Begins at"),
+        (Column::Long, "Action"),
+    ];
+    let mut main = html!("<h1>Hanging transactions</h1>");
+    let text = "Some may be missing here, because a partition or a coordinator does not answer, or ACLs hide it.";
+    main.extend(found.may_be_incomplete().then(|| unknown(text)));
+    main.push(if found.items.is_empty() {
+        html!("<p>None was found.</p>")
+    } else {
+        table("Transactions", columns, rows)
+    });
+    Ok(Page::still("Hanging transactions", main))
 }

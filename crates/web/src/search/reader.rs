@@ -7,7 +7,7 @@ use client::{
     admin::{OffsetSpec, list_offsets},
     cluster::ClusterError,
     consumer::{ConsumeError, Consumer, ConsumerOptions, Isolation},
-    search::{FoundRecord, count, newest},
+    search::{FoundRecord, newest},
 };
 use protocol::{
     ErrorCode,
@@ -42,21 +42,11 @@ pub(super) struct Reader<'a> {
     gaps: Gaps,
     /// The partitions that have just failed although their leader answers, and up to where they were read.
     stuck: PartitionOffsets,
-    /// How many wanted records each partition has had.
-    counts: SortedMap<TopicPartition, usize>,
 }
 
 impl<'a> Reader<'a> {
     pub(super) fn new(cluster: &'a Cluster, pace: &'a Pace, query: &'a Query) -> Self {
-        Self {
-            cluster,
-            pace,
-            query,
-            selector: query.selector(),
-            gaps: Gaps::of(query),
-            stuck: SortedMap::new(),
-            counts: SortedMap::new(),
-        }
+        Self { cluster, pace, query, selector: query.selector(), gaps: Gaps::of(query), stuck: SortedMap::new() }
     }
 
     pub(super) fn into_gaps(self) -> Gaps {
@@ -65,10 +55,6 @@ impl<'a> Reader<'a> {
 
     pub(super) fn has_failed(&self, partition: &TopicPartition) -> bool {
         self.gaps.left_out.contains_key(partition)
-    }
-
-    pub(super) fn found_in(&self, partition: &TopicPartition) -> usize {
-        self.counts.get(partition).copied().unwrap_or(0)
     }
 
     fn leave_out(&mut self, partition: TopicPartition, reason: String) {
@@ -207,10 +193,8 @@ impl<'a> Reader<'a> {
                 self.stuck.extend(before);
                 return;
             }
-            let old = found.len();
             let (rested, counts) = (Instant::now(), Counts { ranges: Some(&slice), until: cursor.map(|it| it.at) });
             let bytes = self.selector.select(records, counts, found).await;
-            count(&found[old..], &mut self.counts);
             if found.len() > 2 * kept {
                 newest(found, kept);
             }

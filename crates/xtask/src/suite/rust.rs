@@ -64,14 +64,16 @@ pub(super) fn run(is_quick: bool, logs: Option<&Path>, count: &mut Count) -> Res
 
 const LAKE: &str = "--package=milena-lake";
 
+/// With its tests among the targets, it has the libraries that they have built.
+pub(super) const BUILD_LAKE: [&str; 5] = ["build", "-q", LAKE, "--bins", "--tests"];
+
 pub(super) fn run_lake(count: &mut Count) -> Result<()> {
     count_tests(cargo(), &[LAKE], count)
 }
 
 /// The program `milena-lake`, built if necessary. Tests never optimise it, which would take four times as long.
 pub(super) fn lake() -> Result<PathBuf> {
-    // With its tests among the targets, it has the libraries that they have built.
-    let built = lint_if_wanted(cargo().args(["build", "-q", LAKE, "--bins", "--tests"])).status();
+    let built = lint_if_wanted(cargo().args(BUILD_LAKE)).status();
     ensure!(built.context("starting cargo")?.success(), "milena-lake does not compile");
     Ok(target_directory()?.join("debug/milena-lake"))
 }

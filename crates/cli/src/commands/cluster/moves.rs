@@ -447,7 +447,7 @@ impl<'a> Moves<'a> {
 /// # Arguments
 /// - `look` starts what should move now, and returns how many partitions are not in place yet.
 pub(super) async fn until_done(mut look: impl AsyncFnMut() -> Result<usize>) -> Result<Option<usize>> {
-    let mut interrupt = pin!(tokio::signal::ctrl_c());
+    let mut interrupt = pin!(crate::embedded::interrupted());
     let (mut answered_at, mut left) = (Instant::now(), 0);
     loop {
         let began = Instant::now();

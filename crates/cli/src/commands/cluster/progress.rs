@@ -13,6 +13,7 @@ use protocol::{
 use tokio::time::Instant;
 
 use crate::{
+    embedded,
     terminal::{self, note},
     text,
 };
@@ -34,6 +35,7 @@ pub(super) struct Progress {
     written: Instant,
     /// The most bytes that were left at any time.
     most_left: u64,
+    left: u64,
     copies: SortedMap<(TopicPartition, BrokerId), Nearest>,
     /// Whether the last line on the terminal is about the progress.
     is_shown: bool,
@@ -42,7 +44,7 @@ pub(super) struct Progress {
 impl Progress {
     pub(super) fn start(names: SortedMap<BrokerId, String>) -> Self {
         let now = Instant::now();
-        Self { names, began: now, written: now, most_left: 0, copies: SortedMap::new(), is_shown: false }
+        Self { names, began: now, written: now, most_left: 0, left: 0, copies: SortedMap::new(), is_shown: false }
     }
 
     pub(super) fn took(&self) -> Duration {
@@ -75,7 +77,7 @@ impl Progress {
         let arriving = || cluster.partitions.values().flat_map(|partition| &partition.arriving);
         let copies = plan.copies() + arriving().count() as u64;
         let bytes = plan.bytes() + arriving().map(|(_, left)| left).sum::<u64>();
-        self.most_left = self.most_left.max(bytes);
+        (self.most_left, self.left) = (self.most_left.max(bytes), bytes);
         // Without a leader, no broker may know the size of a partition.
         let is_left = |(name, one): &(_, &Partition)| !one.arriving.is_empty() || plan.changes.contains_key(*name);
         let is_known = cluster.partitions.iter().filter(is_left).all(|(_, one)| one.leader.is_some());
@@ -99,7 +101,10 @@ impl Progress {
 
     pub(super) fn show(&mut self, cluster: &Cluster, plan: &Plan) {
         let line = self.line(cluster, plan);
-        if io::stderr().is_terminal() {
+        if embedded::is_on() {
+            let share = (self.most_left > 0).then(|| 1.0 - self.left as f64 / self.most_left as f64);
+            embedded::show_progress(share, line);
+        } else if io::stderr().is_terminal() {
             terminal::to_stderr(&format!("\r\x1b[K{}", client::escape::controls(&line)));
             self.is_shown = true;
         } else if self.written.elapsed() >= LINE_EVERY {

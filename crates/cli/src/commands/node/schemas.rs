@@ -19,7 +19,7 @@ use metadata::{
 };
 use protocol::records::schema_ids::{SchemaId, SubjectNameStrategy};
 use registry::{Caller, Options, Registry, Right};
-use security::Principal;
+use security::{Mechanism, Principal};
 use server::runtime::{Clock, Server};
 
 /// How long a batch waits for a read of `_schemas`. Its producer then sends it again.
@@ -30,27 +30,43 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// # Arguments
 /// - `only_address`: where this machine reaches the node, if that is the only broker.
 pub(crate) fn attach(server: &Server, only_address: Option<String>) -> Registry {
-    let (node, certificates) = (Arc::downgrade(server.node()), Arc::clone(server.certificates()));
-    let name = &server.node().config.inter_broker_listener_name;
-    let bound = server.listeners().iter().find(|listener| listener.name == *name).map(|it| it.address.to_string());
+    let own = connections(server, only_address);
     let connect = move || {
-        let node = node.upgrade().ok_or("the node has stopped")?;
-        let (config, to) = (&node.config, Destination::Broker { id: node.broker_id, purpose: Purpose::Fetch(0) });
-        let (tls, login) = (certificates.to(to, config)?, node.logins.credentials(to).map_err(|it| it.to_string())?);
-        // The certificate and the principal are for the advertised host, which may only work outside a container.
-        let advertised = config.advertised_listeners.iter().find(|own| own.name == config.inter_broker_listener_name);
-        let advertised = advertised.map(|own| Address { host: own.host.clone(), port: own.port }.to_string());
-        let needs_name = tls.is_some() || login.as_ref().is_some_and(|it| it.mechanism == security::Mechanism::Gssapi);
-        let address = only_address.clone().or(if needs_name { advertised } else { bound.clone() });
-        let mut options = ClusterOptions::bootstrap(&address.unwrap_or_default()).map_err(|it| it.to_string())?;
-        options.first_is = Some(node.broker_id);
+        let mut options = own(None)?;
         broker::request::REGISTRY.clone_into(&mut options.connect.client_id);
-        (options.connect.tls, options.connect.login) = (tls, login);
         Ok(options)
     };
     let registry = Registry::new(connect, Options::default());
     _ = server.node().schemas.set(Arc::new(Ids(registry.clone())));
     registry
+}
+
+/// How to connect to a node: with its own login, or to the listener at which a user logs in by a mechanism.
+pub(crate) type Connections = dyn Fn(Option<Mechanism>) -> Result<ClusterOptions, String> + Send + Sync;
+
+/// `only_address` is where this machine reaches the node, if that is the only broker.
+pub(crate) fn connections(server: &Server, only_address: Option<String>) -> Arc<Connections> {
+    let (node, certificates) = (Arc::downgrade(server.node()), Arc::clone(server.certificates()));
+    let bound: Vec<_> = server.listeners().iter().map(|it| (it.name.clone(), it.address.to_string())).collect();
+    Arc::new(move |mechanism| {
+        let node = node.upgrade().ok_or("the node has stopped")?;
+        let (config, to) = (&node.config, Destination::Broker { id: node.broker_id, purpose: Purpose::Fetch(0) });
+        let (name, login) = match mechanism {
+            None => (&*config.inter_broker_listener_name, node.logins.credentials(to).map_err(|it| it.to_string())?),
+            Some(mechanism) => (node.logins.listener_for(mechanism).ok_or("no listener has SASL")?, None),
+        };
+        let tls = certificates.to_listener(name)?;
+        // The certificate and the principal are for the advertised host, which may only work outside a container.
+        let advertised = config.advertised_listeners.iter().find(|own| own.name == name);
+        let advertised = advertised.map(|own| Address { host: own.host.clone(), port: own.port }.to_string());
+        let needs_name = tls.is_some() || login.as_ref().is_some_and(|it| it.mechanism == Mechanism::Gssapi);
+        let bound = bound.iter().find(|(own, _)| own == name).map(|(_, address)| address.clone());
+        let address = only_address.clone().or(if needs_name { advertised } else { bound });
+        let mut options = ClusterOptions::bootstrap(&address.unwrap_or_default()).map_err(|it| it.to_string())?;
+        options.first_is = Some(node.broker_id);
+        (options.connect.tls, options.connect.login) = (tls, login);
+        Ok(options)
+    })
 }
 
 struct Ids(Registry);

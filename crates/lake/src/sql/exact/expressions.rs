@@ -71,6 +71,9 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             if matches!(field.data_type(), DataType::Interval(_)) && inner.get_type(schema)?.is_string() {
                 **inner = super::intervals::with_unit((**inner).clone())?;
             }
+            if field.data_type().is_numeric() && inner.get_type(schema)?.is_string() && !super::texts::is_plain(inner) {
+                **inner = super::texts::for_number((**inner).clone(), field.data_type());
+            }
             if field.data_type().is_decimal() && inner.get_type(schema)?.is_floating() {
                 **inner = super::digits::of((**inner).clone());
                 return Ok(Transformed::yes(hidden(expr)));

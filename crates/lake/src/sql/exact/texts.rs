@@ -1,6 +1,6 @@
-//! A time that is cast to text looks as in Postgres and DuckDB: `2024-01-31 08:00:00.5+00`. The engine writes RFC 3339.
+//! Casts to and from text, as in Postgres and DuckDB.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use datafusion::{
     arrow::{
@@ -12,8 +12,33 @@ use datafusion::{
     logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility},
 };
 
+/// Such as `2024-01-31 08:00:00.5+00`. The engine writes RFC 3339.
 pub(super) fn of_time(time: Expr) -> Expr {
-    ScalarUDF::from(TimeText(Signature::any(1, Volatility::Immutable))).call(vec![time])
+    call(Kind::Time, time)
+}
+
+/// Prepares a text for a cast to a number. The engine takes no spaces around it, and an empty text for the decimal 0.
+pub(super) fn for_number(text: Expr, to: &DataType) -> Expr {
+    call(if to.is_decimal() { Kind::Decimal } else { Kind::Number }, text)
+}
+
+/// Whether it is a constant that needs none of that, or is prepared already.
+pub(super) fn is_plain(text: &Expr) -> bool {
+    match text {
+        Expr::Literal(value, _) => value.try_as_str().flatten().is_none_or(|text| decimal(text.trim_ascii()) == text),
+        Expr::ScalarFunction(call) => call.func.inner().is::<Text>(),
+        _ => false,
+    }
+}
+
+fn call(kind: Kind, value: Expr) -> Expr {
+    ScalarUDF::from(Text(kind, Signature::any(1, Volatility::Immutable))).call(vec![value])
+}
+
+/// In quotes, it is no number for the engine either.
+fn decimal(text: &str) -> Cow<'_, str> {
+    let has_digits = text.split(['e', 'E']).all(|part| part.contains(|c: char| c.is_ascii_digit()));
+    if has_digits { text.into() } else { format!("\"{text}\"").into() }
 }
 
 fn respelled(text: &str) -> String {
@@ -24,15 +49,26 @@ fn respelled(text: &str) -> String {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct TimeText(Signature);
+enum Kind {
+    Time,
+    Number,
+    Decimal,
+}
 
-impl ScalarUDFImpl for TimeText {
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Text(Kind, Signature);
+
+impl ScalarUDFImpl for Text {
     fn name(&self) -> &str {
-        "time_text"
+        match self.0 {
+            Kind::Time => "time_text",
+            Kind::Number => "number_text",
+            Kind::Decimal => "decimal_text",
+        }
     }
 
     fn signature(&self) -> &Signature {
-        &self.0
+        &self.1
     }
 
     fn return_type(&self, _: &[DataType]) -> Result<DataType> {
@@ -41,7 +77,13 @@ impl ScalarUDFImpl for TimeText {
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let texts = cast(&args.args[0].to_array(args.number_rows)?, &DataType::Utf8)?;
-        let texts = texts.as_string::<i32>().iter().map(|text| text.map(respelled));
+        let texts = texts.as_string::<i32>().iter().map(|text| {
+            text.map(|text| match self.0 {
+                Kind::Time => respelled(text).into(),
+                Kind::Number => text.trim_ascii().into(),
+                Kind::Decimal => decimal(text.trim_ascii()),
+            })
+        });
         Ok(ColumnarValue::Array(Arc::new(texts.collect::<StringArray>())))
     }
 }

@@ -2,6 +2,8 @@
 
 use std::{fmt, net::IpAddr, str::FromStr};
 
+use security::{Secret, oauth::Endpoint, settings::Jvm};
+
 use super::{
     ServerConfigError,
     rules::{self, Listeners},
@@ -20,29 +22,55 @@ pub struct WebConfig {
     pub anonymous: Option<Anonymous>,
     /// From `milena.web.proxies`.
     pub proxies: Vec<Network>,
-    /// Whether the node has logins, ACLs or TLS. The console has no logins, so it is off there.
+    /// Whether the node has logins, ACLs or TLS. Then nothing is open unless `milena.web.anonymous` lists it.
     pub is_secured: bool,
+    /// From `milena.web.name`.
+    pub name: Option<String>,
+    pub is_readonly: bool,
+    pub session_key: Option<Secret>,
+    pub oidc: Option<Oidc>,
 }
+
+/// The settings `milena.web.oidc.*`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Oidc {
+    pub issuer: String,
+    pub client_id: String,
+    pub client_secret: Option<Secret>,
+    pub scope: String,
+    /// What the button calls the provider.
+    pub name: String,
+}
+
+const SESSION_KEY_MIN: usize = 32;
 
 /// What works without a login.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Anonymous {
     pub pages: bool,
     pub records: bool,
+    pub changes: bool,
     pub schemas: bool,
     pub schema_changes: bool,
 }
 
 impl Anonymous {
+    pub const ALL: Self = Self { pages: true, records: true, changes: true, schemas: true, schema_changes: true };
+
     /// What a listener that says nothing else serves, if its cluster has no logins.
     #[must_use]
     pub fn usual(is_loopback: bool) -> Self {
-        Self { pages: true, records: is_loopback, schemas: true, schema_changes: is_loopback }
+        Self { pages: true, records: is_loopback, changes: false, schemas: true, schema_changes: is_loopback }
     }
 
-    fn parts(&mut self) -> [(&'static str, &mut bool); 4] {
-        let Self { pages, records, schemas, schema_changes } = self;
-        [("pages", pages), ("records", records), ("schemas", schemas), ("schema-changes", schema_changes)]
+    fn parts(&mut self) -> [(&'static str, &mut bool); 5] {
+        [
+            ("pages", &mut self.pages),
+            ("records", &mut self.records),
+            ("changes", &mut self.changes),
+            ("schemas", &mut self.schemas),
+            ("schema-changes", &mut self.schema_changes),
+        ]
     }
 }
 
@@ -53,10 +81,11 @@ impl FromStr for Anonymous {
         let mut open = Self::default();
         for word in text.split(',').map(str::trim).filter(|_| text.trim() != "none") {
             let part = open.parts().into_iter().find(|(name, _)| *name == word);
-            *part.ok_or("write none, or a list of pages, records, schemas and schema-changes")?.1 = true;
+            *part.ok_or("write none, or a list of pages, records, changes, schemas and schema-changes")?.1 = true;
         }
         match open {
             Self { records: true, pages: false, .. } => Err("records needs pages, too"),
+            Self { changes: true, pages: false, .. } => Err("changes needs pages, too"),
             Self { schema_changes: true, schemas: false, .. } => Err("schema-changes needs schemas, too"),
             _ => Ok(open),
         }
@@ -75,7 +104,8 @@ impl fmt::Display for Anonymous {
 pub struct Network(IpAddr, u32);
 
 impl Network {
-    fn parse(text: &str) -> Option<Self> {
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
         let (address, bits) = text.split_once('/').map_or((text, None), |(address, bits)| (address, Some(bits)));
         let address = address.parse::<IpAddr>().ok()?;
         let all = if address.is_ipv4() { 32 } else { 128 };
@@ -105,11 +135,15 @@ impl WebConfig {
         let refused = |why: &str| rules::rule(format!("milena.web.anonymous: {why}"));
         let anonymous = layers.string("milena.web.anonymous").filter(|text| !text.trim().is_empty());
         let anonymous = anonymous.map(|text| text.parse::<Anonymous>()).transpose().map_err(refused)?;
-        if is_secured && anonymous.is_some_and(|open| open.pages) {
-            return Err(refused(
-                "the console has no logins, so a node with logins, ACLs or TLS cannot show pages. Run \
-                 `milena console --command-config FILE` for them",
-            ));
+        let session_key = text(layers, "milena.web.session.key");
+        if session_key.is_some_and(|key| key.chars().count() < SESSION_KEY_MIN) {
+            return Err(rules::rule(format!(
+                "milena.web.session.key needs at least {SESSION_KEY_MIN} characters; `openssl rand -hex 32` makes one"
+            )));
+        }
+        let oidc = Oidc::read(layers)?;
+        if oidc.is_some() && !listeners.broker.iter().any(|own| own.protocol.has_logins()) {
+            return Err(rules::rule("milena.web.oidc.issuer needs a listener with SASL and OAUTHBEARER".to_owned()));
         }
         let proxies = layers.list("milena.web.proxies").unwrap_or_default();
         let proxies = proxies.iter().map(|text| Network::parse(text)).collect::<Option<_>>().ok_or_else(|| {
@@ -122,6 +156,36 @@ impl WebConfig {
             anonymous: anonymous.or(is_secured.then(Anonymous::default)),
             proxies,
             is_secured,
+            name: text(layers, "milena.web.name").map(str::to_owned),
+            is_readonly: text(layers, "milena.web.readonly").is_some_and(|it| it.eq_ignore_ascii_case("true")),
+            session_key: session_key.map(Secret::from),
+            oidc,
+        }))
+    }
+}
+
+fn text<'a>(layers: BrokerLayers<'a>, name: &str) -> Option<&'a str> {
+    layers.text(name).map(str::trim).filter(|text| !text.is_empty())
+}
+
+impl Oidc {
+    fn read(layers: BrokerLayers<'_>) -> Result<Option<Self>, ServerConfigError> {
+        const ISSUER: &str = "milena.web.oidc.issuer";
+        let (issuer, client_id) = match (text(layers, ISSUER), text(layers, "milena.web.oidc.client.id")) {
+            (None, None) => return Ok(None),
+            (Some(issuer), Some(id)) => (issuer, id.to_owned()),
+            _ => return Err(rules::rule(format!("single sign-on needs {ISSUER} and milena.web.oidc.client.id"))),
+        };
+        let host = match Endpoint::of_url(issuer, ISSUER, &Jvm::default()).map(|endpoint| endpoint.place) {
+            Ok(security::oauth::Place::Http(address)) => address.host,
+            _ => return Err(rules::rule(format!("{ISSUER}: write https://HOST/PATH"))),
+        };
+        Ok(Some(Self {
+            issuer: issuer.to_owned(),
+            client_id,
+            client_secret: text(layers, "milena.web.oidc.client.secret").map(Secret::from),
+            scope: text(layers, "milena.web.oidc.scope").unwrap_or("openid").to_owned(),
+            name: text(layers, "milena.web.oidc.name").map_or(host, str::to_owned),
         }))
     }
 }

@@ -45,20 +45,38 @@ configs! { pub(super) static BROKER, Milena:
         "A regular expression that the whole name of a new topic has to match; empty for none. The value at the active \
          controller counts.";
     "milena.web.anonymous", String, "", Any, ReadOnly, Works,
-        "What `milena.web.listener` serves without a login: `none`, or a list of `pages`, `records`, `schemas` and \
-         `schema-changes`. If it is empty: `none` on a node with logins, ACLs or TLS; otherwise all on \
-         loopback, and `pages,schemas` beyond it.";
+        "What `milena.web.listener` serves without a login: `none`, or a list of `pages`, `records`, `changes`, \
+         `schemas` and `schema-changes`. It runs with the node's own login. If it is empty: `none` on a node with \
+         logins, ACLs or TLS; otherwise all but `changes` on loopback, and `pages,schemas` beyond it.";
     "milena.web.hosts", List, "", Any, ReadOnly, Works,
         "More names under which browsers may open the console. Addresses, `localhost` and the machine's own name always \
          work.";
     "milena.web.listener", String, "", Any, ReadOnly, Works,
         "Address of the console and the schema registry, as `host:port`, or `:port` for all addresses of the machine; \
-         empty for none. A node with logins, ACLs or TLS serves only the registry there.";
+         empty for none.";
+    "milena.web.name", String, "", Any, ReadOnly, Works,
+        "What the console calls this cluster on each page; empty for its id.";
+    "milena.web.oidc.client.id", String, "", Any, ReadOnly, Works,
+        "The console's client id at the provider of `milena.web.oidc.issuer`.";
+    "milena.web.oidc.client.secret", Password, none, Any, ReadOnly, Works,
+        "The secret of that client; empty for a public one.";
+    "milena.web.oidc.issuer", String, "", Any, ReadOnly, Works,
+        "The URL of an OpenID provider through which people log in to the console. Their access token is their login \
+         to the cluster, by OAUTHBEARER.";
+    "milena.web.oidc.name", String, "", Any, ReadOnly, Works,
+        "What the login page calls that provider; empty for its host.";
+    "milena.web.oidc.scope", String, "openid", Any, ReadOnly, Works,
+        "The scopes that the console asks that provider for, with spaces between them.";
     "milena.web.proxies", List, "", Any, ReadOnly, Works,
         "Addresses or networks, such as `10.0.0.0/8`, whose `X-Forwarded-Proto: https` is believed. From all others but \
          loopback, `milena.web.listener` takes passwords only with TLS.";
     "milena.web.read.rate", Long, "67108864", AtLeast(1), ReadOnly, Works,
         "How many bytes of records all searches in this console read in a second, at most.";
+    "milena.web.readonly", Boolean, "false", Any, ReadOnly, Works,
+        "Whether the console has no forms, and takes no records over HTTP, whatever the ACLs allow.";
+    "milena.web.session.key", Password, none, Any, ReadOnly, Works,
+        "A secret of at least 32 characters that encrypts the console's cookies. Nodes with the same one share \
+         sessions. If it is empty, each start draws one.";
 }
 
 configs! { pub(super) static TOPIC, Milena:

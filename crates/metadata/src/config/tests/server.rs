@@ -389,7 +389,9 @@ fn a_console_without_logins_needs_a_broker_without_them() {
         ["10.1.9.9", "::ffff:10.1.0.1", "::1", "10.2.0.0", "::2"].map(is_proxy),
         [true, true, true, false, false]
     );
-    refused(&format!("{secured}milena.web.anonymous=pages,schemas"), "the console has no logins");
+    refused(&format!("{secured}milena.web.anonymous=changes"), "changes needs pages");
+    refused(&format!("{secured}milena.web.session.key=short"), "at least 32 characters");
+    refused(&format!("{secured}milena.web.oidc.issuer=https://idp"), "milena.web.oidc.client.id");
     refused(&format!("{secured}milena.web.anonymous=schema"), "write none, or a list");
 }
 

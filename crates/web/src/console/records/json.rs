@@ -9,16 +9,16 @@ use client::{
 use http::{Request, Status};
 use serde_json::{Value, json};
 use tokio::{sync::mpsc, time::timeout};
-use tools::{ToJson as _, base64, failure::Failure, schemas::Filter};
+use tools::{ToJson as _, base64, failure::Failure};
 
 use super::{
     BUSY, NEWEST,
-    plan::{Plan, link_but},
+    plan::{Fields, Plan, link_but},
     record::decoded,
-    why_hidden,
 };
 use crate::{
-    search::{self, Event, Gaps, Outcome},
+    search::{self, Event, Gaps, Outcome, Window},
+    site::Visit,
     state::State,
 };
 
@@ -26,36 +26,40 @@ use crate::{
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The status and the content of the answer.
-pub(in crate::console) async fn answer(state: &State, request: &Request, shows_records: bool) -> (Status, Value) {
+pub(in crate::console) async fn answer(visit: &Visit) -> (Status, Value) {
+    let Visit { state, request, .. } = visit;
     let refused = |status, error: &str| (status, json!({ "error": error, "hint": null, "exit_code": 1 }));
-    if !shows_records {
-        return refused(Status::Forbidden, &why_hidden(state));
+    if let Some(why) = visit.why_no_records() {
+        return refused(Status::Forbidden, &why);
     }
     if request.get("topics").is_empty() || !request.get("follow").is_empty() {
         return refused(Status::NotAcceptable, "JSON needs the parameter topics, and cannot follow new records.");
     }
-    let filter = match request.get("where").parse::<Filter>() {
-        Ok(filter) => filter,
-        Err(why) => return refused(Status::BadRequest, &why.to_string()),
+    let fields = match Fields::of(request) {
+        Ok(fields) => fields,
+        Err(why) => return refused(Status::BadRequest, &why),
     };
     let Ok(_place) = state.searches.try_acquire() else { return refused(Status::ServiceUnavailable, BUSY) };
-    let Ok(found) = timeout(SEARCH_TIMEOUT, find(state, request, filter)).await else {
+    let Ok(found) = timeout(SEARCH_TIMEOUT, find(state, request, fields)).await else {
         return refused(Status::ServiceUnavailable, "The search takes too long. Choose fewer topics, or less time.");
     };
     match found {
         Ok(Some(found)) => (Status::Ok, found),
-        Ok(None) => refused(Status::NotFound, "No topic that the console's user may see has this name."),
+        Ok(None) => {
+            refused(Status::NotFound, &format!("No topic that {} may see has this name and partition.", state.who()))
+        }
         Err(error) => (Status::ServiceUnavailable, Failure::of(&error).to_json()),
     }
 }
 
 /// `None` if there is no such topic.
-async fn find(state: &State, request: &Request, filter: Filter) -> Result<Option<Value>, AdminError> {
-    let plan = Plan::new(state, request, filter).await?;
+async fn find(state: &State, request: &Request, fields: Fields) -> Result<Option<Value>, AdminError> {
+    let plan = Plan::new(state, request, fields).await?;
     let Plan { cluster, query, .. } = &plan;
     if query.partitions.is_empty() {
         return Ok(None);
     }
+    let mut neighbours = [None, None];
     let (records, outcome) = if plan.is_search {
         let (events, mut received) = mpsc::channel(4);
         let collecting = async {
@@ -74,7 +78,9 @@ async fn find(state: &State, request: &Request, filter: Filter) -> Result<Option
         };
         tokio::join!(collecting, searching)
     } else {
-        let (records, gaps) = search::last(cluster, &state.pace, query, NEWEST).await;
+        let window = search::browse(cluster, &state.pace, query, &plan.place, NEWEST).await;
+        neighbours = Plan::neighbours(request, &window);
+        let Window { records, gaps, .. } = window;
         let outcome = Outcome { count: records.len(), next: None, has_older: false, gaps };
         (records, outcome)
     };
@@ -96,6 +102,8 @@ async fn find(state: &State, request: &Request, filter: Filter) -> Result<Option
         "since_ms": (plan.is_search && query.since.0 > 0).then_some(query.since.0),
         "older": outcome.has_older.then(|| link_but(request, &[("since", "0")])),
         "next": next,
+        "older_page": neighbours[0],
+        "newer_page": neighbours[1],
     })))
 }
 

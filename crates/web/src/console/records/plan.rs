@@ -10,19 +10,25 @@ use tools::schemas::Filter;
 
 use crate::{
     html::link,
-    search::{self, Cursor, FIRST_MS, Outcome, Query},
+    rest::{self, Start},
+    search::{self, Cursor, FIRST_MS, Outcome, Place, Query, Window},
     state::State,
 };
 
 /// So many records with the same time can be paged through.
 pub(super) const SHOWN_MAX: usize = 100_000;
 
+/// An address has an offset for each partition, and has to fit twice into the head of a request.
+const EDGES_MAX: usize = 400;
+
 pub(super) struct Plan {
     /// Connections of its own.
     pub(super) cluster: Cluster,
     pub(super) query: Query,
-    /// Whether there is a text or a condition to look for. Otherwise, the newest records are wanted.
+    /// Whether it looks for a text or a condition, from the newest records back in time. Otherwise, it pages from a
+    /// place on.
     pub(super) is_search: bool,
+    pub(super) place: Place,
     /// How far back the form says to look; 0 for any time.
     pub(super) minutes: i64,
     pub(super) cursor: Option<Cursor>,
@@ -32,8 +38,34 @@ pub(super) struct Plan {
     pub(super) may_lack_topics: bool,
 }
 
+/// The fields of the form that can be wrong.
+pub(super) struct Fields {
+    filter: Filter,
+    partition: Option<i32>,
+    place: Place,
+}
+
+impl Fields {
+    pub(super) fn of(request: &Request) -> Result<Self, String> {
+        let edges = |name| request.get(name).split('_').map(|at| at.parse().ok()).collect::<Option<Vec<i64>>>();
+        let place = match (edges("older"), edges("newer"), request.get("start")) {
+            (Some(edges), ..) => Place::Before(edges),
+            (_, Some(edges), _) => Place::From(edges),
+            (.., "") => Place::End,
+            (.., start) => Place::Start(Start::parse(start)?),
+        };
+        if !request.get("follow").is_empty() && !matches!(place, Place::End) {
+            return Err("New records begin at the end. Clear the field Begin at.".to_owned());
+        }
+        let filter = request.get("where").parse::<Filter>().map_err(|why| why.to_string())?;
+        let partition = rest::number("partition", request.get("partition")).map_err(|problem| problem.message)?;
+        Ok(Self { filter, partition, place })
+    }
+}
+
 impl Plan {
-    pub(super) async fn new(state: &State, request: &Request, filter: Filter) -> Result<Self, AdminError> {
+    pub(super) async fn new(state: &State, request: &Request, fields: Fields) -> Result<Self, AdminError> {
+        let Fields { filter, partition, place } = fields;
         let (cluster, admin) = (state.connect().await?, state.admin().await?);
         let patterns = || request.get("topics").split(',').map(str::trim).filter(|pattern| !pattern.is_empty());
         let mut topics = cluster.metadata(None, false).await?.topics;
@@ -49,6 +81,7 @@ impl Plan {
             // Clients put a key into one partition, so there is no need to read the others.
             let of_key = search::key_partitions(text.as_bytes(), topic.partitions.len() as i32);
             let read = topic.partitions.iter().filter(|one| request.get("key") != "1" || of_key.contains(&one.index));
+            let read = read.filter(|one| partition.is_none_or(|index| index == one.index));
             partitions.extend(read.map(|one| (TopicPartition::new(topic.name.clone(), one.index), one.leader)));
         }
         let number = |name| request.get(name).parse::<i64>().ok();
@@ -66,7 +99,8 @@ impl Plan {
         });
         let isolation =
             if request.get("all").is_empty() { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
-        let (is_search, registry) = (is_key || !text.is_empty() || !filter.is_empty(), state.registry());
+        let is_search = matches!(place, Place::End) && (is_key || !text.is_empty() || !filter.is_empty());
+        let registry = state.registry();
         let query = Query {
             wanted: Wanted::new(text, is_key),
             filter,
@@ -75,7 +109,15 @@ impl Plan {
             since: Timestamp(since),
             isolation,
         };
-        Ok(Self { cluster, query, is_search, minutes, cursor, unmatched, may_lack_topics })
+        Ok(Self { cluster, query, is_search, place, minutes, cursor, unmatched, may_lack_topics })
+    }
+
+    /// The addresses of the pages with older and with newer records, if there are any.
+    pub(super) fn neighbours(request: &Request, window: &Window) -> [Option<String>; 2] {
+        [("older", &window.older), ("newer", &window.newer)].map(|(name, edges)| {
+            let edges = edges.as_ref().filter(|edges| edges.len() <= EDGES_MAX)?;
+            Some(link_but(request, &[(name, &edges.iter().map(i64::to_string).collect::<Vec<_>>().join("_"))]))
+        })
     }
 
     /// The address of the page that goes on where a search has ended.
@@ -89,7 +131,8 @@ impl Plan {
 
 /// The address of the same search, except for some parameters.
 pub(super) fn link_but(request: &Request, others: &[(&str, &str)]) -> String {
-    let asked = ["text", "where", "topics", "since", "key", "all"].map(|name| (name, request.get(name)));
+    let asked =
+        ["text", "where", "topics", "partition", "start", "since", "key", "all"].map(|name| (name, request.get(name)));
     let is_kept = |(name, value): &(&str, &str)| !value.is_empty() && others.iter().all(|(other, _)| other != name);
     link("/console/records", &asked.into_iter().filter(is_kept).chain(others.iter().copied()).collect::<Vec<_>>())
 }

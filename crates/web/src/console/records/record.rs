@@ -1,12 +1,15 @@
 //! A record on a page, with a mark on the text that was searched for.
 
+use std::ops::Range;
+
 use client::search::{Excerpt, FoundRecord, Piece, WithSchema};
 use tools::{human, record_decoder};
 
+use super::indent;
 use crate::{
-    console::{schemas, time, topic},
+    console::{exact_time, schemas, topic},
     html,
-    html::Html,
+    html::{Html, link},
 };
 
 /// How many bytes are shown as digits if nothing is readable.
@@ -15,37 +18,131 @@ const DIGITS_MAX: usize = 64;
 /// The same between readable parts.
 const DIGITS_BETWEEN_MAX: usize = 8;
 
-pub(super) fn record(record: &FoundRecord) -> Html {
-    let part = |excerpt: &Option<Excerpt>, none: &str| excerpt.as_ref().map_or_else(|| quiet(none), shown);
-    let headers = record
-        .headers
-        .iter()
-        .map(|(name, value)| html!("<span class=\"header\">{}: {}</span> ", shown(name), part(value, "null")));
-    let [key, value] = [(&record.key, 0), (&record.value, 1)].map(|(bytes, at)| match &record.with_schemas[at] {
-        Some(WithSchema { decoded: Ok((text, ..)), .. }) => Some(text.clone()),
-        _ => bytes.clone(),
-    });
-    let schemas = ["key", "value"].into_iter().zip(&record.with_schemas).map(|(name, schema)| match schema {
-        None => Html::default(),
-        Some(WithSchema { id, decoded: Ok((_, subject, number)) }) => {
-            html!(", {} with {}", name, schemas::version(subject, *number, &format!("schema {id}")))
-        }
-        Some(WithSchema { decoded: Err(why), .. }) => html!(", {} not decoded: {}", name, why),
-    });
-    let content = match decoded(record) {
-        Some(text) => html!("<bdi>{}</bdi> ", html::Lines(&text)),
-        None => html!("<b>{}</b> {} ", part(&key, "no key"), part(&value, "deleted (null)")),
+/// How many characters of a value the line of a folded record has, and how many of them are before the match.
+const LINE_MAX: usize = 240;
+const BEFORE_MATCH: usize = 30;
+
+/// Key and value: decoded, or else as they are.
+fn parts(record: &FoundRecord) -> [Option<&Excerpt>; 2] {
+    [(&record.key, 0), (&record.value, 1)].map(|(bytes, at)| match &record.with_schemas[at] {
+        Some(WithSchema { decoded: Ok((text, ..)), .. }) => Some(text),
+        _ => bytes.as_ref(),
+    })
+}
+
+pub(super) fn address(record: &FoundRecord) -> String {
+    let (partition, offset) = (record.partition.to_string(), record.offset.0.to_string());
+    link("/console/record", &[("topic", &record.topic), ("partition", &partition), ("offset", &offset)])
+}
+
+pub(super) fn written_at(record: &FoundRecord) -> Html {
+    if record.timestamp.0 < 0 { html!("no time") } else { exact_time(record.timestamp) }
+}
+
+/// A record in one line.
+fn line(record: &FoundRecord, names_topic: bool) -> Html {
+    let [key, value] = parts(record);
+    let (key, value) = match decoded(record) {
+        Some(text) => (Html::default(), html!("{}", text.chars().take(LINE_MAX).collect::<String>())),
+        None => (key.map_or_else(|| quiet("no key"), briefly), value.map_or_else(|| quiet("deleted (null)"), briefly)),
     };
     html!(
-        "<li><p class=\"quiet\">{} {} partition {}, offset {}{}</p><p class=\"record\">{}{}</p></li>\n",
-        if record.timestamp.0 < 0 { html!("no time,") } else { time(record.timestamp) },
+        "<span class=\"quiet when\">{}</span> <span class=\"quiet place\" title=\"partition:offset\">{}{}:{}</span> \
+         <bdi class=\"key\">{}</bdi> <bdi class=\"value\">{}</bdi>",
+        written_at(record),
+        if names_topic { format!("{} ", record.topic) } else { String::new() },
+        record.partition,
+        record.offset.0,
+        key,
+        value
+    )
+}
+
+/// The beginning of a text, or the part around its match.
+fn briefly(excerpt: &Excerpt) -> Html {
+    let Some(text) = excerpt.text() else { return quiet(&human::counted(excerpt.size as i64, "byte")) };
+    let matched = matched(excerpt).filter(|matched| text.get(matched.clone()).is_some()).unwrap_or(0..0);
+    let start = text[..matched.start].char_indices().rev().take(BEFORE_MATCH).last().map_or(0, |(at, _)| at);
+    let cut = |text: &str| text.chars().take(LINE_MAX).collect::<String>().replace(['\n', '\r', '\t'], " ");
+    let marked = if matched.is_empty() { Html::default() } else { html!("<b>{}</b>", cut(&text[matched.clone()])) };
+    let dots = if start > 0 || excerpt.start > 0 { "…" } else { "" };
+    html!("{}{}{}{}", dots, cut(&text[start..matched.start]), marked, cut(&text[matched.end..]))
+}
+
+/// Where the match is in the text of an excerpt.
+fn matched(excerpt: &Excerpt) -> Option<Range<usize>> {
+    let mut at = 0;
+    excerpt.pieces().into_iter().find_map(|piece| match piece {
+        Piece::Match(text) => Some(at..at + text.len()),
+        Piece::Text(text) => {
+            at += text.len();
+            None
+        }
+        Piece::Bytes(_) => None,
+    })
+}
+
+/// For the page of a topic.
+pub(super) fn glimpse(record: &FoundRecord) -> Html {
+    html!("<li><a class=\"line\" href=\"{}\">{}</a></li>\n", address(record), line(record, false))
+}
+
+/// For a list. It folds to one line.
+pub(super) fn item(record: &FoundRecord, names_topic: bool, is_open: bool) -> Html {
+    html!(
+        "<li><details{}><summary class=\"line\">{}</summary>{}\
+         <p class=\"quiet\">{} · <a href=\"{}\">partition {}, offset {}</a></p></details></li>\n",
+        if is_open { html!(" open") } else { Html::default() },
+        line(record, names_topic),
+        content(record),
         topic(&record.topic),
+        address(record),
         record.partition,
         human::count(record.offset.0),
-        schemas.collect::<Html>(),
-        content,
-        headers.collect::<Html>(),
     )
+}
+
+/// Key, headers and value, each by itself.
+pub(super) fn content(record: &FoundRecord) -> Html {
+    let part = |excerpt: Option<&Excerpt>, none: &str| excerpt.map_or_else(|| quiet(none), indented);
+    let row = |name: &str, text: Html, note: Html| html!("<dt>{}</dt><dd><pre>{}</pre>{}</dd>", name, text, note);
+    let [of_key, of_value] = [("key", 0), ("value", 1)].map(|(name, at)| match &record.with_schemas[at] {
+        None => Html::default(),
+        Some(WithSchema { id, decoded: Ok((_, subject, number)) }) => {
+            html!(
+                "<p class=\"quiet\">{} with {}</p>",
+                name,
+                schemas::version(subject, *number, &format!("schema {id}"))
+            )
+        }
+        Some(WithSchema { decoded: Err(why), .. }) => html!("<p class=\"quiet\">{} not decoded: {}</p>", name, why),
+    });
+    let headers = record.headers.iter().map(|(name, value)| {
+        html!(
+            "<span class=\"header\">{}: {}</span>\n",
+            shown(name),
+            value.as_ref().map_or_else(|| quiet("null"), shown)
+        )
+    });
+    let headers = (!record.headers.is_empty()).then(|| row("Headers", headers.collect(), Html::default()));
+    let ([key, value], headers) = (parts(record), headers.unwrap_or_default());
+    let (key, value) = match decoded(record) {
+        Some(text) => (Html::default(), html!("<bdi>{}</bdi>", html::Lines(&text))),
+        None => (row("Key", part(key, "no key"), of_key), part(value, "deleted (null)")),
+    };
+    html!("<dl class=\"record\">{}{}{}</dl>", key, headers, row("Value", value, of_value))
+}
+
+/// JSON over several lines, and anything else as [`shown`].
+fn indented(excerpt: &Excerpt) -> Html {
+    let text = excerpt.text().filter(|_| excerpt.start == 0);
+    match text.and_then(|text| indent::json(text, excerpt.is_cut(), matched(excerpt).unwrap_or(0..0))) {
+        Some(json) if excerpt.is_cut() => {
+            html!("{}… {}", json, quiet(&format!("({})", human::counted(excerpt.size as i64, "byte"))))
+        }
+        Some(json) => json,
+        None => shown(excerpt),
+    }
 }
 
 /// What a record of one of Kafka's own topics means.

@@ -1,0 +1,144 @@
+//! Records in pages, and over HTTP.
+
+use std::thread;
+
+use serde_json::{Value, json};
+
+use super::{Console, Node};
+
+const OPEN: &str = "pages,records,changes,schemas,schema-changes";
+
+fn parsed((status, body): (u16, String)) -> (u16, Value) {
+    (status, serde_json::from_str(&body).unwrap_or_else(|_| panic!("{status} {body}")))
+}
+
+/// The values of the pages from one on, in one direction.
+fn paged(console: &Console, first: &str, direction: &str) -> Vec<i64> {
+    let (mut values, mut next) = (Vec::new(), Some(format!("/console/records?topics=orders&{first}")));
+    while let Some(path) = next {
+        let (_, page) = parsed(console.send(&format!("GET {path}"), &["Accept: application/json"], b""));
+        let number = |record: &Value| record["value"]["text"].as_str().unwrap()[1..].parse::<i64>().unwrap();
+        values.extend(page["records"].as_array().unwrap().iter().map(number));
+        assert!(values.len() <= 1500, "some are shown again");
+        next = page[direction].as_str().map(str::to_owned);
+    }
+    values
+}
+
+#[test]
+fn pages_neither_repeat_nor_skip_a_record_whatever_its_time() {
+    let node = Node::start();
+    node.ok(&["topic", "create", "orders", "--partitions", "3", "--set", "retention.ms=-1"]);
+    let line = |at: i64| {
+        let (value, time) =
+            (format!("{}{at}", if at % 100 == 0 { '#' } else { '-' }), 1_700_000_000_000 + at * 37 % 11);
+        format!("{}\n", json!({ "partition": (at % 7).min(2), "timestamp": time, "value": value }))
+    };
+    node.ok_with(
+        &["produce", "orders", "--input", "json", "--keep-partitions"],
+        &(0..1500).map(line).collect::<String>(),
+    );
+    let console = Console::of(&node);
+    for (first, direction, step) in [
+        ("", "older_page", 1),
+        ("start=beginning", "newer_page", 1),
+        ("start=2020-01-01", "newer_page", 1),
+        ("start=0&text=%23", "newer_page", 100),
+    ] {
+        let mut values = paged(&console, first, direction);
+        values.sort_unstable();
+        assert!(values.iter().copied().eq((0..1500).step_by(step)), "{first}: {values:?}");
+    }
+    assert!(paged(&console, "partition=1&start=200", "newer_page").into_iter().eq((1401..1500).step_by(7)));
+    assert_eq!(console.send("GET /console/records?topics=orders&start=soon", &[], b"").0, 400);
+}
+
+#[test]
+fn nothing_changes_unless_the_operator_has_opened_it() {
+    let node = Node::start();
+    node.ok(&["topic", "create", "orders"]);
+    let (closed, open) = (Console::of(&node), Console::with(&["-b", &node.address, "--anonymous", OPEN]));
+    let own = ["Origin: http://localhost"];
+    for (request, body) in
+        [("POST /topics/orders", "x"), ("POST /console/topic/delete?name=orders", "confirmed=orders")]
+    {
+        let (status, said) = closed.send(request, &own, body.as_bytes());
+        assert!(status == 403 && said.contains("--anonymous pages,records,changes,schemas"), "{said}");
+        assert_eq!(open.send(request, &["Origin: http://localhost:1"], body.as_bytes()).0, 403);
+    }
+    assert_eq!(open.send("GET /console/topic/delete?name=orders&confirmed=orders", &own, b"").0, 200);
+    assert_eq!(node.ok(&["consume", "orders"]), "");
+}
+
+#[test]
+fn each_request_learns_the_offsets_of_its_own_records() {
+    let node = Node::start();
+    node.ok(&["topic", "create", "orders", "--partitions", "2", "--set", "max.message.bytes=2000"]);
+    let console = Console::with(&["-b", &node.address, "--anonymous", OPEN]);
+    let write = &|caller: usize| {
+        let mut written = Vec::new();
+        for round in 0..10 {
+            // Its neighbours in a batch must not suffer.
+            if caller == 0 {
+                assert_eq!(console.send("POST /topics/orders", &[], &[b'x'; 3000]).0, 413);
+            }
+            let values = (0..5).map(|at| format!("{caller}.{round}{at}1")).collect::<Vec<_>>();
+            let records = values.iter().map(|it| format!(r#"{{"key":{it},"value":{it}}}"#)).collect::<Vec<_>>();
+            let (kind, body) = ("Content-Type: application/vnd.kafka.json.v2+json", records.join(","));
+            let (_, answer) =
+                parsed(console.send("POST /topics/orders", &[kind], format!(r#"{{"records":[{body}]}}"#).as_bytes()));
+            let places = answer["offsets"].as_array().unwrap_or_else(|| panic!("{answer}"));
+            written
+                .extend(places.iter().zip(values).map(|(at, it)| format!("{} {} {it}", at["partition"], at["offset"])));
+        }
+        written
+    };
+    let mut written: Vec<_> = thread::scope(|scope| {
+        let callers = (0..6).map(|caller| scope.spawn(move || write(caller))).collect::<Vec<_>>();
+        callers.into_iter().flat_map(|caller| caller.join().unwrap()).collect()
+    });
+    let read = node.ok(&["consume", "orders", "--format", "%p %o %v\n"]);
+    let mut read = read.lines().collect::<Vec<_>>();
+    written.sort_unstable();
+    read.sort_unstable();
+    assert_eq!(written, read);
+}
+
+#[test]
+fn programs_write_and_read_records_over_http() {
+    let node = Node::start();
+    node.ok(&["topic", "create", "orders", "typed"]);
+    let console = Console::with(&["-b", &node.address, "--anonymous", OPEN]);
+    thread::scope(|scope| {
+        let waiting = scope.spawn(|| console.send("GET /topics/orders/records?offset=0&wait=30", &[], b""));
+        let written = console.send("POST /topics/orders?key=+k&header=a%3D1", &[], b"\xff\r\n");
+        assert_eq!(parsed(written), (200, json!({ "partition": 0, "offset": 0 })));
+        assert_eq!(waiting.join().unwrap(), (200, node.ok(&["consume", "orders", "-o", "json"])));
+    });
+    assert_eq!(node.ok(&["consume", "orders", "--format", "%k|%V|%h"]), " k|3|a=1");
+    assert_eq!(console.send("GET /topics/orders/records?offset=1", &[], b""), (200, String::new()));
+
+    let schema = json!({ "type": "record", "name": "O", "fields": [{ "name": "n", "type": ["null", "int"] }] });
+    let body = json!({ "value_schema": schema.to_string(), "records": [{ "value": { "n": { "int": 1 } } }] });
+    let avro = ["Content-Type: application/vnd.kafka.avro.v2+json"];
+    assert_eq!(parsed(console.send("POST /topics/typed", &avro, body.to_string().as_bytes())).1["value_schema_id"], 1);
+    assert_eq!(console.send("POST /topics/typed?schema=latest", &[], br#"{"n":2}"#).0, 200);
+    assert_eq!(node.ok(&["consume", "typed", "--decode"]), "{\"n\":1}\n{\"n\":2}\n");
+
+    let binary = ["Content-Type: application/vnd.kafka.binary.v2+json"];
+    for (request, lines, body, code) in [
+        ("POST /topics/none", &[][..], "x", 40401),
+        ("POST /topics/orders/partitions/1", &[], "x", 40402),
+        ("POST /topics/orders?kye=1", &[], "x", 42203),
+        ("POST /topics/typed?schema=latest", &[], r#"{"n":"x"}"#, 42203),
+        ("POST /topics/typed", &avro, r#"{"records":[{"value":1}]}"#, 42202),
+        ("POST /topics/orders", &binary, r#"{"records":[{"value":"eA=="},{"value":"!"}]}"#, 42203),
+        ("POST /topics/orders", &binary, "{", 40000),
+        ("GET /topics/orders/records?offset=5", &[], "", 40403),
+        ("GET /topics/orders/records?wait=31", &[], "", 42203),
+    ] {
+        let (status, answer) = parsed(console.send(request, lines, body.as_bytes()));
+        assert_eq!((u64::from(status), &answer["error_code"]), (code / 100, &json!(code)), "{request}: {answer}");
+    }
+    assert_eq!(node.ok(&["consume", "orders", "--format", "%o"]), "0");
+}

@@ -1,0 +1,212 @@
+//! Writes the records of several callers with one producer, and tells each what has become of its own.
+
+use std::{
+    ops::Range,
+    time::{Duration, Instant},
+};
+
+use client::{
+    Admin, Cluster, Producer,
+    admin::{ConfigResource, ResourceType},
+    partitioner::partition_of,
+    producer::{NewRecord, ProduceError, ProducerOptions},
+};
+use protocol::{
+    sorted::SortedMap,
+    types::{Offset, Uuid},
+};
+use schema::json::{Json, Node};
+
+use crate::base64;
+
+const RECORDS_MAX: usize = 50_000;
+
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// A record, and its partition unless the key or the writer decides.
+pub type Placed = (Option<i32>, NewRecord);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// A broker that has recognized a retry may name no offset.
+    Written {
+        partition: i32,
+        offset: Option<Offset>,
+    },
+    NotWritten,
+    /// It was sent, but not confirmed.
+    Unknown,
+}
+
+/// A producer for one topic, which has to exist. After a failure, it is of no use.
+#[derive(Debug)]
+pub struct Writer {
+    producer: Producer,
+    cluster: Cluster,
+    topic: String,
+    id: Uuid,
+    /// When it has last seen that the topic is the same.
+    checked: Instant,
+    partitions: i32,
+    /// Where the next caller's records go if they have no key.
+    turn: i32,
+}
+
+impl Writer {
+    pub async fn new(cluster: Cluster, topic: &str) -> Result<Self, ProduceError> {
+        let (admin, resource) =
+            (Admin::new(cluster.clone()), ConfigResource { kind: ResourceType::Topic, name: topic.into() });
+        let found = cluster.topic(topic, false).await?;
+        let (id, partitions) = (found.id, found.partitions.len().max(1) as i32);
+        let options = ProducerOptions { create_topics: false, delivery_timeout: DELIVERY_TIMEOUT, ..<_>::default() };
+        let mut producer = Producer::new(cluster.clone(), options).await?;
+        // A user who may write need not have the right to see configs.
+        let limit = admin.describe_configs(&resource, Some(&["max.message.bytes"]), false).await.unwrap_or_default();
+        if let Some(limit) = limit.first().and_then(|entry| entry.value.as_ref()?.parse().ok()) {
+            producer.limit_batches(limit);
+        }
+        let turn = (client::instant::now().0 % i64::from(partitions)) as i32;
+        Ok(Self { producer, cluster, topic: topic.to_owned(), id, checked: Instant::now(), partitions, turn })
+    }
+
+    /// Whether the topic has neither been created again, nor got more partitions. It asks once a second at most.
+    pub async fn is_current(&mut self) -> bool {
+        if self.checked.elapsed() < Duration::from_secs(1) {
+            return true;
+        }
+        self.checked = Instant::now();
+        let found = self.cluster.metadata(Some(&[&self.topic]), false).await.map(|all| all.topics).unwrap_or_default();
+        found.first().is_some_and(|topic| (topic.id, topic.partitions.len()) == (self.id, self.partitions as usize))
+    }
+
+    /// A partition of these records that the topic does not have.
+    #[must_use]
+    pub fn lacks(&self, records: &[Placed]) -> Option<i32> {
+        records.iter().filter_map(|(partition, _)| *partition).find(|index| !(0..self.partitions).contains(index))
+    }
+
+    /// Returns the fate of each record, in their order, once all replicas in sync have them.
+    pub async fn write(&mut self, callers: &[&[Placed]]) -> (Vec<Fate>, Option<ProduceError>) {
+        let (mut fates, collected) = self.collect(callers);
+        let flushed = match collected {
+            Ok(()) => self.producer.flush().await,
+            Err(error) => Err(error),
+        };
+        let (deliveries, error) = match flushed {
+            Ok(deliveries) => (deliveries, None),
+            Err(error) => (self.producer.take_delivered(), Some(error)),
+        };
+        let unwritten = self.producer.unwritten();
+        for (numbers, fate) in [(unwritten.certainly, Fate::NotWritten), (unwritten.perhaps, Fate::Unknown)] {
+            numbers.into_iter().for_each(|Range { start, end }| fates[start as usize..end as usize].fill(fate));
+        }
+        let batches =
+            deliveries.into_iter().map(|it| (it.partition.partition, it.count, it.offsets.map(|it| it.start)));
+        add_offsets(&mut fates, batches.collect());
+        (fates, error)
+    }
+
+    fn collect(&mut self, callers: &[&[Placed]]) -> (Vec<Fate>, Result<(), ProduceError>) {
+        let (mut fates, mut result) = (Vec::new(), Ok(()));
+        for records in callers {
+            self.turn = (self.turn + 1) % self.partitions;
+            for (partition, record) in *records {
+                let of_key = || record.key.as_ref().map(|key| partition_of(key, self.partitions));
+                let (partition, number) = (partition.or_else(of_key).unwrap_or(self.turn), fates.len() as u64);
+                result = result.and_then(|()| {
+                    self.producer.collect(&self.topic, self.partitions, Some(partition), record, number).map(drop)
+                });
+                fates.push(if result.is_ok() { Fate::Written { partition, offset: None } } else { Fate::NotWritten });
+            }
+        }
+        (fates, result)
+    }
+}
+
+/// The batches of a partition have its written records in their order. Each has its partition, count and first offset.
+fn add_offsets(fates: &mut [Fate], batches: Vec<(i32, i32, Option<Offset>)>) {
+    let mut offsets = SortedMap::<i32, Vec<_>>::new();
+    for (partition, count, first) in batches.into_iter().rev() {
+        let own = (0..i64::from(count)).rev().map(|at| first.map(|first| Offset(first.0 + at)));
+        offsets.entry(partition).or_default().extend(own);
+    }
+    for fate in fates {
+        if let Fate::Written { partition, offset } = fate {
+            match offsets.get_mut(partition).and_then(Vec::pop) {
+                Some(own) => *offset = own,
+                None => *fate = Fate::Unknown,
+            }
+        }
+    }
+}
+
+/// The `records` of a request to Confluent's REST Proxy. Keys and values are Base64, or else JSON that is kept as text.
+///
+/// # Errors
+/// Which record is wrong, and why.
+pub fn records_of_rest_proxy(request: &Node, is_binary: bool) -> Result<Vec<Placed>, String> {
+    let all = request.get("records").and_then(Node::items).filter(|all| !all.is_empty());
+    if all.is_some_and(|all| all.len() > RECORDS_MAX) {
+        return Err(format!("a request may have at most {RECORDS_MAX} records"));
+    }
+    let placed = |(at, record): (usize, &Node)| {
+        let wrong = |why: &str| format!("records[{at}] {why}");
+        let names = record.members().ok_or_else(|| wrong("is no object"))?.iter().map(|(name, _)| &**name);
+        if names.clone().any(|name| !["key", "value", "partition"].contains(&name)) {
+            return Err(wrong("may only have key, value and partition"));
+        }
+        let part = |name| record.get(name).filter(|part| !matches!(part.value, Json::Null));
+        let bytes = |part: &Node| match is_binary {
+            true => part.text().and_then(base64::decode).ok_or_else(|| wrong("has a key or a value that is no Base64")),
+            false => {
+                let mut text = String::new();
+                part.write(false, &mut text);
+                Ok(text.into_bytes())
+            }
+        };
+        let number =
+            |part: &Node| part.number().and_then(|it| it.parse().ok()).ok_or_else(|| wrong("has no valid partition"));
+        let (key, value) = (part("key").map(bytes).transpose()?, part("value").map(bytes).transpose()?);
+        Ok((part("partition").map(number).transpose()?, NewRecord { key, value, ..NewRecord::default() }))
+    };
+    all.ok_or("the request needs a list of records")?.iter().enumerate().map(placed).collect()
+}
+
+/// At most how many values a JSON text has. Each takes about a hundred bytes once it is parsed.
+#[must_use]
+pub fn values_in(json: &[u8]) -> usize {
+    json.iter().filter(|byte| matches!(byte, b',' | b'[' | b'{')).count()
+}
+
+/// The list `offsets` of its answer. `why` is the error of the records that have failed.
+#[must_use]
+pub fn offsets_of_rest_proxy(fates: &[Fate], why: &str) -> String {
+    let [failed, unknown] =
+        [(1, why.to_owned()), (2, format!("it may or may not be written: {why}"))].map(|(code, why)| {
+            serde_json::json!({ "partition": null, "offset": null, "error_code": code, "error": why }).to_string()
+        });
+    let items = fates.iter().map(|fate| match fate {
+        Fate::Written { partition, offset } => {
+            let offset = offset.map_or_else(|| "null".to_owned(), |offset| offset.0.to_string());
+            format!(r#"{{"partition":{partition},"offset":{offset},"error_code":null,"error":null}}"#)
+        }
+        Fate::NotWritten => failed.clone(),
+        Fate::Unknown => unknown.clone(),
+    });
+    format!("[{}]", items.collect::<Vec<_>>().join(","))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_record_gets_its_own_offset_and_none_counts_as_written_without_a_batch() {
+        let at = |partition, offset: Option<i64>| Fate::Written { partition, offset: offset.map(Offset) };
+        let mut fates = [at(0, None), at(1, None), Fate::NotWritten, at(0, None), at(0, None), at(1, None)];
+        add_offsets(&mut fates, vec![(0, 2, Some(Offset(10))), (1, 1, None), (0, 1, Some(Offset(20)))]);
+        let expected =
+            [at(0, Some(10)), at(1, None), Fate::NotWritten, at(0, Some(11)), at(0, Some(20)), Fate::Unknown];
+        assert_eq!(fates, expected);
+    }
+}

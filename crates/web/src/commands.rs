@@ -1,0 +1,176 @@
+//! A form runs its `milena` command, in this process and with the login of whoever asks. So no rule exists twice, and
+//! the command that a plan shows is the one that runs.
+
+use std::sync::Arc;
+
+use client::{ClusterOptions, escape::for_shell};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+
+use crate::state::State;
+
+/// Each command has a thread.
+pub(crate) const RUNNING_MAX: usize = 32;
+
+/// How many lines of a command are kept.
+const LINES_MAX: usize = 200;
+
+/// Runs a command to its end, on the current thread.
+pub type Run = fn(Command) -> Result<(), CommandError>;
+
+pub struct Command {
+    /// What follows `milena`.
+    pub words: Vec<String>,
+    /// Its standard input.
+    pub input: String,
+    pub cluster: ClusterOptions,
+    /// How the commands begin that it suggests.
+    pub program: String,
+    pub output: mpsc::UnboundedSender<Output>,
+    /// Becomes true in place of Ctrl-C.
+    pub stop: watch::Receiver<bool>,
+}
+
+#[derive(Debug)]
+pub enum Output {
+    /// A line of its standard output or its standard error.
+    Line(String),
+    Progress(Progress),
+}
+
+#[derive(Clone, Debug)]
+pub struct Progress {
+    /// From 0 to 1, if that is known.
+    pub share: Option<f64>,
+    /// What is left, and how long that takes.
+    pub text: String,
+}
+
+#[derive(Clone, Debug)]
+pub struct CommandError {
+    pub message: String,
+    /// What to do next. Commands are between backticks.
+    pub hint: Option<String>,
+    pub is_denied: bool,
+}
+
+impl From<String> for CommandError {
+    fn from(message: String) -> Self {
+        Self { message, hint: None, is_denied: false }
+    }
+}
+
+impl CommandError {
+    pub(crate) fn of(error: &(dyn std::error::Error + 'static)) -> Self {
+        Self { is_denied: tools::failure::is_denied(error), ..tools::error::message(error).into() }
+    }
+}
+
+/// The words of a command. What a user has typed can only become the value of an option, or an operand.
+#[derive(Clone, Debug)]
+pub(crate) struct Words {
+    name: &'static str,
+    options: Vec<(&'static str, Option<String>)>,
+    operands: Vec<String>,
+}
+
+impl Words {
+    pub(crate) fn new(name: &'static str, operands: &[&str]) -> Self {
+        Self { name, options: Vec::new(), operands: operands.iter().map(|it| (*it).to_owned()).collect() }
+    }
+
+    pub(crate) fn flag(mut self, name: &'static str, is_set: bool) -> Self {
+        self.options.extend(is_set.then_some((name, None)));
+        self
+    }
+
+    /// Unless the value is empty.
+    pub(crate) fn option(mut self, name: &'static str, value: &str) -> Self {
+        self.options.extend((!value.is_empty()).then(|| (name, Some(value.to_owned()))));
+        self
+    }
+
+    fn all(&self) -> Vec<String> {
+        let mut words = self.name.split(' ').map(str::to_owned).collect::<Vec<_>>();
+        let is_plain = self.operands.iter().all(|operand| !operand.starts_with('-'));
+        words.extend(self.operands.iter().filter(|_| is_plain).cloned());
+        for (name, value) in &self.options {
+            match value {
+                Some(value) if value.starts_with('-') => words.push(format!("{name}={value}")),
+                value => words.extend([(*name).to_owned()].into_iter().chain(value.clone())),
+            }
+        }
+        if !is_plain {
+            words.extend(["--".to_owned()].into_iter().chain(self.operands.clone()));
+        }
+        words
+    }
+
+    /// As one would type it.
+    pub(crate) fn line(&self, program: &str) -> String {
+        self.all().iter().fold(program.to_owned(), |line, word| format!("{line} {}", for_shell(word)))
+    }
+}
+
+/// A command that has begun.
+pub(crate) struct Running {
+    output: mpsc::UnboundedReceiver<Output>,
+    ended: oneshot::Receiver<Result<(), CommandError>>,
+    pub(crate) stop: watch::Sender<bool>,
+}
+
+impl Running {
+    pub(crate) fn start(
+        places: &Arc<Semaphore>,
+        state: &State,
+        words: &Words,
+        input: &str,
+    ) -> Result<Self, CommandError> {
+        let place = Arc::clone(places).try_acquire_owned();
+        let place = place.map_err(|_| "too many changes are under way; try again in a moment".to_owned())?;
+        let cluster = state.cluster_options().map_err(|error| CommandError::of(&error))?;
+        let ((sender, output), (stop, stopped), (end, ended)) =
+            (mpsc::unbounded_channel(), watch::channel(false), oneshot::channel());
+        let (run, program) = (state.options.commands, state.options.program.clone());
+        let command =
+            Command { words: words.all(), input: input.to_owned(), cluster, program, output: sender, stop: stopped };
+        // Without optimisation, the futures of commands are large.
+        let thread = std::thread::Builder::new().name("form".to_owned()).stack_size(8 << 20);
+        let work = move || {
+            _ = end.send(run(command));
+            drop(place);
+        };
+        thread.spawn(work).map_err(|error| format!("cannot start a thread: {error}"))?;
+        Ok(Self { output, ended, stop })
+    }
+
+    /// Waits for its end.
+    pub(crate) async fn finish(mut self, mut progress: impl FnMut(&[String], Option<Progress>)) -> Ended {
+        let mut lines = Vec::new();
+        while let Some(output) = self.output.recv().await {
+            match output {
+                Output::Progress(now) => progress(&lines, Some(now)),
+                Output::Line(line) => {
+                    lines.drain(..lines.len().saturating_sub(LINES_MAX - 1));
+                    lines.push(line);
+                    progress(&lines, None);
+                }
+            }
+        }
+        (lines, self.ended.await.unwrap_or_else(|_| Err("the command has ended without an answer".to_owned().into())))
+    }
+}
+
+/// What a command has printed, and whether it has failed.
+pub(crate) type Ended = (Vec<String>, Result<(), CommandError>);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_user_types_is_never_an_option() {
+        let words = |name: &str, value: &str| Words::new("topic alter", &[name]).option("--set", value).all().join(" ");
+        assert_eq!(words("a", "b=c"), "topic alter a --set b=c");
+        assert_eq!(words("--command-config=f", "--yes"), "topic alter --set=--yes -- --command-config=f");
+    }
+}

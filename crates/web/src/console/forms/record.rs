@@ -1,0 +1,135 @@
+//! Writes a record, or an old one again.
+
+use client::{consumer::ConsumedRecord, escape, producer::NewRecord, search::WithSchema};
+use http::Status;
+use registry::codec::{Encoder, Part};
+
+use super::{
+    Change, Failure, Form,
+    fields::{Control, Field, Input},
+    topics,
+};
+use crate::{
+    commands::CommandError,
+    console::records::single,
+    html::link,
+    rest::{self, Problem},
+    site::Visit,
+};
+
+/// Stands for bytes that a field cannot hold. As long as it is there, they stay.
+const KEPT: &str = "(as in the old record)";
+
+impl From<Problem> for CommandError {
+    fn from(problem: Problem) -> Self {
+        let hint =
+            (problem.status == Status::Forbidden).then(|| "Writing needs the right `produce` on the topic.".to_owned());
+        Self { is_denied: hint.is_some(), hint, message: problem.message }
+    }
+}
+
+async fn old_record(visit: &Visit) -> Result<Option<ConsumedRecord>, Failure> {
+    match visit.request.has("offset") {
+        true => single::read(visit, visit.request.get("name")).await.map(Some),
+        false => Ok(None),
+    }
+}
+
+/// The encoder for the topic's subject, if it has one.
+async fn encoder(visit: &Visit, part: Part) -> Result<Option<Encoder>, Problem> {
+    let (name, Some(client)) = (visit.request.get("name"), visit.state.registry()) else { return Ok(None) };
+    match client.version(&registry::subject::of_topic(name, part == Part::Key), "latest", false).await {
+        Err(error) if error.is_absent() || error.code.status() == 403 => Ok(None),
+        Err(error) => Err(error.into()),
+        Ok(_) => rest::encoder(&visit.state, name, part, "latest").await.map(Some),
+    }
+}
+
+/// The text of a field for some bytes.
+fn text_of(bytes: &[u8], kept: &[char]) -> String {
+    let text = str::from_utf8(bytes).ok().filter(|text| escape::controls_except(text, kept) == *text);
+    text.unwrap_or(KEPT).to_owned()
+}
+
+pub(super) async fn form(visit: &Visit) -> Result<Form, Failure> {
+    let (name, old) = (visit.request.get("name"), old_record(visit).await?);
+    visit.state.admin().await?.cluster().topic(name, false).await?;
+    let (mut texts, mut headers) = ([String::new(), String::new()], String::new());
+    if let Some(old) = &old {
+        for ((part, decoded), text) in Part::BOTH.into_iter().zip(single::decoded(visit, old).await).zip(&mut texts) {
+            let kept: &[char] = if part == Part::Key { &[] } else { &['\n', '\t'] };
+            *text = match decoded {
+                Some(WithSchema { decoded: Ok((json, ..)), .. }) if !json.is_cut() => text_of(&json.bytes, kept),
+                _ => part.of(old).map(|bytes| text_of(bytes, kept)).unwrap_or_default(),
+            };
+        }
+        let line = |(name, value): &(Vec<u8>, Option<Vec<u8>>)| {
+            text_of(&[Some(&name[..]), value.as_deref()].into_iter().flatten().collect::<Vec<_>>().join(&b'='), &[])
+        };
+        headers = old.headers.iter().map(line).collect::<Vec<_>>().join("\n");
+    }
+    let is_known = match visit.state.registry() {
+        Some(client) => client.get(&["config"], &[]).await.is_ok(),
+        None => false,
+    };
+    let hint = async |part, otherwise: &'static str| match encoder(visit, part).await {
+        Ok(Some(_)) => "Plain JSON. The latest schema of the topic encodes it.",
+        Ok(None) if is_known || part == Part::Key => otherwise,
+        Ok(None) => "The topic's schema cannot be read with this login, so the text is written as it is.",
+        Err(_) => otherwise,
+    };
+    let ([key, value], is_null) = (texts, old.as_ref().is_some_and(|old| old.value.is_none()));
+    let partition = old.as_ref().map(|old| old.partition.to_string()).unwrap_or_default();
+    let fields = vec![
+        Field::new("key", "Key", Control::Text).with(key).hint(hint(Part::Key, "Empty for none.").await),
+        Field::new("value", "Value", Control::Lines).with(value).hint(hint(Part::Value, "").await),
+        Field::new("headers", "Headers", Control::Lines).with(headers).hint("One name=value in each line."),
+        Field::new("partition", "Partition", Control::Number).with(partition).hint("Empty lets the key decide."),
+        Field::new("tombstone", "Tombstone", Control::Check)
+            .with(if is_null { "1" } else { "" })
+            .hint("Writes null, which deletes the key from a compacted topic."),
+    ];
+    let (title, button) = (format!("Write a record to {name}"), Some("Write record"));
+    Ok(Form { title, back: topics::address(name), fields, button, ..Form::default() })
+}
+
+pub(super) async fn write(visit: &Visit, form: &Form, input: &Input) -> Result<Change, CommandError> {
+    let gone = |_| CommandError::from("the old record cannot be read any more".to_owned());
+    let (name, old) = (visit.request.get("name"), old_record(visit).await.map_err(gone)?);
+    // What nobody has edited keeps its bytes.
+    let unchanged = |name| old.as_ref().filter(|_| input.raw(name) == form.current(name));
+    let lines = input.raw("headers").lines().filter(|line| !line.trim().is_empty());
+    let is_null = input.is_checked("tombstone");
+    if unchanged("headers").is_none() && lines.clone().any(|line| line == KEPT) {
+        return super::wrong(
+            "a header of the old record is no text, so keep all headers as they are, or remove its line",
+        );
+    }
+    if is_null && !input.raw("value").is_empty() {
+        return super::wrong("a tombstone has no value; clear one of the two");
+    }
+    let mut record = NewRecord {
+        key: Some(input.raw("key").into()).filter(|key: &Vec<u8>| !key.is_empty()),
+        value: (!is_null).then(|| input.raw("value").into()),
+        headers: unchanged("headers").map_or_else(|| lines.map(rest::header).collect(), |old| old.headers.clone()),
+        timestamp: None,
+    };
+    for part in Part::BOTH {
+        match (part, unchanged(part.name())) {
+            (Part::Key, Some(old)) => record.key.clone_from(&old.key),
+            (Part::Value, Some(old)) if is_null == old.value.is_none() => record.value.clone_from(&old.value),
+            _ => {
+                let encoder = encoder(visit, part).await?;
+                // It would name the schema of the old bytes.
+                record.headers.retain(|(name, _)| old.is_none() || name != part.header());
+                rest::encode(encoder.as_slice(), &mut record)?;
+            }
+        }
+    }
+    let (partition, offset) =
+        rest::write_one(visit, name, (rest::number("partition", input.get("partition"))?, record)).await?;
+    let (partition, offset) = (partition.to_string(), offset.map(|offset| offset.to_string()));
+    let at = offset.as_ref().map(|offset| format!(", offset {offset}")).unwrap_or_default();
+    let then = visit.open.records.then(|| link("/console/records", &[("topics", name), ("partition", &partition)]));
+    Ok(Change { status: format!("Wrote the record to {name}, partition {partition}{at}."), then, ..Change::default() })
+}

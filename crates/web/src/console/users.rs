@@ -1,0 +1,209 @@
+//! Users, with their rights and quotas. The list also has principals that only ACLs or quotas name.
+
+use std::sync::Arc;
+
+use client::{
+    Admin,
+    admin::{AclEntry, AdminError, ScramUser, is_disabled},
+};
+use http::Request;
+use metadata::{
+    authorizer::{ANY, EVERYONE, Operation, PatternType, Permission, ResourceKind},
+    image::QuotasImage,
+};
+use protocol::sorted::SortedMap;
+use tools::{
+    failure::is_denied,
+    quota::{self, Entity, Quota, QuotaType, USER},
+};
+
+use super::{
+    Failure, Page, action, count, heading, state_of,
+    table::{Column, List, table},
+    totals, unknown,
+};
+use crate::{
+    html,
+    html::{Html, link},
+    state::State,
+};
+
+const KIND: &str = "User:";
+
+/// Each part is `None` if the cluster does not tell it, and `notes` say why.
+struct Known {
+    passwords: Option<Vec<ScramUser>>,
+    acls: Option<Vec<AclEntry>>,
+    quotas: Option<Vec<Quota>>,
+    notes: Html,
+}
+
+impl Known {
+    async fn of(state: &State) -> Result<Self, Failure> {
+        fn part<T>(
+            answer: Result<T, AdminError>,
+            what: &str,
+            who: &str,
+            notes: &mut Html,
+        ) -> Result<Option<T>, Failure> {
+            notes.push(match &answer {
+                Ok(_) => Html::default(),
+                Err(AdminError::Refused(refusal)) if is_disabled(refusal) => {
+                    html!("<p>The cluster has no authorizer, so everyone may do everything.</p>")
+                }
+                Err(error) if is_denied(error) => unknown(&format!("The ACLs do not let {who} see the {what}.")),
+                Err(AdminError::Refused(refusal)) => {
+                    unknown(&format!("The cluster does not tell its {what}: {refusal}."))
+                }
+                Err(error) => return Err(error.clone().into()),
+            });
+            Ok(answer.ok())
+        }
+        let (admin, who, mut notes) = (state.admin().await?, state.who(), Html::default());
+        let passwords = part(admin.scram_users().await, "users of SCRAM", who, &mut notes)?;
+        let acls = part(admin.acls(None).await, "rights", who, &mut notes)?;
+        let quotas = part(quota::image(&admin).await, "quotas", who, &mut notes)?;
+        Ok(Self { passwords, acls, quotas: quotas.map(|image| quota::all(&image)), notes })
+    }
+
+    fn password(&self, name: &str) -> Html {
+        let Some(all) = &self.passwords else { return html!("?") };
+        let own =
+            all.iter().filter(|user| user.name == name).map(|user| user.mechanism.mechanism()).collect::<Vec<_>>();
+        if own.is_empty() { html!("<span class=\"quiet\">none for SCRAM</span>") } else { html!("{}", own.join(", ")) }
+    }
+}
+
+pub(super) fn address(name: &str) -> String {
+    link("/console/user", &[("name", name)])
+}
+
+pub(super) fn principal(name: &str) -> String {
+    format!("{KIND}{name}")
+}
+
+fn user_of(entity: &Entity) -> Option<&str> {
+    entity.parts().find(|(of, _)| *of == USER)?.1
+}
+
+pub(super) async fn list(state: &Arc<State>, request: &Request) -> Result<Page, Failure> {
+    let (known, list) = (Known::of(state).await?, List::of("/console/users", request));
+    // By principal: how many ACLs and quotas name it.
+    let mut all = SortedMap::<String, [i64; 2]>::new();
+    known.passwords.iter().flatten().for_each(|user| _ = all.entry(principal(&user.name)).or_default());
+    known.acls.iter().flatten().for_each(|acl| all.entry(acl.principal.clone()).or_default()[0] += 1);
+    let limited = known.quotas.iter().flatten().filter_map(|quota| user_of(&quota.entity));
+    limited.for_each(|name| all.entry(principal(name)).or_default()[1] += 1);
+    let is_whole = known.passwords.is_some();
+    let (rows, around) = list.rows(all.into_iter().filter(|(name, _)| name.contains(list.filter)).collect(), "user");
+    let rows = rows.into_iter().map(|(principal, [acls, quotas])| {
+        let name = principal.strip_prefix(KIND);
+        let shown = if principal == EVERYONE { "everyone (*)" } else { name.unwrap_or(&principal) };
+        [
+            name.map_or_else(
+                || html!("{}", shown),
+                |name| html!("<bdi><a href=\"{}\">{}</a></bdi>", address(name), shown),
+            ),
+            name.map(|name| known.password(name)).unwrap_or_default(),
+            count(known.acls.as_ref().map(|_| acls)),
+            count(known.quotas.as_ref().map(|_| quotas)),
+        ]
+    });
+    let columns =
+        [(Column::Name, "User"), (Column::State, "Password"), (Column::Figure, "Rights"), (Column::Figure, "Quotas")];
+    let main = html!(
+        "{}{}{}{}{}<p class=\"quiet\">Users of PLAIN, certificates, tokens and Kerberos appear once a right or a quota \
+         names them.</p>",
+        heading("Users", [action(state, "/console/users/add", &[], "Add a user")]),
+        known.notes,
+        list.form(),
+        table("Users", columns, rows),
+        if is_whole { around } else { Html::default() },
+    );
+    let other = Some(list.filter).filter(|name| !name.is_empty()).map(|name| name.strip_prefix(KIND).unwrap_or(name));
+    let other = other.map(|name| html!("<p><a href=\"{}\">The page of the user {}</a></p>", address(name), name));
+    Ok(Page::still("Users", html!("{}{}", main, other.unwrap_or_default())))
+}
+
+/// An ACL in the words of `milena acl`: permission, operation and kind.
+pub(super) fn words(acl: &AclEntry) -> [String; 3] {
+    let kind =
+        ResourceKind::from_code(acl.resource_type).map(|kind| kind.name().to_ascii_lowercase().replace('_', "-"));
+    let (permission, operation) = (Permission::from_code(acl.permission), Operation::from_code(acl.operation));
+    [permission.map(|it| it.word().to_owned()), operation.map(|it| it.word().to_owned()), kind]
+        .map(Option::unwrap_or_default)
+}
+
+pub(super) fn is_prefix(acl: &AclEntry) -> bool {
+    acl.pattern_type == PatternType::Prefixed.code()
+}
+
+/// Such as `allow read on topic orders`.
+pub(super) fn sentence(acl: &AclEntry) -> String {
+    let [permission, operation, kind] = words(acl);
+    let name = match (&*kind, &*acl.resource_name) {
+        ("cluster", _) => String::new(),
+        (_, name) => format!(" {name}{}", if is_prefix(acl) { "…" } else { "" }),
+    };
+    let from = if acl.host == ANY { String::new() } else { format!(" from {}", acl.host) };
+    format!("{permission} {operation} on {kind}{name}{from}")
+}
+
+/// What tells an ACL of a user from the others, in an address.
+pub(super) fn id_of(acl: &AclEntry) -> String {
+    let AclEntry { permission, operation, resource_type, pattern_type, host, resource_name, .. } = acl;
+    format!("{permission}.{operation}.{resource_type}.{pattern_type}.{host}~{resource_name}~")
+}
+
+/// The quotas that are for a user alone.
+pub(super) async fn own_quotas(admin: &Admin, name: &str) -> Result<Vec<(QuotaType, Option<f64>)>, AdminError> {
+    let (image, entity): (QuotasImage, _) = (quota::image(admin).await?, Entity::new([(USER, Some(name))]));
+    let kinds = QuotaType::ALL.into_iter().filter(|of| *of != QuotaType::Connection);
+    Ok(kinds.map(|of| (of, image.get(&entity, of.key()))).collect())
+}
+
+pub(super) async fn page(state: &Arc<State>, name: &str) -> Result<Page, Failure> {
+    if name.is_empty() {
+        return Err(Failure::Missing("The address names no user.".to_owned()));
+    }
+    let (known, principal) = (Known::of(state).await?, principal(name));
+    let form = |path: &str, text: &str| action(state, &format!("/console/user/{path}"), &[("name", name)], text);
+    let check =
+        html!("<a class=\"button\" href=\"{}\">Check a right</a>", link("/console/user/check", &[("name", name)]));
+    let mut forms = vec![form("allow", "Add a right"), check];
+    forms.extend((name != ANY).then(|| form("quotas", "Change quotas")));
+    let has_password = known.passwords.as_ref().is_none_or(|all| all.iter().any(|user| user.name == name));
+    forms.extend(has_password.then(|| form("remove", "Remove this user")));
+    let figures = totals([("Principal", html!("<bdi>{}</bdi>", principal)), ("Password", known.password(name))]);
+    let mut main = html!("{}{}{}", heading(name, forms), figures, known.notes);
+    if let Some(acls) = &known.acls {
+        let own = acls.iter().filter(|acl| [&*principal, EVERYONE].contains(&&*acl.principal)).collect::<Vec<_>>();
+        let rows = own.iter().map(|acl| {
+            let (text, [permission, ..]) = (sentence(acl), words(acl));
+            let to = link("/console/user/revoke", &[("name", name), ("right", &id_of(acl))]);
+            [
+                html!("<bdi>{}</bdi>", text.trim_start_matches(&*permission)),
+                if permission == "deny" { state_of("stopped", "■ denied") } else { state_of("well", "● allowed") },
+                match acl.principal == principal {
+                    false => html!("<a href=\"{}\">for everyone</a>", address(ANY)),
+                    true if state.options.is_readonly => Html::default(),
+                    true => html!("<a href=\"{}\" aria-label=\"Remove {}\">Remove</a>", to, text),
+                },
+            ]
+        });
+        let columns = [(Column::Name, "Right"), (Column::State, "State"), (Column::Long, "Action")];
+        let rights =
+            if own.is_empty() { html!("<p>No ACL names this user.</p>") } else { table("Rights", columns, rows) };
+        main.push(html!("<h2>Rights</h2>{}<p class=\"quiet\">A user in super.users may do everything.</p>", rights));
+    }
+    if let Some(all) = &known.quotas {
+        let own = all.iter().filter(|quota| user_of(&quota.entity) == Some(name)).collect::<Vec<_>>();
+        let rows = own
+            .iter()
+            .map(|it| [it.of.key(), &quota::amount(it.of, it.limit), &it.entity.to_string()].map(|it| html!("{}", it)));
+        let columns = [(Column::Name, "Quota"), (Column::State, "Limit"), (Column::Long, "For")];
+        let none = html!("<p>None names this user. <a href=\"/console/quotas\">A default</a> may count.</p>");
+        main.push(html!("<h2>Quotas</h2>{}", if own.is_empty() { none } else { table("Quotas", columns, rows) }));
+    }
+    Ok(Page::still(name, main))
+}

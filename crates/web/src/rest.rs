@@ -1,0 +1,298 @@
+//! Records over HTTP, for programs without a Kafka client. Writing also takes the requests of Confluent's REST Proxy v2.
+
+use std::{error::Error, time::Duration};
+
+use client::{
+    admin::AdminError,
+    consumer::{ConsumeError, Isolation},
+    producer::{NewRecord, ProduceError},
+};
+use http::{Request, Response, Status};
+use protocol::ErrorCode;
+use registry::codec::{Decoder, Encoder, Known, Part};
+use schema::{framing::SchemaId, json::Node};
+use serde_json::json;
+use tools::{
+    consume::Printer,
+    failure::{is_absent, is_denied, refused_with},
+    writer::{Fate, Placed, offsets_of_rest_proxy, records_of_rest_proxy, values_in},
+};
+
+use crate::{console::schemas::register, site::Visit, state::State};
+
+mod reading;
+mod writers;
+
+pub(crate) use reading::{Reading, Start};
+pub(crate) use writers::{Writers, write};
+
+const JSON: &str = "application/json";
+
+/// How many records an answer has unless the request says otherwise, and at most.
+const LIMIT: usize = 100;
+const LIMIT_MAX: usize = 10_000;
+
+const VALUES_MAX: usize = 500_000;
+
+const WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// Why a request has failed. The codes are those of Confluent's REST Proxy: the status, and two more digits.
+#[derive(Clone, Debug)]
+pub(crate) struct Problem {
+    pub(crate) status: Status,
+    detail: u32,
+    pub(crate) message: String,
+}
+
+impl Problem {
+    fn new(status: Status, detail: u32, message: impl Into<String>) -> Self {
+        Self { status, detail, message: message.into() }
+    }
+
+    pub(crate) fn invalid(message: impl Into<String>) -> Self {
+        Self::new(Status::UnprocessableContent, 3, message)
+    }
+
+    fn unavailable(message: &str) -> Self {
+        Self::new(Status::ServiceUnavailable, 1, message)
+    }
+
+    fn no_partition(topic: &str, partition: i32) -> Self {
+        Self::new(Status::NotFound, 2, format!("topic '{topic}' has no partition {partition}"))
+    }
+
+    fn of(error: &(dyn Error + 'static)) -> Self {
+        let (status, detail) = match refused_with(error) {
+            _ if is_denied(error) => (Status::Forbidden, 1),
+            _ if is_absent(error) => (Status::NotFound, 1),
+            _ if matches!(error.downcast_ref(), Some(ConsumeError::OutOfRange { .. })) => (Status::NotFound, 3),
+            Some(ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE) => (Status::ContentTooLarge, 1),
+            Some(code) if !code.is_retriable() && error.is::<ProduceError>() => (Status::UnprocessableContent, 3),
+            _ => (Status::ServiceUnavailable, 1),
+        };
+        Self::new(status, detail, tools::error::message(error))
+    }
+
+    fn response(&self) -> Response {
+        let json = json!({ "error_code": self.status as u32 * 100 + self.detail, "message": self.message });
+        Response::new(self.status, JSON, format!("{}\n", client::escape::controls(&json.to_string())))
+    }
+}
+
+impl From<AdminError> for Problem {
+    fn from(error: AdminError) -> Self {
+        Self::of(&error)
+    }
+}
+
+impl From<registry::ApiError> for Problem {
+    fn from(error: registry::ApiError) -> Self {
+        let status =
+            if error.is_absent() { Status::UnprocessableContent } else { Status::of_error(error.code.status()) };
+        Self::new(status, 5, error.message)
+    }
+}
+
+pub(crate) fn refusal(status: Status, why: &str) -> Response {
+    Problem::new(status, 1, why).response()
+}
+
+pub(crate) async fn answer(mut visit: Visit) -> Response {
+    let (body, request) = (std::mem::take(&mut visit.body), &visit.request);
+    let parts = request.path.trim_end_matches('/').split('/').skip(2).map(http::decoded_segment);
+    let parts = parts.map(Option::unwrap_or_default).collect::<Vec<_>>();
+    let (parts, is_post) = (parts.iter().map(String::as_str).collect::<Vec<_>>(), request.method() == "POST");
+    let may_log_in = visit.state.login.is_none() && visit.site.options.people.is_some();
+    let closed = if may_log_in && !visit.site.options.is_readonly { Status::Unauthorized } else { Status::Forbidden };
+    let answer = match (is_post, &parts[..]) {
+        (true, _) if let Some(why) = visit.why_no_changes() => Err(Problem::new(closed, 1, why)),
+        (false, _) if let Some(why) = visit.why_no_records() => Err(Problem::new(closed, 1, why)),
+        (true, [topic]) => post(&visit, topic, request.get("partition"), body).await,
+        (true, [topic, "partitions", partition]) => post(&visit, topic, partition, body).await,
+        (false, [topic, "records"]) => get(&visit, topic).await,
+        _ => Err(Problem::new(Status::NotFound, 0, "Use POST /topics/TOPIC, or GET /topics/TOPIC/records.")),
+    };
+    Response { keeps_connection: true, ..answer.unwrap_or_else(|problem| problem.response()) }
+}
+
+/// A misspelt parameter would write or read something else.
+fn check_names(request: &Request, known: &[&str]) -> Result<(), Problem> {
+    match request.query.iter().find(|(name, _)| !known.contains(&&**name)) {
+        Some((name, _)) => {
+            Err(Problem::invalid(format!("There is no parameter '{name}' here; use {}.", known.join(", "))))
+        }
+        None => Ok(()),
+    }
+}
+
+pub(crate) fn number<T: std::str::FromStr>(name: &str, text: &str) -> Result<Option<T>, Problem> {
+    let parse = || text.parse().map_err(|_| Problem::invalid(format!("The {name} must be a whole number.")));
+    (!text.is_empty()).then(parse).transpose()
+}
+
+async fn get(Visit { state, request, .. }: &Visit, topic: &str) -> Result<Response, Problem> {
+    check_names(request, &["partition", "offset", "limit", "wait", "decode"])?;
+    let limit = number("limit", request.get("limit"))?.unwrap_or(LIMIT);
+    let wait = Some(request.get("wait")).filter(|it| !it.is_empty()).unwrap_or("0");
+    let wait = tools::units::duration(wait, Duration::from_secs(1)).ok().filter(|wait| *wait <= WAIT_MAX);
+    let (Some(wait), 1..=LIMIT_MAX) = (wait, limit) else {
+        let most = WAIT_MAX.as_secs();
+        return Err(Problem::invalid(format!(
+            "The limit must be from 1 to {LIMIT_MAX}, and the wait at most {most}s."
+        )));
+    };
+    let (partition, start) = (number("partition", request.get("partition"))?, Start::parse(request.get("offset")));
+    let (start, isolation) = (start.map_err(Problem::invalid)?, Isolation::ReadCommitted);
+    let reading = Reading { topic, partition, start, limit, wait, isolation };
+    let records = state.reading(async |cluster| reading.read(cluster).await).await?;
+    let (mut printer, mut lines) = (Printer::new(None, <_>::default(), None), Vec::new());
+    if request.has("decode") && request.get("decode") != "false" {
+        printer.decode_with(Decoder::new(Some(registry(state)?)));
+        printer.prepare(&records).await.map_err(|error| Problem::of(&error))?;
+    }
+    printer.print(&records, &mut lines).map_err(|error| Problem::of(&error))?;
+    Ok(Response::new(Status::Ok, "application/x-ndjson", String::from_utf8_lossy(&lines)))
+}
+
+fn registry(state: &State) -> Result<registry::Client, Problem> {
+    let why = || format!("Schemas are not open here; add them to {}…", state.options.anonymous_setting);
+    state.registry().ok_or_else(|| Problem::new(Status::Forbidden, 1, why()))
+}
+
+/// Encodes plain JSON with a version of the topic's subject.
+pub(crate) async fn encoder(state: &State, topic: &str, part: Part, version: &str) -> Result<Encoder, Problem> {
+    let subject = registry::subject::of_topic(topic, part == Part::Key);
+    let encoder = tools::schemas::encoder(&registry(state)?, part, (topic, &subject, version), None, false).await;
+    encoder.map_err(|error| Problem::new(Status::UnprocessableContent, 5, tools::error::message(&error)))
+}
+
+pub(crate) fn encode(encoders: &[Encoder], record: &mut NewRecord) -> Result<(), Problem> {
+    encoders.iter().try_for_each(|encoder| {
+        let part = encoder.part().name();
+        encoder.encode(record).map_err(|unfit| Problem::invalid(format!("the {part} does not fit its schema: {unfit}")))
+    })
+}
+
+/// Writes one record. Returns its partition and offset.
+pub(crate) async fn write_one(visit: &Visit, topic: &str, record: Placed) -> Result<(i32, Option<i64>), Problem> {
+    let (fates, problem) = write(&visit.state, topic, vec![record]).await;
+    let problem = || problem.unwrap_or_else(|| Problem::unavailable("no broker has confirmed it"));
+    match fates[..] {
+        [Fate::Written { partition, offset }] => Ok((partition, offset.map(|offset| offset.0))),
+        [Fate::NotWritten] => Err(problem()),
+        _ => Err(Problem::new(
+            Status::ServiceUnavailable,
+            2,
+            format!("it may or may not be written: {}", problem().message),
+        )),
+    }
+}
+
+async fn post(visit: &Visit, topic: &str, partition: &str, body: Vec<u8>) -> Result<Response, Problem> {
+    let (Visit { state, request, .. }, partition) = (visit, number("partition", partition)?);
+    let kind = request.header("content-type").and_then(|kind| kind.split(';').next()).unwrap_or_default();
+    if let Some(format) = kind.trim().to_ascii_lowercase().strip_prefix("application/vnd.kafka.") {
+        check_names(request, &["partition"])?;
+        return post_many(visit, topic, partition, format, &body).await;
+    }
+    check_names(request, &["key", "partition", "header", "schema", "key-schema"])?;
+    let all = |name: &'static str| request.query.iter().filter(move |(own, _)| own == name).map(|(_, value)| value);
+    if all("key").chain(all("header")).any(|text| text.contains(char::REPLACEMENT_CHARACTER)) {
+        return Err(Problem::invalid(
+            "A key or a header in the address must be UTF-8. The format binary takes any key.",
+        ));
+    }
+    let headers = all("header").map(|text| header(text)).collect();
+    let key = all("key").next().map(|key| key.clone().into_bytes());
+    let (mut record, mut encoders) = (NewRecord { key, value: Some(body), headers, timestamp: None }, Vec::new());
+    for (name, part) in [("key-schema", Part::Key), ("schema", Part::Value)].into_iter().filter(|it| request.has(it.0))
+    {
+        encoders.push(encoder(state, topic, part, request.get(name)).await?);
+    }
+    encode(&encoders, &mut record)?;
+    let (partition, offset) = write_one(visit, topic, (partition, record)).await?;
+    Ok(Response::new(Status::Ok, JSON, format!("{}\n", json!({ "partition": partition, "offset": offset }))))
+}
+
+/// Reads `name=value`. Without `=`, the value is null.
+pub(crate) fn header(text: &str) -> (Vec<u8>, Option<Vec<u8>>) {
+    text.split_once('=').map_or_else(|| (text.into(), None), |(name, value)| (name.into(), Some(value.into())))
+}
+
+async fn post_many(
+    visit: &Visit,
+    topic: &str,
+    partition: Option<i32>,
+    format: &str,
+    body: &[u8],
+) -> Result<Response, Problem> {
+    let (is_binary, kind) = match format.strip_suffix("v2+json") {
+        Some("binary." | "") => (true, None),
+        Some("json.") => (false, None),
+        Some("avro.") => (false, Some("AVRO")),
+        Some("jsonschema.") => (false, Some("JSON")),
+        Some("protobuf.") => (false, Some("PROTOBUF")),
+        _ => {
+            let why = "Use application/vnd.kafka.FORMAT.v2+json, with json, binary, avro, jsonschema or protobuf.";
+            return Err(Problem::new(Status::UnsupportedMediaType, 0, why));
+        }
+    };
+    if values_in(body) > VALUES_MAX {
+        let why = format!("A request may have at most {VALUES_MAX} values of JSON. Send fewer records at once.");
+        return Err(Problem::new(Status::ContentTooLarge, 1, why));
+    }
+    let malformed = |why: String| Problem::new(Status::BadRequest, 0, format!("The body is no JSON: {why}"));
+    let text = str::from_utf8(body).map_err(|error| malformed(error.to_string()))?;
+    let request = Node::parse(text).map_err(|error| malformed(error.to_string()))?;
+    let mut records = records_of_rest_proxy(&request, is_binary).map_err(Problem::invalid)?;
+    let (mut encoders, mut ids) = (Vec::new(), [None, None]);
+    for (part, kind) in Part::BOTH.into_iter().zip([kind, kind]).filter_map(|(part, kind)| Some((part, kind?))) {
+        let has = |(_, record): &Placed| if part == Part::Key { record.key.is_some() } else { record.value.is_some() };
+        if records.iter().any(has) {
+            let (id, encoder) = named_schema(visit, topic, &request, part, kind).await?;
+            ids[part as usize] = Some(id);
+            encoders.push(encoder);
+        }
+    }
+    drop(request);
+    for (at, (own, record)) in records.iter_mut().enumerate().filter(|_| partition.is_some() || !encoders.is_empty()) {
+        *own = partition.or(*own);
+        encode(&encoders, record).map_err(|it| Problem::invalid(format!("records[{at}]: {}", it.message)))?;
+    }
+    let (fates, problem) = write(&visit.state, topic, records).await;
+    if let Some(problem) = problem.as_ref().filter(|_| fates.iter().all(|fate| *fate == Fate::NotWritten)) {
+        return Err(problem.clone());
+    }
+    let offsets = offsets_of_rest_proxy(&fates, &problem.map(|problem| problem.message).unwrap_or_default());
+    let [key, value] = ids.map(|id| json!(id));
+    let text = format!("{{\"offsets\":{offsets},\"key_schema_id\":{key},\"value_schema_id\":{value}}}\n");
+    Ok(Response::new(Status::Ok, "application/vnd.kafka.v2+json", text))
+}
+
+/// The schema that a request names by its id, or brings along.
+async fn named_schema(
+    visit: &Visit,
+    topic: &str,
+    request: &Node,
+    part: Part,
+    kind: &str,
+) -> Result<(i32, Encoder), Problem> {
+    let (name, subject) = (part.name(), registry::subject::of_topic(topic, part == Part::Key));
+    let id = request.get(&format!("{name}_schema_id")).and_then(Node::number).and_then(|id| id.parse().ok());
+    let id = match (id, request.get(&format!("{name}_schema")).and_then(Node::text)) {
+        (Some(id), _) => id,
+        (None, Some(text)) => register(visit, &subject, &json!({ "schemaType": kind, "schema": text })).await?,
+        (None, None) => {
+            let why = format!("The request needs {name}_schema or {name}_schema_id.");
+            return Err(Problem::new(Status::UnprocessableContent, part as u32 + 1, why));
+        }
+    };
+    let client = registry(&visit.state)?;
+    let stored = client.by_id(SchemaId::Id(id), &subject).await?;
+    if stored.kind() != kind {
+        return Err(Problem::invalid(format!("The schema {id} is {}, and not {kind}.", stored.kind())));
+    }
+    let mut encoder = Encoder::new(part, Known { schema: client.parse(&stored).await?, stored }, vec![0], false);
+    encoder.take_avro_json();
+    Ok((id, encoder))
+}
