@@ -45,7 +45,8 @@ impl Http {
         let address = &self.address;
         let mut request = format!("{method} {path} HTTP/1.1\r\nHost: {address}\r\nAccept: application/{accept}\r\n");
         if !body.is_empty() {
-            request += &format!("Content-Type: application/json\r\nContent-Length: {}\r\n", body.len());
+            let kind = if path.starts_with("/topics/") { "vnd.kafka.json.v2+json" } else { "json" };
+            request += &format!("Content-Type: application/{kind}\r\nContent-Length: {}\r\n", body.len());
         }
         self.stream.get_mut().write_all((request + "\r\n" + body).as_bytes())?;
         let status = self.line()?.split(' ').nth(1).context("the answer has no status")?.parse()?;

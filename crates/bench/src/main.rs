@@ -22,6 +22,7 @@ mod clients;
 mod cluster;
 mod commits;
 mod compaction;
+mod console;
 mod consume;
 mod dev;
 mod durable;
@@ -29,6 +30,7 @@ mod floor;
 mod groups;
 mod http;
 mod idle;
+mod logins;
 mod neighbours;
 mod options;
 mod pairs;
@@ -38,6 +40,7 @@ mod quotas;
 mod recovery;
 mod registry;
 mod rows;
+mod secured;
 mod shipped;
 mod sql;
 mod stored;
@@ -135,6 +138,8 @@ fn main() -> Result<()> {
             Row::Tiers => tiers::run(&mut launches, cli.rounds, cli.volume(), home.path())?,
             Row::Objects => tiers::objects::run(&mut launches, cli.rounds, cli.volume())?,
             Row::Quotas => quotas::run(&mut launches, cli.rounds, cli.volume(), home.path())?,
+            Row::Console => console::run(&mut launches, cli.rounds)?,
+            Row::Logins => logins::run(&mut launches, cli.rounds, home.path())?,
             Row::Registry => registry::run(&mut launches, cli.rounds)?,
             Row::Sql => sql::run(&mut launches, cli.rounds, cli.volume.unwrap_or(200) << 20)?,
             Row::Recovery => {

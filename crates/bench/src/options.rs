@@ -34,8 +34,8 @@ Prints each pass on stderr when it ends, and a table on stdout at the end of eac
 
 /// Compare the cost of brokers: CPU seconds per GiB first, then MB/s, start-up time, memory and many topics
 ///
-/// Without a ROW, runs all of them except `objects`, `quotas`, `registry`, `replication` and `sql`. An option that none
-/// of the rows uses is refused.
+/// Without a ROW, runs all of them except `console`, `logins`, `objects`, `quotas`, `registry`, `replication` and `sql`.
+/// An option that none of the rows uses is refused.
 #[derive(Debug, Parser)]
 #[command(version, after_help = AFTER_HELP)]
 pub(crate) struct Cli {
@@ -149,6 +149,7 @@ impl Cli {
         ensure!(matches!(cli.nodes, 1 | 3), "--nodes must be 1 or 3");
         ensure!(cli.nodes == 3 || !cli.case.contains(&Case::Moves), "--case moves needs --nodes 3");
         ensure!(!cli.rows.contains(&Row::Registry) || !cli.milena.is_empty(), "the row registry needs --milena PATH");
+        ensure!(!cli.rows.contains(&Row::Console) || !cli.milena.is_empty(), "the row console needs --milena PATH");
         ensure!(!cli.rows.contains(&Row::Sql) || !cli.milena.is_empty(), "the row sql needs --milena PATH");
         if let Some(row) = cli.rows.iter().find(|row| !cli.can_run(**row)).and_then(Row::to_possible_value) {
             bail!("the row {} starts its own brokers and needs --milena PATH or --kafka", row.get_name());
@@ -181,7 +182,8 @@ impl Cli {
         let has_case = |case| row == Row::Neighbours && self.cases().contains(&case);
         let has_load = row.is_data() || matches!(row, Row::Cluster | Row::Replication);
         match option {
-            "kafka" | "floor" | "tls" | "volume" if row == Row::Registry => false,
+            "kafka" | "floor" | "tls" | "volume" if [Row::Registry, Row::Console].contains(&row) => false,
+            "floor" | "tls" | "volume" if row == Row::Logins => false,
             "kafka" | "floor" | "tls" if row == Row::Sql => false,
             "floor" if row == Row::Quotas => false,
             "case" | "nodes" | "rate" | "seconds" => row == Row::Neighbours,

@@ -23,7 +23,7 @@ use crate::{
     rows::gib,
     system::{Launch, System},
     usage::{Meter, sync_disk, warm_pages},
-    wire::{Connection, Topic},
+    wire::{Connection, Target, Topic},
 };
 
 /// The client id of the load.
@@ -64,7 +64,7 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64, home: &Pa
             Side::Measured => throttled(),
             Side::Baseline => {
                 let begin = Instant::now();
-                latencies(&limited, || begin.elapsed().as_secs() >= SECONDS)
+                latencies(&limited.target, || begin.elapsed().as_secs() >= SECONDS)
             }
         })?;
         let floor = Rounds::measure("floor", rounds, |side| match side {
@@ -130,20 +130,20 @@ fn write_evenly(system: &System, topic: &Topic, payload: &Payload, rate: u64) ->
 fn latencies_beside(system: &System, load: impl FnOnce() -> Result<()> + Send) -> Result<[f64; 2]> {
     thread::scope(|scope| {
         let load = scope.spawn(load);
-        let latencies = latencies(system, || load.is_finished());
+        let latencies = latencies(&system.target, || load.is_finished());
         load.join().expect("no panic").and(latencies)
     })
 }
 
 /// The median and the 99th percentile of a client without a quota, in microseconds.
-fn latencies(system: &System, is_over: impl Fn() -> bool) -> Result<[f64; 2]> {
-    let (mut connection, now) = (Connection::open(&system.target)?, std::time::SystemTime::UNIX_EPOCH.elapsed()?);
+pub(crate) fn latencies(target: &Target, is_over: impl Fn() -> bool) -> Result<[f64; 2]> {
+    let (mut connection, now) = (Connection::open(target)?, std::time::SystemTime::UNIX_EPOCH.elapsed()?);
     let topic = connection.create_topic(&format!("bench-small-{}", now.as_nanos()), 1)?;
     let records = Some(Records::Bytes(Payload::of_size(1 << 10).bytes.into()));
     let partition_data = vec![PartitionProduceData { index: 0, records }];
     let topic_data = vec![TopicProduceData { name: topic.name.clone().into(), topic_id: topic.id, partition_data }];
     let request = ProduceRequest { transactional_id: None, acks: -1, timeout_ms: 30_000, topic_data };
-    let version = system.target.version(ApiKey::PRODUCE)?;
+    let version = target.version(ApiKey::PRODUCE)?;
     let (mut frame, mut all) = (request_frame(&request, version, 0, Some("neighbour".into()))?, Vec::new());
     while all.is_empty() || !is_over() {
         let begin = Instant::now();

@@ -49,6 +49,10 @@ pub(crate) enum Row {
     Objects,
     /// What 10,000 quotas cost, and the latency of a small flow beside a client that is throttled to a tenth
     Quotas,
+    /// The console with and without a login, and records over HTTP next to `milena produce`
+    Console,
+    /// The CPU time of a login by OAUTHBEARER; needs both brokers, and openssl
+    Logins,
     /// The schema registry, `consume --decode` and topics that check ids, each next to the same work without schemas
     Registry,
     /// `milena sql` over 200 MiB of JSON, next to kcat into DuckDB; needs milena-lake beside the binary

@@ -195,7 +195,7 @@ impl fmt::Display for NoResponse {
             Self::Refused => "the connection was refused",
             Self::Disconnected => "the connection was closed without an answer",
             Self::Full => "too many requests wait to be sent",
-            Self::NotLoggedIn => "this node cannot log in there",
+            Self::NotLoggedIn => "the login at the other node fails",
             Self::NoController => "it is not the listener of a controller",
             Self::Unsupported => "the other node does not support the request",
             Self::Unreadable => "the answer cannot be read",

@@ -76,10 +76,13 @@ impl Context {
         self.connect(self.options.clone()).await
     }
 
-    /// Connects to the cluster to write or read records. A silent broker does not end the operation: its request gets
-    /// only a part of the time, and another broker takes over.
-    pub(crate) async fn cluster_for_records(&self) -> Result<Cluster> {
+    /// Connects to the cluster to write or read records. A silent broker does not end the operation: if a request
+    /// `may_be_repeated`, it gets only a part of the time, and another broker takes over.
+    pub(crate) async fn cluster_for_records(&self, may_be_repeated: bool) -> Result<Cluster> {
         let mut options = self.options.clone().with_failover();
+        if !may_be_repeated {
+            options.connect.request_timeout = self.options.connect.request_timeout;
+        }
         // These commands say themselves what has become of their records.
         options.connect.last_change = client::connection::LastChange::default();
         self.connect(options).await

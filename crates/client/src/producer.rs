@@ -405,8 +405,9 @@ impl Producer {
             }
             // The error is about all attempts without an answer, and not only the last one.
             match &mut troubled {
-                Some(ProduceError::Cluster(ClusterError::Call(CallError::TimedOut { after, .. }))) => {
-                    *after += began - *silent_since.get_or_insert(began);
+                Some(ProduceError::Cluster(ClusterError::Call(CallError::TimedOut { address, after, .. }))) => {
+                    silent_since.take_if(|(silent, _): &mut (String, _)| silent != address);
+                    *after += began - silent_since.get_or_insert_with(|| (address.clone(), began)).1;
                 }
                 _ => silent_since = None,
             }

@@ -161,6 +161,7 @@ QUERIES = [
     "SELECT count(DISTINCT (id, note)) AS n, count(DISTINCT customer) AS c, count(DISTINCT items) AS i FROM orders",
     "SELECT count(try_cast(t AS DECIMAL(9, 2))) AS n, sum(try_cast(t AS DOUBLE)) AS s"
     " FROM (VALUES (''), ('-'), ('.'), ('e'), (' 12 '), ('1.5')) v(t)",
+    "SELECT t, try_cast(t AS DECIMAL(30, 2)) AS n FROM (VALUES ('1e3'), ('-.25E+1'), ('125e-2'), ('1e20')) v(t)",
     "SELECT d, count(*) OVER (ORDER BY d RANGE INTERVAL 6 DAY PRECEDING) AS n FROM (VALUES (DATE '2024-03-05')) v(d)",
     "SELECT count(DISTINCT (id % 2, paid)) AS n FROM orders",
     "SELECT 7 * mod(id + 1, 2 + 1) AS k, count(DISTINCT (paid, note)) AS n FROM orders GROUP BY 1",
@@ -343,7 +344,9 @@ def duckdb_agrees(site: Site) -> str:
     expect("a query of WITH in each round", site.values(chance), [1])
     site.refuses("SELECT t AT TIME ZONE 'UTC' FROM (VALUES (DATE '2024-03-05'), (now())) v(t)", "TIMESTAMPTZ")
     site.refuses(f"SELECT t FROM {texts} INTERSECT SELECT DATE '2024-03-05'", "between text and dates")
-    site.refuses("SELECT date(id) FROM orders", "to_timestamp")
+    for number in ["date(id)", "to_date(id)", "id::TIME"]:
+        site.refuses(f"SELECT {number} FROM orders", "to_timestamp")
+    site.refuses("SELECT string_to_array('1.5,,2', ',')::DECIMAL(9, 2)[]", "cast each item")
     site.refuses("SELECT array_agg(DISTINCT s ORDER BY s) FROM (VALUES (INTERVAL '1 day')) v(s)", "in a subquery")
     inner = "SELECT id FROM orders WHERE id IN (SELECT n + 1 FROM r) AND id < 4"
     site.refuses(f"WITH RECURSIVE r(n) AS (SELECT 1::BIGINT UNION ALL {inner}) SELECT * FROM r", "use one join")

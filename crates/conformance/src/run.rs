@@ -51,14 +51,12 @@ const STREAMS: &str = "streams";
 const CONNECT: &str = "connect";
 const OBJECTS: &str = "objects";
 /// They only run if somebody names them, because they take too long for every run.
-const ON_REQUEST: [&str; 4] = [STREAMS, CONNECT, OBJECTS, ENGINES];
-const JUDGES: [&str; 19] = [
+const ON_REQUEST: [&str; 8] = [STREAMS, CONNECT, OBJECTS, ENGINES, MOVES, TIERS, QUOTAS, KAFKA_TESTS];
+const JUDGES: [&str; 15] = [
     DUMP_LOG,
     KILL_9,
     LOGINS,
-    MOVES,
     DIRECTORIES,
-    TIERS,
     POWER_CUT,
     FAILING_DISK,
     WIRE,
@@ -66,12 +64,10 @@ const JUDGES: [&str; 19] = [
     CONFIGS,
     CONSOLE,
     APPLICATION_TESTS,
-    QUOTAS,
     IDENTITY,
     REGISTRY,
     SQL,
     TABLES,
-    KAFKA_TESTS,
 ];
 
 /// Run other people's clients and the other checks against a node
@@ -159,7 +155,9 @@ impl Options {
     }
 
     fn wants(&self, name: &str) -> bool {
-        self.only.is_empty() || self.only.iter().any(|only| only == name)
+        // Apache Kafka's column has a row for the moves.
+        let is_usual = !ON_REQUEST.contains(&name) || self.against_kafka && name == MOVES;
+        self.only.is_empty() && is_usual || self.only.iter().any(|only| only == name)
     }
 
     fn product(&self) -> Result<Product> {
@@ -229,8 +227,7 @@ impl Options {
             (ENGINES, &self.lake, tables::judge_engines),
         ];
         for (name, second, judge) in of_two_programs {
-            let is_wanted = self.wants(name) && !(name == ENGINES && self.only.is_empty());
-            let Some((milena, second)) = self.milena.as_ref().zip(second.as_ref()).filter(|_| is_wanted) else {
+            let Some((milena, second)) = self.milena.as_ref().zip(second.as_ref()).filter(|_| self.wants(name)) else {
                 continue;
             };
             let begin = Instant::now();

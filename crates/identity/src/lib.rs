@@ -17,7 +17,11 @@ pub mod openid;
 mod provider;
 mod tokens;
 
-use std::{sync::LazyLock, time::SystemTime};
+use std::{
+    net::ToSocketAddrs as _,
+    sync::LazyLock,
+    time::{Duration, SystemTime},
+};
 
 pub use kerberos::{Kerberos, new_login};
 pub use key_set::KeySet;
@@ -31,7 +35,10 @@ use tokens::Tokens;
 use tokio::{
     runtime,
     task::{JoinHandle, spawn_blocking},
+    time::timeout,
 };
+
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs a task on the thread of this crate.
 ///
@@ -71,17 +78,16 @@ pub fn random<const N: usize>() -> [u8; N] {
     bytes
 }
 
-/// As in Java, an address stands for the name that it has.
+/// As in Java, an address stands for its name, if that leads back to it.
 async fn name_of(host: &str) -> String {
     let host = host.trim_matches(['[', ']']);
-    let name = match host.parse() {
-        Ok(address) => {
-            let lookup = async move { spawn_blocking(move || dns_lookup::lookup_addr(&address).ok()).await.ok()? };
-            spawn(lookup).await.ok().flatten()
-        }
-        Err(_) => None,
+    let Ok(address) = host.parse() else { return host.to_lowercase() };
+    let lookup = move || {
+        let name = dns_lookup::lookup_addr(&address).ok()?;
+        (&*name, 0).to_socket_addrs().ok()?.any(|own| own.ip() == address).then_some(name)
     };
-    name.as_deref().unwrap_or(host).to_lowercase()
+    let name = spawn(async move { timeout(LOOKUP_TIMEOUT, spawn_blocking(lookup)).await.ok()?.ok()? }).await;
+    name.ok().flatten().as_deref().unwrap_or(host).to_lowercase()
 }
 
 /// One login of a client.

@@ -57,7 +57,7 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     }
     let library: &Library = Box::leak(Box::new(Library::new(arguments.next())));
-    // Tickets from the KDC take turns, because they share one cache. Those that it has do not wait for them.
+    // Tickets from the KDC take turns, because they share one cache. Known services have their own queue.
     let of_kdc = worker(move |login, service| match login {
         Some(login) => reply(login, library.initiate(login, &service)),
         None => library.renew(&service),

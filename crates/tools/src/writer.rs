@@ -175,7 +175,16 @@ pub fn records_of_rest_proxy(request: &Node, is_binary: bool) -> Result<Vec<Plac
 /// At most how many values a JSON text has. Each takes about a hundred bytes once it is parsed.
 #[must_use]
 pub fn values_in(json: &[u8]) -> usize {
-    json.iter().filter(|byte| matches!(byte, b',' | b'[' | b'{')).count()
+    let (mut count, mut is_text, mut bytes) = (0, false, json.iter());
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' if is_text => _ = bytes.next(),
+            b'"' => is_text = !is_text,
+            b',' | b'[' | b'{' if !is_text => count += 1,
+            _ => {}
+        }
+    }
+    count
 }
 
 /// The list `offsets` of its answer. `why` is the error of the records that have failed.

@@ -114,10 +114,7 @@ pub(crate) async fn answer(visit: &Visit) -> Response {
             "/console/schemas" => schemas::list(state, request).await,
             "/console/schema" => schemas::page(state, request).await,
             "/console/brokers" => brokers::page(visit).await,
-            "/console/users" | "/console/user" if !visit.open.records && !visit.open.changes => {
-                let needed = metadata::config::server::Anonymous { records: true, ..visit.open };
-                Err(Failure::Closed(format!("Users and rights are not shown here. {}", visit.how_to_open(needed))))
-            }
+            "/console/users" | "/console/user" if let Some(why) = visit.why_no_users() => Err(Failure::Closed(why)),
             "/console/users" => users::list(state, request).await,
             "/console/user" => users::page(state, request.get("name")).await,
             "/console/quotas" => quotas::page(state).await,

@@ -1,6 +1,11 @@
 //! The users who have logged in. The console has no users of its own: it tries each login at the cluster.
 
-use std::{cell::RefCell, net::IpAddr, sync::Arc, time::Instant};
+use std::{
+    cell::RefCell,
+    net::IpAddr,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use client::{admin::AdminError, cluster::ClusterError, connection::ConnectError};
 use protocol::sorted::SortedMap;
@@ -16,6 +21,7 @@ use crate::{guesses::Guesses, state::State};
 
 /// Beyond these, the login that was used least recently loses its connections, or its snapshot.
 const LOGINS_MAX: usize = 256;
+const UNUSED_MAX: Duration = Duration::from_secs(3600);
 const SNAPSHOT_BYTES_MAX: usize = 128 << 20;
 
 /// What somebody logs in with. It has no `Debug`, because it is secret.
@@ -76,6 +82,7 @@ impl Logins {
             Err(LoginFailure::Cluster(_)) => {}
             Err(_) => _ = known.remove(&hash),
         }
+        known.retain(|_, (_, used)| used.elapsed() < UNUSED_MAX);
         if known.len() > LOGINS_MAX {
             let oldest = known.values().map(|(_, used)| *used).min();
             known.retain(|_, (_, used)| Some(*used) != oldest);

@@ -1,4 +1,4 @@
-//! Records over HTTP, for programs without a Kafka client. Writing also takes the requests of Confluent's REST Proxy v2.
+//! Records over HTTP, for programs without a Kafka client. It also takes what Confluent's REST Proxy v2 writes.
 
 use std::{error::Error, time::Duration};
 
@@ -166,9 +166,21 @@ pub(crate) async fn encoder(state: &State, topic: &str, part: Part, version: &st
     encoder.map_err(|error| Problem::new(Status::UnprocessableContent, 5, tools::error::message(&error)))
 }
 
+/// Parsed JSON takes many times the memory of its text.
+fn check_size(json: &[u8]) -> Result<(), Problem> {
+    let why = || format!("A request may have at most {VALUES_MAX} values of JSON.");
+    if json.len() > VALUES_MAX && values_in(json) > VALUES_MAX {
+        Err(Problem::new(Status::ContentTooLarge, 1, why()))
+    } else {
+        Ok(())
+    }
+}
+
 pub(crate) fn encode(encoders: &[Encoder], record: &mut NewRecord) -> Result<(), Problem> {
     encoders.iter().try_for_each(|encoder| {
-        let part = encoder.part().name();
+        let (part, text) =
+            (encoder.part().name(), if encoder.part() == Part::Key { &record.key } else { &record.value });
+        check_size(text.as_deref().unwrap_or_default())?;
         encoder.encode(record).map_err(|unfit| Problem::invalid(format!("the {part} does not fit its schema: {unfit}")))
     })
 }
@@ -237,10 +249,7 @@ async fn post_many(
             return Err(Problem::new(Status::UnsupportedMediaType, 0, why));
         }
     };
-    if values_in(body) > VALUES_MAX {
-        let why = format!("A request may have at most {VALUES_MAX} values of JSON. Send fewer records at once.");
-        return Err(Problem::new(Status::ContentTooLarge, 1, why));
-    }
+    check_size(body)?;
     let malformed = |why: String| Problem::new(Status::BadRequest, 0, format!("The body is no JSON: {why}"));
     let text = str::from_utf8(body).map_err(|error| malformed(error.to_string()))?;
     let request = Node::parse(text).map_err(|error| malformed(error.to_string()))?;

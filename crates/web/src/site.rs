@@ -101,6 +101,12 @@ impl Visit {
         }
     }
 
+    /// The same for seeing users and their rights. Earlier releases did not show them with `pages`.
+    pub(crate) fn why_no_users(&self) -> Option<String> {
+        let how = || self.how_to_open(Anonymous { records: true, ..self.site.options.anonymous });
+        (!self.open.records && !self.open.changes).then(|| format!("Users and rights are not shown here. {}", how()))
+    }
+
     /// The same for reading records.
     pub(crate) fn why_no_records(&self) -> Option<String> {
         let how = || self.how_to_open(Anonymous { records: true, ..self.site.options.anonymous });

@@ -47,9 +47,10 @@ const LOGIN_LIFETIME: Duration = Duration::from_secs(10);
 const SPARE_MAX: usize = 4;
 const SPARE_LIFETIME: Duration = Duration::from_secs(30);
 
-/// About how much memory a snapshot takes for a partition, and for a group.
+/// About how much memory a snapshot takes for a partition and for a group, and the chart of a group.
 const PARTITION_BYTES: usize = 600;
 const GROUP_BYTES: usize = 2000;
+const HISTORY_BYTES: usize = 4000;
 
 pub(crate) fn lock<T>(shared: &std::sync::Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().expect("nothing panics while it holds this lock")
@@ -182,7 +183,9 @@ impl State {
         self.last().map_or(0, |last| {
             let snapshot = &last.report.snapshot;
             let partitions: usize = snapshot.topics.iter().map(|topic| topic.partitions.len()).sum();
-            partitions * PARTITION_BYTES + snapshot.groups.all.len() * GROUP_BYTES
+            partitions * PARTITION_BYTES
+                + snapshot.groups.all.len() * GROUP_BYTES
+                + lock(&self.history).lags.len() * HISTORY_BYTES
         })
     }
 
@@ -198,6 +201,7 @@ impl State {
 
     pub(crate) fn drop_snapshot(&self) {
         *lock(&self.last) = None;
+        lock(&self.history).lags.clear();
     }
 
     /// The connections that pages share, once the cluster has answered.

@@ -29,11 +29,10 @@ use crate::{LINTS_DEBUG_BUILDS, cargo, conformance, lint_if_wanted, niced, root,
 #[command(
     after_help = "Steps: fmt, lint, rust, lake, build, packages, clients. With --only, any other name is a client \
                         or a check\n(kcat, confluent-kafka, kafka-python, kafkajs, kafka-go, java, \
-                        kafka-tools, dump-log, kill-9, moves, directories, tiers, power-cut, failing-disk, wire, \
-                        coordinators, configs, console, application-tests, quotas, identity, registry, sql, tables, \
-                        kafka-tests). Only by name: streams (Kafka Streams applications), connect, objects \
-                        (tiered topics in object stores), engines (tables in Spark, and in all object \
-                        stores).\n\n\
+                        kafka-tools, dump-log, kill-9, directories, power-cut, failing-disk, wire, coordinators, \
+                        configs, console, application-tests, identity, registry, sql, tables). Only by name: moves, \
+                        tiers, quotas, kafka-tests, streams (Kafka Streams applications), connect, objects (tiered \
+                        topics in object stores), engines (tables in Spark, and in all object stores).\n\n\
                         Examples:\n  cargo xtask test --quick\n  cargo xtask test --only fmt,lint\n  \
                         cargo xtask test --only kafkajs\n  cargo xtask test --against kafka"
 )]

@@ -181,8 +181,8 @@ impl Logins {
         AccountsOf { logins: self, listener, image: self.configs.image(), now: now.wall }
     }
 
-    /// The first listener for clients that takes this mechanism, or another one with passwords in place of it. Otherwise
-    /// the first with logins.
+    /// The first listener for clients that takes this mechanism, or another one with passwords in place of it.
+    /// Otherwise the first with logins.
     #[must_use]
     pub fn listener_for(&self, mechanism: Mechanism) -> Option<&str> {
         let all = || self.config.listeners.iter().filter(|it| it.protocol.has_logins()).map(|it| &*it.name);

@@ -34,9 +34,9 @@ const OPEN_FILES_SHARE: usize = 8;
 
 /// Work with a cluster in the browser: what is wrong, topics, groups, records, users, brokers, schemas
 ///
-/// If --command-config names a protocol with SASL but no user, people log in as users of the cluster. Otherwise everyone
-/// uses the console's own login, and --anonymous says for what: by default, it changes nothing, and shows no records
-/// to other machines. The same address serves the schema registry, and records over HTTP.
+/// If --command-config names a protocol with SASL but no user, people log in as users of the cluster. Otherwise
+/// everyone uses the console's own login, and --anonymous says for what: by default, it changes nothing, and shows no
+/// records to other machines. The same address serves the schema registry, and records over HTTP.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   milena console
@@ -62,8 +62,8 @@ pub(crate) struct Console {
     /// What each page calls the cluster [default: its id]
     #[arg(long, value_name = "TEXT")]
     name: Option<String>,
-    /// Addresses or networks of proxies whose X-Forwarded-Proto and X-Forwarded-For are believed. Other machines can log
-    /// in only through one that has TLS
+    /// Addresses or networks of proxies whose X-Forwarded-Proto and X-Forwarded-For are believed. Other machines can
+    /// log in only through one that has TLS
     #[arg(long, value_name = "ADDRESS,…", value_delimiter = ',', value_parser = network)]
     proxy: Vec<Network>,
 }

@@ -281,7 +281,7 @@ pub(crate) async fn run(context: &mut Context, command: &Consume) -> Result<()> 
         Err(Cut { reason: format!("the time limit of {limit} has passed {what}"), exit_code: TIME_IS_UP }.into())
     };
     let cluster = tokio::select! {
-        cluster = context.cluster_for_records() => cluster?,
+        cluster = context.cluster_for_records(true) => cluster?,
         ending = &mut stop => return match ending? {
             Ending::Asked => Ok(()),
             Ending::TimeIsUp => time_is_up("before a broker answered"),

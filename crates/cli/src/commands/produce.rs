@@ -242,11 +242,13 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
         return Err(Usage("a transaction needs --acks all".to_owned()).into());
     }
     layout.encoders = encoders(context, command).await?;
-    let cluster = context.cluster_for_records().await?;
+    let idempotent = acks == Acks::All && !command.no_idempotence;
+    // A broker that is only slow, as under a quota, would write the second attempt too.
+    let cluster = context.cluster_for_records(idempotent || acks == Acks::None).await?;
     let options = ProducerOptions {
         acks,
         compression: Compression::of(command.compression),
-        idempotent: acks == Acks::All && !command.no_idempotence,
+        idempotent,
         transactional_id: command.transactional_id.clone(),
         transaction_timeout: command.transaction_timeout,
         delivery_timeout: cluster.options().retry_for,

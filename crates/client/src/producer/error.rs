@@ -124,7 +124,7 @@ impl fmt::Display for ProduceError {
             Self::Held { leader, after } => write!(
                 f,
                 "broker {leader} has been silent for {after:?}, and may have written the records. With acks=0, it \
-                 cannot say that a quota makes this client wait; try acks=1"
+                 cannot say that a quota makes this client wait; try acks=all"
             ),
             Self::NotCreated { topic, refusal } => {
                 write!(f, "there is no topic '{topic}', and the cluster does not create it: {refusal}")

@@ -209,12 +209,18 @@ pub(super) fn status(visit: &Visit) -> Html {
 pub(super) async fn answer(visit: &Visit, kind: Kind) -> Response {
     let (around, path) = (Around::of(visit, true).await, &*visit.request.path);
     let closed = match kind {
-        Kind::CheckRight => None,
+        Kind::CheckRight => visit.why_no_users(),
         Kind::AddVersion => schemas::why_no_changes(visit),
         _ => visit.why_no_changes(),
     };
     let form = match closed.clone().filter(|_| visit.site.options.is_readonly) {
         Some(why) => Err(Failure::Closed(why)),
+        // The fields would have the quotas of a user.
+        None if kind == Kind::ChangeQuotas
+            && let Some(why) = visit.why_no_users() =>
+        {
+            Err(Failure::Closed(why))
+        }
         None => Box::pin(kind.form(visit)).await,
     };
     let form = match form {

@@ -66,6 +66,10 @@ fn nothing_changes_unless_the_operator_has_opened_it() {
         assert!(status == 403 && said.contains("--anonymous pages,records,changes,schemas"), "{said}");
         assert_eq!(open.send(request, &["Origin: http://localhost:1"], body.as_bytes()).0, 403);
     }
+    let only_pages = Console::with(&["-b", &node.address, "--anonymous", "pages"]);
+    for request in ["GET /console/users", "GET /console/user/quotas?name=a", "POST /console/user/check?name=a"] {
+        assert_eq!(only_pages.send(request, &own, b"right=describe").0, 403, "{request}");
+    }
     assert_eq!(open.send("GET /console/topic/delete?name=orders&confirmed=orders", &own, b"").0, 200);
     assert_eq!(node.ok(&["consume", "orders"]), "");
 }
@@ -124,6 +128,13 @@ fn programs_write_and_read_records_over_http() {
     assert_eq!(parsed(console.send("POST /topics/typed", &avro, body.to_string().as_bytes())).1["value_schema_id"], 1);
     assert_eq!(console.send("POST /topics/typed?schema=latest", &[], br#"{"n":2}"#).0, 200);
     assert_eq!(node.ok(&["consume", "typed", "--decode"]), "{\"n\":1}\n{\"n\":2}\n");
+
+    // Without a subject for its topic, only the old record knows its schema.
+    node.ok(&["topic", "create", "copy"]);
+    node.ok_with(&["produce", "copy", "--input", "json"], &node.ok(&["consume", "typed", "-n", "1", "-o", "json"]));
+    let again = "POST /console/topic/write?name=copy&partition=0&offset=0";
+    assert_eq!(console.send(again, &["Origin: http://localhost"], br#"value={"n": 3}"#).0, 303);
+    assert_eq!(node.ok(&["consume", "copy", "--decode"]), "{\"n\":1}\n{\"n\":3}\n");
 
     let binary = ["Content-Type: application/vnd.kafka.binary.v2+json"];
     for (request, lines, body, code) in [

@@ -160,7 +160,7 @@ fn transactions_hide_no_records_without_a_word() {
     let path = "/console/records?topics=orders";
     eventually(|| (console.json(path)["may_be_incomplete"] == false).then_some(()));
     let page = console.text(path);
-    assert!(page.contains("The newest 50 records") && page.matches("kept").count() == 49, "{page}");
+    assert!(page.contains("The newest 50 records") && page.matches("Valuekept").count() == 49, "{page}");
 }
 
 #[test]

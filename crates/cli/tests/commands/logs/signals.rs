@@ -63,7 +63,7 @@ fn the_console_answers_to_more_names_and_stops_on_sigterm() {
     let address = said.rsplit_once("http://").unwrap().1.replace("localhost", "127.0.0.1");
     let page = |host: &str| {
         let (mut stream, mut page) = (TcpStream::connect(&address).unwrap(), String::new());
-        write!(stream, "GET /console/console.css HTTP/1.1\r\nHost: {host}\r\n\r\n").unwrap();
+        write!(stream, "GET /console/records HTTP/1.1\r\nHost: {host}\r\n\r\n").unwrap();
         stream.read_to_string(&mut page).unwrap();
         page
     };

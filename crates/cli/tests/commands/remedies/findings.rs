@@ -544,6 +544,6 @@ fn a_new_controller_with_a_wrong_password_names_that_as_what_it_waits_for() {
         );
         site.add(id, CONTROLLER, &lines);
     }
-    let tells = |line: &str| line.contains("still waiting") && line.contains("this node cannot log in there");
+    let tells = |line: &str| line.contains("still waiting") && line.contains("the login at the other node fails");
     site.until(|| site.log(2).lines().any(tells).then_some(()));
 }

@@ -31,7 +31,7 @@ fn secured(more: &str) -> (Site, Web) {
 }
 
 #[test]
-fn a_node_with_logins_serves_only_its_users_and_only_the_registry() {
+fn a_node_with_logins_serves_only_its_users() {
     let (site, web) = secured("");
     assert!(site.run("user add ann --mechanism SCRAM-SHA-256", "sesame\n").status.success());
     site.ok("acl add User:ann write topic orders");
@@ -52,8 +52,8 @@ fn a_node_with_logins_serves_only_its_users_and_only_the_registry() {
         ("POST /subjects/other-value/versions", &ann, 403, "WRITE on the topic 'other'"),
         ("DELETE /subjects/orders-value", &ann, 403, "ALTER_CONFIGS on the topic 'orders'"),
         ("DELETE /config", &ann, 403, "WRITE on the topic '_schemas'"),
-        ("GET /console", &ann, 403, "only the schema registry"),
-        ("GET /metrics", "", 403, "only the schema registry"),
+        ("GET /console", &ann, 200, "<bdi>ann</bdi>"),
+        ("GET /metrics", "", 401, "Log in as a user of the cluster"),
         ("GET /", "Accept: application/json\r\n", 200, "{}"),
     ] {
         let body = if line.starts_with("POST") { avro("a") } else { null.clone() };

@@ -59,11 +59,18 @@ impl AnalyzerRule for Rule {
 
 fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     use Operator::{Divide, Minus, Modulo, Multiply, Plus};
+    let is_try = matches!(expr, Expr::TryCast(_));
     match &mut expr {
+        Expr::ScalarFunction(call) if let ("to_date", [value]) = (call.func.name(), &mut call.args[..]) => {
+            to_time(value, &DataType::Date32, schema)?;
+        }
         Expr::WindowFunction(window) => sliding::replace(window),
         Expr::AggregateFunction(call) => super::pairs::pack(call, schema),
         Expr::Cast(Cast { expr: inner, field }) | Expr::TryCast(TryCast { expr: inner, field }) => {
             to_time(inner, field.data_type(), schema)?;
+            if field.data_type().is_nested() && changes_items(&inner.get_type(schema)?, field.data_type(), is_try) {
+                return plan_err!("this cast of a list or a struct is not supported; cast each item, after unnest");
+            }
             if field.data_type().is_string() && matches!(inner.get_type(schema)?, DataType::Timestamp(..)) {
                 **inner = super::texts::of_time((**inner).clone());
                 return Ok(Transformed::yes(expr));
@@ -162,6 +169,22 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     }
 }
 
+/// Whether a cast has to prepare the items of a list or a struct, which is only done for whole values.
+fn changes_items(from: &DataType, to: &DataType, is_try: bool) -> bool {
+    use DataType::{FixedSizeList, LargeList, List, Struct};
+    match (from, to) {
+        (List(from) | LargeList(from) | FixedSizeList(from, _), List(to) | LargeList(to) | FixedSizeList(to, _)) => {
+            changes_items(from.data_type(), to.data_type(), is_try)
+        }
+        (Struct(from), Struct(to)) => to.iter().enumerate().any(|(at, to)| {
+            let own = from.find(to.name()).map(|(_, own)| own).or(from.get(at));
+            own.is_some_and(|own| changes_items(own.data_type(), to.data_type(), is_try))
+        }),
+        (from, to) if from.is_string() => to.is_decimal() || is_try && to.is_numeric(),
+        (from, to) => from.is_numeric() && to.is_temporal(),
+    }
+}
+
 /// Prepares what is cast to a timestamp or a date.
 fn to_time(value: &mut Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
     match (value, to) {
@@ -171,7 +194,9 @@ fn to_time(value: &mut Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
         }
         (_, DataType::Timestamp(TimeUnit::Second, _)) => {}
         // As a date, it would count days.
-        (value, DataType::Timestamp(..) | DataType::Date32) if value.get_type(schema)?.is_numeric() => {
+        (value, DataType::Timestamp(..) | DataType::Date32 | DataType::Time32(_) | DataType::Time64(_))
+            if value.get_type(schema)?.is_numeric() =>
+        {
             return plan_err!("this number is no time; use to_timestamp(seconds) or to_timestamp_millis(milliseconds)");
         }
         _ => {}

@@ -35,10 +35,23 @@ fn call(kind: Kind, value: Expr) -> Expr {
     ScalarUDF::from(Text(kind, Signature::any(1, Volatility::Immutable))).call(vec![value])
 }
 
-/// In quotes, it is no number for the engine either.
+/// The engine takes no exponent. What has no digits gets quotes, so that it is no number for the engine either.
 fn decimal(text: &str) -> Cow<'_, str> {
-    let has_digits = text.split(['e', 'E']).all(|part| part.contains(|c: char| c.is_ascii_digit()));
-    if has_digits { text.into() } else { format!("\"{text}\"").into() }
+    let (number, exponent) = text.split_once(['e', 'E']).map_or((text, None), |(number, power)| (number, Some(power)));
+    let (sign, number) = number.split_at(usize::from(number.starts_with(['+', '-'])));
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let has_digits =
+        whole.len() + fraction.len() > 0 && whole.bytes().chain(fraction.bytes()).all(|it| it.is_ascii_digit());
+    match exponent.map(str::parse::<i8>) {
+        None if has_digits => text.into(),
+        Some(Ok(power)) if has_digits => {
+            let zeros = "0".repeat(usize::from(power.unsigned_abs()) + 1);
+            let (digits, point) = (format!("{zeros}{whole}{fraction}{zeros}"), zeros.len() + whole.len());
+            let (whole, fraction) = digits.split_at(point.saturating_add_signed(power.into()));
+            format!("{sign}0{}.{}0", whole.trim_start_matches('0'), fraction.trim_end_matches('0')).into()
+        }
+        _ => format!("\"{text}\"").into(),
+    }
 }
 
 fn respelled(text: &str) -> String {

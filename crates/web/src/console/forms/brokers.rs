@@ -8,6 +8,7 @@ use crate::{
     commands::{CommandError, Words},
     console::moves,
     html,
+    html::{Html, link},
     site::Visit,
 };
 
@@ -28,8 +29,13 @@ pub(super) fn form(kind: Kind, visit: &Visit) -> Form {
     };
     let limit =
         matches!(kind, Kind::Balance | Kind::Drain).then(|| Field::new("limit", "Limit", Control::Text).hint(hint));
+    let undo = html!(
+        "<p>After a drain that was stopped: <a href=\"{}\">use it again</a>.</p>",
+        link("/console/brokers/refill", &[("id", id)])
+    );
+    let undo = if kind == Kind::Drain { undo } else { Html::default() };
     let (back, button) = ("/console/brokers".to_owned(), (kind == Kind::Stop).then_some("Stop"));
-    Form { title, back, intro: html!("<p>{}</p>", intro), fields: limit.into_iter().collect(), button }
+    Form { title, back, intro: html!("<p>{}</p>{}", intro, undo), fields: limit.into_iter().collect(), button }
 }
 
 pub(super) async fn change(kind: Kind, visit: &Visit, input: &Input) -> Result<Change, CommandError> {
@@ -45,7 +51,9 @@ pub(super) async fn change(kind: Kind, visit: &Visit, input: &Input) -> Result<C
         }
         _ => {
             moves::stop(visit).await?;
-            let status = "Stopped the moves.".to_owned();
+            let status =
+                "Stopped the moves. A broker that was being drained gets no new partitions until you use it again."
+                    .to_owned();
             return Ok(Change { commands: vec![balance.flag("--stop", true)], status, ..Change::default() });
         }
     };

@@ -26,13 +26,15 @@ fn is_secret(name: &str, value: &str) -> bool {
     let is_plain = table::find_broker(name).is_some_and(|def| !ConfigDef::is_sensitive(def))
         || of_others.into_iter().any(|kind| table::find(kind, name).is_some());
     let is_number = value.trim().parse::<f64>().is_ok() && table::find_broker(name).is_none();
-    secret::may_be_in(value) || !is_plain && !is_number
+    let sounds_secret = ["password", "secret", "key", "token", "pin"].iter().any(|word| name.contains(word));
+    secret::may_be_in(value) || !is_plain && (!is_number || sounds_secret)
 }
 
 /// A secret has to be typed again.
 pub(super) fn without_secrets(lines: &str) -> String {
     let line = |line: &str| match line.split_once('=') {
         Some((name, value)) if value != HIDDEN && is_secret(name.trim(), value) => format!("{name}=\n"),
+        None if secret::may_be_in(line) || line.contains("password") || line.contains("secret") => "\n".to_owned(),
         _ => format!("{line}\n"),
     };
     // The other lines of a pasted key.
@@ -141,7 +143,7 @@ mod tests {
         let change = difference(Words::new("config alter", &[]), old, new).ok().unwrap();
         assert_eq!(
             change.commands[0].line("m"),
-            "m config alter --set ssl.key.password=hush --unset log.retention.ms --yes"
+            "m config alter --set 'ssl.key.password=hush' --unset log.retention.ms --yes"
         );
         let page = format!("{:?} {} {}", change.rows, change.shown.unwrap()[0].line("m"), without_secrets(new));
         assert!(!page.contains("hush"), "{page}");

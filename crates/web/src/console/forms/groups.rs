@@ -78,9 +78,10 @@ pub(super) async fn move_offsets(visit: &Visit, input: &Input) -> Result<Change,
         let old = one.from.map_or_else(|| "none".to_owned(), |offset| human::count(offset.0));
         [one.partition.to_string(), old, format!("{} ({} unread)", human::count(one.to.0), human::count(one.lag))]
     });
+    let follows_end = !matches!(target, Target::Earliest) && plan.moves.iter().any(|one| one.lag == 0);
     let warnings = [
         (plan.has_members, "The group has members. Stop them first, or the cluster refuses."),
-        (matches!(target, Target::Latest), "The group also skips what is written until you press Apply."),
+        (follows_end, "Where this is the end, the group may also skip what is written until you press Apply."),
         (plan.may_be_incomplete, "ACLs may hide other topics of this group. Their offsets stay."),
     ];
     let warnings = warnings.into_iter().filter(|(is_so, _)| *is_so);

@@ -2,7 +2,7 @@
 
 use client::{consumer::ConsumedRecord, escape, producer::NewRecord, search::WithSchema};
 use http::Status;
-use registry::codec::{Encoder, Part};
+use registry::codec::{Encoder, Framed, Known, Part};
 
 use super::{
     Change, Failure, Form,
@@ -45,6 +45,17 @@ async fn encoder(visit: &Visit, part: Part) -> Result<Option<Encoder>, Problem> 
     }
 }
 
+/// The encoder for the schema and the message that a part of an old record names, if it can be decoded.
+async fn encoder_like(visit: &Visit, old: &ConsumedRecord, part: Part) -> Option<Encoder> {
+    let client = visit.state.registry()?;
+    let header = old.headers.iter().rfind(|(name, _)| name == part.header()).and_then(|(_, value)| value.as_deref());
+    let (framed, mut message) = (Framed::new(part.of(old)?, header)?, Vec::new());
+    let stored = client.by_id(framed.id, &registry::subject::of_topic(&old.topic, part == Part::Key)).await.ok()?;
+    let schema = client.parse(&stored).await.ok()?;
+    framed.payload(schema.format(), &mut message)?;
+    Some(Encoder::new(part, Known { stored, schema }, message, header.is_some()))
+}
+
 /// The text of a field for some bytes.
 fn text_of(bytes: &[u8], kept: &[char]) -> String {
     let text = str::from_utf8(bytes).ok().filter(|text| escape::controls_except(text, kept) == *text);
@@ -55,9 +66,11 @@ pub(super) async fn form(visit: &Visit) -> Result<Form, Failure> {
     let (name, old) = (visit.request.get("name"), old_record(visit).await?);
     visit.state.admin().await?.cluster().topic(name, false).await?;
     let (mut texts, mut headers) = ([String::new(), String::new()], String::new());
+    let mut is_decoded = [false; 2];
     if let Some(old) = &old {
         for ((part, decoded), text) in Part::BOTH.into_iter().zip(single::decoded(visit, old).await).zip(&mut texts) {
             let kept: &[char] = if part == Part::Key { &[] } else { &['\n', '\t'] };
+            is_decoded[part as usize] = decoded.as_ref().is_some_and(|it| it.decoded.is_ok());
             *text = match decoded {
                 Some(WithSchema { decoded: Ok((json, ..)), .. }) if !json.is_cut() => text_of(&json.bytes, kept),
                 _ => part.of(old).map(|bytes| text_of(bytes, kept)).unwrap_or_default(),
@@ -73,6 +86,7 @@ pub(super) async fn form(visit: &Visit) -> Result<Form, Failure> {
         None => false,
     };
     let hint = async |part, otherwise: &'static str| match encoder(visit, part).await {
+        _ if is_decoded[part as usize] => "Plain JSON. The schema of the old record encodes it.",
         Ok(Some(_)) => "Plain JSON. The latest schema of the topic encodes it.",
         Ok(None) if is_known || part == Part::Key => otherwise,
         Ok(None) => "The topic's schema cannot be read with this login, so the text is written as it is.",
@@ -84,7 +98,9 @@ pub(super) async fn form(visit: &Visit) -> Result<Form, Failure> {
         Field::new("key", "Key", Control::Text).with(key).hint(hint(Part::Key, "Empty for none.").await),
         Field::new("value", "Value", Control::Lines).with(value).hint(hint(Part::Value, "").await),
         Field::new("headers", "Headers", Control::Lines).with(headers).hint("One name=value in each line."),
-        Field::new("partition", "Partition", Control::Number).with(partition).hint("Empty lets the key decide."),
+        Field::new("partition", "Partition", Control::Number)
+            .with(partition)
+            .hint("Empty lets the key decide, and so does a key that you change."),
         Field::new("tombstone", "Tombstone", Control::Check)
             .with(if is_null { "1" } else { "" })
             .hint("Writes null, which deletes the key from a compacted topic."),
@@ -119,15 +135,24 @@ pub(super) async fn write(visit: &Visit, form: &Form, input: &Input) -> Result<C
             (Part::Key, Some(old)) => record.key.clone_from(&old.key),
             (Part::Value, Some(old)) if is_null == old.value.is_none() => record.value.clone_from(&old.value),
             _ => {
-                let encoder = encoder(visit, part).await?;
+                let is_decoded = |it: &WithSchema| it.decoded.is_ok();
+                let encoder = match &old {
+                    Some(old) if single::decoded(visit, old).await[part as usize].as_ref().is_some_and(is_decoded) => {
+                        let unreadable = || "the schema of the old record cannot be read".to_owned();
+                        Some(encoder_like(visit, old, part).await.ok_or_else(unreadable)?)
+                    }
+                    _ => encoder(visit, part).await?,
+                };
                 // It would name the schema of the old bytes.
                 record.headers.retain(|(name, _)| old.is_none() || name != part.header());
                 rest::encode(encoder.as_slice(), &mut record)?;
             }
         }
     }
-    let (partition, offset) =
-        rest::write_one(visit, name, (rest::number("partition", input.get("partition"))?, record)).await?;
+    // Another key belongs into its own partition.
+    let is_inherited = unchanged("partition").is_some() && unchanged("key").is_none();
+    let partition = rest::number("partition", input.get("partition"))?.filter(|_| !is_inherited);
+    let (partition, offset) = rest::write_one(visit, name, (partition, record)).await?;
     let (partition, offset) = (partition.to_string(), offset.map(|offset| offset.to_string()));
     let at = offset.as_ref().map(|offset| format!(", offset {offset}")).unwrap_or_default();
     let then = visit.open.records.then(|| link("/console/records", &[("topics", name), ("partition", &partition)]));
