@@ -34,8 +34,8 @@ Prints each pass on stderr when it ends, and a table on stdout at the end of eac
 
 /// Compare the cost of brokers: CPU seconds per GiB first, then MB/s, start-up time, memory and many topics
 ///
-/// Without a ROW, runs all of them except `console`, `logins`, `objects`, `quotas`, `registry`, `replication` and `sql`.
-/// An option that none of the rows uses is refused.
+/// Without a ROW, runs all of them except `console`, `logins`, `objects`, `quotas`, `registry`, `replication` and
+/// `sql`. An option that none of the rows uses is refused.
 #[derive(Debug, Parser)]
 #[command(version, after_help = AFTER_HELP)]
 pub(crate) struct Cli {

@@ -61,8 +61,8 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     use Operator::{Divide, Minus, Modulo, Multiply, Plus};
     let is_try = matches!(expr, Expr::TryCast(_));
     match &mut expr {
-        Expr::ScalarFunction(call) if let ("to_date", [value]) = (call.func.name(), &mut call.args[..]) => {
-            to_time(value, &DataType::Date32, schema)?;
+        Expr::ScalarFunction(call) if call.func.name() == "to_date" && call.args.len() == 1 => {
+            to_time(&mut call.args[0], &DataType::Date32, schema)?;
         }
         Expr::WindowFunction(window) => sliding::replace(window),
         Expr::AggregateFunction(call) => super::pairs::pack(call, schema),
