@@ -59,6 +59,19 @@ QUERIES = [
     ),
     "SELECT a.id, count(b.id) AS n FROM orders a LEFT JOIN orders b ON b.amount > a.id WHERE a.id < 700 GROUP BY 1",
     "WITH RECURSIVE r(n, m) AS (SELECT 1, 1 UNION ALL SELECT n + 1, m * 2 FROM r WHERE n < 9) SELECT * FROM r",
+    *(
+        f"WITH RECURSIVE r(n, a, b) AS (SELECT 0, 1, 100 {union} SELECT {step}) SELECT {columns} FROM r"
+        for union, step in [
+            ("UNION ALL", "n + 1, b, a FROM r WHERE n < 3"),
+            ("UNION", "(n + 1) % 2, (a + 1) % 3, b FROM r"),
+            ("UNION", "n + 1, id::INT % 5, a FROM r JOIN orders ON id::INT % 7 = a WHERE n < 2"),
+        ]
+        for columns in ["n, b", "a", "count(*) AS c", "(SELECT max(b) FROM r) AS m"]
+    ),
+    "SELECT id, rank() OVER (ORDER BY -amount) AS a, rank() OVER (ORDER BY -(id::DECIMAL(9, 2))) AS b FROM orders"
+    " WHERE amount IS NOT NULL",
+    "SELECT count(*) AS n FROM orders WHERE to_timestamp((1517365017000 + id)::DOUBLE / 1000)"
+    " = TIMESTAMPTZ '2018-01-31 02:16:57Z' + id * INTERVAL '1 millisecond'",
     "SELECT * FROM (SELECT id, amount FROM orders) z LEFT JOIN (SELECT id * 2 AS id, paid FROM orders) a USING (id)",
     "SELECT id, max(amount) AS m FROM orders WHERE id < 99 GROUP BY id ORDER BY m DESC NULLS LAST LIMIT 200",
     "SELECT id, count(*) OVER (w ORDER BY id) AS n FROM orders WHERE id < 99 WINDOW w AS (PARTITION BY country)",
@@ -162,7 +175,7 @@ QUERIES = [
     "SELECT count(try_cast(t AS DECIMAL(9, 2))) AS n, sum(try_cast(t AS DOUBLE)) AS s"
     " FROM (VALUES (''), ('-'), ('.'), ('e'), (' 12 '), ('1.5')) v(t)",
     "SELECT t, try_cast(t AS DECIMAL(30, 2)) AS n FROM (VALUES ('1e3'), ('-.25E+1'), ('125e-2'), ('1e20')) v(t)",
-    "SELECT d, count(*) OVER (ORDER BY d RANGE INTERVAL 6 DAY PRECEDING) AS n FROM (VALUES (DATE '2024-03-05')) v(d)",
+    "SELECT count(*) OVER (ORDER BY d RANGE INTERVAL 6 DAY PRECEDING) AS n FROM (VALUES (DATE '2024-03-05')) v(d)",
     "SELECT count(DISTINCT (id % 2, paid)) AS n FROM orders",
     "SELECT 7 * mod(id + 1, 2 + 1) AS k, count(DISTINCT (paid, note)) AS n FROM orders GROUP BY 1",
     "SELECT count(DISTINCT date(DATE '2020-01-01' + id * INTERVAL '1 hour')) AS n FROM orders",

@@ -67,6 +67,12 @@ impl ApiError {
     pub fn is_absent(&self) -> bool {
         self.code.status() == 404
     }
+
+    /// Whether ACLs keep the registry itself from its topic. Confluent's codes do not tell that from an outage.
+    #[must_use]
+    pub fn lacks_right(&self) -> bool {
+        self.code == Code::STORE && self.message.contains(NEEDS)
+    }
 }
 
 impl fmt::Display for ApiError {
@@ -76,6 +82,8 @@ impl fmt::Display for ApiError {
 }
 
 impl std::error::Error for ApiError {}
+
+pub(crate) const NEEDS: &str = "The login that keeps the schemas needs";
 
 /// Ends the error for an id that a client must not ask for again without its subject.
 pub(crate) const IN_OTHER_CONTEXT: &str = "The schema with this id in the default context is not that of the subject.";

@@ -48,6 +48,7 @@ pub struct Writer {
     /// When it has last seen that the topic is the same.
     checked: Instant,
     partitions: i32,
+    leaderless: Vec<i32>,
     /// Where the next caller's records go if they have no key.
     turn: i32,
 }
@@ -66,7 +67,8 @@ impl Writer {
             producer.limit_batches(limit);
         }
         let turn = (client::instant::now().0 % i64::from(partitions)) as i32;
-        Ok(Self { producer, cluster, topic: topic.to_owned(), id, checked: Instant::now(), partitions, turn })
+        let (topic, leaderless) = (topic.to_owned(), leaderless(&found.partitions));
+        Ok(Self { producer, cluster, topic, id, checked: Instant::now(), partitions, leaderless, turn })
     }
 
     /// Whether the topic has neither been created again, nor got more partitions. It asks once a second at most.
@@ -76,6 +78,7 @@ impl Writer {
         }
         self.checked = Instant::now();
         let found = self.cluster.metadata(Some(&[&self.topic]), false).await.map(|all| all.topics).unwrap_or_default();
+        self.leaderless = found.first().map(|topic| leaderless(&topic.partitions)).unwrap_or_default();
         found.first().is_some_and(|topic| (topic.id, topic.partitions.len()) == (self.id, self.partitions as usize))
     }
 
@@ -83,6 +86,17 @@ impl Writer {
     #[must_use]
     pub fn lacks(&self, records: &[Placed]) -> Option<i32> {
         records.iter().filter_map(|(partition, _)| *partition).find(|index| !(0..self.partitions).contains(index))
+    }
+
+    /// Whether one of these records belongs into a partition that has had no leader at the last look.
+    #[must_use]
+    pub fn awaits_leader(&self, records: &[Placed]) -> bool {
+        let is_leaderless = |index| self.leaderless.contains(&index);
+        !self.leaderless.is_empty() && records.iter().filter_map(|record| self.place(record)).any(is_leaderless)
+    }
+
+    fn place(&self, (partition, record): &Placed) -> Option<i32> {
+        partition.or_else(|| record.key.as_ref().map(|key| partition_of(key, self.partitions)))
     }
 
     /// Returns the fate of each record, in their order, once all replicas in sync have them.
@@ -109,10 +123,10 @@ impl Writer {
     fn collect(&mut self, callers: &[&[Placed]]) -> (Vec<Fate>, Result<(), ProduceError>) {
         let (mut fates, mut result) = (Vec::new(), Ok(()));
         for records in callers {
-            self.turn = (self.turn + 1) % self.partitions;
-            for (partition, record) in *records {
-                let of_key = || record.key.as_ref().map(|key| partition_of(key, self.partitions));
-                let (partition, number) = (partition.or_else(of_key).unwrap_or(self.turn), fates.len() as u64);
+            let mut next = (1..=self.partitions).map(|step| (self.turn + step) % self.partitions);
+            self.turn = next.find(|index| !self.leaderless.contains(index)).unwrap_or(self.turn);
+            for placed @ (_, record) in *records {
+                let (partition, number) = (self.place(placed).unwrap_or(self.turn), fates.len() as u64);
                 result = result.and_then(|()| {
                     self.producer.collect(&self.topic, self.partitions, Some(partition), record, number).map(drop)
                 });
@@ -121,6 +135,10 @@ impl Writer {
         }
         (fates, result)
     }
+}
+
+fn leaderless(partitions: &[client::cluster::Partition]) -> Vec<i32> {
+    partitions.iter().filter(|one| one.leader.is_none()).map(|one| one.index).collect()
 }
 
 /// The batches of a partition have its written records in their order. Each has its partition, count and first offset.

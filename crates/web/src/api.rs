@@ -183,7 +183,7 @@ impl Api {
         let opens = format!("{}{needed} allows this without a login", options.anonymous_setting);
         Err(match options.users {
             Some(_) => Code::UNAUTHORIZED.because(format!("Log in as a user of the cluster. {opens}.")),
-            None => Code::FORBIDDEN.because(format!("This listener has no logins. {opens}.")),
+            None => Code::FORBIDDEN.because(format!("The registry takes no logins here. {opens}.")),
         })
     }
 

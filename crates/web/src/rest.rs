@@ -9,12 +9,16 @@ use client::{
 };
 use http::{Request, Response, Status};
 use protocol::ErrorCode;
-use registry::codec::{Decoder, Encoder, Known, Part};
+use registry::{
+    ApiError,
+    codec::{Decoder, Encoder, Known, Part},
+};
 use schema::{framing::SchemaId, json::Node};
 use serde_json::json;
 use tools::{
     consume::Printer,
     failure::{is_absent, is_denied, refused_with},
+    schemas::SchemaError,
     writer::{Fate, Placed, offsets_of_rest_proxy, records_of_rest_proxy, values_in},
 };
 
@@ -62,8 +66,9 @@ impl Problem {
     }
 
     fn of(error: &(dyn Error + 'static)) -> Self {
+        let lacks_right = matches!(error.downcast_ref(), Some(SchemaError::Api(error)) if error.lacks_right());
         let (status, detail) = match refused_with(error) {
-            _ if is_denied(error) => (Status::Forbidden, 1),
+            _ if is_denied(error) || lacks_right => (Status::Forbidden, 1),
             _ if is_absent(error) => (Status::NotFound, 1),
             _ if matches!(error.downcast_ref(), Some(ConsumeError::OutOfRange { .. })) => (Status::NotFound, 3),
             Some(ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE) => (Status::ContentTooLarge, 1),
@@ -85,11 +90,13 @@ impl From<AdminError> for Problem {
     }
 }
 
-impl From<registry::ApiError> for Problem {
-    fn from(error: registry::ApiError) -> Self {
-        let status =
-            if error.is_absent() { Status::UnprocessableContent } else { Status::of_error(error.code.status()) };
-        Self::new(status, 5, error.message)
+impl From<ApiError> for Problem {
+    fn from(error: ApiError) -> Self {
+        match () {
+            () if error.lacks_right() => Self::new(Status::Forbidden, 1, error.message),
+            () if error.is_absent() => Self::new(Status::UnprocessableContent, 5, error.message),
+            () => Self::new(Status::of_error(error.code.status()), 5, error.message),
+        }
     }
 }
 
@@ -163,7 +170,10 @@ fn registry(state: &State) -> Result<registry::Client, Problem> {
 pub(crate) async fn encoder(state: &State, topic: &str, part: Part, version: &str) -> Result<Encoder, Problem> {
     let subject = registry::subject::of_topic(topic, part == Part::Key);
     let encoder = tools::schemas::encoder(&registry(state)?, part, (topic, &subject, version), None, false).await;
-    encoder.map_err(|error| Problem::new(Status::UnprocessableContent, 5, tools::error::message(&error)))
+    encoder.map_err(|error| match error {
+        SchemaError::Api(error) if error.lacks_right() => error.into(),
+        error => Problem::new(Status::UnprocessableContent, 5, tools::error::message(&error)),
+    })
 }
 
 /// Parsed JSON takes many times the memory of its text.

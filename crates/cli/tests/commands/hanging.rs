@@ -17,6 +17,7 @@ use serde_json::json;
 
 use super::{
     Node,
+    console::Console,
     transactions::{begin, error_of, first_protocol},
 };
 
@@ -110,4 +111,21 @@ fn no_advice_drops_records_that_were_committed() {
     node.ok(&command(&said, "transaction commit", "unclear"));
     assert_eq!(committed(&node, "unclear"), "e\n");
     assert_eq!(node.ok(&["transaction", "find-hanging"]), "No transaction hangs.\n");
+}
+
+#[test]
+fn the_console_lets_a_person_decide_what_nobody_knows() {
+    let node = first_protocol();
+    node.ok(&["topic", "create", "unclear", "-p", "1"]);
+    node.ok(&["config", "alter", "broker", "default", "--set", "transaction.partition.verification.enable=false"]);
+    write_late(&node, "forgotten", (987_654, 0), 0, "unclear", "e");
+    let console = Console::with(&["-b", &node.address, "--anonymous", "pages,changes"]);
+    assert!(console.answered("/console/transactions?hanging").contains("not known"));
+    let form = "POST /console/transactions/end?topic=unclear&partition=0&offset=0";
+    let post = |body: &str| console.send(form, &["Origin: http://localhost"], body.as_bytes());
+    assert_eq!(post("").0, 422);
+    let (_, plan) = post("decision=commit");
+    let sealed = plan.split_once("name=\"plan\" value=\"").unwrap().1.split_once('"').unwrap().0;
+    assert_eq!(post(&format!("plan={sealed}")).0, 303);
+    assert_eq!(committed(&node, "unclear"), "e\n");
 }

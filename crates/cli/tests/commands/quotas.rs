@@ -112,6 +112,18 @@ fn a_producer_names_what_holds_it_although_the_protocol_cannot() {
 }
 
 #[test]
+fn a_batch_that_a_quota_holds_is_not_sent_twice_without_idempotence() {
+    let site = Site::of(&[1], &[]);
+    site.create("orders", "");
+    site.ok("quota set --default-user --produce 10KiB");
+    // With one record, the command ends without waiting for its debt.
+    site.run("produce orders", &"x".repeat(220_000));
+    site.run("produce orders --acks 1 --timeout 3s", "once\n");
+    site.ok("quota remove --default-user");
+    assert!(site.ok("consume orders").matches("once").count() <= 1);
+}
+
+#[test]
 fn commands_connect_again_while_the_quota_of_their_address_turns_them_away() {
     let site = Site::of(&[1], &[]);
     site.ok("quota set --default-ip --connections 1");

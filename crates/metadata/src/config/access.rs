@@ -132,7 +132,9 @@ pub(super) fn verdict(key: &str, value: &str) -> Option<Verdict> {
 /// Checks a login module that a client has set.
 pub(super) fn dynamic_module(module: &Module) -> Result<(), String> {
     module.is_known().map_err(|error| error.to_string())?;
-    oauth::option_with_place(module).map_or(Ok(()), |name| Err(format!("only the file of a node can have {name}")))
+    oauth::option_with_place(module).map_or(Ok(()), |name| {
+        Err(format!("only the file of a node can have {name}; change the line there, and restart"))
+    })
 }
 
 /// The configs in the metadata that decide who gets in, and that Milena cannot follow: a sentence for each. Only

@@ -43,7 +43,8 @@ struct Limit {
 
 impl Limit {
     fn parse(text: &str) -> Result<Self, String> {
-        let unreadable = || format!("{LIMITS}: write each limit as NAME=LEAST..MOST, NAME=LEAST.. or NAME=..MOST");
+        let unreadable =
+            || format!("{LIMITS}: write each limit as NAME=LEAST..MOST, NAME=LEAST.. or NAME=..MOST, without units");
         let (name, range) = text.split_once('=').ok_or_else(unreadable)?;
         let (name, (least, most)) = (name.trim(), range.split_once("..").ok_or_else(unreadable)?);
         let is_number = |kind| matches!(kind, Kind::Int | Kind::Short | Kind::Long | Kind::Double);

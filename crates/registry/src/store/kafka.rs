@@ -112,7 +112,7 @@ impl From<AdminError> for Failure {
 fn of_code(code: ErrorCode, message: &str) -> Failure {
     let said = format!("{} ({code})", if message.is_empty() { code.message() } else { message.trim_end_matches('.') });
     let needs = |right: String| {
-        let why = format!("The login that keeps the schemas needs {right}. Without rights, use a registry's URL.");
+        let why = format!("{} {right}. Without rights, use a registry's URL.", crate::error::NEEDS);
         Failure::Final(Code::STORE.because(why))
     };
     match code {

@@ -214,6 +214,9 @@ impl Begun {
             true => accounts.delegation_token(hash, &user),
             false => match accounts.keys(hash, &user) {
                 Some(keys) => Ok((keys, Admitted::user(user.clone()))),
+                None if accounts.delegation_token(hash, &user).is_ok() => {
+                    Err(format!("{user} is a delegation token, so its JAAS line needs tokenauth=true"))
+                }
                 None => Err(format!("there is no user {user}")),
             },
         };

@@ -98,7 +98,8 @@ fn problem(snapshot: &ClusterSnapshot, step: Step, failures: &[(BrokerId, &Failu
             "give the node that cannot log in a user, a password and a mechanism that the other one accepts: see \
              sasl.jaas.config of that listener on both. A broker takes a new one without a restart: `milena config \
              alter broker ID --set 'listener.name.LISTENER.MECHANISM.sasl.jaas.config=…'`, with both names in lower \
-             case. A change of server.properties takes a restart"
+             case. A change of server.properties takes a restart, and its sasl.oauthbearer.client.credentials.* win \
+             over any sasl.jaas.config"
         }
         Step::Network => {
             "check that this address is right and open between the two machines: see advertised.listeners of the \

@@ -170,7 +170,7 @@ impl ClusterSnapshot {
             |(at, sum): (&String, &_)| *sum >= waited.get(at).copied().unwrap_or_default() + ANSWER_TIMEOUT / 2;
         if Instant::now() >= first && connect.waits().iter().any(is_slowed) {
             let message = "a quota slows this client down so much that it cannot tell which brokers answer; raise its \
-                           request_percentage or the connection_creation_rate of its address with `milena quota set`";
+                           request_percentage or the connection_creation_rate of its address: see `milena quota list`";
             let code = protocol::ErrorCode::THROTTLING_QUOTA_EXCEEDED;
             return Err(AdminError::Refused(client::admin::Refusal { code, message: message.to_owned() }));
         }

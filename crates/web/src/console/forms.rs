@@ -106,10 +106,10 @@ impl Kind {
         match self {
             Self::CreateTopic => topics::create(input),
             Self::ChangeTopic => topics::change(visit, form, input),
-            Self::DeleteTopic => topics::delete(visit, input),
+            Self::DeleteTopic => topics::delete(visit, form, input),
             Self::WriteRecord => record::write(visit, form, input).await,
             Self::MoveOffsets => groups::move_offsets(visit, input).await,
-            Self::EndTransaction => groups::end(visit).await,
+            Self::EndTransaction => groups::end(visit, input).await,
             Self::AddUser => users::add(input),
             Self::RemoveUser => Ok(users::remove(visit)),
             Self::AddRight | Self::CheckRight => users::right(self, visit, input),

@@ -36,6 +36,7 @@ pub(super) fn client(state: &State) -> Result<Client, Failure> {
 pub(super) fn failed(error: ApiError) -> Failure {
     match error.is_absent() {
         true => Failure::Missing(error.message),
+        false if error.lacks_right() => Failure::Closed(error.message),
         false => Failure::Cluster(error.message.trim_end_matches('.').to_owned()),
     }
 }

@@ -40,7 +40,8 @@ impl Column {
     }
 }
 
-/// A table with a caption for screen readers. CSS takes away what a table is, so each part says it again.
+/// A table with a caption for screen readers. CSS takes away what a table is, so each part says it again. Without
+/// rows, there is none.
 pub(super) fn table<const N: usize>(
     caption: &str,
     columns: [(Column, &str); N],
@@ -55,12 +56,16 @@ pub(super) fn table<const N: usize>(
         });
         html!("<tr role=\"row\">{}</tr>\n", cells.collect::<Html>())
     };
+    let mut rows = rows.into_iter().peekable();
+    if rows.peek().is_none() {
+        return Html::default();
+    }
     html!(
         "<table role=\"table\"><caption>{}</caption><thead role=\"rowgroup\"><tr role=\"row\">{}</tr></thead>\
          <tbody role=\"rowgroup\">\n{}</tbody></table>\n",
         caption,
         head.collect::<Html>(),
-        rows.into_iter().map(row).collect::<Html>(),
+        rows.map(row).collect::<Html>(),
     )
 }
 

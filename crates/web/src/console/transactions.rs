@@ -73,7 +73,7 @@ pub(super) async fn hanging(of: &Arc<State>) -> Result<Page, Failure> {
         let query = [("topic", &*place.topic), ("partition", &partition.to_string()), ("offset", &start.to_string())];
         [
             html!("{} <span class=\"quiet\">{}</span>", topic(&place.topic), partition),
-            html!("{}", one.decision.map_or("not decided", |decision| decision.done())),
+            html!("{}", one.decision.map_or("not known", |decision| decision.done())),
             html!("{}", human::count(start)),
             action(of, END, &query, &format!("End {place} at {start}")),
         ]

@@ -31,28 +31,37 @@ pub(crate) type Outcome = (Vec<Fate>, Option<Problem>);
 
 type Job = (Vec<Placed>, oneshot::Sender<Outcome>);
 
+/// Requests for partitions without a leader wait apart, so that they hold up no others.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Lane {
+    Usual,
+    Leaderless,
+}
+
 #[derive(Default)]
-pub(crate) struct Writers(Mutex<SortedMap<String, mpsc::UnboundedSender<Job>>>);
+pub(crate) struct Writers(Mutex<SortedMap<(String, Lane), mpsc::UnboundedSender<Job>>>);
 
 pub(crate) async fn write(state: &Arc<State>, topic: &str, records: Vec<Placed>) -> Outcome {
     let (count, (reply, outcome)) = (records.len(), oneshot::channel());
-    {
-        let mut all = lock(&state.writers.0);
-        all.retain(|_, jobs| !jobs.is_closed());
-        if !all.contains_key(topic) {
-            if all.len() >= TOPICS_MAX {
-                all.pop_first();
-            }
-            let (jobs, queue) = mpsc::unbounded_channel();
-            all.insert(topic.to_owned(), jobs);
-            spawn_local(work(Arc::clone(state), topic.to_owned(), queue));
-        }
-        _ = all[topic].send((records, reply));
-    }
+    enqueue(state, topic, Lane::Usual, (records, reply));
     outcome.await.unwrap_or_else(|_| (vec![Fate::Unknown; count], Some(Problem::unavailable("the producer has ended"))))
 }
 
-async fn work(state: Arc<State>, topic: String, mut queue: mpsc::UnboundedReceiver<Job>) {
+fn enqueue(state: &Arc<State>, topic: &str, lane: Lane, job: Job) {
+    let (mut all, key) = (lock(&state.writers.0), (topic.to_owned(), lane));
+    all.retain(|_, jobs| !jobs.is_closed());
+    if !all.contains_key(&key) {
+        if all.len() >= TOPICS_MAX {
+            all.pop_first();
+        }
+        let (jobs, queue) = mpsc::unbounded_channel();
+        all.insert(key.clone(), jobs);
+        spawn_local(work(Arc::clone(state), key.clone(), queue));
+    }
+    _ = all[&key].send(job);
+}
+
+async fn work(state: Arc<State>, (topic, lane): (String, Lane), mut queue: mpsc::UnboundedReceiver<Job>) {
     let mut writer = None;
     loop {
         let mut jobs = Vec::new();
@@ -63,10 +72,10 @@ async fn work(state: Arc<State>, topic: String, mut queue: mpsc::UnboundedReceiv
         }
         jobs.retain(|(_, reply)| !reply.is_closed());
         writer.take_if(|(_, since): &mut (Writer, Instant)| since.elapsed() > LIFETIME);
-        for ((records, reply), mut fates) in round(&state, &topic, &mut writer, jobs).await {
+        for ((records, reply), mut fates) in round(&state, (&topic, lane), &mut writer, jobs).await {
             let rest = records.into_iter().zip(&fates).filter(|(_, fate)| **fate == Fate::NotWritten);
             let (again, outcome) = oneshot::channel();
-            round(&state, &topic, &mut writer, vec![(rest.map(|(record, _)| record).collect(), again)]).await;
+            round(&state, (&topic, lane), &mut writer, vec![(rest.map(|(record, _)| record).collect(), again)]).await;
             let Ok((new, problem)) = outcome.await else { continue };
             fates.iter_mut().filter(|fate| **fate == Fate::NotWritten).zip(new).for_each(|(old, new)| *old = new);
             _ = reply.send((fates, problem));
@@ -76,8 +85,8 @@ async fn work(state: Arc<State>, topic: String, mut queue: mpsc::UnboundedReceiv
 
 /// Writes the records of some requests. Returns those of which some may have failed only because of another request.
 async fn round(
-    state: &State,
-    topic: &str,
+    state: &Arc<State>,
+    (topic, lane): (&str, Lane),
     kept: &mut Option<(Writer, Instant)>,
     mut jobs: Vec<Job>,
 ) -> Vec<(Job, Vec<Fate>)> {
@@ -108,6 +117,7 @@ async fn round(
     for job in std::mem::take(&mut jobs) {
         match writer.lacks(&job.0) {
             Some(partition) => refuse(job, Problem::no_partition(topic, partition)),
+            None if lane == Lane::Usual && writer.awaits_leader(&job.0) => enqueue(state, topic, Lane::Leaderless, job),
             None => jobs.push(job),
         }
     }

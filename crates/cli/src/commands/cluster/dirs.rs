@@ -330,7 +330,7 @@ impl<'a> Moves<'a> {
                 balance::rest(&dirs.cluster)
             }
         };
-        self.progress.show(&dirs.cluster, &plan);
+        self.progress.show(&dirs.cluster, &plan, u64::MAX);
         let mut started = batch::next(&dirs.cluster, &plan, u64::MAX);
         if plan.changes.keys().all(|name| is_internal(&name.topic)) {
             // Coordinators keep their state, so they need not move one by one.

@@ -244,7 +244,7 @@ impl<'a> Moves<'a> {
             Goal::Drained(_) => self.rest_of_drain(&survey)?,
             Goal::Planned(plan) => self.rest_of(plan, &survey.cluster),
         };
-        self.progress.show(&survey.cluster, &plan);
+        self.progress.show(&survey.cluster, &plan, self.limit);
         let started = match self.goal {
             _ if is_doubtful => SortedMap::new(),
             Goal::Planned(_) if keeps_coordinators(&plan, &survey.cluster) => {

@@ -73,7 +73,7 @@ impl Progress {
     }
 
     /// What is left: `12 replicas with 3.1 GiB left, about 5 min; orders-7 stands still on broker 4`.
-    fn line(&mut self, cluster: &Cluster, plan: &Plan) -> String {
+    fn line(&mut self, cluster: &Cluster, plan: &Plan, limit: u64) -> String {
         let arriving = || cluster.partitions.values().flat_map(|partition| &partition.arriving);
         let copies = plan.copies() + arriving().count() as u64;
         let bytes = plan.bytes() + arriving().map(|(_, left)| left).sum::<u64>();
@@ -85,6 +85,8 @@ impl Progress {
         let mut line = format!("{}{size} left", text::counted(copies as i64, "replica"));
         if is_known && (1..self.most_left).contains(&bytes) {
             let left = self.took().as_secs_f64() * bytes as f64 / (self.most_left - bytes) as f64;
+            // The first bytes come in a burst, which says nothing about the others.
+            let left = left.max(busiest(cluster, plan) as f64 / limit.max(1) as f64);
             line += &format!(", about {}", text::duration((left * 1000.0) as u64));
         }
         let mut standing = self.standing(MENTIONED_AFTER);
@@ -99,8 +101,9 @@ impl Progress {
         line
     }
 
-    pub(super) fn show(&mut self, cluster: &Cluster, plan: &Plan) {
-        let line = self.line(cluster, plan);
+    /// `limit` is how many bytes a broker may copy in a second.
+    pub(super) fn show(&mut self, cluster: &Cluster, plan: &Plan, limit: u64) {
+        let line = self.line(cluster, plan, limit);
         if embedded::is_on() {
             let share = (self.most_left > 0).then(|| 1.0 - self.left as f64 / self.most_left as f64);
             embedded::show_progress(share, line);
@@ -119,6 +122,18 @@ impl Progress {
             terminal::to_stderr("\r\x1b[K");
         }
     }
+}
+
+/// How many bytes the busiest broker has yet to send or to receive.
+fn busiest(cluster: &Cluster, plan: &Plan) -> u64 {
+    let (mut sent, mut received) = (SortedMap::new(), SortedMap::new());
+    for partition in cluster.partitions.values() {
+        for (id, left) in &partition.arriving {
+            *received.entry(*id).or_insert(0) += left;
+            *sent.entry(partition.leader).or_insert(0) += left;
+        }
+    }
+    sent.values().chain(received.values()).copied().max().unwrap_or(0) + plan.bytes_of_busiest(cluster)
 }
 
 #[cfg(test)]
@@ -140,13 +155,14 @@ mod tests {
         }
         // Producers write faster than it is copied.
         assert_eq!(progress.hopeless(&copying(2 << 30)), []);
-        let line = progress.line(&copying(2 << 30), &Plan::default());
+        let line = progress.line(&copying(2 << 30), &Plan::default(), u64::MAX);
         assert_eq!(line, "1 replica with 2.0 GiB left; orders-7 stands still on broker 4");
         assert_eq!(
-            progress.line(&copying(1 << 30), &Plan::default()).split_once("; ").unwrap().0,
+            progress.line(&copying(1 << 30), &Plan::default(), u64::MAX).split_once("; ").unwrap().0,
             "1 replica with 1.0 GiB left, about 20 min"
         );
-        assert!(progress.line(&led_by(None, 0), &Plan::default()).starts_with("1 replica left; "));
+        assert!(progress.line(&copying(1 << 30), &Plan::default(), 400 << 10).contains("left, about 43 min"));
+        assert!(progress.line(&led_by(None, 0), &Plan::default(), u64::MAX).starts_with("1 replica left; "));
         tokio::time::advance(Duration::from_secs(200)).await;
         assert_eq!(progress.hopeless(&copying(1 << 30)), [(name, BrokerId(4))]);
     }

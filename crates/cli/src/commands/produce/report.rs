@@ -144,6 +144,7 @@ pub(super) fn failed(context: &mut Context, command: &Produce, import: &Import, 
             lines.push(format!("To go on, {again} {}", argument(&skip)));
             let all = argument(&skip.with(&unknown));
             lines.push(format!("That may write the unknown lines twice. If the topic has them, use --skip {all}"));
+            lines.push("A slow broker, or one with a quota, may write them after this command has ended.".to_owned());
         }
     }
     if let Some(number) = bad_line.filter(|_| unknown.is_empty()) {

@@ -15,6 +15,7 @@ use datafusion::{
         exec_err, plan_err,
         tree_node::{Transformed, TreeNode as _, TreeNodeRecursion},
     },
+    functions::datetime::to_timestamp_nanos,
     logical_expr::{
         BinaryExpr, Cast, ColumnarValue, Expr, ExprSchemable as _, LogicalPlan, Operator, ReturnFieldArgs,
         ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TryCast, Volatility, cast,
@@ -119,6 +120,20 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         Expr::Negative(operand) if result.is_integer() => {
             call(Some(Minus), vec![lit(ScalarValue::new_zero(&result)?), *operand])
         }
+        // The engine cannot order a window by a negation.
+        Expr::Negative(operand) if result.is_floating() || result.is_decimal() => {
+            call(None, vec![cast(lit(ScalarValue::new_zero(&result)?) - *operand, result.clone())])
+        }
+        // It multiplies floats, which misses the microsecond, and knows no overflow.
+        Expr::ScalarFunction(ref it)
+            if let ("to_timestamp", [seconds]) = (it.name(), &it.args[..])
+                && seconds.get_type(schema).is_ok_and(|of| of.is_floating() || of.is_decimal()) =>
+        {
+            let seconds = cast(super::digits::of(seconds.clone()), DataType::Decimal128(27, 9));
+            let nanos = hidden(seconds) * lit(ScalarValue::Decimal128(Some(1_000_000_000), 10, 0));
+            let nanos = hidden(cast(nanos, DataType::Int64));
+            Ok(Transformed::yes(cast(to_timestamp_nanos(&ConfigOptions::default()).call(vec![nanos]), result)))
+        }
         // The float that prints as 19.99 has to equal the double 19.99.
         Expr::Cast(Cast { expr: inner, .. }) | Expr::TryCast(TryCast { expr: inner, .. })
             if result == DataType::Float64
@@ -158,9 +173,7 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         Expr::ScalarFunction(ref it) if matches!(result, DataType::Struct(_)) && it.name() != "get_field" => {
             call(None, vec![expr])
         }
-        Expr::BinaryExpr(BinaryExpr { op: Multiply | Divide | Modulo, .. })
-        | Expr::Negative(_)
-        | Expr::ScalarFunction(_)
+        Expr::BinaryExpr(BinaryExpr { op: Multiply | Divide | Modulo, .. }) | Expr::ScalarFunction(_)
             if result.is_floating() =>
         {
             call(None, vec![expr])

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use datafusion::{
-    common::{Result, tree_node::Transformed},
+    common::{
+        Result,
+        tree_node::{Transformed, TreeNodeRecursion},
+    },
     logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, col},
     optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule},
 };
@@ -21,6 +24,8 @@ pub(in crate::sql) fn optimizer_rules() -> Vec<Rule> {
             "eliminate_duplicated_expr" => |plan: &LogicalPlan| matches!(plan, LogicalPlan::Sort(_)),
             // It moves a condition without columns below an aggregate that gives a row for no rows.
             "push_down_filter" => filters_total,
+            // It takes from a recursion the columns that only its next round needs.
+            "optimize_projections" => has_recursion,
             "decorrelate_lateral_join" => return Some(Arc::new(SameColumns(rule))),
             _ => return Some(rule),
         };
@@ -35,6 +40,17 @@ fn filters_total(plan: &LogicalPlan) -> bool {
         LogicalPlan::Aggregate(aggregate) => matches!(aggregate.group_expr[..], [] | [Expr::GroupingSet(_)]),
         input => filters_total(input),
     }
+}
+
+fn has_recursion(plan: &LogicalPlan) -> bool {
+    let walk = plan.apply_with_subqueries(|plan| {
+        Ok(if let LogicalPlan::RecursiveQuery(_) = plan {
+            TreeNodeRecursion::Stop
+        } else {
+            TreeNodeRecursion::Continue
+        })
+    });
+    matches!(walk, Ok(TreeNodeRecursion::Stop))
 }
 
 fn has_sum(plan: &LogicalPlan) -> bool {

@@ -17,6 +17,8 @@ pub(super) enum Control {
     /// The same for `name=value`. Secret values are not sent back.
     Configs,
     Check,
+    /// What the form was about when it was opened.
+    Hidden,
     /// Values, and what they are called.
     Choice(Vec<(String, String)>),
 }
@@ -65,6 +67,7 @@ impl Field {
             html!("<textarea {} {} rows=\"{}\">\n{}</textarea>", common, plain, rows, Lines(text))
         };
         let input = match control {
+            Control::Hidden => return html!("<input type=\"hidden\" name=\"{}\" value=\"{}\">", *name, self.value),
             Control::Text => html!("<input {} {} value=\"{}\">", common, plain, value),
             Control::Number => {
                 html!("<input {} {} class=\"short\" inputmode=\"numeric\" value=\"{}\">", common, plain, value)

@@ -105,21 +105,24 @@ fn name(Visit { request, .. }: &Visit) -> String {
 }
 
 pub(super) fn end_form(visit: &Visit) -> Form {
-    let intro = match visit.request.get("id") {
-        "" => html!("<p>It ends as its producer has decided. Without a decision, it is aborted.</p>"),
-        _ => {
-            html!("<p>This aborts it, and fences its producer. Readers of committed records never get its records.</p>")
-        }
-    };
-    Form {
-        title: format!("End the transaction {}", name(visit)),
-        back: "/console/transactions".into(),
-        intro,
-        ..Form::default()
+    let (request, back) = (&visit.request, "/console/transactions".into());
+    let form = Form { title: format!("End the transaction {}", name(visit)), back, ..Form::default() };
+    if !request.get("id").is_empty() {
+        let intro = "This aborts it, and fences its producer. Readers of committed records never get its records.";
+        return Form { intro: html!("<p>{}</p>", intro), ..form };
     }
+    let [topic, partition, start] = ["topic", "partition", "offset"].map(|name| request.get(name));
+    let intro = html!(
+        "<p>If its producer's decision is not known, it may have been committed. Look at <a href=\"{}\">its \
+         records</a> before you choose.</p>",
+        html::link("/console/records", &[("topics", topic), ("partition", partition), ("start", start), ("all", "1")])
+    );
+    let choices = [("", "as its producer has decided"), ("commit", "commit its records"), ("abort", "drop them")];
+    let choices = Control::Choice(choices.map(|(value, text)| (value.to_owned(), text.to_owned())).into());
+    Form { intro, fields: vec![Field::new("decision", "End", choices)], ..form }
 }
 
-pub(super) async fn end(visit: &Visit) -> Result<Change, CommandError> {
+pub(super) async fn end(visit: &Visit, input: &Input) -> Result<Change, CommandError> {
     let (request, admin, name) = (&visit.request, admin(visit).await?, name(visit));
     let [id, topic, partition, offset] = ["id", "topic", "partition", "offset"].map(|name| request.get(name));
     let (words, old, decision) = if id.is_empty() {
@@ -129,7 +132,13 @@ pub(super) async fn end(visit: &Visit) -> Result<Change, CommandError> {
         else {
             return wrong(format!("no transaction hangs {name}"));
         };
-        let decision = found.decision.unwrap_or(Decision::Abort);
+        let decision = match (input.get("decision"), found.decision) {
+            ("", Some(decided)) => decided,
+            ("commit", None | Some(Decision::Commit)) => Decision::Commit,
+            ("abort", None | Some(Decision::Abort)) => Decision::Abort,
+            (_, Some(decided)) => return wrong(format!("its producer has {} it", decided.done())),
+            (_, None) => return wrong("its producer's decision is not known, so choose to commit or drop its records"),
+        };
         let command = if decision == Decision::Commit { "transaction commit" } else { "transaction abort" };
         (Words::new(command, &[topic, partition]).option("--start-offset", offset), "hanging".to_owned(), decision)
     } else {

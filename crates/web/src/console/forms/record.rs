@@ -39,7 +39,7 @@ async fn old_record(visit: &Visit) -> Result<Option<ConsumedRecord>, Failure> {
 async fn encoder(visit: &Visit, part: Part) -> Result<Option<Encoder>, Problem> {
     let (name, Some(client)) = (visit.request.get("name"), visit.state.registry()) else { return Ok(None) };
     match client.version(&registry::subject::of_topic(name, part == Part::Key), "latest", false).await {
-        Err(error) if error.is_absent() || error.code.status() == 403 => Ok(None),
+        Err(error) if error.is_absent() || error.code.status() == 403 || error.lacks_right() => Ok(None),
         Err(error) => Err(error.into()),
         Ok(_) => rest::encoder(&visit.state, name, part, "latest").await.map(Some),
     }

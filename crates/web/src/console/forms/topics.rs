@@ -99,11 +99,12 @@ pub(super) async fn deletion_form(visit: &Visit) -> Result<Form, Failure> {
         human::counted(readers.count() as i64, "group")
     );
     let field = Field::new("confirmed", "Name of the topic", Control::Text).required().hint("Type it to confirm.");
+    let id = Field::new("id", "", Control::Hidden).with(admin.cluster().topic(name, false).await?.id.to_string());
     let (title, button) = (format!("Delete the topic {name}"), Some("Delete topic"));
-    Ok(Form { title, back: address(name), intro, fields: vec![field], button })
+    Ok(Form { title, back: address(name), intro, fields: vec![field, id], button })
 }
 
-pub(super) fn delete(visit: &Visit, input: &Input) -> Result<Change, CommandError> {
+pub(super) fn delete(visit: &Visit, form: &Form, input: &Input) -> Result<Change, CommandError> {
     let name = visit.request.get("name");
     if metadata::topic_name::is_internal(name)
         || ["_schemas", "__remote_log_metadata"].contains(&name)
@@ -115,6 +116,9 @@ pub(super) fn delete(visit: &Visit, input: &Input) -> Result<Change, CommandErro
     }
     if input.get("confirmed") != name {
         return wrong(format!("that is not the name {name}, so nothing was deleted"));
+    }
+    if !["", form.current("id")].contains(&input.get("id")) {
+        return wrong(format!("someone has created {name} anew since you opened this page, so nothing was deleted"));
     }
     let (status, then) = (format!("Deleted the topic {name}."), Some(LIST.to_owned()));
     Ok(Change { commands: vec![Words::new("topic delete", &[name])], status, then, ..Change::default() })

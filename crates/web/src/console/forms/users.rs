@@ -34,9 +34,10 @@ fn fields_of_right(kind: Kind) -> Vec<Field> {
     let mut fields = vec![
         Field::new("right", "Right", Control::Choice(rights.map(|it| (it.to_owned(), it.to_owned())).collect()))
             .hint("The first two stand for all that such a client needs."),
-        Field::new("topic", "Topic", Control::Text).hint("* for all. An operation without a name is on the cluster."),
+        Field::new("topic", "Topic", Control::Text).hint("* for all."),
         Field::new("group", "Group", Control::Text),
         Field::new("transactional", "Transactional id", Control::Text),
+        Field::new("cluster", "Cluster", Control::Check).hint("For an operation on the cluster itself."),
     ];
     fields.extend(match kind {
         Kind::CheckRight => {
@@ -110,8 +111,13 @@ pub(super) fn right(kind: Kind, visit: &Visit, input: &Input) -> Result<Change, 
     let (name, command) = (visit.request.get("name"), if kind == Kind::CheckRight { "acl check" } else { "acl add" });
     let ([right, topic, group, id], principal) =
         (["right", "topic", "group", "transactional"].map(|it| input.get(it)), principal(name));
+    let (is_on_cluster, is_named) = (input.is_checked("cluster"), [topic, group, id] != [""; 3]);
     let words = match (right, topic, group, id) {
         ("produce" | "consume", "", ..) => return wrong(format!("{right} needs a topic")),
+        // Otherwise a forgotten name would make an administrator.
+        _ if is_on_cluster == is_named => {
+            return wrong("name a topic, a group or a transactional id, or else tick Cluster");
+        }
         ("produce", _, "", _) => Words::new(command, &[&principal, right, topic]).option("--transactional-id", id),
         ("consume", _, _, "") => Words::new(command, &[&principal, right, topic]).option("--group", group),
         ("produce" | "consume", ..) => return wrong("a group belongs to consume, and a transactional id to produce"),
