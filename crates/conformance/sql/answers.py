@@ -68,10 +68,14 @@ QUERIES = [
         ]
         for columns in ["n, b", "a", "count(*) AS c", "(SELECT max(b) FROM r) AS m"]
     ),
-    "SELECT id, rank() OVER (ORDER BY -amount) AS a, rank() OVER (ORDER BY -(id::DECIMAL(9, 2))) AS b FROM orders"
-    " WHERE amount IS NOT NULL",
-    "SELECT count(*) AS n FROM orders WHERE to_timestamp((1517365017000 + id)::DOUBLE / 1000)"
-    " = TIMESTAMPTZ '2018-01-31 02:16:57Z' + id * INTERVAL '1 millisecond'",
+    (
+        "SELECT id, rank() OVER (ORDER BY -amount) AS a, rank() OVER (ORDER BY -(id::DECIMAL(9, 2))) AS b FROM orders"
+        " WHERE amount IS NOT NULL"
+    ),
+    (
+        "SELECT count(*) AS n FROM orders WHERE to_timestamp((1517365017000 + id)::DOUBLE / 1000)"
+        " = TIMESTAMPTZ '2018-01-31 02:16:57Z' + id * INTERVAL '1 millisecond'"
+    ),
     "SELECT * FROM (SELECT id, amount FROM orders) z LEFT JOIN (SELECT id * 2 AS id, paid FROM orders) a USING (id)",
     "SELECT id, max(amount) AS m FROM orders WHERE id < 99 GROUP BY id ORDER BY m DESC NULLS LAST LIMIT 200",
     "SELECT id, count(*) OVER (w ORDER BY id) AS n FROM orders WHERE id < 99 WINDOW w AS (PARTITION BY country)",
@@ -172,8 +176,10 @@ QUERIES = [
     "SELECT paid, corr(1700000000 + id % 9, amount) AS c FROM orders GROUP BY paid",
     "SELECT 'k' AS k, count(*) AS n FROM orders WHERE country = 'none' GROUP BY 1",
     "SELECT count(DISTINCT (id, note)) AS n, count(DISTINCT customer) AS c, count(DISTINCT items) AS i FROM orders",
-    "SELECT count(try_cast(t AS DECIMAL(9, 2))) AS n, sum(try_cast(t AS DOUBLE)) AS s"
-    " FROM (VALUES (''), ('-'), ('.'), ('e'), (' 12 '), ('1.5')) v(t)",
+    (
+        "SELECT count(try_cast(t AS DECIMAL(9, 2))) AS n, sum(try_cast(t AS DOUBLE)) AS s"
+        " FROM (VALUES (''), ('-'), ('.'), ('e'), (' 12 '), ('1.5')) v(t)"
+    ),
     "SELECT t, try_cast(t AS DECIMAL(30, 2)) AS n FROM (VALUES ('1e3'), ('-.25E+1'), ('125e-2'), ('1e20')) v(t)",
     "SELECT count(*) OVER (ORDER BY d RANGE INTERVAL 6 DAY PRECEDING) AS n FROM (VALUES (DATE '2024-03-05')) v(d)",
     "SELECT count(DISTINCT (id % 2, paid)) AS n FROM orders",
