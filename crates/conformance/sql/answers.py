@@ -60,6 +60,16 @@ QUERIES = [
     "SELECT a.id, count(b.id) AS n FROM orders a LEFT JOIN orders b ON b.amount > a.id WHERE a.id < 700 GROUP BY 1",
     "WITH RECURSIVE r(n, m) AS (SELECT 1, 1 UNION ALL SELECT n + 1, m * 2 FROM r WHERE n < 9) SELECT * FROM r",
     *(
+        f"WITH RECURSIVE r(a, b) AS ({first} UNION ALL SELECT a + 1, b FROM r WHERE a < 5) SELECT * FROM r"
+        for first in [
+            "VALUES (1, 2)",
+            "(SELECT 1 AS b, 4 AS a)",
+            "SELECT * FROM (VALUES (1, 4)) v(b, a)",
+            "SELECT b, a FROM (VALUES (1, 4)) v(b, a) GROUP BY b, a",
+            "SELECT 1, 1 UNION ALL SELECT 2, 2",
+        ]
+    ),
+    *(
         f"WITH RECURSIVE r(n, a, b) AS (SELECT 0, 1, 100 {union} SELECT {step}) SELECT {columns} FROM r"
         for union, step in [
             ("UNION ALL", "n + 1, b, a FROM r WHERE n < 3"),
@@ -367,6 +377,14 @@ def duckdb_agrees(site: Site) -> str:
         site.refuses(f"SELECT {number} FROM orders", "to_timestamp")
     site.refuses("SELECT string_to_array('1.5,,2', ',')::DECIMAL(9, 2)[]", "cast each item")
     site.refuses("SELECT array_agg(DISTINCT s ORDER BY s) FROM (VALUES (INTERVAL '1 day')) v(s)", "in a subquery")
+    for query, why in [
+        ("SELECT 1, 0 UNION ALL SELECT n + 1, x + 0.5 FROM r WHERE n < 3", "more digits"),
+        ("SELECT 1, 0.0 UNION ALL SELECT n + 1, x + amount::DOUBLE FROM r JOIN orders ON id = n", "more digits"),
+        ("SELECT 1, 0 UNION ALL SELECT n + 1, x FROM r WHERE n < 3 LIMIT 2", "of its own"),
+        ("WITH orders AS (SELECT 1 AS id) SELECT id, 0 FROM orders UNION SELECT n, x FROM r", "of its own"),
+        ("SELECT 1, 0 UNION ALL BY NAME SELECT x, n + 1 AS n FROM r WHERE n < 3", "same order"),
+    ]:
+        site.refuses(f"WITH RECURSIVE r(n, x) AS ({query}) SELECT * FROM r", why)
     inner = "SELECT id FROM orders WHERE id IN (SELECT n + 1 FROM r) AND id < 4"
     site.refuses(f"WITH RECURSIVE r(n) AS (SELECT 1::BIGINT UNION ALL {inner}) SELECT * FROM r", "use one join")
     site.rows("SELECT substr(country, 1, 1), count(*) FROM orders GROUP BY country ORDER BY substr(country, 1, 1)")

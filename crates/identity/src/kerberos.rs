@@ -65,7 +65,7 @@ impl Kerberos {
         let lacks_keytab = || {
             identity
                 .keytab()
-                .is_some_and(|path| File::open(path.trim_start_matches("WR").trim_start_matches("FILE:")).is_err())
+                .is_some_and(|path| File::open(path.trim_start_matches("WRFILE:").trim_start_matches("FILE:")).is_err())
         };
         let identity = identity.of_kinit.as_deref().filter(|_| lacks_keytab()).unwrap_or(identity);
         Self { identity: identity.clone(), requests, _task: Task(spawn(keep_running(identity.clone(), queue))) }

@@ -57,6 +57,8 @@ impl Writer {
     pub async fn new(cluster: Cluster, topic: &str) -> Result<Self, ProduceError> {
         let (admin, resource) =
             (Admin::new(cluster.clone()), ConfigResource { kind: ResourceType::Topic, name: topic.into() });
+        // With the topic in the cache, the next call does not wait until all partitions have leaders.
+        _ = cluster.metadata(Some(&[topic]), false).await;
         let found = cluster.topic(topic, false).await?;
         let (id, partitions) = (found.id, found.partitions.len().max(1) as i32);
         let options = ProducerOptions { create_topics: false, delivery_timeout: DELIVERY_TIMEOUT, ..<_>::default() };

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::{
-    console::Console,
+    console::{Console, eventually},
     remedies::site::{Site, succeeds},
 };
 
@@ -120,7 +120,9 @@ fn a_batch_that_a_quota_holds_is_not_sent_twice_without_idempotence() {
     site.run("produce orders", &"x".repeat(220_000));
     site.run("produce orders --acks 1 --timeout 3s", "once\n");
     site.ok("quota remove --default-user");
-    assert!(site.ok("consume orders").matches("once").count() <= 1);
+    let copies = || site.ok("consume orders").matches("once").count();
+    eventually(|| (copies() > 0).then_some(()));
+    assert_eq!(copies(), 1);
 }
 
 #[test]

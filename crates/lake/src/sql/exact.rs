@@ -23,6 +23,7 @@ mod lists;
 mod nulls;
 mod pairs;
 mod planning;
+mod recursion;
 mod refusals;
 mod rules;
 mod shared;

@@ -7,13 +7,16 @@ mod selects;
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{
-    self, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, LimitClause, SelectItem, SetExpr,
-    VisitMut as _, VisitorMut,
+use datafusion::sql::sqlparser::{
+    ast::{
+        self, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, LimitClause, SetExpr, TableFactor,
+        VisitMut as _, VisitorMut,
+    },
+    dialect::GenericDialect,
+    parser::Parser,
 };
 
 pub(super) use self::{named::Named, selects::by_name};
-use super::names::is_single;
 
 pub(super) fn respell(statement: &mut ast::Statement) {
     _ = statement.visit(&mut Speller { depth: 0 });
@@ -276,22 +279,11 @@ fn fetch_as_limit(query: &mut ast::Query) {
 
 /// In `WITH RECURSIVE r(n)`, the engine learns the name `n` only after the recursion.
 fn name_columns_inside(cte: &mut ast::Cte) {
-    let mut body = &mut *cte.query.body;
-    if cte.query.order_by.is_some() || !matches!(body, SetExpr::SetOperation { .. }) {
-        return;
-    }
-    while let SetExpr::SetOperation { left, .. } = body {
-        body = left;
-    }
-    let SetExpr::Select(select) = body else { return };
-    // Other clauses may use the old names.
-    let is_grouped = !matches!(&select.group_by, ast::GroupByExpr::Expressions(by, _) if by.is_empty());
-    if is_grouped || !select.projection.iter().all(is_single) {
-        return;
-    }
-    for (item, column) in select.projection.iter_mut().zip(&cte.alias.columns) {
-        if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item {
-            *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: column.name.clone() };
-        }
-    }
+    let (SetExpr::SetOperation { left, .. }, [_, ..]) = (&mut *cte.query.body, &cte.alias.columns[..]) else { return };
+    let parser = Parser::new(&GenericDialect {}).try_with_sql(r#"SELECT * FROM (SELECT 1) AS "first part""#);
+    let Ok(mut select) = parser.and_then(|mut parser| parser.parse_select()) else { return };
+    let TableFactor::Derived { subquery, alias: Some(alias), .. } = &mut select.from[0].relation else { return };
+    std::mem::swap(&mut subquery.body, left);
+    alias.columns.clone_from(&cte.alias.columns);
+    **left = SetExpr::Select(Box::new(select));
 }

@@ -60,7 +60,7 @@ pub(super) async fn page(of: &Arc<State>, request: &Request) -> Result<Page, Fai
         filter,
         what,
         name,
-        table_of(&shown),
+        if shown.is_empty() { html!("<p>There is no such config here.</p>") } else { table_of(&shown) },
     );
     Ok(Page::still(title, main))
 }

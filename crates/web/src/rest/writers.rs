@@ -76,9 +76,12 @@ async fn work(state: Arc<State>, (topic, lane): (String, Lane), mut queue: mpsc:
             let rest = records.into_iter().zip(&fates).filter(|(_, fate)| **fate == Fate::NotWritten);
             let (again, outcome) = oneshot::channel();
             round(&state, (&topic, lane), &mut writer, vec![(rest.map(|(record, _)| record).collect(), again)]).await;
-            let Ok((new, problem)) = outcome.await else { continue };
-            fates.iter_mut().filter(|fate| **fate == Fate::NotWritten).zip(new).for_each(|(old, new)| *old = new);
-            _ = reply.send((fates, problem));
+            // The answer may come from the other lane.
+            spawn_local(async move {
+                let Ok((new, problem)) = outcome.await else { return };
+                fates.iter_mut().filter(|fate| **fate == Fate::NotWritten).zip(new).for_each(|(old, new)| *old = new);
+                _ = reply.send((fates, problem));
+            });
         }
     }
 }

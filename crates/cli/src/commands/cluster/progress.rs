@@ -124,7 +124,7 @@ impl Progress {
     }
 }
 
-/// How many bytes the busiest broker has yet to send or to receive.
+/// At least how many bytes the busiest broker has yet to send or to receive.
 fn busiest(cluster: &Cluster, plan: &Plan) -> u64 {
     let (mut sent, mut received) = (SortedMap::new(), SortedMap::new());
     for partition in cluster.partitions.values() {
@@ -133,7 +133,7 @@ fn busiest(cluster: &Cluster, plan: &Plan) -> u64 {
             *sent.entry(partition.leader).or_insert(0) += left;
         }
     }
-    sent.values().chain(received.values()).copied().max().unwrap_or(0) + plan.bytes_of_busiest(cluster)
+    sent.values().chain(received.values()).copied().max().unwrap_or(0).max(plan.bytes_of_busiest(cluster))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::thread;
 use serde_json::{Value, json};
 
 use super::{Console, Node};
+use crate::remedies::site::Site;
 
 const OPEN: &str = "pages,records,changes,schemas,schema-changes";
 
@@ -169,4 +170,16 @@ fn a_slip_neither_makes_an_administrator_nor_deletes_a_newer_topic() {
     let body = format!("confirmed=orders&id={id}");
     let (status, said) = console.send("POST /console/topic/delete?name=orders", &own, body.as_bytes());
     assert!(status == 422 && said.contains("anew"), "{said}");
+}
+
+#[test]
+fn records_without_a_key_avoid_a_partition_without_a_leader() {
+    let mut site = Site::of(&[1], &[2]);
+    site.create("orders", "--partitions 2 --replication-factor 1");
+    site.stop(2);
+    site.problem("partitions_offline", "orders");
+    let console = Console::with(&["-b", &site.address(1), "--anonymous", OPEN]);
+    for _ in 0..4 {
+        assert_eq!(console.send("POST /topics/orders", &[], b"x").0, 200);
+    }
 }

@@ -129,7 +129,7 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             if let ("to_timestamp", [seconds]) = (it.name(), &it.args[..])
                 && seconds.get_type(schema).is_ok_and(|of| of.is_floating() || of.is_decimal()) =>
         {
-            let seconds = cast(super::digits::of(seconds.clone()), DataType::Decimal128(27, 9));
+            let seconds = cast(super::digits::of(seconds.clone()), DataType::Decimal128(27, 6));
             let nanos = hidden(seconds) * lit(ScalarValue::Decimal128(Some(1_000_000_000), 10, 0));
             let nanos = hidden(cast(nanos, DataType::Int64));
             Ok(Transformed::yes(cast(to_timestamp_nanos(&ConfigOptions::default()).call(vec![nanos]), result)))

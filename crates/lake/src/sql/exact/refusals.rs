@@ -16,11 +16,11 @@ use datafusion::{
     sql::sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, TableFactor, Visit as _, Visitor},
 };
 
-use super::AtZone;
+use super::{AtZone, recursion};
 use crate::sql::{SqlError, names::is_single, spelling::by_name};
 
 /// What is refused, and what to write in its place.
-type Refusal = (&'static str, &'static str);
+pub(super) type Refusal = (&'static str, &'static str);
 
 fn refused((what, instead): Refusal) -> SqlError {
     SqlError::Refused(format!("{what} is not supported; use {instead}"))
@@ -95,6 +95,7 @@ impl Visitor for Clauses {
     type Break = Refusal;
 
     fn pre_visit_query(&mut self, query: &ast::Query) -> ControlFlow<Refusal> {
+        recursion::of_clauses(query).map_or(ControlFlow::Continue(()), ControlFlow::Break)?;
         let mut bodies = vec![&*query.body];
         while let Some(body) = bodies.pop() {
             if let SetExpr::SetOperation { left, op, set_quantifier, right } = body {
@@ -179,6 +180,7 @@ pub(in crate::sql) fn check_plan(plan: &LogicalPlan) -> Result<(), SqlError> {
         found = found.or_else(|| plan.expressions().iter().find_map(|expr| of_subqueries(expr, place)));
         found = found.or_else(|| of_defaults(plan)).or_else(|| of_mixed_types(plan)).or_else(|| of_orders(plan));
         found = found.or_else(|| of_outer_columns(plan)).or_else(|| of_cut_times(plan)).or_else(|| of_ranges(plan));
+        found = found.or_else(|| recursion::of_types(plan));
         Ok(TreeNodeRecursion::Continue)
     })?;
     let of_zones = ("a mix of dates and times in a query with AT TIME ZONE", "a CAST of the date to TIMESTAMPTZ");

@@ -67,7 +67,7 @@ impl Field {
             html!("<textarea {} {} rows=\"{}\">\n{}</textarea>", common, plain, rows, Lines(text))
         };
         let input = match control {
-            Control::Hidden => return html!("<input type=\"hidden\" name=\"{}\" value=\"{}\">", *name, self.value),
+            Control::Hidden => return html!("<input type=\"hidden\" name=\"{}\" value=\"{}\">", *name, value),
             Control::Text => html!("<input {} {} value=\"{}\">", common, plain, value),
             Control::Number => {
                 html!("<input {} {} class=\"short\" inputmode=\"numeric\" value=\"{}\">", common, plain, value)

@@ -88,7 +88,7 @@ pub(super) async fn form(visit: &Visit) -> Result<Form, Failure> {
     let hint = async |part, otherwise: &'static str| match encoder(visit, part).await {
         _ if is_decoded[part as usize] => "Plain JSON. The schema of the old record encodes it.",
         Ok(Some(_)) => "Plain JSON. The latest schema of the topic encodes it.",
-        Ok(None) if is_known || part == Part::Key => otherwise,
+        Ok(None) if is_known => otherwise,
         Ok(None) => "The topic's schema cannot be read with this login, so the text is written as it is.",
         Err(_) => otherwise,
     };

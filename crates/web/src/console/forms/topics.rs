@@ -118,7 +118,7 @@ pub(super) fn delete(visit: &Visit, form: &Form, input: &Input) -> Result<Change
         return wrong(format!("that is not the name {name}, so nothing was deleted"));
     }
     if !["", form.current("id")].contains(&input.get("id")) {
-        return wrong(format!("someone has created {name} anew since you opened this page, so nothing was deleted"));
+        return wrong(format!("someone has created {name} anew, so nothing was deleted; open this form again"));
     }
     let (status, then) = (format!("Deleted the topic {name}."), Some(LIST.to_owned()));
     Ok(Change { commands: vec![Words::new("topic delete", &[name])], status, then, ..Change::default() })

@@ -1,0 +1,54 @@
+//! What the engine would drop or cut in `WITH RECURSIVE`.
+
+use datafusion::{
+    arrow::datatypes::DataType,
+    logical_expr::{Cast, Expr, ExprSchemable as _, LogicalPlan},
+    sql::sqlparser::ast::{self, SetExpr, SetQuantifier},
+};
+
+use super::refusals::Refusal;
+
+/// Of a `UNION` there, the engine plans only the two sides.
+pub(super) fn of_clauses(query: &ast::Query) -> Option<Refusal> {
+    let mut all = query.with.iter().filter(|with| with.recursive).flat_map(|with| &with.cte_tables);
+    all.find_map(|ast::Cte { query, .. }| {
+        let SetExpr::SetOperation { op: ast::SetOperator::Union, set_quantifier, .. } = &*query.body else {
+            return None;
+        };
+        if !matches!(set_quantifier, SetQuantifier::All | SetQuantifier::Distinct | SetQuantifier::None) {
+            return Some(("UNION BY NAME in WITH RECURSIVE", "the same order of columns on both sides"));
+        }
+        let is_cut = query.limit_clause.is_some() || query.fetch.is_some() || !query.pipe_operators.is_empty();
+        (is_cut || query.with.is_some() || query.order_by.is_some())
+            .then_some(("WITH, ORDER BY or LIMIT on a UNION in WITH RECURSIVE", "a query of its own for that clause"))
+    })
+}
+
+/// The engine casts each round to the types of the first. A cast that a user writes is inside a function here.
+pub(super) fn of_types(plan: &LogicalPlan) -> Option<Refusal> {
+    let LogicalPlan::RecursiveQuery(recursion) = plan else { return None };
+    let LogicalPlan::Projection(round) = &*recursion.recursive_term else { return None };
+    let is_cut = |column: &Expr| match column.clone().unalias() {
+        Expr::Cast(Cast { expr, field }) => {
+            expr.get_type(round.input.schema()).is_ok_and(|own| loses_digits(&own, field.data_type()))
+        }
+        _ => false,
+    };
+    let what = "a recursion whose later rows have more digits than its first";
+    round.expr.iter().any(is_cut).then_some((what, "a CAST in the first part, such as 0::DOUBLE"))
+}
+
+fn loses_digits(from: &DataType, to: &DataType) -> bool {
+    let scale = |of: &DataType| match of {
+        DataType::Decimal128(_, scale) | DataType::Decimal256(_, scale) => Some(*scale),
+        of => of.is_integer().then_some(0),
+    };
+    match (from, to) {
+        (DataType::List(from), DataType::List(to)) => loses_digits(from.data_type(), to.data_type()),
+        (DataType::Struct(from), DataType::Struct(to)) => {
+            from.iter().zip(to).any(|(from, to)| loses_digits(from.data_type(), to.data_type()))
+        }
+        (DataType::Float64, DataType::Float32) => true,
+        (from, to) => scale(to).is_some_and(|kept| from.is_floating() || scale(from) > Some(kept)),
+    }
+}
