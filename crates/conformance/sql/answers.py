@@ -379,7 +379,7 @@ def duckdb_agrees(site: Site) -> str:
     site.refuses("SELECT array_agg(DISTINCT s ORDER BY s) FROM (VALUES (INTERVAL '1 day')) v(s)", "in a subquery")
     for query, why in [
         ("SELECT 1, 0 UNION ALL SELECT n + 1, x + 0.5 FROM r WHERE n < 3", "more digits"),
-        ("SELECT 1, 0.0 UNION ALL SELECT n + 1, x + amount::DOUBLE FROM r JOIN orders ON id = n", "more digits"),
+        ("SELECT 1, 0::DECIMAL(9, 1) UNION ALL SELECT n + 1, x + 0.25::DOUBLE FROM r WHERE n < 3", "more digits"),
         ("SELECT 1, 0 UNION ALL SELECT n + 1, x FROM r WHERE n < 3 LIMIT 2", "of its own"),
         ("WITH orders AS (SELECT 1 AS id) SELECT id, 0 FROM orders UNION SELECT n, x FROM r", "of its own"),
         ("SELECT 1, 0 UNION ALL BY NAME SELECT x, n + 1 AS n FROM r WHERE n < 3", "same order"),
