@@ -193,6 +193,10 @@ QUERIES = [
     "SELECT t, try_cast(t AS DECIMAL(30, 2)) AS n FROM (VALUES ('1e3'), ('-.25E+1'), ('125e-2'), ('1e20')) v(t)",
     "SELECT count(*) OVER (ORDER BY d RANGE INTERVAL 6 DAY PRECEDING) AS n FROM (VALUES (DATE '2024-03-05')) v(d)",
     "SELECT count(DISTINCT (id % 2, paid)) AS n FROM orders",
+    *(
+        f"SELECT id, {function}(nullif(id % 3, 0) IGNORE NULLS) OVER (ORDER BY id) AS v FROM orders WHERE id < 50"
+        for function in ["last_value", "first_value", "lag", "lead"]
+    ),
     "SELECT 7 * mod(id + 1, 2 + 1) AS k, count(DISTINCT (paid, note)) AS n FROM orders GROUP BY 1",
     "SELECT count(DISTINCT date(DATE '2020-01-01' + id * INTERVAL '1 hour')) AS n FROM orders",
     " UNION ALL ".join(
@@ -385,6 +389,17 @@ def duckdb_agrees(site: Site) -> str:
         ("SELECT 1, 0 UNION ALL BY NAME SELECT x, n + 1 AS n FROM r WHERE n < 3", "same order"),
     ]:
         site.refuses(f"WITH RECURSIVE r(n, x) AS ({query}) SELECT * FROM r", why)
+    for query in [
+        "SELECT paid, count(*) FROM orders GROUP BY paid WITH ROLLUP",
+        "SELECT id FROM orders PREWHERE id = 1",
+        "SELECT id FROM orders LIMIT 1 BY paid",
+        "SELECT id FROM orders PARTITION (p0)",
+        "SELECT * FROM range(3) WITH ORDINALITY",
+        "SELECT array_agg(id LIMIT 2) FROM orders",
+        "SELECT sum(2)(id) FROM orders",
+        "SELECT lag(1 + nullif(id, 2) IGNORE NULLS) OVER (ORDER BY id) FROM orders",
+    ]:
+        site.refuses(query, "is not supported; use")
     inner = "SELECT id FROM orders WHERE id IN (SELECT n + 1 FROM r) AND id < 4"
     site.refuses(f"WITH RECURSIVE r(n) AS (SELECT 1::BIGINT UNION ALL {inner}) SELECT * FROM r", "use one join")
     site.rows("SELECT substr(country, 1, 1), count(*) FROM orders GROUP BY country ORDER BY substr(country, 1, 1)")

@@ -62,6 +62,8 @@ async function startProvider () {
     getResourceServerInfo: () => ({ scope: 'kafka', audience: 'kafka', accessTokenFormat: 'jwt' })
   }
   const client = { client_id: 'console', client_secret: 'a+b/c', redirect_uris: [`${consoles[0]}/console/sso/callback`] }
+  // Its notices would stand among the results.
+  console.info = console.error
   const provider = new Provider(issuer, {
     jwks: { keys: [key] },
     clients: [client],

@@ -17,6 +17,7 @@ mod correlation;
 mod digits;
 mod distinct;
 mod expressions;
+mod ignored;
 mod intervals;
 mod keys;
 mod lists;

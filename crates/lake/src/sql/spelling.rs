@@ -93,6 +93,7 @@ impl VisitorMut for Speller {
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         spell_operator(expr);
+        spell_null_treatment(expr);
         if let Expr::Exists { subquery, .. } | Expr::InSubquery { subquery, .. } = expr {
             order::drop_unused(subquery);
             if let (SetExpr::Select(select), None, None) =
@@ -286,4 +287,29 @@ fn name_columns_inside(cte: &mut ast::Cte) {
     std::mem::swap(&mut subquery.body, left);
     alias.columns.clone_from(&cte.alias.columns);
     **left = SetExpr::Select(Box::new(select));
+}
+
+/// Whether a call has `IGNORE NULLS` or `RESPECT NULLS`, and takes no notice of it.
+pub(super) fn ignores_null_treatment(call: &ast::Function) -> bool {
+    let is_named = |name: &&str| call.name.to_string().eq_ignore_ascii_case(name);
+    let is_aggregate = ["first_value", "last_value", "nth_value", "array_agg"].iter().any(is_named);
+    call.null_treatment.is_some() && call.over.is_none() && !is_aggregate
+}
+
+/// The engine sees `IGNORE NULLS` only behind the parentheses.
+fn spell_null_treatment(expr: &mut Expr) {
+    let Expr::Function(ast::Function { args: FunctionArguments::List(list), null_treatment, .. }) = expr else {
+        return;
+    };
+    list.clauses.retain(|clause| {
+        let ast::FunctionArgumentClause::IgnoreOrRespectNulls(own) = clause else { return true };
+        *null_treatment = Some(*own);
+        false
+    });
+    // The parser gives it to a call that stands before it.
+    if let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Function(inner)))) = list.args.last_mut()
+        && ignores_null_treatment(inner)
+    {
+        *null_treatment = inner.null_treatment.take();
+    }
 }

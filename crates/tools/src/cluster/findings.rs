@@ -89,7 +89,17 @@ fn problem(snapshot: &ClusterSnapshot, step: Step, failures: &[(BrokerId, &Failu
         why.add(around("on ", named(ids), &format!(", for listener{s} {listeners}: ")));
         why.0.push(Part::Name((*reason).to_owned()));
     }
+    let is_all_about = |words: &[&str]| reasons.keys().all(|why| words.iter().any(|word| why.contains(word)));
     let helps = match step {
+        Step::Login if is_all_about(&["GSSAPI", "ticket", "KDC"]) => {
+            "read the logs of both nodes. The keytab of each needs the newest key of its principal, and the KDC has to \
+             be up. A new keytab needs no restart"
+        }
+        Step::Login if is_all_about(&["gives no token", "invalid_token", "identity provider"]) => {
+            "if the identity provider is down, bring it back, and restart no node until then. If it refuses a node, \
+             correct the id and the secret in that node's server.properties, and restart it. If the other node refuses \
+             the token, its log says why"
+        }
         Step::Tls => {
             "give each node a certificate for its host, and a trust store with the CAs of all nodes. An old CA has to \
              stay there until no node has a certificate of it. A node reads its files again within 5 seconds"
@@ -98,8 +108,7 @@ fn problem(snapshot: &ClusterSnapshot, step: Step, failures: &[(BrokerId, &Failu
             "give the node that cannot log in a user, a password and a mechanism that the other one accepts: see \
              sasl.jaas.config of that listener on both. A broker takes a new one without a restart: `milena config \
              alter broker ID --set 'listener.name.LISTENER.MECHANISM.sasl.jaas.config=…'`, with both names in lower \
-             case. A change of server.properties takes a restart, and its sasl.oauthbearer.client.credentials.* win \
-             over any sasl.jaas.config"
+             case. A change of server.properties takes a restart"
         }
         Step::Network => {
             "check that this address is right and open between the two machines: see advertised.listeners of the \

@@ -20,6 +20,9 @@ use crate::state::{State, lock};
 /// After so long, a producer makes way for one that knows the topic's configs, and has logged in anew.
 const LIFETIME: Duration = Duration::from_secs(60);
 
+/// After so long, a round goes on by itself and the next one gets a new producer: a leader may be dead or frozen.
+const PATIENCE: Duration = Duration::from_secs(2);
+
 /// How many topics of a login keep their producers.
 const TOPICS_MAX: usize = 64;
 
@@ -28,6 +31,9 @@ const REQUESTS_MAX: usize = 64;
 
 /// The fate of each record, and why not all are written.
 pub(crate) type Outcome = (Vec<Fate>, Option<Problem>);
+
+/// A producer, and since when.
+type Kept = Option<(Writer, Instant)>;
 
 type Job = (Vec<Placed>, oneshot::Sender<Outcome>);
 
@@ -72,25 +78,29 @@ async fn work(state: Arc<State>, (topic, lane): (String, Lane), mut queue: mpsc:
         }
         jobs.retain(|(_, reply)| !reply.is_closed());
         writer.take_if(|(_, since): &mut (Writer, Instant)| since.elapsed() > LIFETIME);
-        for ((records, reply), mut fates) in round(&state, (&topic, lane), &mut writer, jobs).await {
-            let rest = records.into_iter().zip(&fates).filter(|(_, fate)| **fate == Fate::NotWritten);
-            let (again, outcome) = oneshot::channel();
-            round(&state, (&topic, lane), &mut writer, vec![(rest.map(|(record, _)| record).collect(), again)]).await;
-            // The answer may come from the other lane.
-            spawn_local(async move {
-                let Ok((new, problem)) = outcome.await else { return };
-                fates.iter_mut().filter(|fate| **fate == Fate::NotWritten).zip(new).for_each(|(old, new)| *old = new);
-                _ = reply.send((fates, problem));
-            });
-        }
+        let serving = spawn_local(serve(Arc::clone(&state), (topic.clone(), lane), writer, jobs));
+        writer = timeout(PATIENCE, serving).await.ok().and_then(Result::ok).flatten();
     }
+}
+
+/// Answers some requests. Returns the producer, if it is still of use.
+async fn serve(state: Arc<State>, (topic, lane): (String, Lane), mut writer: Kept, jobs: Vec<Job>) -> Kept {
+    for ((records, reply), mut fates) in round(&state, (&topic, lane), &mut writer, jobs).await {
+        let rest = records.into_iter().zip(&fates).filter(|(_, fate)| **fate == Fate::NotWritten);
+        let (again, outcome) = oneshot::channel();
+        round(&state, (&topic, lane), &mut writer, vec![(rest.map(|(record, _)| record).collect(), again)]).await;
+        let Ok((new, problem)) = outcome.await else { continue };
+        fates.iter_mut().filter(|fate| **fate == Fate::NotWritten).zip(new).for_each(|(old, new)| *old = new);
+        _ = reply.send((fates, problem));
+    }
+    writer
 }
 
 /// Writes the records of some requests. Returns those of which some may have failed only because of another request.
 async fn round(
     state: &Arc<State>,
     (topic, lane): (&str, Lane),
-    kept: &mut Option<(Writer, Instant)>,
+    kept: &mut Kept,
     mut jobs: Vec<Job>,
 ) -> Vec<(Job, Vec<Fate>)> {
     let refuse =

@@ -16,7 +16,7 @@ use datafusion::{
     sql::sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, TableFactor, Visit as _, Visitor},
 };
 
-use super::{AtZone, recursion};
+use super::{AtZone, ignored, recursion};
 use crate::sql::{SqlError, names::is_single, spelling::by_name};
 
 /// What is refused, and what to write in its place.
@@ -31,6 +31,10 @@ pub(in crate::sql) fn check_statement(statement: &ast::Statement) -> Result<(), 
 }
 
 struct Clauses;
+
+fn stop_at(refusal: Option<Refusal>) -> ControlFlow<Refusal> {
+    refusal.map_or(ControlFlow::Continue(()), ControlFlow::Break)
+}
 
 /// The engine takes a key from one table only.
 fn of_joins(from: &ast::TableWithJoins) -> ControlFlow<Refusal> {
@@ -64,13 +68,8 @@ fn has_pattern_of_postgres(call: &ast::Function) -> bool {
 fn of_window(function: &ast::Function, window: &ast::WindowSpec) -> ControlFlow<Refusal> {
     use ast::WindowFrameBound::{Following, Preceding};
     let name = function.name.to_string().to_ascii_lowercase();
-    let (count, clauses) = match &function.args {
-        ast::FunctionArguments::List(list) => (list.args.len(), &list.clauses[..]),
-        _ => (0, &[][..]),
-    };
-    let ignores = ast::NullTreatment::IgnoreNulls;
-    let ignores = function.null_treatment == Some(ignores)
-        || clauses.contains(&ast::FunctionArgumentClause::IgnoreOrRespectNulls(ignores));
+    let count = if let ast::FunctionArguments::List(list) = &function.args { list.args.len() } else { 0 };
+    let ignores = function.null_treatment == Some(ast::NullTreatment::IgnoreNulls);
     // After an empty frame, the engine keeps the rows from before it.
     let may_be_empty = window.window_frame.as_ref().is_some_and(|frame| {
         frame.units == ast::WindowFrameUnits::Range
@@ -95,7 +94,7 @@ impl Visitor for Clauses {
     type Break = Refusal;
 
     fn pre_visit_query(&mut self, query: &ast::Query) -> ControlFlow<Refusal> {
-        recursion::of_clauses(query).map_or(ControlFlow::Continue(()), ControlFlow::Break)?;
+        stop_at(recursion::of_clauses(query).or_else(|| ignored::of_query(query)))?;
         let mut bodies = vec![&*query.body];
         while let Some(body) = bodies.pop() {
             if let SetExpr::SetOperation { left, op, set_quantifier, right } = body {
@@ -109,6 +108,7 @@ impl Visitor for Clauses {
                 select.from.iter().try_for_each(of_wildcard)?;
             }
             select.from.iter().try_for_each(of_joins)?;
+            stop_at(ignored::of_select(select))?;
             if let Some(ast::Distinct::On(keys)) = &select.distinct
                 && !select.projection.iter().all(is_single)
                 && keys.iter().any(|key| matches!(key, ast::Expr::Value(_)))
@@ -120,6 +120,7 @@ impl Visitor for Clauses {
     }
 
     fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<Refusal> {
+        stop_at(ignored::of_table(factor))?;
         match factor {
             TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => {
                 ControlFlow::Break(("TABLESAMPLE", "WHERE random() < 0.1"))
@@ -142,6 +143,7 @@ impl Visitor for Clauses {
     fn pre_visit_expr(&mut self, expr: &ast::Expr) -> ControlFlow<Refusal> {
         use ast::BinaryOperator::{BitwiseXor, Gt, GtEq, Lt, LtEq, NotEq, PGExp};
         match expr {
+            ast::Expr::Function(call) if let Some(refusal) = ignored::of_call(call) => ControlFlow::Break(refusal),
             ast::Expr::BinaryOp { left, op: Lt | LtEq | Gt | GtEq | NotEq, .. }
                 if matches!(**left, ast::Expr::Tuple(_)) =>
             {
