@@ -193,6 +193,7 @@ QUERIES = [
     "SELECT t, try_cast(t AS DECIMAL(30, 2)) AS n FROM (VALUES ('1e3'), ('-.25E+1'), ('125e-2'), ('1e20')) v(t)",
     "SELECT count(*) OVER (ORDER BY d RANGE INTERVAL 6 DAY PRECEDING) AS n FROM (VALUES (DATE '2024-03-05')) v(d)",
     "SELECT count(DISTINCT (id % 2, paid)) AS n FROM orders",
+    "SELECT CAST(16777217 AS FLOAT(53)) - 16777216 AS n",
     *(
         f"SELECT id, {function}(nullif(id % 3, 0) IGNORE NULLS) OVER (ORDER BY id) AS v FROM orders WHERE id < 50"
         for function in ["last_value", "first_value", "lag", "lead"]
@@ -397,6 +398,12 @@ def duckdb_agrees(site: Site) -> str:
         "SELECT * FROM range(3) WITH ORDINALITY",
         "SELECT array_agg(id LIMIT 2) FROM orders",
         "SELECT sum(2)(id) FROM orders",
+        "SELECT count(o.*) FROM orders o",
+        "SELECT * ILIKE 'id' FROM orders",
+        "FROM orders",
+        "SELECT id FROM orders |> RIGHT JOIN (SELECT 9 AS id) u USING (id)",
+        "SELECT * FROM (SELECT '10') s(x INT)",
+        "SELECT quantile_cont(id, 0.5 ORDER BY amount) FROM orders",
         "SELECT lag(1 + nullif(id, 2) IGNORE NULLS) OVER (ORDER BY id) FROM orders",
     ]:
         site.refuses(query, "is not supported; use")

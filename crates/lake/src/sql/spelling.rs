@@ -94,6 +94,11 @@ impl VisitorMut for Speller {
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         spell_operator(expr);
         spell_null_treatment(expr);
+        if let Expr::Cast { data_type, .. } = expr
+            && let ast::DataType::Float(ast::ExactNumberInfo::Precision(25..)) = data_type
+        {
+            *data_type = ast::DataType::DoublePrecision;
+        }
         if let Expr::Exists { subquery, .. } | Expr::InSubquery { subquery, .. } = expr {
             order::drop_unused(subquery);
             if let (SetExpr::Select(select), None, None) =

@@ -80,7 +80,11 @@ fn problem(snapshot: &ClusterSnapshot, step: Step, failures: &[(BrokerId, &Failu
     if let more @ 1.. = targets.len().saturating_sub(NAMED_MAX) {
         what.add(say![format!("this leaves out {}", human::counted(more as i64, "node"))]);
     }
-    if step != Step::Network {
+    let is_all_about = |words: &[&str]| reasons.keys().all(|why| words.iter().any(|word| why.contains(word)));
+    let is_of_tokens = step == Step::Login && is_all_about(&["gives no token", "invalid_token", "identity provider"]);
+    if is_of_tokens {
+        what.add(say!["an old connection works only until its token expires; then writes with acks=all may fail"]);
+    } else if step != Step::Network {
         what.add(say!["an old connection may still work, but only until one of its nodes restarts"]);
     }
     for (reason, (ids, listeners)) in reasons.iter().take(NAMED_MAX) {
@@ -89,13 +93,12 @@ fn problem(snapshot: &ClusterSnapshot, step: Step, failures: &[(BrokerId, &Failu
         why.add(around("on ", named(ids), &format!(", for listener{s} {listeners}: ")));
         why.0.push(Part::Name((*reason).to_owned()));
     }
-    let is_all_about = |words: &[&str]| reasons.keys().all(|why| words.iter().any(|word| why.contains(word)));
     let helps = match step {
         Step::Login if is_all_about(&["GSSAPI", "ticket", "KDC"]) => {
             "read the logs of both nodes. The keytab of each needs the newest key of its principal, and the KDC has to \
              be up. A new keytab needs no restart"
         }
-        Step::Login if is_all_about(&["gives no token", "invalid_token", "identity provider"]) => {
+        Step::Login if is_of_tokens => {
             "if the identity provider is down, bring it back, and restart no node until then. If it refuses a node, \
              correct the id and the secret in that node's server.properties, and restart it. If the other node refuses \
              the token, its log says why"

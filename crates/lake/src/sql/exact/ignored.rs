@@ -1,7 +1,8 @@
 //! Clauses of other dialects that the parser takes, and the engine never looks at.
 
 use datafusion::sql::sqlparser::ast::{
-    self, FunctionArgumentClause, FunctionArguments, GroupByExpr, LimitClause, TableFactor,
+    self, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments, GroupByExpr, LimitClause,
+    PipeOperator, SelectItem, TableFactor,
 };
 
 use super::refusals::Refusal;
@@ -11,10 +12,20 @@ fn first<const N: usize>(all: [(bool, Refusal); N]) -> Option<Refusal> {
     all.into_iter().find_map(|(is_there, refusal)| is_there.then_some(refusal))
 }
 
+const TYPED_NAME: Refusal = ("a type in a list of names", "CAST");
+
+fn has_types(alias: &ast::TableAlias) -> bool {
+    alias.columns.iter().any(|column| column.data_type.is_some())
+}
+
 pub(super) fn of_query(query: &ast::Query) -> Option<Refusal> {
     let has_by = matches!(&query.limit_clause, Some(LimitClause::LimitOffset { limit_by, .. }) if !limit_by.is_empty());
     let has_options = query.for_clause.is_some() || query.settings.is_some() || query.format_clause.is_some();
+    let has_types = query.with.iter().flat_map(|with| &with.cte_tables).any(|cte| has_types(&cte.alias));
+    let is_lossy = |step: &_| matches!(step, PipeOperator::Join(_) | PipeOperator::Aggregate { .. });
     first([
+        (has_types, TYPED_NAME),
+        (query.pipe_operators.iter().any(is_lossy), ("JOIN or AGGREGATE behind |>", "JOIN and GROUP BY")),
         (has_by, ("LIMIT BY", "row_number() with QUALIFY")),
         (has_options, ("FOR, FORMAT or SETTINGS behind a query", "the options of `milena sql`")),
     ])
@@ -22,7 +33,12 @@ pub(super) fn of_query(query: &ast::Query) -> Option<Refusal> {
 
 pub(super) fn of_select(select: &ast::Select) -> Option<Refusal> {
     let (GroupByExpr::All(modifiers) | GroupByExpr::Expressions(_, modifiers)) = &select.group_by;
+    let has_pattern = select.projection.iter().any(|item| {
+        matches!(item, SelectItem::Wildcard(it) | SelectItem::QualifiedWildcard(_, it) if it.opt_ilike.is_some())
+    });
     first([
+        (has_pattern, ("ILIKE behind *", "the names of the columns")),
+        (select.flavor == ast::SelectFlavor::FromFirstNoSelect, ("FROM without SELECT", "SELECT *")),
         (!modifiers.is_empty(), ("a word behind the keys of GROUP BY", "GROUP BY ROLLUP (a, b), or CUBE (a, b)")),
         (select.prewhere.is_some(), ("PREWHERE", "WHERE")),
         (!select.connect_by.is_empty(), ("CONNECT BY", "WITH RECURSIVE")),
@@ -32,6 +48,17 @@ pub(super) fn of_select(select: &ast::Select) -> Option<Refusal> {
 }
 
 pub(super) fn of_table(factor: &TableFactor) -> Option<Refusal> {
+    match factor {
+        TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. }
+            if has_types(alias) =>
+        {
+            return Some(TYPED_NAME);
+        }
+        TableFactor::Function { args, .. } if args.iter().any(|arg| !matches!(arg, FunctionArg::Unnamed(_))) => {
+            return Some(("a named argument of a LATERAL function", "the order of the arguments"));
+        }
+        _ => {}
+    }
     let TableFactor::Table { with_ordinality, version, partitions, json_path, .. } = factor else { return None };
     first([
         (*with_ordinality, ("WITH ORDINALITY", "row_number()")),
@@ -45,8 +72,14 @@ pub(super) fn of_call(call: &ast::Function) -> Option<Refusal> {
     let is_known = |clause: &_| {
         matches!(clause, FunctionArgumentClause::OrderBy(_) | FunctionArgumentClause::IgnoreOrRespectNulls(_))
     };
-    let has_others = matches!(&call.args, FunctionArguments::List(list) if !list.clauses.iter().all(is_known));
+    let FunctionArguments::List(list) = &call.args else { return None };
+    let has_others = !list.clauses.iter().all(is_known);
+    let is_row = |arg: &_| matches!(arg, FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(_)));
+    let name = call.name.to_string().to_ascii_lowercase();
+    let is_percentile = name.contains("percentile_cont") || name == "quantile_cont";
     first([
+        (list.args.iter().any(is_row), ("TABLE.* in a call", "a column of that table")),
+        (is_percentile && !list.clauses.is_empty(), ("ORDER BY within a percentile", "WITHIN GROUP (ORDER BY …)")),
         (ignores_null_treatment(call), ("IGNORE NULLS in this place", "it before OVER")),
         (has_others, ("this clause in a call", "only ORDER BY and IGNORE NULLS there")),
         (!matches!(call.parameters, FunctionArguments::None), ("a call with two lists", "one list of arguments")),
