@@ -58,6 +58,17 @@ QUERIES = [
         "AND (paid OR id IN (SELECT 1))"
     ),
     "SELECT a.id, count(b.id) AS n FROM orders a LEFT JOIN orders b ON b.amount > a.id WHERE a.id < 700 GROUP BY 1",
+    "WITH t(x, Y) AS (SELECT id AS orderId, paid FROM orders ORDER BY orderId LIMIT 5) SELECT x, Y FROM t",
+    "SELECT max(x) AS m FROM (SELECT a.id, b.id FROM orders a JOIN orders b ON a.id = b.amount) t(x, y)",
+    "WITH RECURSIVE r(N) AS (SELECT 1 AS Start UNION ALL SELECT N + 1 FROM r WHERE N < 3) SELECT * FROM r",
+    (
+        "WITH RECURSIVE r(n, fee) AS (SELECT 1, 0::DECIMAL(9, 2) UNION ALL "
+        "SELECT n + 1, 0.5::DECIMAL(9, 2) FROM r WHERE n < 3) SELECT * FROM r"
+    ),
+    "SELECT sign(amount - 9)::INT AS s, count(*) AS n FROM orders GROUP BY 1",
+    "WITH orders AS (SELECT 1 AS id) SELECT ARRAY[(SELECT count(*) FROM orders), 2] AS a",
+    "SELECT * EXCLUDE (a), b / 1_000 AS c, 'x' || b + 1 AS d, a = b IS NULL AS e FROM (VALUES (1, 500)) v(a, b)",
+    """SELECT * EXCLUDE (a), t ->> 'a' || '!' AS b FROM (VALUES (1, '{"a":"x"}')) v(a, t)""",
     "WITH RECURSIVE r(n, m) AS (SELECT 1, 1 UNION ALL SELECT n + 1, m * 2 FROM r WHERE n < 9) SELECT * FROM r",
     *(
         f"WITH RECURSIVE r(a, b) AS ({first} UNION ALL SELECT a + 1, b FROM r WHERE a < 5) SELECT * FROM r"
@@ -385,6 +396,8 @@ def duckdb_agrees(site: Site) -> str:
     for query, why in [
         ("SELECT 1, 0 UNION ALL SELECT n + 1, x + 0.5 FROM r WHERE n < 3", "more digits"),
         ("SELECT 1, 0::DECIMAL(9, 1) UNION ALL SELECT n + 1, x + 0.25::DOUBLE FROM r WHERE n < 3", "more digits"),
+        ("SELECT 1, 0 UNION ALL SELECT n + 1, 0.5 FROM r WHERE n < 3", "more digits"),
+        ("SELECT 1, DATE '2024-01-01' UNION ALL SELECT n + 1, x + INTERVAL '36 hours' FROM r WHERE n < 3", "digits"),
         ("SELECT 1, 0 UNION ALL SELECT n + 1, x FROM r WHERE n < 3 LIMIT 2", "of its own"),
         ("WITH orders AS (SELECT 1 AS id) SELECT id, 0 FROM orders UNION SELECT n, x FROM r", "of its own"),
         ("SELECT 1, 0 UNION ALL BY NAME SELECT x, n + 1 AS n FROM r WHERE n < 3", "same order"),
@@ -396,6 +409,15 @@ def duckdb_agrees(site: Site) -> str:
         "SELECT id FROM orders LIMIT 1 BY paid",
         "SELECT id FROM orders PARTITION (p0)",
         "SELECT * FROM range(3) WITH ORDINALITY",
+        "SELECT * FROM orders, LATERAL generate_series(5, 6) WITH ORDINALITY",
+        "SELECT round(avg(amount), 2) OVER () FROM orders GROUP BY paid",
+        "SELECT round(avg(amount), 2) FILTER (WHERE paid) FROM orders",
+        "SELECT array_to_string(array_agg(country), ',' ORDER BY amount) FROM orders",
+        "SELECT string_agg(country, ',' ORDER BY 1) FROM orders",
+        "SELECT count(*) FROM orders a JOIN range(2) b",
+        "(SELECT DISTINCT ON (paid) paid, amount FROM orders ORDER BY paid, amount DESC) ORDER BY paid",
+        "SELECT trim(country, 'a', 'b') FROM orders",
+        "SELECT * FROM unnest([1.5]) t(x INT)",
         "SELECT array_agg(id LIMIT 2) FROM orders",
         "SELECT sum(2)(id) FROM orders",
         "SELECT count(o.*) FROM orders o",

@@ -254,7 +254,7 @@ async fn plan_once(
     let mut prepared = query.clone();
     super::spelling::respell(&mut prepared);
     exact::refine_types(&mut prepared);
-    exact::check_statement(&prepared)?;
+    exact::check_statement(&prepared, &state)?;
     let statement = parser::Statement::Statement(Box::new(prepared));
     let catalog = MemoryCatalogProvider::new();
     for reference in state.resolve_table_references(&statement)? {

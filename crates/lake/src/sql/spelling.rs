@@ -25,8 +25,12 @@ pub(super) fn respell(statement: &mut ast::Statement) {
 /// Makes an expression the first argument of a function.
 pub(super) fn wrap<const N: usize>(expr: &mut Expr, function: &str, more: [Expr; N]) {
     let inner = std::mem::replace(expr, Expr::value(ast::Value::Null));
-    let args = [inner].into_iter().chain(more).map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).collect();
-    *expr = Expr::Function(ast::Function {
+    *expr = call_of(function, [inner].into_iter().chain(more));
+}
+
+fn call_of(function: &str, args: impl IntoIterator<Item = Expr>) -> Expr {
+    let args = args.into_iter().map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).collect();
+    Expr::Function(ast::Function {
         name: vec![Ident::new(function)].into(),
         uses_odbc_syntax: false,
         parameters: FunctionArguments::None,
@@ -35,7 +39,7 @@ pub(super) fn wrap<const N: usize>(expr: &mut Expr, function: &str, more: [Expr;
         null_treatment: None,
         over: None,
         within_group: Vec::new(),
-    });
+    })
 }
 
 struct Speller {
@@ -60,8 +64,9 @@ impl VisitorMut for Speller {
 
     fn pre_visit_query(&mut self, query: &mut ast::Query) -> ControlFlow<()> {
         fetch_as_limit(query);
-        let recursive = query.with.iter_mut().filter(|with| with.recursive);
-        recursive.flat_map(|with| &mut with.cte_tables).for_each(name_columns_inside);
+        if let Some(ast::With { recursive, cte_tables, .. }) = &mut query.with {
+            cte_tables.iter_mut().for_each(|cte| name_columns_inside(cte, *recursive));
+        }
         let is_answer = self.depth == 0 && matches!(*query.body, SetExpr::Select(_)) && query.pipe_operators.is_empty();
         let mut order = query.order_by.as_mut().filter(|_| matches!(*query.body, SetExpr::Select(_)));
         for select in selects_of(&mut query.body) {
@@ -101,8 +106,8 @@ impl VisitorMut for Speller {
         }
         if let Expr::Exists { subquery, .. } | Expr::InSubquery { subquery, .. } = expr {
             order::drop_unused(subquery);
-            if let (SetExpr::Select(select), None, None) =
-                (&mut *subquery.body, &subquery.limit_clause, &subquery.fetch)
+            if let (SetExpr::Select(select), None, None, []) =
+                (&mut *subquery.body, &subquery.limit_clause, &subquery.fetch, &subquery.pipe_operators[..])
             {
                 select.distinct.take_if(|it| matches!(it, ast::Distinct::Distinct));
             }
@@ -136,6 +141,7 @@ impl VisitorMut for Speller {
                 *expr = (**timestamp).clone();
                 wrap(expr, super::exact::AtZone::NAME, [zone]);
             }
+            Expr::Array(_) => spell_array(expr),
             Expr::Subquery(_) => named::name_subquery(expr),
             Expr::AllOp { right, .. } => named::unname_subquery(right),
             Expr::AnyOp { right, .. } => {
@@ -148,6 +154,7 @@ impl VisitorMut for Speller {
                     ("from_unixtime", 1) => Some("to_timestamp"),
                     // These turn times into text, and decimals into doubles.
                     ("ifnull" | "nvl", 2) => Some("coalesce"),
+                    ("sign", 1) => Some("signum"),
                     _ => None,
                 };
                 other.into_iter().for_each(|other| *name = vec![Ident::new(other)].into());
@@ -164,11 +171,7 @@ impl VisitorMut for Speller {
 fn spell_row(argument: &mut FunctionArg) {
     let FunctionArg::Unnamed(FunctionArgExpr::Expr(row)) = argument else { return };
     let Expr::Tuple(items) = row else { return };
-    let items = std::mem::take(items).into_iter().map(|item| FunctionArg::Unnamed(FunctionArgExpr::Expr(item)));
-    wrap(row, "struct", []);
-    if let Expr::Function(ast::Function { args: FunctionArguments::List(list), .. }) = row {
-        list.args = items.collect();
-    }
+    *row = call_of("struct", std::mem::take(items));
 }
 
 /// The engine has `mod` only as an operator, and `date` only as a cast.
@@ -283,15 +286,40 @@ fn fetch_as_limit(query: &mut ast::Query) {
     (query.limit_clause, query.fetch) = (Some(LimitClause::LimitOffset { limit, offset, limit_by: Vec::new() }), None);
 }
 
-/// In `WITH RECURSIVE r(n)`, the engine learns the name `n` only after the recursion.
-fn name_columns_inside(cte: &mut ast::Cte) {
-    let (SetExpr::SetOperation { left, .. }, [_, ..]) = (&mut *cte.query.body, &cte.alias.columns[..]) else { return };
+/// In `WITH RECURSIVE r(n)`, the engine learns the name `n` only after the recursion. And it cannot rename a column with
+/// capitals there.
+fn name_columns_inside(cte: &mut ast::Cte, is_recursive: bool) {
+    if cte.alias.columns.is_empty() {
+        return;
+    }
     let parser = Parser::new(&GenericDialect {}).try_with_sql(r#"SELECT * FROM (SELECT 1) AS "first part""#);
-    let Ok(mut select) = parser.and_then(|mut parser| parser.parse_select()) else { return };
+    let Ok(mut around) = parser.and_then(|mut parser| parser.parse_query()) else { return };
+    let SetExpr::Select(select) = &mut *around.body else { return };
     let TableFactor::Derived { subquery, alias: Some(alias), .. } = &mut select.from[0].relation else { return };
-    std::mem::swap(&mut subquery.body, left);
-    alias.columns.clone_from(&cte.alias.columns);
-    **left = SetExpr::Select(Box::new(select));
+    alias.columns = std::mem::take(&mut cte.alias.columns);
+    match &mut *cte.query.body {
+        SetExpr::SetOperation { left, op: ast::SetOperator::Union, .. } if is_recursive => {
+            std::mem::swap(&mut subquery.body, left);
+            *left = around.body;
+        }
+        _ => {
+            std::mem::swap(subquery, &mut cte.query);
+            cte.query = around;
+        }
+    }
+}
+
+/// Within `ARRAY[…]`, the engine forgets the queries of `WITH`.
+fn spell_array(array: &mut Expr) {
+    let Expr::Array(ast::Array { elem, .. }) = array else { return };
+    let found = ast::visit_expressions(elem, |expr| match expr {
+        Expr::Subquery(_) | Expr::Exists { .. } | Expr::InSubquery { .. } => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    });
+    if found.is_break() {
+        let items = std::mem::take(elem);
+        *array = call_of("make_array", items);
+    }
 }
 
 /// Whether a call has `IGNORE NULLS` or `RESPECT NULLS`, and takes no notice of it.

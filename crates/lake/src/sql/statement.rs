@@ -1,17 +1,20 @@
 //! Parses statements, and lets through only those that read.
 
+mod dialect;
+
 use std::ops::ControlFlow;
 
 use datafusion::sql::{
     parser::{self, CopyToSource, CopyToStatement, DFParserBuilder},
     sqlparser::{
         ast::{self, Expr, ObjectName, Visit as _, Visitor},
-        dialect::{Dialect, GenericDialect, PostgreSqlDialect},
+        dialect::{Dialect, PostgreSqlDialect},
         keywords::Keyword,
         tokenizer::{Token, TokenWithSpan, Tokenizer},
     },
 };
 
+use self::dialect::Lenient;
 use super::{SqlError, User, quoted};
 
 /// The size of the text of statements.
@@ -45,14 +48,24 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Statement>, SqlError> {
     check_tokens(text)?;
     let parse = |dialect: &dyn Dialect| {
         let builder = match Tokenizer::new(dialect, text).tokenize_with_location() {
-            Ok(tokens) => DFParserBuilder::new(tokens.into_iter().flat_map(without_sign).collect::<Vec<_>>()),
+            Ok(tokens) => {
+                let tokens = tokens.into_iter().map(without_underscores).flat_map(without_sign);
+                DFParserBuilder::new(tokens.collect::<Vec<_>>())
+            }
             Err(_) => DFParserBuilder::new(text),
         };
         builder.with_dialect(dialect).build()?.parse_statements()
     };
-    // Only Postgres' dialect gives `->>` its precedence, and only the other has `* EXCLUDE`.
-    let parsed = parse(&PostgreSqlDialect {}).or_else(|error| parse(&GenericDialect {}).map_err(|_| error));
+    let parsed = parse(&PostgreSqlDialect {}).or_else(|error| parse(&Lenient).map_err(|_| error));
     parsed?.into_iter().map(classify).collect()
+}
+
+/// The engine cannot read `1_000`.
+fn without_underscores(mut token: TokenWithSpan) -> TokenWithSpan {
+    if let Token::Number(digits, _) = &mut token.token {
+        digits.retain(|digit| digit != '_');
+    }
+    token
 }
 
 /// The tokenizer takes the `>-` of `id>-1` for one operator.
@@ -76,7 +89,7 @@ fn too_long() -> SqlError {
 fn check_tokens(text: &str) -> Result<(), SqlError> {
     // The tokens since the last comma, with those of the brackets around them.
     let (mut chain, mut outer, mut parts) = (0, Vec::new(), 0);
-    let dialects: [&dyn Dialect; 2] = [&PostgreSqlDialect {}, &GenericDialect {}];
+    let dialects: [&dyn Dialect; 2] = [&PostgreSqlDialect {}, &Lenient];
     for token in dialects
         .into_iter()
         .flat_map(|it| Tokenizer::new(it, text).tokenize().unwrap_or_default().into_iter().chain([Token::EOF]))

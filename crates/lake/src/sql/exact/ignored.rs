@@ -1,8 +1,8 @@
 //! Clauses of other dialects that the parser takes, and the engine never looks at.
 
 use datafusion::sql::sqlparser::ast::{
-    self, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments, GroupByExpr, LimitClause,
-    PipeOperator, SelectItem, TableFactor,
+    self, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments, GroupByExpr, JoinConstraint,
+    LimitClause, PipeOperator, SelectItem, SetExpr, TableFactor,
 };
 
 use super::refusals::Refusal;
@@ -13,6 +13,7 @@ fn first<const N: usize>(all: [(bool, Refusal); N]) -> Option<Refusal> {
 }
 
 const TYPED_NAME: Refusal = ("a type in a list of names", "CAST");
+const ORDINALITY: Refusal = ("WITH ORDINALITY", "row_number()");
 
 fn has_types(alias: &ast::TableAlias) -> bool {
     alias.columns.iter().any(|column| column.data_type.is_some())
@@ -25,10 +26,37 @@ pub(super) fn of_query(query: &ast::Query) -> Option<Refusal> {
     let is_lossy = |step: &_| matches!(step, PipeOperator::Join(_) | PipeOperator::Aggregate { .. });
     first([
         (has_types, TYPED_NAME),
+        (sorts_distinct_on_again(query), ("a second ORDER BY directly around DISTINCT ON", "a subquery in FROM")),
         (query.pipe_operators.iter().any(is_lossy), ("JOIN or AGGREGATE behind |>", "JOIN and GROUP BY")),
         (has_by, ("LIMIT BY", "row_number() with QUALIFY")),
         (has_options, ("FOR, FORMAT or SETTINGS behind a query", "the options of `milena sql`")),
     ])
+}
+
+/// The engine takes the last order for that of `DISTINCT ON`.
+fn sorts_distinct_on_again(mut query: &ast::Query) -> bool {
+    let mut is_sorted_outside = false;
+    loop {
+        is_sorted_outside |= query.pipe_operators.iter().any(|step| matches!(step, PipeOperator::OrderBy { .. }));
+        match &*query.body {
+            _ if query.limit_clause.is_some() && is_sorted_outside => return false,
+            SetExpr::Query(inner) => {
+                (is_sorted_outside, query) = (is_sorted_outside || query.order_by.is_some(), inner)
+            }
+            SetExpr::Select(it) => return is_sorted_outside && matches!(it.distinct, Some(ast::Distinct::On(_))),
+            _ => return false,
+        }
+    }
+}
+
+pub(super) fn of_join(join: &ast::Join) -> Option<Refusal> {
+    use ast::JoinOperator::{FullOuter, Inner, Join, Left, LeftOuter, Right, RightOuter};
+    let (Join(on) | Inner(on) | Left(on) | LeftOuter(on) | Right(on) | RightOuter(on) | FullOuter(on)) =
+        &join.join_operator
+    else {
+        return None;
+    };
+    (*on == JoinConstraint::None).then_some(("a JOIN without a condition", "ON, or CROSS JOIN for all pairs"))
 }
 
 pub(super) fn of_select(select: &ast::Select) -> Option<Refusal> {
@@ -40,6 +68,7 @@ pub(super) fn of_select(select: &ast::Select) -> Option<Refusal> {
         (has_pattern, ("ILIKE behind *", "the names of the columns")),
         (select.flavor == ast::SelectFlavor::FromFirstNoSelect, ("FROM without SELECT", "SELECT *")),
         (!modifiers.is_empty(), ("a word behind the keys of GROUP BY", "GROUP BY ROLLUP (a, b), or CUBE (a, b)")),
+        (select.into.is_some(), ("SELECT INTO", "only queries, or COPY for a file")),
         (select.prewhere.is_some(), ("PREWHERE", "WHERE")),
         (!select.connect_by.is_empty(), ("CONNECT BY", "WITH RECURSIVE")),
         (select.exclude.is_some(), ("EXCLUDE behind a list", "* EXCLUDE (a)")),
@@ -49,7 +78,11 @@ pub(super) fn of_select(select: &ast::Select) -> Option<Refusal> {
 
 pub(super) fn of_table(factor: &TableFactor) -> Option<Refusal> {
     match factor {
-        TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. }
+        TableFactor::Table { alias: Some(alias), .. }
+        | TableFactor::Derived { alias: Some(alias), .. }
+        | TableFactor::Function { alias: Some(alias), .. }
+        | TableFactor::UNNEST { alias: Some(alias), .. }
+        | TableFactor::NestedJoin { alias: Some(alias), .. }
             if has_types(alias) =>
         {
             return Some(TYPED_NAME);
@@ -57,18 +90,20 @@ pub(super) fn of_table(factor: &TableFactor) -> Option<Refusal> {
         TableFactor::Function { args, .. } if args.iter().any(|arg| !matches!(arg, FunctionArg::Unnamed(_))) => {
             return Some(("a named argument of a LATERAL function", "the order of the arguments"));
         }
+        TableFactor::Function { with_ordinality: true, .. } => return Some(ORDINALITY),
         _ => {}
     }
     let TableFactor::Table { with_ordinality, version, partitions, json_path, .. } = factor else { return None };
     first([
-        (*with_ordinality, ("WITH ORDINALITY", "row_number()")),
+        (*with_ordinality, ORDINALITY),
         (version.is_some(), ("a version of a table", "a condition on kafka_timestamp")),
         (!partitions.is_empty(), ("PARTITION behind a table", "a condition on kafka_partition")),
         (json_path.is_some(), ("a path behind a table", "it in the list of SELECT")),
     ])
 }
 
-pub(super) fn of_call(call: &ast::Function) -> Option<Refusal> {
+/// `is_scalar` is whether the function is neither an aggregate nor one of windows.
+pub(super) fn of_call(call: &ast::Function, is_scalar: bool) -> Option<Refusal> {
     let is_known = |clause: &_| {
         matches!(clause, FunctionArgumentClause::OrderBy(_) | FunctionArgumentClause::IgnoreOrRespectNulls(_))
     };
@@ -77,7 +112,21 @@ pub(super) fn of_call(call: &ast::Function) -> Option<Refusal> {
     let is_row = |arg: &_| matches!(arg, FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(_)));
     let name = call.name.to_string().to_ascii_lowercase();
     let is_percentile = name.contains("percentile_cont") || name == "quantile_cont";
+    let mut keys = list.clauses.iter().flat_map(|clause| match clause {
+        FunctionArgumentClause::OrderBy(keys) => &keys[..],
+        _ => &[],
+    });
+    let is_of_aggregate = call.over.is_some() || call.filter.is_some() || !call.within_group.is_empty();
+    let is_of_aggregate = is_of_aggregate || list.duplicate_treatment.is_some() || !list.clauses.is_empty();
     first([
+        (
+            is_scalar && is_of_aggregate,
+            (
+                "OVER, FILTER, DISTINCT or ORDER BY on a function that is no aggregate",
+                "it on the aggregate itself, as in round(avg(a) OVER (), 2)",
+            ),
+        ),
+        (keys.any(|key| matches!(key.expr, ast::Expr::Value(_))), ("a position as the order in a call", "a column")),
         (list.args.iter().any(is_row), ("TABLE.* in a call", "a column of that table")),
         (is_percentile && !list.clauses.is_empty(), ("ORDER BY within a percentile", "WITHIN GROUP (ORDER BY …)")),
         (ignores_null_treatment(call), ("IGNORE NULLS in this place", "it before OVER")),

@@ -6,14 +6,14 @@ use std::cell::Cell;
 
 use datafusion::{
     common::{
-        Column, Result, TableReference,
+        Column, Result, TableReference, plan_err,
         tree_node::{Transformed, TreeNode as _},
     },
     logical_expr::{
         Expr, LogicalPlan, LogicalPlanBuilder,
         planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning},
     },
-    sql::sqlparser::ast::TableFactor,
+    sql::sqlparser::ast::{TableAlias, TableFactor},
 };
 
 use super::expressions::hidden;
@@ -29,19 +29,28 @@ pub(super) struct Subqueries;
 impl RelationPlanner for Subqueries {
     fn plan_relation(
         &self,
-        relation: TableFactor,
+        mut relation: TableFactor,
         context: &mut dyn RelationPlannerContext,
     ) -> Result<RelationPlanning> {
         if IS_ASKED_AGAIN.take() || !matches!(relation, TableFactor::Table { .. } | TableFactor::Derived { .. }) {
             return Ok(RelationPlanning::Original(Box::new(relation)));
         }
         let call = matches!(relation, TableFactor::Table { args: Some(_), .. }).then(|| relation.to_string());
+        let names = match &mut relation {
+            TableFactor::Table { alias, .. } | TableFactor::Derived { alias, .. } => {
+                alias.take_if(|alias| !alias.columns.is_empty())
+            }
+            _ => None,
+        };
         IS_ASKED_AGAIN.set(true);
         let plan = context.plan(relation);
         IS_ASKED_AGAIN.set(false);
         let mut plan = plan?;
         if let Some(call) = call {
             plan = plan.transform_up(|plan| named(plan, &call))?.data;
+        }
+        if let Some(names) = names {
+            plan = renamed(plan, names, context)?;
         }
         let has_keys = |plan: &LogicalPlan| match plan {
             LogicalPlan::Aggregate(aggregate) => Ok(!aggregate.group_expr.is_empty()),
@@ -58,6 +67,16 @@ impl RelationPlanner for Subqueries {
         }
         Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
     }
+}
+
+/// The engine cannot rename a column with capitals.
+fn renamed(plan: LogicalPlan, names: TableAlias, context: &dyn RelationPlannerContext) -> Result<LogicalPlan> {
+    let (old, TableAlias { name, columns, .. }) = (plan.schema().columns(), names);
+    if old.len() != columns.len() {
+        return plan_err!("the list of names has {}, and its table has {} columns", columns.len(), old.len());
+    }
+    let new = old.into_iter().zip(columns).map(|(old, new)| Expr::Column(old).alias(context.normalize_ident(new.name)));
+    LogicalPlanBuilder::from(plan).project(new)?.alias(TableReference::bare(context.normalize_ident(name)))?.build()
 }
 
 /// All calls of a table function have one name, so the engine would take two subqueries over them for the same.

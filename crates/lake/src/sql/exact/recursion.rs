@@ -2,6 +2,7 @@
 
 use datafusion::{
     arrow::datatypes::DataType,
+    common::{ScalarValue, tree_node::TreeNode as _},
     logical_expr::{Cast, Expr, ExprSchemable as _, LogicalPlan},
     sql::sqlparser::ast::{self, SetExpr, SetQuantifier},
 };
@@ -24,18 +25,33 @@ pub(super) fn of_clauses(query: &ast::Query) -> Option<Refusal> {
     })
 }
 
-/// The engine casts each round to the types of the first. A cast that a user writes is inside a function here.
+/// The engine casts each round to the types of the first.
+/// A user's cast of anything but a constant is inside a function here.
 pub(super) fn of_types(plan: &LogicalPlan) -> Option<Refusal> {
     let LogicalPlan::RecursiveQuery(recursion) = plan else { return None };
     let LogicalPlan::Projection(round) = &*recursion.recursive_term else { return None };
-    let is_cut = |column: &Expr| match column.clone().unalias() {
-        Expr::Cast(Cast { expr, field }) => {
-            expr.get_type(round.input.schema()).is_ok_and(|own| loses_digits(&own, field.data_type()))
+    let is_cut = |column: &Expr| match &column.clone().unalias() {
+        Expr::Cast(Cast { expr, field }) if let Expr::Literal(value, _) = &**expr => {
+            let back = value.cast_to(field.data_type()).and_then(|cast| cast.cast_to(&value.data_type()));
+            loses_digits(&value.data_type(), field.data_type()) && !back.is_ok_and(|back| back == *value)
         }
+        Expr::Cast(Cast { expr, field }) => expr.get_type(round.input.schema()).is_ok_and(|own| {
+            let is_time = matches!(own, DataType::Timestamp(..));
+            loses_digits(&own, field.data_type())
+                || is_time && *field.data_type() == DataType::Date32 && has_hours(expr)
+        }),
         _ => false,
     };
     let what = "a recursion whose later rows have more digits than its first";
-    round.expr.iter().any(is_cut).then_some((what, "a CAST in the first part, such as 0::DOUBLE"))
+    round.expr.iter().any(is_cut).then_some((what, "a CAST in the first part, such as 0::DOUBLE or day::TIMESTAMP"))
+}
+
+/// Whether it has an interval that is not whole days.
+fn has_hours(expr: &Expr) -> bool {
+    let is_such = |expr: &Expr| {
+        Ok(matches!(expr, Expr::Literal(ScalarValue::IntervalMonthDayNano(Some(it)), _) if it.nanoseconds != 0))
+    };
+    expr.exists(is_such).unwrap_or(false)
 }
 
 fn loses_digits(from: &DataType, to: &DataType) -> bool {

@@ -8,6 +8,7 @@ use datafusion::{
         DFSchema,
         tree_node::{TreeNode as _, TreeNodeRecursion},
     },
+    execution::SessionState,
     logical_expr::{
         BinaryExpr, Cast, Distinct, Expr, ExprSchemable as _, Join, JoinType, LogicalPlan, Operator, Subquery,
         WindowFrameBound,
@@ -26,11 +27,18 @@ fn refused((what, instead): Refusal) -> SqlError {
     SqlError::Refused(format!("{what} is not supported; use {instead}"))
 }
 
-pub(in crate::sql) fn check_statement(statement: &ast::Statement) -> Result<(), SqlError> {
-    statement.visit(&mut Clauses).break_value().map_or(Ok(()), |refusal| Err(refused(refusal)))
+pub(in crate::sql) fn check_statement(statement: &ast::Statement, state: &SessionState) -> Result<(), SqlError> {
+    statement.visit(&mut Clauses(state)).break_value().map_or(Ok(()), |refusal| Err(refused(refusal)))
 }
 
-struct Clauses;
+struct Clauses<'a>(&'a SessionState);
+
+impl Clauses<'_> {
+    fn is_scalar(&self, call: &ast::Function) -> bool {
+        let name = call.name.0.last().and_then(ast::ObjectNamePart::as_ident).map(|it| it.value.to_ascii_lowercase());
+        name.is_some_and(|name| name == "unnest" || self.0.scalar_functions().contains_key(&name))
+    }
+}
 
 fn stop_at(refusal: Option<Refusal>) -> ControlFlow<Refusal> {
     refusal.map_or(ControlFlow::Continue(()), ControlFlow::Break)
@@ -38,6 +46,7 @@ fn stop_at(refusal: Option<Refusal>) -> ControlFlow<Refusal> {
 
 /// The engine takes a key from one table only.
 fn of_joins(from: &ast::TableWithJoins) -> ControlFlow<Refusal> {
+    stop_at(from.joins.iter().find_map(ignored::of_join))?;
     match from.joins.iter().filter_map(by_name).any(|(_, _, keeps_right)| keeps_right) {
         true => {
             ControlFlow::Break(("USING or NATURAL in a RIGHT or FULL JOIN", "ON, and coalesce(a.id, b.id) for the key"))
@@ -90,7 +99,7 @@ fn of_window(function: &ast::Function, window: &ast::WindowSpec) -> ControlFlow<
     })
 }
 
-impl Visitor for Clauses {
+impl Visitor for Clauses<'_> {
     type Break = Refusal;
 
     fn pre_visit_query(&mut self, query: &ast::Query) -> ControlFlow<Refusal> {
@@ -143,7 +152,9 @@ impl Visitor for Clauses {
     fn pre_visit_expr(&mut self, expr: &ast::Expr) -> ControlFlow<Refusal> {
         use ast::BinaryOperator::{BitwiseXor, Gt, GtEq, Lt, LtEq, NotEq, PGExp};
         match expr {
-            ast::Expr::Function(call) if let Some(refusal) = ignored::of_call(call) => ControlFlow::Break(refusal),
+            ast::Expr::Function(call) if let Some(refusal) = ignored::of_call(call, self.is_scalar(call)) => {
+                ControlFlow::Break(refusal)
+            }
             ast::Expr::BinaryOp { left, op: Lt | LtEq | Gt | GtEq | NotEq, .. }
                 if matches!(**left, ast::Expr::Tuple(_)) =>
             {
@@ -160,6 +171,9 @@ impl Visitor for Clauses {
             }
             ast::Expr::Function(call) if call.name.to_string().eq_ignore_ascii_case("nvl2") => {
                 ControlFlow::Break(("nvl2", "CASE"))
+            }
+            ast::Expr::Trim { trim_characters: Some(all), .. } if all.len() > 1 => {
+                ControlFlow::Break(("trim with three arguments", "one text with all the characters"))
             }
             ast::Expr::SimilarTo { .. } => ControlFlow::Break(("SIMILAR TO", "LIKE, or ~ with a regular expression")),
             _ => ControlFlow::Continue(()),

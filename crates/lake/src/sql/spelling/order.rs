@@ -84,7 +84,7 @@ pub(super) fn spell_distinct_on(select: &mut ast::Select, order: Option<&mut ast
 /// Drops an order that cannot matter, because the engine cannot sort in a correlated subquery.
 pub(super) fn drop_unused(query: &mut ast::Query) {
     let picks = query.body.as_select().is_none_or(|select| matches!(select.distinct, Some(ast::Distinct::On(_))));
-    if !picks && query.limit_clause.is_none() && query.fetch.is_none() {
+    if !picks && query.limit_clause.is_none() && query.fetch.is_none() && query.pipe_operators.is_empty() {
         query.order_by = None;
     }
 }
