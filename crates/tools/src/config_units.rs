@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use metadata::config::{ResourceType, table};
 
-use crate::units;
+use crate::{human, units};
 
 /// The configs that count bytes, or bytes per second, and do not have `bytes` in their names.
 const ENDINGS_OF_SIZES: [&str; 4] = [".buffer.size", ".receive.size", ".throttled.rate", ".read.rate"];
@@ -17,6 +17,21 @@ pub fn converted(name: &str, value: &str) -> String {
     let is_known = table::find_broker(name).is_some() || kinds.iter().any(|kind| table::find(*kind, name).is_some());
     let number = (is_known && value.ends_with(char::is_alphabetic)).then(|| number(name, value)).flatten();
     number.map_or_else(|| value.to_owned(), |number| number.to_string())
+}
+
+/// A large duration or size in a unit for people, such as `7 days`.
+#[must_use]
+pub fn readable(name: &str, value: &str) -> Option<String> {
+    // The greatest numbers stand for "no limit".
+    let number = value.parse::<i64>().ok().filter(|it| *it > 0 && ![i64::MAX, i32::MAX.into()].contains(it))?;
+    let Some(unit) = milliseconds_of(name) else {
+        return (is_size(name) && number >= 1024).then(|| human::size(number));
+    };
+    let milliseconds = u128::from(number.unsigned_abs()) * unit;
+    let units = [(86_400_000, "day"), (3_600_000, "hour"), (60_000, "minute"), (1000, "second")];
+    let (length, noun) =
+        units.into_iter().find(|(length, _)| *length > unit && milliseconds.is_multiple_of(*length))?;
+    Some(human::counted(i64::try_from(milliseconds / length).ok()?, noun))
 }
 
 /// Which units the value of a config can have, for a user whose value was refused.
@@ -61,6 +76,16 @@ fn number(name: &str, value: &str) -> Option<u128> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_duration_is_never_rounded_for_people() {
+        let of = |value| readable("retention.ms", value).unwrap_or_default();
+        assert_eq!(
+            ["604800000", "90000", "1500", "-1", "9223372036854775807"].map(of),
+            ["7 days", "90 seconds", "", "", ""]
+        );
+        assert_eq!(readable("log.retention.hours", "168").as_deref(), Some("7 days"));
+    }
 
     #[test]
     fn only_a_value_that_fits_its_config_exactly_is_converted() {

@@ -114,7 +114,10 @@ pub(crate) async fn answer(visit: &Visit) -> Response {
             "/console/schemas" => schemas::list(state, request).await,
             "/console/schema" => schemas::page(state, request).await,
             "/console/brokers" => brokers::page(visit).await,
-            "/console/users" | "/console/user" if let Some(why) = visit.why_no_users() => Err(Failure::Closed(why)),
+            "/console/users" | "/console/user" | "/console/topic/rights" if let Some(why) = visit.why_no_users() => {
+                Err(Failure::Closed(why))
+            }
+            "/console/topic/rights" => users::of_topic(state, request.get("name")).await,
             "/console/users" => users::list(state, request).await,
             "/console/user" => users::page(state, request.get("name")).await,
             "/console/quotas" => quotas::page(state).await,

@@ -283,6 +283,14 @@ fn what_a_user_may_not_see_is_not_said_to_be_absent() {
     ] {
         eventually(|| console.answered(path).contains(text).then_some(()));
     }
+    let rights = "/console/topic/rights?name=seen";
+    assert!(console.answered(rights).contains("? not known"));
+    for right in ["User:near read topic se --prefix", "User:far read topic seen2", "User:far read group seen"] {
+        node.ok(&[&["acl", "add", "--command-config", &admin], &right.split(' ').collect::<Vec<_>>()[..]].concat());
+    }
+    let console = Console::with(&["-b", &node.address, "--command-config", &admin]);
+    let page = eventually(|| Some(console.answered(rights)).filter(|page| page.contains(">near<")));
+    assert!(page.contains(">app<") && !page.contains(">far<"), "{page}");
 }
 
 #[test]

@@ -34,7 +34,8 @@ async function main (browser) {
   const [, url] = await start(['console', '--listen', '127.0.0.1:0', '-b', server], /(http:\/\/\S+)/)
 
   const pages = ['', '/topics', '/topic?name=orders', '/groups', '/group?id=billing', '/records?topics=orders',
-    '/record?topic=orders&partition=0&offset=0', '/users', '/brokers', '/transactions', '/configs?q=log']
+    '/record?topic=orders&partition=0&offset=0', '/users', '/brokers', '/transactions', '/configs?q=log',
+    '/topic/rights?name=orders']
   for (const [name, width, colorScheme] of [['every page', 1280, 'light'], ['every page on a phone', 390, 'dark']]) {
     await check(name, async () => {
       const page = await browser.newPage({ viewport: { width, height: 844 }, colorScheme, bypassCSP: true })

@@ -4,11 +4,15 @@ use std::sync::Arc;
 
 use client::admin::{ConfigEntry, ConfigSource, ResourceType};
 use http::Request;
-use tools::config::{self, Selection};
+use tools::{
+    config::{self, Selection},
+    config_units,
+};
 
 use super::{
     Failure, Page, action, heading,
     table::{Column, table},
+    with_code,
 };
 use crate::{
     html,
@@ -29,7 +33,7 @@ pub(super) async fn page(of: &Arc<State>, request: &Request) -> Result<Page, Fai
         name => name.to_owned(),
     };
     let filter = request.get("q");
-    let all = Selection { defaults: true, ..Selection::default() };
+    let all = Selection { defaults: true, documentation: true, ..Selection::default() };
     let resource = config::resource(kind, &name).map_err(|why| Failure::Missing(format!("{why}.")))?;
     let entries = config::describe(&admin, resource, all).await?.entries;
     let mut shown = entries.iter().filter(|entry| entry.name.contains(filter)).collect::<Vec<_>>();
@@ -65,15 +69,57 @@ pub(super) async fn page(of: &Arc<State>, request: &Request) -> Result<Page, Fai
     Ok(Page::still(title, main))
 }
 
-/// Configs with their values.
+/// Configs with their values, and what they mean if the cluster was asked for that.
 pub(super) fn table_of(entries: &[&ConfigEntry]) -> Html {
     let rows = entries.iter().map(|entry| {
         let value = match &entry.value {
             _ if entry.sensitive => html!("<span class=\"quiet\">hidden</span>"),
+            Some(value) if let Some(text) = config_units::readable(&entry.name, value) => {
+                html!("<code>{}</code> <span class=\"quiet\">({})</span>", value, text)
+            }
             Some(value) if !value.is_empty() => html!("<code>{}</code>", value),
             _ => html!("<span class=\"quiet\">not set</span>"),
         };
-        [html!("{}", entry.name), value, html!("{}", entry.source.name())]
+        let about = html!(" <span class=\"about quiet\">{}</span>", with_code(&summary(&entry.documentation)));
+        [html!("{}{}", entry.name, about), value, html!("{}", entry.source.name())]
     });
     table("Configs", [(Column::Name, "Config"), (Column::Long, "Value"), (Column::Fact, "Set by")], rows)
+}
+
+/// The first sentences of a config's documentation. That of Apache Kafka is HTML, and may fill a page.
+fn summary(documentation: &str) -> String {
+    const LENGTH: usize = 200;
+    let text = documentation.replace("<code>", "`").replace("</code>", "`");
+    let mut pieces = text.split('<');
+    let mut plain = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let is_tag = |tag: &str| {
+            let name = tag.trim_matches('/').split(' ').next().unwrap_or_default();
+            ["p", "br", "a", "b", "i", "em", "ul", "li"].contains(&name)
+        };
+        match piece.split_once('>') {
+            Some((tag, rest)) if is_tag(tag) => plain += &format!(" {rest}"),
+            _ => plain += &format!("<{piece}"),
+        }
+    }
+    let mut sentences = plain.split_inclusive(". ");
+    let mut summary = sentences.next().unwrap_or_default().to_owned();
+    for sentence in sentences {
+        if summary.len() + sentence.len() > LENGTH {
+            return summary + "…";
+        }
+        summary += sentence;
+    }
+    summary
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_summary_has_whole_sentences_and_no_tags() {
+        assert_eq!(summary("<p>Set <code>a.b</code> to <name> if 1 < 2.</p>").trim(), "Set `a.b` to <name> if 1 < 2.");
+        assert_eq!(summary(&format!("One. Two. {}. Four.", "x".repeat(200))), "One. Two. …");
+    }
 }

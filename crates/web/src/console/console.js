@@ -23,6 +23,7 @@ function localize () {
     const isExact = time.classList.contains('exact')
     const text = isExact ? exact(at, isToday) : `${isToday ? at.toLocaleTimeString() : at.toLocaleString()}, ${age(Date.now() - at)}`
     if (time.textContent !== text) time.textContent = text
+    time.classList.toggle('today', isToday)
     if (isExact) time.title = time.dateTime
   }
 }

@@ -131,6 +131,8 @@ struct Form {
     fields: Vec<Field>,
     /// `None` if it shows a plan first.
     button: Option<&'static str>,
+    /// What helps to fill it in. It stands below the form.
+    help: Html,
 }
 
 /// What a form is about to do.

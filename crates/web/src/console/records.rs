@@ -186,7 +186,7 @@ pub(super) async fn newest(Visit { state, open, .. }: &Visit, of: &TopicDescript
         && !records.is_empty()
     {
         let items = records.iter().map(record::glimpse).collect::<Html>();
-        return html!("<h2>Last records</h2><ol class=\"records glimpse\">{}</ol>", items);
+        return html!("<h2>Last records</h2>{}<ol class=\"records glimpse\">{}</ol>", record::titles(), items);
     }
     Html::default()
 }
@@ -227,9 +227,10 @@ fn window(plan: &Plan, request: &Request, window: &Window) -> Html {
     }
     let items = list(records, &plan.query, if is_filtered { OPEN_MAX } else { 1 });
     html!(
-        "{}<p class=\"quiet\">{}</p><ol class=\"records\">{}</ol><p class=\"actions\">{}</p>",
+        "{}<p class=\"quiet\">{}</p>{}<ol class=\"records\">{}</ol><p class=\"actions\">{}</p>",
         gaps::of(gaps, request),
         title,
+        if records.is_empty() { Html::default() } else { record::titles() },
         items,
         links
     )
@@ -281,8 +282,9 @@ async fn fill(
                 Event::Found(records) if records.is_empty() => continue,
                 Event::Found(records) => {
                     let items = list(&records, query, OPEN_MAX.saturating_sub(count));
+                    let titles = if count == 0 { record::titles() } else { Html::default() };
                     count += records.len();
-                    html!("<ol class=\"records\">{}</ol>\n", items)
+                    html!("{}<ol class=\"records\">{}</ol>\n", titles, items)
                 }
                 Event::Reached(at) => {
                     let count = human::counted(count as i64, "record");
@@ -364,7 +366,8 @@ async fn follow(
         return Ok(failed(error));
     }
     let mut selector = query.selector();
-    let mut text = "<p class=\"quiet\">New records appear here.</p><ol class=\"records\">\n".to_owned();
+    let start = html!("<p class=\"quiet\">New records appear here.</p>{}<ol class=\"records\">\n", record::titles());
+    let mut text = start.into_text();
     loop {
         if page.send(text).await.is_err() {
             return Ok(Html::default());

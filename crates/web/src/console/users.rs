@@ -20,7 +20,7 @@ use tools::{
 use super::{
     Failure, Page, action, count, heading, state_of,
     table::{Column, List, table},
-    totals, unknown,
+    topic, totals, unknown,
 };
 use crate::{
     html,
@@ -38,27 +38,21 @@ struct Known {
     notes: Html,
 }
 
+fn part<T>(answer: Result<T, AdminError>, what: &str, who: &str, notes: &mut Html) -> Result<Option<T>, Failure> {
+    notes.push(match &answer {
+        Ok(_) => Html::default(),
+        Err(AdminError::Refused(refusal)) if is_disabled(refusal) => {
+            html!("<p>The cluster has no authorizer, so everyone may do everything.</p>")
+        }
+        Err(error) if is_denied(error) => unknown(&format!("The ACLs do not let {who} see the {what}.")),
+        Err(AdminError::Refused(refusal)) => unknown(&format!("The cluster does not tell its {what}: {refusal}.")),
+        Err(error) => return Err(error.clone().into()),
+    });
+    Ok(answer.ok())
+}
+
 impl Known {
     async fn of(state: &State) -> Result<Self, Failure> {
-        fn part<T>(
-            answer: Result<T, AdminError>,
-            what: &str,
-            who: &str,
-            notes: &mut Html,
-        ) -> Result<Option<T>, Failure> {
-            notes.push(match &answer {
-                Ok(_) => Html::default(),
-                Err(AdminError::Refused(refusal)) if is_disabled(refusal) => {
-                    html!("<p>The cluster has no authorizer, so everyone may do everything.</p>")
-                }
-                Err(error) if is_denied(error) => unknown(&format!("The ACLs do not let {who} see the {what}.")),
-                Err(AdminError::Refused(refusal)) => {
-                    unknown(&format!("The cluster does not tell its {what}: {refusal}."))
-                }
-                Err(error) => return Err(error.clone().into()),
-            });
-            Ok(answer.ok())
-        }
         let (admin, who, mut notes) = (state.admin().await?, state.who(), Html::default());
         let passwords = part(admin.scram_users().await, "users of SCRAM", who, &mut notes)?;
         let acls = part(admin.acls(None).await, "rights", who, &mut notes)?;
@@ -98,12 +92,8 @@ pub(super) async fn list(state: &Arc<State>, request: &Request) -> Result<Page, 
     let (rows, around) = list.rows(all.into_iter().filter(|(name, _)| name.contains(list.filter)).collect(), "user");
     let rows = rows.into_iter().map(|(principal, [acls, quotas])| {
         let name = principal.strip_prefix(KIND);
-        let shown = if principal == EVERYONE { "everyone (*)" } else { name.unwrap_or(&principal) };
         [
-            name.map_or_else(
-                || html!("{}", shown),
-                |name| html!("<bdi><a href=\"{}\">{}</a></bdi>", address(name), shown),
-            ),
+            linked(&principal),
             name.map(|name| known.password(name)).unwrap_or_default(),
             count(known.acls.as_ref().map(|_| acls)),
             count(known.quotas.as_ref().map(|_| quotas)),
@@ -123,6 +113,44 @@ pub(super) async fn list(state: &Arc<State>, request: &Request) -> Result<Page, 
     let other = Some(list.filter).filter(|name| !name.is_empty()).map(|name| name.strip_prefix(KIND).unwrap_or(name));
     let other = other.map(|name| html!("<p><a href=\"{}\">The page of the user {}</a></p>", address(name), name));
     Ok(Page::still("Users", html!("{}{}", main, other.unwrap_or_default())))
+}
+
+/// The ACLs that apply to a topic, whomever they name.
+pub(super) async fn of_topic(state: &Arc<State>, name: &str) -> Result<Page, Failure> {
+    let (title, mut notes) = (format!("Rights to {name}"), Html::default());
+    let acls = part(state.admin().await?.acls(None).await, "rights", state.who(), &mut notes)?;
+    let mut main = html!("{}{}", heading(&title, []), notes);
+    if let Some(acls) = acls {
+        let applies = |acl: &&AclEntry| match &*acl.resource_name {
+            _ if acl.resource_type != ResourceKind::Topic.code() => false,
+            prefix if is_prefix(acl) => name.starts_with(prefix),
+            own => [name, ANY].contains(&own),
+        };
+        let rows = acls.iter().filter(applies).map(|acl| {
+            let [right, state] = right_and_state(acl);
+            [linked(&acl.principal), state, right]
+        });
+        let rights = table("Rights", [(Column::Name, "User"), (Column::State, "State"), (Column::Long, "Right")], rows);
+        main.push(if rights == Html::default() { html!("<p>No ACL applies to this topic.</p>") } else { rights });
+        main.push(html!("<p class=\"quiet\">A user in super.users may do everything.</p>"));
+    }
+    main.push(html!("<p>Back to {}</p>", topic(name)));
+    Ok(Page::still(title, main))
+}
+
+/// A principal, with a link to its page if it is a user.
+fn linked(principal: &str) -> Html {
+    let Some(name) = principal.strip_prefix(KIND) else { return html!("{}", principal) };
+    let shown = if principal == EVERYONE { "everyone (*)" } else { name };
+    html!("<bdi><a href=\"{}\">{}</a></bdi>", address(name), shown)
+}
+
+fn right_and_state(acl: &AclEntry) -> [Html; 2] {
+    let [permission, ..] = words(acl);
+    [
+        html!("<bdi>{}</bdi>", sentence(acl).trim_start_matches(&*permission)),
+        if permission == "deny" { state_of("stopped", "■ denied") } else { state_of("well", "● allowed") },
+    ]
 }
 
 /// An ACL in the words of `milena acl`: permission, operation and kind.
@@ -179,11 +207,11 @@ pub(super) async fn page(state: &Arc<State>, name: &str) -> Result<Page, Failure
     if let Some(acls) = &known.acls {
         let own = acls.iter().filter(|acl| [&*principal, EVERYONE].contains(&&*acl.principal)).collect::<Vec<_>>();
         let rows = own.iter().map(|acl| {
-            let (text, [permission, ..]) = (sentence(acl), words(acl));
+            let (text, [right, is_allowed]) = (sentence(acl), right_and_state(acl));
             let to = link("/console/user/revoke", &[("name", name), ("right", &id_of(acl))]);
             [
-                html!("<bdi>{}</bdi>", text.trim_start_matches(&*permission)),
-                if permission == "deny" { state_of("stopped", "■ denied") } else { state_of("well", "● allowed") },
+                right,
+                is_allowed,
                 match acl.principal == principal {
                     false => html!("<a href=\"{}\">for everyone</a>", address(ANY)),
                     true if state.options.is_readonly => Html::default(),

@@ -68,7 +68,12 @@ fn nothing_changes_unless_the_operator_has_opened_it() {
         assert_eq!(open.send(request, &["Origin: http://localhost:1"], body.as_bytes()).0, 403);
     }
     let only_pages = Console::with(&["-b", &node.address, "--anonymous", "pages"]);
-    for request in ["GET /console/users", "GET /console/user/quotas?name=a", "POST /console/user/check?name=a"] {
+    for request in [
+        "GET /console/users",
+        "GET /console/topic/rights?name=orders",
+        "GET /console/user/quotas?name=a",
+        "POST /console/user/check?name=a",
+    ] {
         assert_eq!(only_pages.send(request, &own, b"right=describe").0, 403, "{request}");
     }
     assert_eq!(open.send("GET /console/topic/delete?name=orders&confirmed=orders", &own, b"").0, 200);

@@ -35,7 +35,8 @@ pub(super) fn form(kind: Kind, visit: &Visit) -> Form {
     );
     let undo = if kind == Kind::Drain { undo } else { Html::default() };
     let (back, button) = ("/console/brokers".to_owned(), (kind == Kind::Stop).then_some("Stop"));
-    Form { title, back, intro: html!("<p>{}</p>{}", intro, undo), fields: limit.into_iter().collect(), button }
+    let intro = html!("<p>{}</p>{}", intro, undo);
+    Form { title, back, intro, fields: limit.into_iter().collect(), button, ..Form::default() }
 }
 
 pub(super) async fn change(kind: Kind, visit: &Visit, input: &Input) -> Result<Change, CommandError> {

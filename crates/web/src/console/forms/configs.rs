@@ -43,9 +43,7 @@ pub(super) fn without_secrets(lines: &str) -> String {
 }
 
 pub(super) fn field(own: String) -> Field {
-    Field::new("configs", "Configs", Control::Configs)
-        .with(own)
-        .hint("One in each line, such as retention.ms=86400000.")
+    Field::new("configs", "Configs", Control::Configs).with(own).hint("One in each line, such as retention.ms=7d.")
 }
 
 /// The configs that are set on a resource itself.

@@ -108,12 +108,13 @@ pub(super) fn all(form: &Form, address: &str, input: Option<&Input>) -> Html {
     let fields = form.fields.iter().map(|field| field.show(input.map_or(&field.value, |input| input.raw(field.name))));
     html!(
         "{}<form class=\"fields\" method=\"post\" action=\"{}\">{}<p class=\"actions\">\
-         <button class=\"main\">{}</button><a href=\"{}\">Cancel</a></p></form>",
+         <button class=\"main\">{}</button><a href=\"{}\">Cancel</a></p></form>{}",
         form.intro,
         address,
         fields.collect::<Html>(),
         form.button.unwrap_or("Show changes"),
-        form.back
+        form.back,
+        form.help
     )
 }
 

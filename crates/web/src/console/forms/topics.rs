@@ -1,6 +1,6 @@
 //! Creates, changes and deletes a topic.
 
-use client::admin::ResourceType;
+use client::admin::{ConfigResource, ResourceType};
 use tools::{cluster::Total, human};
 
 use super::{
@@ -11,7 +11,7 @@ use super::{
 use crate::{
     commands::{CommandError, Words},
     html,
-    html::link,
+    html::{Html, link},
     site::Visit,
 };
 
@@ -61,9 +61,23 @@ pub(super) async fn change_form(visit: &Visit) -> Result<Form, Failure> {
     let fields = vec![
         Field::new("partitions", "Partitions", Control::Number).with(partitions.to_string()).hint(hint),
         configs::field(configs::own(visit, ResourceType::Topic, name).await?)
-            .hint("One in each line, such as retention.ms=86400000. Remove a line to go back to the default."),
+            .hint("One in each line, such as retention.ms=7d. Remove a line to go back to the default."),
     ];
-    Ok(Form { title: format!("Change the topic {name}"), back: address(name), fields, ..Form::default() })
+    let help = usual_configs(visit, name).await?;
+    Ok(Form { title: format!("Change the topic {name}"), back: address(name), fields, help, ..Form::default() })
+}
+
+/// The configs that people change most often, as the topic has them now.
+async fn usual_configs(visit: &Visit, name: &str) -> Result<Html, Failure> {
+    let names = ["retention.ms", "retention.bytes", "cleanup.policy", "min.insync.replicas", "max.message.bytes"];
+    let resource = ConfigResource { kind: ResourceType::Topic, name: name.to_owned() };
+    let entries = visit.state.admin().await?.describe_configs(&resource, Some(&names), true).await?;
+    let entries = names.iter().filter_map(|name| entries.iter().find(|entry| entry.name == *name));
+    Ok(html!(
+        "<h2>Usual configs</h2>{}<p><a href=\"{}\">All configs</a></p>",
+        crate::console::configs::table_of(&entries.collect::<Vec<_>>()),
+        link("/console/configs", &[("kind", "topic"), ("name", name)])
+    ))
 }
 
 pub(super) fn change(visit: &Visit, form: &Form, input: &Input) -> Result<Change, CommandError> {
@@ -101,7 +115,7 @@ pub(super) async fn deletion_form(visit: &Visit) -> Result<Form, Failure> {
     let field = Field::new("confirmed", "Name of the topic", Control::Text).required().hint("Type it to confirm.");
     let id = Field::new("id", "", Control::Hidden).with(admin.cluster().topic(name, false).await?.id.to_string());
     let (title, button) = (format!("Delete the topic {name}"), Some("Delete topic"));
-    Ok(Form { title, back: address(name), intro, fields: vec![field, id], button })
+    Ok(Form { title, back: address(name), intro, fields: vec![field, id], button, ..Form::default() })
 }
 
 pub(super) fn delete(visit: &Visit, form: &Form, input: &Input) -> Result<Change, CommandError> {

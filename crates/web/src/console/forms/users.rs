@@ -64,6 +64,7 @@ pub(super) fn form(kind: Kind, visit: &Visit) -> Form {
                 Field::new("password", "Password", Control::Password).required(),
             ],
             button: Some("Add user"),
+            ..Form::default()
         },
         Kind::AddRight => Form {
             title: format!("Add a right for {name}"),
@@ -173,7 +174,7 @@ pub(super) async fn quotas_form(visit: &Visit) -> Form {
         Field::new(name, label, Control::Text).with(limit.map(|limit| typed(of, limit)).unwrap_or_default()).hint(hint)
     });
     let (title, intro) = (format!("Change the quotas of {name}"), intro.unwrap_or_else(Html::default));
-    Form { title, back: address(name), intro, fields: fields.into(), button: None }
+    Form { title, back: address(name), intro, fields: fields.into(), ..Form::default() }
 }
 
 pub(super) fn change_quotas(visit: &Visit, form: &Form, input: &Input) -> Result<Change, CommandError> {

@@ -39,6 +39,14 @@ pub(super) fn written_at(record: &FoundRecord) -> Html {
     if record.timestamp.0 < 0 { html!("no time") } else { exact_time(record.timestamp) }
 }
 
+/// The titles above the lines of records.
+pub(super) fn titles() -> Html {
+    html!(
+        "<p class=\"line titles quiet\" aria-hidden=\"true\"><span>Time</span><span>Partition:offset</span>\
+         <span>Key</span><span>Value</span></p>"
+    )
+}
+
 /// A record in one line.
 fn line(record: &FoundRecord, names_topic: bool) -> Html {
     let [key, value] = parts(record);
@@ -50,7 +58,7 @@ fn line(record: &FoundRecord, names_topic: bool) -> Html {
         "<span class=\"quiet when\">{}</span> <span class=\"quiet place\" title=\"partition:offset\">{}{}:{}</span> \
          <bdi class=\"key\">{}</bdi> <bdi class=\"value\">{}</bdi>",
         written_at(record),
-        if names_topic { format!("{} ", record.topic) } else { String::new() },
+        if names_topic { html!("<span class=\"of-topic\">{}</span> ", &*record.topic) } else { Html::default() },
         record.partition,
         record.offset.0,
         key,
