@@ -14,6 +14,7 @@ use client::{
 
 mod brokers;
 mod certificates;
+mod detour;
 mod faults;
 mod findings;
 pub(crate) mod flawed_logs;

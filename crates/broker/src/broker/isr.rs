@@ -35,6 +35,8 @@ struct State {
     sent: SortedMap<Key, (Arc<Partition>, Proposal, usize)>,
     asked: Option<PendingResponse>,
     retry_at: Option<Monotonic>,
+    /// Why the last request has failed. The log has each reason once.
+    last_refusal: Option<Result<ErrorCode, NoResponse>>,
     /// Effects of the controller's answers, for the caller to apply.
     follows: Vec<(Arc<Partition>, Follows)>,
     /// How many times an ISR shrank, and how many times one grew.
@@ -134,14 +136,17 @@ impl State {
             Ok(response) if response.error_code == ErrorCode::NONE => response,
             refused => {
                 let refused = refused.map(|response| response.error_code);
-                tracing::warn!(
-                    ?refused,
-                    partitions = self.sent.len(),
-                    "the controller did not change in-sync replicas"
-                );
+                if self.last_refusal.replace(refused) != Some(refused) {
+                    tracing::warn!(
+                        refused = refused.map_or_else(|error| error.to_string(), |code| format!("{code:?}")),
+                        partitions = self.sent.len(),
+                        "the controller did not change in-sync replicas"
+                    );
+                }
                 return self.again(now);
             }
         };
+        self.last_refusal = None;
         for topic in response.topics {
             for answered in topic.partitions {
                 let key = (topic.topic_id, answered.partition_index);

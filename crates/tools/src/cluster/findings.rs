@@ -32,6 +32,10 @@ pub fn failures(findings: &SortedMap<BrokerId, Findings>) -> impl Iterator<Item 
     findings.iter().flat_map(|(id, found)| found.failures.iter().map(move |failure| (*id, failure)))
 }
 
+pub(super) fn cannot_log_in_to_controllers(snapshot: &ClusterSnapshot) -> bool {
+    failures(&snapshot.brokers.findings).any(|(_, failure)| failure.is_to_controller && failure.step == Step::Login)
+}
+
 /// What a node cannot do, before the name of the other one.
 #[must_use]
 pub fn cannot(step: Step) -> &'static str {
@@ -96,7 +100,7 @@ fn problem(snapshot: &ClusterSnapshot, step: Step, failures: &[(BrokerId, &Failu
     let helps = match step {
         Step::Login if is_all_about(&["GSSAPI", "ticket", "KDC"]) => {
             "read the logs of both nodes. The keytab of each needs the newest key of its principal, and the KDC has to \
-             be up. A new keytab needs no restart"
+             be up; restart no node until it is. A new keytab needs no restart"
         }
         Step::Login if is_of_tokens => {
             "if the identity provider is down, bring it back, and restart no node until then. If it refuses a node, \

@@ -134,6 +134,11 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             let more = if_running(ids);
             problem.helps.add(more);
         }
+        if findings::cannot_log_in_to_controllers(snapshot) {
+            let usual =
+                std::mem::replace(&mut problem.helps, say!["first mend the logins between the nodes, as below"]);
+            problem.helps.add(usual);
+        }
         problem
     }));
     all.extend(shared_addresses(snapshot));

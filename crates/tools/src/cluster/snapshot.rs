@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout_at};
 use super::{
     ANSWER_TIMEOUT, Brokers, Groups, LagQuery, Place, StoreFailure, TopicSettings, Total,
     brokers::is_crowded,
-    explain,
+    detour, explain,
     groups::{self, Offsets},
     groups_behind,
     health::{UnhealthyPartition, unhealthy},
@@ -140,6 +140,15 @@ struct Answers {
 impl ClusterSnapshot {
     /// Asks all brokers. What does not answer in time is in `missing`.
     pub(super) async fn take(admin: &Admin, overdue_ms: i64) -> Result<Self, AdminError> {
+        let (snapshot, detour) = Self::take_at(admin, overdue_ms).await?;
+        match detour.filter(|_| !snapshot.has_controller()) {
+            Some(other) => Ok(Box::pin(Self::take_at(&other, overdue_ms)).await?.0),
+            None => Ok(snapshot),
+        }
+    }
+
+    /// The same as one broker sees the cluster, and perhaps another that reaches the controller sooner.
+    async fn take_at(admin: &Admin, overdue_ms: i64) -> Result<(Self, Option<Admin>), AdminError> {
         let (cluster, topics) = tokio::join!(admin.describe_cluster(), admin.topics(None));
         let (mut cluster, topics) = (cluster?, topics?);
         let taken_at = now();
@@ -158,8 +167,8 @@ impl ClusterSnapshot {
         });
         let lacking = topics.iter().filter(|topic| topic.partitions.iter().any(|p| p.isr.len() < p.replicas.len()));
         let lacking = lacking.map(|topic| topic.name.as_str()).collect::<Vec<_>>();
-        let (controller, answers, topic_settings, sight_of_transactions) = tokio::join!(
-            ask_controller(admin, first, by),
+        let ((controller, detour), answers, topic_settings, sight_of_transactions) = tokio::join!(
+            detour::beside(admin, &cluster.id, ask_controller(admin, first, by)),
             join_all(asked),
             until(first, TopicSettings::of(admin, &lacking)),
             until(first, sight::of_transactions(admin, &topics)),
@@ -290,7 +299,7 @@ impl ClusterSnapshot {
             missing,
         };
         snapshot.note_unknown_groups();
-        Ok(snapshot)
+        Ok((snapshot, detour))
     }
 
     /// Adds to `missing` what is not known about groups.

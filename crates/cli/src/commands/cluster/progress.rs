@@ -72,7 +72,7 @@ impl Progress {
         self.copies.iter().filter(move |(_, (_, since))| since.elapsed() >= time).map(|(copy, _)| copy)
     }
 
-    /// What is left: `12 replicas with 3.1 GiB left, about 5 min; orders-7 stands still on broker 4`.
+    /// What is left: `12 replicas with 3.1 GiB left, about 5 min; orders-7 comes no closer on broker 4`.
     fn line(&mut self, cluster: &Cluster, plan: &Plan, limit: u64) -> String {
         let arriving = || cluster.partitions.values().flat_map(|partition| &partition.arriving);
         let copies = plan.copies() + arriving().count() as u64;
@@ -96,7 +96,7 @@ impl Progress {
                 count => format!(", and {count} more"),
             };
             let place = self.names.get(id).map_or_else(|| format!("on broker {id}"), |name| format!("in {name}"));
-            line += &format!("; {name} stands still {place}{others}");
+            line += &format!("; {name} comes no closer {place}{others}");
         }
         line
     }
@@ -156,7 +156,7 @@ mod tests {
         // Producers write faster than it is copied.
         assert_eq!(progress.hopeless(&copying(2 << 30)), []);
         let line = progress.line(&copying(2 << 30), &Plan::default(), u64::MAX);
-        assert_eq!(line, "1 replica with 2.0 GiB left; orders-7 stands still on broker 4");
+        assert_eq!(line, "1 replica with 2.0 GiB left; orders-7 comes no closer on broker 4");
         assert_eq!(
             progress.line(&copying(1 << 30), &Plan::default(), u64::MAX).split_once("; ").unwrap().0,
             "1 replica with 1.0 GiB left, about 20 min"

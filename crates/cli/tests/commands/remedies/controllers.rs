@@ -15,7 +15,8 @@ fn both_dead_nodes_of_three_are_named_and_nothing_is_said_to_work() {
     site.stop(3);
     site.problem("partitions_offline", "Broker 3 has been down");
     site.kill(2);
-    let problem = site.problem("no_controller", "Brokers 2 and 3 do not answer");
+    let problem = site.problem("no_controller", "Broker 2 does not answer");
+    assert!(problem.text.contains("Broker 3 counts as down"), "{}", problem.text);
     assert!(problem.text.contains("Producers with acks=all time out in 1 partition of orders"), "{}", problem.text);
     assert!(!problem.page.contains("still work") && !problem.page.contains("unclean"), "{}", problem.page);
     let pair = site.problem("partitions_offline", "1 partition of pair");
@@ -31,6 +32,19 @@ fn both_dead_nodes_of_three_are_named_and_nothing_is_said_to_work() {
     site.start_as_advised(&problem);
     site.recovers_from("no_controller");
     site.produce("orders", "a\n");
+}
+
+#[test]
+fn a_broker_that_is_cut_off_from_the_controller_does_not_say_that_there_is_none() {
+    let mut site = Site::of(&[1], &[2]);
+    site.wait_for_brokers(2);
+    site.kill(1);
+    site.move_controller(1);
+    site.configure(1, COMBINED, &format!("controller.quorum.voters=1@{}", site.controller_address(1)));
+    site.start(1);
+    let at_2 = format!("milena -b {} cluster describe", site.address(2));
+    let page = || String::from_utf8(run(&at_2, "").stdout).unwrap();
+    site.until(|| Some(page()).filter(|page| page.contains("Broker 2 is down") && !page.contains("no controller")));
 }
 
 #[test]

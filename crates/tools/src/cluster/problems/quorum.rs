@@ -68,8 +68,15 @@ pub(super) fn no_controller(snapshot: &ClusterSnapshot) -> Option<Problem> {
     let silent = silent.filter(|id| voters.is_empty() || voters.contains(id)).collect::<Vec<_>>();
     let unasked = voters.iter().copied().filter(|id| !is_broker(snapshot, *id)).collect::<Vec<_>>();
     let mut why = Sentence::default();
-    if !silent.is_empty() {
-        why.add(say![silent.clone(), verb(&silent, " does not answer", " do not answer")]);
+    // One that the last controller has fenced was not asked.
+    let (down, unreachable) = silent.iter().partition::<Vec<BrokerId>, _>(|id| snapshot.brokers.state(**id) == "down");
+    for (ids, one, several) in
+        [(down, " counts as down", " count as down"), (unreachable, " does not answer", " do not answer")]
+    {
+        if !ids.is_empty() {
+            let verb = verb(&ids, one, several);
+            why.add(say![ids, verb]);
+        }
     }
     if !full.is_empty() {
         let so =

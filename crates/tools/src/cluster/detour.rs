@@ -1,0 +1,40 @@
+//! A broker that is cut off from the controllers looks like a cluster without any, and its metadata are old.
+
+use std::future::pending;
+
+use client::{Admin, Cluster, cluster::ClusterOptions};
+use tokio::time::{sleep, timeout};
+
+use super::{ANSWER_TIMEOUT, join_all};
+use crate::controller::active;
+
+/// How many brokers are tried.
+const TRIED_MAX: usize = 4;
+
+/// Runs a request for the controller. If that is slow, it also returns a way through another broker of the same
+/// cluster, at which an active controller has answered meanwhile.
+pub(super) async fn beside<T>(admin: &Admin, cluster_id: &str, request: impl Future<Output = T>) -> (T, Option<Admin>) {
+    let mut found = None;
+    let search = async {
+        sleep(ANSWER_TIMEOUT / 3).await;
+        let tried = admin.cluster().addresses().into_iter().take(TRIED_MAX);
+        let tried = tried.map(|address| timeout(ANSWER_TIMEOUT / 2, through(admin, cluster_id, address)));
+        found = join_all(tried).await.into_iter().flatten().flatten().next();
+        pending().await
+    };
+    let answer = tokio::select! {
+        answer = request => answer,
+        never = search => never,
+    };
+    (answer, found)
+}
+
+async fn through(admin: &Admin, cluster_id: &str, address: String) -> Option<Admin> {
+    let usual = admin.cluster().options().clone();
+    let options = ClusterOptions { bootstrap: vec![address], has_one_broker: false, first_is: None, ..usual };
+    let other = Admin::new(Cluster::connect(options).await.ok()?);
+    // From here, an advertised address may lead to another cluster.
+    other.describe_cluster().await.ok().filter(|cluster| cluster.id == cluster_id)?;
+    active(&other.describe_quorum().await.ok()??)?;
+    Some(other)
+}
