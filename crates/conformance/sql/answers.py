@@ -65,6 +65,21 @@ QUERIES = [
         "WITH RECURSIVE r(n, fee) AS (SELECT 1, 0::DECIMAL(9, 2) UNION ALL "
         "SELECT n + 1, 0.5::DECIMAL(9, 2) FROM r WHERE n < 3) SELECT * FROM r"
     ),
+    *(
+        f"WITH o AS (SELECT id, paid AS name, customer FROM orders), a AS (SELECT {items} FROM o) SELECT {used} FROM a"
+        for items, used in [
+            ("customer.name, *", "id, name"),
+            ("*, customer.name", "id, name"),
+            ("customer.name, id, name", "id, name"),
+            ("* EXCLUDE (name), customer.name", "*"),
+            ("o.*, customer.address.city", "*"),
+        ]
+    ),
+    "SELECT name, count(*) AS n FROM (SELECT *, customer.name FROM orders) GROUP BY ROLLUP (1)",
+    (
+        "SELECT id, count(*) OVER (ORDER BY d RANGE INTERVAL '1 month' PRECEDING) AS n "
+        "FROM (SELECT id, (DATE '2024-01-01' + id::INT)::DATE AS d FROM orders ORDER BY id LIMIT 500)"
+    ),
     "SELECT sign(amount - 9)::INT AS s, count(*) AS n FROM orders GROUP BY 1",
     "WITH orders AS (SELECT 1 AS id) SELECT ARRAY[(SELECT count(*) FROM orders), 2] AS a",
     "SELECT * EXCLUDE (a), b / 1_000 AS c, 'x' || b + 1 AS d, a = b IS NULL AS e FROM (VALUES (1, 500)) v(a, b)",
@@ -416,6 +431,10 @@ def duckdb_agrees(site: Site) -> str:
         "SELECT string_agg(country, ',' ORDER BY 1) FROM orders",
         "SELECT count(*) FROM orders a JOIN range(2) b",
         "(SELECT DISTINCT ON (paid) paid, amount FROM orders ORDER BY paid, amount DESC) ORDER BY paid",
+        "SELECT count(*) OVER (ORDER BY kafka_timestamp::DATE RANGE 6 PRECEDING) FROM orders",
+        "SELECT count(*) OVER (ORDER BY kafka_timestamp RANGE BETWEEN CURRENT ROW AND 60 FOLLOWING) FROM orders",
+        "SELECT count(*) OVER (ORDER BY kafka_timestamp RANGE INTERVAL '1 month' PRECEDING) FROM orders",
+        "SELECT substring(country FROM '[A-Z]') FROM orders",
         "SELECT trim(country, 'a', 'b') FROM orders",
         "SELECT * FROM unnest([1.5]) t(x INT)",
         "SELECT array_agg(id LIMIT 2) FROM orders",
@@ -429,6 +448,10 @@ def duckdb_agrees(site: Site) -> str:
         "SELECT lag(1 + nullif(id, 2) IGNORE NULLS) OVER (ORDER BY id) FROM orders",
     ]:
         site.refuses(query, "is not supported; use")
+    site.refuses("SELECT customer ->> 'name' FROM orders", "column.field")
+    hidden = "FROM (SELECT id, -id AS name, customer FROM orders)"
+    first = site.rows(f"SELECT * EXCLUDE (name), customer.name {hidden} ORDER BY name LIMIT 1")[0]
+    expect("the order by a field beside *", first["name"], "c0")
     inner = "SELECT id FROM orders WHERE id IN (SELECT n + 1 FROM r) AND id < 4"
     site.refuses(f"WITH RECURSIVE r(n) AS (SELECT 1::BIGINT UNION ALL {inner}) SELECT * FROM r", "use one join")
     site.rows("SELECT substr(country, 1, 1), count(*) FROM orders GROUP BY country ORDER BY substr(country, 1, 1)")

@@ -86,7 +86,6 @@ impl Engine {
             .with_physical_optimizer_rules(exact::physical_rules())
             .with_physical_optimizer_rule(Arc::new(super::yielding::Rule))
             .build();
-        datafusion_functions_json::register_all(&mut state)?;
         exact::register(&mut state)?;
         Ok(Self { state, limits, sample, kept: keeps_maps.then(Kept::default), tables: None, is_for_tables: false })
     }

@@ -56,6 +56,9 @@ pub(super) fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Syn
 }
 
 pub(super) fn register(state: &mut SessionState) -> Result<()> {
+    // It has to see `->>` before the functions for JSON do.
+    state.register_expr_planner(Arc::new(planning::Operators))?;
+    datafusion_functions_json::register_all(state)?;
     for name in ["sum", "avg"] {
         state.register_udaf(Arc::new(sums::Wide::new(state.udaf(name)?).into()))?;
     }
@@ -74,5 +77,5 @@ pub(super) fn register(state: &mut SessionState) -> Result<()> {
     for name in [super::spelling::Named::CAST, super::spelling::Named::SUBQUERY] {
         state.register_udf(Arc::new(super::spelling::Named::new(name).into()))?;
     }
-    state.register_expr_planner(Arc::new(planning::Operators))
+    Ok(())
 }

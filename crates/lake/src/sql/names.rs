@@ -11,6 +11,9 @@ use datafusion::{
 /// How much of an expression becomes a name.
 const NAME_MAX: usize = 100;
 
+/// An invisible character, which ends no name that a user gives.
+const PROVISIONAL: char = '\u{2063}';
+
 /// A column without `AS` gets the name of its field, or else its own text.
 pub(crate) fn named(schema: &Schema, query: &ast::Statement) -> SchemaRef {
     let items = if let ast::Statement::Query(query) = query { first_select(query) } else { &[] };
@@ -21,20 +24,37 @@ pub(crate) fn named(schema: &Schema, query: &ast::Statement) -> SchemaRef {
             SelectItem::ExprWithAlias { alias, .. } => alias.value.clone(),
             _ => continue,
         };
-        let hidden = private(&own, at);
-        names.iter_mut().filter(|name| **name == hidden).for_each(|name| name.clone_from(&own));
+        let hidden = [private(&own, at), provisional(&own, at)];
+        names.iter_mut().filter(|name| hidden.contains(name)).for_each(|name| name.clone_from(&own));
     }
     names.iter_mut().zip(items.iter().take_while(|item| is_single(item))).for_each(rename);
     if !items.iter().all(is_single) {
         names.iter_mut().rev().zip(items.iter().rev().take_while(|item| is_single(item))).for_each(rename);
     }
-    let (own, mut used) = (names.iter().collect::<BTreeSet<_>>(), BTreeSet::new());
-    let fields = schema.fields().iter().zip(&names).map(|(field, name)| {
-        let numbered = (2..).map(|number| format!("{name}_{number}")).filter(|other| !own.contains(other));
-        let unique = [name.clone()].into_iter().chain(numbered).find(|name| used.insert(name.clone()));
-        field.as_ref().clone().with_name(unique.unwrap_or_default()).with_nullable(true)
-    });
+    let fields = schema.fields().iter().zip(settled(&names));
+    let fields = fields.map(|(field, name)| field.as_ref().clone().with_name(name).with_nullable(true));
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+}
+
+/// The final names of some columns. One that repeats gets a number.
+pub(super) fn settled(names: &[String]) -> Vec<String> {
+    let names = || names.iter().map(|name| meant_by(name).unwrap_or(name));
+    let (own, mut used) = (names().collect::<BTreeSet<_>>(), BTreeSet::new());
+    let unique = |name: &str| {
+        let numbered = (2..).map(|number| format!("{name}_{number}")).filter(|other| !own.contains(&**other));
+        [name.to_owned()].into_iter().chain(numbered).find(|name| used.insert(name.clone())).unwrap_or_default()
+    };
+    names().map(unique).collect()
+}
+
+/// What the engine calls an item whose name may repeat, until all columns of its list are known.
+pub(super) fn provisional(name: &str, at: usize) -> String {
+    format!("{name}:{at}{PROVISIONAL}")
+}
+
+/// The name for which a provisional one stands.
+pub(super) fn meant_by(name: &str) -> Option<&str> {
+    Some(name.strip_suffix(PROVISIONAL)?.rsplit_once(':')?.0)
 }
 
 /// What the engine calls an item of a list whose own name would confuse it.

@@ -70,7 +70,8 @@ impl VisitorMut for Speller {
         let is_answer = self.depth == 0 && matches!(*query.body, SetExpr::Select(_)) && query.pipe_operators.is_empty();
         let mut order = query.order_by.as_mut().filter(|_| matches!(*query.body, SetExpr::Select(_)));
         for select in selects_of(&mut query.body) {
-            selects::name_fields(select);
+            selects::name_fields(select, order.as_deref_mut());
+            selects::spell_sets(select);
             selects::tell_apart(&mut select.projection, is_answer);
             selects::expand_wildcard(select);
             selects::qualify_keys(select);

@@ -17,6 +17,7 @@ use datafusion::{
 };
 
 use super::expressions::hidden;
+use crate::sql::names;
 
 thread_local! {
     /// The engine asks again about the relation that it is asked to plan.
@@ -52,6 +53,7 @@ impl RelationPlanner for Subqueries {
         if let Some(names) = names {
             plan = renamed(plan, names, context)?;
         }
+        plan = with_final_names(plan)?;
         let has_keys = |plan: &LogicalPlan| match plan {
             LogicalPlan::Aggregate(aggregate) => Ok(!aggregate.group_expr.is_empty()),
             plan => Ok(matches!(plan, LogicalPlan::Distinct(_) | LogicalPlan::Limit(_) | LogicalPlan::Window(_))),
@@ -67,6 +69,16 @@ impl RelationPlanner for Subqueries {
         }
         Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
     }
+}
+
+fn with_final_names(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let old = plan.schema().columns();
+    if old.iter().all(|column| names::meant_by(&column.name).is_none()) {
+        return Ok(plan);
+    }
+    let new = names::settled(&old.iter().map(|column| column.name.clone()).collect::<Vec<_>>());
+    let new = old.into_iter().zip(new).map(|(old, new)| Expr::Column(old.clone()).alias_qualified(old.relation, new));
+    LogicalPlanBuilder::from(plan).project(new)?.build()
 }
 
 /// The engine cannot rename a column with capitals.

@@ -69,6 +69,11 @@ impl ExprPlanner for Operators {
                     _ => {}
                 }
             }
+            BinaryOperator::Arrow | BinaryOperator::LongArrow
+                if let Ok(DataType::Struct(_)) = expr.left.get_type(schema) =>
+            {
+                return plan_err!("-> and ->> read JSON text, and this is a struct; write column.field");
+            }
             BinaryOperator::DuckIntegerDivide => return plan_err!("// is not supported; use floor(a / b)"),
             _ => {}
         }

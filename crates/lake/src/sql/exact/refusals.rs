@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use datafusion::{
-    arrow::datatypes::DataType,
+    arrow::{compute::kernels::cast_utils::parse_interval_month_day_nano, datatypes::DataType},
     common::{
         DFSchema,
         tree_node::{TreeNode as _, TreeNodeRecursion},
@@ -11,7 +11,7 @@ use datafusion::{
     execution::SessionState,
     logical_expr::{
         BinaryExpr, Cast, Distinct, Expr, ExprSchemable as _, Join, JoinType, LogicalPlan, Operator, Subquery,
-        WindowFrameBound,
+        WindowFrameBound, WindowFrameUnits,
         utils::{merge_schema, split_conjunction},
     },
     sql::sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, TableFactor, Visit as _, Visitor},
@@ -174,6 +174,12 @@ impl Visitor for Clauses<'_> {
             }
             ast::Expr::Trim { trim_characters: Some(all), .. } if all.len() > 1 => {
                 ControlFlow::Break(("trim with three arguments", "one text with all the characters"))
+            }
+            ast::Expr::Substring { substring_from: Some(from), .. }
+                if let ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::SingleQuotedString(_), .. }) =
+                    &**from =>
+            {
+                ControlFlow::Break(("substring with a pattern", "regexp_match(text, pattern)[1]"))
             }
             ast::Expr::SimilarTo { .. } => ControlFlow::Break(("SIMILAR TO", "LIKE, or ~ with a regular expression")),
             _ => ControlFlow::Continue(()),
@@ -355,25 +361,37 @@ fn of_defaults(plan: &LogicalPlan) -> Option<Refusal> {
     window.window_expr.iter().any(is_cut).then_some(("a fraction as the default for integers", "coalesce(lag(…), 0.5)"))
 }
 
-/// The offset of a `RANGE` would be rounded to the digits of its column.
+/// Offsets of a `RANGE` that the engine takes for something else.
 fn of_ranges(plan: &LogicalPlan) -> Option<Refusal> {
     use WindowFrameBound::{Following, Preceding};
     let LogicalPlan::Window(window) = plan else { return None };
-    let is_rounded = |expr: &Expr| {
-        let Expr::WindowFunction(call) = expr else { return None };
-        let frame = &call.params.window_frame;
+    window.window_expr.iter().find_map(|expr| {
+        let Expr::WindowFunction(call) = expr.clone().unalias() else { return None };
+        let frame = Some(&call.params.window_frame).filter(|frame| frame.units == WindowFrameUnits::Range)?;
         let of = call.params.order_by.first()?.expr.get_type(window.input.schema()).ok()?;
-        let (DataType::Decimal128(_, scale) | DataType::Decimal256(_, scale)) = of else { return None };
-        let digits = |bound: &WindowFrameBound| match bound {
-            Preceding(offset) | Following(offset) => {
-                Some(offset.to_string().split_once('.')?.1.trim_end_matches('0').len())
-            }
-            WindowFrameBound::CurrentRow => None,
-        };
-        Some(digits(&frame.start_bound).max(digits(&frame.end_bound))? as i64 > i64::from(scale))
-    };
-    let is_rounded = window.window_expr.iter().any(|expr| is_rounded(expr) == Some(true));
-    is_rounded.then_some(("a RANGE with more digits than its decimal", "a CAST of the column to DOUBLE"))
+        [&frame.start_bound, &frame.end_bound].into_iter().find_map(|bound| match bound {
+            Preceding(offset) | Following(offset) if !offset.is_null() => of_offset(&offset.to_string(), &of),
+            _ => None,
+        })
+    })
+}
+
+fn of_offset(offset: &str, of: &DataType) -> Option<Refusal> {
+    let digits = offset.split_once('.').map_or(0, |(_, fraction)| fraction.trim_end_matches('0').len());
+    match of {
+        DataType::Decimal128(_, scale) | DataType::Decimal256(_, scale) if digits as i64 > i64::from(*scale) => {
+            Some(("a RANGE with more digits than its decimal", "a CAST of the column to DOUBLE"))
+        }
+        // It would count months.
+        of if of.is_temporal() && offset.trim().parse::<f64>().is_ok_and(|number| number != 0.0) => {
+            Some(("a RANGE over dates or times without a unit", "one such as INTERVAL '6 days' PRECEDING"))
+        }
+        // At the end of a month, the bound of a later row may be earlier, and the engine only moves it forward.
+        DataType::Timestamp(..) if parse_interval_month_day_nano(offset).is_ok_and(|it| it.months != 0) => {
+            Some(("a RANGE of months or years over timestamps", "days, or order the window by the time::DATE"))
+        }
+        _ => None,
+    }
 }
 
 /// What is between an expression and the top of its condition.

@@ -8,7 +8,7 @@ use datafusion::sql::sqlparser::{
     parser::Parser,
 };
 
-use crate::sql::names::{is_single, name_of, private};
+use crate::sql::names::{is_single, meant_by, name_of, private};
 
 /// The names of the columns in a node.
 fn names_in(node: &impl Visit, tables: &[Option<String>], names: &mut BTreeSet<String>) {
@@ -26,7 +26,7 @@ fn names_in(node: &impl Visit, tables: &[Option<String>], names: &mut BTreeSet<S
 }
 
 /// The position of the item that a key of `ORDER BY` gives as a number.
-fn position(key: &Expr) -> Option<usize> {
+pub(super) fn position(key: &Expr) -> Option<usize> {
     let Expr::Value(ast::ValueWithSpan { value: ast::Value::Number(number, _), .. }) = key else { return None };
     number.parse::<usize>().ok()?.checked_sub(1)
 }
@@ -89,7 +89,7 @@ pub(super) fn drop_unused(query: &mut ast::Query) {
     }
 }
 
-fn expr_of(item: &SelectItem) -> Option<&Expr> {
+pub(super) fn expr_of(item: &SelectItem) -> Option<&Expr> {
     if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item { Some(expr) } else { None }
 }
 
@@ -141,7 +141,8 @@ pub(super) fn unshadow(query: &mut ast::Query, is_answer: bool) {
         let name =
             if let SelectItem::ExprWithAlias { alias, .. } = item { alias.value.clone() } else { name_of(&expr) };
         let is_column = matches!(item, SelectItem::UnnamedExpr(Expr::Identifier(_)));
-        let own = if shadows(item) { private(&name, at) } else { name.clone() };
+        let own =
+            if shadows(item) || !is_answer && meant_by(&name).is_some() { private(&name, at) } else { name.clone() };
         let (own, name) = (Ident::with_quote('"', own), Ident::with_quote('"', name));
         for key in keys.iter_mut().filter(|key| matches!(&key.expr, Expr::Identifier(it) if it.value == name.value)) {
             key.expr = Expr::Identifier(own.clone());

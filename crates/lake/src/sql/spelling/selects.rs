@@ -7,7 +7,8 @@ use datafusion::sql::sqlparser::ast::{
     SelectItemQualifiedWildcardKind, TableFactor, VisitMut, WildcardAdditionalOptions, WindowSpec, WindowType,
 };
 
-use crate::sql::names::{is_single, name_of, private};
+use super::order::{expr_of, position};
+use crate::sql::names::{is_single, name_of, provisional};
 
 fn is_plain_wildcard(item: &SelectItem) -> bool {
     matches!(item, SelectItem::Wildcard(options) if options.to_string().is_empty())
@@ -37,7 +38,7 @@ pub(super) fn tell_apart(items: &mut [SelectItem], is_answer: bool) {
         *count += 1;
         let is_free = || own.iter().flatten().all(|other| other == expr || name_of(other) != name_of(inner));
         let alias = match expr {
-            _ if *count > 1 => private(&name_of(expr), at),
+            _ if *count > 1 => provisional(&name_of(expr), at),
             Expr::Cast { .. } if is_column && !is_answer && is_free() => name_of(inner),
             _ => continue,
         };
@@ -179,27 +180,79 @@ pub(super) fn qualify_keys(select: &mut Select) {
 }
 
 /// `customer.name` is called `name`, also for `ORDER BY` and for a query around this one.
-pub(super) fn name_fields(select: &mut Select) {
+pub(super) fn name_fields(select: &mut Select, mut order: Option<&mut ast::OrderBy>) {
     let tables = tables_of(select);
-    let name = |item: &SelectItem| match item {
-        SelectItem::UnnamedExpr(expr) => Some(name_of(expr)),
-        SelectItem::ExprWithAlias { alias, .. } => Some(alias.value.clone()),
-        _ => None,
+    let is_unknown = |table| name_of_table(table).is_none() && !matches!(table, TableFactor::Derived { .. });
+    let knows_tables = !factors_of(select).any(is_unknown);
+    let is_field = |expr: &Expr| match expr {
+        Expr::CompoundIdentifier(parts) if let [.., before, _] = &parts[..] => {
+            knows_tables && tables.iter().flatten().all(|table| *table != before.value)
+        }
+        Expr::CompoundFieldAccess { access_chain, .. } => {
+            matches!(access_chain.last(), Some(ast::AccessExpr::Dot(Expr::Identifier(_))))
+        }
+        _ => false,
     };
-    let Some(names) = select.projection.iter().map(name).collect::<Option<Vec<_>>>() else { return };
-    for (item, name) in select.projection.iter_mut().zip(&names) {
-        if let SelectItem::UnnamedExpr(expr @ Expr::CompoundIdentifier(parts)) = &*item
-            && let [.., before, _] = &parts[..]
-            && tables.iter().all(|table| table.as_ref().is_some_and(|table| *table != before.value))
-            && names.iter().filter(|other| *other == name).count() == 1
+    let (mut places, mut wildcards) = (BTreeMap::<String, Vec<usize>>::new(), Vec::new());
+    for (at, item) in select.projection.iter().enumerate() {
+        match item {
+            SelectItem::UnnamedExpr(expr) => places.entry(name_of(expr)).or_default().push(at),
+            SelectItem::ExprWithAlias { alias, .. } => places.entry(alias.value.clone()).or_default().push(at),
+            SelectItem::Wildcard(it) | SelectItem::QualifiedWildcard(_, it) => wildcards.push((at, excluded(it))),
+            _ => {}
+        }
+    }
+    for (at, item) in select.projection.iter_mut().enumerate() {
+        let SelectItem::UnnamedExpr(expr) = item else { continue };
+        if !is_field(expr) {
+            continue;
+        }
+        let name = name_of(expr);
+        let of_wildcards = wildcards.iter().filter(|(_, excluded)| !excluded.contains(&name)).map(|(at, _)| at);
+        // The places of the other items that may have this name.
+        let others = places[&name].iter().take(2).chain(of_wildcards).filter(|other| **other != at).min();
+        let alias = Ident::with_quote('"', if others.is_none() { name.clone() } else { provisional(&name, at) });
+        if let Some(ast::OrderBy { kind: ast::OrderByKind::Expressions(keys), .. }) = &mut order
+            && others.is_some_and(|other| *other > at)
         {
-            *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: Ident::with_quote('"', name) };
+            let keys = keys.iter_mut().filter(|key| matches!(&key.expr, Expr::Identifier(it) if it.value == name));
+            keys.for_each(|key| key.expr = Expr::Identifier(alias.clone()));
+        }
+        *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
+    }
+}
+
+/// The columns that a `*` leaves out.
+fn excluded(options: &WildcardAdditionalOptions) -> Vec<String> {
+    let of_exclude = match &options.opt_exclude {
+        Some(ast::ExcludeSelectItem::Single(name)) => std::slice::from_ref(name),
+        Some(ast::ExcludeSelectItem::Multiple(names)) => names,
+        None => &[],
+    };
+    let of_except = options.opt_except.iter().flat_map(|it| it.additional_elements.iter().chain([&it.first_element]));
+    let all = of_exclude.iter().filter_map(|name| name.0.last()?.as_ident()).chain(of_except);
+    all.map(|name| name.value.clone()).collect()
+}
+
+/// In `ROLLUP (1, 2)`, the engine takes the positions for constants.
+pub(super) fn spell_sets(select: &mut Select) {
+    let ast::GroupByExpr::Expressions(keys, _) = &mut select.group_by else { return };
+    let items = select.projection.iter().take_while(|item| is_single(item)).collect::<Vec<_>>();
+    for key in keys {
+        let (Expr::Rollup(sets) | Expr::Cube(sets) | Expr::GroupingSets(sets)) = key else { continue };
+        for key in sets.iter_mut().flatten() {
+            if let Some(expr) = position(key).and_then(|at| expr_of(items.get(at)?)) {
+                *key = expr.clone();
+            }
         }
     }
 }
 
+fn factors_of(select: &Select) -> impl Iterator<Item = &TableFactor> {
+    select.from.iter().flat_map(|from| from.joins.iter().map(|it| &it.relation).chain([&from.relation]))
+}
+
 /// The names of the tables, if they have any.
 pub(super) fn tables_of(select: &Select) -> Vec<Option<String>> {
-    let tables = select.from.iter().flat_map(|from| from.joins.iter().map(|it| &it.relation).chain([&from.relation]));
-    tables.map(|table| Some(name_of_table(table)?.0.last()?.as_ident()?.value.clone())).collect()
+    factors_of(select).map(|table| Some(name_of_table(table)?.0.last()?.as_ident()?.value.clone())).collect()
 }
