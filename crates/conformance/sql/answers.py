@@ -80,6 +80,10 @@ QUERIES = [
         "SELECT id, count(*) OVER (ORDER BY d RANGE INTERVAL '1 month' PRECEDING) AS n "
         "FROM (SELECT id, (DATE '2024-01-01' + id::INT)::DATE AS d FROM orders ORDER BY id LIMIT 500)"
     ),
+    "SELECT id FROM (SELECT id, items[1].price FROM (SELECT *, -id AS price FROM orders) ORDER BY price * 2 LIMIT 5)",
+    "SELECT id, customer.name FROM (SELECT *, -id AS name FROM orders) ORDER BY name + 1, name LIMIT 5",
+    "SELECT x.name FROM range(20) r(n), LATERAL (SELECT *, customer.name FROM orders WHERE orders.id = r.n) x",
+    "SELECT id, * EXCLUDE (id) FROM (SELECT id, paid FROM orders) ORDER BY id LIMIT 3",
     "SELECT sign(amount - 9)::INT AS s, count(*) AS n FROM orders GROUP BY 1",
     "WITH orders AS (SELECT 1 AS id) SELECT ARRAY[(SELECT count(*) FROM orders), 2] AS a",
     "SELECT * EXCLUDE (a), b / 1_000 AS c, 'x' || b + 1 AS d, a = b IS NULL AS e FROM (VALUES (1, 500)) v(a, b)",
@@ -435,6 +439,10 @@ def duckdb_agrees(site: Site) -> str:
         "SELECT count(*) OVER (ORDER BY kafka_timestamp RANGE BETWEEN CURRENT ROW AND 60 FOLLOWING) FROM orders",
         "SELECT count(*) OVER (ORDER BY kafka_timestamp RANGE INTERVAL '1 month' PRECEDING) FROM orders",
         "SELECT substring(country FROM '[A-Z]') FROM orders",
+        "SELECT o.*, o.customer.name FROM orders o, (SELECT 1 AS name) p ORDER BY name",
+        "SELECT *, customer.name FROM orders UNION ALL BY NAME SELECT 'x' AS name",
+        "SELECT DISTINCT ON (name) customer.name, * FROM (SELECT customer, 1 AS name FROM orders)",
+        "SELECT country, count(*) FROM orders GROUP BY ROLLUP (1, 3)",
         "SELECT trim(country, 'a', 'b') FROM orders",
         "SELECT * FROM unnest([1.5]) t(x INT)",
         "SELECT array_agg(id LIMIT 2) FROM orders",

@@ -192,6 +192,7 @@ impl From<DataFusionError> for SqlError {
                 if let SchemaError::FieldNotFound { field, valid_fields } = &**error =>
             {
                 let known = valid_fields.iter().map(|column| column.name.clone());
+                let known = known.filter(|name| super::names::meant_by(name).is_none());
                 let known = known.collect::<indexmap::IndexSet<_>>().into_iter().collect();
                 Self::NoColumn { name: field.flat_name(), known, of_table: false }
             }

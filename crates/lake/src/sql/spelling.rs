@@ -16,7 +16,10 @@ use datafusion::sql::sqlparser::{
     parser::Parser,
 };
 
-pub(super) use self::{named::Named, selects::by_name};
+pub(super) use self::{
+    named::Named,
+    selects::{by_name, may_miss},
+};
 
 pub(super) fn respell(statement: &mut ast::Statement) {
     _ = statement.visit(&mut Speller { depth: 0 });

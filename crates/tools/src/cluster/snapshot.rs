@@ -142,7 +142,7 @@ impl ClusterSnapshot {
     pub(super) async fn take(admin: &Admin, overdue_ms: i64) -> Result<Self, AdminError> {
         let (snapshot, detour) = Self::take_at(admin, overdue_ms).await?;
         match detour.filter(|_| !snapshot.has_controller()) {
-            Some(other) => Ok(Box::pin(Self::take_at(&other, overdue_ms)).await?.0),
+            Some(other) => Ok(Box::pin(Self::take_at(&other, overdue_ms)).await.map_or(snapshot, |(it, _)| it)),
             None => Ok(snapshot),
         }
     }

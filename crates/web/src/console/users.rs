@@ -131,7 +131,8 @@ pub(super) async fn of_topic(state: &Arc<State>, name: &str) -> Result<Page, Fai
             [linked(&acl.principal), state, right]
         });
         let rights = table("Rights", [(Column::Name, "User"), (Column::State, "State"), (Column::Long, "Right")], rows);
-        main.push(if rights == Html::default() { html!("<p>No ACL applies to this topic.</p>") } else { rights });
+        let none = "No ACL applies to this topic. With allow.everyone.if.no.acl.found=true, it is open to everyone.";
+        main.push(if rights == Html::default() { html!("<p>{}</p>", none) } else { rights });
         main.push(html!("<p class=\"quiet\">A user in super.users may do everything.</p>"));
     }
     main.push(html!("<p>Back to {}</p>", topic(name)));

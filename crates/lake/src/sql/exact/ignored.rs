@@ -1,7 +1,7 @@
 //! Clauses of other dialects that the parser takes, and the engine never looks at.
 
 use datafusion::sql::sqlparser::ast::{
-    self, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments, GroupByExpr, JoinConstraint,
+    self, Expr, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments, GroupByExpr, JoinConstraint,
     LimitClause, PipeOperator, SelectItem, SetExpr, TableFactor,
 };
 
@@ -61,6 +61,11 @@ pub(super) fn of_join(join: &ast::Join) -> Option<Refusal> {
 
 pub(super) fn of_select(select: &ast::Select) -> Option<Refusal> {
     let (GroupByExpr::All(modifiers) | GroupByExpr::Expressions(_, modifiers)) = &select.group_by;
+    let keys = if let GroupByExpr::Expressions(keys, _) = &select.group_by { &keys[..] } else { &[] };
+    let has_position = keys.iter().any(|key| {
+        let (Expr::Rollup(sets) | Expr::Cube(sets) | Expr::GroupingSets(sets)) = key else { return false };
+        sets.iter().flatten().any(|key| matches!(key, Expr::Value(it) if matches!(it.value, ast::Value::Number(..))))
+    });
     let has_pattern = select.projection.iter().any(|item| {
         matches!(item, SelectItem::Wildcard(it) | SelectItem::QualifiedWildcard(_, it) if it.opt_ilike.is_some())
     });
@@ -68,6 +73,7 @@ pub(super) fn of_select(select: &ast::Select) -> Option<Refusal> {
         (has_pattern, ("ILIKE behind *", "the names of the columns")),
         (select.flavor == ast::SelectFlavor::FromFirstNoSelect, ("FROM without SELECT", "SELECT *")),
         (!modifiers.is_empty(), ("a word behind the keys of GROUP BY", "GROUP BY ROLLUP (a, b), or CUBE (a, b)")),
+        (has_position, ("this position in ROLLUP, CUBE or GROUPING SETS", "the name of the column")),
         (select.into.is_some(), ("SELECT INTO", "only queries, or COPY for a file")),
         (select.prewhere.is_some(), ("PREWHERE", "WHERE")),
         (!select.connect_by.is_empty(), ("CONNECT BY", "WITH RECURSIVE")),
@@ -126,7 +132,7 @@ pub(super) fn of_call(call: &ast::Function, is_scalar: bool) -> Option<Refusal> 
                 "it on the aggregate itself, as in round(avg(a) OVER (), 2)",
             ),
         ),
-        (keys.any(|key| matches!(key.expr, ast::Expr::Value(_))), ("a position as the order in a call", "a column")),
+        (keys.any(|key| matches!(key.expr, Expr::Value(_))), ("a position as the order in a call", "a column")),
         (list.args.iter().any(is_row), ("TABLE.* in a call", "a column of that table")),
         (is_percentile && !list.clauses.is_empty(), ("ORDER BY within a percentile", "WITHIN GROUP (ORDER BY …)")),
         (ignores_null_treatment(call), ("IGNORE NULLS in this place", "it before OVER")),

@@ -2,7 +2,7 @@
 //! It then drops a `DISTINCT`, or keys of a `GROUP BY`. It also lets a sort pass an `OFFSET`, and reverses an aggregate
 //! to fit an order. So a subquery with keys or an order hides where its columns come from.
 
-use std::cell::Cell;
+use std::{cell::Cell, sync::Arc};
 
 use datafusion::{
     common::{
@@ -10,7 +10,7 @@ use datafusion::{
         tree_node::{Transformed, TreeNode as _},
     },
     logical_expr::{
-        Expr, LogicalPlan, LogicalPlanBuilder,
+        Expr, LogicalPlan, LogicalPlanBuilder, SubqueryAlias,
         planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning},
     },
     sql::sqlparser::ast::{TableAlias, TableFactor},
@@ -76,8 +76,15 @@ fn with_final_names(plan: LogicalPlan) -> Result<LogicalPlan> {
     if old.iter().all(|column| names::meant_by(&column.name).is_none()) {
         return Ok(plan);
     }
+    // The engine expects the alias of a lateral subquery at its top.
+    if let LogicalPlan::SubqueryAlias(SubqueryAlias { input, alias, .. }) = plan {
+        return LogicalPlanBuilder::from(with_final_names(Arc::unwrap_or_clone(input))?).alias(alias)?.build();
+    }
     let new = names::settled(&old.iter().map(|column| column.name.clone()).collect::<Vec<_>>());
-    let new = old.into_iter().zip(new).map(|(old, new)| Expr::Column(old.clone()).alias_qualified(old.relation, new));
+    let new = old.into_iter().zip(new).map(|(old, new)| match old.name == new {
+        true => Expr::Column(old),
+        false => Expr::Column(old.clone()).alias_qualified(old.relation, new),
+    });
     LogicalPlanBuilder::from(plan).project(new)?.build()
 }
 

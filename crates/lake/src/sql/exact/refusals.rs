@@ -18,7 +18,11 @@ use datafusion::{
 };
 
 use super::{AtZone, ignored, recursion};
-use crate::sql::{SqlError, names::is_single, spelling::by_name};
+use crate::sql::{
+    SqlError,
+    names::{is_single, meant_by},
+    spelling::{by_name, may_miss},
+};
 
 /// What is refused, and what to write in its place.
 pub(super) type Refusal = (&'static str, &'static str);
@@ -68,6 +72,36 @@ fn of_wildcard(from: &ast::TableWithJoins) -> ControlFlow<Refusal> {
     }
 }
 
+/// Until a list is planned, a name that may repeat in it is provisional, and nothing finds the column by it.
+fn of_names(query: &ast::Query) -> Option<Refusal> {
+    use SetQuantifier::{AllByName, ByName, DistinctByName};
+    let order = match &query.order_by {
+        Some(ast::OrderBy { kind: ast::OrderByKind::Expressions(keys), .. }) => &keys[..],
+        _ => &[],
+    };
+    let is_provisional =
+        |item: &_| matches!(item, ast::SelectItem::ExprWithAlias { alias, .. } if meant_by(&alias.value).is_some());
+    let mut bodies = vec![(&*query.body, false)];
+    while let Some((body, by_name)) = bodies.pop() {
+        match body {
+            SetExpr::Query(inner) if by_name || !order.is_empty() => bodies.push((&inner.body, by_name)),
+            SetExpr::SetOperation { left, right, set_quantifier, .. } => {
+                let by_name = by_name || matches!(set_quantifier, ByName | AllByName | DistinctByName);
+                bodies.extend([(&**left, by_name), (&**right, by_name)]);
+            }
+            SetExpr::Select(select) => {
+                let on = if let Some(ast::Distinct::On(keys)) = &select.distinct { &keys[..] } else { &[] };
+                let mut keys = order.iter().map(|key| &key.expr).chain(on);
+                if keys.any(|key| may_miss(key, select)) || by_name && select.projection.iter().any(is_provisional) {
+                    return Some(("finding a column by a name that its list may have twice", "AS to give it its own"));
+                }
+            }
+            _ => {}
+        }
+    }
+    None
+}
+
 fn has_pattern_of_postgres(call: &ast::Function) -> bool {
     let ast::FunctionArguments::List(list) = &call.args else { return false };
     ["to_char", "date_format"].contains(&&*call.name.to_string().to_ascii_lowercase())
@@ -103,6 +137,7 @@ impl Visitor for Clauses<'_> {
     type Break = Refusal;
 
     fn pre_visit_query(&mut self, query: &ast::Query) -> ControlFlow<Refusal> {
+        stop_at(of_names(query))?;
         stop_at(recursion::of_clauses(query).or_else(|| ignored::of_query(query)))?;
         let mut bodies = vec![&*query.body];
         while let Some(body) = bodies.pop() {

@@ -8,10 +8,10 @@ use datafusion::sql::sqlparser::{
     parser::Parser,
 };
 
-use crate::sql::names::{is_single, meant_by, name_of, private};
+use crate::sql::names::{is_single, meant_by, name_of, private, provisional};
 
 /// The names of the columns in a node.
-fn names_in(node: &impl Visit, tables: &[Option<String>], names: &mut BTreeSet<String>) {
+pub(super) fn names_in(node: &impl Visit, tables: &[Option<String>], names: &mut BTreeSet<String>) {
     _ = ast::visit_expressions(node, |expr| {
         match expr {
             Expr::Identifier(name) => _ = names.insert(name.value.clone()),
@@ -113,7 +113,7 @@ pub(super) fn unshadow(query: &mut ast::Query, is_answer: bool) {
             && !matches!(expr, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
         {
             *item = SelectItem::ExprWithAlias {
-                alias: Ident::with_quote('"', private(&name_of(expr), at)),
+                alias: Ident::with_quote('"', provisional(&name_of(expr), at)),
                 expr: expr.clone(),
             };
         }

@@ -1,14 +1,17 @@
 //! The list of a `SELECT`, and its windows.
 
-use std::{collections::BTreeMap, ops::ControlFlow};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::ControlFlow,
+};
 
 use datafusion::sql::sqlparser::ast::{
     self, Expr, Ident, JoinConstraint, JoinOperator, NamedWindowExpr, Select, SelectItem,
     SelectItemQualifiedWildcardKind, TableFactor, VisitMut, WildcardAdditionalOptions, WindowSpec, WindowType,
 };
 
-use super::order::{expr_of, position};
-use crate::sql::names::{is_single, name_of, provisional};
+use super::order::{expr_of, names_in, position};
+use crate::sql::names::{is_single, meant_by, name_of, provisional};
 
 fn is_plain_wildcard(item: &SelectItem) -> bool {
     matches!(item, SelectItem::Wildcard(options) if options.to_string().is_empty())
@@ -202,6 +205,12 @@ pub(super) fn name_fields(select: &mut Select, mut order: Option<&mut ast::Order
             _ => {}
         }
     }
+    // In an expression of `ORDER BY`, an alias would hide a column of the table.
+    let mut in_order = BTreeSet::new();
+    if let Some(ast::OrderBy { kind: ast::OrderByKind::Expressions(keys), .. }) = &order {
+        let keys = keys.iter().filter(|key| !matches!(key.expr, Expr::Identifier(_)));
+        keys.for_each(|key| names_in(key, &tables, &mut in_order));
+    }
     for (at, item) in select.projection.iter_mut().enumerate() {
         let SelectItem::UnnamedExpr(expr) = item else { continue };
         if !is_field(expr) {
@@ -211,15 +220,37 @@ pub(super) fn name_fields(select: &mut Select, mut order: Option<&mut ast::Order
         let of_wildcards = wildcards.iter().filter(|(_, excluded)| !excluded.contains(&name)).map(|(at, _)| at);
         // The places of the other items that may have this name.
         let others = places[&name].iter().take(2).chain(of_wildcards).filter(|other| **other != at).min();
-        let alias = Ident::with_quote('"', if others.is_none() { name.clone() } else { provisional(&name, at) });
+        let is_free = others.is_none() && !in_order.contains(&name);
+        let alias = Ident::with_quote('"', if is_free { name.clone() } else { provisional(&name, at) });
         if let Some(ast::OrderBy { kind: ast::OrderByKind::Expressions(keys), .. }) = &mut order
-            && others.is_some_and(|other| *other > at)
+            && others.is_none_or(|other| *other > at)
         {
             let keys = keys.iter_mut().filter(|key| matches!(&key.expr, Expr::Identifier(it) if it.value == name));
             keys.for_each(|key| key.expr = Expr::Identifier(alias.clone()));
         }
         *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
     }
+}
+
+/// Whether this key of `ORDER BY` or `DISTINCT ON` may miss the column that the answer has under its name.
+pub(in crate::sql) fn may_miss(key: &Expr, select: &Select) -> bool {
+    let Expr::Identifier(Ident { value: name, .. }) = key else { return false };
+    let is_column = |parts: &[Ident]| {
+        matches!(parts, [table, _] if tables_of(select).contains(&Some(table.value.clone())))
+            && select.projection.iter().any(is_plain_wildcard)
+    };
+    let first = select.projection.iter().find_map(|item| match item {
+        SelectItem::Wildcard(options) => (!excluded(options).contains(name)).then_some(false),
+        SelectItem::UnnamedExpr(Expr::Identifier(own)) => (own.value == *name).then_some(false),
+        SelectItem::UnnamedExpr(Expr::CompoundIdentifier(own)) => (own.last()?.value == *name).then_some(false),
+        SelectItem::ExprWithAlias { alias, .. } if alias.value == *name => Some(false),
+        SelectItem::ExprWithAlias { expr, alias } if meant_by(&alias.value) == Some(name) => Some(match expr {
+            Expr::CompoundIdentifier(parts) => !is_column(parts),
+            expr => !matches!(expr, Expr::Identifier(_)),
+        }),
+        _ => None,
+    });
+    first == Some(true)
 }
 
 /// The columns that a `*` leaves out.

@@ -57,7 +57,7 @@ impl Dialect for Lenient {
     // What the engine understands.
     yes! {
         support_map_literal_syntax supports_dictionary_syntax supports_extract_comma_syntax supports_from_first_select
-        supports_limit_comma supports_parens_around_table_factor
+        supports_limit_comma supports_named_fn_args_with_assignment_operator supports_parens_around_table_factor
         supports_pipe_operator supports_projection_trailing_commas supports_select_wildcard_except
         supports_select_wildcard_exclude supports_select_wildcard_replace supports_struct_literal
         supports_values_as_table_factor supports_window_clause_named_window_reference
