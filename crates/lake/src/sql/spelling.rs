@@ -70,6 +70,7 @@ impl VisitorMut for Speller {
         if let Some(ast::With { recursive, cte_tables, .. }) = &mut query.with {
             cte_tables.iter_mut().for_each(|cte| name_columns_inside(cte, *recursive));
         }
+        order::spell_all(query);
         let is_answer = self.depth == 0 && matches!(*query.body, SetExpr::Select(_)) && query.pipe_operators.is_empty();
         let mut order = query.order_by.as_mut().filter(|_| matches!(*query.body, SetExpr::Select(_)));
         for select in selects_of(&mut query.body) {
@@ -290,8 +291,8 @@ fn fetch_as_limit(query: &mut ast::Query) {
     (query.limit_clause, query.fetch) = (Some(LimitClause::LimitOffset { limit, offset, limit_by: Vec::new() }), None);
 }
 
-/// In `WITH RECURSIVE r(n)`, the engine learns the name `n` only after the recursion. And it cannot rename a column with
-/// capitals there.
+/// In `WITH RECURSIVE r(n)`, the engine learns the name `n` only after the recursion.
+/// It also cannot rename a column with capitals there.
 fn name_columns_inside(cte: &mut ast::Cte, is_recursive: bool) {
     if cte.alias.columns.is_empty() {
         return;

@@ -32,8 +32,8 @@ pub fn failures(findings: &SortedMap<BrokerId, Findings>) -> impl Iterator<Item 
     findings.iter().flat_map(|(id, found)| found.failures.iter().map(move |failure| (*id, failure)))
 }
 
-pub(super) fn cannot_log_in_to_controllers(snapshot: &ClusterSnapshot) -> bool {
-    failures(&snapshot.brokers.findings).any(|(_, failure)| failure.is_to_controller && failure.step == Step::Login)
+pub(super) fn has_failing_logins(snapshot: &ClusterSnapshot) -> bool {
+    failures(&snapshot.brokers.findings).any(|(_, failure)| failure.step == Step::Login)
 }
 
 /// What a node cannot do, before the name of the other one.
@@ -87,7 +87,9 @@ fn problem(snapshot: &ClusterSnapshot, step: Step, failures: &[(BrokerId, &Failu
     let is_all_about = |words: &[&str]| reasons.keys().all(|why| words.iter().any(|word| why.contains(word)));
     let is_of_tokens = step == Step::Login && is_all_about(&["gives no token", "invalid_token", "identity provider"]);
     if is_of_tokens {
-        what.add(say!["an old connection works only until its token expires; then writes with acks=all may fail"]);
+        what.add(say![
+            "an old connection works only until its token expires, so writes with acks=all may fail already"
+        ]);
     } else if step != Step::Network {
         what.add(say!["an old connection may still work, but only until one of its nodes restarts"]);
     }

@@ -134,11 +134,6 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
             let more = if_running(ids);
             problem.helps.add(more);
         }
-        if findings::cannot_log_in_to_controllers(snapshot) {
-            let usual =
-                std::mem::replace(&mut problem.helps, say!["first mend the logins between the nodes, as below"]);
-            problem.helps.add(usual);
-        }
         problem
     }));
     all.extend(shared_addresses(snapshot));
@@ -154,6 +149,16 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     }
     all.extend(silent_brokers(snapshot, &reported));
     all.extend(quorum::silent_voters(snapshot));
+    // A node that cannot log in looks like one that has stopped, and a restart would make it worse.
+    if findings::has_failing_logins(snapshot) {
+        use Kind::{BrokerDown, ControllerDown, NoController, PartitionsOffline, ProducersRefused};
+        let may_follow = [NoController, ControllerDown, PartitionsOffline, ProducersRefused, BrokerDown];
+        for problem in all.iter_mut().filter(|problem| may_follow.contains(&problem.kind)) {
+            let first = say!["first mend the logins between the nodes, which may be the cause"];
+            let usual = std::mem::replace(&mut problem.helps, first);
+            problem.helps.add(usual);
+        }
+    }
     all.extend(quorum::missing_brokers(snapshot));
     all.extend(disks::problems(snapshot, &reported, &full));
     all.extend(compaction::problem(snapshot));
@@ -296,10 +301,10 @@ fn suffering(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Problem {
     Problem { severity, kind, what, why, helps: remedy(snapshot, cause), since }
 }
 
-/// Says that a broker is perhaps starting, if it is down and fetches metadata.
+/// Says that a broker runs, if it is down and fetches metadata.
 fn stirring(snapshot: &ClusterSnapshot, id: BrokerId) -> Sentence {
     match snapshot.brokers.stirring.contains(&id) {
-        true => say!["it fetches metadata, so it may be starting; its log says what it waits for"],
+        true => say!["it fetches metadata, so its process runs, but it has not joined the cluster"],
         false => Sentence::default(),
     }
 }
@@ -324,9 +329,9 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
                 true => verb(&awaited, ": it has the only replica", ": they have the only replicas").to_owned(),
                 false => format!(": {} may have records that the others lack", verb(&awaited, "it", "they")),
             };
-            start(awaited, &because)
+            bring_back(snapshot, awaited, &because)
         }
-        Why::Down => start(brokers, ""),
+        Why::Down => bring_back(snapshot, brokers, ""),
         Why::Unreachable => reconnect(brokers),
         Why::DiskFailed => disks::mend(snapshot, brokers),
         Why::DiskFull | Why::DiskUnusable => in_log("errors and warnings", brokers),
@@ -404,6 +409,17 @@ fn remedy(snapshot: &ClusterSnapshot, cause: &Cause<'_>) -> Sentence {
     helps
 }
 
+/// What helps against brokers that are down. Some of them may run.
+fn bring_back(snapshot: &ClusterSnapshot, brokers: Vec<BrokerId>, rest: &str) -> Sentence {
+    let (running, others): (Vec<_>, Vec<_>) =
+        brokers.into_iter().partition(|id| snapshot.brokers.stirring.contains(id));
+    let mut helps = if others.is_empty() { Sentence::default() } else { start(others, rest) };
+    if !running.is_empty() {
+        helps.add(say!["the log of ", running, " says what it waits for: it may be starting, or unable to log in"]);
+    }
+    helps
+}
+
 /// Says to start brokers. `rest` ends that sentence.
 fn start(brokers: Vec<BrokerId>, rest: &str) -> Sentence {
     let more = if_running(&brokers);
@@ -456,7 +472,7 @@ fn silent_brokers(snapshot: &ClusterSnapshot, reported: &SortedSet<BrokerId>) ->
                 helps.add(if_running(&[id]));
                 (say![id, " is down"], helps)
             }
-            "down" => (say![id, " is down"], start(vec![id], "")),
+            "down" => (say![id, " is down"], bring_back(snapshot, vec![id], "")),
             _ => (say![id, " does not answer"], reconnect(vec![id])),
         };
         let mut why = Sentence::default();

@@ -417,6 +417,10 @@ fn of_offset(offset: &str, of: &DataType) -> Option<Refusal> {
         DataType::Decimal128(_, scale) | DataType::Decimal256(_, scale) if digits as i64 > i64::from(*scale) => {
             Some(("a RANGE with more digits than its decimal", "a CAST of the column to DOUBLE"))
         }
+        // The frame would reach to the end of the partition.
+        of if !of.is_numeric() && !of.is_temporal() && !of.is_null() => {
+            Some(("a RANGE with an offset over text or another such type", "a CAST of the order, as in day::DATE"))
+        }
         // It would count months.
         of if of.is_temporal() && offset.trim().parse::<f64>().is_ok_and(|number| number != 0.0) => {
             Some(("a RANGE over dates or times without a unit", "one such as INTERVAL '6 days' PRECEDING"))

@@ -81,6 +81,23 @@ pub(super) fn spell_distinct_on(select: &mut ast::Select, order: Option<&mut ast
     }
 }
 
+/// `ORDER BY ALL` means each column of the list.
+pub(super) fn spell_all(query: &mut ast::Query) {
+    let (SetExpr::Select(select), Some(ast::OrderBy { kind: OrderByKind::Expressions(keys), .. })) =
+        (&*query.body, &mut query.order_by)
+    else {
+        return;
+    };
+    if let [key @ ast::OrderByExpr { expr: Expr::Identifier(Ident { value, quote_style: None, .. }), .. }] = &keys[..]
+        && value.eq_ignore_ascii_case("all")
+        && select.projection.iter().all(is_single)
+    {
+        let at = |number: usize| Expr::value(ast::Value::Number(number.to_string(), false));
+        *keys =
+            (1..=select.projection.len()).map(|number| ast::OrderByExpr { expr: at(number), ..key.clone() }).collect();
+    }
+}
+
 /// Drops an order that cannot matter, because the engine cannot sort in a correlated subquery.
 pub(super) fn drop_unused(query: &mut ast::Query) {
     let picks = query.body.as_select().is_none_or(|select| matches!(select.distinct, Some(ast::Distinct::On(_))));

@@ -117,6 +117,19 @@ fn a_broker_that_is_down_is_a_risk_while_its_partitions_work() {
 }
 
 #[test]
+fn nobody_is_told_to_start_a_broker_that_runs_and_logins_come_first() {
+    use tls::findings::{Failure, Findings, Step};
+    let mut cluster = snapshot(&[2, 3], &[("a", &[(1, &[1])])]);
+    cluster.brokers.stirring.insert(BrokerId(2));
+    let helps = |cluster: &ClusterSnapshot| problems(cluster)[0].helps.to_string();
+    assert!(helps(&cluster).starts_with("Start broker 3.") && helps(&cluster).contains("The log of broker 2 says"));
+    let (listener, reason) = ("B".to_owned(), "the KDC does not answer".to_owned());
+    let failures = vec![Failure { to: 3, is_to_controller: false, listener, step: Step::Login, reason }];
+    cluster.brokers.findings.insert(BrokerId(1), Findings { node: 1, failures, ..Findings::default() });
+    assert!(helps(&cluster).starts_with("First mend the logins"), "{}", helps(&cluster));
+}
+
+#[test]
 fn partitions_with_different_causes_are_different_problems() {
     let all = problems(&snapshot(&[], &[("a", &[(1, &[1, 2])]), ("b", &[(1, &[1, 3]), (1, &[1, 3])])]));
     let why = all.iter().map(|problem| (problem.kind, problem.why.to_string())).collect::<Vec<_>>();
