@@ -85,6 +85,17 @@ QUERIES = [
     "SELECT x.name FROM range(20) r(n), LATERAL (SELECT *, customer.name FROM orders WHERE orders.id = r.n) x",
     "SELECT id, * EXCLUDE (id) FROM (SELECT id, paid FROM orders) ORDER BY id LIMIT 3",
     "SELECT amount % 7 AS a, id FROM orders WHERE amount > 0 ORDER BY ALL DESC LIMIT 5",
+    *(
+        f"SELECT {items} FROM (SELECT id, paid, (DATE '2030-01-01' + id::INT)::TIMESTAMP - TIMESTAMP '2000-01-01' AS d "
+        f"FROM orders) {rest}"
+        for items, rest in [
+            ("round(extract(epoch FROM avg(d)))::BIGINT AS a", ""),
+            ("paid, round(extract(epoch FROM avg(d)))::BIGINT AS a", "GROUP BY paid"),
+            ("id, round(extract(epoch FROM avg(d) OVER (ORDER BY id ROWS 19 PRECEDING)))::BIGINT AS a", ""),
+        ]
+    ),
+    "SELECT '1.256'::DECIMAL(9, 2) AS a, t::DECIMAL(9, 1) AS b FROM (VALUES ('1.26')) v(t)",
+    "SELECT sum(1) = '1' AS a",
     "SELECT sign(amount - 9)::INT AS s, count(*) AS n FROM orders GROUP BY 1",
     "WITH orders AS (SELECT 1 AS id) SELECT ARRAY[(SELECT count(*) FROM orders), 2] AS a",
     "SELECT * EXCLUDE (a), b / 1_000 AS c, 'x' || b + 1 AS d, a = b IS NULL AS e FROM (VALUES (1, 500)) v(a, b)",
@@ -446,6 +457,13 @@ def duckdb_agrees(site: Site) -> str:
         "SELECT country, count(*) FROM orders GROUP BY ROLLUP (1, 3)",
         "SELECT count(*) OVER (ORDER BY note RANGE INTERVAL '6 days' PRECEDING) FROM orders",
         "SELECT count(*) OVER w FROM orders WINDOW w AS (ORDER BY paid RANGE BETWEEN CURRENT ROW AND 1 FOLLOWING)",
+        "SELECT count(DISTINCT *) FROM orders",
+        "SELECT count(id, amount) FROM orders",
+        "SELECT id FROM orders ORDER BY 'amount' DESC",
+        "SELECT kafka_timestamp::BIGINT FROM orders",
+        "SELECT to_timestamp('2024-03-01 14', '%Y-%m-%d %H')",
+        "SELECT to_timestamp('2024-03-01 02:30', '%Y-%m-%d %I:%M')",
+        "SELECT to_timestamp('2024-03-01 02:30:00.5', '%Y-%m-%d %H:%M:%S.%f')",
         "SELECT trim(country, 'a', 'b') FROM orders",
         "SELECT * FROM unnest([1.5]) t(x INT)",
         "SELECT array_agg(id LIMIT 2) FROM orders",
@@ -460,6 +478,13 @@ def duckdb_agrees(site: Site) -> str:
     ]:
         site.refuses(query, "is not supported; use")
     site.refuses("SELECT customer ->> 'name' FROM orders", "column.field")
+    site.refuses("SELECT length([id, 2]) FROM orders", "cardinality")
+    site.refuses("SELECT round(country, 1) FROM orders", "there is no function round(text")
+    for mix in ["t = d", "d < '10.4'", "coalesce(t, d)", "CASE d WHEN t THEN 1 END"]:
+        site.refuses(f"SELECT {mix} FROM (SELECT '10.4' AS t, sum(10) AS d)", "more digits")
+    years = "sum(TIMESTAMP '2100-01-01' - TIMESTAMP '2000-01-01')"
+    days = site.rows(f"SELECT (extract(epoch FROM {years}) / 86400)::BIGINT AS n FROM range(100)")[0]["n"]
+    expect("the days of a hundred centuries", days, 3_652_500)
     hidden = "FROM (SELECT id, -id AS name, customer FROM orders)"
     first = site.rows(f"SELECT * EXCLUDE (name), customer.name {hidden} ORDER BY name LIMIT 1")[0]
     expect("the order by a field beside *", first["name"], "c0")

@@ -205,9 +205,16 @@ impl From<DataFusionError> for SqlError {
                     field.name
                 ))
             }
+            DataFusionError::Plan(what) if let Some(why) = wrong_types(what) => Self::Invalid(why),
             DataFusionError::SchemaError(..) | DataFusionError::Plan(_) => Self::Invalid(clause(&root.message())),
             DataFusionError::NotImplemented(what) if what.contains("Subquery") || what.contains("OuterReference") => {
                 Self::Refused("this correlated subquery is not supported; use a join or a window".to_owned())
+            }
+            DataFusionError::NotImplemented(what) if what.contains("logical expression WindowFunction") => {
+                Self::Refused("a window cannot stand here; use QUALIFY, or a subquery".to_owned())
+            }
+            DataFusionError::NotImplemented(what) if what.contains("logical expression Exists") => {
+                Self::Refused("EXISTS works only in WHERE; use (SELECT count(*) …) > 0".to_owned())
             }
             DataFusionError::NotImplemented(what) if what.starts_with("Row format") => no_order(),
             DataFusionError::NotImplemented(what) => Self::Refused(format!("not supported: {what}")),
@@ -234,6 +241,14 @@ impl From<DataFusionError> for SqlError {
 fn no_order() -> SqlError {
     let why = "DISTINCT, UNION, GROUP BY and ORDER BY take no map; name the columns, or use * EXCLUDE (kafka_headers)";
     SqlError::Refused(why.to_owned())
+}
+
+/// For a call with arguments of wrong types, the engine lists each signature that it has tried.
+fn wrong_types(message: &str) -> Option<String> {
+    let is_noise = message.contains("failed to match any signature") || message.contains("Expect to get struct");
+    let (_, call) = message.split_once("name and argument types '").filter(|_| is_noise)?;
+    let call = call.split_once("'. You might")?.0.replace("Utf8View", "text").replace("Utf8", "text");
+    Some(format!("there is no function {call}; CAST its arguments, as in price::DOUBLE or day::DATE"))
 }
 
 /// A message of the engine, to follow `error:`. Lines after the first list internals.

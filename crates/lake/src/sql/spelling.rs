@@ -133,6 +133,7 @@ impl VisitorMut for Speller {
             Expr::TypedString(ast::TypedString { data_type, value, .. }) => spell_time(data_type, &value.value),
             Expr::Cast { data_type, expr: inner, .. } if let Expr::Value(value) = &**inner => {
                 spell_time(data_type, &value.value);
+                named::name_cast(expr);
             }
             Expr::Cast { .. } => named::name_cast(expr),
             // The frame of a window takes it only as text.

@@ -26,7 +26,7 @@ use datafusion::{
 };
 
 use super::{intervals, sliding};
-use crate::rows::columns::UTC;
+use crate::{rows::columns::UTC, sql::spelling::Named};
 
 #[derive(Debug)]
 pub(super) struct Rule;
@@ -43,6 +43,7 @@ impl AnalyzerRule for Rule {
             let is_sort = matches!(plan, LogicalPlan::Sort(_));
             let named = |expr: Expr| {
                 let name = names.save(&expr);
+                let expr = expr.transform_up(|expr| let_round(expr, &schema))?.data;
                 let expr = expr.transform_up(|expr| rewrite(intervals::rewrite(expr, &schema)?, &schema))?.data;
                 let expr =
                     if is_condition { expr.transform_up(|it| super::nulls::of_keys(it, &schema))?.data } else { expr };
@@ -58,12 +59,38 @@ impl AnalyzerRule for Rule {
     }
 }
 
+/// A cast of text to a decimal may round if the user has written it.
+fn let_round(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    if let Expr::ScalarFunction(call) = &mut expr
+        && call.name() == Named::CAST
+        && let Expr::Cast(Cast { expr: text, field }) | Expr::TryCast(TryCast { expr: text, field }) = &mut call.args[0]
+        && field.data_type().is_decimal()
+        && text.get_type(schema)?.is_string()
+    {
+        **text = super::texts::for_number((**text).clone(), field.data_type());
+        return Ok(Transformed::yes(expr));
+    }
+    Ok(Transformed::no(expr))
+}
+
+/// Whether the engine has made text of a list or a struct. A cast that a user writes is inside a function here.
+fn is_spelled_out(argument: &Expr, schema: &DFSchema) -> bool {
+    matches!(argument, Expr::Cast(Cast { expr, field })
+        if field.data_type().is_string() && expr.get_type(schema).is_ok_and(|of| of.is_nested()))
+}
+
 fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     use Operator::{Divide, Minus, Modulo, Multiply, Plus};
     let is_try = matches!(expr, Expr::TryCast(_));
     match &mut expr {
         Expr::ScalarFunction(call) if call.func.name() == "to_date" && call.args.len() == 1 => {
             to_time(&mut call.args[0], &DataType::Date32, schema)?;
+        }
+        Expr::ScalarFunction(call)
+            if ![Named::CAST, "concat", "concat_ws"].contains(&call.name())
+                && call.args.iter().any(|arg| is_spelled_out(arg, schema)) =>
+        {
+            return plan_err!("{} takes text; cardinality(list) counts the items of a list", call.name());
         }
         Expr::WindowFunction(window) => sliding::replace(window),
         Expr::AggregateFunction(call) => super::pairs::pack(call, schema),
@@ -78,6 +105,12 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             }
             if matches!(field.data_type(), DataType::Interval(_)) && inner.get_type(schema)?.is_string() {
                 **inner = super::intervals::with_unit((**inner).clone())?;
+            }
+            if let DataType::Decimal128(_, scale) | DataType::Decimal256(_, scale) = field.data_type()
+                && inner.get_type(schema)?.is_string()
+                && !super::texts::is_prepared(inner)
+            {
+                **inner = super::texts::for_digits((**inner).clone(), *scale);
             }
             if field.data_type().is_numeric() && inner.get_type(schema)?.is_string() && !super::texts::is_plain(inner) {
                 **inner = super::texts::for_number((**inner).clone(), field.data_type());

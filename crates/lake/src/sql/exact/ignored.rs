@@ -24,8 +24,12 @@ pub(super) fn of_query(query: &ast::Query) -> Option<Refusal> {
     let has_options = query.for_clause.is_some() || query.settings.is_some() || query.format_clause.is_some();
     let has_types = query.with.iter().flat_map(|with| &with.cte_tables).any(|cte| has_types(&cte.alias));
     let is_lossy = |step: &_| matches!(step, PipeOperator::Join(_) | PipeOperator::Aggregate { .. });
+    let is_text = |key: &ast::OrderByExpr| matches!(key.expr, Expr::Value(_)) && key.to_string().starts_with('\'');
+    let order = query.order_by.as_ref().map(|order| &order.kind);
+    let sorts_by_text = matches!(order, Some(ast::OrderByKind::Expressions(keys)) if keys.iter().any(is_text));
     first([
         (has_types, TYPED_NAME),
+        (sorts_by_text, ("ORDER BY a text in single quotes", "double quotes for a name")),
         (sorts_distinct_on_again(query), ("a second ORDER BY directly around DISTINCT ON", "a subquery in FROM")),
         (query.pipe_operators.iter().any(is_lossy), ("JOIN or AGGREGATE behind |>", "JOIN and GROUP BY")),
         (has_by, ("LIMIT BY", "row_number() with QUALIFY")),
@@ -118,6 +122,8 @@ pub(super) fn of_call(call: &ast::Function, is_scalar: bool) -> Option<Refusal> 
     let is_row = |arg: &_| matches!(arg, FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(_)));
     let name = call.name.to_string().to_ascii_lowercase();
     let is_percentile = name.contains("percentile_cont") || name == "quantile_cont";
+    let counts_rows = matches!(list.args[..], [FunctionArg::Unnamed(FunctionArgExpr::Wildcard)]);
+    let is_distinct = list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct);
     let mut keys = list.clauses.iter().flat_map(|clause| match clause {
         FunctionArgumentClause::OrderBy(keys) => &keys[..],
         _ => &[],
@@ -133,6 +139,8 @@ pub(super) fn of_call(call: &ast::Function, is_scalar: bool) -> Option<Refusal> 
             ),
         ),
         (keys.any(|key| matches!(key.expr, Expr::Value(_))), ("a position as the order in a call", "a column")),
+        (counts_rows && is_distinct, ("count(DISTINCT *)", "count(*) over a subquery with SELECT DISTINCT")),
+        (name == "count" && list.args.len() > 1 && !is_distinct, ("count of several columns", "one count for each")),
         (list.args.iter().any(is_row), ("TABLE.* in a call", "a column of that table")),
         (is_percentile && !list.clauses.is_empty(), ("ORDER BY within a percentile", "WITHIN GROUP (ORDER BY …)")),
         (ignores_null_treatment(call), ("IGNORE NULLS in this place", "it before OVER")),

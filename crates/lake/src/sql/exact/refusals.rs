@@ -3,21 +3,20 @@
 use std::ops::ControlFlow;
 
 use datafusion::{
-    arrow::{compute::kernels::cast_utils::parse_interval_month_day_nano, datatypes::DataType},
+    arrow::datatypes::DataType,
     common::{
         DFSchema,
         tree_node::{TreeNode as _, TreeNodeRecursion},
     },
     execution::SessionState,
     logical_expr::{
-        BinaryExpr, Cast, Distinct, Expr, ExprSchemable as _, Join, JoinType, LogicalPlan, Operator, Subquery,
-        WindowFrameBound, WindowFrameUnits,
+        BinaryExpr, Cast, Distinct, Expr, ExprSchemable as _, Join, JoinType, LogicalPlan, Operator, Subquery, TryCast,
         utils::{merge_schema, split_conjunction},
     },
     sql::sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, TableFactor, Visit as _, Visitor},
 };
 
-use super::{AtZone, ignored, recursion};
+use super::{AtZone, frames, ignored, patterns, recursion};
 use crate::sql::{
     SqlError,
     names::{is_single, meant_by},
@@ -100,12 +99,6 @@ fn of_names(query: &ast::Query) -> Option<Refusal> {
         }
     }
     None
-}
-
-fn has_pattern_of_postgres(call: &ast::Function) -> bool {
-    let ast::FunctionArguments::List(list) = &call.args else { return false };
-    ["to_char", "date_format"].contains(&&*call.name.to_string().to_ascii_lowercase())
-        && list.args.get(1).map(ToString::to_string).is_some_and(|it| it.starts_with('\'') && !it.contains('%'))
 }
 
 fn of_window(function: &ast::Function, window: &ast::WindowSpec) -> ControlFlow<Refusal> {
@@ -201,9 +194,7 @@ impl Visitor for Clauses<'_> {
             ast::Expr::Function(call) if let Some(ast::WindowType::WindowSpec(window)) = &call.over => {
                 of_window(call, window)
             }
-            ast::Expr::Function(call) if has_pattern_of_postgres(call) => {
-                ControlFlow::Break(("a pattern without % in to_char", "one such as '%Y-%m-%d %H:%M:%S'"))
-            }
+            ast::Expr::Function(call) if let Some(refusal) = patterns::of_call(call) => ControlFlow::Break(refusal),
             ast::Expr::Function(call) if call.name.to_string().eq_ignore_ascii_case("nvl2") => {
                 ControlFlow::Break(("nvl2", "CASE"))
             }
@@ -236,8 +227,9 @@ pub(in crate::sql) fn check_plan(plan: &LogicalPlan) -> Result<(), SqlError> {
         let place = if let LogicalPlan::Filter(_) | LogicalPlan::Join(_) = plan { Place::And } else { Place::Value };
         found = found.or_else(|| plan.expressions().iter().find_map(|expr| of_subqueries(expr, place)));
         found = found.or_else(|| of_defaults(plan)).or_else(|| of_mixed_types(plan)).or_else(|| of_orders(plan));
-        found = found.or_else(|| of_outer_columns(plan)).or_else(|| of_cut_times(plan)).or_else(|| of_ranges(plan));
-        found = found.or_else(|| recursion::of_types(plan));
+        found =
+            found.or_else(|| of_outer_columns(plan)).or_else(|| of_cut_times(plan)).or_else(|| frames::of_ranges(plan));
+        found = found.or_else(|| recursion::of_types(plan)).or_else(|| of_times_as_numbers(plan));
         Ok(TreeNodeRecursion::Continue)
     })?;
     let of_zones = ("a mix of dates and times in a query with AT TIME ZONE", "a CAST of the date to TIMESTAMPTZ");
@@ -396,41 +388,17 @@ fn of_defaults(plan: &LogicalPlan) -> Option<Refusal> {
     window.window_expr.iter().any(is_cut).then_some(("a fraction as the default for integers", "coalesce(lag(…), 0.5)"))
 }
 
-/// Offsets of a `RANGE` that the engine takes for something else.
-fn of_ranges(plan: &LogicalPlan) -> Option<Refusal> {
-    use WindowFrameBound::{Following, Preceding};
-    let LogicalPlan::Window(window) = plan else { return None };
-    window.window_expr.iter().find_map(|expr| {
-        let Expr::WindowFunction(call) = expr.clone().unalias() else { return None };
-        let frame = Some(&call.params.window_frame).filter(|frame| frame.units == WindowFrameUnits::Range)?;
-        let of = call.params.order_by.first()?.expr.get_type(window.input.schema()).ok()?;
-        [&frame.start_bound, &frame.end_bound].into_iter().find_map(|bound| match bound {
-            Preceding(offset) | Following(offset) if !offset.is_null() => of_offset(&offset.to_string(), &of),
-            _ => None,
-        })
-    })
-}
-
-fn of_offset(offset: &str, of: &DataType) -> Option<Refusal> {
-    let digits = offset.split_once('.').map_or(0, |(_, fraction)| fraction.trim_end_matches('0').len());
-    match of {
-        DataType::Decimal128(_, scale) | DataType::Decimal256(_, scale) if digits as i64 > i64::from(*scale) => {
-            Some(("a RANGE with more digits than its decimal", "a CAST of the column to DOUBLE"))
-        }
-        // The frame would reach to the end of the partition.
-        of if !of.is_numeric() && !of.is_temporal() && !of.is_null() => {
-            Some(("a RANGE with an offset over text or another such type", "a CAST of the order, as in day::DATE"))
-        }
-        // It would count months.
-        of if of.is_temporal() && offset.trim().parse::<f64>().is_ok_and(|number| number != 0.0) => {
-            Some(("a RANGE over dates or times without a unit", "one such as INTERVAL '6 days' PRECEDING"))
-        }
-        // At the end of a month, the bound of a later row may be earlier, and the engine only moves it forward.
-        DataType::Timestamp(..) if parse_interval_month_day_nano(offset).is_ok_and(|it| it.months != 0) => {
-            Some(("a RANGE of months or years over timestamps", "days, or order the window by the time::DATE"))
-        }
-        _ => None,
-    }
+/// Each type would give the number in another unit.
+fn of_times_as_numbers(plan: &LogicalPlan) -> Option<Refusal> {
+    let schema = merge_schema(&plan.inputs());
+    let is_such = |expr: &Expr| {
+        let (Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field })) = expr else {
+            return Ok(false);
+        };
+        Ok(field.data_type().is_numeric() && expr.get_type(&schema).is_ok_and(|of| of.is_temporal()))
+    };
+    let is_there = plan.expressions().iter().any(|expr| expr.exists(is_such).unwrap_or(false));
+    is_there.then_some(("a cast of a time, a date or an interval to a number", "extract(epoch FROM …)"))
 }
 
 /// What is between an expression and the top of its condition.

@@ -15,6 +15,8 @@ use datafusion::{
     },
 };
 
+use super::durations::{self, Total};
+
 /// A decimal of 128 bits with at most this many digits can be added up for 10^10 rows, whatever their values are.
 const NARROW_DIGITS: u8 = 28;
 
@@ -66,19 +68,29 @@ impl AggregateUDFImpl for Wide {
     }
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        self.inner.return_type(types)
+        if let [DataType::Duration(_)] = types { Ok(durations::RESULT) } else { self.inner.return_type(types) }
     }
 
     fn accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        self.inner.accumulator(args)
+        match *args.return_type() {
+            durations::RESULT if args.is_distinct => {
+                plan_err!("DISTINCT intervals are not supported here; use a subquery")
+            }
+            durations::RESULT => Ok(Box::new(Total::new(self.name() != "sum"))),
+            _ => self.inner.accumulator(args),
+        }
     }
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
-        self.inner.state_fields(args)
+        if *args.return_type() == durations::RESULT {
+            Ok(Total::state_fields(args.name))
+        } else {
+            self.inner.state_fields(args)
+        }
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs<'_>) -> bool {
-        self.inner.groups_accumulator_supported(args)
+        *args.return_type() != durations::RESULT && self.inner.groups_accumulator_supported(args)
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>> {
@@ -86,6 +98,9 @@ impl AggregateUDFImpl for Wide {
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
+        if *args.return_type() == durations::RESULT {
+            return self.accumulator(args);
+        }
         if *args.return_type() == DataType::Float64 && !args.is_distinct {
             return Ok(Box::new(Sliding { is_mean: self.name() != "sum", ..Sliding::default() }));
         }

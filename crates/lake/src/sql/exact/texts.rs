@@ -8,7 +8,7 @@ use datafusion::{
         compute::cast,
         datatypes::DataType,
     },
-    common::Result,
+    common::{Result, exec_err},
     logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility},
 };
 
@@ -22,12 +22,20 @@ pub(super) fn for_number(text: Expr, to: &DataType) -> Expr {
     call(if to.is_decimal() { Kind::Decimal } else { Kind::Number }, text)
 }
 
+/// The same if the engine has added the cast, which must not round.
+pub(super) fn for_digits(text: Expr, scale: i8) -> Expr {
+    call(Kind::Digits(scale), text)
+}
+
+pub(super) fn is_prepared(text: &Expr) -> bool {
+    matches!(text, Expr::ScalarFunction(call) if call.func.inner().is::<Text>() || call.name() == "digits")
+}
+
 /// Whether it is a constant that needs none of that, or is prepared already.
 pub(super) fn is_plain(text: &Expr) -> bool {
     match text {
         Expr::Literal(value, _) => value.try_as_str().flatten().is_none_or(|text| decimal(text.trim_ascii()) == text),
-        Expr::ScalarFunction(call) => call.func.inner().is::<Text>(),
-        _ => false,
+        text => is_prepared(text),
     }
 }
 
@@ -66,6 +74,8 @@ enum Kind {
     Time,
     Number,
     Decimal,
+    /// A decimal with at most this many digits behind its point.
+    Digits(i8),
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -76,7 +86,7 @@ impl ScalarUDFImpl for Text {
         match self.0 {
             Kind::Time => "time_text",
             Kind::Number => "number_text",
-            Kind::Decimal => "decimal_text",
+            Kind::Decimal | Kind::Digits(_) => "decimal_text",
         }
     }
 
@@ -94,9 +104,17 @@ impl ScalarUDFImpl for Text {
             text.map(|text| match self.0 {
                 Kind::Time => respelled(text).into(),
                 Kind::Number => text.trim_ascii().into(),
-                Kind::Decimal => decimal(text.trim_ascii()),
+                Kind::Decimal | Kind::Digits(_) => decimal(text.trim_ascii()),
             })
         });
-        Ok(ColumnarValue::Array(Arc::new(texts.collect::<StringArray>())))
+        let texts = texts.collect::<StringArray>();
+        let digits = |text: &str| text.split_once('.').map_or(0, |(_, fraction)| fraction.trim_end_matches('0').len());
+        if let Kind::Digits(scale) = self.0
+            && let Some(text) =
+                texts.iter().flatten().find(|text| digits(text) > scale.max(0) as usize && !text.starts_with('"'))
+        {
+            return exec_err!("the text '{text}' has more digits than the decimal beside it; CAST it to DOUBLE");
+        }
+        Ok(ColumnarValue::Array(Arc::new(texts)))
     }
 }

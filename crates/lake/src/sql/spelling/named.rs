@@ -16,10 +16,11 @@ use datafusion::{
 const SYNONYMS: [(&str, &str); 4] =
     [("integer", "int"), ("varchar", "text"), ("double precision", "double"), ("float8", "double")];
 
-/// A constant needs no name, and some clauses take nothing else.
+/// A constant needs no name, and some clauses take nothing else. But only a user's cast may round text to a decimal.
 pub(super) fn name_cast(expr: &mut ast::Expr) {
     let ast::Expr::Cast { expr: inner, data_type, kind, .. } = expr else { return };
-    if !matches!(**inner, ast::Expr::Value(_)) {
+    use ast::DataType::{Dec, Decimal, Numeric};
+    if !matches!(**inner, ast::Expr::Value(_)) || matches!(data_type, Decimal(_) | Numeric(_) | Dec(_)) {
         let is_try = matches!(kind, ast::CastKind::TryCast | ast::CastKind::SafeCast);
         let of = data_type.to_string().to_lowercase();
         let of = SYNONYMS.iter().find(|(other, _)| *other == of).map_or(&*of, |(_, usual)| usual);
