@@ -96,6 +96,10 @@ QUERIES = [
     ),
     "SELECT '1.256'::DECIMAL(9, 2) AS a, t::DECIMAL(9, 1) AS b FROM (VALUES ('1.26')) v(t)",
     "SELECT sum(1) = '1' AS a",
+    (
+        "SELECT extract(hour FROM t + INTERVAL '5 hours') AS a, extract(hour FROM t - INTERVAL '25 hours') AS b, "
+        "t < INTERVAL '3 hours' + t AS c FROM (VALUES (TIME '22:00:00'), (TIME '00:30:00'), (NULL)) v(t)"
+    ),
     "SELECT sign(amount - 9)::INT AS s, count(*) AS n FROM orders GROUP BY 1",
     "WITH orders AS (SELECT 1 AS id) SELECT ARRAY[(SELECT count(*) FROM orders), 2] AS a",
     "SELECT * EXCLUDE (a), b / 1_000 AS c, 'x' || b + 1 AS d, a = b IS NULL AS e FROM (VALUES (1, 500)) v(a, b)",
@@ -485,6 +489,7 @@ def duckdb_agrees(site: Site) -> str:
     years = "sum(TIMESTAMP '2100-01-01' - TIMESTAMP '2000-01-01')"
     days = site.rows(f"SELECT (extract(epoch FROM {years}) / 86400)::BIGINT AS n FROM range(100)")[0]["n"]
     expect("the days of a hundred centuries", days, 3_652_500)
+    expect("a long interval", site.rows(f"SELECT {years} AS n FROM range(100)")[0]["n"], "3652500 days")
     hidden = "FROM (SELECT id, -id AS name, customer FROM orders)"
     first = site.rows(f"SELECT * EXCLUDE (name), customer.name {hidden} ORDER BY name LIMIT 1")[0]
     expect("the order by a field beside *", first["name"], "c0")

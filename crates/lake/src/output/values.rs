@@ -10,7 +10,10 @@ use datafusion::arrow::{
     },
     buffer::{NullBuffer, OffsetBuffer},
     compute::{CastOptions, cast_with_options},
-    datatypes::{DataType, Field, Fields, Int32Type, Int64Type, IntervalMonthDayNanoType, IntervalUnit, TimeUnit},
+    datatypes::{
+        DataType, Field, Fields, Int32Type, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit,
+        TimeUnit,
+    },
     error::ArrowError,
 };
 use schema::{PlainJson, Scalar, Sink as _, json::write_text};
@@ -91,6 +94,12 @@ impl Cells {
                 };
                 Kind::Timestamp { ticks: longs(array)?, per_second, is_local: zone.is_none() }
             }
+            // That of a sum may have more nanoseconds than an interval holds.
+            DataType::Duration(TimeUnit::Microsecond) => Kind::Interval(longs(array)?.unary(|micros| {
+                const DAY: i64 = 86_400_000_000;
+                let days = if micros.checked_mul(1000).is_some() { 0 } else { micros / DAY };
+                IntervalMonthDayNano::new(0, days as i32, (micros - days * DAY) * 1000)
+            })),
             DataType::Duration(_) | DataType::Interval(_) => {
                 let intervals = cast(array, &DataType::Interval(IntervalUnit::MonthDayNano))?;
                 Kind::Interval(intervals.as_primitive::<IntervalMonthDayNanoType>().clone())

@@ -92,6 +92,11 @@ fn rewrite(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         {
             return plan_err!("{} takes text; cardinality(list) counts the items of a list", call.name());
         }
+        Expr::ScalarFunction(call)
+            if call.name() == "to_char" && matches!(call.args[0].get_type(schema)?, DataType::Duration(_)) =>
+        {
+            return plan_err!("to_char ignores its pattern for an interval; use extract");
+        }
         Expr::WindowFunction(window) => sliding::replace(window),
         Expr::AggregateFunction(call) => super::pairs::pack(call, schema),
         Expr::Cast(Cast { expr: inner, field }) | Expr::TryCast(TryCast { expr: inner, field }) => {

@@ -14,6 +14,9 @@ pub(super) fn of_ranges(plan: &LogicalPlan) -> Option<Refusal> {
         let Expr::WindowFunction(call) = expr.clone().unalias() else { return None };
         let frame = Some(&call.params.window_frame).filter(|frame| frame.units == WindowFrameUnits::Range)?;
         let of = call.params.order_by.first()?.expr.get_type(window.input.schema()).ok()?;
+        if let DataType::Duration(_) = of {
+            return Some(("a window in the order of an interval", "ORDER BY extract(epoch FROM …)"));
+        }
         [&frame.start_bound, &frame.end_bound].into_iter().find_map(|bound| match bound {
             Preceding(offset) | Following(offset) if !offset.is_null() => of_offset(&offset.to_string(), &of),
             _ => None,

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use datafusion::{
     arrow::datatypes::{DataType, TimeUnit},
     common::{
-        DFSchema, Result,
+        DFSchema, Result, ScalarValue,
         config::ConfigOptions,
         plan_err,
         tree_node::{Transformed, TreeNode as _, TreeNodeRecursion},
@@ -15,6 +15,7 @@ use datafusion::{
         Volatility, cast,
         expr::InList,
         expr_rewriter::FunctionRewrite,
+        lit,
         planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
         utils::disjunction,
     },
@@ -62,6 +63,16 @@ impl ExprPlanner for Operators {
                 match (expr.left.get_type(schema), expr.right.get_type(schema)) {
                     (Ok(DataType::Date32), Ok(DataType::Interval(_))) => expr.left = cast(expr.left, time),
                     (Ok(DataType::Interval(_)), Ok(DataType::Date32)) => expr.right = cast(expr.right, time),
+                    // The engine would give an interval, which does not begin again at midnight.
+                    (Ok(DataType::Time32(_) | DataType::Time64(_)), _) if is_span(&expr.right) => {
+                        let is_plus = expr.op == BinaryOperator::Plus;
+                        return Ok(PlannerResult::Planned(shifted(expr.left, expr.right, is_plus)));
+                    }
+                    (_, Ok(DataType::Time32(_) | DataType::Time64(_)))
+                        if is_span(&expr.left) && expr.op == BinaryOperator::Plus =>
+                    {
+                        return Ok(PlannerResult::Planned(shifted(expr.right, expr.left, true)));
+                    }
                     // These are ranks, whose difference may be negative.
                     (Ok(DataType::UInt64), Ok(DataType::UInt64)) => {
                         (expr.left, expr.right) = (cast(expr.left, DataType::Int64), cast(expr.right, DataType::Int64));
@@ -79,6 +90,13 @@ impl ExprPlanner for Operators {
         }
         Ok(PlannerResult::Original(expr))
     }
+}
+
+/// A time of day, later or earlier by an interval.
+fn shifted(time: Expr, by: Expr, is_later: bool) -> Expr {
+    let of_day = DataType::Time64(TimeUnit::Nanosecond);
+    let (instant, by) = (lit(ScalarValue::Date32(Some(0))) + cast(time, of_day.clone()), cast(by, intervals::INTERVAL));
+    cast(if is_later { instant + by } else { instant - by }, of_day)
 }
 
 /// Where two timestamps meet, the engine cuts both to the coarser unit. So none gets a coarser one than the columns.

@@ -59,6 +59,12 @@ impl AggregateUDFImpl for Wide {
             }
             [exact @ (DataType::Decimal128(..) | DataType::Decimal256(..) | DataType::Duration(_))] => exact.clone(),
             [other] if other.is_numeric() || other.is_null() => DataType::Float64,
+            [DataType::Interval(_)] => {
+                return plan_err!(
+                    "{} takes only differences of times; use extract(epoch FROM …) for other intervals",
+                    self.name()
+                );
+            }
             [_] => {
                 let helps = "CAST(… AS DOUBLE) turns text into them, and --sample all finds those of a rare field";
                 return plan_err!("{} needs numbers; {helps}", self.name());
