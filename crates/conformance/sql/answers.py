@@ -100,6 +100,11 @@ QUERIES = [
         "SELECT extract(hour FROM t + INTERVAL '5 hours') AS a, extract(hour FROM t - INTERVAL '25 hours') AS b, "
         "t < INTERVAL '3 hours' + t AS c FROM (VALUES (TIME '22:00:00'), (TIME '00:30:00'), (NULL)) v(t)"
     ),
+    (
+        "WITH j AS (SELECT t -> 'n' AS n, t -> 'o' ->> 'a' AS a, t ->> 's' ->> 'b' AS b FROM (VALUES "
+        """('{"n": 10, "o": {"a": "x"}, "s": "{\\"b\\": 1}"}'), ('{"n": 2.5}'), ('{}')) v(t)) """
+        "SELECT n::DOUBLE AS n, n::TEXT AS t, a, b FROM j"
+    ),
     "SELECT sign(amount - 9)::INT AS s, count(*) AS n FROM orders GROUP BY 1",
     "WITH orders AS (SELECT 1 AS id) SELECT ARRAY[(SELECT count(*) FROM orders), 2] AS a",
     "SELECT * EXCLUDE (a), b / 1_000 AS c, 'x' || b + 1 AS d, a = b IS NULL AS e FROM (VALUES (1, 500)) v(a, b)",
@@ -490,6 +495,8 @@ def duckdb_agrees(site: Site) -> str:
     days = site.rows(f"SELECT (extract(epoch FROM {years}) / 86400)::BIGINT AS n FROM range(100)")[0]["n"]
     expect("the days of a hundred centuries", days, 3_652_500)
     expect("a long interval", site.rows(f"SELECT {years} AS n FROM range(100)")[0]["n"], "3652500 days")
+    site.refuses("SELECT id FROM orders WHERE note -> 'a' = 'x'", "for the last step")
+    site.refuses("SELECT note ->> '$.a' FROM orders", "no path")
     hidden = "FROM (SELECT id, -id AS name, customer FROM orders)"
     first = site.rows(f"SELECT * EXCLUDE (name), customer.name {hidden} ORDER BY name LIMIT 1")[0]
     expect("the order by a field beside *", first["name"], "c0")

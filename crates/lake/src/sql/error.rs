@@ -205,6 +205,9 @@ impl From<DataFusionError> for SqlError {
                     field.name
                 ))
             }
+            DataFusionError::Plan(what) if what.contains("not found in struct") => {
+                Self::Invalid(format!("{}; --sample all finds a field that few records have", clause(what)))
+            }
             DataFusionError::Plan(what) if let Some(why) = wrong_types(what) => Self::Invalid(why),
             DataFusionError::SchemaError(..) | DataFusionError::Plan(_) => Self::Invalid(clause(&root.message())),
             DataFusionError::NotImplemented(what) if what.contains("Subquery") || what.contains("OuterReference") => {

@@ -21,6 +21,7 @@ mod expressions;
 mod frames;
 mod ignored;
 mod intervals;
+mod json;
 mod keys;
 mod lists;
 mod nulls;

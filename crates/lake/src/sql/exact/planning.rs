@@ -80,10 +80,8 @@ impl ExprPlanner for Operators {
                     _ => {}
                 }
             }
-            BinaryOperator::Arrow | BinaryOperator::LongArrow
-                if let Ok(DataType::Struct(_)) = expr.left.get_type(schema) =>
-            {
-                return plan_err!("-> and ->> read JSON text, and this is a struct; write column.field");
+            BinaryOperator::Arrow | BinaryOperator::LongArrow => {
+                return super::json::member(expr, schema).map(PlannerResult::Planned);
             }
             BinaryOperator::DuckIntegerDivide => return plan_err!("// is not supported; use floor(a / b)"),
             _ => {}

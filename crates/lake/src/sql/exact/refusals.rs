@@ -16,7 +16,7 @@ use datafusion::{
     sql::sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, TableFactor, Visit as _, Visitor},
 };
 
-use super::{AtZone, frames, ignored, patterns, recursion};
+use super::{AtZone, frames, ignored, json, patterns, recursion};
 use crate::sql::{
     SqlError,
     names::{is_single, meant_by},
@@ -179,6 +179,7 @@ impl Visitor for Clauses<'_> {
 
     fn pre_visit_expr(&mut self, expr: &ast::Expr) -> ControlFlow<Refusal> {
         use ast::BinaryOperator::{BitwiseXor, Gt, GtEq, Lt, LtEq, NotEq, PGExp};
+        stop_at(json::of_comparison(expr))?;
         match expr {
             ast::Expr::Function(call) if let Some(refusal) = ignored::of_call(call, self.is_scalar(call)) => {
                 ControlFlow::Break(refusal)

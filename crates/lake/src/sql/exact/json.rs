@@ -1,0 +1,47 @@
+//! `->` and `->>` both give text. With the engine, `->` gives a union, of which a cast keeps only one kind of values.
+
+use datafusion::{
+    arrow::datatypes::DataType,
+    common::{DFSchema, Result, plan_err},
+    logical_expr::{Expr, ExprSchemable as _, planner::RawBinaryExpr},
+    sql::sqlparser::ast::{self, BinaryOperator},
+};
+use datafusion_functions_json::udfs::{json_as_text_udf, json_get_json_udf};
+
+use super::{expressions::hidden, refusals::Refusal};
+
+pub(super) fn member(RawBinaryExpr { op, left, right }: RawBinaryExpr, schema: &DFSchema) -> Result<Expr> {
+    if let Ok(DataType::Struct(_)) = left.get_type(schema) {
+        return plan_err!("-> and ->> read JSON text, and this is a struct; write column.field");
+    }
+    let key = right.as_literal().and_then(|key| key.try_as_str()?).unwrap_or_default();
+    if key.starts_with("$.") || key.starts_with("$[") {
+        return plan_err!("-> and ->> take a key, and no path; write column -> 'a' ->> 'b'");
+    }
+    let function = if op == BinaryOperator::Arrow { json_get_json_udf() } else { json_as_text_udf() };
+    // Otherwise two steps would become one path, which does not lead into a string that holds JSON.
+    Ok(hidden(function.call(vec![left, right])))
+}
+
+fn is_json(expr: &ast::Expr) -> bool {
+    match expr {
+        ast::Expr::Nested(inner) => is_json(inner),
+        expr => matches!(expr, ast::Expr::BinaryOp { op: BinaryOperator::Arrow, .. }),
+    }
+}
+
+/// A string of JSON has its quotes, so it would equal no text.
+pub(super) fn of_comparison(expr: &ast::Expr) -> Option<Refusal> {
+    use {
+        BinaryOperator::{Eq, Gt, GtEq, Lt, LtEq, NotEq},
+        ast::Expr::{Between, BinaryOp, Function, ILike, InList, InSubquery, Like},
+    };
+    match expr {
+        BinaryOp { left, op: Eq | NotEq | Lt | LtEq | Gt | GtEq, right } => is_json(left) || is_json(right),
+        InList { expr, .. } | InSubquery { expr, .. } | Between { expr, .. } => is_json(expr),
+        Like { expr, .. } | ILike { expr, .. } => is_json(expr),
+        Function(call) if call.name.to_string().eq_ignore_ascii_case("json_get") => return Some(("json_get", "->>")),
+        _ => false,
+    }
+    .then_some(("a comparison of what -> gives", "->> for the last step"))
+}
