@@ -497,6 +497,11 @@ def duckdb_agrees(site: Site) -> str:
     expect("a long interval", site.rows(f"SELECT {years} AS n FROM range(100)")[0]["n"], "3652500 days")
     site.refuses("SELECT id FROM orders WHERE note -> 'a' = 'x'", "for the last step")
     site.refuses("SELECT note ->> '$.a' FROM orders", "no path")
+    site.refuses("SELECT '[1]' ->> -1", "-1")
+    site.refuses("SELECT '[1]' ? 'a'", "not supported")
+    site.refuses("SELECT json_contains('[1]', '1')", "not supported")
+    last = site.rows("SELECT t ->> (json_length(t) - 1) AS a FROM (VALUES ('[1, 2]')) v(t)")[0]["a"]
+    expect("the last item of JSON", last, "2")
     hidden = "FROM (SELECT id, -id AS name, customer FROM orders)"
     first = site.rows(f"SELECT * EXCLUDE (name), customer.name {hidden} ORDER BY name LIMIT 1")[0]
     expect("the order by a field beside *", first["name"], "c0")

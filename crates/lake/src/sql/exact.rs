@@ -44,6 +44,7 @@ use datafusion::{
     execution::{FunctionRegistry as _, SessionState},
     physical_optimizer::{PhysicalOptimizerRule, optimizer::PhysicalOptimizer},
 };
+use datafusion_functions_json::udfs;
 
 pub(super) use self::{
     expressions::within_precision,
@@ -60,9 +61,10 @@ pub(super) fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Syn
 }
 
 pub(super) fn register(state: &mut SessionState) -> Result<()> {
-    // It has to see `->>` before the functions for JSON do.
     state.register_expr_planner(Arc::new(planning::Operators))?;
-    datafusion_functions_json::register_all(state)?;
+    for function in [udfs::json_length_udf(), udfs::json_object_keys_udf()] {
+        state.register_udf(function)?;
+    }
     for name in ["sum", "avg"] {
         state.register_udaf(Arc::new(sums::Wide::new(state.udaf(name)?).into()))?;
     }

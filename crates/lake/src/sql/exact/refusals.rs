@@ -179,7 +179,7 @@ impl Visitor for Clauses<'_> {
 
     fn pre_visit_expr(&mut self, expr: &ast::Expr) -> ControlFlow<Refusal> {
         use ast::BinaryOperator::{BitwiseXor, Gt, GtEq, Lt, LtEq, NotEq, PGExp};
-        stop_at(json::of_comparison(expr))?;
+        stop_at(json::of_expr(expr))?;
         match expr {
             ast::Expr::Function(call) if let Some(refusal) = ignored::of_call(call, self.is_scalar(call)) => {
                 ControlFlow::Break(refusal)
