@@ -105,6 +105,11 @@ QUERIES = [
         """('{"n": 10, "o": {"a": "x"}, "s": "{\\"b\\": 1}"}'), ('{"n": 2.5}'), ('{}')) v(t)) """
         "SELECT n::DOUBLE AS n, n::TEXT AS t, a, b FROM j"
     ),
+    (
+        "SELECT extract(epoch FROM try_cast(t AS TIMESTAMP))::BIGINT AS a, try_cast(t AS DATE)::TEXT AS b FROM (VALUES "
+        "('2024-03-10T12:30'), (' 2024-03-10 12:30 '), ('2024-03-10 12:30:05'), ('2024-03-10'), ('soon')) v(t)"
+    ),
+    "SELECT id, items[array_length(items)].sku AS sku FROM orders",
     "SELECT sign(amount - 9)::INT AS s, count(*) AS n FROM orders GROUP BY 1",
     "WITH orders AS (SELECT 1 AS id) SELECT ARRAY[(SELECT count(*) FROM orders), 2] AS a",
     "SELECT * EXCLUDE (a), b / 1_000 AS c, 'x' || b + 1 AS d, a = b IS NULL AS e FROM (VALUES (1, 500)) v(a, b)",
@@ -473,6 +478,7 @@ def duckdb_agrees(site: Site) -> str:
         "SELECT to_timestamp('2024-03-01 14', '%Y-%m-%d %H')",
         "SELECT to_timestamp('2024-03-01 02:30', '%Y-%m-%d %I:%M')",
         "SELECT to_timestamp('2024-03-01 02:30:00.5', '%Y-%m-%d %H:%M:%S.%f')",
+        "SELECT map_extract(kafka_headers, 'none') FROM orders",
         "SELECT trim(country, 'a', 'b') FROM orders",
         "SELECT * FROM unnest([1.5]) t(x INT)",
         "SELECT array_agg(id LIMIT 2) FROM orders",

@@ -233,6 +233,9 @@ impl From<DataFusionError> for SqlError {
                 ArrowError::IoError(why, _) => Self::Spill(why.clone()),
                 ArrowError::NotYetImplemented(what) if what.starts_with("Row format") => no_order(),
                 ArrowError::DivideByZero => Self::Failed("division by zero".to_owned()),
+                ArrowError::CastError(why) if why.contains("cast string") && why.contains("of Int") => {
+                    Self::Failed(format!("{}; CAST a text with a fraction to DOUBLE", clause(why)))
+                }
                 ArrowError::CastError(why) | ArrowError::ParseError(why) => Self::Failed(clause(why)),
                 error => Self::Failed(clause(&error.to_string())),
             },

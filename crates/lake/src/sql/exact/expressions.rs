@@ -239,9 +239,8 @@ fn changes_items(from: &DataType, to: &DataType, is_try: bool) -> bool {
 /// Prepares what is cast to a timestamp or a date.
 fn to_time(value: &mut Expr, to: &DataType, schema: &DFSchema) -> Result<()> {
     match (value, to) {
-        // The engine's parser needs the seconds.
-        (Expr::Literal(ScalarValue::Utf8(Some(text)), _), DataType::Timestamp(..)) => {
-            text.push_str(if text.len() == 16 && text.as_bytes()[13] == b':' { ":00" } else { "" });
+        (text, DataType::Timestamp(..) | DataType::Date32) if text.get_type(schema)?.is_string() => {
+            *text = super::texts::for_time(text.clone());
         }
         (_, DataType::Timestamp(TimeUnit::Second, _)) => {}
         // As a date, it would count days.

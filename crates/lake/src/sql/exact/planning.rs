@@ -28,6 +28,9 @@ use crate::{rows::columns::UTC, sql::spelling::wrap};
 /// These would give their result the type of their argument, and so lose digits.
 const KEEPING_TYPES: [&str; 4] = ["median", "power", "pow", "log"];
 
+/// These would give a number without a sign, which no index takes.
+const LENGTHS: [&str; 3] = ["array_length", "cardinality", "json_length"];
+
 /// `/` gives a double. Otherwise its result would depend on whether a sample has seen a fraction in the column. A date
 /// with an interval becomes a timestamp, because it would lose the hours.
 #[derive(Debug)]
@@ -103,6 +106,10 @@ pub(in crate::sql) fn refine_types(statement: &mut ast::Statement) {
     _ = ast::visit_expressions_mut(statement, |expr| {
         if may_be_coarse(expr) {
             wrap(expr, Finer::TIME, []);
+        }
+        if matches!(expr, ast::Expr::Function(call) if LENGTHS.contains(&&*call.name.to_string().to_ascii_lowercase()))
+        {
+            wrap(expr, Finer::SIGNED, []);
         }
         if let ast::Expr::UnaryOp { op: ast::UnaryOperator::Minus, expr: operand } = expr
             && !matches!(**operand, ast::Expr::Value(_) | ast::Expr::Interval(_))

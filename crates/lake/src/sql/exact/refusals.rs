@@ -199,6 +199,11 @@ impl Visitor for Clauses<'_> {
             ast::Expr::Function(call) if call.name.to_string().eq_ignore_ascii_case("nvl2") => {
                 ControlFlow::Break(("nvl2", "CASE"))
             }
+            ast::Expr::Function(call)
+                if ["map_extract", "element_at"].contains(&&*call.name.to_string().to_lowercase()) =>
+            {
+                ControlFlow::Break(("map_extract or element_at", "map['key']"))
+            }
             ast::Expr::Trim { trim_characters: Some(all), .. } if all.len() > 1 => {
                 ControlFlow::Break(("trim with three arguments", "one text with all the characters"))
             }

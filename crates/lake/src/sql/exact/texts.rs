@@ -9,7 +9,7 @@ use datafusion::{
         datatypes::DataType,
     },
     common::{Result, exec_err},
-    logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility},
+    logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, lit},
 };
 
 /// Such as `2024-01-31 08:00:00.5+00`. The engine writes RFC 3339.
@@ -25,6 +25,26 @@ pub(super) fn for_number(text: Expr, to: &DataType) -> Expr {
 /// The same if the engine has added the cast, which must not round.
 pub(super) fn for_digits(text: Expr, scale: i8) -> Expr {
     call(Kind::Digits(scale), text)
+}
+
+/// Prepares a text for a cast to a timestamp or a date. The engine takes no spaces around it, and needs the seconds.
+pub(super) fn for_time(text: Expr) -> Expr {
+    match text.as_literal().and_then(|value| value.try_as_str()?) {
+        Some(constant) => lit(with_seconds(constant).into_owned()),
+        None if is_prepared(&text) => text,
+        None => call(Kind::Instant, text),
+    }
+}
+
+fn with_seconds(text: &str) -> Cow<'_, str> {
+    const MINUTES_END: usize = "2024-01-31T08:00".len();
+    let text = text.trim_ascii();
+    match text.split_at_checked(MINUTES_END) {
+        Some((start, zone)) if start.as_bytes()[MINUTES_END - 3] == b':' && !zone.starts_with(':') => {
+            format!("{start}:00{zone}").into()
+        }
+        _ => text.into(),
+    }
 }
 
 pub(super) fn is_prepared(text: &Expr) -> bool {
@@ -72,6 +92,7 @@ fn respelled(text: &str) -> String {
 #[derive(Debug, PartialEq, Eq, Hash)]
 enum Kind {
     Time,
+    Instant,
     Number,
     Decimal,
     /// A decimal with at most this many digits behind its point.
@@ -85,6 +106,7 @@ impl ScalarUDFImpl for Text {
     fn name(&self) -> &str {
         match self.0 {
             Kind::Time => "time_text",
+            Kind::Instant => "instant_text",
             Kind::Number => "number_text",
             Kind::Decimal | Kind::Digits(_) => "decimal_text",
         }
@@ -103,6 +125,7 @@ impl ScalarUDFImpl for Text {
         let texts = texts.as_string::<i32>().iter().map(|text| {
             text.map(|text| match self.0 {
                 Kind::Time => respelled(text).into(),
+                Kind::Instant => with_seconds(text),
                 Kind::Number => text.trim_ascii().into(),
                 Kind::Decimal | Kind::Digits(_) => decimal(text.trim_ascii()),
             })
