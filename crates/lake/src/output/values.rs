@@ -94,7 +94,7 @@ impl Cells {
                 };
                 Kind::Timestamp { ticks: longs(array)?, per_second, is_local: zone.is_none() }
             }
-            // That of a sum may have more nanoseconds than an interval holds.
+            // A sum of durations can overflow the nanoseconds of an interval.
             DataType::Duration(TimeUnit::Microsecond) => Kind::Interval(longs(array)?.unary(|micros| {
                 const DAY: i64 = 86_400_000_000;
                 let days = if micros.checked_mul(1000).is_some() { 0 } else { micros / DAY };

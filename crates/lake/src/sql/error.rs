@@ -214,7 +214,7 @@ impl From<DataFusionError> for SqlError {
                 Self::Refused("this correlated subquery is not supported; use a join or a window".to_owned())
             }
             DataFusionError::NotImplemented(what) if what.contains("logical expression WindowFunction") => {
-                Self::Refused("a window cannot stand here; use QUALIFY, or a subquery".to_owned())
+                Self::Refused("a window function is not allowed here; use QUALIFY, or a subquery".to_owned())
             }
             DataFusionError::NotImplemented(what) if what.contains("logical expression Exists") => {
                 Self::Refused("EXISTS works only in WHERE; use (SELECT count(*) …) > 0".to_owned())

@@ -345,7 +345,7 @@ fn spell_null_treatment(expr: &mut Expr) {
         *null_treatment = Some(*own);
         false
     });
-    // The parser gives it to a call that stands before it.
+    // The parser gives it to the preceding call.
     if let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Function(inner)))) = list.args.last_mut()
         && ignores_null_treatment(inner)
     {

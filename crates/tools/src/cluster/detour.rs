@@ -11,8 +11,8 @@ use crate::controller::active;
 /// How many brokers are tried.
 const TRIED_MAX: usize = 4;
 
-/// Runs a request for the controller. If that is slow, it also returns a way through another broker of the same
-/// cluster, at which an active controller has answered meanwhile.
+/// Runs a request to the controller. If it is slow, this also tries other brokers, and returns a client of one that
+/// reaches an active controller.
 pub(super) async fn beside<T>(admin: &Admin, cluster_id: &str, request: impl Future<Output = T>) -> (T, Option<Admin>) {
     let mut found = None;
     let search = async {

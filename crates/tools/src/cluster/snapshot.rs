@@ -147,7 +147,7 @@ impl ClusterSnapshot {
         }
     }
 
-    /// The same as one broker sees the cluster, and perhaps another that reaches the controller sooner.
+    /// One broker's view. If its controller is slow, this also returns a client of a broker that reaches one.
     async fn take_at(admin: &Admin, overdue_ms: i64) -> Result<(Self, Option<Admin>), AdminError> {
         let (cluster, topics) = tokio::join!(admin.describe_cluster(), admin.topics(None));
         let (mut cluster, topics) = (cluster?, topics?);

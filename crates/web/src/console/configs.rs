@@ -86,7 +86,7 @@ pub(super) fn table_of(entries: &[&ConfigEntry]) -> Html {
     table("Configs", [(Column::Name, "Config"), (Column::Long, "Value"), (Column::Fact, "Set by")], rows)
 }
 
-/// The first sentences of a config's documentation. That of Apache Kafka is HTML, and may fill a page.
+/// The first sentences of a config's documentation. Apache Kafka's is HTML, and may fill a page.
 fn summary(documentation: &str) -> String {
     const LENGTH: usize = 200;
     let text = documentation.replace("<code>", "`").replace("</code>", "`");

@@ -131,7 +131,7 @@ struct Form {
     fields: Vec<Field>,
     /// `None` if it shows a plan first.
     button: Option<&'static str>,
-    /// What helps to fill it in. It stands below the form.
+    /// Help that is shown below the form.
     help: Html,
 }
 

@@ -169,8 +169,8 @@ pub(super) async fn page(visit: &Visit) -> Result<Page, Failure> {
         ("Keeps", html!("{}", retention.unwrap_or_else(|| "?".to_owned()))),
     ]);
     let main = html!(
-        "{}{}{}<p><a href=\"{}\">Newest records</a> · <a href=\"{}\">All configs</a> · <a href=\"{}\">Rights</a>{}</p>\
-         {}{}{}<h2>Partitions</h2>{}{}{}",
+        "{}{}{}<p><a href=\"{}\">Newest records</a> · <a href=\"{}\">All configs</a> · \
+         <a href=\"{}\">Rights</a>{}</p>{}{}{}<h2>Partitions</h2>{}{}{}",
         heading(name, forms),
         error.map(|error| unknown(&format!("Configs or offsets are missing here: {error}."))).unwrap_or_default(),
         figures,

@@ -115,7 +115,7 @@ pub(super) async fn list(state: &Arc<State>, request: &Request) -> Result<Page, 
     Ok(Page::still("Users", html!("{}{}", main, other.unwrap_or_default())))
 }
 
-/// The ACLs that apply to a topic, whomever they name.
+/// The ACLs that apply to a topic, for all principals.
 pub(super) async fn of_topic(state: &Arc<State>, name: &str) -> Result<Page, Failure> {
     let (title, mut notes) = (format!("Rights to {name}"), Html::default());
     let acls = part(state.admin().await?.acls(None).await, "rights", state.who(), &mut notes)?;

@@ -20,7 +20,7 @@ use crate::state::{State, lock};
 /// After so long, a producer makes way for one that knows the topic's configs, and has logged in anew.
 const LIFETIME: Duration = Duration::from_secs(60);
 
-/// After so long, a round goes on by itself and the next one gets a new producer: a leader may be dead or frozen.
+/// A slower round continues in the background, and the next gets a new producer: a leader may be dead or frozen.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// How many topics of a login keep their producers.
@@ -32,7 +32,7 @@ const REQUESTS_MAX: usize = 64;
 /// The fate of each record, and why not all are written.
 pub(crate) type Outcome = (Vec<Fate>, Option<Problem>);
 
-/// A producer, and since when.
+/// A producer and its creation time.
 type Kept = Option<(Writer, Instant)>;
 
 type Job = (Vec<Placed>, oneshot::Sender<Outcome>);

@@ -25,7 +25,7 @@ pub(super) fn of_ranges(plan: &LogicalPlan) -> Option<Refusal> {
 }
 
 fn of_offset(offset: &str, of: &DataType) -> Option<Refusal> {
-    let digits = offset.split_once('.').map_or(0, |(_, fraction)| fraction.trim_end_matches('0').len());
+    let digits = super::texts::scale_of(offset);
     match of {
         DataType::Decimal128(_, scale) | DataType::Decimal256(_, scale) if digits as i64 > i64::from(*scale) => {
             Some(("a RANGE with more digits than its decimal", "a CAST of the column to DOUBLE"))

@@ -1,4 +1,4 @@
-//! Clauses of other dialects that the parser takes, and the engine never looks at.
+//! Clauses that the parser accepts and the engine ignores.
 
 use datafusion::sql::sqlparser::ast::{
     self, Expr, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments, GroupByExpr, JoinConstraint,
@@ -12,23 +12,16 @@ fn first<const N: usize>(all: [(bool, Refusal); N]) -> Option<Refusal> {
     all.into_iter().find_map(|(is_there, refusal)| is_there.then_some(refusal))
 }
 
-const TYPED_NAME: Refusal = ("a type in a list of names", "CAST");
 const ORDINALITY: Refusal = ("WITH ORDINALITY", "row_number()");
-
-fn has_types(alias: &ast::TableAlias) -> bool {
-    alias.columns.iter().any(|column| column.data_type.is_some())
-}
 
 pub(super) fn of_query(query: &ast::Query) -> Option<Refusal> {
     let has_by = matches!(&query.limit_clause, Some(LimitClause::LimitOffset { limit_by, .. }) if !limit_by.is_empty());
     let has_options = query.for_clause.is_some() || query.settings.is_some() || query.format_clause.is_some();
-    let has_types = query.with.iter().flat_map(|with| &with.cte_tables).any(|cte| has_types(&cte.alias));
     let is_lossy = |step: &_| matches!(step, PipeOperator::Join(_) | PipeOperator::Aggregate { .. });
     let is_text = |key: &ast::OrderByExpr| matches!(key.expr, Expr::Value(_)) && key.to_string().starts_with('\'');
     let order = query.order_by.as_ref().map(|order| &order.kind);
     let sorts_by_text = matches!(order, Some(ast::OrderByKind::Expressions(keys)) if keys.iter().any(is_text));
     first([
-        (has_types, TYPED_NAME),
         (sorts_by_text, ("ORDER BY a text in single quotes", "double quotes for a name")),
         (sorts_distinct_on_again(query), ("a second ORDER BY directly around DISTINCT ON", "a subquery in FROM")),
         (query.pipe_operators.iter().any(is_lossy), ("JOIN or AGGREGATE behind |>", "JOIN and GROUP BY")),
@@ -37,7 +30,7 @@ pub(super) fn of_query(query: &ast::Query) -> Option<Refusal> {
     ])
 }
 
-/// The engine takes the last order for that of `DISTINCT ON`.
+/// An outer `ORDER BY` would replace the one that `DISTINCT ON` picks its rows by.
 fn sorts_distinct_on_again(mut query: &ast::Query) -> bool {
     let mut is_sorted_outside = false;
     loop {
@@ -93,9 +86,9 @@ pub(super) fn of_table(factor: &TableFactor) -> Option<Refusal> {
         | TableFactor::Function { alias: Some(alias), .. }
         | TableFactor::UNNEST { alias: Some(alias), .. }
         | TableFactor::NestedJoin { alias: Some(alias), .. }
-            if has_types(alias) =>
+            if alias.columns.iter().any(|column| column.data_type.is_some()) =>
         {
-            return Some(TYPED_NAME);
+            return Some(("a type in a list of names", "CAST"));
         }
         TableFactor::Function { args, .. } if args.iter().any(|arg| !matches!(arg, FunctionArg::Unnamed(_))) => {
             return Some(("a named argument of a LATERAL function", "the order of the arguments"));
@@ -112,7 +105,7 @@ pub(super) fn of_table(factor: &TableFactor) -> Option<Refusal> {
     ])
 }
 
-/// `is_scalar` is whether the function is neither an aggregate nor one of windows.
+/// `is_scalar` is false for aggregate and window functions.
 pub(super) fn of_call(call: &ast::Function, is_scalar: bool) -> Option<Refusal> {
     let is_known = |clause: &_| {
         matches!(clause, FunctionArgumentClause::OrderBy(_) | FunctionArgumentClause::IgnoreOrRespectNulls(_))
@@ -134,7 +127,7 @@ pub(super) fn of_call(call: &ast::Function, is_scalar: bool) -> Option<Refusal> 
         (
             is_scalar && is_of_aggregate,
             (
-                "OVER, FILTER, DISTINCT or ORDER BY on a function that is no aggregate",
+                "OVER, FILTER, DISTINCT or ORDER BY on a scalar function",
                 "it on the aggregate itself, as in round(avg(a) OVER (), 2)",
             ),
         ),

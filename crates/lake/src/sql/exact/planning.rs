@@ -28,7 +28,7 @@ use crate::{rows::columns::UTC, sql::spelling::wrap};
 /// These would give their result the type of their argument, and so lose digits.
 const KEEPING_TYPES: [&str; 4] = ["median", "power", "pow", "log"];
 
-/// These would give a number without a sign, which no index takes.
+/// These return an unsigned number, which the engine rejects as an index.
 const LENGTHS: [&str; 3] = ["array_length", "cardinality", "json_length"];
 
 /// `/` gives a double. Otherwise its result would depend on whether a sample has seen a fraction in the column. A date
@@ -66,7 +66,7 @@ impl ExprPlanner for Operators {
                 match (expr.left.get_type(schema), expr.right.get_type(schema)) {
                     (Ok(DataType::Date32), Ok(DataType::Interval(_))) => expr.left = cast(expr.left, time),
                     (Ok(DataType::Interval(_)), Ok(DataType::Date32)) => expr.right = cast(expr.right, time),
-                    // The engine would give an interval, which does not begin again at midnight.
+                    // The engine would give an interval, which does not wrap at midnight.
                     (Ok(DataType::Time32(_) | DataType::Time64(_)), _) if is_span(&expr.right) => {
                         let is_plus = expr.op == BinaryOperator::Plus;
                         return Ok(PlannerResult::Planned(shifted(expr.left, expr.right, is_plus)));

@@ -9,7 +9,7 @@ use datafusion::{
 
 use super::refusals::Refusal;
 
-/// Of a `UNION` there, the engine plans only the two sides.
+/// The engine plans only the two sides of a recursive `UNION`, and drops its other clauses.
 pub(super) fn of_clauses(query: &ast::Query) -> Option<Refusal> {
     let mut all = query.with.iter().filter(|with| with.recursive).flat_map(|with| &with.cte_tables);
     all.find_map(|ast::Cte { query, .. }| {
@@ -26,7 +26,7 @@ pub(super) fn of_clauses(query: &ast::Query) -> Option<Refusal> {
 }
 
 /// The engine casts each round to the types of the first.
-/// A user's cast of anything but a constant is inside a function here.
+/// A user's cast is wrapped in a function here, unless it casts a constant to a type other than decimal.
 pub(super) fn of_types(plan: &LogicalPlan) -> Option<Refusal> {
     let LogicalPlan::RecursiveQuery(recursion) = plan else { return None };
     let LogicalPlan::Projection(round) = &*recursion.recursive_term else { return None };

@@ -71,7 +71,7 @@ fn of_wildcard(from: &ast::TableWithJoins) -> ControlFlow<Refusal> {
     }
 }
 
-/// Until a list is planned, a name that may repeat in it is provisional, and nothing finds the column by it.
+/// A name that may repeat is provisional until its list is planned, so other clauses cannot refer to it.
 fn of_names(query: &ast::Query) -> Option<Refusal> {
     use SetQuantifier::{AllByName, ByName, DistinctByName};
     let order = match &query.order_by {

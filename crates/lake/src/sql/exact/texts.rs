@@ -22,7 +22,7 @@ pub(super) fn for_number(text: Expr, to: &DataType) -> Expr {
     call(if to.is_decimal() { Kind::Decimal } else { Kind::Number }, text)
 }
 
-/// The same if the engine has added the cast, which must not round.
+/// The same for an implicit cast, which fails rather than round.
 pub(super) fn for_digits(text: Expr, scale: i8) -> Expr {
     call(Kind::Digits(scale), text)
 }
@@ -82,6 +82,11 @@ fn decimal(text: &str) -> Cow<'_, str> {
     }
 }
 
+/// The number of digits after the point, without trailing zeros.
+pub(super) fn scale_of(number: &str) -> usize {
+    number.split_once('.').map_or(0, |(_, fraction)| fraction.trim_end_matches('0').len())
+}
+
 fn respelled(text: &str) -> String {
     let Some((day, rest)) = text.split_once('T') else { return text.to_owned() };
     let (time, zone) = rest.split_at(rest.find(['Z', '+', '-']).unwrap_or(rest.len()));
@@ -131,10 +136,9 @@ impl ScalarUDFImpl for Text {
             })
         });
         let texts = texts.collect::<StringArray>();
-        let digits = |text: &str| text.split_once('.').map_or(0, |(_, fraction)| fraction.trim_end_matches('0').len());
         if let Kind::Digits(scale) = self.0
             && let Some(text) =
-                texts.iter().flatten().find(|text| digits(text) > scale.max(0) as usize && !text.starts_with('"'))
+                texts.iter().flatten().find(|text| scale_of(text) > scale.max(0) as usize && !text.starts_with('"'))
         {
             return exec_err!("the text '{text}' has more digits than the decimal beside it; CAST it to DOUBLE");
         }

@@ -63,9 +63,8 @@ fn bracket_fields(key: &mut Expr, tables: &[Option<String>]) {
 pub(super) fn spell_distinct_on(select: &mut ast::Select, order: Option<&mut ast::OrderBy>) {
     let tables = super::selects::tables_of(select);
     // The names of these are not among the tables, and would be taken for structs.
-    let mut factors =
-        select.from.iter().flat_map(|from| from.joins.iter().map(|it| &it.relation).chain([&from.relation]));
-    let knows_all = factors.all(|it| matches!(it, TableFactor::Table { .. } | TableFactor::Derived { .. }));
+    let knows_all = super::selects::factors_of(select)
+        .all(|it| matches!(it, TableFactor::Table { .. } | TableFactor::Derived { .. }));
     let Some(ast::Distinct::On(on)) = &mut select.distinct else { return };
     // A repeated key would make the engine panic.
     let is_new = |key: &mut Expr, seen: &mut BTreeSet<Expr>| {

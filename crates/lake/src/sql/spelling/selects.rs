@@ -279,7 +279,7 @@ pub(super) fn spell_sets(select: &mut Select) {
     }
 }
 
-fn factors_of(select: &Select) -> impl Iterator<Item = &TableFactor> {
+pub(super) fn factors_of(select: &Select) -> impl Iterator<Item = &TableFactor> {
     select.from.iter().flat_map(|from| from.joins.iter().map(|it| &it.relation).chain([&from.relation]))
 }
 

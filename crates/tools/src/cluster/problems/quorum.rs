@@ -68,7 +68,7 @@ pub(super) fn no_controller(snapshot: &ClusterSnapshot) -> Option<Problem> {
     let silent = silent.filter(|id| voters.is_empty() || voters.contains(id)).collect::<Vec<_>>();
     let unasked = voters.iter().copied().filter(|id| !is_broker(snapshot, *id)).collect::<Vec<_>>();
     let mut why = Sentence::default();
-    // One that the last controller has fenced was not asked.
+    // Fenced brokers were not asked, so they may well answer.
     let (down, unreachable) = silent.iter().partition::<Vec<BrokerId>, _>(|id| snapshot.brokers.state(**id) == "down");
     for (ids, one, several) in
         [(down, " counts as down", " count as down"), (unreachable, " does not answer", " do not answer")]

@@ -117,7 +117,7 @@ fn a_broker_that_is_down_is_a_risk_while_its_partitions_work() {
 }
 
 #[test]
-fn nobody_is_told_to_start_a_broker_that_runs_and_logins_come_first() {
+fn advice_puts_logins_first_and_starts_no_running_broker() {
     use tls::findings::{Failure, Findings, Step};
     let mut cluster = snapshot(&[2, 3], &[("a", &[(1, &[1])])]);
     cluster.brokers.stirring.insert(BrokerId(2));
