@@ -231,7 +231,7 @@ impl AclsImage {
         let (mut allowed, mut denied) = (None, None);
         for principal in [asker.principal, EVERYONE] {
             self.visit(principal, resource, &mut |acls| {
-                for acl in acls.iter().filter(|acl| is_from(acl, asker.host) && covers(acl, operation)) {
+                for acl in acls.values().filter(|acl| is_from(acl, asker.host) && covers(acl, operation)) {
                     let found = if is_allow(acl) { &mut allowed } else { &mut denied };
                     found.get_or_insert_with(|| Arc::clone(acl));
                 }

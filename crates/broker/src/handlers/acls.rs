@@ -3,7 +3,7 @@
 //! Without an authorizer, all are answered with SECURITY_DISABLED, as Apache Kafka does. Tools expect that answer:
 //! MirrorMaker, which copies ACLs by default, goes on without them.
 
-use metadata::controller::{Refuse, acls::AclFilter};
+use metadata::{controller::Refuse, image::acls::AclFilter};
 use protocol::{
     ErrorCode,
     messages::{
@@ -47,7 +47,7 @@ pub fn describe(
     }
     let image = node.image();
     let mut resources = SortedMap::<_, Vec<AclDescription<'static>>>::new();
-    for acl in image.acls.iter().filter(|acl| filter.finds(acl)) {
+    for acl in image.acls.matching(filter) {
         if !cx.room.take(size_of::<AclDescription<'_>>() + acl.principal.len() + acl.host.len()) {
             return refused(ErrorCode::INVALID_REQUEST, Room::FULL);
         }

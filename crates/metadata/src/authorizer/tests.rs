@@ -112,7 +112,7 @@ fn every_prefix_of_a_name_is_found() {
         for name in names.iter().chain(&["abcd", "c", "éab", "", "abx"]) {
             let mut found = Vec::new();
             image.acls.visit("User:a", Resource::topic(name), &mut |acls| {
-                found.extend(acls.iter().map(|acl| acl.resource_name.to_string()));
+                found.extend(acls.values().map(|acl| acl.resource_name.to_string()));
                 true
             });
             let mut expected: Vec<&str> = chosen.iter().copied().filter(|prefix| name.starts_with(prefix)).collect();
@@ -163,7 +163,7 @@ fn a_question_looks_at_few_of_100_000_acls() {
     for i in [0, 1, 50_000, 99_999] {
         let ((principal, topic), mut seen) = (name(i), 0);
         image.acls.visit(&principal, Resource::topic(&topic), &mut |acls| {
-            seen += acls.len();
+            seen += acls.size();
             true
         });
         assert_eq!(seen, 1, "{principal} {topic}");

@@ -1,18 +1,15 @@
-//! CreateAcls and DeleteAcls, and which ACLs a filter finds.
+//! CreateAcls and DeleteAcls.
 //!
 //! An ACL that exists is not created again. Filters of one request may find the same ACL, but it is removed only once:
 //! a second record for it would end every standby controller of Apache Kafka.
 //!
-//! Source: Kafka `AclControlManager`, `AclApis`, `ResourcePatternFilter`.
+//! Source: Kafka `AclControlManager`, `AclApis`.
 
 use protocol::{
     ErrorCode,
     messages::{
         create_acls::{AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse},
-        delete_acls::{
-            DeleteAclsFilter, DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsRequest, DeleteAclsResponse,
-        },
-        describe_acls::DescribeAclsRequest,
+        delete_acls::{DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsRequest, DeleteAclsResponse},
     },
     sorted::SortedSet,
     stored::metadata::RemoveAccessControlEntryRecord,
@@ -20,95 +17,19 @@ use protocol::{
 };
 
 use super::{Controller, Decide, Outcome, Refuse, refuse::text, requests::Circumstances};
-use crate::authorizer::{ANY, Acl, CLUSTER, Operation, PatternType, Permission, ResourceKind};
+use crate::{
+    authorizer::{Acl, CLUSTER, Operation, PatternType, Permission, ResourceKind},
+    image::acls::{AclFilter, filter::ANY_CODE},
+};
 
 /// The most ACLs that one request creates or deletes.
 const ACLS_MAX: usize = 10_000;
 
-/// What a filter says of the fields of an ACL. The code 1 stands for any.
-#[derive(Clone, Copy, Debug)]
-pub struct AclFilter<'a> {
-    pub resource_type: i8,
-    pub resource_name: Option<&'a Str<'a>>,
-    pub pattern_type: i8,
-    pub principal: Option<&'a Str<'a>>,
-    pub host: Option<&'a Str<'a>>,
-    pub operation: i8,
-    pub permission_type: i8,
-}
+/// The most filters in one DeleteAcls request.
+const FILTERS_MAX: usize = 100_000;
 
-/// The code for anything in a filter.
-const ANY_CODE: i8 = 1;
-/// The pattern type for everything that applies to a name.
-const MATCH: i8 = 2;
-
-impl<'a> From<&'a DescribeAclsRequest<'a>> for AclFilter<'a> {
-    fn from(request: &'a DescribeAclsRequest<'a>) -> Self {
-        Self {
-            resource_type: request.resource_type_filter,
-            resource_name: request.resource_name_filter.as_ref(),
-            pattern_type: request.pattern_type_filter,
-            principal: request.principal_filter.as_ref(),
-            host: request.host_filter.as_ref(),
-            operation: request.operation,
-            permission_type: request.permission_type,
-        }
-    }
-}
-
-impl<'a> From<&'a DeleteAclsFilter<'a>> for AclFilter<'a> {
-    fn from(filter: &'a DeleteAclsFilter<'a>) -> Self {
-        Self {
-            resource_type: filter.resource_type_filter,
-            resource_name: filter.resource_name_filter.as_ref(),
-            pattern_type: filter.pattern_type_filter,
-            principal: filter.principal_filter.as_ref(),
-            host: filter.host_filter.as_ref(),
-            operation: filter.operation,
-            permission_type: filter.permission_type,
-        }
-    }
-}
-
-impl AclFilter<'_> {
-    /// Checks the codes.
-    ///
-    /// # Errors
-    /// Kafka's message.
-    pub fn check(&self) -> Result<(), &'static str> {
-        let is_pattern =
-            [ANY_CODE, MATCH].contains(&self.pattern_type) || PatternType::from_code(self.pattern_type).is_some();
-        let is_kind = self.resource_type == ANY_CODE || ResourceKind::from_code(self.resource_type).is_some();
-        if !is_pattern || !is_kind {
-            return Err("Unknown patternFilter.");
-        }
-        let is_operation = self.operation == ANY_CODE || Operation::from_code(self.operation).is_some();
-        let is_permission = self.permission_type == ANY_CODE || Permission::from_code(self.permission_type).is_some();
-        if is_operation && is_permission { Ok(()) } else { Err("Unknown entryFilter.") }
-    }
-
-    /// Whether it finds an ACL.
-    #[must_use]
-    pub fn finds(&self, acl: &Acl) -> bool {
-        let is = |wanted: i8, code: i8| wanted == ANY_CODE || wanted == code;
-        let same = |wanted: Option<&Str<'_>>, text: &Str<'_>| wanted.is_none_or(|wanted| wanted == text);
-        let has_name = self.resource_name.is_none_or(|name| {
-            *name == acl.resource_name
-                || self.pattern_type == MATCH
-                    && match acl.pattern_type == PatternType::Prefixed.code() {
-                        true => name.as_bytes().starts_with(acl.resource_name.as_bytes()),
-                        false => acl.resource_name == *ANY,
-                    }
-        });
-        has_name
-            && is(self.resource_type, acl.resource_type)
-            && (self.pattern_type == MATCH || is(self.pattern_type, acl.pattern_type))
-            && same(self.principal, &acl.principal)
-            && same(self.host, &acl.host)
-            && is(self.operation, acl.operation)
-            && is(self.permission_type, acl.permission_type)
-    }
-}
+/// The response lists an ACL once for each filter that matches it. This bounds the memory for the repetitions.
+const REPEATED_BYTES_MAX: usize = 32 << 20;
 
 /// Checks a new ACL.
 fn check(acl: &AclCreation<'_>) -> Result<(), String> {
@@ -142,11 +63,6 @@ fn check(acl: &AclCreation<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// Everything of an ACL but its id.
-fn content(acl: &Acl) -> Acl {
-    Acl { id: Uuid::ZERO, ..acl.clone() }
-}
-
 /// A hash would do, but its order would be random.
 fn sorted(acl: &Acl) -> (i8, i8, i8, i8, Vec<u8>, Vec<u8>, Vec<u8>) {
     let text = |text: &Str<'_>| text.as_bytes().to_vec();
@@ -161,7 +77,7 @@ impl Controller {
         ids: &mut dyn FnMut() -> Uuid,
     ) -> Outcome<CreateAclsResponse<'static>> {
         let (mut new, mut records, mut results) = (SortedSet::new(), Vec::new(), Vec::new());
-        let exists = |acl: &Acl| self.image().acls.beside(acl).iter().any(|known| content(known) == *acl);
+        let exists = |acl: &Acl| self.image().acls.matching(acl.into()).next().is_some();
         for creation in &request.creations {
             let result = check(creation).map(|()| {
                 let acl = Acl {
@@ -188,35 +104,40 @@ impl Controller {
         Outcome::atomic(records, CreateAclsResponse { results, throttle_time_ms: 0 })
     }
 
-    fn delete_acls(&self, request: &DeleteAclsRequest<'_>) -> Outcome<DeleteAclsResponse<'static>> {
-        let (mut removed, mut filter_results) = (SortedSet::new(), Vec::new());
-        for filter in &request.filters {
-            let filter = AclFilter::from(filter);
+    /// Fails as soon as the request exceeds a limit, so that a rejected request costs no more than the largest valid
+    /// one.
+    fn delete_acls(
+        &self,
+        request: &DeleteAclsRequest<'_>,
+    ) -> Result<Outcome<DeleteAclsResponse<'static>>, &'static str> {
+        if request.filters.len() > FILTERS_MAX {
+            return Err("A request can have at most 100000 filters.");
+        }
+        let (mut removed, mut filter_results, mut repeated_bytes) = (SortedSet::new(), Vec::new(), 0);
+        for filter in request.filters.iter().map(AclFilter::from) {
             let mut result = DeleteAclsFilterResult { error_message: None, ..DeleteAclsFilterResult::default() };
-            match filter.check() {
-                Ok(()) => {
-                    let found = self.image().acls.iter().filter(|acl| filter.finds(acl));
-                    result.matching_acls = found
-                        .map(|acl| {
-                            removed.insert(acl.id);
-                            deleted(acl)
-                        })
-                        .collect();
+            if let Err(message) = filter.check() {
+                (result.error_code, result.error_message) = (ErrorCode::INVALID_REQUEST, text(message));
+                filter_results.push(result);
+                continue;
+            }
+            for acl in self.image().acls.matching(filter) {
+                if !removed.insert(acl.id) {
+                    let text_bytes = acl.resource_name.len() + acl.principal.len() + acl.host.len();
+                    repeated_bytes += size_of::<DeleteAclsMatchingAcl<'_>>() + text_bytes;
                 }
-                Err(message) => {
-                    (result.error_code, result.error_message) = (ErrorCode::INVALID_REQUEST, text(message));
+                if removed.len() > ACLS_MAX {
+                    return Err("Cannot remove more than 10000 acls in a single delete operation.");
                 }
+                if repeated_bytes > REPEATED_BYTES_MAX {
+                    return Err("The response would repeat more than 32 MiB of ACLs. Use fewer overlapping filters.");
+                }
+                result.matching_acls.push(deleted(acl));
             }
             filter_results.push(result);
         }
-        if removed.len() > ACLS_MAX {
-            return request.refused(
-                ErrorCode::INVALID_REQUEST,
-                "Cannot remove more than 10000 acls in a single delete operation.",
-            );
-        }
         let records = removed.into_iter().map(|id| RemoveAccessControlEntryRecord { id }.into()).collect();
-        Outcome::atomic(records, DeleteAclsResponse { filter_results, throttle_time_ms: 0 })
+        Ok(Outcome::atomic(records, DeleteAclsResponse { filter_results, throttle_time_ms: 0 }))
     }
 }
 
@@ -263,6 +184,6 @@ impl Decide for CreateAclsRequest<'_> {
 
 impl Decide for DeleteAclsRequest<'_> {
     fn decide(&self, controller: &Controller, _: Circumstances<'_>) -> Outcome<Self::Response> {
-        controller.delete_acls(self)
+        controller.delete_acls(self).unwrap_or_else(|message| self.refused(ErrorCode::INVALID_REQUEST, message))
     }
 }

@@ -13,13 +13,24 @@ use crate::{
     authorizer::{ANY, Acl, PatternType, Resource, ResourceKind},
 };
 
+pub(crate) mod filter;
+mod index;
+#[cfg(test)]
+mod tests;
+
+pub use filter::AclFilter;
+use index::FilterIndex;
+
+pub(crate) type ById = RedBlackTreeMapSync<Uuid, Arc<Acl>>;
+
 /// The ACLs of one principal, by resource kind, pattern type and name: see [`key`].
-type ByResource = RedBlackTreeMapSync<Box<str>, Arc<[Arc<Acl>]>>;
+type ByResource = RedBlackTreeMapSync<Box<str>, ById>;
 
 /// All ACLs.
 #[derive(Clone, Debug, Default)]
 pub struct AclsImage {
-    by_id: RedBlackTreeMapSync<Uuid, Arc<Acl>>,
+    by_id: ById,
+    by_filter: FilterIndex,
     by_principal: RedBlackTreeMapSync<Box<str>, ByResource>,
     /// Increases with every change.
     version: u64,
@@ -31,6 +42,17 @@ impl PartialEq for AclsImage {
     fn eq(&self, other: &Self) -> bool {
         ordered_eq(&self.by_id, &other.by_id)
     }
+}
+
+/// Updating a nested map in place avoids copying its path for every record.
+fn get_or_default<'a, K: Ord + Clone, V: Clone + Default>(
+    map: &'a mut RedBlackTreeMapSync<K, V>,
+    key: &K,
+) -> &'a mut V {
+    if !map.contains_key(key) {
+        map.insert_mut(key.clone(), V::default());
+    }
+    map.get_mut(key).expect("the key is present")
 }
 
 /// All names of a kind and type stand together, in their order.
@@ -100,22 +122,27 @@ impl AclsImage {
     }
 
     /// Calls `look` with the ACLs of a principal that are about a resource, until it returns `false`.
-    pub(crate) fn visit(&self, principal: &str, resource: Resource<'_>, look: &mut dyn FnMut(&[Arc<Acl>]) -> bool) {
+    pub(crate) fn visit(&self, principal: &str, resource: Resource<'_>, look: &mut dyn FnMut(&ById) -> bool) {
         if let Some(acls) = self.by_principal.get(principal) {
-            visit(acls, resource, &mut |acls| look(acls));
+            visit(acls, resource, look);
         }
     }
 
     /// The ACLs of a principal for one kind of resource.
     pub(crate) fn of_principal(&self, principal: &str, kind: ResourceKind) -> impl Iterator<Item = &Arc<Acl>> {
         let acls = self.by_principal.get(principal).into_iter().flat_map(ByResource::values);
-        acls.flat_map(|acls| acls.iter()).filter(move |acl| acl.resource_type == kind.code())
+        acls.flat_map(ById::values).filter(move |acl| acl.resource_type == kind.code())
     }
 
-    /// The ACLs with the same principal, resource and pattern type as this one.
-    pub(crate) fn beside(&self, acl: &Acl) -> &[Arc<Acl>] {
-        let of_principal = self.by_principal.get(&*acl.principal.to_text());
-        of_principal.and_then(|acls| acls.get(key_of(acl).as_str())).map_or(&[], |acls| acls)
+    /// The ACL with this id.
+    #[must_use]
+    pub fn get(&self, id: Uuid) -> Option<&Arc<Acl>> {
+        self.by_id.get(&id)
+    }
+
+    /// The ACLs that match a filter. The cost depends on how many the caller takes, not on how many others exist.
+    pub fn matching<'a>(&'a self, filter: AclFilter<'a>) -> impl Iterator<Item = &'a Arc<Acl>> {
+        self.by_filter.matching(filter)
     }
 
     /// Whether a principal has any ACL for this kind of resource.
@@ -141,10 +168,8 @@ impl AclsImage {
         self.replay_remove(acl.id);
         let (key, acl) = (key_of(&acl).into_boxed_str(), Arc::new(acl));
         let principal = acl.principal.to_text().into_owned().into_boxed_str();
-        let mut of_principal = self.by_principal.get(&principal).cloned().unwrap_or_default();
-        let others = of_principal.get(&key).map(|acls| acls.to_vec()).unwrap_or_default();
-        of_principal.insert_mut(key.clone(), others.into_iter().chain([Arc::clone(&acl)]).collect());
-        self.by_principal.insert_mut(principal, of_principal);
+        get_or_default(get_or_default(&mut self.by_principal, &principal), &key).insert_mut(acl.id, Arc::clone(&acl));
+        self.by_filter.insert(&acl);
         let count = self.counts.get(&key).copied().unwrap_or(0);
         self.counts.insert_mut(key, count + 1);
         self.by_id.insert_mut(acl.id, acl);
@@ -154,6 +179,7 @@ impl AclsImage {
         self.version += 1;
         let Some(acl) = self.by_id.get(&id).cloned() else { return };
         self.by_id.remove_mut(&id);
+        self.by_filter.remove(&acl);
         let (key, principal) = (key_of(&acl), acl.principal.to_text());
         match self.counts.get(key.as_str()).copied() {
             Some(count) if count > 1 => self.counts.insert_mut(key.as_str().into(), count - 1),
@@ -162,16 +188,14 @@ impl AclsImage {
         if bugs::on("removed-acl-counts") {
             return;
         }
-        let Some(mut of_principal) = self.by_principal.get(&*principal).cloned() else { return };
-        let left = of_principal.get(key.as_str()).into_iter().flat_map(|acls| acls.iter());
-        let left: Arc<[_]> = left.filter(|other| other.id != id).cloned().collect();
-        match left.is_empty() {
-            true => _ = of_principal.remove_mut(key.as_str()),
-            false => of_principal.insert_mut(key.as_str().into(), left),
+        let Some(of_principal) = self.by_principal.get_mut(&*principal) else { return };
+        let Some(of_resource) = of_principal.get_mut(key.as_str()) else { return };
+        of_resource.remove_mut(&id);
+        if of_resource.is_empty() {
+            of_principal.remove_mut(key.as_str());
         }
-        match of_principal.is_empty() {
-            true => _ = self.by_principal.remove_mut(&*principal),
-            false => self.by_principal.insert_mut(principal.into(), of_principal),
+        if of_principal.is_empty() {
+            self.by_principal.remove_mut(&*principal);
         }
     }
 

@@ -18,10 +18,8 @@ impl Decided {
         let mut changes = touched.topics.iter().filter_map(|id| self.topic(*id)).collect::<Vec<_>>();
         changes.extend(touched.configs.iter().filter_map(|(resource, name)| self.config(resource, name)));
         changes.extend(touched.acls_added.iter().map(|acl| of_acl("added an ACL", acl).is(rule(acl))));
-        if !touched.acls_removed.is_empty() {
-            let removed = self.before.acls.iter().filter(|acl| touched.acls_removed.contains(&acl.id));
-            changes.extend(removed.map(|acl| of_acl("removed an ACL", acl).was(rule(acl))));
-        }
+        let removed = touched.acls_removed.iter().filter_map(|id| self.before.acls.get(*id));
+        changes.extend(removed.map(|acl| of_acl("removed an ACL", acl).was(rule(acl))));
         changes.extend(touched.users.iter().filter_map(|(name, mechanism)| self.user(name, *mechanism)));
         changes.extend(touched.tokens.iter().map(|id| self.token(id)));
         changes.extend(touched.quotas.iter().map(|(entity, key)| {
