@@ -5,8 +5,9 @@
 //! that clients can find out what a node speaks: a version that is too new is answered in version 0 with error 35
 //! (KIP-511).
 //!
-//! With an authorizer, a node serves only super users until it has read the metadata. Others lose their connection at
-//! the first request that may need a right: they try again after that, and would give up after a denial.
+//! With an authorizer, a node serves only super users and the quorum until it has loaded the metadata ([`startup`]).
+//! Other clients are disconnected at their first request that needs a permission: they retry after that, but would give
+//! up after a denial.
 //!
 //! [`SERVED`] says which listeners serve an API.
 
@@ -48,8 +49,10 @@ use crate::{
 };
 
 mod metering;
+mod startup;
 
 pub use metering::{count_time, expects_no_answer, held_until};
+use startup::NotLoaded;
 
 /// The reason for closing the connection of a client that uses a version which is not served. The log already
 /// [names](crate::request::Outdated) that client.
@@ -131,7 +134,10 @@ fn try_dispatch(
     // A node may do everything on itself. Its connections do not show that: two can have the same address.
     let rights = match image.map(|image| rights_of(node, image, peer, api, now)) {
         Some(Ok(rights)) => rights,
-        Some(Err(NotLoaded)) => return Ok(Answer::Close(NOT_LOADED)),
+        Some(Err(NotLoaded::Unverified)) if api.key == ApiKey::VOTE => {
+            return Ok(Answer::of(h::quorum::postpone_vote(node, peer, version).into(), to));
+        }
+        Some(Err(_)) => return Ok(Answer::Close(NOT_LOADED)),
         None => None,
     };
     let is_own =
@@ -153,10 +159,7 @@ fn try_dispatch(
     Ok(metering::apply(node, &cx, route(node, &cx, &mut reader, now)?, now.mono))
 }
 
-const NOT_LOADED: &str = "this node serves only super users until it has read the metadata";
-
-/// This node has not read the ACLs yet.
-struct NotLoaded;
+const NOT_LOADED: &str = "this node serves only super users and the quorum until it has loaded the metadata";
 
 /// The rights of a request's sender; `None` without an authorizer.
 fn rights_of(
@@ -167,19 +170,16 @@ fn rights_of(
     now: Now,
 ) -> Result<Option<Rights>, NotLoaded> {
     let Some(authorizer) = &node.authorizer else { return Ok(None) };
-    let is_loaded = node.published.is_loaded();
-    let rights = Rights::new(authorizer, image(), peer, api.name, now.mono);
-    let is_of_voter = matches!(api.key, ApiKey::VOTE | ApiKey::BEGIN_QUORUM_EPOCH | ApiKey::END_QUORUM_EPOCH);
-    // Also while the cluster runs, so that its operator learns of it before all controllers have stopped.
-    if is_of_voter && (!is_loaded || rights.is_node()) {
-        authorizer.note_voter(peer);
-    }
-    let is_open = matches!(api.key, ApiKey::API_VERSIONS | ApiKey::SASL_HANDSHAKE | ApiKey::SASL_AUTHENTICATE);
-    if is_loaded || is_open || authorizer.is_super_user(&peer.principal.to_string()) {
-        Ok(Some(rights))
+    if node.published.is_loaded() || is_handshake(api.key) || authorizer.is_super_user(&peer.principal.to_string()) {
+        Ok(Some(Rights::new(authorizer, image(), peer, api.name, now.mono)))
     } else {
-        Err(NotLoaded)
+        startup::authorize(node, authorizer, peer, api, now).map(Some)
     }
+}
+
+/// Whether a request is part of setting up a connection.
+fn is_handshake(key: ApiKey) -> bool {
+    matches!(key, ApiKey::API_VERSIONS | ApiKey::SASL_HANDSHAKE | ApiKey::SASL_AUTHENTICATE)
 }
 
 /// Decodes a request and calls its handler.
@@ -421,8 +421,7 @@ fn open_envelope(node: &Node, cx: &Context<'_>, reader: &mut Reader<'_>, now: No
             envelope: Some(cx.to),
             room: Room::new(node.settings.answer_bytes_max),
             // After this error, the broker asks again.
-            rights: rights_of(node, &|| node.image(), &peer, api, now)
-                .map_err(|NotLoaded| ErrorCode::NOT_CONTROLLER)?,
+            rights: rights_of(node, &|| node.image(), &peer, api, now).map_err(|_| ErrorCode::NOT_CONTROLLER)?,
         };
         route_forwarded(node, &cx, &mut reader, now).map_err(unsupported)
     });

@@ -4,6 +4,7 @@
 //! The rules are raft's; [`messages`](crate::quorum::messages) translates.
 
 use protocol::{
+    ErrorCode,
     codec::Records,
     messages::{
         begin_quorum_epoch::{BeginQuorumEpochRequest, BeginQuorumEpochResponse},
@@ -15,13 +16,13 @@ use protocol::{
     },
     types::Now,
 };
-use raft::message::Response;
+use raft::message::{Answer, Response};
 
 use crate::{
     answer::{Reply, WithRanges},
     node::Node,
     quorum::messages::Via,
-    request::Context,
+    request::{Context, Peer},
 };
 
 macro_rules! handlers {
@@ -54,6 +55,14 @@ handlers! {
     /// Answers UpdateRaftVoter.
     update_voter: UpdateRaftVoterRequest => UpdateRaftVoterResponse,
         read_update_voter, |via, response| via.update_voter(&response);
+}
+
+/// Responds to a Vote that cannot be authorized yet, without passing it to Raft. The sender learns only this node's
+/// epoch, which is how newly formatted voters find out that their cluster is new, and retries.
+pub(crate) fn postpone_vote(node: &Node, peer: &Peer, version: i16) -> VoteResponse<'static> {
+    let (error, epoch) = (ErrorCode::BROKER_NOT_AVAILABLE, node.quorum.status().epoch);
+    let response = Response { error, epoch, leader: None, endpoints: Vec::new(), answer: Answer::Heard };
+    Via { version, listener: peer.listener.to_string() }.vote(&response)
 }
 
 /// Answers Fetch of the metadata log. The records are sent from the file, because many replicas may wait for the same

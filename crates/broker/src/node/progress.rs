@@ -1,11 +1,18 @@
 //! How far a node has got with starting, and with leaving its cluster.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 
+use metadata::Image;
 use parking_lot::Mutex;
-use protocol::types::Monotonic;
+use protocol::types::{LeaderEpoch, Monotonic, Offset};
 
 use super::{Node, OpenError};
+
+/// The epoch, high watermark and end offset of the metadata log.
+type LogVersion = (LeaderEpoch, Offset, Offset);
 
 #[derive(Debug, Default)]
 pub(crate) struct Start {
@@ -14,6 +21,8 @@ pub(crate) struct Start {
     pub(crate) retry_at: Mutex<Option<Monotonic>>,
     pub(crate) is_up: AtomicBool,
     pub(crate) failed: Mutex<Option<OpenError>>,
+    /// The ACLs in the local metadata log, cached until the metadata is loaded.
+    pub(crate) local_acls: Mutex<Option<(LogVersion, Arc<Image>)>>,
 }
 
 /// How far a node has got with leaving its cluster.

@@ -31,7 +31,7 @@ pub struct Authorizer {
     /// `allow.everyone.if.no.acl.found`
     by_default: bool,
     log_limit: LogLimit,
-    /// Principals that have spoken as voters, and are no super users.
+    /// Principals whose election requests were rejected before the metadata was loaded.
     voters: Mutex<SortedSet<String>>,
 }
 
@@ -67,16 +67,10 @@ impl Authorizer {
         self.log_limit.tick(now);
     }
 
-    /// Notes who speaks as a voter, and warns once if that is no super user.
-    pub(crate) fn note_voter(&self, peer: &Peer) {
-        let principal = &peer.names().principal;
-        let is_new = !self.is_super_user(principal) && {
-            let mut voters = self.voters.lock();
-            voters.len() < VOTERS_MAX && voters.insert(printable(principal))
-        };
-        if is_new && let Some(advice) = self.advice() {
-            tracing::warn!("{advice}");
-        }
+    /// Records the sender of a rejected election request for the [advice](Self::advice). Returns whether it is new.
+    pub(crate) fn note_rejected_voter(&self, peer: &Peer) -> bool {
+        let mut voters = self.voters.lock();
+        voters.len() < VOTERS_MAX && voters.insert(printable(&peer.names().principal))
     }
 
     /// What to add to `super.users`, if a voter is missing there.
@@ -89,9 +83,9 @@ impl Authorizer {
         };
         (!voters.is_empty()).then(|| {
             format!(
-                "super.users lacks {}, who took part in an election. A controller serves only super users until it has \
-                 read the metadata, so controllers that are none cannot start together. If that is how your \
-                 controllers log in, write this line into the file of each{caution}: super.users={line}",
+                "super.users lacks {}, whose election requests this controller rejects: its metadata log is incomplete, or \
+                 does not grant ClusterAction to that principal. If your controllers authenticate as that principal and \
+                 elect no leader, write this line into the file of each{caution}: super.users={line}",
                 voters.join(" and ")
             )
         })

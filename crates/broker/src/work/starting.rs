@@ -2,7 +2,7 @@
 //!
 //! | until | the node |
 //! |---|---|
-//! | it has read all metadata committed before its start | only takes part in the quorum, and serves only super users |
+//! | it has read all metadata committed before its start | only takes part in the quorum, and otherwise serves only super users |
 //! | its listeners can use their dynamic configs | does not register as a broker, unless it is the only voter |
 //! | it is registered and unfenced, and its own metadata say so | sends heartbeats |
 //! | it has opened its partitions | is up: clients may connect |
@@ -82,6 +82,7 @@ impl Node {
         if !self.published.is_loaded() {
             self.logins.configs.caught_up();
             self.published.note_loaded();
+            *self.start.local_acls.lock() = None;
         }
     }
 

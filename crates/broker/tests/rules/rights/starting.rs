@@ -8,10 +8,16 @@ use broker::{
     dispatch::{dispatch, receive},
     request::{Peer, Principal},
 };
-use protocol::{api::FRAME_SIZE_LEN, types::Uuid};
+use metadata::authorizer::{CLUSTER, Operation, ResourceKind};
+use protocol::{
+    ErrorCode,
+    api::FRAME_SIZE_LEN,
+    messages::create_acls::{AclCreation, CreateAclsRequest},
+    types::Uuid,
+};
 
 use super::{
-    AUTHORIZER,
+    ALLOW, AUTHORIZER, LITERAL,
     table::{self, api},
 };
 use crate::cluster::{Cluster, is_agreed};
@@ -55,12 +61,12 @@ const CONFIGS: &str = "resources: {resourceType: 4, resourceName: 1}";
 const ACLS: &str = "resourceTypeFilter: 1, resourceNameFilter: null, principalFilter: null, hostFilter: null, \
                     operation: 1, permissionType: 1";
 
+const VOTE: &str = "topics: {topicName: __cluster_metadata, partitions: {replicaEpoch: 500, replicaId: 2, \
+                    lastOffsetEpoch: 499, lastOffset: 9999}}";
+
 #[test]
-fn only_super_users_pass_until_the_metadata_are_read() {
+fn only_super_users_and_the_quorum_pass_until_the_metadata_is_loaded() {
     let mut cluster = restarted();
-    let vote = "topics: {topicName: __cluster_metadata, partitions: {replicaEpoch: 500, replicaId: 2, \
-                lastOffsetEpoch: 499, lastOffset: 9999}}";
-    assert_eq!(ask(&cluster, "viewer", "Vote", 0, vote), "closed");
     assert_eq!(ask(&cluster, "viewer", "DescribeConfigs", 4, CONFIGS), "closed");
     assert_eq!(ask(&cluster, "viewer", "ApiVersions", 0, ""), "0", "it needs no right");
     let envelope = "requestData: request, requestPrincipal: principal, clientHostAddress: localhost";
@@ -94,8 +100,8 @@ fn no_login_by_scram_is_judged_before_its_users_are_read() {
 }
 
 #[test]
-fn controllers_that_are_no_super_users_say_which_line_they_need() {
-    let mut cluster = Cluster::new(3, &[AUTHORIZER, OPEN, ("super.users", "User:admin")]);
+fn controllers_without_cluster_action_say_which_line_they_need() {
+    let mut cluster = Cluster::new(3, &[AUTHORIZER, ("super.users", "User:admin")]);
     let assert_told = |cluster: &mut Cluster| {
         cluster.pass(5_000);
         for (_, node) in cluster.running() {
@@ -116,4 +122,71 @@ fn controllers_that_are_no_super_users_say_which_line_they_need() {
     // Now they remember a leader.
     restart_with(&mut cluster, "User:admin");
     assert_told(&mut cluster);
+}
+
+/// A running cluster without super users, in which an ACL grants ClusterAction to the nodes and so to nobody else.
+fn with_acl_for_nodes() -> Cluster {
+    let mut cluster = Cluster::new(3, &[AUTHORIZER, OPEN]);
+    cluster.until("all are up", is_agreed);
+    let acl = AclCreation {
+        resource_type: ResourceKind::Cluster.code(),
+        resource_name: CLUSTER.into(),
+        resource_pattern_type: LITERAL,
+        principal: "User:ANONYMOUS".into(),
+        host: "*".into(),
+        operation: Operation::ClusterAction.code(),
+        permission_type: ALLOW,
+    };
+    assert_eq!(cluster.ask(0, 3, &CreateAclsRequest { creations: vec![acl] }).results[0].error_code, ErrorCode::NONE);
+    cluster.until("all have the ACL", |cluster| cluster.running().all(|(_, node)| !node.image().acls.is_empty()));
+    cluster
+}
+
+fn assert_viewer_cannot_reach_raft(cluster: &Cluster) {
+    ask(cluster, "viewer", "Vote", 0, VOTE);
+    assert!(cluster.node(0).quorum.status().epoch.0 < 500);
+    for (name, version) in [("BeginQuorumEpoch", 0), ("EndQuorumEpoch", 0), ("Fetch", 12), ("FetchSnapshot", 0)] {
+        assert_eq!(ask(cluster, "viewer", name, version, ""), "closed", "{name}");
+    }
+}
+
+#[test]
+fn a_cluster_that_allows_everyone_starts_and_restarts_without_super_users() {
+    let mut cluster = Cluster::new(3, &[AUTHORIZER, OPEN]);
+    cluster.until("all are up", is_agreed);
+    (0..3).for_each(|at| cluster.kill(at));
+    cluster.start(0);
+    start_the_others(&mut cluster);
+}
+
+#[test]
+fn acls_in_the_local_log_decide_who_takes_part_in_elections() {
+    let mut cluster = with_acl_for_nodes();
+    for allows_everyone in ["true", "false"] {
+        for at in 0..3 {
+            cluster.kill(at);
+            cluster.members[at].config.file.insert(OPEN.0.to_owned(), allows_everyone.to_owned());
+        }
+        cluster.start(0);
+        assert!(cluster.node(0).image().acls.is_empty(), "the ACL is in no snapshot");
+        assert_eq!(ask(&cluster, "viewer", "Vote", 0, VOTE), "closed");
+        assert_viewer_cannot_reach_raft(&cluster);
+        start_the_others(&mut cluster);
+    }
+}
+
+#[test]
+fn a_replaced_disk_is_not_mistaken_for_a_cluster_without_acls() {
+    let mut cluster = with_acl_for_nodes();
+    (0..3).for_each(|at| cluster.kill(at));
+    cluster.replace_disk(0);
+    cluster.start(0);
+    assert_viewer_cannot_reach_raft(&cluster);
+    // Both other voters respond, but cannot elect a leader on their own.
+    cluster.cut(1, 2, true);
+    (1..3).for_each(|at| cluster.start(at));
+    cluster.until("it reports the line", |cluster| cluster.node(0).still_missing().contains("super.users=User:ANON"));
+    assert_viewer_cannot_reach_raft(&cluster);
+    cluster.cut(1, 2, false);
+    cluster.until("all are up again", is_agreed);
 }

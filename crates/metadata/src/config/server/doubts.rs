@@ -72,15 +72,19 @@ impl ServerConfig {
         })
     }
 
-    /// A warning if this node is a controller, and the user as whom others know it is no super user.
+    /// A warning if this node is a controller, and its principal needs an ACL to take part in elections.
     #[must_use]
     pub fn doubt_about_controller(&self, user: &str) -> Option<Notice> {
         let mut users = meant(&self.super_users().filter(|_| self.roles.controller)?);
         let own = format!("User:{user}");
-        if users.contains(&own) {
+        let allows_everyone = self.file.get("allow.everyone.if.no.acl.found");
+        if users.contains(&own) || allows_everyone.is_some_and(|text| text.trim().eq_ignore_ascii_case("true")) {
             return None;
         }
-        let mut text = format!("controllers would refuse each other, because this one is {own} and no super user");
+        let mut text = format!(
+            "controllers reject each other unless an ACL grants them ClusterAction, because this one is {own} and no \
+             super user"
+        );
         if user == "ANONYMOUS" {
             text.push_str("; give their listener a login, unless all clients without one may do everything");
         }
