@@ -11,6 +11,9 @@ use std::{
 
 use super::{MILENA, SERVER_PROPERTIES};
 
+#[path = "nodes/released.rs"]
+mod released;
+
 const CLUSTER: &str = "4L6g3nShT-eMCtK--X86sw";
 
 /// Formats the directory `data` beside a `server.properties`. Returns the exit code and the output.
