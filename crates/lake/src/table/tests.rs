@@ -2,6 +2,7 @@
 
 mod faults;
 mod memory;
+mod released;
 mod rules;
 
 use std::{
