@@ -639,8 +639,9 @@ def bad_records(site: Site) -> str:
     coarse = "coalesce(kafka_timestamp, from_unixtime(0))"
     expect(coarse, site.values(f"SELECT {coarse} FROM mixed WHERE kafka_tombstone"), ["1970-01-01T00:00:01.234Z"])
     site.create("ids")
-    site.write("ids", [plain({"id": 0.5, "user": {"name": "n"}}), plain({"id": 2**53 + 1}), plain({"id": 2**60})])
-    expect_in("a rounded integer", "1 record of topic 'ids'", site.answer("SELECT id FROM ids")[1])
+    site.write("ids", [plain({"id": 0.5, "user": {"name": "n"}})])
+    site.write("ids", (plain({"id": number}) for number in [2**53 + 1, 2**60, 10**18]))
+    expect_in("rounded integers", "2 records of topic 'ids'", site.answer("SELECT id FROM ids")[1])
     expect("a field named user", site.values("SELECT min(user.name), max(ids.user.name) FROM ids"), ["n", "n"])
     site.refuses("SELECT A FROM mixed", "Did you mean a?")
     site.create("shop.orders-v1")

@@ -31,6 +31,7 @@ def main() -> None:
         "S3": tables.in_s3,
         "new columns": tables.new_columns,
         "new schemas": tables.new_schemas,
+        "digits": tables.digits,
         "partitions": tables.partitions,
         "troubles": tables.troubles,
         "lost records": tables.lost_records,

@@ -186,6 +186,27 @@ def new_schemas(site: Site) -> str:
     return "Avro that changes"
 
 
+def digits(site: Site) -> str:
+    """Every number can be recovered from the table alone, and ordinary doubles need no second copy."""
+    rng = random.Random(1)
+    doubles = [repr(rng.getrandbits(rng.choice([24, 53])) / 2 ** rng.randrange(80)) for _ in range(1000)]
+    others = ["1.234567890123456789", "90071992547409.93", "1e-400", "1e400", str(2**60), str(3**99)]
+    others += [f"{rng.randrange(10 ** rng.randrange(1, 22))}e{rng.randrange(-345, 310)}" for _ in range(1000)]
+    site.create("digits")
+    site.write("digits", [plain({"n": [1], "any": {}})])
+    sync(site, "digits", *FOLDER)
+    numbers = doubles + others
+    values = [f'{{"n":[{number}],"any":{{"n":{number}}}}}'.encode() for number in numbers]
+    site.write("digits", (Record(value, number.encode()) for value, number in zip(values, numbers, strict=True)))
+    sync(site, "digits", *FOLDER)
+    rows = static(in_folder(site, "digits")).scan().to_arrow().sort_by("kafka_offset").to_pylist()
+    for number, value, row in zip(numbers, values, rows[1:], strict=True):
+        is_exact = row["n"] != [None] and Decimal(repr(row["n"][0])) == Decimal(number)
+        expect(f"the original of {number}", row["kafka_value"], None if is_exact else value)
+        expect("the key and JSON text", (row["kafka_key"], row["any"]), (number, f'{{"n":{number}}}'))
+    return f"{len(numbers)} numbers"
+
+
 def partitions(site: Site) -> str:
     """PyIceberg skips files by its own transforms, and by their bounds."""
     site.create("spread")

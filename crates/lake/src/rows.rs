@@ -3,6 +3,7 @@
 //! - [`columns`]: the types of a topic's values, from schemas, and how they unite and widen.
 //! - [`sample`]: the same from plain JSON.
 //! - [`layout`]: the whole table, with the `kafka_` columns.
+//! - [`precision`]: whether a column preserves every digit. If not, the row keeps the original in `kafka_value`.
 //! - [`Rows`]: takes records and returns Arrow's batches. `builder` fills the arrays of a value, and `arrays` holds
 //!   them.
 //!
@@ -14,6 +15,7 @@ pub(crate) mod columns;
 pub(crate) mod decode;
 pub(crate) mod layout;
 mod numbers;
+pub(crate) mod precision;
 pub(crate) mod sample;
 #[cfg(test)]
 mod tests;
@@ -107,6 +109,7 @@ impl Rows {
             Pushed::Needs(_) => Some("a number is too wide for its column"),
         };
         let (is_raw, text) = (self.layout.is_raw(), &mut self.text);
+        let keeps_value = is_raw || error.is_some() || self.value.as_ref().is_some_and(Builder::needs_original);
         for (meta, builder) in &mut self.meta {
             let bytes = |bytes: Option<&'a [u8]>| bytes.map_or(Scalar::Null, Scalar::Bytes);
             builder.begin_row(usize::MAX);
@@ -121,7 +124,7 @@ impl Rows {
                 Meta::Headers => push_headers(record.headers.clone(), builder, text),
                 Meta::Tombstone => builder.scalar(Scalar::Bool(record.value.is_none())),
                 Meta::Error => builder.scalar(error.map_or(Scalar::Null, Scalar::Text)),
-                Meta::Value => builder.scalar(bytes(record.value.filter(|_| is_raw || error.is_some()))),
+                Meta::Value => builder.scalar(bytes(record.value.filter(|_| keeps_value))),
             };
             builder.end_row();
         }

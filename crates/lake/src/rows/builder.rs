@@ -12,6 +12,7 @@ use super::{
     arrays::{Arrays, Data, Id},
     columns::{Fields, Type, Widening},
     numbers,
+    precision::Precision,
 };
 
 /// How much of a field's name an error repeats.
@@ -59,6 +60,7 @@ pub(super) struct Builder {
     bytes: usize,
     bytes_max: usize,
     pushed: Pushed,
+    needs_original: bool,
 }
 
 impl Builder {
@@ -77,11 +79,27 @@ impl Builder {
 
     fn new(arrays: Arrays, root: Id, is_whole: bool) -> Self {
         let (open, aside) = Default::default();
-        Self { arrays, root, is_whole, rows: 0, open, aside, bytes: 0, bytes_max: 0, pushed: Pushed::Fits }
+        Self {
+            arrays,
+            root,
+            is_whole,
+            rows: 0,
+            open,
+            aside,
+            bytes: 0,
+            bytes_max: 0,
+            pushed: Pushed::Fits,
+            needs_original: false,
+        }
     }
 
     pub(super) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Whether a value of the last row has [limited precision](Precision::Limited).
+    pub(super) fn needs_original(&self) -> bool {
+        self.needs_original
     }
 
     /// The row may take `bytes_max`: a short list of empty objects can stand for many nulls.
@@ -89,13 +107,14 @@ impl Builder {
     pub(super) fn begin_row(&mut self, bytes_max: usize) {
         self.bytes += self.arrays.0[self.root].width;
         self.bytes_max = self.bytes.saturating_add(bytes_max);
+        self.needs_original = false;
     }
 
     /// Takes back all events since the row began.
     pub(super) fn undo_row(&mut self) {
         self.arrays.resize(self.root, self.rows);
         self.open.clear();
-        (self.aside.depth, self.pushed) = (0, Pushed::Fits);
+        (self.aside.depth, self.pushed, self.needs_original) = (0, Pushed::Fits, false);
     }
 
     /// A row without events is null.
@@ -187,6 +206,18 @@ impl Builder {
         Ok(pushed.map(|()| node.is_valid.push(true)).is_some())
     }
 
+    /// Compares a value with what `push` has just stored for it. The other column types are exact or reject it.
+    #[inline]
+    fn precision(&self, id: Id, value: Scalar<'_>) -> Precision {
+        match (&self.arrays.0[id].data, value) {
+            (Data::F64(stored), _) => Precision::of_double(value, stored[stored.len() - 1]),
+            (Data::F32(stored), _) => Precision::of_float(value, stored[stored.len() - 1]),
+            (Data::I64(_), Scalar::Time(nanos)) => Precision::of_nanos(nanos),
+            (Data::I64(_), Scalar::Timestamp { nanos, .. }) => Precision::of_nanos(nanos.into()),
+            _ => Precision::Exact,
+        }
+    }
+
     fn end_aside(&mut self) -> Result<(), Full> {
         let Some(id) = self.aside.id else { return Ok(()) };
         let json = std::mem::take(&mut self.aside.json);
@@ -227,11 +258,17 @@ impl Builder {
     }
 
     #[cold]
-    fn round(&mut self, id: Id, what: &str) {
+    fn round(&mut self, id: Id, value: Scalar<'_>) {
         if self.pushed == Pushed::Fits {
             let path = &self.arrays.0[id].path;
             let place = if path.is_empty() { "the value".to_owned() } else { shown(path, None) };
-            self.pushed = Pushed::Misfit(format!("{place} is {what}"));
+            let found = match value {
+                Scalar::Double(_) => "a double",
+                _ if type_of(value) == Type::Double => "a number",
+                _ => "an integer",
+            };
+            let column = if self.arrays.0[id].of == Type::Float { "float" } else { "double" };
+            self.pushed = Pushed::Misfit(format!("{place} is {found} that a {column} rounds"));
         }
     }
 
@@ -270,14 +307,12 @@ impl Sink for Builder {
             self.arrays.resize(id, self.arrays.len(id) + 1);
         } else if !self.push(id, value)? {
             self.refuse(id, type_of(value));
-        } else if matches!(self.arrays.0[id].of, Type::Double) && numbers::is_rounded_integer(value) {
-            self.round(id, "an integer that a double rounds");
-        } else if let Scalar::Double(number) = value
-            && self.arrays.0[id].of == Type::Float
-            && f64::from(number as f32) != number
-            && !number.is_nan()
-        {
-            self.round(id, "a double that a float rounds");
+        } else {
+            match self.precision(id, value) {
+                Precision::Exact => {}
+                Precision::Limited => self.needs_original = true,
+                Precision::Rounded => self.round(id, value),
+            }
         }
         Ok(())
     }

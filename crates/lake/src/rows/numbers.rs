@@ -28,18 +28,6 @@ pub(super) fn long(value: Scalar<'_>) -> Option<i64> {
     }
 }
 
-/// Whether it is an integer of up to 64 bits that no double equals. Larger ones are how some programs print doubles.
-#[inline]
-pub(super) fn is_rounded_integer(value: Scalar<'_>) -> bool {
-    let number = match value {
-        Scalar::Long(number) => Some(number.into()),
-        Scalar::UnsignedLong(number) => Some(number.into()),
-        Scalar::Number(text) if text.len() > 15 => text.parse::<i128>().ok(),
-        _ => None,
-    };
-    number.is_some_and(|number| number.unsigned_abs() <= u64::MAX.into() && number as f64 as i128 != number)
-}
-
 /// The negative zero becomes 0, because the engine takes it for less.
 #[inline]
 pub(super) fn double(value: Scalar<'_>) -> Option<f64> {

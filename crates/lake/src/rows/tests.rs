@@ -116,6 +116,65 @@ fn a_decimal_is_exact_or_null() {
     assert_eq!(numbers::decimal(Scalar::Decimal { unscaled: &[0xff, 0x85], scale: 1 }, 5, 2), Some(-1230));
 }
 
+/// Whether the row of a JSON value has a `kafka_error`, and whether it keeps the original.
+fn outcome(of: Type, value: &str) -> (bool, bool) {
+    let layout = Arc::new(Layout::new(Values::Decoded(of)));
+    let (rows, _) = rows(&layout, &["kafka_error", "kafka_value"], &[value.as_bytes(), b"null"]);
+    assert!(rows[1]["kafka_value"].is_null(), "the next row is not affected");
+    (!rows[0]["kafka_error"].is_null(), rows[0]["kafka_value"] == tools::base64::encode(value.as_bytes()))
+}
+
+#[test]
+fn a_number_that_loses_digits_keeps_its_original_at_any_depth() {
+    let (exact, limited, misfit) = ((false, false), (false, true), (true, true));
+    let decimal = Type::Decimal { precision: 20, scale: 2 };
+    for (of, expected, numbers) in [
+        (&Type::Double, exact, "0 -0.0 0e-999 19.99 0.30000000000000004 1.500000000000000000000 12.5E+300 5e-324"),
+        (&Type::Double, exact, "9007199254740992 100000000000000000000000 2.9802322387695312e-08"),
+        (&Type::Double, misfit, "1.234567890123456789 90071992547409.93 0.10000000000000001 0.99999999999999999"),
+        (&Type::Double, misfit, "9007199254740993 9007199254740993.0 9.007199254740993e15 18446744073709551617"),
+        (&Type::Double, misfit, "1152921504606846976 1152921504606847000 1234567890123456789012345678901234567890"),
+        (&Type::Double, misfit, "1e-400 -1e-99999999999999999999 3e-324 1.23456e-320 1e309"),
+        (&Type::Float, exact, "0 0.5 -1024.25 16777216"),
+        (&Type::Float, limited, "0.1 19.99 1e30 0.10000000149011612"),
+        (&Type::Float, misfit, "16777217 0.123456789 1e-50 1e39"),
+        (&decimal, exact, "90071992547409.93 1.500 15e-1"),
+        (&decimal, misfit, "1.005 1e18 1e-400"),
+        (&Type::Long, misfit, "1.5 9223372036854775808"),
+        (&Type::Json, exact, "1.234567890123456789 1e-400"),
+    ] {
+        let inner = Type::List(Box::new(Type::Map(Box::new(of.clone()))));
+        let nested = Type::Struct([("a".to_owned(), inner)].into_iter().collect());
+        for number in numbers.split(' ') {
+            assert_eq!(outcome(of.clone(), number), expected, "{number} as {of:?}");
+            let value = format!(r#"{{"a":[{{"k":{number}}},{{"k":1}}]}}"#);
+            assert_eq!(outcome(nested.clone(), &value), expected, "{value} as {of:?}");
+        }
+    }
+}
+
+#[test]
+fn a_value_of_a_binary_format_that_loses_digits_keeps_its_original() {
+    let timestamp = |nanos| Scalar::Timestamp { seconds: 1, nanos, is_local: false };
+    let decimal = |unscaled| Scalar::Decimal { unscaled, scale: 2 };
+    for (of, exact, inexact) in [
+        (Type::Double, decimal(&[123]), decimal(&[123; 9])),
+        (Type::Double, Scalar::Float(0.1), Scalar::UnsignedLong(u64::MAX)),
+        (Type::Float, Scalar::Long(1 << 24), Scalar::Long((1 << 24) + 1)),
+        (Type::Float, Scalar::Float(0.1), Scalar::Double(0.1)),
+        (Type::Time, Scalar::Time(1000), Scalar::Time(1001)),
+        (Type::Timestamp { is_local: false }, timestamp(1000), timestamp(1001)),
+    ] {
+        let mut builder = Builder::whole(&of);
+        let keeps_original = [inexact, exact].map(|value| {
+            builder.begin_row(usize::MAX);
+            builder.scalar(value).unwrap();
+            builder.end_row() != Pushed::Fits || builder.needs_original()
+        });
+        assert_eq!(keeps_original, [true, false], "{inexact:?} and {exact:?} as {of:?}");
+    }
+}
+
 #[test]
 fn a_small_record_cannot_stand_for_gigabytes_of_nulls() {
     let item = (0..200).map(|key| format!("\"k{key}\":1")).collect::<Vec<_>>().join(",");

@@ -11,12 +11,14 @@ use datafusion::{
             new_null_array,
         },
         compute::{CastOptions, cast_with_options},
-        datatypes::{DataType, Field, Fields, SchemaRef},
+        datatypes::{DataType, Decimal128Type, Field, Fields, SchemaRef},
     },
     parquet::arrow::PARQUET_FIELD_ID_META_KEY,
 };
+use schema::Scalar;
 
 use super::TableError;
+use crate::rows::precision::Precision;
 
 /// What makes two fields the same.
 type Key = fn(&Field) -> Option<&str>;
@@ -109,11 +111,20 @@ fn leaf(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, TableError> {
     let cast = cast_with_options(array, to, &strict)?;
     let from = array.data_type();
     if to.is_floating() && !from.is_floating() {
-        // The largest integers would come back as they were, because that cast stops at them.
-        let [old, new] = [array, &cast].map(|it| cast_with_options(it, &DataType::Decimal128(38, 0), &strict));
-        if !matches!((old, new), (Ok(old), Ok(new)) if old == new.clone()) {
+        let integers = cast_with_options(array, &DataType::Decimal128(38, 0), &strict);
+        if !integers.is_ok_and(|all| all.as_primitive::<Decimal128Type>().iter().flatten().all(fits_double)) {
             return Err(TableError::Inexact(String::new()));
         }
     }
     Ok(cast)
+}
+
+/// Existing rows have no `kafka_value` to fall back on, so the double must equal the integer, and print as it.
+fn fits_double(integer: i128) -> bool {
+    let double = integer as f64;
+    let precision = match i64::try_from(integer) {
+        Ok(long) => Precision::of_double(Scalar::Long(long), double),
+        Err(_) => Precision::of_double(Scalar::Number(&integer.to_string()), double),
+    };
+    precision == Precision::Exact && double as i128 == integer
 }

@@ -97,6 +97,7 @@ fn no_integer_is_rounded_on_its_way_into_a_double() {
         Route::new(batch.schema().fields(), to.fields(), by_name).batch(&batch, &to).is_ok()
     };
     assert_eq!([-7, 1 << 53, (1 << 53) + 1, i64::MAX].map(fits), [true, true, false, false]);
+    assert_eq!([10_i64.pow(18), 1 << 60].map(fits), [true, false], "2^60 would read as 1.152921504606847e18");
 }
 
 #[test]
