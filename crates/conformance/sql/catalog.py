@@ -33,9 +33,9 @@ def error(status: int, message: str) -> Answer:
     return status, {"error": {"message": message, "type": "Exception", "code": status}}
 
 
-def of_pyiceberg(home: Path) -> tuple[Backend, SqlCatalog]:
-    """Its tables are in S3, for which it hands out the credentials."""
-    catalog = SqlCatalog("judge", uri=f"sqlite:///{home}/catalog.db", warehouse="s3://bucket/rest", **s3_properties())
+def of_pyiceberg(home: Path, warehouse: str = "s3://bucket/rest") -> tuple[Backend, SqlCatalog]:
+    """By default its tables are in S3, for which it hands out the credentials."""
+    catalog = SqlCatalog("judge", uri=f"sqlite:///{home}/catalog.db", warehouse=warehouse, **s3_properties())
 
     def loaded(name: tuple[str, str]) -> Answer:
         table = catalog.load_table(name)
@@ -92,6 +92,7 @@ class Front:
     requests: int = 0
     commits: int = 0
     has_committed: bool = False
+    loses_commits: bool = True
     # Whether the table is missing once after its next commit.
     forgets: bool = False
     signed: list[bool] = field(default_factory=list)
@@ -125,6 +126,8 @@ class Front:
         if self.forgets and self.has_committed:
             self.forgets = False
             return error(404, "it has another name for a moment")
+        if not self.loses_commits:
+            return self.backend(method, path[4:], text)
         is_commit = method == "POST" and len(path) == 7
         self.commits += is_commit
         if is_commit and self.commits % 4 == 1:

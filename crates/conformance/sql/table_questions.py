@@ -9,6 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import readers
+import retention
 import tables
 from programs import Site, ask_all, dev
 
@@ -38,6 +39,7 @@ def main() -> None:
         "a dead broker": tables.dead_broker,
         "its catalog": readers.own_catalog,
         "another catalog": readers.other_catalog,
+        "snapshot retention": retention.through_catalog,
         "SQL": readers.sql_over_table,
         "rights": readers.rights,
         "architectures": readers.architectures,

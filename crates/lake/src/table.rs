@@ -2,7 +2,8 @@
 //!
 //! Pure:
 //! - `offsets`: how far a table has come. `columns`: its schema. `growth`: its types. `reshape`: their arrays.
-//! - `partitioning`: the partition of each row. `merge`: which files become one. `expire`: which snapshots go.
+//! - `partitioning`: the partition of each row. `merge`: which files become one.
+//! - `retention`: the retention settings of a table and its refs. `expire`: which snapshots and refs expire.
 //!
 //! Acting:
 //! - `store`: folders and buckets. `catalog`: what makes a commit atomic, in a `warehouse` or by `rest`.
@@ -28,6 +29,7 @@ mod partitioning;
 mod read;
 mod reshape;
 mod rest;
+mod retention;
 mod serve;
 mod statistics;
 mod store;

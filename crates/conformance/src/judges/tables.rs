@@ -19,7 +19,7 @@ const PYTHON: &str = "confluent-kafka[avro]==2.16.1 duckdb==1.5.5 duckdb-cli==1.
 const SPARK: &str = "pyspark==4.1.4";
 const ICEBERG: &str = "org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0";
 
-const QUESTIONS: [&str; 14] = [
+const QUESTIONS: [&str; 15] = [
     "killed writers",
     "S3",
     "new columns",
@@ -31,6 +31,7 @@ const QUESTIONS: [&str; 14] = [
     "a dead broker",
     "its catalog",
     "another catalog",
+    "snapshot retention",
     "SQL",
     "rights",
     "architectures",

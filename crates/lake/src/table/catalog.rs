@@ -56,7 +56,8 @@ pub(crate) trait Catalog: fmt::Debug + Send + Sync {
 
     async fn create(&self, name: &str, table: NewTable) -> Result<(), CommitError>;
 
-    /// Applies updates, unless `main` or the schema has changed since the table was loaded.
+    /// Applies updates, unless `main`, the schema or the retention settings that they rely on have changed since the
+    /// table was loaded.
     async fn commit(&self, base: &Table, updates: Vec<TableUpdate>) -> Result<(), CommitError>;
 
     /// Lets readers that use no catalog find the current metadata.

@@ -13,7 +13,7 @@ use iceberg::{
     TableUpdate,
     spec::{
         DataContentType, MAIN_BRANCH, ManifestContentType, ManifestFile, Operation, Schema, Snapshot,
-        SnapshotReference, SnapshotRetention, Summary, TableMetadataBuilder,
+        SnapshotReference, Summary, TableMetadataBuilder,
     },
 };
 
@@ -23,6 +23,7 @@ use super::{
     files::Written,
     manifests::{self, Listing},
     offsets::{SEQUENCE, SNAPSHOT, ancestry},
+    retention,
     upkeep::{SWEPT_AFTER_MS, delete_all},
 };
 
@@ -176,7 +177,7 @@ impl Change {
             .with_summary(Summary { operation: self.operation.clone(), additional_properties })
             .with_schema_id(schema.schema_id())
             .build();
-        let reference = SnapshotReference::new(id, SnapshotRetention::branch(None, None, None));
+        let reference = SnapshotReference::new(id, retention::of_main(metadata)?);
         updates.push(TableUpdate::AddSnapshot { snapshot });
         updates.push(TableUpdate::SetSnapshotRef { ref_name: MAIN_BRANCH.to_owned(), reference });
         updates.push(TableUpdate::SetProperties { updates: properties });

@@ -35,8 +35,16 @@ pub(crate) struct Offsets {
 
 /// The snapshots of `main`, the newest first.
 pub(super) fn ancestry(metadata: &TableMetadata) -> impl Iterator<Item = &SnapshotRef> {
+    ancestors(metadata, metadata.current_snapshot())
+}
+
+/// A snapshot and its ancestors, the newest first.
+pub(super) fn ancestors<'a>(
+    metadata: &'a TableMetadata,
+    head: Option<&'a SnapshotRef>,
+) -> impl Iterator<Item = &'a SnapshotRef> {
     let parent = |snapshot: &&SnapshotRef| metadata.snapshot_by_id(snapshot.parent_snapshot_id()?);
-    std::iter::successors(metadata.current_snapshot(), parent).take(metadata.snapshots().len())
+    std::iter::successors(head, parent).take(metadata.snapshots().len())
 }
 
 impl Offsets {

@@ -19,6 +19,7 @@ use self::session::{Failure, Session};
 use super::{
     Catalog, Table, TableError,
     catalog::{CommitError, NewTable},
+    retention,
     store::Stores,
 };
 
@@ -58,6 +59,19 @@ impl Rest {
 
     fn table(&self, name: &str) -> String {
         format!("{}/{}", self.tables(), http::encoded(name))
+    }
+
+    /// The protocol has no requirement for properties, for a ref's settings, or against new refs. `base` may be minutes
+    /// old, so they are compared right before a commit. Only one that `expires` something depends on more than `main`.
+    async fn has_same_retention(&self, base: &Table, expires: bool) -> Result<bool, TableError> {
+        let (old, new) = (&base.metadata, self.load(&base.name).await?.ok_or(TableError::Gone)?.metadata);
+        if *old == new {
+            Ok(true)
+        } else if expires {
+            retention::is_unchanged(old, &new)
+        } else {
+            Ok(retention::of_main(old)? == retention::of_main(&new)?)
+        }
     }
 
     fn store(&self, name: &str, configs: storage::Configs) -> Arc<Stores> {
@@ -134,7 +148,7 @@ impl Catalog for Rest {
 
     async fn commit(&self, base: &Table, updates: Vec<TableUpdate>) -> Result<(), CommitError> {
         let metadata = &base.metadata;
-        let requirements = [
+        let mut requirements = vec![
             TableRequirement::UuidMatch { uuid: metadata.uuid() },
             TableRequirement::RefSnapshotIdMatch {
                 r#ref: MAIN_BRANCH.to_owned(),
@@ -143,6 +157,19 @@ impl Catalog for Rest {
             TableRequirement::CurrentSchemaIdMatch { current_schema_id: metadata.current_schema_id() },
             TableRequirement::LastAssignedFieldIdMatch { last_assigned_field_id: metadata.last_column_id() },
         ];
+        let expires = updates
+            .iter()
+            .any(|it| matches!(it, TableUpdate::RemoveSnapshots { .. } | TableUpdate::RemoveSnapshotRef { .. }));
+        if expires {
+            let refs = retention::refs(metadata).map_err(CommitError::Refused)?;
+            requirements.extend(refs.into_iter().filter(|(name, _)| name != MAIN_BRANCH).map(|(name, reference)| {
+                TableRequirement::RefSnapshotIdMatch { r#ref: name, snapshot_id: Some(reference.snapshot_id) }
+            }));
+        }
+        if !self.has_same_retention(base, expires).await.map_err(CommitError::Refused)? {
+            let why = "the table's refs or retention settings changed during the commit";
+            return Err(CommitError::Conflict(TableError::Catalog(why.to_owned())));
+        }
         let identifier = json!({ "namespace": [self.namespace], "name": base.name });
         let body = json!({ "identifier": identifier, "requirements": requirements, "updates": updates });
         Ok(self.session.call(Method::POST, &self.table(&base.name), Some(body)).await.map(drop)?)

@@ -3,6 +3,7 @@
 mod faults;
 mod memory;
 mod released;
+mod retention;
 mod rules;
 
 use std::{

@@ -12,9 +12,10 @@ use super::{
     Columns, DROPPED_BEFORE, Entry, Reader, Route, Table, TableError, by_name,
     catalog::{CommitError, DATA, METADATA},
     commit::{Base, Change},
-    expire,
+    expire::{self, Expired},
     files::{Files, Written},
     manifests, merge, partitioning,
+    retention::{self, GC_ENABLED},
     store::Store,
 };
 
@@ -140,21 +141,18 @@ pub(super) async fn drop_before(base: Base<'_>, time: i64) -> Result<Option<Chan
     }))
 }
 
-/// Iceberg's own switch, for a table whose files others need too.
-fn may_delete(table: &Table) -> bool {
-    table.metadata.properties().get("gc.enabled").is_none_or(|value| !value.eq_ignore_ascii_case("false"))
-}
-
-/// Removes the snapshots that are due. Returns whether there were any.
+/// Removes the refs and snapshots that have expired. Returns whether there were any.
 pub(super) async fn expire(base: Base<'_>, now: i64) -> Result<bool, TableError> {
-    let (table, snapshot_ids) = (base.table, expire::plan(&base.table.metadata, now));
-    if snapshot_ids.is_empty() || !may_delete(table) {
-        return Ok(false);
+    let table = base.table;
+    let Some(Expired { refs, snapshots }) = expire::plan(&table.metadata, now)? else { return Ok(false) };
+    let mut updates = refs.into_iter().map(|ref_name| TableUpdate::RemoveSnapshotRef { ref_name }).collect::<Vec<_>>();
+    if !snapshots.is_empty() {
+        updates.push(TableUpdate::RemoveSnapshots { snapshot_ids: snapshots.iter().copied().collect() });
     }
     // Older REST catalogs do not know this update.
-    let schema_ids = Some(expire::unused_schemas(&table.metadata, &snapshot_ids)).filter(|_| table.listed.is_some());
-    let schemas = schema_ids.map(|schema_ids| TableUpdate::RemoveSchemas { schema_ids });
-    let updates = [TableUpdate::RemoveSnapshots { snapshot_ids }].into_iter().chain(schemas).collect();
+    if table.listed.is_some() {
+        updates.push(TableUpdate::RemoveSchemas { schema_ids: expire::unused_schemas(&table.metadata, &snapshots) });
+    }
     match base.catalog.commit(table, updates).await {
         Ok(()) => Ok(true),
         // The next round tries again.
@@ -177,7 +175,10 @@ pub(super) async fn sweep(base: Base<'_>, now: i64) -> Result<usize, TableError>
     }
     // The table has to be newer than the listing.
     let table = base.catalog.load(&base.table.name).await?;
-    let Some(table) = table.filter(|table| table.mark() == mark && may_delete(table)) else { return Ok(0) };
+    let Some(table) = table.filter(|table| table.mark() == mark && retention::is_enabled(&table.metadata, GC_ENABLED))
+    else {
+        return Ok(0);
+    };
     let name = |url: &str| url.rsplit('/').next().unwrap_or(url).to_owned();
     let mut used = BTreeSet::new();
     for snapshot in table.metadata.snapshots() {

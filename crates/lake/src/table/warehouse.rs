@@ -15,12 +15,13 @@ use parking_lot::Mutex;
 use super::{
     Catalog, Table, TableError,
     catalog::{CommitError, DATA, FILE_PREFIX, METADATA, NewTable},
+    retention::{self, DELETE_OLD_VERSIONS, PREVIOUS_VERSIONS_MAX},
     store::{Listed, Store},
 };
 
 const HINT: &str = "version-hint.text";
 
-/// How many earlier versions stay. The metadata names as many.
+/// How many earlier versions stay at least, for readers and writers that are a few commits behind.
 pub(super) const VERSIONS_KEPT: u64 = 100;
 
 /// How much metadata stays parsed between two loads, by the size of its files.
@@ -36,6 +37,14 @@ pub(super) struct Warehouse {
 
 fn number(file: &Listed) -> Option<u64> {
     file.name.strip_prefix('v')?.strip_suffix(".metadata.json")?.parse().ok()
+}
+
+fn versions_kept(metadata: &TableMetadata) -> u64 {
+    if !retention::is_enabled(metadata, DELETE_OLD_VERSIONS) {
+        return u64::MAX;
+    }
+    let configured = metadata.properties().get(PREVIOUS_VERSIONS_MAX).and_then(|text| text.parse().ok());
+    configured.unwrap_or(0).max(VERSIONS_KEPT)
 }
 
 fn refused(error: impl Into<TableError>) -> CommitError {
@@ -204,7 +213,8 @@ impl Catalog for Warehouse {
             }
             return Err(conflict());
         }
-        for old in versions.keys().filter(|old| *old + VERSIONS_KEPT <= last) {
+        let last_deleted = last.saturating_sub(versions_kept(&metadata));
+        for old in versions.keys().filter(|old| **old <= last_deleted) {
             // The next commit tries again.
             _ = self.store.delete(&self.version(name, *old)).await;
         }

@@ -26,6 +26,7 @@ use super::{
     groups::Groups,
     growth::Bounds,
     partitioning::Partitioning,
+    retention::{DELETE_OLD_VERSIONS, PREVIOUS_VERSIONS_MAX},
     sync::log,
     upkeep::{self, Sizes},
     warehouse::VERSIONS_KEPT,
@@ -159,7 +160,8 @@ impl Writer {
             (TOPIC, topic.name.clone()),
             (TOPIC_ID, topic.id.to_string()),
             ("write.parquet.compression-codec", "zstd".to_owned()),
-            ("write.metadata.previous-versions-max", VERSIONS_KEPT.to_string()),
+            (PREVIOUS_VERSIONS_MAX, VERSIONS_KEPT.to_string()),
+            (DELETE_OLD_VERSIONS, true.to_string()),
         ];
         let fixed = fixed.map(|(key, value)| (key.to_owned(), value));
         let properties =
