@@ -41,8 +41,8 @@ impl Checkpoint {
     /// could hide records, or report records as missing that never existed.
     pub(crate) const fn copy_name(self) -> Option<&'static str> {
         match self {
-            Self::RecoveryPoint => Some("milena.recovery-points"),
-            Self::LogStart => Some("milena.log-starts"),
+            Self::RecoveryPoint => Some(crate::files::RECOVERY_POINTS),
+            Self::LogStart => Some(crate::files::LOG_STARTS),
             Self::HighWatermark | Self::Cleaner => None,
         }
     }

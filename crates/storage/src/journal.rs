@@ -47,7 +47,7 @@ use crate::{
     shared::Shared,
 };
 
-const FILE_NAMES: [&str; 2] = ["milena.journal.0", "milena.journal.1"];
+const FILE_NAMES: [&str; 2] = crate::files::JOURNALS;
 /// The size of a file. It starts at the minimum, and doubles each time the journal changes files.
 const FILE_BYTES: RangeInclusive<u64> = 64 << 10..=8 << 20;
 /// A file grows by this fraction of its size at once, in zeros, so that most writes need no new space.

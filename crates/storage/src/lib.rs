@@ -19,6 +19,7 @@ pub mod compaction;
 pub mod config;
 pub mod disk;
 pub mod epochs;
+pub mod files;
 pub mod index;
 mod journal;
 pub mod log;

@@ -12,23 +12,19 @@ use rustix::{
     fs::{Access, access},
     io::Errno,
 };
+use storage::files;
 
 /// The files that a node opens for writing, also to read them. People keep others beside them.
 const OF_A_SEGMENT: [&str; 5] = ["log", "index", "timeindex", "txnindex", "snapshot"];
-const CHANGED_IN_A_DIR: [&str; 5] =
-    [".lock", "milena.manifest", "milena.journal.0", "milena.journal.1", "milena.reserve"];
 
-/// Those that it reads, and replaces by a rename.
-const OF_A_LOG: [&str; 5] =
-    ["partition.metadata", "leader-epoch-checkpoint", "quorum-state", "milena.producers", "milena.quarantine"];
-const OF_A_DIR: [&str; 7] = [
+/// Kafka's files that it reads, and replaces by a rename. [`files`] lists Milena's own.
+const OF_A_LOG: [&str; 3] = ["partition.metadata", "leader-epoch-checkpoint", "quorum-state"];
+const OF_A_DIR: [&str; 5] = [
     "meta.properties",
     "recovery-point-offset-checkpoint",
     "replication-offset-checkpoint",
     "log-start-offset-checkpoint",
     "cleaner-offset-checkpoint",
-    "milena.log-starts",
-    "milena.recovery-points",
 ];
 
 /// What cannot be opened, and why.
@@ -55,6 +51,14 @@ fn of_file(file: &DirEntry) -> Option<Obstacle> {
     }
 }
 
+fn of_own_file(dir: &Path, (name, access): &(&str, files::Access)) -> Option<Obstacle> {
+    match access {
+        files::Access::None => None,
+        files::Access::Read => readable(&dir.join(name)),
+        files::Access::Write => of_path(&dir.join(name), Access::empty()),
+    }
+}
+
 fn list(dir: &Path) -> io::Result<Vec<DirEntry>> {
     fs::read_dir(dir)?.collect()
 }
@@ -77,7 +81,7 @@ pub(super) fn of_log(dir: &Path) -> (Option<BTreeSet<i64>>, Option<Obstacle>) {
         first = first.or_else(|| match () {
             () if numbered.is_some() => of_file(&file),
             () if is_snapshot || OF_A_LOG.contains(&name) => readable(&file.path()),
-            () => None,
+            () => of_own_file(dir, files::IN_LOG.iter().find(|(own, _)| *own == name)?),
         });
         bases.extend(numbered.filter(|(_, ending)| *ending == "log").map(|(base, _)| base));
     }
@@ -88,6 +92,7 @@ pub(super) fn of_log(dir: &Path) -> (Option<BTreeSet<i64>>, Option<Obstacle>) {
 pub(super) fn of_dir(dir: &Path) -> Option<Obstacle> {
     of_path(dir, Access::EXEC_OK)
         .or_else(|| OF_A_DIR.iter().find_map(|name| readable(&dir.join(name))))
-        .or_else(|| CHANGED_IN_A_DIR.iter().find_map(|name| of_path(&dir.join(name), Access::empty())))
+        .or_else(|| of_path(&dir.join(".lock"), Access::empty()))
+        .or_else(|| files::IN_LOG_DIR.iter().find_map(|file| of_own_file(dir, file)))
         .or_else(|| of_log(&dir.join("__cluster_metadata-0")).1)
 }
