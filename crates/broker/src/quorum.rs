@@ -4,7 +4,7 @@
 //! ```text
 //! controller ─▶ append ─▶ raft places ─▶ log appends
 //!                                          ⋮  (other batches are appended meanwhile)
-//! thread `metadata` ─▶ fdatasync ─▶ raft: committed ─▶ News
+//! thread `metadata` ─▶ fdatasync ─▶ sync mark ─▶ raft: committed ─▶ News
 //! ```
 //!
 //! While one sync is running, any number of batches gather for the next, so thousands of decisions cost a handful of
@@ -27,7 +27,9 @@ use protocol::{
     sorted::SortedMap,
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset, Timestamp, Uuid},
 };
-use raft::{Input, ProposeError, Raft, VoterChange, VoterChangeError, message::Token, snapshot::Retention};
+use raft::{
+    Input, ProposeError, Raft, VoterChange, VoterChangeError, message::Token, snapshot::Retention, start::SyncMark,
+};
 use storage::{
     Log, SyncJob, SyncScope,
     disk::{Disk, DiskError, DiskFile, wait_in_shortage},
@@ -41,11 +43,14 @@ mod comparison;
 mod configured;
 pub mod contacts;
 mod exchange;
+mod inspection;
 mod load;
+mod load_error;
 mod marks;
 pub mod messages;
 mod room;
 mod snapshots;
+mod sync_mark;
 pub(crate) mod voters;
 
 use commits::Commits;
@@ -56,7 +61,8 @@ pub use configured::check_voters;
 pub use exchange::Told;
 
 pub(crate) use load::replay_batch;
-pub use load::{LoadError, Loaded, load};
+pub use load::{Loaded, load};
+pub use load_error::LoadError;
 
 /// The state of the quorum, for metrics.
 #[derive(Clone, Copy, Debug)]
@@ -97,6 +103,8 @@ const BATCH_OVERHEAD: u64 = 1024;
 struct Replica {
     raft: Raft,
     log: Log,
+    /// How far the log is synced, according to `milena.synced`.
+    marked: Offset,
     high_watermark: Offset,
     /// Where it is written down, once that file is open.
     committed_file: Option<Arc<dyn DiskFile>>,
@@ -264,6 +272,10 @@ impl Quorum {
         };
         match durable {
             Ok(next) => {
+                if let Err(error) = self.mark_synced(&mut exchange, next) {
+                    self.failed(error);
+                    return false;
+                }
                 self.step(&mut exchange, Input::Synced { next }, now);
                 is_done
             }
@@ -365,7 +377,7 @@ impl Quorum {
     #[must_use]
     pub fn is_alone(&self) -> bool {
         let replica = self.replica.lock();
-        replica.raft.voters().is_only_voter(replica.raft.local()) && !replica.raft.is_founding()
+        replica.raft.is_sole_voter() && !replica.raft.is_founding()
     }
 
     /// Whether this node has everything that was committed when it began to follow, or to lead.
@@ -379,6 +391,13 @@ impl Quorum {
     #[must_use]
     pub fn awaited_voters(&self) -> Option<Vec<BrokerId>> {
         self.replica.lock().raft.awaited_voters()
+    }
+
+    /// The offsets that this node had synced and has yet to get back; `None` unless its log is under repair.
+    #[must_use]
+    pub fn lost_offsets(&self) -> Option<Range<Offset>> {
+        let raft = &self.replica.lock().raft;
+        raft.repair_until().map(|(_, until)| raft.log_end().min(until)..until)
     }
 
     /// The node that leads, if that is known. Its controller is the active one.
@@ -436,7 +455,15 @@ impl Quorum {
     /// # Errors
     /// The stop is not clean.
     pub(crate) fn stop(&self, now: Now) -> Result<storage::StoppedLog, AppendFailed> {
-        self.step(&mut self.exchange.lock(), Input::Shutdown, now);
-        self.replica.lock().log.stop().map_err(|error| AppendFailed::broken(&error))
+        let mut exchange = self.exchange.lock();
+        self.step(&mut exchange, Input::Shutdown, now);
+        let mut replica = self.replica.lock();
+        let stopped = replica.log.stop().map_err(|error| AppendFailed::broken(&error))?;
+        // Otherwise a power cut can still tear the last write.
+        if replica.marked == replica.log.end() && replica.raft.repair_until().is_none() {
+            let mark = SyncMark { is_closed: true, ..replica.raft.sync_mark(replica.marked) };
+            self.write_sync_mark(&mut exchange, mark)?;
+        }
+        Ok(stopped)
     }
 }

@@ -21,6 +21,9 @@ use crate::{
     voters::{KRAFT_VERSIONS, VoterSet},
 };
 
+/// The epoch of the last record of a log, and its end. A higher one has all committed records of a lower one.
+pub type LogEnd = (LeaderEpoch, Offset);
+
 /// The state of the quorum from the log and its snapshot, and the end of the log.
 #[derive(Clone, Debug)]
 pub struct ControlState {
@@ -305,6 +308,19 @@ impl ControlState {
     #[must_use]
     pub fn next_offset(&self) -> Offset {
         self.next_offset
+    }
+
+    /// The end of the log with its epoch.
+    #[must_use]
+    pub fn end(&self) -> LogEnd {
+        (self.last_epoch, self.next_offset)
+    }
+
+    /// The end of the latest snapshot together with the records below `offset`.
+    pub(crate) fn end_at(&self, offset: Offset) -> LogEnd {
+        let snapshot = self.snapshot.unwrap_or(SnapshotId::BOOTSTRAP);
+        let epoch = self.epoch_before(offset).filter(|_| offset > snapshot.end_offset);
+        epoch.map_or((snapshot.epoch, snapshot.end_offset), |epoch| (epoch, offset))
     }
 
     /// The epoch of the last batch, or of the snapshot if there is no batch after it; 0 if there is neither.

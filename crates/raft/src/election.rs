@@ -40,7 +40,7 @@ impl ElectionState {
     /// Parses `quorum-state`. Only the first line matters, and unknown fields are ignored.
     ///
     /// # Errors
-    /// Anything that Kafka would not write. The node must not start then: without the file, it would forget its vote.
+    /// Anything that Kafka would not write. The replica has then forgotten its vote.
     pub fn parse(text: &str) -> Result<Self, QuorumStateError> {
         let line = first_line(text);
         let value: Value = serde_json::from_str(line).map_err(|e| QuorumStateError::Json { column: e.column() })?;

@@ -12,6 +12,8 @@
 //!
 //! - [`raft`]: the state machine, its table of transitions, inputs and effects. `testdata/*.txt` has examples, such as
 //!   an election, or a leader that has lost its connections.
+//! - [`start`]: whether a replica may start and vote with what its disk has.
+//! - [`salvage`]: which batches of a log are intact.
 //! - [`message`]: the messages between replicas.
 //! - [`election`]: `quorum-state`, which a voter must never forget.
 //! - [`voters`]: the voters, and the KRaftVoters record.
@@ -29,7 +31,9 @@ pub mod election;
 pub mod format;
 pub mod message;
 pub mod raft;
+pub mod salvage;
 pub mod snapshot;
+pub mod start;
 pub mod voters;
 
 mod batches;
@@ -38,10 +42,11 @@ mod progress;
 mod role;
 
 pub use batches::fitting;
-pub use control::{ControlState, LoadError};
+pub use control::{ControlState, LoadError, LogEnd};
 pub use election::{ElectionState, QUORUM_STATE_FILE, QuorumStateError};
 pub use raft::{
-    Config, Effect, Input, NotCommitted, ProposeError, Raft, RollCall, Timers, VoterChange, VoterChangeError,
+    Config, Effect, Input, Loss, NotCommitted, ProposeError, Raft, RollCall, Timers, VoterChange, VoterChangeError,
 };
+pub use salvage::Salvage;
 pub use snapshot::{Snapshot, SnapshotError, SnapshotId, SnapshotWriter};
 pub use voters::{Endpoint, KRAFT_VERSIONS, ReplicaKey, Voter, VoterSet};

@@ -26,6 +26,11 @@ impl Lines {
         Self { by_peer: SortedMap::new(), last: 1 << 63 }
     }
 
+    /// Lines with a third range of ids.
+    pub(crate) fn for_repair() -> Self {
+        Self { by_peer: SortedMap::new(), last: 1 << 62 }
+    }
+
     /// Reserves the peer for a new request; `None` if there is a pending request or a pause.
     pub(crate) fn take(&mut self, peer: Peer, until: Monotonic) -> Option<RequestId> {
         if self.by_peer.contains_key(&peer) {

@@ -149,7 +149,7 @@ pub enum Answer {
     },
     /// Complete batches from the requested offset on, or nothing if there are none.
     Records {
-        /// The leader's core leaves this empty. Its driver reads the log from [`from`](Self::Records::from) on.
+        /// If the sender's core leaves this empty, its driver reads the log from [`from`](Self::Records::from) on.
         bytes: Vec<u8>,
         /// The requested offset.
         from: Offset,

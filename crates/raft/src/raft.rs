@@ -32,7 +32,8 @@
 //! A single voter passes through all of these at once, because its own vote is the majority. But before its first
 //! election, it [asks whether the cluster exists](founding). An observer only follows.
 //! A removed voter remains a candidate until it knows that [its removal is committed](changing). A voter with an empty
-//! disk neither votes nor becomes a candidate until it has [heard from all others](recovering).
+//! disk neither votes nor becomes a candidate until it has [heard from all others](recovering). One with a corrupt
+//! log does not become a candidate until it has [repaired the log](repairing).
 //!
 //! A node that led an epoch never leads it again. After a power cut, its log may be shorter than what others, or its
 //! own readers, have seen of that epoch, and an offset with an epoch must always identify the same record. So the node
@@ -70,11 +71,13 @@ mod following;
 mod founding;
 mod leading;
 mod recovering;
+mod repairing;
 mod step;
 mod votes;
 
 pub use changing::{RollCall, VoterChange, VoterChangeError};
 pub use error::{NotCommitted, ProposeError};
+pub use repairing::Loss;
 pub use step::{Effect, Input};
 
 /// The largest batch of metadata in bytes, including its header. A batch is written completely or not at all, so this
@@ -135,9 +138,11 @@ pub struct Config {
     pub snapshot_bytes: u64,
     /// `metadata.log.max.snapshot.interval.ms`, Kafka's default one hour; 0 means never.
     pub snapshot_interval_ms: u64,
-    /// Whether this replica may have forgotten votes or records: see [`must_recover`](Self::must_recover). The driver
+    /// Whether this replica may have forgotten votes or records: see [`start`](crate::start). The driver
     /// makes that durable before it carries out the first effect.
     pub is_recovering: bool,
+    /// The records that this replica has to get back, if its log is under repair.
+    pub loss: Option<Loss>,
 }
 
 /// A replica of the metadata log.
@@ -156,6 +161,7 @@ pub struct Raft {
     high_watermark: Option<Offset>,
     role: Role,
     recovery: Option<recovering::Recovery>,
+    repair: Option<repairing::Repair>,
     founding: Option<founding::Founding>,
     /// The content of `quorum-state`.
     persisted: Option<ElectionState>,
@@ -172,7 +178,7 @@ impl Raft {
     /// the latest snapshot and the whole log. `election` is the content of `quorum-state`, or `None` if there is no
     /// such file.
     pub fn start(
-        config: Config,
+        mut config: Config,
         mut log: ControlState,
         election: Option<ElectionState>,
         now: Now,
@@ -180,7 +186,7 @@ impl Raft {
     ) -> Self {
         if !config.is_recovering {
             log.on_wholly_read();
-        } else if log.next_offset() == Offset::ZERO {
+        } else if log.next_offset() == Offset::ZERO && config.loss.is_none() {
             log.on_partly_read(Some(log.voters().clone()));
         }
         let local = config.local;
@@ -195,6 +201,7 @@ impl Raft {
             high_watermark: None,
             role: Role::Unattached { until: now.mono },
             recovery: config.is_recovering.then(recovering::Recovery::new),
+            repair: config.loss.take().map(repairing::Repair::new),
             founding: None,
             persisted: election,
             lines: Lines::default(),
@@ -204,7 +211,7 @@ impl Raft {
             last_snapshot_at: now.mono,
             config,
         };
-        let log_epoch = raft.log.last_epoch();
+        let (log_epoch, _) = raft.promised_end();
         if read.epoch < log_epoch {
             raft.election = ElectionState { epoch: log_epoch, leader: None, voted: None };
             raft.role = Role::Unattached { until: raft.election_timeout(now) };
@@ -212,7 +219,7 @@ impl Raft {
             // The other voters may still wait for this node, but it answers none of their fetches in this epoch.
             let (until, others) = (Some(raft.election_timeout(now)), raft.successors());
             raft.role = Role::Resigned { until, unheard: others.clone(), successors: others };
-        } else if read.voted_for(local) && read.epoch > log_epoch && raft.may_stand() && raft.recovery.is_none() {
+        } else if read.voted_for(local) && read.epoch > log_epoch && raft.may_stand() && raft.is_whole_in(read.epoch) {
             let until = raft.election_timeout(now);
             raft.role = Role::Candidate(Nominee::new(local.id, until));
             raft.count_votes(now, effects);
@@ -269,9 +276,12 @@ impl Raft {
                     self.answered(now, peer, response, effects);
                 } else if let Some(peer) = self.end_probe(now, id) {
                     self.probed(now, peer, response, effects);
+                } else if let Some(peer) = self.end_repair_request(now, id) {
+                    self.repair_from(now, peer, response, effects);
                 }
             }
             Input::Unanswered { id } => {
+                self.end_repair_request(now, id);
                 self.founding_answered(id, None, effects);
                 self.end_probe(now, id);
                 if let Some(peer) = self.lines.answered(id) {
@@ -279,6 +289,7 @@ impl Raft {
                 }
             }
             Input::Refused { id } => {
+                self.end_repair_request(now, id);
                 self.founding_answered(id, None, effects);
                 self.end_probe(now, id);
                 if let Some(peer) = self.lines.answered(id) {
@@ -302,6 +313,7 @@ impl Raft {
         if self.is_founding() {
             return;
         }
+        self.continue_repair(now, effects);
         self.end_recovery(effects);
         self.probe(now, effects);
         // Some roles end at once, for example all those of a single voter. Each iteration is one row of the table.
@@ -361,7 +373,8 @@ impl Raft {
             }
             Role::Resigned { until, .. } => *until,
         };
-        [role, self.lines.due(), self.probe_timeout()].into_iter().flatten().min()
+        let repair = self.repair.as_ref().and_then(repairing::Repair::timeout);
+        [role, self.lines.due(), self.probe_timeout(), repair].into_iter().flatten().min()
     }
 
     /// Appends metadata records as one batch, so that either all of them take effect or none. Each must be framed like
@@ -528,8 +541,10 @@ impl Raft {
         Voter { key: *local, endpoints: endpoints.clone(), kraft_versions: KRAFT_VERSIONS }
     }
 
-    fn is_sole_voter(&self) -> bool {
-        self.voters().is_only_voter(self.config.local)
+    /// Whether this replica is the only voter. A log under repair may lack the records that added the others.
+    #[must_use]
+    pub fn is_sole_voter(&self) -> bool {
+        self.repair.is_none() && self.voters().is_only_voter(self.config.local)
     }
 
     fn may_stand(&self) -> bool {

@@ -32,6 +32,9 @@ impl ReplicaKey {
     /// A leader answers its fetches, and keeps no record of them.
     pub const ANONYMOUS: Self = Self { id: BrokerId(-1), directory_id: None };
 
+    /// A replica under repair, which also fetches from followers. Kafka's brokers allow the same id to do that.
+    pub const REPAIRING: Self = Self { id: BrokerId(-2), directory_id: None };
+
     /// From protocol fields where the zero id means "no directory".
     #[must_use]
     pub fn new(id: BrokerId, directory_id: Uuid) -> Self {

@@ -47,12 +47,14 @@ mod error;
 mod incarnation;
 mod meta_properties;
 mod moves;
+mod raw_tail;
 #[cfg(test)]
 mod tests;
 
 pub use error::LogDirError;
 pub use meta_properties::{MetaProperties, MetaPropertiesError};
 pub use moves::{Assigned, SettledMoves, UnfinishedMove, settle_moves};
+pub use raw_tail::RawTail;
 
 const LOCK: &str = ".lock";
 const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
@@ -383,6 +385,14 @@ impl LogDir {
     /// The disk failed. Nothing has changed then.
     pub fn look_at_space(&self, reserve: u64) -> Result<SpaceStatus, DiskError> {
         self.shared.space.look(&*self.shared.disk, &self.shared.root, reserve)
+    }
+
+    /// Runs `act`. If the disk is full, releases the reserve and runs it again.
+    ///
+    /// # Errors
+    /// Those of `act`.
+    pub fn with_reserve<T>(&self, act: impl Fn() -> Result<T, DiskError>) -> Result<T, DiskError> {
+        self.shared.with_reserve(act)
     }
 
     /// How many bytes were checked because the last run did not stop cleanly, and how many have to be checked in total,

@@ -24,7 +24,7 @@ impl Node {
         let advice = authorizer.and_then(|authorizer| authorizer.advice());
         // A node without room neither stands for election nor joins.
         let waits = self.start.retry_at.lock().map(|_| self.quorum.advice_for_room());
-        let more = waits.or_else(|| self.quorum.why_no_room()).into_iter().chain(advice);
+        let more = waits.or_else(|| self.quorum.why_no_room()).into_iter().chain(self.repair_status()).chain(advice);
         more.fold(self.why_not_up(), |said, more| format!("{said}. Also, {more}"))
     }
 
@@ -60,10 +60,20 @@ impl Node {
     #[must_use]
     pub fn why_not_counted(&self) -> Option<String> {
         const BEGAN: &str = "this controller has lost metadata, or began with an empty disk or new voters";
-        Some(match &self.quorum.awaited_voters()?[..] {
+        let Some(awaited) = self.quorum.awaited_voters() else { return self.repair_status() };
+        Some(match &awaited[..] {
             [] => format!("{BEGAN}, and does not have all metadata yet"),
             ids => format!("{BEGAN}, and waits to hear from {}", nodes(ids)),
         })
+    }
+
+    fn repair_status(&self) -> Option<String> {
+        let lost = self.quorum.lost_offsets()?;
+        Some(format!(
+            "this node's metadata log is corrupt: it is intact up to offset {} of {}, and needs the rest from a \
+             controller. Start all controllers. If that does not help, see \"Corrupt metadata\" in docs/clusters.md",
+            lost.start, lost.end
+        ))
     }
 
     /// Says so if this broker has no session at a controller. Its metadata may then be outdated.

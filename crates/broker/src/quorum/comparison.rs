@@ -36,6 +36,10 @@ impl Quorum {
     /// The request to send instead of `request`, if that is a fetch which continues a log.
     pub(super) fn comparison(&self, request: &Request) -> Option<(Request, Comparison)> {
         let Request::Fetch(fetch) = request else { return None };
+        if fetch.replica == ReplicaKey::REPAIRING {
+            // Only a leader would respond to the comparison.
+            return None;
+        }
         let found = {
             let log = &self.replica.lock().log;
             let last = Some(log.end().plus(-1)).filter(|last| *last >= log.start())?;
@@ -69,11 +73,11 @@ impl Quorum {
 
     /// The last epoch and incarnation of each broker.
     fn committed_registrations(&self) -> Result<SortedMap<BrokerId, (i64, Uuid)>, LoadError> {
-        let (mark, image) = load_snapshot(&*self.disk, &self.dir, |_, _| Ok(()))?;
+        let (mark, image) = load_snapshot(&*self.disk, &self.dir)?;
         let brokers = image.cluster.brokers.values();
         let mut known = brokers.map(|it| (it.id, (it.epoch, it.incarnation_id))).collect::<SortedMap<_, _>>();
         let status = self.status();
-        let written = marks::read_committed(&*self.disk, &self.dir).map_or(Offset::ZERO, |(end, _)| end);
+        let written = marks::read_committed(&*self.disk, &self.dir)?.valid().map_or(Offset::ZERO, |(_, end)| end);
         let mut note = |_, record: MetadataRecord| {
             if let MetadataRecord::RegisterBroker(broker) = record {
                 known.insert(broker.broker_id, (broker.broker_epoch, broker.incarnation_id));

@@ -6,18 +6,19 @@
 //! other ids until someone writes them into `milena.voters`.
 //!
 //! After such a change, a majority of the new voters may lack committed records. So each has to
-//! [recover](raft::Config::must_recover), like one with an empty disk.
+//! [recover](raft::start), like one with an empty disk.
 
 use std::path::{Path, PathBuf};
 
 use metadata::{config::ServerConfig, topic_name::CLUSTER_METADATA};
 use protocol::types::LeaderEpoch;
-use raft::{ElectionState, QUORUM_STATE_FILE, VoterSet};
-use storage::disk::{Disk, read_file, replace_file};
+use raft::{ElectionState, QUORUM_STATE_FILE, VoterSet, start::StaticVoters};
+use storage::{
+    disk::{Disk, replace_file},
+    files,
+};
 
 use super::{LoadError, load::QUORUM_STATE_BYTES_MAX, marks};
-
-const CONFIRMATION_FILE: &str = "milena.voters";
 
 /// Far more than the ids of all voters take.
 const CONFIRMATION_BYTES_MAX: u64 = 4096;
@@ -28,7 +29,7 @@ const CONFIRMATION_BYTES_MAX: u64 = 4096;
 /// [`LoadError::OtherVoters`], or a file cannot be read.
 pub fn check_voters(disk: &dyn Disk, config: &ServerConfig) -> Result<(), LoadError> {
     let dir = Path::new(&config.metadata_log_dir).join(format!("{CLUSTER_METADATA}-0"));
-    Configured::check(disk, &dir, config).map(drop)
+    Configured::read(disk, &dir, config)?.error().map_or(Ok(()), Err)
 }
 
 /// How the static voters compare with those of the last start.
@@ -36,12 +37,14 @@ pub(super) struct Configured {
     dir: PathBuf,
     /// The content of `quorum-state`, if that names other voters.
     outdated: Option<ElectionState>,
+    /// The ids of the last start and of this one, if the change lacks its confirmation.
+    unconfirmed: Option<[Vec<i32>; 2]>,
 }
 
 impl Configured {
-    /// Refuses other voters on a controller, unless they are confirmed. A voter may become a broker: the others then
+    /// A controller needs a confirmation to start with other voters. A voter may become a broker: the others then
     /// have to confirm that.
-    pub(super) fn check(disk: &dyn Disk, dir: &Path, config: &ServerConfig) -> Result<Self, LoadError> {
+    pub(super) fn read(disk: &dyn Disk, dir: &Path, config: &ServerConfig) -> Result<Self, LoadError> {
         let mut now: Vec<i32> = config.quorum_voters.iter().map(|voter| voter.id).collect();
         now.sort_unstable();
         let text = read(disk, &dir.join(QUORUM_STATE_FILE), QUORUM_STATE_BYTES_MAX)?;
@@ -49,19 +52,26 @@ impl Configured {
         let election = ElectionState::parse(&text).ok().filter(|election| election.epoch > LeaderEpoch(0));
         let before = election.and(ElectionState::static_voters(&text));
         let Some(before) = before.filter(|before| !now.is_empty() && *before != now) else {
-            return Ok(Self { dir: dir.to_owned(), outdated: None });
+            return Ok(Self { dir: dir.to_owned(), outdated: None, unconfirmed: None });
         };
         // This node has not counted in any quorum, and will ask all others before it does.
-        let is_newcomer = before.is_empty() && now.len() > 1 && marks::is_recovering(disk, dir);
-        let file = dir.join(CONFIRMATION_FILE);
-        if config.roles.controller && !is_newcomer && ids(&read(disk, &file, CONFIRMATION_BYTES_MAX)?) != now {
-            return Err(LoadError::OtherVoters { file, lists: [before, now] });
-        }
-        Ok(Self { dir: dir.to_owned(), outdated: election })
+        let is_newcomer = before.is_empty() && now.len() > 1 && marks::exists(disk, dir, files::RECOVERING)?;
+        let file = dir.join(files::VOTERS);
+        let is_unconfirmed =
+            config.roles.controller && !is_newcomer && ids(&read(disk, &file, CONFIRMATION_BYTES_MAX)?) != now;
+        Ok(Self { dir: dir.to_owned(), outdated: election, unconfirmed: is_unconfirmed.then_some([before, now]) })
     }
 
-    pub(super) fn has_changed(&self) -> bool {
-        self.outdated.is_some()
+    pub(super) fn status(&self) -> StaticVoters {
+        match (&self.unconfirmed, self.outdated) {
+            (Some(_), _) => StaticVoters::Unconfirmed,
+            (None, Some(_)) => StaticVoters::Changed,
+            (None, None) => StaticVoters::Unchanged,
+        }
+    }
+
+    pub(super) fn error(self) -> Option<LoadError> {
+        Some(LoadError::OtherVoters { file: self.dir.join(files::VOTERS), lists: self.unconfirmed? })
     }
 
     /// Writes down the voters of this start, and removes the confirmation, so that it permits no later change.
@@ -69,7 +79,7 @@ impl Configured {
         let written = self.outdated.map_or(Ok(()), |election| {
             replace_file(disk, &self.dir.join(QUORUM_STATE_FILE), election.to_text(0, voters).as_bytes())
         });
-        let file = self.dir.join(CONFIRMATION_FILE);
+        let file = self.dir.join(files::VOTERS);
         if let Err(error) = written.and_then(|()| if disk.size(&file).is_ok() { disk.unlink(&file) } else { Ok(()) }) {
             tracing::warn!(%error, "cannot write down the voters of this start");
         }
@@ -78,11 +88,7 @@ impl Configured {
 
 /// The text of a file; empty if there is none.
 fn read(disk: &dyn Disk, path: &Path, bytes_max: u64) -> Result<String, LoadError> {
-    match read_file(disk, path, bytes_max) {
-        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
-        Err(error) if error.is_missing() => Ok(String::new()),
-        Err(error) => Err(error.into()),
-    }
+    Ok(String::from_utf8_lossy(&marks::read_optional(disk, path, bytes_max)?.unwrap_or_default()).into_owned())
 }
 
 /// The numbers in a text, in ascending order. PowerShell writes UTF-16, which has a NUL beside each digit.

@@ -11,7 +11,7 @@ use std::{collections::VecDeque, io::IoSlice, task::Poll};
 use protocol::{
     ErrorCode,
     sorted::SortedMap,
-    types::{Monotonic, Now},
+    types::{Monotonic, Now, Offset},
 };
 use raft::{
     Effect, Input, Snapshot, SnapshotId,
@@ -23,11 +23,8 @@ use storage::{
 };
 
 use super::{
-    AppendFailed, News, Quorum, Replica,
-    comparison::Comparison,
-    contacts::Contact,
-    load::{LoadError, SNAPSHOT_BYTES_MAX},
-    messages::refused,
+    AppendFailed, LoadError, News, Quorum, Replica, comparison::Comparison, contacts::Contact,
+    load::SNAPSHOT_BYTES_MAX, messages::refused, sync_mark::SyncMarkFile,
 };
 use crate::{
     answer::{Ticket, promise},
@@ -41,7 +38,7 @@ const ANSWER_BYTES: u32 = 1 << 20;
 /// A response to another replica.
 #[derive(Debug)]
 pub struct Told {
-    /// The response. [`Answer::Records`] has no bytes.
+    /// The response. [`Answer::Records`] has bytes only if they are not in the log.
     pub response: Response,
     /// Where the records are, if there are any. A file range costs no memory for each replica that waits for it.
     pub records: Option<FileRange>,
@@ -73,6 +70,7 @@ pub(super) struct Exchange {
     contacts: SortedMap<Destination, Contact>,
     /// Whether some space is kept for votes.
     pub(super) has_spare: bool,
+    pub(super) sync_mark: SyncMarkFile,
 }
 
 impl Quorum {
@@ -87,7 +85,7 @@ impl Quorum {
             replica.asking.insert(token, promise);
             let local = replica.raft.local();
             if let Request::BeginQuorumEpoch { leader, voter, .. } = &request
-                && replica.raft.voters().is_only_voter(local)
+                && replica.raft.is_sole_voter()
                 && voter.directory_id.is_some_and(|id| Some(id) != local.directory_id)
                 && !std::mem::replace(&mut exchange.has_met_other_quorum, true)
             {
@@ -215,7 +213,7 @@ impl Quorum {
                     let written = self.with_reserve(|| self.write_part(id, position, &bytes));
                     written.map_err(|error| AppendFailed::broken(&error))
                 }
-                Effect::SnapshotComplete { id } => self.install(id, now).map(|more| effects.extend(more)),
+                Effect::SnapshotComplete { id } => self.install(exchange, id, now).map(|more| effects.extend(more)),
                 Effect::WhollyRead => {
                     self.mark_wholly_read();
                     Ok(())
@@ -224,6 +222,11 @@ impl Quorum {
                     self.mark_recovered();
                     Ok(())
                 }
+                Effect::Repaired => {
+                    self.mark_repaired();
+                    Ok(())
+                }
+                Effect::Truncate { to } => self.truncate(exchange, to),
                 Effect::ClusterExists => {
                     self.mark_refused();
                     Err(AppendFailed::Broken(LoadError::ClusterExists.to_string()))
@@ -236,6 +239,14 @@ impl Quorum {
         }
         self.time_election(now);
         self.wake();
+    }
+
+    fn truncate(&self, exchange: &mut Exchange, to: Offset) -> Result<(), AppendFailed> {
+        tracing::warn!(%to, "cutting the end of the metadata log, which was never committed");
+        // First, or a start would take the truncation for a loss.
+        let marked = self.replica.lock().marked;
+        self.mark_synced(exchange, marked.min(to))?;
+        self.replica.lock().log.truncate_to(to).map_err(|error| AppendFailed::broken(&error))
     }
 
     fn time_election(&self, now: Now) {
@@ -268,10 +279,6 @@ impl Quorum {
                     replica.log.append_placed(&bytes, now.wall).map_err(|error| AppendFailed::broken(&error))?;
                 assert_eq!(appended, offsets, "the log gives the offsets that the quorum gave");
             }
-            Effect::Truncate { to } => {
-                tracing::warn!(%to, "cutting the end of the metadata log, which was never committed");
-                replica.log.truncate_to(to).map_err(|error| AppendFailed::broken(&error))?;
-            }
             Effect::Sync { .. } => {}
             Effect::Committed { high_watermark } => {
                 replica.high_watermark = high_watermark;
@@ -296,6 +303,8 @@ impl Quorum {
             Effect::PersistQuorumState(_)
             | Effect::WhollyRead
             | Effect::Recovered
+            | Effect::Repaired
+            | Effect::Truncate { .. }
             | Effect::ClusterExists
             | Effect::Send { .. }
             | Effect::SnapshotPart { .. }
@@ -307,6 +316,7 @@ impl Quorum {
     /// Adds the data to a response: records, or a part of a snapshot.
     fn fill(&self, replica: &Replica, mut response: Response) -> Told {
         let filled = match &mut response.answer {
+            Answer::Records { bytes, .. } if !bytes.is_empty() => Ok(None),
             Answer::Records { from, .. } => replica
                 .log
                 .read(*from, ANSWER_BYTES, replica.log.end(), true)
@@ -353,7 +363,7 @@ impl Quorum {
     }
 
     /// Begins the log again after a complete snapshot from the leader. Returns the effects that follow.
-    fn install(&self, id: SnapshotId, now: Now) -> Result<Vec<Effect>, AppendFailed> {
+    fn install(&self, exchange: &mut Exchange, id: SnapshotId, now: Now) -> Result<Vec<Effect>, AppendFailed> {
         let (part, path) = (self.dir.join(id.part_name()), self.dir.join(id.file_name()));
         let written = self.disk.open(&part, Open::Existing).and_then(|file| file.sync());
         let bytes = written.and_then(|()| read_file(&*self.disk, &part, SNAPSHOT_BYTES_MAX));
@@ -362,13 +372,24 @@ impl Quorum {
         let snapshot = Snapshot::read(&bytes).map_err(|error| AppendFailed::broken(&error))?;
         self.replica.lock().raft.check_origin(&snapshot).map_err(AppendFailed::Broken)?;
         self.compare_snapshot(&snapshot)?;
+        // The log that the snapshot replaces may end with uncommitted records of a later epoch.
+        let (mut mark, is_repairing) = {
+            let replica = self.replica.lock();
+            (replica.raft.sync_mark(replica.marked), replica.raft.repair_until().is_some())
+        };
+        if !is_repairing {
+            mark.end = mark.end.min((id.epoch, id.end_offset));
+            self.write_sync_mark(exchange, mark)?;
+        }
         let named = self.with_reserve(|| self.disk.rename(&part, &path)).and_then(|()| self.disk.sync_dir(&self.dir));
         named.map_err(|error| AppendFailed::broken(&error))?;
-        let replica = &mut *self.replica.lock();
+        let mut replica = self.replica.lock();
         replica.log.truncate_fully(id.end_offset, now.wall).map_err(|error| AppendFailed::broken(&error))?;
         let mut effects = Vec::new();
         let installed = replica.raft.install(now, id, &snapshot, &mut effects);
         installed.map_err(|error| AppendFailed::broken(&error))?;
+        drop(replica);
+        self.mark_synced(exchange, id.end_offset)?;
         tracing::info!(file = %path.display(), "the metadata begin again with a snapshot of the leader");
         Ok(effects)
     }

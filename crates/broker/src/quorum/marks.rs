@@ -2,7 +2,7 @@
 //!
 //! | file | says |
 //! |---|---|
-//! | `milena.recovering` | this voter may have forgotten, and [does not count yet](raft::Config::must_recover) |
+//! | `milena.recovering` | this voter may have forgotten, and [does not count yet](raft::start) |
 //! | `milena.committed` | how far the log is committed, so that no leader can cut it there, also after a restart |
 //! | `milena.refused` | this log must not [found a cluster](raft::Effect::ClusterExists), even if no server answers |
 //!
@@ -18,32 +18,79 @@ use std::{io::IoSlice, path::Path, sync::Arc};
 
 use protocol::types::{LeaderEpoch, Offset, Timestamp};
 use raft::{
-    ControlState, Snapshot,
+    ControlState, LogEnd, Snapshot,
     format::{bootstrap_checkpoint, voters_checkpoint},
+    start::Stored,
 };
 use storage::{
     DiskError,
-    disk::{Disk, DiskFile, Open, read_file, replace_file},
+    disk::{Disk, DiskFile, Open, read_file, replace_file, wait_in_shortage},
+    files,
 };
 
 use super::{Quorum, Replica};
 
-const REFUSED_FILE: &str = "milena.refused";
-const RECOVERING_FILE: &str = "milena.recovering";
-pub(super) const COMMITTED_FILE: &str = "milena.committed";
-
 /// Far more than the addresses of all voters take.
 const RECOVERING_BYTES_MAX: u64 = 1 << 20;
 
-/// An offset and an epoch. The file has them twice, the second time inverted, which reveals a torn write.
-const MARK_BYTES: usize = 12;
+/// The most that is read of a file with a mark.
+const MARK_BYTES_MAX: usize = 64;
 
-/// The same as [`is_recovering`], but also tells `log` if it may be only partly read.
+/// Appends an inverted copy, which reveals a torn write or corruption.
+pub(super) fn seal(bytes: &[u8]) -> Vec<u8> {
+    bytes.iter().copied().chain(bytes.iter().map(|byte| !byte)).collect()
+}
+
+pub(super) fn unseal(sealed: &[u8]) -> Option<&[u8]> {
+    Some(&sealed[..sealed.len() / 2]).filter(|bytes| seal(bytes) == sealed)
+}
+
+pub(super) fn encode_end((epoch, offset): LogEnd) -> Vec<u8> {
+    [&offset.0.to_be_bytes()[..], &epoch.0.to_be_bytes()].concat()
+}
+
+pub(super) fn decode_end(bytes: &[u8]) -> Option<LogEnd> {
+    let (offset, epoch) = bytes.split_first_chunk()?;
+    Some((LeaderEpoch(i32::from_be_bytes(epoch.try_into().ok()?)), Offset(i64::from_be_bytes(*offset))))
+}
+
+/// `None` if the file does not exist. Any other error does not show that.
+fn optional<T>(result: Result<T, DiskError>) -> Result<Option<T>, DiskError> {
+    match result {
+        Err(error) if error.is_missing() => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+pub(super) fn read_optional(disk: &dyn Disk, path: &Path, bytes_max: u64) -> Result<Option<Vec<u8>>, DiskError> {
+    optional(read_file(disk, path, bytes_max))
+}
+
+pub(super) fn exists(disk: &dyn Disk, dir: &Path, name: &str) -> Result<bool, DiskError> {
+    Ok(optional(disk.size(&dir.join(name)))?.is_some())
+}
+
+/// Durably removes a file, if it exists.
+pub(super) fn remove(disk: &dyn Disk, dir: &Path, name: &str) -> Result<(), DiskError> {
+    let _waiting = wait_in_shortage();
+    optional(disk.unlink(&dir.join(name)))?.map_or(Ok(()), |()| disk.sync_dir(dir))
+}
+
+pub(super) fn read_mark<T>(
+    disk: &dyn Disk,
+    path: &Path,
+    parse: fn(&[u8]) -> Option<T>,
+) -> Result<Stored<T>, DiskError> {
+    let Some(file) = optional(disk.open(path, Open::ReadOnly))? else { return Ok(Stored::Absent) };
+    let mut bytes = [0; MARK_BYTES_MAX];
+    let len = file.read_at(0, &mut bytes)?;
+    Ok(parse(&bytes[..len]).map_or(Stored::Corrupt, Stored::Valid))
+}
+
+/// Whether the last start had to recover, and did not complete that. Also tells `log` if it may be only partly read.
 pub(super) fn was_recovering(disk: &dyn Disk, dir: &Path, log: &mut ControlState) -> Result<bool, DiskError> {
-    let bytes = match read_file(disk, &dir.join(RECOVERING_FILE), RECOVERING_BYTES_MAX) {
-        Ok(bytes) => bytes,
-        Err(error) if error.is_missing() => return Ok(false),
-        Err(error) => return Err(error),
+    let Some(bytes) = read_optional(disk, &dir.join(files::RECOVERING), RECOVERING_BYTES_MAX)? else {
+        return Ok(false);
     };
     if !bytes.is_empty() && log.next_offset() > Offset::ZERO {
         log.on_partly_read(Snapshot::read(&bytes).ok().and_then(|snapshot| snapshot.voters));
@@ -51,15 +98,17 @@ pub(super) fn was_recovering(disk: &dyn Disk, dir: &Path, log: &mut ControlState
     Ok(true)
 }
 
-/// Whether the last start had to recover, and did not complete that.
-pub(super) fn is_recovering(disk: &dyn Disk, dir: &Path) -> bool {
-    disk.size(&dir.join(RECOVERING_FILE)).is_ok()
-}
-
-/// Says durably that this replica is recovering.
-pub(super) fn begin_recovery(disk: &dyn Disk, dir: &Path, log: &ControlState, now: Timestamp) -> Result<(), DiskError> {
-    let path = dir.join(RECOVERING_FILE);
-    if log.next_offset() == Offset::ZERO && !disk.size(&path).is_ok_and(|size| size > 0) {
+/// Says durably that this replica is recovering. `new_log` is its log, if that has never had records.
+pub(super) fn begin_recovery(
+    disk: &dyn Disk,
+    dir: &Path,
+    new_log: Option<&ControlState>,
+    now: Timestamp,
+) -> Result<(), DiskError> {
+    let path = dir.join(files::RECOVERING);
+    if let Some(log) = new_log
+        && optional(disk.size(&path))?.is_none_or(|size| size == 0)
+    {
         // The formatter's own file goes when a snapshot of the leader arrives.
         let formatted = log.voters_offset().map(|_| voters_checkpoint(log.voters(), now));
         return replace_file(disk, &path, &formatted.unwrap_or_else(|| bootstrap_checkpoint([], now)));
@@ -68,39 +117,27 @@ pub(super) fn begin_recovery(disk: &dyn Disk, dir: &Path, log: &ControlState, no
     disk.sync_dir(dir)
 }
 
-/// Says durably that this replica has recovered.
-pub(super) fn end_recovery(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
-    disk.unlink(&dir.join(RECOVERING_FILE))?;
-    disk.sync_dir(dir)
-}
-
-/// Whether an earlier start has found that the cluster which this log would found exists already.
-pub(super) fn is_refused(disk: &dyn Disk, dir: &Path) -> bool {
-    disk.size(&dir.join(REFUSED_FILE)).is_ok()
-}
-
-/// The last high watermark that was written, and the epoch of the record before it.
-pub(super) fn read_committed(disk: &dyn Disk, dir: &Path) -> Option<(Offset, LeaderEpoch)> {
-    let bytes = read_file(disk, &dir.join(COMMITTED_FILE), 2 * MARK_BYTES as u64).ok()?;
-    let (mark, inverted) = bytes.split_at_checked(MARK_BYTES)?;
-    let (end, epoch) = mark.split_first_chunk()?;
-    let found = (Offset(i64::from_be_bytes(*end)), LeaderEpoch(i32::from_be_bytes(epoch.try_into().ok()?)));
-    mark.iter().map(|byte| !byte).eq(inverted.iter().copied()).then_some(found)
+/// The last high watermark that was written, with the epoch of the record before it.
+pub(super) fn read_committed(disk: &dyn Disk, dir: &Path) -> Result<Stored<LogEnd>, DiskError> {
+    read_mark(disk, &dir.join(files::COMMITTED), |bytes| decode_end(unseal(bytes)?))
 }
 
 fn write_committed(file: &dyn DiskFile, end: Offset, epoch: LeaderEpoch) -> Result<(), DiskError> {
-    let mark = [&end.0.to_be_bytes()[..], &epoch.0.to_be_bytes()].concat();
-    let inverted = mark.iter().map(|byte| !byte).collect::<Vec<_>>();
-    file.write_at(0, &mut [IoSlice::new(&mark), IoSlice::new(&inverted)])
+    file.write_at(0, &mut [IoSlice::new(&seal(&encode_end((epoch, end))))])
 }
 
 impl Quorum {
     /// Writes down the high watermark. If that fails, for example on a full disk, the last one stays.
     pub(super) fn mark_committed(&self, replica: &mut Replica) {
-        let end = replica.high_watermark;
+        if replica.raft.repair_until().is_some() {
+            // The file still says how many of the lost records were committed.
+            return;
+        }
+        // An offset above the sync mark tells a start that an earlier release has run.
+        let end = replica.high_watermark.min(replica.marked);
         let Some(epoch) = replica.raft.epoch_before(end) else { return };
         let file = replica.committed_file.as_ref().map(Arc::clone);
-        let file = file.map_or_else(|| self.disk.open(&self.dir.join(COMMITTED_FILE), Open::OrCreate), Ok);
+        let file = file.map_or_else(|| self.disk.open(&self.dir.join(files::COMMITTED), Open::OrCreate), Ok);
         if let Err(error) = file.and_then(|file| write_committed(&**replica.committed_file.insert(file), end, epoch)) {
             tracing::debug!(%error, "cannot write down how far the metadata log is committed");
         }
@@ -108,23 +145,32 @@ impl Quorum {
 
     /// Keeps later starts from founding the cluster. If that fails, they ask again.
     pub(super) fn mark_refused(&self) {
-        if let Err(error) = replace_file(&*self.disk, &self.dir.join(REFUSED_FILE), b"") {
+        if let Err(error) = replace_file(&*self.disk, &self.dir.join(files::REFUSED), b"") {
             tracing::warn!(%error, "cannot write down that this cluster exists already");
         }
     }
 
     /// Lets the voters of the log count at the next start, too. If that fails, those with which it began do.
     pub(super) fn mark_wholly_read(&self) {
-        let file = self.disk.open(&self.dir.join(RECOVERING_FILE), Open::Empty);
+        let file = self.disk.open(&self.dir.join(files::RECOVERING), Open::Empty);
         if let Err(error) = file.and_then(|file| file.sync()) {
             tracing::warn!(%error, "cannot write down that this controller has read the whole metadata log");
+        }
+    }
+
+    /// Deletes the salvage. If that fails, the next start does it.
+    pub(super) fn mark_repaired(&self) {
+        tracing::info!("repaired the metadata log");
+        self.mark_committed(&mut self.replica.lock());
+        if let Err(error) = remove(&*self.disk, &self.dir, files::SALVAGE) {
+            tracing::warn!(%error, "cannot delete the corrupt part of the metadata log");
         }
     }
 
     /// Lets this replica count at its next start, too. If that fails, the next start recovers again.
     pub(super) fn mark_recovered(&self) {
         tracing::info!("this controller knows all that the other voters know, and counts from now on");
-        if let Err(error) = end_recovery(&*self.disk, &self.dir) {
+        if let Err(error) = remove(&*self.disk, &self.dir, files::RECOVERING) {
             tracing::warn!(%error, "at its next start, this controller waits for all other voters again");
         }
     }

@@ -22,12 +22,12 @@ use raft::{
 use storage::{
     DiskError,
     disk::{Open, replace_file},
+    files,
 };
 
 use super::{Quorum, Replica, exchange::Exchange};
 
-/// Holds some space that `quorum-state` may need.
-const SPARE_FILE: &str = "milena.spare";
+/// The space that is held for `quorum-state`.
 const SPARE_BYTES: u64 = 64 << 10;
 
 /// A disk writes this much whole or not at all.
@@ -108,7 +108,7 @@ impl Quorum {
 
     /// Reserves the space for votes, or less if there is less. Returns whether there was any.
     pub(super) fn hold_spare(&self) -> bool {
-        let spare = self.disk.open(&self.dir.join(SPARE_FILE), Open::OrCreate);
+        let spare = self.disk.open(&self.dir.join(files::SPARE), Open::OrCreate);
         spare.is_ok_and(|file| (0..4).any(|times| file.allocate(SPARE_BYTES >> times).is_ok()))
     }
 
@@ -152,6 +152,6 @@ impl Quorum {
 
     /// Frees the space that is kept for votes. Returns whether there was any.
     fn give_up_spare(&self, exchange: &mut Exchange) -> bool {
-        std::mem::take(&mut exchange.has_spare) && self.disk.unlink(&self.dir.join(SPARE_FILE)).is_ok()
+        std::mem::take(&mut exchange.has_spare) && self.disk.unlink(&self.dir.join(files::SPARE)).is_ok()
     }
 }

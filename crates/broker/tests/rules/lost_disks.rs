@@ -19,6 +19,8 @@ use crate::{
     requests::{DIR, fetch_partition, fetch_request, only_fetched, only_produced, produce_request},
 };
 
+mod corrupt_metadata;
+
 const PARTITIONS: i32 = 3;
 
 /// Three nodes, and the topic `t` with a record in each partition, which all of them hold.
@@ -263,7 +265,7 @@ fn the_only_controller_does_not_start_without_the_end_of_its_log() {
 }
 
 #[test]
-fn a_voter_whose_log_is_cut_inside_a_batch_says_what_helps() {
+fn a_voter_whose_log_is_cut_inside_a_batch_repairs_it() {
     let mut cluster = cluster(&[]);
     create(&mut cluster, "late", &[&[1, 2]]);
     cluster.pass(1000);
@@ -271,10 +273,6 @@ fn a_voter_whose_log_is_cut_inside_a_batch_says_what_helps() {
     let (disk, dir) = (cluster.members[2].disk.clone(), metadata_dir());
     let file = disk.open(&dir.join("00000000000000000000.log"), Open::Existing);
     file.and_then(|file| file.truncate(file.size()? - 7)).unwrap();
-    let error = cluster.try_to_start(2).expect_err("a refusal").to_string();
-    assert!(error.contains(&format!("move {} away on this node only", dir.display())), "{error}");
-    disk.kill();
-    disk.list(&dir).unwrap().iter().for_each(|entry| disk.unlink(&dir.join(&entry.name)).unwrap());
     cluster.start(2);
     cluster.until("it has all metadata again", |cluster| are_all_in_sync(cluster) && knows_late(cluster));
 }

@@ -188,7 +188,7 @@ fn a_move_waits_for_a_log_that_cannot_be_opened_yet() {
     let (disk, settings, now) = half_moved().die();
     // Once the node has read its directories, the next to open `meta.properties` is a log.
     let (first, second) = (disk.clone(), disk.clone());
-    disk.before_open("quorum-state", move || first.before_open("meta.properties", move || second.run_short(0, 0)));
+    disk.before_open("milena.spare", move || first.before_open("meta.properties", move || second.run_short(0, 0)));
     let node = TestNode::open(disk, settings, now).expect("it starts");
     assert!(node.node.replicas.topics.all_partitions().iter().any(|partition| partition.needs_space()));
     (0..3).for_each(|_| node.pass_ms(1000));

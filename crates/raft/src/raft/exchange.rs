@@ -27,6 +27,7 @@ impl Raft {
                 let heard = heard.and_then(|()| self.told_of_leader(now, leader, epoch, endpoints, effects));
                 heard.map(|()| self.leader_has_resigned(now, leader, &successors))
             }
+            Request::Fetch(fetch) if fetch.replica == ReplicaKey::REPAIRING => self.offer_batches(&fetch),
             // It may have to wait, so it sends its own response.
             Request::Fetch(fetch) => return self.asked_for_records(now, token, fetch, effects),
             Request::FetchSnapshot(fetch) => self.asked_for_snapshot(now, &fetch),

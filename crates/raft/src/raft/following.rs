@@ -131,6 +131,14 @@ impl Raft {
     /// Handles the leader's response to a fetch.
     pub(super) fn fetched(&mut self, now: Now, answer: Answer, effects: &mut Vec<Effect>) {
         let until = now.mono.plus_ms(self.config.timers.fetch_timeout_ms.max(1));
+        let contradicted = match &answer {
+            Answer::Records { bytes, .. } => self.contradicted_commit(bytes),
+            Answer::Snapshot(id) => self.commit_contradicted_by(id.epoch, id.end_offset.plus(-1)),
+            _ => None,
+        };
+        if let Some(committed) = contradicted {
+            return effects.push(lost(committed, "the leader lacks records that this node needs to repair its log"));
+        }
         let committed = self.committed_end();
         let Role::Follower(follower) = &mut self.role else { return };
         // A silent leader may still answer an older request. That response no longer fits this log.
@@ -203,7 +211,7 @@ impl Raft {
 
     /// Appends the batches that continue the log, up to the first one that is damaged or out of place. The next fetch
     /// asks for that one again.
-    fn append_fetched(&mut self, mut bytes: Vec<u8>, effects: &mut Vec<Effect>) {
+    pub(super) fn append_fetched(&mut self, mut bytes: Vec<u8>, effects: &mut Vec<Effect>) {
         let (base, mut taken) = (self.log.next_offset(), 0);
         while let Ok(Some((batch, _))) = next_batch(&bytes[taken..]) {
             // No batch can have a later epoch than the leader's.

@@ -22,15 +22,13 @@
 //! once.
 
 use protocol::{
-    bugs,
     sorted::SortedMap,
     types::{BrokerId, LeaderEpoch, Monotonic, Now, Offset},
 };
 
-use super::{Config, Effect, Raft};
+use super::{Effect, Raft};
 use crate::{
-    control::ControlState,
-    election::ElectionState,
+    control::LogEnd,
     lines::Lines,
     message::{Answer, Fetch, Peer, Request, RequestId, Response, Vote},
     role::Role,
@@ -39,9 +37,6 @@ use crate::{
 
 /// The pause before a voter that has not answered is asked again.
 const PROBE_BACKOFF_MS: u64 = 250;
-
-/// The epoch of the last record of a log, and its end. A higher one has all committed records of a lower one.
-type LogEnd = (LeaderEpoch, Offset);
 
 /// What a replica that may have forgotten has learned since its start.
 #[derive(Clone, Debug)]
@@ -77,17 +72,6 @@ impl Recovery {
     }
 }
 
-impl Config {
-    /// Whether a replica that starts with `log` and `election` has to recover. `was_recovering`: whether an earlier
-    /// start had to, and no [`Effect::Recovered`] followed.
-    #[must_use]
-    pub fn must_recover(&self, log: &ControlState, election: Option<&ElectionState>, was_recovering: bool) -> bool {
-        let is_alone = log.voters().is_only_voter(self.local);
-        let has_forgotten = was_recovering || election.is_none() || log.next_offset() == Offset::ZERO;
-        has_forgotten && !is_alone && !self.endpoints.is_empty() && !bugs::on("forgetful-voter-counts")
-    }
-}
-
 impl Raft {
     /// The voters that this replica has to hear from before it counts; `None` unless it is recovering.
     #[must_use]
@@ -96,12 +80,8 @@ impl Raft {
         Some(self.other_voters().filter(|id| !recovery.epochs.contains_key(id)).collect())
     }
 
-    fn other_voters(&self) -> impl Iterator<Item = BrokerId> {
+    pub(super) fn other_voters(&self) -> impl Iterator<Item = BrokerId> {
         self.voters().iter().map(|voter| voter.key.id).filter(|id| *id != self.config.local.id)
-    }
-
-    fn log_end_with_epoch(&self) -> LogEnd {
-        (self.log.last_epoch(), self.log.next_offset())
     }
 
     /// Whether nothing that this replica may have forgotten speaks against a leader with `log` in `epoch`.
@@ -116,8 +96,8 @@ impl Raft {
 
     /// Whether this replica has all that it may have confirmed before, and can have cast no vote in `epoch`.
     pub(super) fn is_whole_in(&self, epoch: LeaderEpoch) -> bool {
-        self.recovery.is_none()
-            || self.synced >= self.log.next_offset() && self.may_elect(epoch, self.log_end_with_epoch())
+        let has_recovered = || self.synced >= self.log.next_offset() && self.may_elect(epoch, self.log.end());
+        self.repair.is_none() && (self.recovery.is_none() || has_recovered())
     }
 
     /// Learns the epoch and the log of a voter that asks for a vote.
@@ -131,7 +111,7 @@ impl Raft {
 
     /// Learns the epoch of a voter that has answered. If it grants its vote, its log is no longer than this one.
     pub(super) fn recover_from_response(&mut self, peer: Peer, response: &Response) {
-        let own = self.log_end_with_epoch();
+        let own = self.promised_end();
         let (Some(recovery), Peer::Replica(id)) = (&mut self.recovery, peer) else { return };
         // A node of another cluster names no epoch, nor does one that refuses this node its rights.
         if response.epoch >= LeaderEpoch(0) {

@@ -108,8 +108,10 @@ pub enum Effect {
     },
     /// The log is no longer [partly read](crate::ControlState::on_partly_read), also at the next start.
     WhollyRead,
-    /// This replica has [recovered](super::Config::must_recover), and counts like any other from its next start on.
+    /// This replica has [recovered](crate::start), and counts like any other from its next start on.
     Recovered,
+    /// The records that this replica had [lost](super::Loss) are replaced and synced: delete the salvage.
+    Repaired,
     /// Write a snapshot of the committed records soon ([`Raft::snapshot`](super::Raft::snapshot)), and then send
     /// [`Input::Snapshotted`]. This is not repeated until the same amount has been written again.
     SnapshotNeeded,

@@ -41,6 +41,7 @@ fn config() -> Config {
         snapshot_bytes: 10_000,
         snapshot_interval_ms: 3_600_000,
         is_recovering: false,
+        loss: None,
     }
 }
 

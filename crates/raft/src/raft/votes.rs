@@ -9,7 +9,7 @@
 //!
 //! A log is *long enough* if it ends with a later epoch than the voter's log, or with the same epoch at the same or a
 //! higher offset. So it has everything that can be committed. A voter that [may have forgotten](super::recovering) asks
-//! for more.
+//! for more, and one [under repair](super::repairing) compares with the log that it had.
 //!
 //! Source: Kafka `QuorumState.canGrantVote`, `EpochState` and its classes; KIP-996.
 
@@ -63,7 +63,7 @@ impl Raft {
     }
 
     fn would_vote(&self, vote: &Vote) -> bool {
-        let is_long_enough = (vote.last_epoch, vote.log_end) >= (self.log.last_epoch(), self.log.next_offset());
+        let is_long_enough = (vote.last_epoch, vote.log_end) >= self.promised_end();
         let epoch = LeaderEpoch(vote.epoch.0.saturating_add(vote.is_pre_vote.into()));
         if !self.may_elect(epoch, (vote.last_epoch, vote.log_end)) {
             return false;
@@ -97,13 +97,14 @@ impl Raft {
             return;
         }
         let silent = self.voters().iter().filter(|voter| !nominee.votes.contains_key(&voter.key.id));
+        let (last_epoch, log_end) = self.promised_end();
         for voter in silent.map(|voter| voter.key).collect::<Vec<_>>() {
             let vote = Vote {
                 epoch: self.election.epoch,
                 candidate: self.config.local,
                 voter,
-                last_epoch: self.log.last_epoch(),
-                log_end: self.log.next_offset(),
+                last_epoch,
+                log_end,
                 is_pre_vote,
             };
             self.send(now, Peer::Replica(voter.id), Request::Vote(vote), effects);

@@ -300,10 +300,13 @@ impl Quorum {
             snapshot_bytes: if self.snapshots { 150 } else { u64::MAX },
             snapshot_interval_ms: 0,
             is_recovering: false,
+            loss: None,
         };
         let election = machine.quorum_state.as_deref().map(|text| ElectionState::parse(text).unwrap());
         // Most stories are about something else, so the first disks count at once.
-        config.is_recovering = machine.is_recovering && config.must_recover(&log, election.as_ref(), true);
+        let disk = crate::start::DurableState { was_recovering: true, ..Default::default() };
+        config.is_recovering =
+            machine.is_recovering && crate::start::decide_start(&disk, &log, &config).unwrap().recovery.is_some();
         let mut effects = Vec::new();
         machine.raft = Some(Raft::start(config, log, election, now, &mut effects));
         self.act(id, effects);
@@ -486,6 +489,7 @@ impl Quorum {
                     self.tell(format_args!("{id} leads epoch {epoch}"));
                 }
                 Effect::Resigned { epoch } => self.tell(format_args!("{id} no longer leads epoch {epoch}")),
+                Effect::Repaired => unreachable!("these disks corrupt nothing"),
                 Effect::WhollyRead => machine.is_reading = false,
                 Effect::Recovered => {
                     machine.is_recovering = false;

@@ -1,0 +1,222 @@
+//! Decides how a replica may start, given everything on its disk. The driver reads, calls [`decide_start`], and only
+//! then writes.
+//!
+//! A voter must not vote as if it had never known what it has forgotten:
+//!
+//! | the voter | so |
+//! |---|---|
+//! | knows where its log ended, and has less | it is *under repair*: it rejects candidates with less, and cannot lead |
+//! | cannot know what it has acknowledged, or for whom it has voted | it is *recovering*: it first hears from all voters |
+//! | has lost records, and is the only voter | it does not start |
+//!
+//! A [`SyncMark`] tells corruption from a crash. It is durable before the voter acknowledges a record, so invalid bytes
+//! above it are a torn write that nobody relies on. Apache Kafka and earlier releases do not update the mark. After
+//! they may have run, it is only a lower bound, and no invalid bytes count as a torn write.
+//!
+//! Source: R. Alagappan and others, "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018, for the idea.
+
+use protocol::{
+    bugs,
+    types::{Offset, Uuid},
+};
+
+use crate::{Config, ControlState, ElectionState, LogEnd};
+
+#[cfg(test)]
+mod tests;
+
+/// The content of a file. If the disk cannot read a file at all, the driver does not start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Stored<T> {
+    /// There is no such file.
+    #[default]
+    Absent,
+    /// The file exists, but its content is invalid.
+    Corrupt,
+    Valid(T),
+}
+
+impl<T> Stored<T> {
+    /// The content, if it is valid.
+    pub fn valid(self) -> Option<T> {
+        match self {
+            Self::Valid(content) => Some(content),
+            Self::Absent | Self::Corrupt => None,
+        }
+    }
+}
+
+/// How far a replica has synced its log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SyncMark {
+    pub end: LogEnd,
+    /// Whether the quorum had other voters. The remains of a corrupt log may be from before they were added.
+    pub has_other_voters: bool,
+    /// Whether the node stopped cleanly, so that any later write was another program's.
+    pub is_closed: bool,
+}
+
+/// What a replica finds on its disk, apart from the intact part of its log.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DurableState {
+    /// `quorum-state`.
+    pub election: Stored<ElectionState>,
+    pub synced: Stored<SyncMark>,
+    /// The last high watermark that was saved. An operator deletes this file to accept a loss.
+    pub committed: Stored<LogEnd>,
+    /// From Kafka's checkpoint, which may be a minute old, or belong to a log that a backup has replaced.
+    pub recovery_point: Option<Offset>,
+    /// Whether invalid bytes follow the intact part of the log.
+    pub has_invalid_tail: bool,
+    /// The end of the intact batches after these.
+    pub salvage_end: Option<LogEnd>,
+    /// The start of the log, if no intact snapshot has the records before it.
+    pub detached_start: Option<Offset>,
+    /// The end of the latest snapshot, if that is corrupt.
+    pub corrupt_snapshot: Option<LogEnd>,
+    /// Whether an earlier start had to recover, and no [`Effect::Recovered`](crate::Effect::Recovered) followed.
+    pub was_recovering: bool,
+    /// Whether an earlier start ended with [`Effect::ClusterExists`](crate::Effect::ClusterExists).
+    pub was_refused: bool,
+    /// Whether files outside the metadata log show that this node has had metadata.
+    pub had_metadata: bool,
+    pub static_voters: StaticVoters,
+}
+
+/// How `controller.quorum.voters` compares with the last start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum StaticVoters {
+    #[default]
+    Unchanged,
+    Changed,
+    /// Changed without the necessary confirmation.
+    Unconfirmed,
+}
+
+/// How a replica starts. The driver makes this durable before it changes the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StartMode {
+    /// Why the replica is recovering, if it is.
+    pub recovery: Option<RecoveryReason>,
+    /// Where the log ended, if it is under repair.
+    pub repair_until: Option<LogEnd>,
+    /// Whether it gives up bytes that may be more than a torn write.
+    pub discards: bool,
+}
+
+/// Why a voter cannot know what it has promised.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecoveryReason {
+    NewVoters,
+    LostRecords,
+    CorruptElection,
+    EmptyDisk,
+    Unfinished,
+}
+
+/// Why a replica must not start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StartError {
+    /// The only voter has a corrupt `quorum-state`.
+    CorruptElection,
+    /// The latest snapshot is corrupt, and there is no other voter to ask.
+    CorruptSnapshot,
+    /// The log reached `until`, and there is no other voter to ask.
+    LostRecords { until: Offset },
+    /// The only voter has had metadata, but its log is empty.
+    LostLog,
+    /// The log would found a cluster that exists.
+    ClusterExists,
+    /// Nothing names a voter or a bootstrap server.
+    NoVoters,
+    /// The only voter is this node with the directory `voter`, so the node would wait for itself forever.
+    OtherDirectory { voter: Uuid },
+    /// See [`StaticVoters::Unconfirmed`].
+    UnconfirmedVoters,
+}
+
+impl DurableState {
+    /// Whether the sync mark covers every record that this replica has acknowledged.
+    fn is_mark_current(&self) -> bool {
+        let Stored::Valid(mark) = self.synced else { return false };
+        let saved = self.committed.valid().map(|(_, offset)| offset).max(self.recovery_point);
+        saved <= Some(mark.end.1) && (!mark.is_closed || self.salvage_end == Some(mark.end))
+    }
+
+    /// How far a log that now ends at `end` has reached at least, if that is further.
+    fn former_end(&self, end: LogEnd) -> Option<LogEnd> {
+        let synced = self.synced.valid().map(|mark| mark.end);
+        let mut ends = vec![synced, self.committed.valid(), self.corrupt_snapshot];
+        ends.push(self.detached_start.map(|start| (end.0, start)));
+        if self.has_invalid_tail && !self.is_mark_current() {
+            ends.push(self.salvage_end.filter(|salvaged| salvaged.1 > end.1));
+            ends.push(self.recovery_point.map(|point| (end.0, point)));
+        }
+        ends.into_iter().flatten().max().filter(|former| *former > end)
+    }
+}
+
+/// Decides how a replica starts. `log` has processed the latest intact snapshot, and the intact batches that follow.
+///
+/// # Errors
+/// The replica must not start, and must leave its log as it is.
+pub fn decide_start(disk: &DurableState, log: &ControlState, config: &Config) -> Result<StartMode, StartError> {
+    let (voters, local, end) = (log.voters(), config.local, log.end());
+    let (is_controller, is_empty) = (!config.endpoints.is_empty(), end.1 == Offset::ZERO);
+    let sees_loss = !bugs::on("corrupt-metadata-counts-as-torn");
+    let former_end = disk.former_end(end).filter(|_| sees_loss);
+    let is_suspect = former_end.is_some() || disk.has_invalid_tail || disk.recovery_point > Some(end.1);
+    let has_unknown_loss = is_suspect && !disk.is_mark_current() && sees_loss;
+
+    let knows_nobody = voters.is_empty() && config.bootstrap_servers == 0;
+    let names_only_itself = !voters.is_empty() && voters.iter().all(|voter| voter.key.id == local.id);
+    let has_lost_voters = names_only_itself
+        && former_end.is_some()
+        && disk.static_voters == StaticVoters::Unchanged
+        && disk.synced.valid().is_some_and(|mark| mark.has_other_voters);
+    let is_alone = knows_nobody || names_only_itself && !has_lost_voters;
+    // The driver creates `committed` before `synced`. A voter that has lost the others would found a second quorum.
+    let accepts_loss =
+        former_end.is_some() && disk.committed == Stored::Absent && disk.synced != Stored::Absent && !has_lost_voters;
+    let repair_until = former_end.filter(|_| !accepts_loss);
+
+    if is_controller && is_alone {
+        let lost = repair_until.map(|(_, until)| StartError::LostRecords { until });
+        let errors = [
+            disk.corrupt_snapshot.map(|_| StartError::CorruptSnapshot),
+            (disk.election == Stored::Corrupt).then_some(StartError::CorruptElection),
+            lost.filter(|_| disk.has_invalid_tail),
+            (is_empty && disk.had_metadata).then_some(StartError::LostLog),
+            lost,
+        ];
+        if let Some(error) = errors.into_iter().flatten().next() {
+            return Err(error);
+        }
+    }
+    if is_alone && is_empty && disk.was_refused {
+        return Err(StartError::ClusterExists);
+    }
+    if knows_nobody {
+        return Err(StartError::NoVoters);
+    }
+    if let Some(voter) = voters.get(local.id).filter(|_| is_controller && is_alone && !voters.is_voter(local)) {
+        return Err(StartError::OtherDirectory { voter: voter.key.directory_id_or_zero() });
+    }
+    if disk.static_voters == StaticVoters::Unconfirmed {
+        return Err(StartError::UnconfirmedVoters);
+    }
+
+    let reasons = [
+        (disk.static_voters == StaticVoters::Changed, RecoveryReason::NewVoters),
+        (has_unknown_loss || accepts_loss, RecoveryReason::LostRecords),
+        (disk.election == Stored::Corrupt, RecoveryReason::CorruptElection),
+        (disk.election == Stored::Absent || is_empty && repair_until.is_none(), RecoveryReason::EmptyDisk),
+        (disk.was_recovering, RecoveryReason::Unfinished),
+    ];
+    let reason = reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason));
+    Ok(StartMode {
+        recovery: reason.filter(|_| is_controller && !is_alone && !bugs::on("forgetful-voter-counts")),
+        repair_until,
+        discards: accepts_loss || has_unknown_loss && repair_until.is_none(),
+    })
+}
