@@ -47,8 +47,9 @@ pub(super) fn authorize(
     if !is_raft(peer, api.key) {
         return Err(NotLoaded::Denied);
     }
-    // Read this first: the epoch and the ACLs must be at least as recent.
+    // Read these first: the epoch and the ACLs must be at least as recent.
     let awaited = node.quorum.awaited_voters();
+    let is_intact = node.quorum.lost_offsets().is_none();
     let image = local_acls(node).ok_or(NotLoaded::Denied)?;
     let rights = Rights::new(authorizer, image, peer, api.name, now.mono);
     if !rights.is_node() {
@@ -61,11 +62,11 @@ pub(super) fn authorize(
         return Err(NotLoaded::Denied);
     }
     match awaited {
-        None => Ok(rights),
+        None if is_intact => Ok(rights),
         Some(awaited) if !awaited.is_empty() || node.quorum.voters().is_empty() => Err(NotLoaded::Unverified),
         // No voter has ever seen an election, so the cluster is new and cannot have ACLs.
-        Some(_) if node.quorum.status().epoch == LeaderEpoch(0) => Ok(rights),
-        Some(_) => {
+        Some(_) if is_intact && node.quorum.status().epoch == LeaderEpoch(0) => Ok(rights),
+        _ => {
             // The others usually elect a leader without this node. If not, its startup report includes the advice.
             if is_election(api.key) {
                 authorizer.note_rejected_voter(peer);

@@ -190,3 +190,14 @@ fn a_replaced_disk_is_not_mistaken_for_a_cluster_without_acls() {
     cluster.cut(1, 2, false);
     cluster.until("all are up again", is_agreed);
 }
+
+#[test]
+fn a_corrupt_log_is_not_mistaken_for_a_cluster_without_acls() {
+    let mut cluster = with_acl_for_nodes();
+    (0..3).for_each(|at| cluster.kill(at));
+    let dir = std::path::Path::new(&cluster.members[0].config.metadata_log_dir);
+    cluster.members[0].disk.flip_bit(&dir.join("__cluster_metadata-0/00000000000000000000.log"), 300, 0);
+    cluster.start(0);
+    assert_viewer_cannot_reach_raft(&cluster);
+    start_the_others(&mut cluster);
+}
