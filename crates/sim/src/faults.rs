@@ -18,6 +18,7 @@ use crate::{
 
 mod balancing;
 mod cluster;
+mod corrupt_metadata;
 mod losses;
 mod open_files;
 mod operators;
@@ -191,6 +192,7 @@ impl World {
         let may_fail = !self.is_ending && !self.work.needs_calm();
         if may_fail && self.options.lost_disks {
             self.may_lose_disk(host);
+            self.may_corrupt_metadata(host);
         }
         if may_fail && self.faults.u8(..4) == 0 {
             let limit = pick(&mut self.faults, &[3, 20]);

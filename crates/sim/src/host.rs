@@ -104,6 +104,8 @@ pub(crate) struct Host {
     pub(crate) worst: Death,
     /// Whether its disk was replaced since its logs were last compared.
     pub(crate) has_other_disk: bool,
+    /// Whether its metadata log was corrupted, and has not been seen repaired.
+    pub(crate) has_corrupt_metadata: bool,
     /// One of its log directories has failed since its node started, or will soon.
     pub(crate) a_disk_failed: bool,
     /// How many files its process may have open.
@@ -182,6 +184,7 @@ impl Host {
             dying: None,
             worst: Death::Stop,
             has_other_disk: false,
+            has_corrupt_metadata: false,
             a_disk_failed: false,
             open_files_max: Self::draw_open_files_max(options, settings),
             is_full: false,

@@ -146,6 +146,11 @@ fn some_run_finds_a_transaction_that_is_not_aborted_behind_the_last_copy() {
     find("lost-markers-are-awaited", 0, Options { hosts: 2, steps: 3000, ..options });
 }
 
+#[test]
+fn some_run_finds_corrupt_metadata_that_counts_as_a_torn_write() {
+    find("corrupt-metadata-counts-as-torn", 0, Options { hosts: 3, ..Options::default() });
+}
+
 /// Looks for a seed from `first` on that fails with a bug, and passes without it.
 fn find(bug: &'static str, first: u64, options: Options) {
     let run_with = |bug, seed| bugs::run(bug, || run(seed, options).map(drop).map_err(|failure| failure.to_string()));

@@ -38,7 +38,7 @@ pub(crate) struct Backup {
 
 /// What may take the place of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Replacement {
+pub(super) enum Replacement {
     Empty,
     EmptyOrOldCopy,
 }
@@ -129,6 +129,7 @@ impl World {
     pub(super) fn may_lose_disk(&mut self, host: usize) {
         let are_others_down = self.hosts.iter().filter(|host| host.node.is_none()).count() > 1;
         if self.hosts.len() > 2
+            && !self.is_metadata_corrupt()
             && self.faults.u8(..if are_others_down { 2 } else { 8 }) == 0
             && let Some(replacement) = self.replacement(host)
         {
@@ -156,7 +157,7 @@ impl World {
     }
 
     /// What may take the place of the disk of a host; `None` if it must not be lost. See the [module](self).
-    fn replacement(&self, host: usize) -> Option<Replacement> {
+    pub(super) fn replacement(&self, host: usize) -> Option<Replacement> {
         let image = self.checks.newest_image().map(Arc::clone)?;
         let logs = self.hosts.iter().map(|host| host.logs(&image)).collect::<Vec<_>>();
         let is_voter = |other: usize| {
