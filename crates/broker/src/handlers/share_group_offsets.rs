@@ -263,8 +263,8 @@ pub fn alter(
     let (group_id, asker) = (request.group_id.clone().into_owned(), cx.asker());
     let begun = node.groups.ask_share(&request.group_id, ShareBody::Alter(&request.topics), now);
     begun.then(now, move |response, now| {
-        let (state_epoch, starts, mut responses) = match response {
-            ShareResponse::Alter { state_epoch, starts, response } => (state_epoch, starts, response),
+        let (state_epoch, starts, others, mut responses) = match response {
+            ShareResponse::Alter { state_epoch, starts, others, response } => (state_epoch, starts, others, response),
             ShareResponse::Refused(error, message) => return failed(error, message).into(),
             other => unreachable!("a change of offsets was answered with {other:?}"),
         };
@@ -272,7 +272,7 @@ pub fn alter(
         let names = responses.iter().map(|topic| (topic.topic_id, topic.topic_name.to_string()));
         let names = names.collect::<SortedMap<_, _>>();
         let under_way = asker.began(offsets_set(&group_id, &names, starts.iter().collect()));
-        let tickets = starts.iter().map(|(topic, partition, start)| {
+        let tickets = starts.iter().chain(&others).map(|(topic, partition, start)| {
             let key = SharePartitionKey { group: Arc::clone(&group), topic: *topic, partition: *partition };
             shares.ask(key, Body::Initialize { state_epoch, start: *start }, now)
         });
@@ -280,7 +280,7 @@ pub fn alter(
             let set = starts.iter().zip(&results).filter(|(_, result)| result.error.is_none());
             under_way.ended_with(&offsets_set(&group_id, &names, set.map(|(start, _)| start).collect()));
             let (mut done, mut undone) = (Topics::new(), Topics::new());
-            for ((id, index, _), result) in starts.iter().zip(results) {
+            for ((id, index, _), result) in starts.iter().chain(&others).zip(results) {
                 let Some(topic) = responses.iter_mut().find(|topic| topic.topic_id == *id) else { continue };
                 let name = Arc::<str>::from(&*topic.topic_name.to_text());
                 let topics = if result.error.is_none() { &mut done } else { &mut undone };

@@ -70,8 +70,8 @@ impl Shares {
     /// Carries out an effect of a group coordinator, and reports the result back to it.
     pub(crate) fn begin_effect(&self, groups: &Arc<Groups>, effect: ShareEffect, now: Now) {
         let (group, topics, body) = match effect {
-            ShareEffect::Initialize { group, state_epoch, topics } => {
-                (group, topics, Body::Initialize { state_epoch, start: Offset::NONE })
+            ShareEffect::Initialize { group, state_epoch, start, topics } => {
+                (group, topics, Body::Initialize { state_epoch, start })
             }
             ShareEffect::Delete { group, topics } => (group, topics, Body::Delete),
         };

@@ -6,7 +6,9 @@ use protocol::{
         alter_share_group_offsets::{
             AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
         },
+        create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
         delete_groups::DeleteGroupsRequest,
+        delete_topics::DeleteTopicsRequest,
         describe_share_group_offsets::{
             DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
             DescribeShareGroupOffsetsResponsePartition,
@@ -29,7 +31,7 @@ use crate::{
 const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
 
-/// A node with the topic `t`, of which the share group `s` reads the only partition.
+/// A node with the topic `t`, which the share group `s` reads.
 struct Sharing {
     node: TestNode,
     topic: Uuid,
@@ -39,6 +41,8 @@ struct Sharing {
 struct Member {
     id: &'static str,
     epoch: i32,
+    /// The partition that it fetches from.
+    partition: i32,
     /// The throttle time of its last fetch.
     wait_ms: i32,
 }
@@ -75,6 +79,14 @@ impl Sharing {
         assert_eq!(result.error_code, ErrorCode::NONE, "{:?}", result.error_message);
     }
 
+    /// Adds partition 1, and produces a record to it.
+    fn add_partition(&self, value: &str) {
+        let topics = vec![CreatePartitionsTopic { name: "t".into(), count: 2, assignments: None }];
+        let request = CreatePartitionsRequest { topics, timeout_ms: 30_000, validate_only: false };
+        assert_eq!(self.node.ask(3, &request).results[0].error_code, ErrorCode::NONE);
+        assert_eq!(self.node.produce_at(11, "t", 1, batch(&[value])).error_code, ErrorCode::NONE);
+    }
+
     /// Joins, and waits until the partition is assigned.
     fn join(&self, id: &'static str) -> Member {
         let mut epoch = 0;
@@ -91,7 +103,7 @@ impl Sharing {
             epoch = response.member_epoch;
             self.node.pass_ms(100);
             if response.assignment.is_some_and(|assignment| !assignment.topic_partitions.is_empty()) {
-                return Member { id, epoch: 0, wait_ms: 0 };
+                return Member { id, epoch: 0, partition: 0, wait_ms: 0 };
             }
         }
         panic!("nothing is assigned")
@@ -114,7 +126,7 @@ impl Sharing {
             last_offset: Offset(*last),
             acknowledge_types: vec![*kind],
         });
-        let partition = FetchPartition { partition_index: 0, acknowledgement_batches: said.collect() };
+        let partition = FetchPartition { partition_index: member.partition, acknowledgement_batches: said.collect() };
         let request = ShareFetchRequest {
             group_id: Some("s".into()),
             member_id: Some(member.id.into()),
@@ -146,8 +158,10 @@ impl Sharing {
             last_offset: Offset(last),
             acknowledge_types: vec![kind],
         };
-        let partition =
-            share_acknowledge::AcknowledgePartition { partition_index: 0, acknowledgement_batches: vec![said] };
+        let partition = share_acknowledge::AcknowledgePartition {
+            partition_index: member.partition,
+            acknowledgement_batches: vec![said],
+        };
         let request = ShareAcknowledgeRequest {
             group_id: Some("s".into()),
             member_id: Some(member.id.into()),
@@ -215,6 +229,40 @@ fn a_group_that_begins_at_the_end_gets_everything_from_then_on() {
     let s = Sharing { node: s.node.kill(), ..s };
     let mut member = s.join("one");
     assert_eq!(s.get(&mut member).0, strings(&["after"]));
+}
+
+/// KAFKA-20742.
+#[test]
+fn the_first_records_of_a_new_partition_are_delivered() {
+    let s = Sharing::new("latest");
+    s.join("one");
+    s.add_partition("first");
+    let mut member = Member { partition: 1, ..s.join("one") };
+    assert_eq!(s.get(&mut member).0, strings(&["first"]));
+}
+
+#[test]
+fn resetting_one_partition_does_not_make_the_others_count_as_new() {
+    let s = Sharing::new("latest");
+    s.node.produced("t", batch(&["wanted"]));
+    s.add_partition("older than the group");
+    let partitions = vec![AlterShareGroupOffsetsRequestPartition { partition_index: 0, start_offset: Offset(0) }];
+    let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions }];
+    let response = s.node.ask(0, &AlterShareGroupOffsetsRequest { group_id: "s".into(), topics });
+    let errors = response.responses[0].partitions.iter().map(|of| of.error_code).collect::<Vec<_>>();
+    assert_eq!(errors, [ErrorCode::NONE]);
+    assert_eq!(s.get(&mut s.join("one")).0, strings(&["wanted"]));
+    assert_eq!(s.get(&mut Member { partition: 1, ..s.join("other") }).0, strings(&[]));
+}
+
+/// KAFKA-20533.
+#[test]
+fn a_fetch_from_a_deleted_topic_fails_only_for_its_partitions() {
+    let s = Sharing::new("earliest");
+    let mut member = s.join("one");
+    s.get(&mut member);
+    s.node.ask(5, &DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1000, ..Default::default() });
+    assert_eq!(s.fetch(&mut member, &[]).map(|data| data.error_code), Some(ErrorCode::UNKNOWN_TOPIC_ID));
 }
 
 #[test]

@@ -26,7 +26,6 @@ use protocol::{
     types::{Now, Str, Uuid},
 };
 
-use self::offsets::ShareEffect;
 use super::{
     Alarm, Caller, Change, ClusterMetadata, Due, Effect, Found, GroupCoordinator, Outcome, Response,
     assignor::{self, Partitions},
@@ -441,8 +440,8 @@ impl Beat<'_> {
         records::add(&mut tracked.initializing, &new);
         tracked.deleting.retain(|id, _| !new.contains_key(id));
         outcome.records.push(records::tracked(self.id, &tracked));
-        let effect = ShareEffect::Initialize { group: Arc::clone(self.id), state_epoch: self.epoch, topics: new };
-        outcome.effects.push(Effect::Share(effect));
+        let effects = offsets::initializations(self.id, self.epoch, &tracked, &new);
+        outcome.effects.extend(effects.into_iter().map(Effect::Share));
         outcome.changes.push(look_again(self.id, now, self.retry_ms));
     }
 }

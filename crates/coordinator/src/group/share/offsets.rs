@@ -19,7 +19,7 @@ use protocol::{
         },
         delete_share_group_offsets::DeleteShareGroupOffsetsResponseTopic,
     },
-    sorted::SortedSet,
+    sorted::{SortedMap, SortedSet},
     types::{Now, Offset, Str, Uuid},
 };
 
@@ -42,12 +42,14 @@ const ALTER_MS: u64 = 60_000;
 /// A task for the share coordinators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShareEffect {
-    /// Begin to keep the state of partitions. The leaders find out where the group starts.
+    /// Begin to keep the state of partitions.
     Initialize {
         /// The group.
         group: Arc<str>,
         /// Fences leaders that have read an earlier state.
         state_epoch: i32,
+        /// Where delivery starts; -1 if the leaders apply `share.auto.offset.reset`.
+        start: Offset,
         /// The partitions, by topic id, with the names of the topics.
         topics: Topics,
     },
@@ -95,6 +97,9 @@ pub enum ShareResponse {
         state_epoch: i32,
         /// The partitions, each with the offset at which delivery starts.
         starts: Vec<(Uuid, i32, Offset)>,
+        /// The remaining partitions of topics that are new to the group, with a start offset of -1. If they were
+        /// initialized later, they would be mistaken for added partitions and start at 0.
+        others: Vec<(Uuid, i32, Offset)>,
         /// For the client.
         response: Vec<AlterShareGroupOffsetsResponseTopic<'static>>,
     },
@@ -116,17 +121,38 @@ impl ShareResponse {
     }
 }
 
+/// The tasks that initialize the `pending` partitions.
+///
+/// A partition that was added to one of the group's topics starts at offset 0. Producers can write to it before any
+/// member is assigned to it, and `share.auto.offset.reset=latest` would skip those records (KAFKA-20742).
+///
+/// All partitions of a topic are initialized together when the group first uses it, so a partition was added if a
+/// lower one is already initialized. That follows from the log alone, so it also holds for a retry after a failover.
+pub(super) fn initializations(
+    id: &Arc<str>,
+    state_epoch: i32,
+    tracked: &Tracked,
+    pending: &Topics,
+) -> Vec<ShareEffect> {
+    let mut by_start = SortedMap::<Offset, Topics>::new();
+    for (topic, (name, partitions)) in pending {
+        let lowest = tracked.initialized.get(topic).and_then(|(_, initialized)| initialized.first());
+        for index in partitions {
+            let start = if lowest.is_some_and(|lowest| lowest < index) { Offset::ZERO } else { Offset::NONE };
+            records::insert(by_start.entry(start).or_default(), *topic, name, *index);
+        }
+    }
+    let effect = |(start, topics)| ShareEffect::Initialize { group: Arc::clone(id), state_epoch, start, topics };
+    by_start.into_iter().map(effect).collect()
+}
+
 /// The tasks that were begun and have no result.
 pub(super) fn open_intents(id: &Arc<str>, group: &ShareGroup, topics: &dyn ClusterMetadata) -> Vec<ShareEffect> {
     let Some(tracked) = &group.tracked else { return Vec::new() };
-    let mut open = Vec::new();
     let mut topics_to_begin = tracked.initializing.clone();
     // These are initialized already, and an administrator began to set their offsets. They keep their old state.
     records::take(&mut topics_to_begin, &tracked.initialized);
-    if !topics_to_begin.is_empty() {
-        let topics = topics_to_begin;
-        open.push(ShareEffect::Initialize { group: Arc::clone(id), state_epoch: group.epoch(), topics });
-    }
+    let mut open = initializations(id, group.epoch(), tracked, &topics_to_begin);
     let deleting = deleting(tracked, topics);
     if !deleting.is_empty() {
         open.push(ShareEffect::Delete { group: Arc::clone(id), topics: deleting });
@@ -259,7 +285,7 @@ fn alter(
             let error = match id {
                 Some(id) if (0..count).contains(&index) => {
                     starts.push((id, index, partition.start_offset));
-                    new.entry(id).or_insert_with(|| (Arc::clone(&name), SortedSet::new())).1.insert(index);
+                    records::insert(&mut new, id, &name, index);
                     ErrorCode::NONE
                 }
                 _ => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
@@ -273,9 +299,17 @@ fn alter(
         let topic_name = sent(&name);
         response.push(AlterShareGroupOffsetsResponseTopic { topic_name, topic_id: id.unwrap_or_default(), partitions });
     }
+    let mut others = Vec::new();
+    for (id, (_, partitions)) in new.iter_mut().filter(|(id, _)| !tracked.initialized.contains_key(*id)) {
+        for index in 0..topics.partition_count(*id) {
+            if partitions.insert(index) {
+                others.push((*id, index, Offset::NONE));
+            }
+        }
+    }
     records::add(&mut tracked.initializing, &new);
     tracked.deleting.retain(|id, _| !new.contains_key(id));
-    ShareResponse::Alter { state_epoch: group.epoch(), starts, response }
+    ShareResponse::Alter { state_epoch: group.epoch(), starts, others, response }
 }
 
 fn delete(names: &[Str<'_>], topics: &dyn ClusterMetadata, tracked: &mut Tracked) -> ShareResponse {

@@ -79,6 +79,11 @@ pub(in crate::group) fn add(topics: &mut Topics, more: &Topics) {
     }
 }
 
+/// Adds one partition.
+pub(in crate::group) fn insert(topics: &mut Topics, id: Uuid, name: &Arc<str>, partition: i32) {
+    topics.entry(id).or_insert_with(|| (Arc::clone(name), SortedSet::new())).1.insert(partition);
+}
+
 /// Takes partitions out.
 pub(in crate::group) fn take(topics: &mut Topics, less: &Topics) {
     topics.retain(|id, (_, partitions)| {

@@ -32,6 +32,16 @@ impl Bench {
         }
     }
 
+    /// Takes the pending initializations without completing them: topic, partitions and start offset.
+    fn start_offsets(&mut self) -> Vec<(u8, Vec<i32>, i64)> {
+        let mut all = Vec::new();
+        for effect in self.take_effects() {
+            let Effect::Share(ShareEffect::Initialize { topics, start, .. }) = effect else { panic!("{effect:?}") };
+            all.extend(topics.into_iter().map(|(id, (_, indexes))| (id.0[15], indexes.into_iter().collect(), start.0)));
+        }
+        all
+    }
+
     /// Does what was asked for since the last time, and says which partitions were initialized.
     fn initialize(&mut self) -> Tracked {
         let mut all = Tracked::new();
@@ -137,6 +147,25 @@ fn what_was_begun_is_done_again_after_a_restart() {
     bench.restart();
     assert!(bench.take_effects().is_empty());
     assert_eq!(assigned(&bench.beat("a", 0, Some(&["t1"]))), [(1, vec![0, 1, 2])]);
+}
+
+/// KAFKA-20742.
+#[test]
+fn added_partitions_start_at_zero_and_new_topics_do_not() {
+    let mut bench = Bench::new();
+    bench.beat("a", 0, Some(&["t1"]));
+    bench.initialize();
+    bench.change_topics(|partitions| _ = partitions.insert(1, 4));
+    bench.beat("a", 0, Some(&["t1", "t2"]));
+    let expected = [(2, vec![0, 1, 2], -1), (1, vec![3], 0)];
+    assert_eq!(bench.start_offsets(), expected);
+    bench.restart();
+    assert_eq!(bench.start_offsets(), expected, "after a failover");
+    bench.change_topics(|partitions| partitions.extend([(1, 5), (2, 4)]));
+    bench.beat("a", 0, Some(&["t1", "t2"]));
+    bench.initialize();
+    bench.pass_ms(30_000);
+    assert_eq!(bench.start_offsets(), expected, "on a retry, although higher partitions were initialized first");
 }
 
 #[test]
