@@ -348,7 +348,10 @@ fn said(
     keep(&mut updated.instance_id, instance_id);
     keep(&mut updated.rack_id, request.rack_id.as_ref().map(text));
     keep(&mut updated.pattern, request.subscribed_topic_regex.as_ref().map(text));
-    keep(&mut updated.assignor, request.server_assignor.as_ref().map(text));
+    // A join carries the client's whole configuration, so there null means "no preference" rather than "unchanged".
+    if request.member_epoch == 0 || request.server_assignor.is_some() {
+        updated.assignor = request.server_assignor.as_ref().map(text);
+    }
     if request.rebalance_timeout_ms != -1 {
         updated.rebalance_timeout_ms = request.rebalance_timeout_ms;
     }

@@ -119,7 +119,9 @@ impl Draft<'_> {
         }
         let has_other_pattern = updated.pattern != member.pattern;
         let is_new = !self.group.members().contains_key(&updated.id) && replaced.is_none();
-        let mut raise = has_other_names;
+        // A member with other topics causes a new assignment anyway.
+        let switches_assignor = !has_other_names && self.switches_assignor(member, updated, replaced);
+        let mut raise = has_other_names || switches_assignor;
         if has_other_pattern {
             raise |= self.change_pattern(member.pattern(), updated.pattern())?;
         }
@@ -137,6 +139,7 @@ impl Draft<'_> {
                     match raise {
                         true if is_new => Cause::Joined(name),
                         true if has_other_names || has_other_pattern => Cause::Resubscribed(name),
+                        true if switches_assignor => Cause::Settings,
                         _ => Cause::Topics,
                     },
                 );

@@ -105,6 +105,12 @@ impl Draft<'_> {
         own
     }
 
+    /// Whether the group switches to another assignor when `member` becomes `updated`.
+    pub(super) fn switches_assignor(&self, member: &Member, updated: &Member, replaced: Option<&Arc<str>>) -> bool {
+        // Counting the votes visits every member, which an ordinary heartbeat must not do.
+        updated.assignor != member.assignor && self.assignor(updated, replaced) != self.assignor(member, replaced)
+    }
+
     /// The assignor that most members want, or else the first one of the broker.
     fn assignor(&self, member: &Member, replaced: Option<&Arc<str>>) -> Assignor {
         let others = self.group.members().values().filter(|other| other.id != member.id && replaced != Some(&other.id));

@@ -234,3 +234,34 @@ fn classic_groups_tell_their_rebalances_too() {
     assert_eq!(causes, [format!("{name} sent no heartbeat in time"), format!("{name} joined")]);
     assert!(text.lines().all(|line| line.split('\t').nth(2) == Some("0")), "{text}");
 }
+
+/// KAFKA-20434.
+#[test]
+fn a_rolling_restart_of_static_members_switches_the_assignor() {
+    let mut bench = Bench::new();
+    let join = |bench: &mut Bench, member: &mut Consumer, assignor: Option<&'static str>| {
+        let server_assignor = assignor.map(Into::into);
+        let request = ConsumerGroupHeartbeatRequest { server_assignor, ..member.join(&["t1", "t2"]) };
+        assert_eq!(bench.talk(member, request), OK);
+    };
+    let mut members = [Consumer::named("a", "one"), Consumer::named("b", "two")];
+    members.iter_mut().for_each(|member| join(&mut bench, member, Some("uniform")));
+    bench.settle(&mut members);
+    for (assignor, name, sizes, epoch) in [
+        (Some("range"), "range", [4, 2], 4),
+        // Removing `group.remote.assignor` returns to the broker's default.
+        (None, "uniform", [3, 3], 5),
+        // Naming the default changes nothing, so the group does not rebalance.
+        (Some("uniform"), "uniform", [3, 3], 5),
+    ] {
+        for member in &mut members {
+            bench.consumer(ConsumerGroupHeartbeatRequest { member_epoch: -2, ..member.short() });
+            member.id.push('+');
+            join(&mut bench, member, assignor);
+        }
+        bench.settle(&mut members);
+        assert_eq!(members.each_ref().map(|member| member.has.len()), sizes, "{assignor:?}");
+        let group = bench.describe_consumers();
+        assert_eq!((group.assignor_name, group.group_epoch), (name.into(), epoch), "{assignor:?}");
+    }
+}
