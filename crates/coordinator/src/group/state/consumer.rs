@@ -428,11 +428,6 @@ impl ConsumerGroup {
         forget(Arc::make_mut(&mut self.wanted), member.topics.iter());
         self.disown(&member);
         self.discount(&member);
-        if let Some(instance) = &member.instance_id
-            && self.instances.get(instance).is_some_and(|of| **of == *id)
-        {
-            self.instances.remove(instance);
-        }
     }
 
     /// Removes a member from the counts of patterns and of the classic protocol.
@@ -444,8 +439,14 @@ impl ConsumerGroup {
         }
     }
 
-    /// Frees the partitions of a member. In a log that is only partly compacted, another member may have them already.
+    /// Frees a member's instance id and partitions. In a log that is only partly compacted, another member may have
+    /// them already.
     fn disown(&mut self, member: &Member) {
+        if let Some(instance) = &member.instance_id
+            && self.instances.get(instance) == Some(&member.id)
+        {
+            self.instances.remove(instance);
+        }
         for partition in member.assigned.keys().chain(member.revoked.keys()) {
             if self.owners.get(partition) == Some(&member.id) {
                 self.owners.remove(partition);

@@ -265,3 +265,15 @@ fn a_rolling_restart_of_static_members_switches_the_assignor() {
         assert_eq!((group.assignor_name, group.group_epoch), (name.into(), epoch), "{assignor:?}");
     }
 }
+
+/// KAFKA-20747.
+#[test]
+fn a_member_that_changes_its_instance_id_releases_the_old_one() {
+    let mut bench = Bench::new();
+    for (id, instance) in [("a", "one"), ("a", "two"), ("b", "one")] {
+        assert_eq!(bench.consumer(Consumer::named(id, instance).join(&["t1"])).error_code, OK, "{id} as {instance}");
+    }
+    assert_eq!(bench.describe_consumers().members.len(), 2);
+    let duplicate = bench.consumer(Consumer::named("c", "two").join(&["t1"]));
+    assert_eq!(duplicate.error_code, ErrorCode::UNRELEASED_INSTANCE_ID);
+}
