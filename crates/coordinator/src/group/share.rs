@@ -23,7 +23,7 @@ use protocol::{
         share_group_heartbeat::{Assignment, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, TopicPartitions},
     },
     sorted::{SortedMap, SortedSet},
-    types::{Now, Str, Uuid},
+    types::{Now, Str, Timestamp, Uuid},
 };
 
 use super::{
@@ -496,6 +496,10 @@ fn remove_member(
     let others = group.members.iter().filter(|(other, _)| *other != member);
     let names = others.flat_map(|(_, member)| &member.topics).map(|name| &**name).collect();
     outcome.records.push(records::group_epoch(id, group.epoch().wrapping_add(1), hash(topics, &names)));
+    if group.members.len() == 1 {
+        // Nothing is left to assign. Timestamp 0 spares the next member the assignment interval.
+        outcome.records.push(records::target_epoch(id, group.epoch().wrapping_add(1), Timestamp(0)));
+    }
     outcome.changes.push(Change::Alarm(Alarm::new(id, member, Due::Heartbeat), None));
     outcome.changes.push(Change::ShareSettled(Arc::clone(id), None));
 }

@@ -23,7 +23,7 @@ use protocol::{
         RequestTaskIds, ResponseTaskIds, Status, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
     },
     sorted::SortedSet,
-    types::{Now, Str},
+    types::{Now, Str, Timestamp},
 };
 
 use self::{
@@ -386,6 +386,10 @@ fn without_member(id: &Arc<str>, group: &StreamsGroup, member: &Member, why: fn(
     outcome.records.extend(records::without_member(id, &member.id));
     let (hash, validated) = (group.metadata_hash, group.validated_topology_epoch);
     outcome.records.push(records::epoch(id, group.epoch() + 1, hash, validated, &group.assignment_configs));
+    if group.members().len() == 1 {
+        // Nothing is left to assign. Timestamp 0 spares the next member the assignment interval.
+        outcome.records.push(records::target_epoch(id, group.epoch() + 1, Timestamp(0)));
+    }
     for due in [Due::Heartbeat, Due::Revocation] {
         outcome.changes.push(Change::Alarm(Alarm::new(id, &member.id, due), None));
     }

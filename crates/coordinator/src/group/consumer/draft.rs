@@ -10,7 +10,7 @@ use std::{borrow::Cow, sync::Arc};
 
 use protocol::{
     sorted::{SortedMap, SortedSet},
-    types::Now,
+    types::{Now, Timestamp},
 };
 
 use super::{error::ConsumerError, reconcile::Step, records};
@@ -222,6 +222,10 @@ impl Draft<'_> {
         let leaving: Vec<&Member> = members.iter().map(|member| &**member).collect();
         let hash = self.hash(&leaving, None);
         self.write(records::epoch(&id, self.group.epoch() + 1, hash));
+        if members.len() == self.group.members().len() {
+            // Nothing is left to assign. Timestamp 0 spares the next member the assignment interval.
+            self.write(records::target_epoch(&id, self.group.epoch() + 1, Timestamp(0)));
+        }
         members.iter().for_each(|member| self.silence(&member.id));
         if let Some(first) = members.first() {
             self.begins(self.group.epoch() + 1, why(name(&first.client_id, &first.id)));

@@ -204,3 +204,14 @@ fn a_group_can_be_deleted_after_a_topic_that_it_has_read() {
         "of the other one, no share coordinator knows anything"
     );
 }
+
+/// KAFKA-20442.
+#[test]
+fn an_empty_group_assigns_at_once() {
+    let mut bench = Bench::new();
+    bench.topics.0.lock().unwrap().settings.insert("share.assignment.interval.ms", 1_000);
+    bench.beat("a", 0, Some(&["t1"]));
+    bench.initialize();
+    bench.beat("a", -1, None);
+    assert_eq!(assigned(&bench.beat("b", 0, Some(&["t1"]))), [(1, vec![0, 1, 2])]);
+}

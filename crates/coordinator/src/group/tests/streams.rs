@@ -501,3 +501,15 @@ fn joined_topics_get_the_same_number_of_partitions() {
     let request = StreamsGroupHeartbeatRequest { topology: Some(topology), ..Thread::new("a").join() };
     assert_eq!(bench.streams(request).status.unwrap()[0].status_code, 2);
 }
+
+/// KAFKA-20442.
+#[test]
+fn an_empty_group_has_no_pending_assignment_and_assigns_at_once() {
+    let mut bench = Bench::new();
+    bench.set("streams.assignment.interval.ms", 1_000);
+    let (a, _) = bench.join_streams("a");
+    bench.streams(StreamsGroupHeartbeatRequest { member_epoch: -1, ..a.short() });
+    let group = bench.describe_streams();
+    assert_eq!((group.group_epoch, group.assignment_epoch), (3, 3));
+    assert_eq!(bench.join_streams("b").0.active.len(), 6);
+}

@@ -277,3 +277,15 @@ fn a_member_that_changes_its_instance_id_releases_the_old_one() {
     let duplicate = bench.consumer(Consumer::named("c", "two").join(&["t1"]));
     assert_eq!(duplicate.error_code, ErrorCode::UNRELEASED_INSTANCE_ID);
 }
+
+/// KAFKA-20442.
+#[test]
+fn an_empty_group_has_no_pending_assignment_and_assigns_at_once() {
+    let mut bench = Bench::new();
+    bench.topics.0.lock().unwrap().settings.insert("consumer.assignment.interval.ms", 1_000);
+    let a = bench.join_consumer("a", &["t1"]);
+    bench.consumer(ConsumerGroupHeartbeatRequest { member_epoch: -1, ..a.short() });
+    let group = bench.describe_consumers();
+    assert_eq!((group.group_epoch, group.assignment_epoch), (3, 3));
+    assert_eq!(bench.join_consumer("b", &["t1"]).has.len(), 3);
+}
