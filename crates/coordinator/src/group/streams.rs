@@ -66,7 +66,7 @@ pub struct Aside {
     checked: Option<(u64, Checked)>,
     /// The member that wants the whole application to stop.
     stopped_by: Option<Arc<str>>,
-    /// Increases when a task moves to or from an endpoint.
+    /// Increases when a member's endpoint changes, or a task moves to or from an endpoint.
     endpoint_epoch: i32,
 }
 
@@ -251,10 +251,11 @@ impl GroupCoordinator {
         let missed = |tasks: &Tasks| target_epoch >= epoch && !tasks.iter().eq(next.assigned.keys());
         let answers = has_moved || next.epoch != member.epoch || reported.as_ref().is_some_and(missed);
         let stops = request.shutdown_application.then(|| Arc::clone(&next.id));
+        let endpoints_changed = next.endpoint != member.endpoint || (has_moved && next.endpoint.is_some());
         let aside = Aside {
             checked: Some((version, checked)),
             stopped_by: before.stopped_by.clone().filter(|_| !group.is_empty()).or(stops),
-            endpoint_epoch: before.endpoint_epoch + i32::from(has_moved && next.endpoint.is_some()),
+            endpoint_epoch: before.endpoint_epoch + i32::from(endpoints_changed),
         };
         if let Some(member) = &aside.stopped_by {
             tell(4, format!("member {member} has failed and asks the whole application to stop"));
@@ -527,7 +528,8 @@ fn said(member: &Member, caller: &Caller<'_>, request: &StreamsGroupHeartbeatReq
         rebalance_timeout_ms: timeout_ms.unwrap_or(member.rebalance_timeout_ms),
         topology_epoch: request.topology.as_ref().map_or(member.topology_epoch, |topology| topology.epoch),
         process_id: request.process_id.as_ref().map_or_else(|| Arc::clone(&member.process_id), text),
-        endpoint: endpoint.or_else(|| member.endpoint.clone()),
+        // A join carries the client's whole configuration, so there null means "none" rather than "unchanged".
+        endpoint: endpoint.or_else(|| member.endpoint.clone().filter(|_| request.member_epoch != 0)),
         tags: tags.unwrap_or_else(|| Arc::clone(&member.tags)),
         ..member.clone()
     }

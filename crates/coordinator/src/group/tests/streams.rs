@@ -513,3 +513,21 @@ fn an_empty_group_has_no_pending_assignment_and_assigns_at_once() {
     assert_eq!((group.group_epoch, group.assignment_epoch), (3, 3));
     assert_eq!(bench.join_streams("b").0.active.len(), 6);
 }
+
+#[test]
+fn members_learn_of_a_changed_or_removed_endpoint() {
+    let mut bench = Bench::new();
+    let mut threads = ["a", "b"].map(|id| bench.join_streams(id).0);
+    bench.settle_streams(&mut threads);
+    let [mut a, mut b] = threads;
+    let mut endpoint_information_epoch = 0;
+    for (rejoins, port) in [(true, Some(80)), (false, Some(81)), (true, None)] {
+        let user_endpoint = port.map(|port| RequestEndpoint { host: "here".into(), port });
+        let request = if rejoins { a.join() } else { a.report() };
+        bench.run(&mut a, StreamsGroupHeartbeatRequest { user_endpoint, ..request });
+        let response = bench.streams(StreamsGroupHeartbeatRequest { endpoint_information_epoch, ..b.report() });
+        (b.epoch, endpoint_information_epoch) = (response.member_epoch, response.endpoint_information_epoch);
+        let endpoints = response.partitions_by_user_endpoint.expect("the endpoints have changed");
+        assert_eq!(endpoints.first().map(|of| of.user_endpoint.port), port);
+    }
+}
