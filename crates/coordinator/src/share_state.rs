@@ -19,7 +19,7 @@
 //! Source: Kafka `ShareCoordinatorShard`, `ShareCoordinatorRecordHelpers`, `ShareCoordinatorOffsetsManager`,
 //! `PersisterStateBatchCombiner`.
 
-use std::{convert::Infallible, sync::Arc};
+use std::{cmp::Ordering, convert::Infallible, sync::Arc};
 
 use protocol::{
     DecodeError, Encode, ErrorCode,
@@ -348,6 +348,13 @@ impl ShareCoordinator {
         batches: &[StateBatch],
         now: Timestamp,
     ) -> Record {
+        // The count is relative to the start offset, and only grows while that stays. A late write must not falsify
+        // the lag.
+        let finished = match start.cmp(&stored.start) {
+            Ordering::Greater => finished,
+            Ordering::Less if start != Offset::NONE => stored.finished,
+            _ => finished.max(stored.finished),
+        };
         // A late write must not bring back finished records. Replaying the log takes the last start.
         let start = if start == Offset::NONE { start } else { start.max(stored.start) };
         if stored.updates < self.config.updates_per_snapshot {

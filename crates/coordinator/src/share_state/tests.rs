@@ -199,3 +199,20 @@ fn a_coordinator_is_found_by_group_topic_and_partition() {
         assert_eq!(SharePartitionKey::parse(wrong), None, "{wrong}");
     }
 }
+
+#[test]
+fn a_delayed_write_does_not_change_the_reported_progress() {
+    for updates_per_snapshot in [0, 500] {
+        let mut f = Fixture::new(updates_per_snapshot);
+        f.ask(0, initialize(1, 0));
+        // The start offset and the count of finished records: as written, and as reported afterwards.
+        for ((start, finished), expected) in
+            [((10, 4), (10, 4)), ((10, 3), (10, 4)), ((0, 9), (10, 4)), ((-1, 5), (10, 5)), ((15, 1), (15, 1))]
+        {
+            let (leader_epoch, start) = (LeaderEpoch(0), Offset(start));
+            f.ask(0, Body::Write { state_epoch: 1, leader_epoch, start, finished, batches: Vec::new() });
+            let summary = f.ask(0, Body::ReadSummary);
+            assert_eq!((summary.start.0, summary.finished), expected);
+        }
+    }
+}
