@@ -76,7 +76,8 @@ pub fn handle(
         api_keys: advertised(node, cx.peer.is_controller),
         throttle_time_ms: 0,
         supported_features,
-        finalized_features_epoch: node.metadata_offset().0,
+        // -1 means unknown. With a valid epoch, features that are not loaded yet would read as disabled.
+        finalized_features_epoch: node.image().features.metadata_version.map_or(-1, |_| node.metadata_offset().0),
         finalized_features: node.finalized_features().into_iter().map(finalized).collect(),
         zk_migration_ready: false,
     }

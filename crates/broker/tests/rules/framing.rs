@@ -17,6 +17,7 @@ use protocol::{
 
 use crate::{
     batches::{MAGIC, batch, damaged},
+    cluster::Cluster,
     logged::logged,
     node::{Got, TestNode},
     requests::{decode_frame, fetch_partition, fetch_request, produce_request, software},
@@ -137,6 +138,15 @@ fn features_are_told_as_old_clients_can_read_them() {
         assert_eq!(finalized, expected.map(|(name, level)| (name.to_owned(), level, level)));
         assert!(response.finalized_features_epoch > 0);
     }
+}
+
+/// KAFKA-19964.
+#[test]
+fn finalized_features_are_unknown_until_the_metadata_are_loaded() {
+    let mut cluster = Cluster::new(3, &[]);
+    cluster.kill(1);
+    cluster.kill(2);
+    assert_eq!(cluster.ask(0, 4, &software("a", "1")).finalized_features_epoch, -1);
 }
 
 #[test]
