@@ -331,7 +331,14 @@ fn the_name_that_was_meant_is_given_for_a_misspelt_config() {
     for (args, meant) in [
         (&["topic", "create", "clicks", "--config", "retention.mss=1"][..], "retention.ms"),
         (&["topic", "alter", "orders", "--set", "clean.policy=compact"], "cleanup.policy"),
-        (&["config", "alter", "group", "g", "--set", "consumer.session.timeout=1"], "consumer.session.timeout.ms"),
+        (
+            &["config", "alter", "group", "g", "--set", "consumer.session.timeout=1"],
+            "consumer.session.timeout.ms, with the value in milliseconds",
+        ),
+        (
+            &["topic", "alter", "orders", "--set", "log.retention.hours=1"],
+            "retention.ms, with the value in milliseconds",
+        ),
         (&["topic", "alter", "orders", "--unset", "retention.m"], "retention.ms"),
         (&["config", "alter", "topic", "orders", "--unset", "retention.m"], "retention.ms"),
         (&["config", "alter", "broker", "default", "--unset", "log.retention.m"], "log.retention.ms"),

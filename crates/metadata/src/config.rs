@@ -35,9 +35,11 @@ pub mod properties;
 pub mod providers;
 pub mod resolved;
 pub mod server;
+pub mod suggestion;
 pub mod table;
 pub mod topic;
 pub mod topic_rules;
+pub mod unit;
 pub mod value;
 
 pub use alter::{AlterError, Altered, Change, Standing};

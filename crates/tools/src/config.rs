@@ -5,7 +5,7 @@ use client::{
     admin::{AdminError, ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource, Refusal, ResourceType},
     cluster::ClusterError,
 };
-use metadata::config::{ConfigDef, def::Mode, table};
+use metadata::config::{ConfigDef, def::Mode, suggestion::Suggestion, table};
 use protocol::ErrorCode;
 use security::secret;
 use serde_json::{Value, json};
@@ -159,10 +159,10 @@ impl AlterPlan {
             }
         }
         // Brokers accept every name, because it may belong to a plugin, and ignore unknown ones.
-        for ConfigChange { name, op, .. } in &changes {
+        for ConfigChange { name, op, value } in &changes {
             if resource.kind == ResourceType::Broker
                 && *op != ConfigOp::Delete
-                && let Some(meant) = misspelt_for_brokers(name)
+                && let Some(meant) = misspelt_for_brokers(name, value.as_deref())
             {
                 return Err(Usage(format!("brokers have no config '{name}'; did you mean {meant}?")));
             }
@@ -205,8 +205,10 @@ async fn note_on_file(admin: &Admin, resource: &ConfigResource, changes: &[Confi
 }
 
 /// The config of brokers that was meant, if this name is none.
-fn misspelt_for_brokers(name: &str) -> Option<&'static str> {
-    table::misspelt(metadata::config::ResourceType::Broker, name).filter(|_| table::find_broker(name).is_none())
+fn misspelt_for_brokers(name: &str, value: Option<&str>) -> Option<Suggestion> {
+    use metadata::config::ResourceType::Broker;
+    let similar = table::misspelt(Broker, name).filter(|_| table::find_broker(name).is_none())?;
+    Suggestion::new(Broker, name, value, Some(similar))
 }
 
 /// Changes configs. Brokers accept every name that is to be unset, so a typing error would look like a success.
@@ -226,13 +228,15 @@ pub(crate) async fn alter(
             ResourceType::Group if table::find(Group, name).is_none() => {
                 Some(format!("Unknown group config name: {name}"))
             }
-            ResourceType::Broker if table::find_broker(name).is_none() => Some(match misspelt_for_brokers(name) {
-                Some(meant) => format!("'{name}' is not set; did you mean {meant}?"),
-                None => {
-                    let id = if resource.name.is_empty() { "default" } else { &resource.name };
-                    format!("'{name}' is not set; `milena config describe broker {id}` shows what is")
-                }
-            }),
+            ResourceType::Broker if table::find_broker(name).is_none() => {
+                Some(match misspelt_for_brokers(name, None) {
+                    Some(meant) => format!("'{name}' is not set; did you mean {}?", meant.name),
+                    None => {
+                        let id = if resource.name.is_empty() { "default" } else { &resource.name };
+                        format!("'{name}' is not set; `milena config describe broker {id}` shows what is")
+                    }
+                })
+            }
             ResourceType::Broker if table::find(Broker, name).is_some_and(|def| def.mode == Mode::ReadOnly) => {
                 Some(format!("{name} cannot change while a broker runs; edit its server.properties, and restart it"))
             }

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use metadata::config::{ResourceType, table};
+use metadata::config::{
+    ResourceType, table,
+    unit::{Dimension, Unit},
+};
 
 use crate::{human, units};
 
@@ -51,13 +54,8 @@ pub(crate) fn hint(name: &str) -> Option<String> {
 
 /// The unit of a config that is a duration.
 fn milliseconds_of(name: &str) -> Option<u128> {
-    match name.rsplit('.').next()? {
-        "ms" => Some(1),
-        "seconds" | "secs" => Some(1000),
-        "minutes" => Some(60_000),
-        "hours" => Some(3_600_000),
-        _ => None,
-    }
+    let (_, unit) = Unit::split(name).filter(|(_, unit)| unit.dimension == Dimension::Time)?;
+    u128::try_from(unit.factor).ok()
 }
 
 fn is_size(name: &str) -> bool {

@@ -5,7 +5,7 @@ use std::error::Error;
 
 use client::{cluster::ClusterError, connection::CallError, escape, producer::ProduceError};
 use metadata::{
-    config::{ResourceType, table},
+    config::{ResourceType, suggestion::Suggestion, table},
     controller::create_topics::PARTITIONS_MAX,
 };
 use protocol::{ErrorCode, api::ApiKey};
@@ -90,9 +90,9 @@ fn of_message(error: &(dyn Error + 'static)) -> Option<String> {
 }
 
 /// The config that was meant. People often write the name that it has in the file of a broker.
-fn meant(kind: ResourceType, name: &str) -> Option<&'static str> {
+fn meant(kind: ResourceType, name: &str) -> Option<Suggestion> {
     let same = table::described(kind).iter().find(|def| def.synonyms.iter().any(|synonym| synonym.name == name));
-    same.map(|def| def.name).or_else(|| table::nearest(kind, name))
+    Suggestion::new(kind, name, None, same.map(|def| def.name).or_else(|| table::nearest(kind, name)))
 }
 
 fn of_code(error: &(dyn Error + 'static), origin: &Origin) -> Option<String> {

@@ -4,6 +4,7 @@ use std::fmt;
 
 use super::strangers::why_it_stops;
 use crate::config::def::ResourceType;
+use crate::config::suggestion::Suggestion;
 use crate::config::value::InvalidValue;
 
 /// A problem with a `server.properties`. Its message is one sentence, which begins with the line number, if there is
@@ -17,7 +18,7 @@ pub enum ServerConfigError {
         /// The line, unless it came from the command line.
         line: Option<usize>,
         /// The most similar name.
-        nearest: Option<&'static str>,
+        nearest: Option<Suggestion>,
     },
     /// A config of topics or groups, which brokers have under another name or not at all.
     NotOfABroker {
@@ -64,7 +65,7 @@ impl fmt::Display for ServerConfigError {
                 write!(f, "unknown config {name}")?;
                 let Some(nearest) = nearest else { return Ok(()) };
                 write!(f, "; did you mean {nearest}?")?;
-                why_it_stops(nearest).map_or(Ok(()), |why| write!(f, " {why}"))
+                why_it_stops(nearest.name).map_or(Ok(()), |why| write!(f, " {why}"))
             }
             Self::NotOfABroker { name, line, resource, here } => {
                 at(f, line)?;

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::ServerConfigError;
+use crate::config::suggestion::Suggestion;
 use crate::config::table::{OfAPlugin, Removed};
 
 /// A notice about a config. Its text is one line: where the config is, its name, and what to know.
@@ -28,7 +29,7 @@ pub enum About {
     /// It is a config of neither Apache Kafka nor Milena.
     Unknown {
         /// The most similar known name.
-        nearest: Option<&'static str>,
+        nearest: Option<Suggestion>,
     },
     /// It seems to stand for a config, and is safe to ignore.
     Slip {

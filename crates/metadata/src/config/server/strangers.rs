@@ -8,6 +8,7 @@ use crate::config::{
     def::{ConfigDef, ResourceType, Status},
     properties::{Properties, Property},
     providers::{PROVIDERS, is_of_security},
+    suggestion::Suggestion,
     table::{self, LISTENER_PREFIX},
     value,
 };
@@ -115,11 +116,12 @@ pub(super) fn explain(property: &Property, file: &Properties) -> Result<About, S
     // In a config of a listener, only the part after the prefix can be misspelt.
     let base = key.strip_prefix(LISTENER_PREFIX).and_then(|rest| rest.split_once('.')).map_or(key, |(_, base)| base);
     let misspelt = table::misspelt(ResourceType::Broker, base);
-    let nearest = misspelt.or_else(|| table::nearest(ResourceType::Broker, base));
+    let similar = misspelt.or_else(|| table::nearest(ResourceType::Broker, base));
+    let nearest = Suggestion::new(ResourceType::Broker, base, Some(&property.value), similar);
     // Without its effect, such a line would leave a door open.
     let has = |words: &[&str]| key.split('.').any(|word| words.contains(&word));
     if has(&["crl"]) {
-        return Err(ServerConfigError::Unknown { name, line, nearest: Some(security::ssl::CRL) });
+        return Err(ServerConfigError::Unknown { name, line, nearest: Some(Suggestion::of(security::ssl::CRL)) });
     }
     let has_misspelt_prefix = key.starts_with("listener") && !key.starts_with(LISTENER_PREFIX) && has(&["sasl", "ssl"]);
     // No file of Apache Kafka has one of Milena's configs.
@@ -129,7 +131,7 @@ pub(super) fn explain(property: &Property, file: &Properties) -> Result<About, S
         return Err(ServerConfigError::Unknown { name, line, nearest });
     }
     // With the name of a directory in its place, the node would no longer find its data.
-    let nearest = nearest.filter(|name| stake(name).is_none_or(|(stake, _)| stake != Stake::Directory));
+    let nearest = nearest.filter(|meant| stake(meant.name).is_none_or(|(stake, _)| stake != Stake::Directory));
     let about = About::Unknown { nearest };
     // A name that is so near one of Kafka's is no part of a secret, even if it has no dot.
     Ok(match misspelt {

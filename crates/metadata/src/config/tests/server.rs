@@ -451,3 +451,8 @@ fn no_password_is_in_the_debug_text() {
     let text = format!("{config:?}");
     assert!(text.contains("node_id: 3") && !text.contains("hunter"), "{text}");
 }
+
+#[test]
+fn a_suggested_name_comes_with_the_converted_value() {
+    refused("log.retention.s=60", "did you mean log.retention.ms=60000?");
+}
