@@ -1,6 +1,6 @@
 //! Compaction: what it costs a broker to clean a log in which half of the records of each batch have newer values.
 //!
-//! We first write the log without compaction. Then we turn compaction on, and measure until the broker has recorded
+//! We first write the log with compaction held off. Then we let it start, and measure until the broker has recorded
 //! that everything below the active segments is clean. After that we read its files: one record of each key must
 //! remain. The floor reads the same files once and writes half of their bytes to another file.
 
@@ -49,7 +49,9 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64, floor: bo
             // A cleaner with nothing to do checks again after this time.
             connection.set_config(None, "log.cleaner.backoff.ms", "100")?;
             let segment_bytes = (volume / PARTITIONS as u64 / SEGMENTS).max(1 << 20).to_string();
-            let configs = [("segment.bytes", &*segment_bytes)];
+            // No log exceeds this ratio. Lowering it starts compaction at once; a new policy has a grace period.
+            let configs =
+                [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "1"), ("segment.bytes", &*segment_bytes)];
             let topic = connection.create_topic_with(&format!("compaction-{round}"), PARTITIONS, &configs)?;
             let keys = write(&mut connection, &topic, &payload, volume)?;
             sync_disk();
@@ -59,7 +61,7 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64, floor: bo
             }
             warm_pages(home, sealed)?;
             let meter = Meter::start(system.pid)?;
-            connection.set_config(Some(&topic), "cleanup.policy", "compact")?;
+            connection.set_config(Some(&topic), "min.cleanable.dirty.ratio", "0.5")?;
             wait_until_clean(&data, &topic).with_context(|| format!("compaction by {name}"))?;
             let usage = meter.stop()?;
             verify(&data, &topic, keys).with_context(|| format!("compaction by {name}"))?;

@@ -18,6 +18,7 @@
 //! - [`providers`] finds references such as `${file:…}`, and [`resolved`] has the values that they name;
 //! - [`access`] refuses the configs that decide who gets in, and that Milena cannot follow;
 //! - [`describe`] answers DescribeConfigs, and [`topic`] gives a partition its settings;
+//! - [`retention`] delays a change that would delete records;
 //! - [`alter`] decides what AlterConfigs and IncrementalAlterConfigs change.
 //!
 //! Milena never ignores a config silently: [`def::Status`] says what happens to a config that has no effect yet.
@@ -34,6 +35,7 @@ pub mod per_address;
 pub mod properties;
 pub mod providers;
 pub mod resolved;
+pub mod retention;
 pub mod server;
 pub mod suggestion;
 pub mod table;

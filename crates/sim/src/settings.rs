@@ -144,6 +144,8 @@ pub(crate) fn node_config(index: usize, options: &Options, rng: &mut Rng) -> (Se
     set("auto.create.topics.enable", "false");
     // Nothing disappears but what a client deletes.
     set("log.retention.ms", "-1");
+    // Compaction pauses for this long after every start.
+    set("log.retention.check.interval.ms", "1000");
     let mut segment_bytes = pick(rng, &["1500", "20000", "1073741824"]);
     if options.tiers && segment_bytes.len() > 5 {
         // Only segments that are full are copied.

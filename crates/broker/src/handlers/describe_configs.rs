@@ -12,7 +12,7 @@
 
 use metadata::{
     authorizer::{Operation, Resource},
-    config::{Overrides, ResourceType, describe},
+    config::{Overrides, ResourceType, describe, retention::GRACE_REPORT},
     image::ConfigResource,
     topic_name,
 };
@@ -119,6 +119,7 @@ fn reports(node: &Node, now: Now) -> Vec<describe::Entry> {
         .chain(certificates)
         .chain(forgotten)
         .chain(uncompacted)
+        .chain([(GRACE_REPORT, Some(node.replicas.retention_grace_ms().to_string()))])
         .map(entry)
         .collect()
 }

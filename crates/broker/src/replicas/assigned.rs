@@ -23,7 +23,7 @@ use metadata::{
 };
 use protocol::{
     ErrorCode,
-    types::{Now, TopicPartition},
+    types::{Now, TopicPartition, Uuid},
 };
 use storage::{Assigned, Holding, UnfinishedMove};
 
@@ -58,10 +58,10 @@ impl Replicas {
     ///
     /// # Returns
     /// Whether followers have to ask this node for partitions that they may not ask for yet.
-    pub fn change_roles(&self, delta: &Delta) -> bool {
+    pub fn change_roles(&self, delta: &Delta, now: Now) -> bool {
         let image = self.published.image();
         // First, so that new leaders use the new settings.
-        self.reconfigure(&image, delta);
+        self.reconfigure(&image, delta, now);
         let per_leader = self.fetchers_per_leader(&image);
         let mut is_awaiting = false;
         for (id, changed) in &delta.partitions_changed {
@@ -95,6 +95,7 @@ impl Replicas {
         let image = self.published.image();
         // First, because a new topic may have the name of a deleted one.
         for id in delta.topics_deleted.keys() {
+            self.remove_schedule(*id);
             for partition in self.topics.remove(*id).iter().flat_map(|topic| topic.partitions()) {
                 self.delete(partition, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, now);
             }
@@ -140,6 +141,9 @@ impl Replicas {
         now: Now,
     ) -> bool {
         let known = self.topics.by_id(topic.id);
+        if known.is_none() {
+            self.start_schedule(image, topic, is_new, now.mono);
+        }
         // Copy the table only if its entries change.
         let mut held = None;
         let (mut gone, mut config, mut is_awaiting) = (Vec::new(), None, false);
@@ -163,7 +167,7 @@ impl Replicas {
             held.resize(held.len().max(topic.partitions.len()), None);
             held[index as usize] = term.map(|term| {
                 is_awaiting |= term.is_leader && term.replicas.len() > 1;
-                let config = config.get_or_insert_with(|| self.partition_config(image, &topic.name));
+                let config = config.get_or_insert_with(|| self.partition_config(image, topic.id, &topic.name, now));
                 let partition = self.take_up(topic, index, term, config, is_new, now);
                 self.fetchers.follow(&partition, per_leader);
                 partition
@@ -296,17 +300,23 @@ impl Replicas {
         }
     }
 
-    fn partition_config(&self, image: &Image, name: &str) -> Arc<PartitionConfig> {
+    pub(super) fn topic_config(&self, image: &Image, name: &str) -> TopicConfig {
         let overrides = image.configs.topic(name).map(|configs| Overrides::clone(configs)).unwrap_or_default();
-        let layers = self.published.layers(image);
-        let producer_id_expiration_ms = layers.int("producer.id.expiration.ms").into();
-        let lag_max = Duration::from_millis(u64::try_from(layers.long("replica.lag.time.max.ms")).unwrap_or(0));
-        let mut topic = TopicConfig::new(layers, &overrides);
+        let mut topic = TopicConfig::new(self.published.layers(image), &overrides);
         if name == REMOTE_LOG_METADATA {
             // Ignore its configs and the defaults: a copy cannot be read once its record is deleted.
             (topic.retention_ms, topic.retention_bytes) = (-1, -1);
             (topic.cleanup_delete, topic.cleanup_compact) = (true, false);
         }
+        topic
+    }
+
+    fn partition_config(&self, image: &Image, id: Uuid, name: &str, now: Now) -> Arc<PartitionConfig> {
+        let layers = self.published.layers(image);
+        let producer_id_expiration_ms = layers.int("producer.id.expiration.ms").into();
+        let lag_max = Duration::from_millis(u64::try_from(layers.long("replica.lag.time.max.ms")).unwrap_or(0));
+        let topic = self.topic_config(image, name);
+        let retention = self.update_schedule(id, &topic, now.mono);
         let remote = topic.remote_storage.then(|| Arc::clone(&self.remote));
         if remote.as_ref().is_some_and(|remote| !remote.is_on()) {
             self.remote.activity.fails(
@@ -317,14 +327,14 @@ impl Replicas {
                 ),
             );
         }
-        Arc::new(PartitionConfig::new(topic, producer_id_expiration_ms, lag_max, remote))
+        Arc::new(PartitionConfig::new(topic, retention, producer_id_expiration_ms, lag_max, remote))
     }
 
     pub(crate) fn fetchers_per_leader(&self, image: &Image) -> usize {
         usize::try_from(self.published.layers(image).int("num.replica.fetchers")).unwrap_or(1)
     }
 
-    fn reconfigure(&self, image: &Image, delta: &Delta) {
+    fn reconfigure(&self, image: &Image, delta: &Delta, now: Now) {
         let changed = &delta.configs_changed;
         let topics = if changed.iter().any(|resource| resource.kind == ResourceType::Broker) {
             // Its rest may be shorter now.
@@ -336,7 +346,7 @@ impl Replicas {
         };
         let per_leader = self.fetchers_per_leader(image);
         for topic in topics {
-            let config = self.partition_config(image, &topic.name);
+            let config = self.partition_config(image, topic.id, &topic.name, now);
             for partition in topic.partitions() {
                 let becomes_tiered = config.remote.is_some() && partition.config().remote.is_none();
                 self.urgent.note_config(partition, &config.topic);

@@ -16,7 +16,7 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use metadata::config::BrokerLayers;
+use metadata::config::{BrokerLayers, retention::RetentionPolicy};
 use parking_lot::Mutex;
 use protocol::{
     sorted::{SortedMap, SortedSet},
@@ -191,7 +191,7 @@ impl Cleaner {
         let bytes = partitions.iter().filter(|partition| uncleanable_keys.contains(&key(partition)));
         let mut uncleanable_bytes = SortedMap::new();
         for partition in bytes {
-            if let Some(cleanable) = partition.cleanable(replicas.steady_now(now)) {
+            if let Some(cleanable) = partition.cleanable(Now { wall: replicas.steady_now(now), ..now }) {
                 *uncleanable_bytes.entry(dir_name(partition)).or_default() += cleanable.dirty_bytes;
             }
         }
@@ -229,6 +229,8 @@ fn key(partition: &Partition) -> Key {
 struct Running {
     partition: Arc<Partition>,
     job: CleanJob,
+    /// The compaction limits that the job started with. It is aborted if the topic gets looser ones.
+    policy: RetentionPolicy,
     is_prepared: bool,
     began: Monotonic,
     /// How many bytes were free then. Space that comes later may be enough, even if this cleaning still fails.
@@ -329,7 +331,9 @@ impl Worker {
             return Step::Again;
         };
         let mut pace = |bytes| pay(&replicas.cleaner.pace, bytes, config.bytes_per_second);
-        let outcome = if running.is_prepared {
+        let outcome = if running.policy.is_stricter_than(RetentionPolicy::of(&running.partition.config().topic)) {
+            Err(CleanError::Aborted)
+        } else if running.is_prepared {
             running.job.next_group(&mut pace).and_then(|group| {
                 let Some(group) = group else { return Ok(false) };
                 let (retired, goes_on) = running.partition.install(group);
@@ -363,7 +367,7 @@ fn find(replicas: &Replicas, is_in_doubt: bool, now: Now, config: &CleanerConfig
     if !replicas.config.logs.cleaner_enable {
         return None;
     }
-    let wall = replicas.steady_now(now);
+    let steady = Now { wall: replicas.steady_now(now), ..now };
     let mut compacted = replicas.topics.partitions();
     compacted
         .retain(|one| one.config().topic.cleanup_compact && !one.is_offline() && !one.is_stalled(LockTimeout::Long));
@@ -382,7 +386,7 @@ fn find(replicas: &Replicas, is_in_doubt: bool, now: Now, config: &CleanerConfig
     let mut dirtiest_ratio: f64 = 0.0;
     let mut chosen: Option<(Cleanable, Arc<Partition>)> = None;
     for partition in compacted {
-        let Some(cleanable) = partition.cleanable(wall) else { continue };
+        let Some(cleanable) = partition.cleanable(steady) else { continue };
         dirtiest_ratio = dirtiest_ratio.max(cleanable.ratio());
         let is_dirtier = chosen.as_ref().is_none_or(|(known, _)| cleanable.ratio() > known.ratio());
         if !cleanable.is_due() {
@@ -404,11 +408,12 @@ fn find(replicas: &Replicas, is_in_doubt: bool, now: Now, config: &CleanerConfig
         io_bytes: config.io_bytes,
         secret: [replicas.random.u64(), replicas.random.u64()],
     };
-    let Some(job) = partition.clean_job(wall, limits, is_in_doubt) else {
+    let policy = RetentionPolicy { ms: None, bytes: None, ..partition.retention_policy(now.mono) };
+    let Some(job) = partition.clean_job(steady, limits, is_in_doubt) else {
         replicas.cleaner.state.lock().running.remove(&key(&partition));
         return None;
     };
     // The cleaning can only use space that the node has noticed, and that is still there.
     let free = partition.dir().map_or(0, |dir| dir.space.status().free.min(dir.disk_bytes().0.try_into().unwrap_or(0)));
-    Some(Running { partition, job, is_prepared: false, began: now.mono, free })
+    Some(Running { partition, job, policy, is_prepared: false, began: now.mono, free })
 }

@@ -577,6 +577,7 @@ impl Partition {
     pub fn retire(&self, now: Now) -> (Option<RetiredSegments>, bool) {
         let is_crowded = self.dir().is_some_and(|dir| dir.space.is_crowded());
         let mut inner = self.inner();
+        self.enforce_retention(&mut inner, now.mono);
         inner.log.expire_producers(now.wall);
         let high_watermark = inner.role.high_watermark();
         // Only where space is short: Kafka Streams deletes all records of some topics twice a minute.

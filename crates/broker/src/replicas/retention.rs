@@ -2,25 +2,28 @@
 //!
 //! | case | why it cannot wait for `log.retention.check.interval.ms` |
 //! |---|---|
-//! | the retention or the cleanup policy of a topic has changed | the operator expects the space |
-//! | the start of a log has moved, and its disk is nearly full | the same |
-//! | a tiered log is on a nearly full disk | its copies may just have been made, after an outage of the store |
+//! | a topic's configs have changed, or a [grace period](grace) has ended | the operator expects the space |
+//! | a disk becomes nearly full during a grace period | the same |
+//! | the start of a log has moved, and its disk is 80% full | the same |
+//! | a tiered log is on such a disk | its copies may just have been made, after an outage of the store |
 //! | a check has begun a new segment | the old one can only go after the next sync |
 //!
 //! This decides only when a log is looked at. [`storage::Log::retire_segments`] decides what goes.
 //!
 //! Source: Kafka `LogManager.cleanupLogs`, which only has the checks.
 
-use metadata::config::TopicConfig;
+use metadata::config::{TopicConfig, retention::RetentionSchedule};
 use parking_lot::Mutex;
 use protocol::{
     sorted::SortedMap,
-    types::{Monotonic, Now},
+    types::{Monotonic, Now, Uuid},
 };
 use replication::remote_log::PartitionKey;
 
 use super::{Replicas, partition::Partition};
 use crate::stall::LockTimeout;
+
+mod grace;
 
 /// So many looks at a log are a second apart, and later ones [`REST_MS`].
 const QUICK_LOOKS: u32 = 10;
@@ -44,8 +47,10 @@ struct Wanted {
 #[derive(Debug, Default)]
 pub(super) struct Urgent {
     logs: Mutex<SortedMap<PartitionKey, Wanted>>,
-    /// When to add the tiered logs of nearly full disks again.
-    tiered_at: Mutex<Monotonic>,
+    /// When to add the logs of crowded disks again.
+    crowded_at: Mutex<Monotonic>,
+    /// By topic id. Each partition's config has a copy.
+    schedules: Mutex<SortedMap<Uuid, RetentionSchedule>>,
 }
 
 impl Urgent {
@@ -60,6 +65,12 @@ impl Urgent {
         if rules(&partition.config().topic) != rules(new) {
             self.logs.lock().insert(partition.key(), Wanted { is_changed: true, is_fresh: true, ..Wanted::default() });
         }
+    }
+
+    fn note_grace_end(&self, partition: &Partition) {
+        let mut logs = self.logs.lock();
+        let wanted = logs.entry(partition.key()).or_default();
+        *wanted = Wanted { is_changed: true, is_fresh: wanted.is_fresh, ..Wanted::default() };
     }
 
     fn add(&self, partition: &Partition) {
@@ -113,7 +124,10 @@ impl Replicas {
         if !self.published.image().cluster.is_active(self.published.broker_id()) {
             return;
         }
-        self.add_tiered_logs(now.mono);
+        for topic in self.end_grace_periods(now.mono).into_iter().filter_map(|id| self.topics.by_id(id)) {
+            topic.partitions().for_each(|partition| self.urgent.note_grace_end(partition));
+        }
+        self.add_crowded_logs(now.mono);
         let keys: Vec<_> = self.urgent.logs.lock().keys().copied().collect();
         for key in keys {
             let partition = self.held(key);
@@ -130,14 +144,16 @@ impl Replicas {
         }
     }
 
-    fn add_tiered_logs(&self, now: Monotonic) {
-        let mut due = self.urgent.tiered_at.lock();
+    fn add_crowded_logs(&self, now: Monotonic) {
+        let mut due = self.urgent.crowded_at.lock();
         if now < *due || !self.dirs.online().any(|dir| dir.space.is_crowded()) {
             return;
         }
         *due = now.plus_ms(REST_MS);
         for partition in self.topics.responsive() {
-            if partition.config().remote.is_some() && partition.dir().is_some_and(|dir| dir.space.is_crowded()) {
+            let (config, Some(dir)) = (partition.config(), partition.dir()) else { continue };
+            let skips_grace = dir.space.is_nearly_full() && config.retention.is_delayed(now);
+            if skips_grace || config.remote.is_some() && dir.space.is_crowded() {
                 self.urgent.add(&partition);
             }
         }

@@ -59,6 +59,11 @@ impl SpaceWatch {
         status.level != SpaceLevel::Ok || status.free < status.total / 5
     }
 
+    /// Whether the disk has reached the alert level, so that retention cannot wait for a grace period.
+    pub(super) fn is_nearly_full(&self) -> bool {
+        self.status().level != SpaceLevel::Ok
+    }
+
     /// For how long to throttle producers, in milliseconds for each request.
     #[must_use]
     pub fn throttle_ms(&self) -> u64 {

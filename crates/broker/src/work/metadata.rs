@@ -138,7 +138,7 @@ impl Node {
     /// Applies a change of the metadata to everything on this node. The new image is published already.
     pub fn apply(&self, delta: &Delta, now: Now) {
         // Followers hear of it before this node turns to the files of other partitions.
-        if self.replicas.change_roles(delta) {
+        if self.replicas.change_roles(delta, now) {
             self.call_followers(now.mono);
         }
         if self.replicas.change_places(delta, now) {

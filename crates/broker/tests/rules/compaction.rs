@@ -65,7 +65,7 @@ fn some(offset: i64, key: &str, value: &str) -> (i64, String, Option<String>) {
 
 #[test]
 fn a_consumer_gets_the_last_value_of_each_key_at_its_offset_whatever_happens_to_the_node() {
-    let mut node = TestNode::new();
+    let mut node = TestNode::with(&[("log.retention.check.interval.ms", "30000")]);
     let codecs = CompressionType::ALL;
     node.topic("t", 1, &[EAGER, &[("delete.retention.ms", "60000")]].concat());
     for (codec, value) in codecs.into_iter().zip(["1", "2", "3", "4", "5"]) {
@@ -102,7 +102,11 @@ fn a_consumer_gets_the_last_value_of_each_key_at_its_offset_whatever_happens_to_
 
 /// Three nodes with an eagerly compacted topic. Partition 0 is on the nodes 1, 2 and 3, in this order.
 fn replicated(delete_retention_ms: &'static str) -> Cluster {
-    let settings = [("log.cleaner.backoff.ms", "100"), ("leader.imbalance.check.interval.seconds", "1")];
+    let settings = [
+        ("log.cleaner.backoff.ms", "100"),
+        ("leader.imbalance.check.interval.seconds", "1"),
+        ("log.retention.check.interval.ms", "1000"),
+    ];
     let mut cluster = Cluster::new(3, &settings);
     cluster.until("a cluster of three", is_agreed);
     let config = |&(name, value): &(&'static str, &'static str)| CreatableTopicConfig {

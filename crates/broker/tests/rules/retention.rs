@@ -13,6 +13,8 @@ use crate::{
     topics::delete_records,
 };
 
+mod grace;
+
 /// Each batch has a segment of its own.
 const TINY: (&str, &str) = ("internal.segment.bytes", "1");
 
@@ -56,10 +58,10 @@ fn how_often_it_is_looked_and_what_is_kept_follow_the_settings() {
     node.pass_ms(10_000);
     assert_eq!(start_of(&node), 0, "kept for ever");
     assert_eq!(alter(&node, TOPIC, "t", &[("retention.ms", SET, Some("60000"))]), ErrorCode::NONE);
+    (0..9).for_each(|_| node.pass_ms(1000));
+    assert_eq!(start_of(&node), 0, "the grace period is one check interval");
     node.pass_ms(1000);
-    assert_eq!(start_of(&node), 0, "a node that catches up with the metadata may just pass through this config");
-    node.pass_ms(1000);
-    assert_eq!(start_of(&node), 1, "a change does not wait for the next check");
+    assert_eq!(start_of(&node), 1);
     assert_eq!(alter(&node, TOPIC, "t", &[("cleanup.policy", SET, Some(""))]), ErrorCode::NONE);
     node.pass_ms(1_000_000);
     assert_eq!(start_of(&node), 1, "no policy keeps everything");

@@ -4,8 +4,7 @@ use super::{Node, console::eventually};
 
 #[test]
 fn a_shorter_retention_applies_before_the_next_check_and_only_where_it_is_set() {
-    // The node checks every five minutes, which is longer than the test waits.
-    let node = Node::start();
+    let node = Node::start_with(tempfile::tempdir().unwrap(), &["--override=log.retention.check.interval.ms=200".as_ref()]);
     for (topic, config) in [("own", "retention.ms=-1"), ("heir", "cleanup.policy=delete"), ("kept", "retention.ms=-1")]
     {
         node.ok(&["topic", "create", topic, "-p", "1", "-c", config]);

@@ -29,8 +29,12 @@ pub fn judge(class_path: &str, kafka: Kafka, latest: &Kafka, milena: Product, ho
     let node_is_latest = kafka.version() == latest.version();
     let kafka = Product::Kafka(kafka);
     // The cleaner runs often and the internal topics are small, because there are many starts.
-    let properties =
-        ["log.cleaner.backoff.ms=200", "offsets.topic.num.partitions=4", "transaction.state.log.num.partitions=4"];
+    let properties = [
+        "log.cleaner.backoff.ms=200",
+        "log.retention.check.interval.ms=1000",
+        "offsets.topic.num.partitions=4",
+        "transaction.state.log.num.partitions=4",
+    ];
     let mut node = Node::with_properties(kafka.clone(), home, &properties.map(str::to_owned))?;
     let mut java = Command::new("java");
     java.args(["-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", class_path, "Directories"])

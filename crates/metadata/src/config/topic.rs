@@ -171,9 +171,14 @@ impl TopicConfig {
     /// mean no limit.
     #[must_use]
     pub fn local_retention(&self) -> (i64, i64) {
+        self.local_retention_within(self.retention_ms, self.retention_bytes)
+    }
+
+    /// The same, if the total retention is `ms` and `bytes`.
+    #[must_use]
+    pub fn local_retention_within(&self, ms: i64, bytes: i64) -> (i64, i64) {
         let of = |local, total| if local == -2 { total } else { local };
-        let ms = of(self.local_retention_ms, self.retention_ms);
-        (ms, of(self.local_retention_bytes, self.retention_bytes))
+        (of(self.local_retention_ms, ms), of(self.local_retention_bytes, bytes))
     }
 
     /// The settings of a topic with these overrides, on a broker with these layers.

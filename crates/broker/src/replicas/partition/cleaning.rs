@@ -9,7 +9,7 @@
 
 use protocol::{
     sorted::SortedMap,
-    types::{BrokerId, Offset, Timestamp},
+    types::{BrokerId, Now, Offset},
 };
 use storage::{
     CleanJob, CleanLimits, Cleanable, Cleaned, DiskError, Installed, RetiredSegments, compaction::CleanedGroup,
@@ -73,10 +73,13 @@ impl Inner {
 impl Partition {
     /// How much of the log could be compacted. `None` if the topic is not compacted, or a compaction is running.
     #[must_use]
-    pub fn cleanable(&self, now: Timestamp) -> Option<Cleanable> {
+    pub fn cleanable(&self, now: Now) -> Option<Cleanable> {
         let mut inner = self.inner();
+        if !self.enforce_retention(&mut inner, now.mono).compacts() {
+            return None;
+        }
         let high_watermark = inner.role.high_watermark();
-        match inner.log.cleanable(now, high_watermark) {
+        match inner.log.cleanable(now.wall, high_watermark) {
             Ok(cleanable) => cleanable,
             Err(error) => {
                 self.failed(&mut inner, error);
@@ -90,10 +93,13 @@ impl Partition {
     /// # Arguments
     /// - `is_in_doubt`: replicas may have left the ISR without this node's knowledge.
     #[must_use]
-    pub fn clean_job(&self, now: Timestamp, limits: CleanLimits, is_in_doubt: bool) -> Option<CleanJob> {
+    pub fn clean_job(&self, now: Now, limits: CleanLimits, is_in_doubt: bool) -> Option<CleanJob> {
         let mut inner = self.inner();
+        if !self.enforce_retention(&mut inner, now.mono).compacts() {
+            return None;
+        }
         let high_watermark = inner.role.high_watermark();
-        match inner.log.clean_job(now, high_watermark, limits) {
+        match inner.log.clean_job(now.wall, high_watermark, limits) {
             Ok(mut job) => {
                 job.iter_mut().for_each(|job| inner.restrain(job, is_in_doubt));
                 job

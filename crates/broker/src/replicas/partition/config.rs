@@ -5,12 +5,16 @@
 use std::{sync::Arc, time::Duration};
 
 use metadata::{
-    config::{TopicConfig, topic},
+    config::{
+        TopicConfig,
+        retention::{RetentionPolicy, RetentionSchedule},
+        topic,
+    },
     topic_name::has_state_of_brokers,
 };
 use protocol::{
     records::{Compression, CompressionType, Rules, TimestampType, ValidationPolicy},
-    types::Offset,
+    types::{Monotonic, Offset},
 };
 use replication::{
     isr::Isr,
@@ -18,7 +22,7 @@ use replication::{
 };
 use storage::{LocalRetention, Log, LogConfig};
 
-use super::Term;
+use super::{Inner, Partition, Term};
 use crate::replicas::remote::RemoteLogManager;
 
 /// The limit on the decompressed size of a batch, where the broker has to look inside.
@@ -29,6 +33,8 @@ const DECOMPRESSED_BYTES_MAX: usize = 256 * 1024 * 1024;
 pub struct PartitionConfig {
     /// The topic's configuration.
     pub topic: TopicConfig,
+    /// Which records may be deleted. During a grace period, this is looser than `topic`.
+    pub retention: RetentionSchedule,
     /// The rules for produced batches.
     pub rules: Rules,
     /// After how long a silent producer is forgotten: `producer.id.expiration.ms`.
@@ -44,6 +50,7 @@ impl PartitionConfig {
     #[must_use]
     pub fn new(
         topic: TopicConfig,
+        retention: RetentionSchedule,
         producer_id_expiration_ms: i64,
         lag_max: Duration,
         remote: Option<Arc<RemoteLogManager>>,
@@ -76,7 +83,7 @@ impl PartitionConfig {
             },
             decompressed_bytes_max: DECOMPRESSED_BYTES_MAX,
         };
-        Self { topic, rules, producer_id_expiration_ms, lag_max, remote }
+        Self { topic, retention, rules, producer_id_expiration_ms, lag_max, remote }
     }
 
     /// Whether segments are copied to the remote store.
@@ -139,5 +146,32 @@ impl PartitionConfig {
         leader.set_durability(durability, self.topic.flush_messages);
         leader.set_min_isr(self.topic.min_insync_replicas as usize);
         leader.advance()
+    }
+}
+
+impl Partition {
+    /// The retention policy that this replica enforces now.
+    pub(crate) fn retention_policy(&self, now: Monotonic) -> RetentionPolicy {
+        let is_nearly_full = self.dir().is_some_and(|dir| dir.space.is_nearly_full());
+        self.config.load().retention.enforced(now, is_nearly_full)
+    }
+
+    /// Gives the log the limits of that policy. Call this before deleting or compacting, under the same lock.
+    ///
+    /// The log's `compact` flag stays as configured, because a leader whose grace period ends first sends offset gaps.
+    pub(super) fn enforce_retention(&self, inner: &mut Inner, now: Monotonic) -> RetentionPolicy {
+        let (policy, config) = (self.retention_policy(now), self.config.load());
+        let (retention_ms, retention_bytes) = (policy.ms.unwrap_or(-1), policy.bytes.unwrap_or(-1));
+        let (ms, bytes) = config.topic.local_retention_within(retention_ms, retention_bytes);
+        let log = *inner.log.config();
+        inner.log.set_config(LogConfig {
+            retention_ms,
+            retention_bytes,
+            tiers: log.tiers.map(|_| LocalRetention { ms, bytes }),
+            min_compaction_lag_ms: policy.compaction_lag_ms.unwrap_or(log.min_compaction_lag_ms),
+            delete_retention_ms: policy.tombstone_ms.unwrap_or(log.delete_retention_ms),
+            ..log
+        });
+        policy
     }
 }

@@ -209,14 +209,10 @@ impl Partition {
     }
 
     /// See [`RetentionView`].
-    pub(crate) fn retention(&self) -> RetentionView {
-        let topic = &self.config.load().topic;
-        let retention = if topic.cleanup_delete {
-            Retention { ms: topic.retention_ms, bytes: topic.retention_bytes }
-        } else {
-            Retention { ms: -1, bytes: -1 }
-        };
+    pub(crate) fn retention(&self, now: Now) -> RetentionView {
         let inner = self.inner();
+        let policy = self.retention_policy(now.mono);
+        let retention = Retention { ms: policy.ms.unwrap_or(-1), bytes: policy.bytes.unwrap_or(-1) };
         let segments = inner.log.segments_from(Offset::ZERO).unwrap_or_default().into_iter();
         RetentionView {
             start: inner.log.start(),

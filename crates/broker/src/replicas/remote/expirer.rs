@@ -209,7 +209,7 @@ impl RemoteLogManager {
     fn expire(&self, replicas: &Replicas, now: Now) -> SortedMap<PartitionKey, RetentionView> {
         let (steady, none) = (replicas.steady_now(now), Copies::default());
         let expire = |partition: Arc<Partition>| {
-            let (key, view) = (partition.key(), partition.is_led().then(|| partition.retention())?);
+            let (key, view) = (partition.key(), partition.is_led().then(|| partition.retention(now))?);
             let cache = self.metadata_cache.lock();
             let copies = cache.is_loaded(key).then(|| cache.copies.get(&key).unwrap_or(&none))?;
             let to =

@@ -1,0 +1,76 @@
+//! Tracks the [`RetentionSchedule`] of every topic, including those without a replica on this broker. A leader change,
+//! a reassignment or a new partition therefore cannot shorten a grace period.
+//!
+//! Schedules are not persisted. A starting broker cannot tell when the configs last changed, in the metadata or in its
+//! own file, so it waits one full period.
+
+use metadata::{
+    Image,
+    config::{
+        TopicConfig,
+        retention::{self, RetentionPolicy, RetentionSchedule},
+    },
+    image::TopicImage,
+    topic_name::has_state_of_brokers,
+};
+use protocol::{
+    bugs,
+    types::{Monotonic, Uuid},
+};
+
+use crate::replicas::Replicas;
+
+impl Replicas {
+    fn grace_ms(&self) -> u64 {
+        if bugs::on("retention-has-no-grace") {
+            return 0;
+        }
+        retention::grace_ms(self.config.logs.retention_check_interval_ms)
+    }
+
+    /// How long a stricter retention would wait now on this broker's fullest disk.
+    pub(crate) fn retention_grace_ms(&self) -> u64 {
+        if self.dirs.online().any(|dir| dir.space.is_nearly_full()) { 0 } else { self.grace_ms() }
+    }
+
+    /// Starts the schedule of a topic that this broker sees for the first time, at startup unless `is_new`.
+    pub(in crate::replicas) fn start_schedule(&self, image: &Image, topic: &TopicImage, is_new: bool, now: Monotonic) {
+        let (policy, broker) =
+            (RetentionPolicy::of(&self.topic_config(image, &topic.name)), self.published.broker_id());
+        // A broker that was cut off may learn of a topic only after it has records and its configs have changed.
+        let is_late = topic.partitions.values().any(|one| one.replicas.contains(&broker) && !one.isr.contains(&broker));
+        let mut schedule = RetentionSchedule::new(if is_new && !is_late {
+            policy
+        } else if has_state_of_brokers(&topic.name) {
+            // These topics have always been compacted.
+            RetentionPolicy { ms: None, bytes: None, ..policy }
+        } else {
+            RetentionPolicy::KEEP_ALL
+        });
+        schedule.change(policy, now, self.grace_ms());
+        self.urgent.schedules.lock().insert(topic.id, schedule);
+    }
+
+    /// Updates a topic's schedule with its current configs, and returns it.
+    pub(in crate::replicas) fn update_schedule(
+        &self,
+        id: Uuid,
+        config: &TopicConfig,
+        now: Monotonic,
+    ) -> RetentionSchedule {
+        let mut schedules = self.urgent.schedules.lock();
+        let schedule = schedules.entry(id).or_insert_with(|| RetentionSchedule::new(RetentionPolicy::KEEP_ALL));
+        schedule.change(RetentionPolicy::of(config), now, self.grace_ms());
+        schedule.clone()
+    }
+
+    pub(in crate::replicas) fn remove_schedule(&self, id: Uuid) {
+        self.urgent.schedules.lock().remove(&id);
+    }
+
+    /// The topics whose enforced policy has become stricter since the last call.
+    pub(super) fn end_grace_periods(&self, now: Monotonic) -> Vec<Uuid> {
+        let mut schedules = self.urgent.schedules.lock();
+        schedules.iter_mut().filter_map(|(id, schedule)| schedule.expire(now).then_some(*id)).collect()
+    }
+}
