@@ -5,7 +5,6 @@
 //! and the plan's `apply` carries it out.
 
 pub mod base64;
-pub mod cleanup_policy;
 pub mod cluster;
 pub mod command_config;
 pub mod config;
@@ -29,6 +28,7 @@ pub mod produce;
 pub mod profile;
 pub mod quota;
 pub mod record_decoder;
+pub mod retention;
 pub mod schemas;
 pub mod small_file;
 pub mod target;

@@ -10,10 +10,10 @@ use client::{
 use protocol::{
     records::{Compression, CompressionType},
     sorted::SortedMap,
-    types::Offset,
+    types::{Offset, Timestamp},
 };
 
-use crate::human;
+use crate::{human, retention::Expiry};
 
 mod json;
 mod layout;
@@ -92,6 +92,12 @@ pub struct Progress {
     pub skip: LineSet,
 }
 
+/// The timestamp of a line of [`Input::Json`], if it is a record and has one.
+#[must_use]
+pub fn timestamp_of(line: &[u8]) -> Option<Timestamp> {
+    json::record(line).ok()?.1.timestamp
+}
+
 /// Writes lines to a topic.
 #[derive(Debug)]
 pub struct Import {
@@ -111,6 +117,9 @@ pub struct Import {
     /// The topic's `max.message.bytes`, once it has asked for that.
     limit: Option<Option<usize>>,
     written: Written,
+    expiry: Option<Expiry>,
+    /// How many records had already expired when they were passed to the producer.
+    expired: i64,
 }
 
 impl Import {
@@ -138,7 +147,20 @@ impl Import {
             bytes: 0,
             limit: None,
             written,
+            expiry: None,
+            expired: 0,
         })
+    }
+
+    /// Starts counting the records that are older than the topic's retention.
+    pub fn count_expired(&mut self, expiry: Option<Expiry>) {
+        self.expiry = expiry;
+    }
+
+    /// That retention and the number of such records, if there were any.
+    #[must_use]
+    pub fn expired(&self) -> Option<(&Expiry, i64)> {
+        self.expiry.as_ref().filter(|_| self.expired > 0).map(|expiry| (expiry, self.expired))
     }
 
     /// Takes the next lines, and sends the batches that are full.
@@ -204,6 +226,7 @@ impl Import {
             }
             let is_full = self.producer.collect(&self.topic, count, partition, &record, number)?;
             self.taken = number;
+            self.expired += i64::from(self.expiry.as_ref().is_some_and(|expiry| expiry.covers(record.timestamp)));
             if is_full {
                 return Ok(true);
             }

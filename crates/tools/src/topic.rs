@@ -21,7 +21,7 @@ mod alter;
 mod create;
 mod describe;
 pub mod elect;
-mod readers;
+pub(crate) mod readers;
 pub mod replicas;
 mod select;
 pub mod trim;

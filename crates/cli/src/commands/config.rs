@@ -4,18 +4,16 @@ use std::str::FromStr;
 
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand, ValueEnum};
-use client::{
-    Admin,
-    admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ResourceType},
-};
+use client::admin::{ConfigChange, ConfigEntry, ConfigOp, ResourceType};
 use tools::config::{self, AlterPlan, Altered, Configs, Selection};
 
+pub(super) mod retention;
+
+use self::retention::WithPlan;
 use super::strs;
 use crate::{
-    ask,
     context::{Context, Out, Shared},
     failure::Usage,
-    terminal::note,
     text::{self, Table},
 };
 
@@ -74,10 +72,10 @@ enum Action {
         /// Remove from a config that is a list; may be repeated
         #[arg(long, value_name = "NAME=VALUE")]
         subtract: Vec<Assignment>,
-        /// Only check whether the change is possible
+        /// Only check whether the change is possible, and show which records it would delete
         #[arg(long)]
         dry_run: bool,
-        /// Do not ask before retention may delete the records of a compacted topic
+        /// Do not ask before a stricter retention or cleanup policy deletes records
         #[arg(short, long)]
         yes: bool,
     },
@@ -149,22 +147,6 @@ pub(super) fn resets(names: &[String]) -> Vec<ConfigChange> {
     names.iter().map(|name| ConfigChange { name: name.clone(), op: ConfigOp::Delete, value: None }).collect()
 }
 
-/// Warns if retention would begin to delete in a compacted topic. At a terminal it also asks, unless `yes` is the
-/// answer already: afterwards there is no time to take the change back.
-pub(super) async fn confirm_policy(
-    admin: &Admin,
-    resource: &ConfigResource,
-    changes: &[ConfigChange],
-    yes: bool,
-) -> Result<()> {
-    let Some(warning) = tools::cleanup_policy::warning(admin, resource, changes).await else { return Ok(()) };
-    note!("warning: {warning}");
-    if !yes && ask::is_anyone_there() && !ask::agrees("Change the policy?")? {
-        bail!("nothing has changed");
-    }
-    Ok(())
-}
-
 /// Runs the command.
 pub(crate) async fn run(context: &mut Context, command: &Config) -> Result<()> {
     match &command.action {
@@ -183,9 +165,9 @@ pub(crate) async fn run(context: &mut Context, command: &Config) -> Result<()> {
             let resource = config::resource((*kind).into(), name)?;
             let plan = AlterPlan::new(resource.clone(), changes.clone())?;
             let admin = context.admin().await?;
-            confirm_policy(&admin, &resource, &changes, *yes || *dry_run).await?;
-            let altered = plan.apply(&admin, *dry_run).await?;
-            context.out.print(&altered, |out, Altered { resource, changes, dry_run, note }| {
+            let retention = retention::confirm(&admin, &resource, &changes, *yes || *dry_run).await?;
+            let altered = WithPlan(plan.apply(&admin, *dry_run).await?, retention);
+            context.out.print(&altered, |out, WithPlan(Altered { resource, changes, dry_run, note }, _)| {
                 print_changed(out, &config::label(resource), changes, None, *dry_run, note.as_deref())
             })
         }

@@ -15,7 +15,10 @@ use std::{
 
 use anyhow::{Context as _, Error, Result, anyhow, bail};
 use clap::{Args, ValueEnum};
-use client::producer::{Acks, ProduceError, Producer, ProducerOptions};
+use client::{
+    Admin,
+    producer::{Acks, ProduceError, Producer, ProducerOptions},
+};
 use protocol::records::{Compression, CompressionType};
 use tokio::{
     signal::unix::{SignalKind, signal},
@@ -37,6 +40,7 @@ use crate::{
     units,
 };
 
+mod expired;
 mod report;
 
 /// How long to wait for another line before sending.
@@ -159,7 +163,10 @@ pub(crate) struct Produce {
     id_in: Option<IdIn>,
     #[command(flatten)]
     place: super::schema::Place,
-    /// Print nothing on success
+    /// Do not ask before importing a file with records that are older than the topic's retention
+    #[arg(short, long)]
+    yes: bool,
+    /// Print nothing on success, except warnings
     #[arg(short, long)]
     quiet: bool,
 }
@@ -257,10 +264,13 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
         ..ProducerOptions::default()
     };
     let (is_idempotent, skip) = (options.idempotent, command.skip.clone().unwrap_or_default());
+    let (admin, program) = (Admin::new(cluster.clone()), context.out.program.clone());
+    let expiry = expired::confirm(&admin, command, &program).await?;
     let import = Import::new(cluster, options, command.topic.clone(), layout, skip).await;
     let mut import = import.inspect_err(|_| context.epilogue.push(report::NOTHING_WRITTEN.to_owned()))?;
-    let written = if command.transactional_id.is_none() {
-        if let Err(error) = write_until_signal(command, input, &mut import, is_idempotent).await {
+    import.count_expired(expiry.clone());
+    let (expired, written) = if command.transactional_id.is_none() {
+        if let Err(error) = write_until_signal(command, input, &mut import, is_idempotent, &program).await {
             if command.delete.is_empty() {
                 report::failed(context, command, &import, &error);
             } else if import.lines() > 0 {
@@ -269,7 +279,7 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
             return Err(error);
         }
         warn_of_short_input(command, &import);
-        import.finish().1
+        (import.expired().map(|(_, count)| count), import.finish().1)
     } else {
         let mut interrupted = std::pin::pin!(async {
             let result = stopped().await;
@@ -278,7 +288,7 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
         let mut result = tokio::select! {
             biased;
             result = &mut interrupted => result,
-            result = write(command, input, &mut import) => result,
+            result = write(command, input, &mut import, &program) => result,
         };
         if result.is_ok() {
             result = tokio::select! {
@@ -290,13 +300,17 @@ pub(crate) async fn run(context: &mut Context, command: &Produce) -> Result<()> 
         if result.is_ok() {
             warn_of_short_input(command, &import);
         }
+        let expired = import.expired().map(|(_, count)| count);
         let (producer, written) = import.finish();
         match result {
             Ok(()) => commit(producer).await?,
             Err(error) => return Err(abort(producer, error).await),
         }
-        written
+        (expired, written)
     };
+    if let Some((expiry, count)) = expiry.zip(expired) {
+        expired::report(&admin, command, &expiry, count).await;
+    }
     if command.quiet { Ok(()) } else { report::written(&mut context.out, command, &written) }
 }
 
@@ -342,13 +356,19 @@ fn layout(command: &Produce) -> Result<Layout, Usage> {
 }
 
 /// Writes without a transaction. After a signal, it has the exit code of a process that this signal has ended.
-async fn write_until_signal(command: &Produce, input: Lines, import: &mut Import, is_idempotent: bool) -> Result<()> {
+async fn write_until_signal(
+    command: &Produce,
+    input: Lines,
+    import: &mut Import,
+    is_idempotent: bool,
+    program: &str,
+) -> Result<()> {
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let exit_code = tokio::select! {
         biased;
         _ = interrupt.recv() => 130,
         _ = terminate.recv() => 143,
-        result = write(command, input, import) => return result,
+        result = write(command, input, import, program) => return result,
     };
     // This repeats the batches that were under way, which only their numbers make safe.
     if is_idempotent {
@@ -394,7 +414,7 @@ enum Chunk {
 }
 
 /// Sends the lines until the input ends.
-async fn write(command: &Produce, input: Lines, import: &mut Import) -> Result<()> {
+async fn write(command: &Produce, input: Lines, import: &mut Import, program: &str) -> Result<()> {
     let (sender, mut chunks) = mpsc::channel(CHUNKS);
     let is_text = command.input == InputArg::Text;
     let keys = command.delete.iter().map(|key| key.clone().into_bytes()).collect::<Vec<_>>();
@@ -413,6 +433,7 @@ async fn write(command: &Produce, input: Lines, import: &mut Import) -> Result<(
                 chunks.recv().await
             }
         };
+        let has_warned = import.expired().is_some();
         let taken = match chunk {
             None => return Ok(import.flush().await?),
             Some(Chunk::Lines(lines)) => import.add(lines).await,
@@ -420,6 +441,10 @@ async fn write(command: &Produce, input: Lines, import: &mut Import) -> Result<(
             Some(Chunk::TooLong(len)) => import.add_too_long(len),
             Some(Chunk::Failed(error)) => break Error::from(error).context("cannot read the records"),
         };
+        // Warn at once, because the next retention check may come before the input ends.
+        if let Some((expiry, _)) = import.expired().filter(|_| !has_warned) {
+            expired::warn(command, expiry, "records", program);
+        }
         match taken {
             Ok(()) => {}
             Err(ImportError::Produce(error)) => return Err(error.into()),

@@ -24,7 +24,7 @@ mod trim;
 
 use super::{
     cluster::replicas,
-    config::{self, Assignment},
+    config::{self, Assignment, retention::WithPlan},
     if_empty, note_hidden, print_deletions, strs,
 };
 use crate::{
@@ -105,10 +105,10 @@ enum Action {
         /// Reset a config to the broker's value; may be repeated
         #[arg(long, value_name = "NAME")]
         unset: Vec<String>,
-        /// Only check whether the change is possible
+        /// Only check whether the change is possible, and show which records it would delete
         #[arg(long)]
         dry_run: bool,
-        /// Do not ask before retention may delete the records of a compacted topic
+        /// Do not ask before a stricter retention or cleanup policy deletes records
         #[arg(short, long)]
         yes: bool,
     },
@@ -192,8 +192,9 @@ pub(crate) async fn run(context: &mut Context, command: &Topic) -> Result<()> {
             }
             let plan = AlterPlan::new(&admin, name, *partitions, changes.clone()).await?;
             let resource = ConfigResource { kind: ResourceType::Topic, name: name.clone() };
-            config::confirm_policy(&admin, &resource, &changes, *yes || *dry_run).await?;
-            out.print(&plan.apply(&admin, *dry_run).await?, print_altered)
+            let retention = config::retention::confirm(&admin, &resource, &changes, *yes || *dry_run).await?;
+            let altered = WithPlan(plan.apply(&admin, *dry_run).await?, retention);
+            out.print(&altered, |out, WithPlan(altered, _)| print_altered(out, altered))
         }
         Action::Trim(command) => trim::run(out, &admin, command).await,
         Action::Elect(command) => elect::run(out, &admin, command).await,

@@ -228,6 +228,47 @@ impl Admin {
         Ok(all)
     }
 
+    /// Some configs of one broker or of many topics, by resource name. Each entry is followed by its synonyms: the
+    /// values in all layers, including the overridden ones.
+    ///
+    /// # Errors
+    /// There was no response.
+    pub async fn describe_config_layers(
+        &self,
+        resources: &[ConfigResource],
+        names: &[&str],
+    ) -> Result<SortedMap<String, Result<Vec<ConfigEntry>, Refusal>>, AdminError> {
+        let mut all = SortedMap::new();
+        for chunk in resources.chunks(TOPICS_MAX) {
+            let resources = chunk.iter().map(|resource| DescribeConfigsResource {
+                resource_type: resource.kind as i8,
+                resource_name: (&resource.name).into(),
+                configuration_keys: Some(names.iter().map(|&name| name.into()).collect()),
+            });
+            let request = DescribeConfigsRequest {
+                resources: resources.collect(),
+                include_synonyms: true,
+                include_documentation: false,
+            };
+            let answer = self.cluster.call(who_knows(&chunk[0]), &request).await?;
+            for found in answer.read::<DescribeConfigsRequest<'_>>().map_err(ClusterError::from)?.results {
+                let mut entries = Vec::new();
+                for config in &found.configs {
+                    entries.push(entry(config));
+                    entries.extend(config.synonyms.iter().map(|synonym| ConfigEntry {
+                        name: owned(&synonym.name),
+                        value: synonym.value.as_ref().map(owned),
+                        source: ConfigSource::of(synonym.source),
+                        ..entry(config)
+                    }));
+                }
+                let checked = Refusal::check(found.error_code, found.error_message.as_ref());
+                all.insert(owned(&found.resource_name), checked.map(|()| entries));
+            }
+        }
+        Ok(all)
+    }
+
     /// Changes some configs of a resource, and leaves the others unchanged.
     ///
     /// # Errors

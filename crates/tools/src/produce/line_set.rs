@@ -46,7 +46,8 @@ impl LineSet {
         &self.0
     }
 
-    pub(super) fn contains(&self, line: u64) -> bool {
+    #[must_use]
+    pub fn contains(&self, line: u64) -> bool {
         self.0.get(self.0.partition_point(|range| range.end <= line)).is_some_and(|range| range.start <= line)
     }
 

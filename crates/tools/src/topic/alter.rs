@@ -47,7 +47,7 @@ impl AlterPlan {
                 let risk = format!("with another number of partitions, the {state} of {users} could get lost");
                 return Err(OperationError::Rejected(format!("topic '{name}': it is in use: {risk}")));
             }
-            // Before any config changes: a shorter retention deletes records at once.
+            // Before any config changes: a rejected partition count must not leave half of the change applied.
             admin.create_partitions(name, count, true).await.map_err(about("topic", name))?;
         }
         Ok(Self { name: name.to_owned(), partitions, changes })

@@ -1,5 +1,7 @@
 //! Which groups read some topics, and how far they are. A plan that gives up records shows what that means for them.
 
+use std::ops::Range;
+
 use client::{
     Admin,
     admin::{AdminError, GroupListing},
@@ -13,15 +15,15 @@ use crate::{group, human};
 
 /// The groups that read some topics.
 #[derive(Debug, Default)]
-pub(super) struct Readers {
+pub(crate) struct Readers {
     /// The offsets of each group in these topics. A group whose members have committed nothing yet has none.
-    pub(super) groups: SortedMap<String, SortedMap<TopicPartition, Offset>>,
+    pub(crate) groups: SortedMap<String, SortedMap<TopicPartition, Offset>>,
     /// Why there may be more.
-    pub(super) unknown: Vec<String>,
+    pub(crate) unknown: Vec<String>,
 }
 
 impl Readers {
-    pub(super) async fn of(admin: &Admin, topics: &[&str]) -> Self {
+    pub(crate) async fn of(admin: &Admin, topics: &[&str]) -> Self {
         let mut readers = Self::default();
         let all = match group::list(admin).await {
             Ok(all) => all,
@@ -53,6 +55,12 @@ impl Readers {
         }
         readers
     }
+}
+
+/// How many of these records a group at `position` has not read. Without a position, it has read none.
+pub(crate) fn unread(records: Range<Offset>, position: Option<&Offset>) -> i64 {
+    let next = position.map_or(records.start, |offset| records.start.max(*offset));
+    (records.end.0 - next.0).max(0)
 }
 
 /// Whether its members may get partitions that they do not have yet.

@@ -17,7 +17,7 @@ use protocol::{
 use serde_json::{Value, json};
 
 use super::{
-    readers::Readers,
+    readers::{self, Readers},
     select::{select_one, tiered_among},
 };
 use crate::{
@@ -264,13 +264,9 @@ async fn delete_alone(admin: &Admin, cut: &mut Cut) -> Result<(), OperationError
     deleted.map(drop).map_err(about("partition", &cut.partition.to_string()))
 }
 
-/// How many of the records that go a group has not read. Without an offset, it has read none.
+/// How many of the records that go a group has not read.
 fn unread(cuts: &[Cut], offsets: &SortedMap<TopicPartition, Offset>) -> i64 {
-    let missed = |cut: &Cut| {
-        let next = offsets.get(&cut.partition).map_or(cut.start, |offset| cut.start.max(*offset));
-        (cut.new_start.0 - next.0).max(0)
-    };
-    cuts.iter().map(missed).sum()
+    cuts.iter().map(|cut| readers::unread(cut.start..cut.new_start, offsets.get(&cut.partition))).sum()
 }
 
 /// The offset of each partition at a position, in the same order.
