@@ -1,7 +1,7 @@
 //! A node's role as a broker: its requests to the controller. They are messages even where both roles share a node.
 //!
 //! Each part has a `step` that handles the response to its last request and sends the next one. The worker `metadata`
-//! calls them.
+//! calls them, except that the worker `raft` drives [`membership`].
 //!
 //! | part | sends |
 //! |---|---|
@@ -79,7 +79,7 @@ impl ControllerChannel<'_> {
         self.ask_on(Destination::Controller, request)
     }
 
-    /// Like [`ask`](Self::ask), for changes of the voters. They have a connection of their own, because heartbeats
+    /// Like [`ask`](Self::ask), for changes of the voters. They have a connection of their own, because ISR changes
     /// cannot wait for them.
     pub(crate) fn ask_for_voters<R: Request<'static> + Encode + Send + 'static>(
         &self,
@@ -94,10 +94,7 @@ impl ControllerChannel<'_> {
         request: R,
     ) -> Option<PendingResponse> {
         let asked = self.outbox.ask(destination(self.controller?), request, self.now.plus_ms(ANSWER_MS));
-        // The worker polls this node's requests to itself anyway, so they need no waker.
-        if self.is_remote() {
-            asked.notify(self.waker);
-        }
+        asked.notify(self.waker);
         Some(asked)
     }
 
@@ -109,7 +106,7 @@ impl ControllerChannel<'_> {
             Poll::Ready(answer) => answer,
             Poll::Pending
                 if self.controller.is_some_and(|id| {
-                    ![Destination::Controller(id), Destination::Voters(id)].contains(&request.destination())
+                    !request.destination().is_controller(id) && request.destination() != Destination::Voters(id)
                 }) =>
             {
                 Err(NoResponse::Disconnected)
@@ -138,6 +135,8 @@ pub struct Broker {
     pub forwarding: Forwarding,
     /// Its requests to the controller on this same node.
     pub(crate) own: Mutex<Vec<OwnRequest>>,
+    /// The same for heartbeats.
+    pub(crate) own_heartbeats: Mutex<Vec<OwnRequest>>,
 }
 
 impl Broker {
@@ -152,18 +151,15 @@ impl Broker {
             isr: IsrChanges::default(),
             forwarding: Forwarding::new(waker.clone()),
             own: Mutex::default(),
+            own_heartbeats: Mutex::default(),
         }
     }
 
-    /// Calls `step` of every part. Returns whether one of them had a response.
+    /// Calls `step` of every part but `membership`. Returns whether one of them had a response.
     pub(crate) fn step(&self, speaker: ControllerChannel<'_>, image: &Image) -> bool {
         let has_directories = image.metadata_version().has_directories();
-        let lacks_dirs = image.cluster.broker(speaker.id).is_some_and(|known| {
-            has_directories && known.log_dirs.is_empty() && known.incarnation_id == self.membership.incarnation()
-        });
-        let mut goes_on = self.membership.step(speaker, lacks_dirs);
-        // Without a registration the controller would refuse the others.
-        let speaker = ControllerChannel { epoch: self.membership.epoch(), ..speaker };
+        let mut goes_on = false;
+        // Without a registration, the controller would reject these requests.
         if speaker.epoch >= 0 {
             goes_on |= self.producer_ids.step(speaker);
             goes_on |= has_directories && self.assignments.step(speaker);
@@ -174,7 +170,7 @@ impl Broker {
         goes_on
     }
 
-    /// When to call the parts again if nothing else happens first.
+    /// When to call [`step`](Self::step) again if nothing else happens first.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Monotonic> {
         let retries = [
@@ -184,7 +180,7 @@ impl Broker {
             self.isr.retry_at(),
             self.forwarding.retry_at(),
         ];
-        [self.membership.due()].into_iter().chain(retries).flatten().min()
+        retries.into_iter().flatten().min()
     }
 }
 

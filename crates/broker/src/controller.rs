@@ -12,6 +12,8 @@
 //! A decision that may be split is written in as many batches as it needs. One that must not be split, and is too
 //! large, is refused.
 //!
+//! A decision holds the lock for as long as it takes, so neither Raft nor [`heartbeats`] may wait for that lock.
+//!
 //! Source: Kafka `QuorumController`.
 
 use std::{collections::VecDeque, net::SocketAddr, sync::Arc};
@@ -246,6 +248,8 @@ impl std::error::Error for BeginError {}
 /// The controller of this node, active or not.
 pub struct QuorumController {
     active: Mutex<Option<Active>>,
+    heartbeats: Arc<heartbeats::Heartbeats>,
+    pub(crate) admission: admission::Admission,
     quorum: Arc<Quorum>,
     random: Random,
     node_id: i32,
@@ -284,6 +288,8 @@ impl QuorumController {
     ) -> Self {
         Self {
             active: Mutex::default(),
+            heartbeats: Arc::default(),
+            admission: admission::Admission::default(),
             quorum,
             random,
             node_id: config.node_id,
@@ -410,11 +416,16 @@ impl QuorumController {
         let refuse = |(error, message)| Reply::Now(Ok(request.refuse(error, message)));
         let mut stopwatch = Stopwatch::start();
         let mut locked = self.active.lock();
-        let Some(active) = &mut *locked else { return Reply::Now(Err(NotController)) };
+        // Raft may have moved on before the worker `metadata` could tell this controller.
+        let status = self.quorum.status();
+        let Some(active) = locked.as_mut().filter(|active| status.is_active && status.epoch == active.epoch) else {
+            return Reply::Now(Err(NotController));
+        };
+        self.heartbeats.extend(&mut active.sessions);
         stopwatch.lap(&self.queue_times);
         let around = Circumstances {
             ids: &mut || self.random.uuid(),
-            log_end: self.quorum.status().log_end,
+            log_end: status.log_end,
             now: now.mono,
             incarnation_id: self.registration.incarnation_id,
             sessions: &active.sessions,
@@ -462,11 +473,16 @@ impl QuorumController {
     }
 
     /// Does what is due without a request, if this node leads: fences brokers that have been silent for too long, and
-    /// elects leaders. Call this after this node's own heartbeat, so that a pause of the process does not count as its
-    /// silence.
+    /// elects leaders. Call this after deciding on the heartbeats that arrived before `now`.
     pub(crate) fn tick(&self, now: Now) {
         let mut locked = self.active.lock();
         let Some(active) = &mut *locked else { return };
+        self.heartbeats.extend(&mut active.sessions);
+        // After a pause of the process, this thread may run before the one that sends this node's own heartbeat.
+        let own = active.controller.image().cluster.broker(BrokerId(self.node_id));
+        if let Some(own) = own.filter(|own| own.incarnation_id == self.registration.incarnation_id) {
+            active.sessions.extend(own.id, own.epoch, now.mono);
+        }
         let due = active.controller.next_due(&active.sessions, &active.timetable);
         if now.mono >= due.plus_ms(PAUSE_MS) {
             tracing::warn!("this process has paused: brokers that it could not hear get a whole session");
@@ -534,8 +550,7 @@ impl QuorumController {
     }
 
     /// Notes a heartbeat of a broker, and the address it came from. Returns whether that broker was thought dead.
-    pub(crate) fn heard(&self, id: BrokerId, epoch: i64, from: SocketAddr, now: Now) -> bool {
-        // Release `active` before `failure_detector` is locked: `notice_deaths` locks them in the other order.
+    fn heard(&self, id: BrokerId, epoch: i64, from: SocketAddr, now: Now) -> bool {
         let was_dead = match &*self.active.lock() {
             // The detector forgets a broker that is fenced, and so cannot say.
             Some(active) if active.is_registered(id, epoch) => active.controller.is_thought_dead(id),
@@ -578,7 +593,9 @@ impl QuorumController {
     }
 }
 
+mod admission;
 mod failure_detector;
+mod heartbeats;
 pub mod joining;
 mod lines;
 pub mod registrar;

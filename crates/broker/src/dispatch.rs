@@ -140,6 +140,13 @@ fn try_dispatch(
         Some(Err(_)) => return Ok(Answer::Close(NOT_LOADED)),
         None => None,
     };
+    let may_block = peer.is_controller
+        && image.is_some()
+        && !(startup::is_raft(peer, api.key) || is_handshake(api.key) || api.key == ApiKey::BROKER_HEARTBEAT);
+    let permit = may_block.then(|| node.controller.admission.try_acquire());
+    if matches!(permit, Some(None)) {
+        return Ok(Answer::Close("too many requests are waiting for the controller"));
+    }
     let is_own =
         image.is_none() || peer.is_controller && is_between_nodes() && node.outbox.is_own_connection(&peer.address);
     let room = Room::new(node.settings.answer_bytes_max);

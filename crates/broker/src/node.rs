@@ -64,6 +64,7 @@ use crate::{
 mod calls;
 mod last_stop;
 mod progress;
+mod publisher;
 mod waiting;
 
 use calls::Calls;
@@ -207,6 +208,7 @@ pub struct Node {
     /// For workers that run by the clock only. It never wakes them; closing it stops them when the node stops.
     pub stopping: Notify,
     pub(crate) start: Start,
+    pub(crate) publisher: publisher::Publisher,
     /// How far this node has got with leaving its cluster.
     pub(crate) leaving: Mutex<Leaving>,
 }
@@ -282,13 +284,14 @@ impl Node {
             Arc::clone(&replicas),
             Arc::clone(&notifies.effects),
         );
+        let publisher = publisher::Publisher::default();
         let broker = Broker::new(
             Membership::new(
                 introduction,
                 config.quorum.broker_heartbeat_interval_ms,
                 config.quorum.broker_session_timeout_ms,
             ),
-            &quorum.waker(),
+            &publisher.waker(),
         );
         Ok(Self {
             joiner,
@@ -329,6 +332,7 @@ impl Node {
             workers_changed: Notify::default(),
             stopping: Notify::default(),
             start: Start::default(),
+            publisher,
             leaving: Mutex::default(),
             config,
         })
@@ -364,7 +368,7 @@ impl Node {
         }
         if wakes {
             // The worker `metadata` sends the proposal at once, or catches up on the change.
-            self.quorum.notify().notify_one();
+            self.publisher.notify.notify_one();
         }
     }
 
@@ -385,7 +389,9 @@ impl Node {
     #[must_use]
     pub fn address_of(&self, destination: Destination) -> Option<(String, u16)> {
         match destination {
-            Destination::Quorum(id) | Destination::Controller(id) => self.quorum.address_of(id),
+            Destination::Quorum(id) | Destination::Controller(id) | Destination::Heartbeat(id) => {
+                self.quorum.address_of(id)
+            }
             Destination::Voters(id) => self.quorum.address_of_voter(id),
             Destination::Bootstrap(at) => {
                 let server = self.config.quorum_bootstrap_servers.get(at)?;

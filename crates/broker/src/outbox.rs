@@ -40,6 +40,11 @@ pub(crate) use own::OwnRequest;
 const WAITING_MAX: usize = 1000;
 
 impl Destination {
+    /// Whether this carries a broker's requests to the controller on node `id`.
+    pub(crate) fn is_controller(self, id: BrokerId) -> bool {
+        self == Self::Controller(id) || self == Self::Heartbeat(id)
+    }
+
     /// All connections to one broker, in ascending order.
     fn all_to(id: BrokerId) -> RangeInclusive<Self> {
         Self::Broker { id, purpose: Purpose::Fetch(0) }..=Self::Broker { id, purpose: Purpose::Liveness }
@@ -53,6 +58,8 @@ pub enum Destination {
     Quorum(BrokerId),
     /// The controller listener of a node, for requests of brokers to the active controller.
     Controller(BrokerId),
+    /// The controller listener of a node, for broker heartbeats, which must not queue behind slow requests.
+    Heartbeat(BrokerId),
     /// The controller listener of a node, for changes of the voters. They may take long, and the node may not be known
     /// to the quorum yet. Each request gets a new connection, since the next one may be for another address.
     Voters(BrokerId),
@@ -92,7 +99,9 @@ pub enum Purpose {
 impl fmt::Display for Destination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Quorum(id) | Self::Controller(id) | Self::Voters(id) => write!(f, "controller {id}"),
+            Self::Quorum(id) | Self::Controller(id) | Self::Heartbeat(id) | Self::Voters(id) => {
+                write!(f, "controller {id}")
+            }
             Self::Bootstrap(at) => write!(f, "bootstrap server {}", at + 1),
             Self::Broker { id, .. } => write!(f, "broker {id}"),
         }
@@ -369,11 +378,12 @@ impl Outbox {
         state.posts.get_mut(&destination).filter(|post| post.sender.is_none())?.outgoing.pop_front()
     }
 
-    /// The next request to any destination, for a driver that carries them all.
+    /// The next request to any destination but this node's own controller, for a driver that carries them all.
     #[must_use = "somebody waits for an answer"]
     pub fn take_any(&self) -> Option<(Destination, OutgoingRequest)> {
         let mut state = self.0.lock();
-        let posts = state.posts.iter_mut().filter(|(_, post)| post.sender.is_none());
+        let own = state.own_id;
+        let posts = state.posts.iter_mut().filter(|(to, post)| post.sender.is_none() && !to.is_controller(own));
         posts.into_iter().find_map(|(&destination, post)| Some((destination, post.outgoing.pop_front()?)))
     }
 
@@ -392,7 +402,7 @@ impl Outbox {
         state.dispatcher = Some(dispatcher.clone());
         let own = state.own_id;
         let is_own = |destination: Destination| {
-            destination == Destination::Controller(own) || Destination::all_to(own).contains(&destination)
+            destination.is_controller(own) || Destination::all_to(own).contains(&destination)
         };
         let is_waiting = |destination: Destination, post: &SendQueue| {
             !is_own(destination) && post.sender.is_none() && !post.outgoing.is_empty()

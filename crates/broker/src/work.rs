@@ -24,6 +24,7 @@ use crate::{
     shares::persister::Reach,
 };
 
+mod consensus;
 mod coordinating;
 mod following;
 mod leaving;
@@ -55,7 +56,7 @@ const SMALL_SYNCS_MAX: usize = 256;
 const NEW_TOPIC_REST_MS: u64 = 5_000;
 
 /// Workers that run before the node is up.
-const AT_ONCE: [&str; 2] = ["metadata", "snapshots"];
+const AT_ONCE: [&str; 3] = ["raft", "metadata", "snapshots"];
 
 /// Does one kind of work, step by step.
 pub trait Worker: Send {
@@ -105,12 +106,19 @@ impl fmt::Debug for Work {
 
 /// All background work.
 pub const LIST: &[Work] = &[
-    // Sends heartbeats, syncs the metadata log, publishes committed metadata, and answers requests that waited for it.
+    // Runs Raft, syncs the metadata log, and sends heartbeats. Never waits for `metadata` or the controller.
+    Work {
+        name: "raft",
+        workers: |_| 1,
+        new: |_| Box::<consensus::RaftDriver>::default(),
+        notify: |node| node.quorum.notify(),
+    },
+    // Publishes and applies committed metadata, answers requests that waited for it, and runs the controller's timers.
     Work {
         name: "metadata",
         workers: |_| 1,
-        new: |_| Box::<Committer>::default(),
-        notify: |node| node.quorum.notify(),
+        new: |_| Box::new(Plain(Node::follow_metadata)),
+        notify: |node| &node.publisher.notify,
     },
     // Runs the coordinators' timers. Never waits for a disk.
     Work { name: "timer", workers: |_| 1, new: |_| Box::new(Plain(tick)), notify: |node| &node.notifies.timers },
@@ -377,43 +385,6 @@ enum Stage {
     Begun(SyncJob),
     /// The disk has finished, or failed. The log does not know yet.
     Run(SyncJob, Result<(), DiskError>),
-}
-
-/// Keeps the node in touch with the quorum and the controller, and commits metadata.
-#[derive(Debug, Default)]
-struct Committer(Stage);
-
-impl Worker for Committer {
-    fn step(&mut self, node: &Node, now: Now, _: Pay<'_>) -> Step {
-        match std::mem::take(&mut self.0) {
-            Stage::Nothing => {
-                let due = node.keep_in_touch(now);
-                match node.quorum.begin_commit() {
-                    Some(job) => self.0 = Stage::Begun(job),
-                    None => return due.map_or(Step::Wait, Step::Rest),
-                }
-            }
-            Stage::Begun(job) => {
-                let result = job.run();
-                self.0 = Stage::Run(job, result);
-            }
-            Stage::Run(job, result) => {
-                tracing::debug!(end = %job.end(), ok = result.is_ok(), "the metadata log was synced");
-                if !node.end_commit(&job, result, now) {
-                    // There may have been no space for the files next to the log. The timers of raft go on.
-                    let (soonest, latest) = (now.mono.plus_ms(100), now.mono.plus_ms(1000));
-                    return Step::Rest(node.quorum.poll_timeout().map_or(latest, |due| due.clamp(soonest, latest)));
-                }
-            }
-        }
-        Step::Again
-    }
-
-    fn leave(&mut self, node: &Node, now: Now) {
-        while !matches!(self.0, Stage::Nothing) {
-            self.step(node, now, &mut |_, _, _| true);
-        }
-    }
 }
 
 /// Syncs many partitions with little to sync in one go.

@@ -39,7 +39,7 @@ const WAIT_MS: u64 = 60_000;
 /// How long to wait before sending a request again.
 const RETRY_MS: u64 = 50;
 
-/// The most requests in flight. Heartbeats share their connection and must not queue behind many of them.
+/// The most requests in flight. ISR changes share their connection and must not queue behind many of them.
 const UNDER_WAY_MAX: usize = 3;
 
 /// The most bytes that may wait here. A single request may be larger.

@@ -14,6 +14,7 @@
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use metadata::{
+    Image,
     config::{ServerConfig, server::Listener},
     controller::features,
 };
@@ -29,7 +30,7 @@ use protocol::{
 
 use super::{ControllerChannel, RETRY_MS};
 use crate::{
-    outbox::{NoResponse, PendingResponse, RawResponse},
+    outbox::{Destination, NoResponse, PendingResponse, RawResponse},
     replicas::log_dirs::LogDirs,
 };
 
@@ -250,7 +251,7 @@ impl Membership {
         }
     }
 
-    pub(super) fn due(&self) -> Option<Monotonic> {
+    pub(crate) fn due(&self) -> Option<Monotonic> {
         let state = self.state.lock();
         match (&state.asked, state.stage) {
             (Some(asked), _) => Some(asked.deadline()),
@@ -260,13 +261,24 @@ impl Membership {
         }
     }
 
-    /// `lacks_dirs`: the metadata lack this broker's log directories, although the metadata version supports them.
-    pub(super) fn step(&self, speaker: ControllerChannel<'_>, lacks_dirs: bool) -> bool {
+    /// Handles the last response, and sends the next request if it is due. Returns whether there was a response.
+    ///
+    /// `stalled_since`: since when committed metadata has been waiting to be applied. Heartbeats continue meanwhile,
+    /// but no longer show that this broker's view of the cluster is current.
+    pub(crate) fn step(&self, speaker: ControllerChannel<'_>, image: &Image, stalled_since: Option<Monotonic>) -> bool {
+        let lacks_dirs = image.metadata_version().has_directories()
+            && image
+                .cluster
+                .broker(speaker.id)
+                .is_some_and(|known| known.log_dirs.is_empty() && known.incarnation_id == self.incarnation());
         let state = &mut *self.state.lock();
         let answer = speaker.answer(&mut state.asked);
         let has_answer = answer.is_some();
         if let Some(answer) = answer {
             self.hear(state, answer, speaker.now);
+        }
+        if let Some(since) = stalled_since {
+            state.session.ends = state.session.ends.min(since.plus_ms(self.session_ms));
         }
         if lacks_dirs && !state.is_amended && state.asked.is_none() && state.stage == Stage::Member {
             (state.stage, state.due, state.is_amended) = (Stage::Joining, speaker.now, true);
@@ -281,16 +293,19 @@ impl Membership {
                     previous_broker_epoch: self.previous_epoch.load(Ordering::Acquire),
                     ..self.introduction.clone()
                 }),
-                Stage::Member | Stage::Leaving => speaker.ask(BrokerHeartbeatRequest {
-                    broker_id: speaker.id,
-                    broker_epoch: state.epoch,
-                    current_metadata_offset: speaker.applied,
-                    want_fence: false,
-                    want_shut_down: state.stage == Stage::Leaving,
-                    offline_log_dirs: state.failed_dirs.clone(),
-                    // Until then, the broker may not have read its configs.
-                    cordoned_log_dirs: state.cordoned_dirs.clone().filter(|_| state.epoch <= speaker.applied.0),
-                }),
+                Stage::Member | Stage::Leaving => speaker.ask_on(
+                    Destination::Heartbeat,
+                    BrokerHeartbeatRequest {
+                        broker_id: speaker.id,
+                        broker_epoch: state.epoch,
+                        current_metadata_offset: speaker.applied,
+                        want_fence: false,
+                        want_shut_down: state.stage == Stage::Leaving,
+                        offline_log_dirs: state.failed_dirs.clone(),
+                        // Until then, the broker may not have read its configs.
+                        cordoned_log_dirs: state.cordoned_dirs.clone().filter(|_| state.epoch <= speaker.applied.0),
+                    },
+                ),
                 Stage::Gone => return has_answer,
             };
             state.has_nobody = state.asked.is_none();

@@ -240,11 +240,12 @@ impl QuorumController {
     /// Asks brokers that may be dead, and moves leadership away from those that are.
     pub(crate) fn notice_deaths(&self, published: &Published, outbox: &Outbox, now: Now) {
         let (waker, (mark, image)) = (self.quorum.waker(), published.latest());
-        let state = &mut *self.failure_detector.state.lock();
+        // Every closing connection locks `state`, so it is never held while waiting for the controller.
+        let (is_active, mut refusing, mut vacated) = (self.is_active(), Vec::new(), Vec::new());
+        let mut state = self.failure_detector.state.lock();
         if std::mem::replace(&mut state.seen, mark.end) != mark.end {
             state.follow(published.broker_id(), &self.failure_detector.listener, &image, now.mono);
         }
-        let is_active = self.is_active();
         let becomes_active = state.note_active(is_active);
         // If no broker is well, this machine itself may be cut off.
         let is_connected = image.cluster.is_active(published.broker_id()) || state.brokers.values().any(Known::is_well);
@@ -264,10 +265,8 @@ impl QuorumController {
                 known.asked = None;
                 known.hear(answer.map(drop), now.mono);
                 match known.opinion {
-                    Opinion::Dead if is_connected && known.has_answered => {
-                        self.note_refusing(id, known.epoch, true, now)
-                    }
-                    Opinion::Dead if known.is_claimed => self.note_vacated(id, known.epoch),
+                    Opinion::Dead if is_connected && known.has_answered => refusing.push((id, known.epoch)),
+                    Opinion::Dead if known.is_claimed => vacated.push((id, known.epoch)),
                     Opinion::Dead => known.opinion = Opinion::Lives,
                     _ => {}
                 }
@@ -287,6 +286,9 @@ impl QuorumController {
                 }
             }
         }
+        drop(state);
+        refusing.into_iter().for_each(|(id, epoch)| self.note_refusing(id, epoch, true, now));
+        vacated.into_iter().for_each(|(id, epoch)| self.note_vacated(id, epoch));
     }
 
     /// Handles a process that wants to register as a broker that is registered already. Asks whether that broker is
@@ -311,6 +313,7 @@ impl QuorumController {
 
     /// Notes that a connection to this node's controller has ended.
     pub fn connection_ended(&self, from: SocketAddr, now: Monotonic) {
+        self.heartbeats.connection_ended(from);
         if self.failure_detector.connection_ended(from, now) {
             self.quorum.wake();
         }

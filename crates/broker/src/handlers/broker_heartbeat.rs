@@ -17,9 +17,5 @@ pub fn handle(
     request: BrokerHeartbeatRequest,
     now: Now,
 ) -> Reply<BrokerHeartbeatResponse> {
-    if node.controller.heard(request.broker_id, request.broker_epoch, cx.peer.address, now) {
-        node.metrics.false_deaths.add(1);
-    }
-    let reason = if request.want_shut_down { "it has shut down" } else { "the broker has asked for it" };
-    node.controller.answer_for(&request, reason.into(), now)
+    node.controller.receive_heartbeat(request, cx.peer.address, &node.published, now)
 }

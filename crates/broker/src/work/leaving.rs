@@ -96,6 +96,8 @@ impl Node {
     pub fn close(&self, now: Now) -> Result<(), CloseError> {
         let _waiting = storage::disk::wait_in_shortage();
         self.replicas.dirs.all().filter(|dir| !dir.is_offline()).for_each(|dir| dir.log_dir.make_room_to_stop());
+        // The worker `raft` may have stopped last. Apply its commits while the logs are still open.
+        self.follow_quorum(now);
         self.leave_alone(now);
         if let Some(reason) = self.trouble() {
             return Err(CloseError::Append(AppendFailed::Broken(reason)));

@@ -1,12 +1,13 @@
-//! Commits metadata: syncs the metadata log, publishes the new image, applies the change to the replicas and then to
-//! the coordinators, and answers the requests that waited for it.
+//! The worker `metadata` acts on what [Raft](super::consensus) has committed: it publishes the new image, applies the
+//! change to the replicas and then to the coordinators, and answers the requests that waited for it. It also runs the
+//! controller's timers and the broker's requests to the controller. Any of this may take long.
 //!
 //! Source: Kafka `BrokerMetadataPublisher`.
 
 use metadata::{Delta, config::ResourceType};
-use protocol::types::{Monotonic, Now, Offset};
-use storage::{DiskError, SyncJob};
+use protocol::types::{LeaderEpoch, Now, Offset};
 
+use super::Step;
 use crate::{
     controller::BeginError,
     node::Node,
@@ -15,42 +16,51 @@ use crate::{
 };
 
 impl Node {
-    /// Keeps in touch with the quorum and the controller, and commits everything that the controller has decided.
+    /// Does the work of `raft` and `metadata` until none is left, while these workers do not run.
     pub(super) fn commit_metadata(&self, now: Now) {
+        while self.step_metadata_workers(now) {}
+    }
+
+    /// One round of [`commit_metadata`](Self::commit_metadata). Returns whether another may make progress.
+    pub(super) fn step_metadata_workers(&self, now: Now) -> bool {
         self.keep_in_touch(now);
-        while let Some(job) = self.quorum.begin_commit() {
-            let result = job.run();
-            if !self.end_commit(&job, result, now) {
-                return;
+        let step = self.follow_metadata(now);
+        match self.quorum.begin_commit() {
+            Some(job) if self.quorum.end_commit(&job, job.run(), now) => true,
+            Some(_) => {
+                // The records themselves may have been committed.
+                self.follow_quorum(now);
+                false
             }
+            None => step == Step::Again,
         }
     }
 
-    /// Runs elections, handles responses of other nodes, continues this node's start, and sends heartbeats. Only one
-    /// thread at a time may call it.
-    ///
-    /// # Returns
-    /// When to call it again if nothing else happens first.
-    pub(super) fn keep_in_touch(&self, now: Now) -> Option<Monotonic> {
-        self.quorum.tick(now);
+    /// One step of the worker `metadata`. Only one thread at a time may call it.
+    pub(super) fn follow_metadata(&self, now: Now) -> Step {
+        let raft_inputs = || (self.quorum.status().log_end, self.publisher.applied(), self.talks());
+        let before = raft_inputs();
+        // Read this first: Raft keeps committing, so a starting node might never reach the latest high watermark.
+        let committed = self.quorum.has_caught_up().then(|| self.quorum.status().high_watermark);
         self.follow_quorum(now);
-        self.go_on_starting(now);
-        self.talk(now);
-        // The start may have waited for one of these responses.
-        self.go_on_starting(now);
+        self.go_on_starting(committed, now);
+        let has_responded = self.talk(now) | self.controller.decide_heartbeats(&self.metrics);
         if self.config.roles.controller {
             self.controller.notice_deaths(&self.published, &self.outbox, now);
         }
-        let compare_at = self.controller.compare_logs(&self.outbox, now, &self.quorum.waker());
+        let compare_at = self.controller.compare_logs(&self.outbox, now, &self.publisher.waker());
         self.controller.tick(now);
         self.logins.tick(now);
         if let Some(authorizer) = &self.authorizer {
             authorizer.tick(now.mono);
         }
-        let catch_up_at = self.catch_up(now);
+        let catch_up_at = self.publisher.in_broker(|| self.catch_up(now));
+        if has_responded || raft_inputs() != before {
+            self.quorum.wake();
+            return Step::Again;
+        }
         let role = if self.talks() { self.broker.poll_timeout() } else { None };
         let due = [
-            self.quorum.poll_timeout(),
             role,
             self.registrar.retry_at(now.mono),
             self.joiner.as_ref().and_then(|joiner| joiner.retry_at(now.mono)),
@@ -60,18 +70,7 @@ impl Node {
             compare_at,
             catch_up_at,
         ];
-        due.into_iter().flatten().min()
-    }
-
-    /// Takes the result of a sync of the metadata log, publishes what it committed, and answers the requests that
-    /// waited for that. Returns whether the sync succeeded.
-    pub(super) fn end_commit(&self, job: &SyncJob, result: Result<(), DiskError>, now: Now) -> bool {
-        let is_synced = self.quorum.end_commit(job, result, now);
-        self.follow_quorum(now);
-        self.quorum.ask_for_snapshot();
-        self.go_on_starting(now);
-        self.talk(now);
-        is_synced
+        due.into_iter().flatten().min().map_or(Step::Wait, Step::Rest)
     }
 
     /// Gives up the leadership of the metadata quorum, if this node has it. The node may stand for election again.
@@ -85,18 +84,7 @@ impl Node {
         for news in self.quorum.take_news() {
             let followed = match news {
                 News::Committed(high_watermark) => self.show_committed(high_watermark, now),
-                News::Leads(epoch) => match self.controller.lead(epoch, &self.published, now) {
-                    // Publish what was committed while there was no controller.
-                    Ok(()) => self.show_committed(self.quorum.status().high_watermark, now),
-                    // The process was paused, and another node was elected meanwhile.
-                    Err(BeginError::Append(AppendFailed::NotLeader)) => Ok(()),
-                    // `wake` lets the quorum give up the leadership.
-                    Err(BeginError::Append(AppendFailed::NoRoom)) if !self.quorum.is_alone() => {
-                        self.quorum.wake();
-                        Ok(())
-                    }
-                    Err(error) => Err(AppendFailed::broken(&error)),
-                },
+                News::Leads(epoch) => self.activate_controller(epoch, now),
                 News::Resigned(epoch) => {
                     self.controller.resign(epoch);
                     Ok(())
@@ -108,9 +96,34 @@ impl Node {
         }
     }
 
+    /// Raft keeps running meanwhile, so the leadership may be lost, and the log truncated, at any point.
+    fn activate_controller(&self, epoch: LeaderEpoch, now: Now) -> Result<(), AppendFailed> {
+        let leading = || Some(self.quorum.status()).filter(|status| status.is_active && status.epoch == epoch);
+        let Some(status) = leading() else { return Ok(()) };
+        match self.controller.lead(epoch, &self.published, now) {
+            // Publish what was committed while there was no controller. A high watermark of a later epoch could cover
+            // records of this controller that were truncated.
+            Ok(()) => self.show_committed(status.high_watermark, now),
+            Err(BeginError::Append(AppendFailed::NotLeader)) => Ok(()),
+            Err(BeginError::Load(_)) if leading().is_none() => Ok(()),
+            // `wake` lets the quorum give up the leadership.
+            Err(BeginError::Append(AppendFailed::NoRoom)) if !self.quorum.is_alone() => {
+                self.quorum.wake();
+                Ok(())
+            }
+            Err(error) => Err(AppendFailed::broken(&error)),
+        }
+    }
+
     fn show_committed(&self, high_watermark: Offset, now: Now) -> Result<(), AppendFailed> {
-        let committed = self.controller.committed(high_watermark, &self.published);
-        let (committed, answerable) = committed.map_err(|error| AppendFailed::broken(&error))?;
+        let (committed, answerable) = loop {
+            let log_start = self.quorum.status().log_start;
+            match self.controller.committed(high_watermark, &self.published) {
+                // A snapshot from the leader has replaced the records while they were being read.
+                Err(_) if self.quorum.status().log_start != log_start => {}
+                committed => break committed.map_err(|error| AppendFailed::broken(&error))?,
+            }
+        };
         for Committed { mark, image, delta } in committed {
             let someone_leaves = delta.brokers_changed.iter().any(|id| image.cluster.is_leaving(*id));
             self.published.publish(mark, image);
@@ -125,12 +138,15 @@ impl Node {
             let deleted = delta.topics_deleted.keys().chain(&delta.topics_passed);
             deleted.for_each(|id| self.replicas.remote.forget_topic(*id, now.mono));
             if self.is_up() {
-                self.apply(&delta, now);
-                if someone_leaves {
-                    self.broker.membership.confirm(now.mono);
-                }
+                self.publisher.in_broker(|| self.apply(&delta, now));
+            }
+            self.publisher.advance(mark.end, mark.end);
+            if someone_leaves && self.is_up() {
+                self.broker.membership.confirm(now.mono);
             }
         }
+        self.publisher.advance(self.published.offset(), high_watermark);
+        self.quorum.ask_for_snapshot();
         answerable.into_iter().for_each(|waiting| waiting.answer());
         Ok(())
     }

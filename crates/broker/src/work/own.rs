@@ -1,5 +1,5 @@
-//! A node's requests to itself. [`Node::talk`] handles those to its controller, [`OwnRequests`] those from one broker
-//! to another. They take the same path as requests between nodes, but need no connection.
+//! A node's requests to itself. [`Node::serve_own`] handles those to its controller, [`OwnRequests`] those from one
+//! broker to another. They take the same path as requests between nodes, but need no connection.
 //!
 //! So a partition leader can ask a transaction coordinator without caring whether it is on the same node, and holds no
 //! lock while it waits.
@@ -45,23 +45,39 @@ impl Node {
         self.config.roles.broker && self.may_join() && (self.is_up() || !self.logins.configs.holds_broker())
     }
 
-    /// Sends the broker's requests to the controller, and handles the responses. Requests to this same node are handled
-    /// right here. Those that have to wait are answered after the next commit.
+    pub(super) fn controller_channel<'a>(&'a self, waker: &'a Waker, now: Now) -> ControllerChannel<'a> {
+        ControllerChannel {
+            outbox: &self.outbox,
+            controller: self.quorum.leader(),
+            id: self.broker_id,
+            epoch: self.broker.membership.epoch(),
+            applied: self.publisher.applied().plus(-1),
+            now: now.mono,
+            waker,
+        }
+    }
+
+    /// Handles this node's requests to its own controller. Those without a response yet stay in `pending`. Returns
+    /// whether a request began or ended.
+    pub(super) fn serve_own(&self, to: Destination, pending: &mut Vec<OwnRequest>, waker: &Waker, now: Now) -> bool {
+        let mut is_any = false;
+        while let Some(outgoing) = self.outbox.take(to) {
+            is_any = true;
+            pending.extend(begin(self, &outgoing, true, now));
+        }
+        let count = pending.len();
+        pending.retain_mut(|request| !request.end(&self.outbox, now, waker));
+        is_any || pending.len() < count
+    }
+
+    /// Sends the broker's requests other than heartbeats to the controller, and handles the responses. Requests to this
+    /// same node are decided right here. Returns whether anything happened.
     ///
     /// Takes the node's locks, so the caller must hold none of them.
-    pub(super) fn talk(&self, now: Now) {
-        let mut own = self.broker.own.lock();
-        let (destination, waker) = (Destination::Controller(self.broker_id), self.quorum.waker());
+    pub(super) fn talk(&self, now: Now) -> bool {
+        let (mut own, waker, mut is_any) = (self.broker.own.lock(), self.publisher.waker(), false);
         loop {
-            let speaker = ControllerChannel {
-                outbox: &self.outbox,
-                controller: self.quorum.leader(),
-                id: self.broker_id,
-                epoch: self.broker.membership.epoch(),
-                applied: self.published.offset().plus(-1),
-                now: now.mono,
-                waker: &waker,
-            };
+            let speaker = self.controller_channel(&waker, now);
             self.broker.isr.propose(self.replicas.take_proposing());
             let mut goes_on = self.talks() && self.broker.step(speaker, &self.image());
             goes_on |= self.may_join() && self.config.roles.controller && self.registrar.step(speaker, &self.image());
@@ -71,18 +87,11 @@ impl Node {
             for (partition, follows) in self.broker.isr.take_follows() {
                 self.follow(&partition, follows);
             }
-            while let Some(outgoing) = self.outbox.take(destination) {
-                goes_on = true;
-                own.extend(begin(self, &outgoing, true, now));
-            }
-            own.retain_mut(|request| {
-                let is_answered = request.end(&self.outbox, now, &waker);
-                goes_on |= is_answered;
-                !is_answered
-            });
+            goes_on |= self.serve_own(Destination::Controller(self.broker_id), &mut own, &waker, now);
             if !goes_on {
-                return;
+                return is_any;
             }
+            is_any = true;
         }
     }
 }

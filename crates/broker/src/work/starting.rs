@@ -17,7 +17,7 @@
 use std::sync::{Arc, atomic::Ordering};
 
 use metadata::config::ServerConfig;
-use protocol::types::Now;
+use protocol::types::{Now, Offset};
 use storage::{Disk, disk::wait_in_shortage};
 
 use crate::node::{Node, OpenError};
@@ -30,7 +30,7 @@ impl Node {
     /// metadata log.
     ///
     /// A node that is the only voter [is up](Self::is_up) when this returns: elected, registered, and with its
-    /// partitions. Any other joins its cluster later, with the help of the worker `metadata`.
+    /// partitions. Any other joins its cluster later, with the help of the workers `raft` and `metadata`.
     ///
     /// # Errors
     /// A log directory is unusable. The message says what to do about it.
@@ -46,12 +46,7 @@ impl Node {
     fn start_alone(&self, now: Now) -> Result<(), OpenError> {
         let _waiting = wait_in_shortage();
         while !self.is_up() {
-            self.keep_in_touch(now);
-            let goes_on = self.is_up()
-                || self.quorum.begin_commit().is_some_and(|job| {
-                    let result = job.run();
-                    self.end_commit(&job, result, now)
-                });
+            let goes_on = self.step_metadata_workers(now) || self.is_up();
             if let Some(error) = self.start.failed.lock().take() {
                 let is_full = matches!(&error, OpenError::Disk(error) if error.is_full());
                 return Err(self.quorum.why_no_room().filter(|_| is_full).map_or(error, OpenError::Register));
@@ -65,14 +60,15 @@ impl Node {
         Ok(())
     }
 
-    /// Takes the next step of the start if its condition is met.
-    pub(super) fn go_on_starting(&self, now: Now) {
+    /// Takes the next step of the start if its condition is met. `committed` is the high watermark that the node has
+    /// to reach, once Raft has caught up with the leader.
+    pub(super) fn go_on_starting(&self, committed: Option<Offset>, now: Now) {
         if self.is_up() || self.start.failed.lock().is_some() {
             return;
         }
         // A step of the start is not repeated, and a directory that it cannot read would be offline.
         let _waiting = wait_in_shortage();
-        if let Err(error) = self.try_to_go_on(now) {
+        if let Err(error) = self.publisher.in_broker(|| self.try_to_go_on(committed, now)) {
             tracing::error!(%error, "the node cannot start");
             *self.start.failed.lock() = Some(error);
         }
@@ -86,11 +82,11 @@ impl Node {
         }
     }
 
-    fn try_to_go_on(&self, now: Now) -> Result<(), OpenError> {
+    fn try_to_go_on(&self, committed: Option<Offset>, now: Now) -> Result<(), OpenError> {
         let image = self.image();
         let registered = image.cluster.broker(self.broker_id);
         if !self.may_join() {
-            if !self.quorum.has_caught_up() || self.metadata_offset() < self.quorum.status().high_watermark {
+            if committed.is_none_or(|committed| self.metadata_offset() < committed) {
                 return Ok(());
             }
             if self.start.retry_at.lock().is_some_and(|at| now.mono < at) {

@@ -12,10 +12,12 @@ use ::metadata::{
 };
 use protocol::{
     ErrorCode,
+    api::{FRAME_SIZE_LEN, request_frame},
     messages::{
         broker_heartbeat::BrokerHeartbeatRequest,
         broker_registration::{BrokerRegistrationRequest, Feature},
         create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse},
+        vote::VoteRequest,
     },
     stored::metadata::ConfigRecord,
     types::{BrokerId, Monotonic, Now, Offset, Timestamp, Uuid},
@@ -24,10 +26,12 @@ use storage::disk::FaultDisk;
 
 use super::LIST;
 use crate::{
-    answer::Reply,
+    answer::{Answer, Reply},
+    dispatch::dispatch,
     format::{self, Format, Voters},
     node::Node,
     random::Random,
+    request::Peer,
 };
 
 const NOW: Now = Now { mono: Monotonic(0), wall: Timestamp(1_700_000_000_000) };
@@ -142,7 +146,8 @@ fn a_silent_broker_is_fenced_but_not_for_a_pause_of_the_controller() {
     assert!(is_active(&node), "it may have been heard otherwise");
     let resumed_at = now.mono;
     while is_active(&node) {
-        now.mono = node.keep_in_touch(now).expect("there is something to wait for").max(now.mono.plus_ms(1));
+        let due = node.keep_in_touch(now).into_iter().chain(node.controller.due()).min();
+        now.mono = due.expect("there is something to wait for").max(now.mono.plus_ms(1));
         node.commit_metadata(now);
     }
     assert_eq!(now.mono, resumed_at.plus_ms(9000));
@@ -200,6 +205,24 @@ fn a_controller_that_resigns_says_so_to_who_waits_and_decides_again_once_it_is_e
         open(&disk).image().topics.iter().map(|topic| &topic.name).collect::<Vec<_>>(),
         seen.topics.iter().map(|topic| &topic.name).collect::<Vec<_>>()
     );
+}
+
+#[test]
+fn requests_that_wait_for_the_controller_leave_threads_for_raft_and_heartbeats() {
+    let node = open(&formatted());
+    let peer = Peer::new(([127, 0, 0, 1], 50_000).into(), "CONTROLLER".into(), true);
+    let served = || {
+        let frames = [
+            request_frame(&CreateTopicsRequest::default(), 7, 0, None),
+            request_frame(&BrokerHeartbeatRequest::default(), 1, 0, None),
+            request_frame(&VoteRequest::default(), 0, 0, None),
+        ];
+        frames.map(|frame| !matches!(dispatch(&node, &peer, &frame.unwrap()[FRAME_SIZE_LEN..], NOW), Answer::Close(_)))
+    };
+    let mut permits = (0..2048).filter_map(|_| node.controller.admission.try_acquire()).collect::<Vec<_>>();
+    assert_eq!(served(), [false, true, true]);
+    permits.pop();
+    assert_eq!(served(), [true; 3]);
 }
 
 #[test]

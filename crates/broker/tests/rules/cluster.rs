@@ -65,6 +65,8 @@ pub(crate) struct Cluster {
     /// What is in `/archive`, for all nodes.
     pub(crate) archive: FaultDisk,
     pub(crate) now: Now,
+    /// A worker that is stuck in a step: its node and its name.
+    pub(crate) blocked: Option<(BrokerId, &'static str)>,
     /// Ways that nothing goes.
     cut: SortedSet<(usize, usize)>,
     /// Nodes whose processes do not run.
@@ -133,6 +135,7 @@ impl Cluster {
             members: Vec::new(),
             archive: FaultDisk::new(0),
             now: START,
+            blocked: None,
             cut: SortedSet::new(),
             paused: SortedSet::new(),
             behind_firewall: None,
@@ -358,6 +361,9 @@ impl Cluster {
                 if is_news {
                     let new = |index| Hand { worker: (work.new)(index), wants: Step::Again };
                     crew.extend((crew.len()..work.workers(&node)).map(new));
+                }
+                if self.blocked == Some((node.broker_id, work.name)) {
+                    continue;
                 }
                 let has_rung = (work.notify)(&node).take();
                 for hand in crew {

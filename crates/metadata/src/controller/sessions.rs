@@ -68,7 +68,7 @@ impl Sessions {
     pub fn registered(&mut self, broker: BrokerId, epoch: i64, now: Monotonic) {
         let session = Session { epoch, heard_at: now, applied: Offset(-1), followed_at: now, leaves_after: None };
         match self.brokers.get_mut(&broker) {
-            Some(same) if same.epoch == epoch => same.heard_at = now,
+            Some(same) if same.epoch == epoch => same.heard_at = same.heard_at.max(now),
             _ => _ = self.brokers.insert(broker, session),
         }
     }
@@ -79,9 +79,21 @@ impl Sessions {
         self.registered(broker, epoch, now);
         if let Some(session) = self.brokers.get_mut(&broker) {
             if applied > session.applied || applied.plus(1) >= log_end {
-                session.followed_at = now;
+                session.followed_at = session.followed_at.max(now);
             }
             session.applied = applied;
+        }
+    }
+
+    /// Extends a session without processing a heartbeat. The added time does not count as standing still, because
+    /// nothing is known about the broker's progress during it.
+    pub fn extend(&mut self, broker: BrokerId, epoch: i64, alive_at: Monotonic) {
+        if let Some(session) = self.brokers.get_mut(&broker)
+            && session.epoch == epoch
+            && session.heard_at < alive_at
+        {
+            session.followed_at = session.followed_at + alive_at.since(session.heard_at);
+            session.heard_at = alive_at;
         }
     }
 

@@ -26,7 +26,7 @@ pub(crate) struct Freezer {
 }
 
 impl Freezer {
-    /// From now on, every call hangs that opens, reads, writes or syncs a file with `part` in its path.
+    /// From now on, every call hangs that opens, reads, writes, renames or syncs a file with `part` in its path.
     pub(crate) fn freeze(&self, part: &'static str) {
         self.state.lock().0 = Some(part);
     }
@@ -88,6 +88,7 @@ impl Disk for FreezingDisk {
         OsDisk.remove_dir(dir)
     }
     fn rename(&self, from: &Path, to: &Path) -> Result<()> {
+        self.0.pass(from);
         OsDisk.rename(from, to)
     }
     fn unlink(&self, path: &Path) -> Result<()> {

@@ -6,6 +6,8 @@
 #[path = "../../../broker/tests/rules/batches.rs"]
 mod batches;
 mod freezer;
+#[path = "../../../broker/tests/rules/held_decision.rs"]
+mod held_decision;
 #[allow(dead_code, reason = "the tests of `broker` use the rest")]
 #[path = "../../../broker/tests/rules/requests.rs"]
 mod requests;

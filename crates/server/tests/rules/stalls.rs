@@ -1,4 +1,4 @@
-//! A request waits only for the disk work of its own partition.
+//! A request waits only for the disk work of its own partition, and heartbeats wait for no controller operation.
 //!
 //! The files of one partition hang until the test is over, so nothing here depends on how long anything takes.
 
@@ -37,6 +37,7 @@ use tempfile::TempDir;
 use crate::{
     batches::batch,
     freezer::{FILE_SERVER, Freezer},
+    held_decision::during_a_decision,
     requests::{
         CLUSTER, START, bytes, config, fetch_partition, fetch_request, new_id, only_fetched, only_produced,
         produce_request,
@@ -198,6 +199,15 @@ impl Nodes {
         assert_eq!(altered.responses[0].error_code, ErrorCode::NONE);
     }
 
+    /// Waits for two responses on each node, because the first may have been on its way already.
+    fn assert_heartbeats_continue(&self) {
+        for _ in 0..2 {
+            let heard_at = |server: &Server| server.node().broker.membership.heard_at();
+            let before = self.servers.iter().map(heard_at).collect::<Vec<_>>();
+            until("more heartbeats succeed", || self.servers.iter().zip(&before).all(|(one, at)| heard_at(one) > *at));
+        }
+    }
+
     /// Checks that everything goes on that has nothing to do with the files that hang.
     fn assert_others_go_on(&self) {
         self.reconfigure("77777777");
@@ -245,6 +255,40 @@ fn while_a_write_hangs_all_others_go_on_and_its_partition_gets_the_changes_after
     assert!(nodes.write(SLOW, "last").0 > 1);
     let slow = nodes.servers[0].node().replicas.topics.by_name(SLOW).expect("it exists");
     assert_eq!(slow.partition(0).expect("it is here").config().topic.segment_ms, 77_777_777);
+}
+
+#[test]
+fn heartbeats_overtake_requests_that_wait_for_a_slow_decision() {
+    let nodes = Nodes::new(10, 3);
+    let crowd_in = |active: &Server| {
+        let direct = active.listeners().iter().find(|bound| bound.is_controller).expect("it has the listener");
+        let forwarded = nodes.servers.iter().map(|server| &server.listeners()[0]);
+        let listeners = std::iter::repeat_n(direct, crowd()).chain(forwarded);
+        let mut waiting = listeners.map(|bound| Client::to(bound.address)).collect::<Vec<_>>();
+        waiting.iter_mut().for_each(|client| _ = client.request(7, &CreateTopicsRequest::default()));
+        nodes.assert_heartbeats_continue();
+        waiting
+    };
+    until("an active controller", || {
+        let hold = |server: &Server| during_a_decision(server.node(), server.clock().now(), || crowd_in(server));
+        let Some(mut waiting) = nodes.servers.iter().find_map(hold) else { return false };
+        waiting.iter_mut().for_each(|client| _ = client.next_answered());
+        true
+    });
+}
+
+#[test]
+fn heartbeats_continue_while_applying_a_change_hangs() {
+    let nodes = with_topics(11, 1);
+    // Without the last slash, this includes the rename of the directory itself.
+    nodes.freezers[0].freeze("/slow-0");
+    let (topics, mut client) =
+        (vec![DeleteTopicState { name: Some(SLOW.into()), ..Default::default() }], nodes.client());
+    client.request(6, &DeleteTopicsRequest { topics, timeout_ms: 60_000, ..Default::default() });
+    nodes.until_frozen(0);
+    nodes.assert_heartbeats_continue();
+    nodes.freezers[0].thaw();
+    client.next_answered();
 }
 
 #[test]

@@ -61,7 +61,7 @@ pub struct Failures(Mutex<SortedMap<Destination, Failing>>);
 /// The one destination that stands for all connections to the same listener of a node.
 fn listener(destination: Destination) -> Destination {
     match destination {
-        Destination::Quorum(id) | Destination::Controller(id) => Destination::Voters(id),
+        Destination::Quorum(id) | Destination::Controller(id) | Destination::Heartbeat(id) => Destination::Voters(id),
         Destination::Broker { id, .. } => Destination::Broker { id, purpose: Purpose::Certificates },
         Destination::Voters(_) | Destination::Bootstrap(_) => destination,
     }
@@ -71,6 +71,7 @@ pub(super) fn id_of(destination: Destination) -> Option<BrokerId> {
     match destination {
         Destination::Quorum(id)
         | Destination::Controller(id)
+        | Destination::Heartbeat(id)
         | Destination::Voters(id)
         | Destination::Broker { id, .. } => Some(id),
         Destination::Bootstrap(_) => None,

@@ -1,0 +1,88 @@
+//! Raft and heartbeats continue while a decision or the application of a change takes several session timeouts.
+
+use std::sync::Arc;
+
+use protocol::{
+    ErrorCode,
+    messages::create_topics::{CreatableTopic, CreateTopicsRequest},
+};
+
+use crate::{
+    cluster::{Cluster, is_agreed},
+    held_decision::during_a_decision,
+};
+
+fn create(cluster: &mut Cluster, at: usize, name: &'static str) {
+    let topic = CreatableTopic { name: name.into(), num_partitions: 3, replication_factor: 3, ..Default::default() };
+    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
+    assert_eq!(cluster.ask(at, 7, &request).topics[0].error_code, ErrorCode::NONE);
+}
+
+/// Three nodes that each lead a partition, and the index of the active controller.
+fn cluster() -> (Cluster, usize) {
+    let mut cluster = Cluster::new(3, &[]);
+    cluster.until("all are up", is_agreed);
+    create(&mut cluster, 0, "orders");
+    cluster.pass(3_000);
+    let controller = cluster.controller().expect("there is one");
+    (cluster, controller)
+}
+
+fn hold(cluster: &mut Cluster, controller: usize, test: impl FnOnce(&mut Cluster)) {
+    let node = Arc::clone(cluster.node(controller));
+    cluster.blocked = Some((node.broker_id, "metadata"));
+    during_a_decision(&node, cluster.now, || test(cluster)).expect("it is the active controller");
+    cluster.blocked = None;
+}
+
+#[test]
+fn a_slow_decision_causes_no_election_and_fences_no_broker() {
+    let (mut cluster, controller) = cluster();
+    // The shorter one is too short to be mistaken for a pause of the process.
+    for seconds in [9, 30] {
+        let before = cluster.node(controller).quorum.status();
+        hold(&mut cluster, controller, |cluster| {
+            for _ in 0..seconds {
+                cluster.pass(1_000);
+                assert!(cluster.running().all(|(_, node)| node.broker.membership.is_in_touch(cluster.now.mono)));
+            }
+        });
+        cluster.pass(3_000);
+        for (_, node) in cluster.running() {
+            let after = node.quorum.status();
+            assert_eq!((after.epoch, after.log_end), (before.epoch, before.log_end.plus(1)), "only its own record");
+        }
+    }
+}
+
+#[test]
+fn a_broker_that_dies_during_a_slow_decision_is_fenced_afterwards() {
+    let (mut cluster, controller) = cluster();
+    let dead = (controller + 1) % 3;
+    hold(&mut cluster, controller, |cluster| {
+        cluster.pass(3_000);
+        cluster.kill(dead);
+        cluster.pass(1_000);
+    });
+    let (id, node) = (cluster.members[dead].id, Arc::clone(cluster.node(controller)));
+    cluster.pass(200);
+    let image = node.image();
+    assert!(image.topics.iter().flat_map(|topic| topic.partitions.values()).all(|one| one.leader != Some(id)));
+    cluster.until("it is fenced", |_| !node.image().cluster.is_active(id));
+}
+
+#[test]
+fn a_broker_that_is_slow_to_apply_a_change_stays_unfenced_and_knows_that_it_is_behind() {
+    let (mut cluster, controller) = cluster();
+    let slow = Arc::clone(cluster.node((controller + 1) % 3));
+    cluster.blocked = Some((slow.broker_id, "metadata"));
+    create(&mut cluster, controller, "bills");
+    cluster.pass(15_000);
+    let active = cluster.node(controller);
+    assert!(active.image().cluster.is_active(slow.broker_id));
+    assert_eq!(slow.quorum.status().log_end, active.quorum.status().log_end);
+    assert!(!slow.broker.membership.is_in_touch(cluster.now.mono));
+    cluster.blocked = None;
+    cluster.until("it has caught up", |cluster| slow.broker.membership.is_in_touch(cluster.now.mono));
+    assert!(slow.replicas.topics.by_name("bills").is_some());
+}
