@@ -148,7 +148,7 @@ fn some_run_finds_a_transaction_that_is_not_aborted_behind_the_last_copy() {
 
 #[test]
 fn some_run_finds_corrupt_metadata_that_counts_as_a_torn_write() {
-    find("corrupt-metadata-counts-as-torn", 0, Options { hosts: 3, ..Options::default() });
+    find("corrupt-metadata-counts-as-torn", 2, Options { hosts: 3, ..Options::default() });
 }
 
 /// Looks for a seed from `first` on that fails with a bug, and passes without it.

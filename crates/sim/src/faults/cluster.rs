@@ -23,6 +23,7 @@ impl World {
                     return true;
                 }
                 1 if self.hosts[host].can_be_backed_up() => self.back_up(host),
+                2 | 3 if self.corrupt_other_voters(host) => return true,
                 _ => {}
             }
         }

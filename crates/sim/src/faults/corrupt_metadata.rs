@@ -1,4 +1,4 @@
-//! Corrupts the synced metadata log of a node that is about to start, with [`Options::lost_disks`]. Any number of
+//! Corrupts the synced metadata log of nodes that are down, with [`Options::lost_disks`]. Any number of
 //! nodes may be corrupt at once, as long as an intact voter has everything that they had.
 //!
 //! [`Options::lost_disks`]: crate::Options::lost_disks
@@ -7,7 +7,10 @@ use std::path::Path;
 
 use storage::disk::{Disk, Open};
 
-use super::World;
+use super::{Death, World};
+
+/// Long enough for the other voters to hold an election.
+const ISOLATION_NS: u64 = 5_000_000_000;
 
 impl World {
     /// Whether a metadata log is corrupt, so that its length says nothing about what is committed.
@@ -19,18 +22,38 @@ impl World {
     }
 
     pub(super) fn may_corrupt_metadata(&mut self, host: usize) {
-        // A voter's log matters most while the others have no majority.
-        let are_others_down = self.hosts.iter().filter(|host| host.node.is_none()).count() > 1;
-        let is_chosen = self.hosts.len() > 2 && self.faults.u8(..4) < if are_others_down { 3 } else { 1 };
-        if !is_chosen || !self.has_intact_copy(host) {
-            return;
+        if self.faults.u8(..4) == 0 && (0..self.hosts.len()).any(|source| self.can_repair(source, host)) {
+            self.corrupt_metadata(host);
         }
+    }
+
+    /// The worst case: all other voters are corrupt, and cannot reach the `intact` one. Returns whether that happens.
+    pub(super) fn corrupt_other_voters(&mut self, intact: usize) -> bool {
+        let others = (0..self.hosts.len()).filter(|other| *other != intact).collect::<Vec<_>>();
+        if self.is_metadata_corrupt() || !others.iter().all(|other| self.can_repair(intact, *other)) {
+            return false;
+        }
+        for other in others {
+            if self.hosts[other].node.is_some() {
+                self.die(other, Death::Kill);
+            }
+            self.corrupt_metadata(other);
+            self.cut(intact, other, ISOLATION_NS);
+            self.cut(other, intact, ISOLATION_NS);
+        }
+        true
+    }
+
+    fn corrupt_metadata(&mut self, host: usize) {
         let disk = self.hosts[host].disk.clone();
         let dir = Path::new(&self.hosts[host].config.metadata_log_dir).join("__cluster_metadata-0");
         let names = disk.list(&dir).unwrap_or_default().into_iter().map(|entry| entry.name);
         let formatted = raft::SnapshotId::BOOTSTRAP.file_name();
-        let names = names.filter(|name| name.ends_with(".log") || name.ends_with(".checkpoint") && *name != formatted);
-        let Some(name) = self.faults.choice(names.collect::<Vec<_>>()) else { return };
+        let (mut files, snapshots): (Vec<_>, Vec<_>) = names
+            .filter(|name| name.ends_with(".log") || name.ends_with(".checkpoint") && *name != formatted)
+            .partition(|name| name.ends_with(".log"));
+        files.extend(snapshots.into_iter().max());
+        let Some(name) = self.faults.choice(files) else { return };
         let path = dir.join(name);
         let Ok(size @ 1..) = disk.size(&path) else { return };
         // Near the end, corruption looks most like a torn write.
@@ -57,14 +80,20 @@ impl World {
         self.hosts[host].has_corrupt_metadata = true;
     }
 
-    fn has_intact_copy(&mut self, host: usize) -> bool {
-        if self.joins {
-            // Not every host is a voter then.
-            return !self.is_metadata_corrupt() && self.replacement(host).is_some();
-        }
-        let Some(image) = self.checks.newest_image() else { return false };
-        let own = self.hosts[host].logs(image).metadata_reach();
-        let mut intact = self.hosts.iter().enumerate().filter(|(at, other)| *at != host && !other.has_corrupt_metadata);
-        intact.any(|(_, other)| other.synced_logs(image).metadata_reach() >= own)
+    /// Whether `source` has synced everything that `host` has, and could be elected.
+    fn can_repair(&self, source: usize, host: usize) -> bool {
+        let is_possible = source != host && self.hosts.len() > 2 && !self.options.restores;
+        let Some(image) = self.checks.newest_image().filter(|_| is_possible) else { return false };
+        let source = &self.hosts[source];
+        let voters = source.node.as_ref().map_or_else(|| source.voters.clone(), |node| node.quorum.voters());
+        let are_all_voters = || {
+            self.hosts.iter().all(|host| {
+                let logs = host.logs(image);
+                !logs.is_recovering() && logs.directory().is_some_and(|id| voters.contains(&(host.id(), id)))
+            })
+        };
+        !source.has_corrupt_metadata
+            && source.synced_logs(image).metadata_reach() >= self.hosts[host].logs(image).metadata_reach()
+            && (!self.joins || are_all_voters())
     }
 }

@@ -38,7 +38,7 @@ pub(crate) struct Backup {
 
 /// What may take the place of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Replacement {
+enum Replacement {
     Empty,
     EmptyOrOldCopy,
 }
@@ -157,7 +157,7 @@ impl World {
     }
 
     /// What may take the place of the disk of a host; `None` if it must not be lost. See the [module](self).
-    pub(super) fn replacement(&self, host: usize) -> Option<Replacement> {
+    fn replacement(&self, host: usize) -> Option<Replacement> {
         let image = self.checks.newest_image().map(Arc::clone)?;
         let logs = self.hosts.iter().map(|host| host.logs(&image)).collect::<Vec<_>>();
         let is_voter = |other: usize| {
