@@ -21,6 +21,7 @@ use std::{
     time::Duration,
 };
 
+use budget::{Account, Exceeded, Lease};
 use protocol::{
     Decode, Encode, ErrorCode, Reader,
     api::{self, Api, ApiKey, NextFrame, Request},
@@ -134,12 +135,15 @@ impl Drop for Shared {
     }
 }
 
+/// A response frame and its memory.
+type Received = Result<(Vec<u8>, Lease), Exceeded>;
+
 /// The calls that wait for a response.
 #[derive(Debug, Default)]
 struct Waiting {
     next_id: i32,
-    /// Each with the API and the version of its request.
-    senders: SortedMap<i32, (oneshot::Sender<Vec<u8>>, ApiKey, i16)>,
+    /// Each with the API, the version and the budget account of its request.
+    senders: SortedMap<i32, (oneshot::Sender<Received>, ApiKey, i16, Account)>,
     /// When the last wait that the broker has named ends.
     throttled_until: Option<Instant>,
     /// Whether a response is overdue. Brokers respond in order, so later responses would have to wait for it.
@@ -153,6 +157,7 @@ pub struct Answer {
     api: ApiKey,
     version: i16,
     frame: Vec<u8>,
+    _lease: Arc<Lease>,
 }
 
 impl Answer {
@@ -187,7 +192,7 @@ pub struct Submitted {
     api: ApiKey,
     version: i16,
     connection: Connection,
-    receiver: oneshot::Receiver<Vec<u8>>,
+    receiver: oneshot::Receiver<Received>,
 }
 
 impl Submitted {
@@ -204,7 +209,8 @@ impl Submitted {
             answer = timeout_at(until, &mut receiver).await;
         }
         match answer {
-            Ok(Ok(frame)) => Ok(Answer { api, version, frame }),
+            Ok(Ok(Ok((frame, lease)))) => Ok(Answer { api, version, frame, _lease: lease.into() }),
+            Ok(Ok(Err(error))) => Err(CallError::Memory(error)),
             Ok(Err(_)) => Err(connection.closed_error()),
             Err(_) => {
                 lock(&connection.shared.waiting).is_blocked = true;
@@ -404,7 +410,7 @@ impl Connection {
         &self,
         request: &R,
         version: i16,
-        sender: Option<oneshot::Sender<Vec<u8>>>,
+        sender: Option<oneshot::Sender<Received>>,
     ) -> Result<(), CallError> {
         let Ok(place) = self.shared.outgoing.reserve().await else { return Err(self.closed_error()) };
         // There is no await after this point, so requests are sent in the order of their ids.
@@ -418,7 +424,9 @@ impl Connection {
             .map_err(|error| CallError::Encode { api: ApiKey(R::KEY), error })?;
         waiting.next_id = id.wrapping_add(1) & i32::MAX;
         if let Some(sender) = sender {
-            waiting.senders.insert(id, (sender, ApiKey(R::KEY), version));
+            // Only a Fetch is both large and safe to repeat if its response is discarded.
+            let account = if ApiKey(R::KEY) == ApiKey::FETCH { Account::current() } else { Account::default() };
+            waiting.senders.insert(id, (sender, ApiKey(R::KEY), version, account));
         }
         place.send(frame);
         Ok(())
@@ -457,15 +465,16 @@ async fn write_frames(
 async fn read_frames(socket: ReadHalf<Stream>, waiting: Arc<Mutex<Waiting>>, address: String, options: ConnectOptions) {
     let mut socket = BufReader::with_capacity(READ_BUFFER_SIZE, socket);
     loop {
-        let frame = match read_frame(&mut socket).await {
-            Ok(Some(frame)) => frame,
+        let (id, received) = match read_response(&mut socket, &waiting).await {
+            Ok(Some(response)) => response,
             Ok(None) => return close(&waiting, address, None),
             Err(error) => return close(&waiting, address, Some(error.into())),
         };
-        let id = i32::from_be_bytes(*frame.first_chunk().expect("a frame that was read holds its id"));
         // The caller may have stopped waiting.
-        let Some((sender, api, version)) = lock(&waiting).senders.remove(&id) else { continue };
-        if let Some(ms @ 1..) = Api::of(api).and_then(|api| api.throttle_time(&frame, version)) {
+        let Some((sender, api, version, _)) = lock(&waiting).senders.remove(&id) else { continue };
+        if let Ok((frame, _)) = &received
+            && let Some(ms @ 1..) = Api::of(api).and_then(|api| api.throttle_time(frame, version))
+        {
             let wait = Duration::from_millis(ms.unsigned_abs().into());
             let is_for_records = [ApiKey::PRODUCE, ApiKey::FETCH].contains(&api);
             if !is_for_records {
@@ -478,7 +487,7 @@ async fn read_frames(socket: ReadHalf<Stream>, waiting: Arc<Mutex<Waiting>>, add
             }
             (options.on_wait)(&address, wait);
         }
-        let _ = sender.send(frame);
+        let _ = sender.send(received);
     }
 }
 
@@ -517,18 +526,42 @@ impl From<FrameError> for io::Error {
     }
 }
 
-/// Reads the next frame without its size. It has at least a correlation id. `None` at the end of the stream.
-async fn read_frame(socket: &mut (impl AsyncReadExt + Unpin)) -> Result<Option<Vec<u8>>, FrameError> {
+/// Reads the size of the next frame, which has at least a correlation id. `None` at the end of the stream.
+async fn read_size(socket: &mut (impl AsyncReadExt + Unpin)) -> Result<Option<usize>, FrameError> {
     let mut size = [0; api::FRAME_SIZE_LEN];
     match socket.read_exact(&mut size).await {
         Ok(_) => {}
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
         Err(error) => return Err(error.into()),
     }
-    let needed = match api::next_frame(&size, ANSWER_SIZE_MAX) {
-        NextFrame::Incomplete { needed } if needed >= 2 * api::FRAME_SIZE_LEN => needed - api::FRAME_SIZE_LEN,
-        _ => return Err(FrameError::Size(size)),
-    };
+    match api::next_frame(&size, ANSWER_SIZE_MAX) {
+        NextFrame::Incomplete { needed } if needed >= 2 * api::FRAME_SIZE_LEN => Ok(Some(needed - api::FRAME_SIZE_LEN)),
+        _ => Err(FrameError::Size(size)),
+    }
+}
+
+/// Reads the next response and its correlation id. Skips one that does not fit into the budget of its request.
+async fn read_response(
+    socket: &mut (impl AsyncReadExt + Unpin),
+    waiting: &Mutex<Waiting>,
+) -> Result<Option<(i32, Received)>, FrameError> {
+    let Some(size) = read_size(socket).await? else { return Ok(None) };
+    let mut rest = socket.take(size as u64);
+    let id = rest.read_i32().await?;
+    let account = lock(waiting).senders.get(&id).map(|(.., account)| account.clone()).unwrap_or_default();
+    let mut received = account.enter(|| budget::reserve(size)).map(|lease| (Vec::with_capacity(lease.bytes()), lease));
+    if let Ok((frame, _)) = &mut received {
+        frame.extend(id.to_be_bytes());
+        rest.read_to_end(frame).await?;
+    } else {
+        tokio::io::copy(&mut rest, &mut tokio::io::sink()).await?;
+    }
+    Ok((rest.limit() == 0).then_some((id, received)))
+}
+
+/// Reads the next frame without its size. `None` at the end of the stream.
+async fn read_frame(socket: &mut (impl AsyncReadExt + Unpin)) -> Result<Option<Vec<u8>>, FrameError> {
+    let Some(needed) = read_size(socket).await? else { return Ok(None) };
     // `take` lets the buffer grow with the received bytes, whatever size was announced.
     let mut frame = Vec::new();
     socket.take(needed as u64).read_to_end(&mut frame).await?;

@@ -8,9 +8,10 @@
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
+use budget::Lease;
 use protocol::{
     ErrorCode,
-    messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData},
+    messages::fetch::{FetchPartition, FetchRequest, FetchTopic},
     records::TimestampType,
     sorted::{SortedMap, SortedSet},
     types::{BrokerId, LeaderEpoch, Offset, ProducerId, Timestamp, TopicPartition, Uuid},
@@ -32,6 +33,7 @@ mod epochs;
 mod error;
 mod filter;
 mod isolation;
+mod polled;
 mod range;
 mod topic_ids;
 mod turns;
@@ -43,6 +45,7 @@ pub use epochs::{OffsetAndEpoch, Rewound};
 pub use error::ConsumeError;
 pub use filter::Filter;
 pub use isolation::Isolation;
+use polled::Polled;
 pub use range::{Chunk, RangeReader};
 use topic_ids::TopicIds;
 use turns::Turns;
@@ -61,6 +64,8 @@ pub struct ConsumerOptions {
     pub max_bytes: i32,
     /// The approximate maximum size per partition, in bytes.
     pub partition_max_bytes: i32,
+    /// The approximate maximum memory of the decompressed records that one poll returns, in bytes.
+    pub poll_max_bytes: usize,
     /// Which records of transactions to return.
     pub isolation: Isolation,
     /// Where to continue if the position is not in the log; `None` makes that an error.
@@ -80,6 +85,7 @@ impl Default for ConsumerOptions {
             min_bytes: 1,
             max_bytes: 50 * 1024 * 1024,
             partition_max_bytes: 1024 * 1024,
+            poll_max_bytes: 256 * 1024 * 1024,
             isolation: Isolation::default(),
             reset: None,
             retry_for: Duration::from_secs(60),
@@ -130,6 +136,8 @@ pub struct Consumer {
     /// Offsets that were deleted before it read them.
     missed: Vec<(TopicPartition, Range<Offset>)>,
     rewound: Vec<Rewound>,
+    /// Covers the records of the last poll until the next one.
+    lease: Lease,
 }
 
 /// The result of a Fetch.
@@ -158,6 +166,7 @@ impl Consumer {
             aside: Aside::default(),
             missed: Vec::new(),
             rewound: Vec::new(),
+            lease: Lease::default(),
         }
     }
 
@@ -242,6 +251,7 @@ impl Consumer {
     /// A position is not in the log, a batch cannot be read, a partition does not exist any more, a topic was created
     /// again, or the cluster was unavailable for longer than the settings allow.
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<ConsumedRecord>, ConsumeError> {
+        self.lease.shrink_to(0);
         let deadline = Instant::now() + wait;
         loop {
             // The caller may want to choose the position of a partition that is back.
@@ -361,6 +371,10 @@ impl Consumer {
     async fn take(&mut self, fetched: Fetched) -> Result<Vec<ConsumedRecord>, ConsumeError> {
         let answer = match fetched.answer {
             Ok(answer) => answer,
+            Err(CallError::Memory(error)) => {
+                let (partition, _, offset) = fetched.asked[0].clone();
+                return Err(ConsumeError::Memory { partition, offset, error });
+            }
             Err(error) => {
                 for (partition, ..) in &fetched.asked {
                     self.cluster.forget_topic(&partition.topic);
@@ -372,7 +386,7 @@ impl Consumer {
         if response.error_code.is_error() {
             return Err(ConsumeError::Fetch { code: response.error_code });
         }
-        let mut records = Vec::new();
+        let mut polled = Polled::new(self.options.poll_max_bytes);
         let mut trouble = None;
         for (partition, id, offset) in &fetched.asked {
             // The partition may have been assigned with another position in the meantime.
@@ -395,7 +409,7 @@ impl Consumer {
                     if self.follow_divergence(partition, *offset, data) {
                         continue;
                     }
-                    match read_records(partition, fetched.leader, *offset, data, &mut records) {
+                    match polled.read(partition, fetched.leader, *offset, data) {
                         Ok(next) if next.offset != *offset => {
                             self.turns.end(partition);
                             self.positions.insert(partition.clone(), next.offset);
@@ -419,6 +433,8 @@ impl Consumer {
                 }
             }
         }
+        let Polled { records, lease, .. } = polled;
+        self.lease = lease;
         match trouble {
             // Return the records first. The error will occur again at the next poll.
             Some(error) if records.is_empty() => Err(error),
@@ -478,110 +494,4 @@ async fn resolve(
         }
     }
     Ok(positions)
-}
-
-/// Appends the records from `from` on, and returns the offset after the last batch. A damaged batch is an error only
-/// once all before it are read.
-fn read_records(
-    partition: &TopicPartition,
-    broker: BrokerId,
-    from: Offset,
-    data: &PartitionData<'_>,
-    records: &mut Vec<ConsumedRecord>,
-) -> Result<OffsetAndEpoch, ConsumeError> {
-    let mut next = OffsetAndEpoch::from(from);
-    match read_batches(partition, broker, data, records, &mut next) {
-        Err(error) if next.offset == from => Err(error),
-        _ => Ok(next),
-    }
-}
-
-/// Appends the records of whole batches, and moves `next` behind each.
-fn read_batches(
-    partition: &TopicPartition,
-    broker: BrokerId,
-    data: &PartitionData<'_>,
-    records: &mut Vec<ConsumedRecord>,
-    next: &mut OffsetAndEpoch,
-) -> Result<(), ConsumeError> {
-    let from = next.offset;
-    let topic: Arc<str> = partition.topic.as_str().into();
-    let bytes = data.records.as_ref().map_or(&[][..], |records| records.as_bytes());
-    for batch in
-        Batches::new((partition, broker), from, bytes, data.aborted_transactions.as_deref().unwrap_or_default())
-    {
-        let (batch, before) = (batch?, records.len());
-        // A batch may begin before the requested offset.
-        for record in batch.records(from..Offset(i64::MAX)) {
-            let record = record.inspect_err(|_| records.truncate(before))?;
-            records.push(ConsumedRecord {
-                topic: Arc::clone(&topic),
-                partition: partition.partition,
-                offset: record.offset,
-                timestamp: record.timestamp,
-                timestamp_type: batch.header.attributes.timestamp_type(),
-                leader_epoch: batch.header.partition_leader_epoch,
-                producer_id: batch.header.producer_id,
-                key: record.key.map(<[u8]>::to_vec),
-                value: record.value.map(<[u8]>::to_vec),
-                headers: record.headers.map(|h| (h.key.to_vec(), h.value.map(<[u8]>::to_vec))).collect(),
-            });
-        }
-        if batch.header.next_offset() > next.offset {
-            *next = OffsetAndEpoch { offset: batch.header.next_offset(), epoch: batch.header.partition_leader_epoch };
-        }
-    }
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use protocol::{
-        codec::Records,
-        records::{BatchBuilder, Compression, CompressionType},
-    };
-
-    use super::*;
-
-    fn batch(base: i64, values: &[&str], compression: CompressionType) -> Vec<u8> {
-        let mut builder = BatchBuilder::new(Compression::of(compression)).base_offset(Offset(base));
-        for value in values {
-            builder.append(Timestamp(7), None, Some(value.as_bytes()), &[]);
-        }
-        builder.build()
-    }
-
-    fn read(from: i64, bytes: Vec<u8>) -> Result<(Offset, Vec<String>), ConsumeError> {
-        let data = PartitionData { records: Some(Records::Bytes(bytes.into())), ..PartitionData::default() };
-        let mut records = Vec::new();
-        let next = read_records(&TopicPartition::new("t", 0), BrokerId(1), Offset(from), &data, &mut records)?;
-        let value = |r: ConsumedRecord| format!("{}={}", r.offset, String::from_utf8(r.value.unwrap()).unwrap());
-        Ok((next.offset, records.into_iter().map(value).collect()))
-    }
-
-    #[test]
-    fn a_batch_that_begins_before_the_position_gives_what_lies_behind_it() {
-        for compression in CompressionType::ALL {
-            let bytes = batch(10, &["a", "b", "c"], compression);
-            assert_eq!(read(11, bytes).unwrap(), (Offset(13), vec!["11=b".to_owned(), "12=c".to_owned()]));
-        }
-    }
-
-    #[test]
-    fn a_batch_cut_at_the_end_of_an_answer_is_left_for_the_next() {
-        let mut bytes = batch(0, &["a"], CompressionType::None);
-        bytes.extend(&batch(1, &["b"], CompressionType::None)[..40]);
-        assert_eq!(read(0, bytes).unwrap(), (Offset(1), vec!["0=a".to_owned()]));
-        assert_eq!(read(5, Vec::new()).unwrap(), (Offset(5), vec![]));
-    }
-
-    #[test]
-    fn a_batch_with_a_flipped_bit_is_not_passed_on() {
-        let mut bytes = batch(3, &["a"], CompressionType::None);
-        *bytes.last_mut().unwrap() ^= 1;
-        let after_an_intact_one = [batch(2, &["b"], CompressionType::None), bytes.clone()].concat();
-        assert_eq!(read(2, after_an_intact_one).unwrap(), (Offset(3), vec!["2=b".to_owned()]));
-        let error = read(3, bytes).unwrap_err();
-        assert!(matches!(error, ConsumeError::Unreadable { offset: Offset(3), .. }), "{error}");
-    }
 }

@@ -6,7 +6,8 @@
 use std::{borrow::Cow, fmt::Write as _};
 
 /// Whether a character acts on the text around it, or cannot be seen.
-fn is_control(c: char) -> bool {
+#[must_use]
+pub fn is_control(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
         || matches!(c, '\u{200b}' | '\u{2060}' | '\u{feff}')

@@ -31,7 +31,7 @@ pub struct Wanted {
     may_be_escaped: bool,
 }
 
-/// What a page shows of a record. A thousand of them fit into memory, however large the records are.
+/// What a page shows of a record. Long keys, values and headers are truncated.
 #[derive(Clone, Debug)]
 pub struct FoundRecord {
     pub topic: Arc<str>,
@@ -43,6 +43,17 @@ pub struct FoundRecord {
     pub headers: Vec<(Excerpt, Option<Excerpt>)>,
     /// For the key and the value, if they name a schema.
     pub with_schemas: [Option<WithSchema>; 2],
+    /// The memory reserved for it.
+    pub lease: Option<Arc<budget::Lease>>,
+}
+
+impl FoundRecord {
+    /// The excerpts of its key, value and headers, raw and decoded.
+    pub fn excerpts(&self) -> impl Iterator<Item = &Excerpt> {
+        let headers = self.headers.iter().flat_map(|(name, value)| std::iter::once(name).chain(value));
+        let decoded = self.with_schemas.iter().flatten().flat_map(|part| &part.decoded).map(|(text, ..)| text);
+        self.key.iter().chain(&self.value).chain(headers).chain(decoded)
+    }
 }
 
 /// A key or value that names a schema.
@@ -93,7 +104,17 @@ impl Wanted {
         let other = |part: Vec<u8>| of(part, !self.is_key);
         let headers = headers.into_iter().map(|(name, value)| (other(name), value.map(other))).collect();
         let (key, value) = (key.map(|key| of(key, true)), value.map(other));
-        FoundRecord { topic, partition, offset, timestamp, key, value, headers, with_schemas: [None, None] }
+        FoundRecord {
+            topic,
+            partition,
+            offset,
+            timestamp,
+            key,
+            value,
+            headers,
+            with_schemas: [None, None],
+            lease: None,
+        }
     }
 
     /// Whether a decoded key or value has the text.
@@ -118,7 +139,8 @@ pub fn newest(records: &mut Vec<FoundRecord>, count: usize) {
     records.truncate(count);
 }
 
-fn parts(record: &ConsumedRecord) -> impl Iterator<Item = &Vec<u8>> {
+/// Its key, its value, and the names and values of its headers.
+pub fn parts(record: &ConsumedRecord) -> impl Iterator<Item = &Vec<u8>> {
     let headers = record.headers.iter().flat_map(|(name, value)| std::iter::once(name).chain(value));
     record.key.iter().chain(&record.value).chain(headers)
 }

@@ -159,7 +159,7 @@ fn run_hyper<'a>(
 async fn send(mut response: Response, reply: oneshot::Sender<Response>, io: Io<'_>) -> bool {
     let (to_hyper, relayed) = mpsc::channel(1);
     let parts = match &mut response.body {
-        Body::Whole(_) | Body::Counted(..) | Body::Binary(_) => None,
+        Body::Whole(_) | Body::Binary(_) => None,
         Body::Streamed(parts) => Some(mem::replace(parts, relayed)),
     };
     _ = reply.send(response);

@@ -17,5 +17,6 @@ mod request;
 mod response;
 
 pub use connection::{CLIENT_TIMEOUT, ExchangeError, converse, exchange};
+pub use hyper::body::Bytes;
 pub use request::{Request, Upload, UploadError, decoded_segment, encoded, fields, is_local_name};
 pub use response::{Body, Response, Status};

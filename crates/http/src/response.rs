@@ -8,7 +8,7 @@ use std::{
 };
 
 use hyper::body::{Bytes, Frame, SizeHint};
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 
 /// The status of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,12 +46,10 @@ impl Status {
 pub enum Body {
     /// All of it.
     Whole(String),
-    /// The same, with its share of a limit on memory, which it keeps until the client has all.
-    Counted(String, Option<OwnedSemaphorePermit>),
-    /// A file that need not be text.
-    Binary(Vec<u8>),
+    /// Any bytes. Their owner is dropped once the client has received them.
+    Binary(Bytes),
     /// Parts that the client gets as they come. The channel closes when the client leaves.
-    Streamed(mpsc::Receiver<String>),
+    Streamed(mpsc::Receiver<Bytes>),
 }
 
 /// The response to a request.
@@ -94,35 +92,23 @@ impl Response {
     }
 }
 
-struct Share {
-    text: String,
-    _of: Option<OwnedSemaphorePermit>,
-}
-
-impl AsRef<[u8]> for Share {
-    fn as_ref(&self) -> &[u8] {
-        self.text.as_bytes()
-    }
-}
-
 impl hyper::body::Body for Body {
     type Data = Bytes;
     type Error = Infallible;
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         let part = match self.get_mut() {
-            Self::Whole(text) | Self::Counted(text, _) if text.is_empty() => None,
-            Self::Binary(bytes) => Some(mem::take(bytes)).filter(|bytes| !bytes.is_empty()).map(Bytes::from),
+            Self::Whole(text) if text.is_empty() => None,
+            Self::Binary(bytes) => Some(mem::take(bytes)).filter(|bytes| !bytes.is_empty()),
             Self::Whole(text) => Some(mem::take(text).into()),
-            Self::Counted(text, share) => Some(Bytes::from_owner(Share { text: mem::take(text), _of: share.take() })),
-            Self::Streamed(parts) => ready!(parts.poll_recv(cx)).map(Bytes::from),
+            Self::Streamed(parts) => ready!(parts.poll_recv(cx)),
         };
         Poll::Ready(part.map(|bytes| Ok(Frame::data(bytes))))
     }
 
     fn size_hint(&self) -> SizeHint {
         match self {
-            Self::Whole(text) | Self::Counted(text, _) => SizeHint::with_exact(text.len() as u64),
+            Self::Whole(text) => SizeHint::with_exact(text.len() as u64),
             Self::Binary(bytes) => SizeHint::with_exact(bytes.len() as u64),
             Self::Streamed(_) => SizeHint::default(),
         }

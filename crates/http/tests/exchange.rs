@@ -18,7 +18,7 @@ const SECOND: Duration = Duration::from_secs(1);
 struct Client {
     stream: DuplexStream,
     /// The parts of the page `/stream`.
-    source: mpsc::Sender<String>,
+    source: mpsc::Sender<milena_http::Bytes>,
     served: JoinHandle<Result<(), ExchangeError>>,
 }
 
@@ -152,7 +152,7 @@ async fn a_streamed_page_may_pause_and_arrives_in_chunks() {
     let mut client = Client::sends("GET /stream HTTP/1.1\r\n\r\n").await;
     for part in ["a", "", "bc"] {
         sleep(3 * CLIENT_TIMEOUT).await;
-        client.source.send(part.to_owned()).await.unwrap();
+        client.source.send(part.into()).await.unwrap();
     }
     client.source = mpsc::channel(1).0;
     let response = client.response().await;
@@ -172,7 +172,7 @@ async fn the_source_of_a_quiet_page_stops_when_its_reader_leaves() {
 #[tokio::test(start_paused = true)]
 async fn an_unread_streamed_page_takes_little_memory_and_ends() {
     let (client, mut sent) = (Client::sends("GET /stream HTTP/1.1\r\n\r\n").await, 0);
-    while timeout(2 * CLIENT_TIMEOUT, client.source.send("x".repeat(4096))).await.expect("an end").is_ok() {
+    while timeout(2 * CLIENT_TIMEOUT, client.source.send("x".repeat(4096).into())).await.expect("an end").is_ok() {
         sent += 4096;
         assert!(sent < 2 * WINDOW);
     }

@@ -1,11 +1,14 @@
 //! From a request to a read or a change of the state.
 
-use schema::{Full, Nested, Scalar, Sink, Undecodable};
+use std::sync::OnceLock;
+
+use schema::Undecodable;
 use serde_json::{Value, json};
 
 use crate::{
     ApiError, Caller, Code,
     error::excerpt,
+    memory::{VALUE_BYTES, count_values},
     record::{Object, Record},
     state::{Change, Draft, Mode, State, Which},
     subject,
@@ -19,6 +22,9 @@ pub const REQUEST_BYTES_MAX: usize = 8 << 20;
 
 /// How many values the JSON of a request may have; a schema in it is one. Each takes far more memory than text.
 const VALUES_MAX: usize = 100_000;
+
+/// The draft, the candidate, the record as JSON and as bytes, and the response each hold a copy of the body.
+const BODY_COPIES: usize = 5;
 
 /// The first parts of all paths.
 const ROOTS: [&str; 10] = [
@@ -83,6 +89,8 @@ pub(crate) struct Request {
     context: String,
     parts: Vec<String>,
     kind: Kind,
+    /// Covers the parsed body. It is reserved once, so parsing it again after a write cannot fail.
+    lease: OnceLock<budget::Lease>,
 }
 
 impl Request {
@@ -96,7 +104,7 @@ impl Request {
         if parts.len() >= 2 && parts[0] == "contexts" {
             context = subject::context_in_path(&parts.drain(..2).next_back().unwrap_or_default());
         }
-        let mut request = Self { call, context, parts, kind: Kind::Read };
+        let mut request = Self { call, context, parts, kind: Kind::Read, lease: OnceLock::new() };
         request.kind = request.route(request.method()).ok_or_else(|| {
             let (method, path) = (excerpt(&request.call.method), excerpt(&request.call.path));
             match ["GET", "POST", "PUT", "DELETE"].into_iter().any(|other| request.route(other).is_some()) {
@@ -171,10 +179,11 @@ impl Request {
     fn body(&self) -> Result<Object, ApiError> {
         let bad = |why: String| Code::BAD_REQUEST.because(why);
         let bytes = self.call.body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.call.body);
-        match schema::json::decode(bytes, &mut Counter(0)) {
+        match count_values(bytes, VALUES_MAX) {
             Err(Undecodable::TooLarge) => return Err(bad(format!("The body has more than {VALUES_MAX} values."))),
             Err(why) => return Err(bad(format!("The body is invalid: {why}."))),
-            Ok(()) => {}
+            Ok(_) if self.lease.get().is_some() => {}
+            Ok(count) => _ = self.lease.set(budget::reserve(BODY_COPIES * (bytes.len() + count * VALUE_BYTES))?),
         }
         match serde_json::from_slice(bytes) {
             Ok(Value::Object(object)) => Ok(object),
@@ -252,27 +261,5 @@ fn which(text: &str) -> Result<Which, ApiError> {
         _ if text.eq_ignore_ascii_case("latest") => Ok(Which::Latest),
         _ => Err(Code::INVALID_VERSION
             .because(format!("'{}' is no version: use a number from 1 to 2^31-1, or latest.", excerpt(text)))),
-    }
-}
-
-/// Counts the values of JSON, and takes no more than [`VALUES_MAX`].
-struct Counter(usize);
-
-impl Sink for Counter {
-    fn scalar(&mut self, _: Scalar<'_>) -> Result<(), Full> {
-        self.0 += 1;
-        if self.0 > VALUES_MAX { Err(Full) } else { Ok(()) }
-    }
-
-    fn begin(&mut self, _: Nested) -> Result<(), Full> {
-        self.scalar(Scalar::Null)
-    }
-
-    fn field(&mut self, _: &str) -> Result<bool, Full> {
-        Ok(true)
-    }
-
-    fn end(&mut self, _: Nested) -> Result<(), Full> {
-        Ok(())
     }
 }

@@ -10,6 +10,7 @@ use crate::{
     ApiError, Call, Caller, Code, Registry,
     api::Request,
     error::IN_OTHER_CONTEXT,
+    memory::{VALUE_BYTES, count_values, footprint, unless_busy},
     state::{Guid, REFERENCES_MAX, State},
     subject,
 };
@@ -181,6 +182,8 @@ impl Client {
             Place::Here(registry) => registry.call(call(path, body), &caller).await?,
             Place::Copy(state) => Request::of(call(path, body))?.apply(&mut state.borrow_mut(), &caller)?.0,
         };
+        let values = if budget::is_metered() { count_values(text.as_bytes(), usize::MAX).unwrap_or(0) } else { 0 };
+        let _lease = budget::reserve(2 * text.len() + values * VALUE_BYTES)?;
         serde_json::from_str(&text).map_err(|error| Code::STORE.because(error.to_string()))
     }
 
@@ -221,6 +224,7 @@ impl Client {
             let offset = all.len().to_string();
             let more = [("offset", offset.as_str())].into_iter().filter(|_| !all.is_empty());
             let page = self.get(path, &query.iter().copied().chain(more).collect::<Vec<_>>()).await?;
+            budget::hold(footprint(&page))?;
             let Value::Array(page) = page else { return Err(Code::UNREACHABLE.because("The answer is not a list.")) };
             // Some registries know no offset.
             if page.is_empty() || page.first() == all.first() {
@@ -277,6 +281,11 @@ impl Client {
         self.referenced.borrow_mut().clear();
     }
 
+    /// The memory reserved for the references that it has parsed.
+    pub(crate) fn referenced_bytes(&self) -> usize {
+        self.referenced.borrow().values().map(Schema::reserved_bytes).sum()
+    }
+
     /// Parses a schema, and gets those that it refers to.
     ///
     /// # Errors
@@ -285,6 +294,7 @@ impl Client {
         let invalid = |why: String| Code::INVALID_SCHEMA.because(format!("Invalid schema: {why}"));
         // The schemas that wait for their references, and all that have ever done so.
         let (mut stack, mut seen) = (vec![(None, stored.clone())], SortedSet::new());
+        let mut lease = budget::reserve(2 * footprint(&stored.0))?;
         while let Some((_, last)) = stack.last() {
             let places = last.references().map(|(_, place)| place);
             let lacking = places.into_iter().find(|place| !self.referenced.borrow().contains_key(place));
@@ -293,6 +303,7 @@ impl Client {
                     return Err(invalid("its references form a circle, or are too many".to_owned()));
                 }
                 let found = self.version(&place.0, &place.1.to_string(), true).await?;
+                lease.grow(footprint(&found.0))?;
                 stack.push((Some(place), found));
                 continue;
             }
@@ -300,7 +311,8 @@ impl Client {
                 Format::of_key(last.kind()).ok_or_else(|| invalid(format!("there is no type {}", last.kind())))?;
             let mut known = self.referenced.borrow_mut();
             let references = last.references().map(|(name, place)| (name, &known[&place])).collect::<Vec<_>>();
-            let schema = Schema::parse(format, last.text(), &references).map_err(|why| invalid(why.to_string()))?;
+            let parsed = unless_busy(&budget::Account::current(), || Schema::parse(format, last.text(), &references))?;
+            let schema = parsed.map_err(|why| invalid(why.to_string()))?;
             match stack.pop().and_then(|(place, _)| place) {
                 Some(place) => _ = known.insert(place, schema),
                 None => return Ok(schema),

@@ -13,7 +13,7 @@ use schema::{
     framing::{self, KEY_HEADER, SchemaId, VALUE_HEADER},
 };
 
-use crate::{ApiError, Client, Code, client::Stored, state::Guid, subject};
+use crate::{ApiError, Client, Code, client::Stored, memory::footprint, state::Guid, subject};
 
 mod filter;
 
@@ -24,6 +24,9 @@ const UNKNOWN_FOR: Duration = Duration::from_secs(10);
 
 /// How many ids are kept. Bytes that begin like an id by chance can name millions.
 const IDS_MAX: usize = 10_000;
+
+/// Under a memory budget, the schemas are dropped once they take this much, unless there are only two.
+const SCHEMA_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
@@ -123,13 +126,16 @@ pub struct Decoder {
     client: Option<Client>,
     known: SortedMap<Name, Result<Rc<Known>, (String, Instant)>>,
     indexes: Vec<u32>,
+    /// Covers the responses in `known`. The parsed schemas have leases of their own.
+    lease: budget::Lease,
+    parsed_bytes: usize,
 }
 
 impl Decoder {
     /// Without a registry, it knows no schema.
     #[must_use]
     pub fn new(client: Option<Client>) -> Self {
-        Self { client, known: SortedMap::new(), indexes: Vec::new() }
+        Self { client, known: SortedMap::new(), indexes: Vec::new(), lease: <_>::default(), parsed_bytes: 0 }
     }
 
     /// Gets the schemas that these records name.
@@ -139,8 +145,10 @@ impl Decoder {
     pub async fn prepare(&mut self, records: &[ConsumedRecord]) -> Result<(), ApiError> {
         let now = Instant::now();
         self.known.retain(|_, known| known.as_ref().err().is_none_or(|(_, until)| now < *until));
-        if self.known.len() > IDS_MAX {
+        let is_large = self.known.len() > Part::BOTH.len() && self.lease.bytes() + self.parsed_bytes > SCHEMA_BYTES_MAX;
+        if self.known.len() > IDS_MAX || is_large {
             self.known.clear();
+            (self.lease, self.parsed_bytes) = Default::default();
         }
         let mut failure = None::<ApiError>;
         for part in Part::BOTH {
@@ -165,11 +173,14 @@ impl Decoder {
         failure.map_or(Ok(()), Err)
     }
 
-    async fn look_up(&self, (id, part, topic): &Name) -> Result<Rc<Known>, ApiError> {
+    async fn look_up(&mut self, (id, part, topic): &Name) -> Result<Rc<Known>, ApiError> {
         let client = self.client.as_ref().ok_or_else(|| Code::NO_SCHEMA.because("Schemas are not shown here"))?;
         let stored = client.by_id(*id, &subject::of_topic(topic, *part == Part::Key)).await?;
         client.forget_references();
-        Ok(Rc::new(Known { schema: client.parse(&stored).await?, stored }))
+        let schema = client.parse(&stored).await?;
+        self.lease.grow(footprint(&stored.0))?;
+        self.parsed_bytes += schema.reserved_bytes() + client.referenced_bytes();
+        Ok(Rc::new(Known { schema, stored }))
     }
 
     /// Passes a key or value to a sink, after [`Self::prepare`]. `None` if it names no schema.
@@ -183,7 +194,9 @@ impl Decoder {
             }
         };
         let bytes = framed.payload(known.schema.format(), &mut self.indexes);
-        let result = match bytes.map(|bytes| known.schema.decode(&self.indexes, bytes, sink)) {
+        let (decoded, failure) = budget::watch(|| bytes.map(|bytes| known.schema.decode(&self.indexes, bytes, sink)));
+        let result = match decoded {
+            _ if let Some(error) = failure => Err(error.to_string()),
             Some(Ok(())) => Ok(known),
             Some(Err(why)) => Err(format!("it does not fit schema {}: {why}", shown(id))),
             None => Err(format!("it does not name a message of schema {}", shown(id))),

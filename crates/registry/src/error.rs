@@ -37,6 +37,8 @@ impl Code {
     pub const SCHEMA_TOO_LARGE: Self = Self(42209);
     pub const STORE: Self = Self(50001);
     pub const TIMEOUT: Self = Self(50002);
+    /// Other requests are using the memory budget. Nothing has changed.
+    pub const BUSY: Self = Self(50301);
     /// A client has got no answer of a registry.
     pub const UNREACHABLE: Self = Self(503);
 

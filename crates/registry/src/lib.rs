@@ -13,6 +13,7 @@ mod caller;
 pub mod client;
 pub mod codec;
 mod error;
+mod memory;
 mod record;
 mod registry;
 mod state;

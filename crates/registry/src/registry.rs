@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use budget::Account;
 use client::{Admin, Cluster, ClusterOptions};
 use protocol::records::schema_ids::{SchemaId, SubjectNameStrategy};
 use serde_json::json;
@@ -18,6 +19,7 @@ use tokio::{
 use crate::{
     ApiError, Call, Caller, Code, TOPIC,
     api::{Kind, Request},
+    memory::unless_busy,
     state::State,
     store::{self, Job, Kafka, Reader, Shared, Waiter, Writer},
 };
@@ -164,8 +166,8 @@ impl Registry {
     /// Runs what may take long beside the thread that answers ids.
     async fn work<T: Send + 'static>(&self, work: impl FnOnce(&State) -> T + Send + 'static) -> Result<T, ApiError> {
         let place = Arc::clone(&self.0.workers).acquire_owned().await;
-        let state = self.state();
-        spawn_blocking(move || (work(&state), place).0).await.map_err(|_| stopped())
+        let (state, account) = (self.state(), Account::current());
+        spawn_blocking(move || (unless_busy(&account, || work(&state)), place).0).await.map_err(|_| stopped())?
     }
 
     /// Answers a request with JSON.
@@ -237,7 +239,7 @@ impl Registry {
             }
         }
         let (reply, answer) = oneshot::channel();
-        _ = self.channels().1.send(Job { change, caller: caller.clone(), reply });
+        _ = self.channels().1.send(Job { change, caller: caller.clone(), reply, account: Account::current() });
         match timeout(self.0.options.timeout.unwrap_or(CHANGE_TIMEOUT), answer).await {
             Ok(answer) => Ok(request.changed(answer.map_err(|_| stopped())??)),
             Err(_) => {

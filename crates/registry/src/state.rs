@@ -17,6 +17,7 @@ use crate::{
     subject,
 };
 
+mod cache;
 mod compatibility;
 mod content;
 mod contract;
@@ -167,6 +168,8 @@ pub(crate) struct State {
     pub(crate) changes: u64,
     /// Whether records in front of these were deleted.
     pub(crate) is_trimmed: bool,
+    /// Shared by all clones.
+    cache: Arc<cache::Cache>,
 }
 
 impl State {

@@ -51,7 +51,8 @@ impl Changes {
 
     pub(crate) fn add(&mut self, change: Change) {
         let list = if change.breaks() { &mut self.breaking } else { &mut self.harmless };
-        if list.len() < Self::EACH_MAX && !list.contains(&change) {
+        let bytes = 2 * (change.path.len() + change.what.len() + change.helps.as_ref().map_or(0, String::len));
+        if list.len() < Self::EACH_MAX && !list.contains(&change) && budget::charge(bytes).is_ok() {
             list.push(change);
         }
     }

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use budget::Exceeded;
+
 use crate::Full;
 
 /// Why a text is not a schema, or not JSON.
@@ -22,6 +24,12 @@ impl Invalid {
         let before = text[..text.floor_char_boundary(offset)].trim_start_matches('\u{feff}');
         let column = before.rsplit('\n').next().map_or(0, |line| line.chars().count());
         Self { place: Some((before.matches('\n').count() + 1, column + 1)), why: why.into() }
+    }
+}
+
+impl From<Exceeded> for Invalid {
+    fn from(error: Exceeded) -> Self {
+        Self::new(error.to_string())
     }
 }
 
@@ -90,6 +98,12 @@ impl Unfit {
     /// The same fault, seen from the array that has this item.
     pub(crate) fn in_item(self, index: usize) -> Self {
         self.in_field(&format!("[{index}]"))
+    }
+}
+
+impl From<Exceeded> for Unfit {
+    fn from(error: Exceeded) -> Self {
+        Self::new(error.to_string())
     }
 }
 

@@ -12,6 +12,9 @@ mod lexer;
 /// A level of an Avro schema takes three or four of JSON.
 const DEPTH_MAX: usize = 512;
 
+/// The memory of a value or key besides its text: a slot in a growing list, and the smallest allocation.
+const NODE_BYTES: usize = 96;
+
 /// A value, and the byte of the text at which it begins.
 #[derive(Clone, Debug)]
 pub struct Node {
@@ -54,6 +57,16 @@ impl Node {
 
     fn read(lexer: &mut Lexer<'_>, depth: usize) -> Result<Self, Invalid> {
         let (at, token) = lexer.value()?;
+        budget::charge(
+            NODE_BYTES
+                + match &token {
+                    Token::Number(text) => text.len(),
+                    Token::Text(text) => text.len(),
+                    // A list starts with four slots.
+                    Token::List => NODE_BYTES,
+                    _ => 0,
+                },
+        )?;
         let value = match token {
             Token::List | Token::Object if depth == DEPTH_MAX => {
                 return Err(lexer.invalid(at, format!("it has more than {DEPTH_MAX} levels")));
@@ -72,12 +85,26 @@ impl Node {
             Token::Object => {
                 let mut members = Map::<Cow<'_, str>, Self>::default();
                 while let Some(key) = lexer.key(members.is_empty())? {
+                    budget::charge(NODE_BYTES + key.len())?;
                     members.insert(key, Self::read(lexer, depth + 1)?);
                 }
                 Json::Object(members.into_iter().map(|(key, node)| (key.into_owned(), node)).collect())
             }
         };
         Ok(Self { at, value })
+    }
+
+    /// An estimate of the memory of a clone.
+    pub(crate) fn footprint(&self) -> usize {
+        NODE_BYTES
+            + match &self.value {
+                Json::Null | Json::Bool(_) => 0,
+                Json::Number(text) | Json::Text(text) => text.len(),
+                Json::List(items) => items.iter().map(Self::footprint).sum(),
+                Json::Object(members) => {
+                    members.iter().map(|(key, node)| NODE_BYTES + key.len() + node.footprint()).sum()
+                }
+            }
     }
 
     /// The member of an object. It looks at all keys.
@@ -132,7 +159,9 @@ impl Node {
             parts.sort_by_key(|(key, _)| *key);
         }
         let new_line = |indent: Option<usize>, out: &mut String| {
-            if let Some(indent) = indent {
+            if let Some(indent) = indent
+                && budget::charge(4 * indent).is_ok()
+            {
                 out.push('\n');
                 out.extend(std::iter::repeat_n("  ", indent));
             }
@@ -170,6 +199,24 @@ impl fmt::Display for Node {
         self.write(false, &mut out);
         f.write_str(&out)
     }
+}
+
+/// An upper bound for the length of these bytes in JSON: as a string with escaped control characters, or in base64.
+#[must_use]
+pub fn escaped_len(bytes: &[u8]) -> usize {
+    if str::from_utf8(bytes).is_err() {
+        return bytes.len().div_ceil(3) * 4;
+    }
+    let mut length = bytes.len();
+    for byte in bytes {
+        match byte {
+            b'"' | b'\\' => length += 1,
+            // The last four can begin a Unicode control character.
+            ..0x20 | 0x7f | 0xc2 | 0xd8 | 0xe2 | 0xef => length += 5,
+            _ => {}
+        }
+    }
+    length
 }
 
 /// Appends a string with its quotes. It escapes what Jackson does, so that a schema has the text that other registries

@@ -51,6 +51,12 @@ impl Schema {
         compare::compare(&old.rules, &self.rules, direction, policy, changes);
     }
 
+    pub(crate) fn has_patterns(&self) -> bool {
+        self.rules.list.iter().any(|rule| {
+            rule.checks.pattern.is_some() || rule.object.as_ref().is_some_and(|object| !object.patterns.is_empty())
+        })
+    }
+
     pub(crate) fn name(&self) -> Option<String> {
         self.document.root.get("title")?.text().map(str::to_owned)
     }

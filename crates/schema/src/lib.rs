@@ -7,6 +7,8 @@
 //! - [`framing`]: how a record names its schema.
 //! - [`json`]: JSON that keeps its numbers as they were written. `time` and `decimal` are the text of such values.
 //!
+//! Work whose output can be much larger than its input draws on the current [`budget`] account, if there is one.
+//!
 //! Pure: no IO, no clock, no randomness. Nothing that a schema refers to is fetched.
 
 mod avro;
@@ -16,6 +18,7 @@ mod error;
 pub mod framing;
 pub mod json;
 mod json_schema;
+mod memory;
 mod plain;
 mod protobuf;
 mod schema;

@@ -12,6 +12,9 @@ use base64::{
 
 use crate::{DECODED_BYTES_MAX, Full, Nested, Scalar, Sink, decimal, json, time};
 
+/// Memory is reserved in steps of this size, so most records need no reservation.
+const STEP_BYTES: usize = 64 << 10;
+
 /// Appends a value to a text, on one line.
 #[derive(Debug)]
 pub struct PlainJson<'a> {
@@ -19,11 +22,30 @@ pub struct PlainJson<'a> {
     /// The length that `out` may reach.
     end: usize,
     needs_comma: bool,
+    /// The length that `out` may reach before `lease` has to grow.
+    reserved: usize,
+    lease: budget::Lease,
 }
 
 impl<'a> PlainJson<'a> {
     pub fn new(out: &'a mut String) -> Self {
-        Self { end: out.len() + DECODED_BYTES_MAX, out, needs_comma: false }
+        Self {
+            end: out.len() + DECODED_BYTES_MAX,
+            reserved: out.len() + STEP_BYTES,
+            lease: <_>::default(),
+            out,
+            needs_comma: false,
+        }
+    }
+
+    /// Reserves memory for the output so far, and for `next`, which escapes can make six times as long.
+    #[inline]
+    fn reserve(&mut self, next: &[u8]) -> Result<(), Full> {
+        if self.out.len() + 6 * next.len() > self.reserved && budget::is_metered() {
+            self.reserved = self.out.len() + json::escaped_len(next) + STEP_BYTES;
+            self.lease.grow_to(2 * self.reserved).map_err(|_| Full)?;
+        }
+        Ok(())
     }
 
     fn separate(&mut self) {
@@ -34,12 +56,17 @@ impl<'a> PlainJson<'a> {
 
     fn check(&mut self, needs_comma: bool) -> Result<(), Full> {
         self.needs_comma = needs_comma;
-        if self.out.len() > self.end { Err(Full) } else { Ok(()) }
+        if self.out.len() > self.end { Err(Full) } else { self.reserve(&[]) }
     }
 }
 
 impl Sink for PlainJson<'_> {
     fn scalar(&mut self, value: Scalar<'_>) -> Result<(), Full> {
+        match value {
+            Scalar::Text(text) | Scalar::Number(text) => self.reserve(text.as_bytes())?,
+            Scalar::Bytes(bytes) => self.reserve(bytes)?,
+            _ => {}
+        }
         self.separate();
         match value {
             Scalar::Text(text) => json::write_text(text, self.out),
@@ -60,6 +87,7 @@ impl Sink for PlainJson<'_> {
     }
 
     fn field(&mut self, name: &str) -> Result<bool, Full> {
+        self.reserve(name.as_bytes())?;
         self.separate();
         json::write_text(name, self.out);
         self.out.push(':');

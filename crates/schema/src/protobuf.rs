@@ -27,6 +27,7 @@ mod compare;
 mod decode;
 mod descriptor;
 mod encode;
+mod footprint;
 mod known;
 mod link;
 mod options;
@@ -62,14 +63,17 @@ impl Schema {
             Linked::new(source, references).map_err(|_| invalid)
         })?;
         let printed = print::file(&given, Style::Stored);
+        budget::charge(footprint::of_names(&given.file) + 4 * printed.len() + 128 * given.imports.visible.len())?;
         if printed == text {
             return Ok(Self::new(given, printed));
         }
         // A registry keeps only the printed text, so that is the schema. A descriptor can say more than a text can.
         let unprintable = |why: &str| Invalid::new(format!("it cannot be written as a .proto file: {why}"));
+        let outline = given.file.outline();
+        drop(given);
         let stored = Source::read(&printed).and_then(|source| Linked::new(source, references));
         let stored = stored.map_err(|invalid| unprintable(&invalid.why))?;
-        if stored.file.outline() != given.file.outline() {
+        if stored.file.outline() != outline {
             return Err(unprintable("its messages or fields would change"));
         }
         Ok(Self::new(stored, printed))

@@ -4,8 +4,11 @@ use std::{fmt, sync::Arc};
 
 use crate::{
     Change, Direction, Invalid, PlainJson, Policy, Shape, Sink, Undecodable, Unfit, avro, change::Changes, json::Node,
-    json_schema, protobuf,
+    json_schema, memory::Memory, protobuf,
 };
+
+/// Indentation can make deeply nested JSON hundreds of times larger. Beyond this, a server shows the compact text.
+const INDENTED_BYTES_MAX: usize = 48 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Format {
@@ -69,7 +72,7 @@ pub enum Dialect {
 ///
 /// `message` is the path to a message of Protobuf, as in [`framing`](crate::framing). The other formats ignore it.
 #[derive(Clone, Debug)]
-pub struct Schema(Parsed);
+pub struct Schema(Parsed, Arc<Memory>);
 
 #[derive(Clone, Debug)]
 enum Parsed {
@@ -95,6 +98,27 @@ impl Schema {
     /// # Errors
     /// The text is not a schema of this format, or lacks a reference.
     pub fn parse(format: Format, text: &str, references: &[(&str, &Self)]) -> Result<Self, Invalid> {
+        Self::parse_within(usize::MAX, format, text, references)
+    }
+
+    /// Like [`Self::parse`]. Inside a budget account, the schema may take `limit` bytes, not counting its references.
+    ///
+    /// # Errors
+    /// As for [`Self::parse`], or it needs too much memory.
+    pub fn parse_within(
+        limit: usize,
+        format: Format,
+        text: &str,
+        references: &[(&str, &Self)],
+    ) -> Result<Self, Invalid> {
+        let (parsed, lease) = budget::measure_within(limit, || Self::parse_format(format, text, references))?;
+        let references = references.iter().map(|(_, schema)| Arc::clone(&schema.1)).collect();
+        Ok(Self(parsed?, Arc::new(Memory { lease: lease.into(), references })))
+    }
+
+    fn parse_format(format: Format, text: &str, references: &[(&str, &Self)]) -> Result<Parsed, Invalid> {
+        // The stored and the normalized text, and the names and docs that the types copy.
+        budget::charge(1024 + 4 * text.len() + 64 * references.len())?;
         macro_rules! parse {
             ($variant:ident, $module:ident) => {{
                 let alike = references.iter().map(|(name, schema)| match &schema.0 {
@@ -104,11 +128,29 @@ impl Schema {
                 Parsed::$variant(Arc::new($module::Schema::parse(text, &alike.collect::<Result<Vec<_>, _>>()?)?))
             }};
         }
-        Ok(Self(match format {
+        Ok(match format {
             Format::Avro => parse!(Avro, avro),
             Format::Json => parse!(Json, json_schema),
             Format::Protobuf => parse!(Protobuf, protobuf),
-        }))
+        })
+    }
+
+    /// The bytes reserved for it, not counting its references.
+    #[must_use]
+    pub fn reserved_bytes(&self) -> usize {
+        self.1.lease().bytes()
+    }
+
+    /// Whether its size is final. The patterns of a JSON Schema are compiled on first use, at the cost of that request.
+    #[must_use]
+    pub fn is_cacheable(&self) -> bool {
+        !matches!(&self.0, Parsed::Json(schema) if schema.has_patterns())
+    }
+
+    /// See [`budget::Lease::move_to_cache`].
+    #[must_use]
+    pub fn move_to_cache(&self) -> bool {
+        self.1.lease().move_to_cache()
     }
 
     #[must_use]
@@ -145,7 +187,12 @@ impl Schema {
     pub fn indented(&self) -> String {
         match &self.0 {
             Parsed::Protobuf(schema) => schema.text().to_owned(),
-            _ => Node::parse(self.text()).map_or_else(|_| self.text().to_owned(), |node| node.indented()),
+            _ => match budget::measure_within(INDENTED_BYTES_MAX, || {
+                Node::parse(self.text()).map(|node| node.indented())
+            }) {
+                Ok((Ok(text), _)) => text,
+                _ => self.text().to_owned(),
+            },
         }
     }
 
@@ -159,6 +206,18 @@ impl Schema {
     /// that breaks if there is any.
     #[must_use]
     pub fn changes_since(&self, old: &Self, direction: Direction, policy: Policy) -> Vec<Change> {
+        match budget::measure(|| self.compare(old, direction, policy)) {
+            Ok((changes, _)) => changes,
+            Err(error) => vec![Change {
+                path: String::new(),
+                kind: "SCHEMA_TOO_COMPLEX",
+                what: format!("The comparison failed: {error}"),
+                helps: Some("Simplify the schema, or set the level NONE for this version".to_owned()),
+            }],
+        }
+    }
+
+    fn compare(&self, old: &Self, direction: Direction, policy: Policy) -> Vec<Change> {
         let mut changes = Changes::default();
         match (&self.0, &old.0) {
             (Parsed::Avro(new), Parsed::Avro(old)) => new.compare(old, direction, &mut changes),
@@ -234,12 +293,15 @@ impl Schema {
     /// # Errors
     /// As [`Self::encode`].
     pub fn encode_from(&self, dialect: Dialect, message: &[u32], json: &str, out: &mut Vec<u8>) -> Result<(), Unfit> {
-        let (value, length) = (Node::parse(json)?, out.len());
-        let encoded = match &self.0 {
-            Parsed::Avro(schema) => schema.encode(&value, dialect, out),
-            Parsed::Json(schema) => schema.encode(&value, out),
-            Parsed::Protobuf(schema) => schema.encode(message, &value, out),
-        };
-        encoded.inspect_err(|_| out.truncate(length))
+        let length = out.len();
+        let encoded = budget::measure(|| {
+            let value = Node::parse(json)?;
+            match &self.0 {
+                Parsed::Avro(schema) => schema.encode(&value, dialect, out),
+                Parsed::Json(schema) => schema.encode(&value, out),
+                Parsed::Protobuf(schema) => schema.encode(message, &value, out),
+            }
+        });
+        encoded.map_err(Unfit::from).and_then(|(encoded, _)| encoded).inspect_err(|_| out.truncate(length))
     }
 }

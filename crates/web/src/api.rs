@@ -11,20 +11,21 @@ use std::{
     time::Duration,
 };
 
-use http::{Request, Response, Status, Upload, UploadError};
+use http::{Request, Response, Status, Upload};
 use metadata::config::server::Anonymous;
 use protocol::sorted::SortedMap;
-use registry::{ApiError, CONTENT_TYPE, Call, Caller, Code, REQUEST_BYTES_MAX, client::REALM};
+use registry::{ApiError, CONTENT_TYPE, Call, Caller, Code, client::REALM};
 use tokio::{
-    sync::{Semaphore, SemaphorePermit},
+    sync::Semaphore,
     task::spawn_blocking,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep},
 };
 
 use crate::{
     Options,
     guesses::{Guesses, TOO_MANY},
     listener::{NEEDS_TLS, Visitor},
+    memory,
 };
 
 /// Checking a password takes milliseconds, so for this long a right one is not checked again.
@@ -34,8 +35,7 @@ const LOGINS_MAX: usize = 10_000;
 /// How long a wrong password takes, as at Kafka's listeners.
 const FAILURE_DELAY: Duration = Duration::from_millis(100);
 
-/// Any request may have a body of this size. Only a few at a time have a larger one.
-const SMALL_BODY_MAX: usize = 64 << 10;
+/// How many large bodies are in memory at once.
 const LARGE_BODIES_MAX: usize = 8;
 
 /// The users of a cluster, and their rights.
@@ -128,28 +128,10 @@ impl Api {
             return options.registry.call(call, &Caller::trusted("", "")).await;
         }
         let caller = self.caller(options, visitor, &request, &call).await?;
-        let read = timeout(http::CLIENT_TIMEOUT, self.read(upload, &mut call.body)).await;
-        let _place = read.unwrap_or(Err(UploadError::Broken)).map_err(|error| match error {
-            UploadError::TooLarge => {
-                Code::REQUEST_TOO_LARGE.because(format!("A request may have at most {} MiB.", REQUEST_BYTES_MAX >> 20))
-            }
-            UploadError::Broken => Code::BAD_REQUEST.because("The body of the request has not arrived."),
-        })?;
+        let read = memory::read_body(upload, &mut call.body, &self.large_bodies).await;
+        let _place = read.map_err(|(status, why)| Code(status as u32).because(why))?;
         visitor.work();
         options.registry.call(call, &caller).await
-    }
-
-    async fn read(&self, mut upload: Upload, body: &mut Vec<u8>) -> Result<Option<SemaphorePermit<'_>>, UploadError> {
-        if upload.announced() > REQUEST_BYTES_MAX as u64 {
-            return Err(UploadError::TooLarge);
-        }
-        match upload.read(body, SMALL_BODY_MAX).await {
-            Err(UploadError::TooLarge) => {
-                let place = self.large_bodies.acquire().await.ok();
-                upload.read(body, REQUEST_BYTES_MAX).await.map(|()| place)
-            }
-            read => read.map(|()| None),
-        }
     }
 
     async fn caller(

@@ -135,8 +135,9 @@ impl Running {
             Command { words: words.all(), input: input.to_owned(), cluster, program, output: sender, stop: stopped };
         // Without optimisation, the futures of commands are large.
         let thread = std::thread::Builder::new().name("form".to_owned()).stack_size(8 << 20);
+        let account = budget::Account::current();
         let work = move || {
-            _ = end.send(run(command));
+            _ = end.send(account.enter(|| run(command)));
             drop(place);
         };
         thread.spawn(work).map_err(|error| format!("cannot start a thread: {error}"))?;

@@ -160,7 +160,7 @@ pub(crate) fn failed(around: &Around, path: &str, failure: Failure) -> Response 
 }
 
 /// No form has more fields.
-const FIELDS_MAX: usize = 32;
+pub(crate) const FIELDS_MAX: usize = 32;
 
 /// The content type of pages.
 const HTML: &str = "text/html; charset=utf-8";

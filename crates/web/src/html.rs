@@ -3,40 +3,90 @@
 
 use std::fmt::{self, Display, Write as _};
 
+use budget::{Account, Text};
 use client::escape;
 
-/// Text that is HTML.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Html(String);
+/// Replaces HTML that does not fit into the memory budget. Truncated markup is never sent.
+const OVERFLOW: &str = "<p class=\"problem stopped\" role=\"alert\">There is not enough memory to show this part.</p>";
+
+/// Text that is HTML. It draws on the memory budget as it grows.
+#[derive(Debug, Default)]
+pub struct Html {
+    text: Text,
+    has_overflowed: bool,
+}
 
 impl Html {
-    /// The text.
+    /// The text. If it has overflowed, this aborts the response, unless that is already being streamed.
     #[must_use]
     pub fn into_text(self) -> String {
-        self.0
+        if self.has_overflowed {
+            Account::current().abort();
+            return OVERFLOW.to_owned();
+        }
+        self.text.into_string()
     }
 
     /// Adds more.
     pub fn push(&mut self, more: Self) {
-        self.0.push_str(&more.0);
+        if self.has_overflowed || more.has_overflowed || self.text.push(more.text.as_str()).is_err() {
+            *self = Self::overflowed();
+        }
+    }
+
+    fn overflowed() -> Self {
+        Self { text: Text::default(), has_overflowed: true }
     }
 
     #[doc(hidden)]
     #[must_use]
-    pub fn of(text: fmt::Arguments<'_>) -> Self {
-        Self(text.to_string())
+    pub fn of(markup: fmt::Arguments<'_>) -> Self {
+        struct Writer(Text);
+
+        impl fmt::Write for Writer {
+            fn write_str(&mut self, text: &str) -> fmt::Result {
+                self.0.push(text).map_err(|_| fmt::Error)
+            }
+        }
+
+        let mut writer = Writer(Text::default());
+        match writer.write_fmt(markup) {
+            Ok(()) => Self { text: writer.0, has_overflowed: false },
+            Err(fmt::Error) => Self::overflowed(),
+        }
     }
 }
 
+impl Clone for Html {
+    fn clone(&self) -> Self {
+        Self::of(format_args!("{}", Shown(self)))
+    }
+}
+
+impl PartialEq for Html {
+    fn eq(&self, other: &Self) -> bool {
+        (self.text.as_str(), self.has_overflowed) == (other.text.as_str(), other.has_overflowed)
+    }
+}
+
+impl Eq for Html {}
+
 impl Extend<Html> for Html {
     fn extend<I: IntoIterator<Item = Self>>(&mut self, parts: I) {
-        parts.into_iter().for_each(|part| self.push(part));
+        let mut parts = parts.into_iter();
+        while !self.has_overflowed
+            && let Some(part) = parts.next()
+        {
+            self.push(part);
+        }
     }
 }
 
 impl FromIterator<Html> for Html {
     fn from_iter<I: IntoIterator<Item = Self>>(parts: I) -> Self {
-        Self(parts.into_iter().map(|part| part.0).collect())
+        let mut html = Self::default();
+        html.extend(parts);
+        html
     }
 }
 
@@ -51,7 +101,7 @@ pub trait Show {
 
 impl Show for Html {
     fn show(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        if self.has_overflowed { Err(fmt::Error) } else { f.write_str(self.text.as_str()) }
     }
 }
 
@@ -148,6 +198,14 @@ pub fn link(path: &str, query: &[(&str, &str)]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn markup_beyond_the_budget_is_replaced_as_a_whole() {
+        let limits = budget::Limits { total: 10_000, request: 10_000, cache: 0, headroom: 0 };
+        let account = budget::Budget::new(limits).account();
+        let page = account.enter(|| html!("<p>{}</p>", html!("<b title=\"{}\">", "<".repeat(5000))).into_text());
+        assert_eq!((page.as_str(), account.is_aborted()), (OVERFLOW, true));
+    }
 
     #[test]
     fn text_stays_text() {

@@ -5,6 +5,7 @@
 //! page is HTML that works without script.
 //!
 //! - `listener`: accepts connections. `api` lets them reach the registry, and `pages` the console's thread.
+//! - `memory`: the one memory budget that all requests share.
 //! - `site`: finds out who asks, with `logins`, `guesses` and the cookies of `seal`.
 //! - `state`: the connections and the last snapshot of one login. `history` has the points of its charts.
 //! - `console`: a file for each page. [`html`] keeps text from becoming markup.
@@ -29,6 +30,7 @@ mod history;
 pub mod html;
 mod listener;
 mod logins;
+mod memory;
 mod metrics;
 mod pages;
 mod rest;

@@ -12,7 +12,8 @@ use std::{
     time::Duration,
 };
 
-use http::{Body, Request, Response, Status, Upload};
+use budget::{Budget, Exceeded};
+use http::{Request, Response, Status, Upload};
 use protocol::sorted::SortedMap;
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -21,16 +22,13 @@ use tokio::{
     time::{Instant, sleep, timeout, timeout_at},
 };
 
-use crate::{Options, api::Api, pages::Pages};
+use crate::{Options, api::Api, memory, pages::Pages, rest};
 
 /// For so long, a connection without a request may be a client that is about to send it.
 const SILENT_MAX: Duration = Duration::from_secs(1);
 
 /// After so long, a connection with TLS ends with its next response, and its client is judged anew.
 const TLS_AGE_MAX: Duration = Duration::from_secs(60);
-
-/// How much all responses that clients have not taken yet may have, in KiB.
-const UNSENT_KIB_MAX: usize = 512 << 10;
 
 /// What browsers may do with a page: use our own style and script, and nothing else.
 const PROTECTION: [(&str, &str); 4] = [
@@ -48,7 +46,7 @@ struct Listener {
     options: Options,
     api: Api,
     pages: Pages,
-    unsent: Arc<Semaphore>,
+    budget: Budget,
     /// The idle connections, the one that has been so for longest first, and from when on each may be replaced.
     idle: RefCell<SortedMap<u64, (Instant, AbortHandle)>>,
     last_number: Cell<u64>,
@@ -95,23 +93,23 @@ impl Visitor {
     }
 
     async fn answer(&self, request: Request, upload: Upload) -> Response {
-        let Listener { options, api, pages, unsent, .. } = &*self.listener;
+        let Listener { options, api, pages, budget, .. } = &*self.listener;
         let is_page = options.has_pages() && is_for_console(options, &request);
         // The answer to a change must arrive, or the client would repeat it.
-        let is_counted = !is_page || request.only_reads().is_ok();
-        let mut response = match is_page {
-            false => api.answer(options, self, request, upload).await,
-            true => pages.answer(self, request, upload).await,
+        let (must_arrive, account) = (request.only_reads().is_err(), budget.account());
+        let response = match is_page {
+            false => account.clone().attach(api.answer(options, self, request, upload)).await,
+            true => account.clone().attach(pages.answer(self, request, upload)).await,
         };
-        response.keeps_connection &= !self.has_tls || self.since.elapsed() < TLS_AGE_MAX;
-        if let (Body::Whole(text), true) = (&mut response.body, is_counted) {
-            match Arc::clone(unsent).try_acquire_many_owned((text.len() >> 10).min(UNSENT_KIB_MAX / 2) as u32) {
-                Ok(share) => response.body = Body::Counted(std::mem::take(text), Some(share)),
-                Err(_) => {
-                    response = Response::text(Status::ServiceUnavailable, "Too many large answers are under way.\n")
-                }
-            }
+        account.release_held();
+        let mut response = account.enter(|| memory::count(response, must_arrive)).unwrap_or_else(|error| {
+            let (status, why) = memory::rejection(error);
+            rest::refusal(status, &why)
+        });
+        if response.status == Status::ServiceUnavailable && account.failure() == Some(Exceeded::Busy) {
+            response.headers.push(("retry-after", "1".to_owned()));
         }
+        response.keeps_connection &= !self.has_tls || self.since.elapsed() < TLS_AGE_MAX;
         let protection = PROTECTION.into_iter().filter(|(name, _)| is_page || name.starts_with("x-"));
         response.headers.extend(protection.map(|(name, value)| (name, value.to_owned())));
         if response.keeps_connection {
@@ -135,10 +133,10 @@ fn is_for_console(options: &Options, request: &Request) -> bool {
 /// # Errors
 /// The thread for the pages cannot start. A connection that fails only ends itself.
 pub(crate) async fn serve(socket: TcpListener, options: Options) -> io::Result<()> {
-    let (places, unsent) =
-        (Arc::new(Semaphore::new(options.connections_max)), Arc::new(Semaphore::new(UNSENT_KIB_MAX)));
-    let (api, pages, (idle, last_number)) = (Api::default(), Pages::start(&options)?, Default::default());
-    let listener = Rc::new(Listener { options, api, pages, unsent, idle, last_number });
+    let (places, budget) = (Arc::new(Semaphore::new(options.connections_max)), Budget::new(memory::LIMITS));
+    let (api, pages, (idle, last_number)) =
+        (Api::default(), Pages::start(&options, budget.clone())?, Default::default());
+    let listener = Rc::new(Listener { options, api, pages, budget, idle, last_number });
     loop {
         let Ok((stream, address)) = socket.accept().await else {
             // The client is gone already, or there are too many open files for now.

@@ -2,6 +2,7 @@
 
 use std::{io, rc::Rc};
 
+use budget::{Account, Budget};
 use http::{Request, Response, Status, Upload, UploadError};
 use tokio::{
     sync::{mpsc, oneshot},
@@ -12,21 +13,20 @@ use tokio::{
 use crate::{
     Options,
     listener::Visitor,
+    memory::SMALL_BYTES,
     site::{Asked, Site},
 };
 
-/// Anyone may send a body of this size. The rest is read once the console knows who asks.
-const FIRST_BYTES: usize = 64 << 10;
-
-pub(crate) struct Pages(mpsc::UnboundedSender<(Asked, oneshot::Sender<Response>)>);
+pub(crate) struct Pages(mpsc::UnboundedSender<(Asked, Account, oneshot::Sender<Response>)>);
 
 impl Pages {
-    pub(crate) fn start(options: &Options) -> io::Result<Self> {
-        let ((asked, mut requests), own) = (mpsc::unbounded_channel::<(_, oneshot::Sender<_>)>(), options.clone());
+    pub(crate) fn start(options: &Options, budget: Budget) -> io::Result<Self> {
+        let ((asked, mut requests), own) =
+            (mpsc::unbounded_channel::<(_, Account, oneshot::Sender<_>)>(), options.clone());
         let serve = move || async move {
-            let site = Rc::new(Site::new(own));
-            while let Some((asked, mut reply)) = requests.recv().await {
-                let page = Rc::clone(&site).answer(asked);
+            let site = Rc::new(Site::new(own, budget));
+            while let Some((asked, account, mut reply)) = requests.recv().await {
+                let page = account.attach(Rc::clone(&site).answer(asked));
                 spawn_local(async move {
                     tokio::select! {
                         response = page => drop(reply.send(response)),
@@ -45,14 +45,15 @@ impl Pages {
 
     pub(crate) async fn answer(&self, visitor: &Visitor, request: Request, mut upload: Upload) -> Response {
         let mut body = Vec::new();
-        let rest = match timeout(http::CLIENT_TIMEOUT, upload.read(&mut body, FIRST_BYTES)).await {
+        // The rest is read once the request is authenticated.
+        let rest = match timeout(http::CLIENT_TIMEOUT, upload.read(&mut body, SMALL_BYTES)).await {
             Ok(Ok(())) => None,
             Ok(Err(UploadError::TooLarge)) => Some(upload),
             _ => return Response::text(Status::BadRequest, "The body of the request has not arrived.\n"),
         };
         visitor.work();
         let (peer, (reply, page)) = (visitor.peer(&request), oneshot::channel());
-        _ = self.0.send((Asked { request, peer, body, rest }, reply));
+        _ = self.0.send((Asked { request, peer, body, rest }, Account::current(), reply));
         page.await.unwrap_or_else(|_| Response::text(Status::InternalServerError, "The page has failed.\n"))
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{error::Error, time::Duration};
 
+use budget::Exceeded;
 use client::{
     admin::AdminError,
     consumer::{ConsumeError, Isolation},
@@ -22,11 +23,13 @@ use tools::{
     writer::{Fate, Placed, offsets_of_rest_proxy, records_of_rest_proxy, values_in},
 };
 
-use crate::{console::schemas::register, site::Visit, state::State};
+use crate::{console::schemas::register, memory, site::Visit, state::State};
 
+mod lines;
 mod reading;
 mod writers;
 
+use lines::Lines;
 pub(crate) use reading::{Reading, Start};
 pub(crate) use writers::{Writers, write};
 
@@ -38,6 +41,12 @@ const LIMIT_MAX: usize = 10_000;
 
 const VALUES_MAX: usize = 500_000;
 
+/// The memory of a record besides its bytes, including its entry in the response.
+const RECORD_BYTES: usize = 512;
+
+/// A record is copied into a batch, and that into a Produce request.
+const RECORD_COPIES: usize = 3;
+
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// Why a request has failed. The codes are those of Confluent's REST Proxy: the status, and two more digits.
@@ -46,11 +55,13 @@ pub(crate) struct Problem {
     pub(crate) status: Status,
     detail: u32,
     pub(crate) message: String,
+    /// The partition and offset at which a reader can continue after a record that is too large.
+    resume: Option<(i32, i64)>,
 }
 
 impl Problem {
     fn new(status: Status, detail: u32, message: impl Into<String>) -> Self {
-        Self { status, detail, message: message.into() }
+        Self { status, detail, message: message.into(), resume: None }
     }
 
     pub(crate) fn invalid(message: impl Into<String>) -> Self {
@@ -66,6 +77,10 @@ impl Problem {
     }
 
     fn of(error: &(dyn Error + 'static)) -> Self {
+        if let Some(ConsumeError::Memory { partition, offset, error: cause }) = error.downcast_ref() {
+            let resume = (*cause != Exceeded::Busy).then_some((partition.partition, offset.0 + 1));
+            return Self { message: error.to_string(), resume, ..(*cause).into() };
+        }
         let lacks_right = matches!(error.downcast_ref(), Some(SchemaError::Api(error)) if error.lacks_right());
         let (status, detail) = match refused_with(error) {
             _ if is_denied(error) || lacks_right => (Status::Forbidden, 1),
@@ -79,7 +94,11 @@ impl Problem {
     }
 
     fn response(&self) -> Response {
-        let json = json!({ "error_code": self.status as u32 * 100 + self.detail, "message": self.message });
+        let mut json = json!({ "error_code": self.status as u32 * 100 + self.detail, "message": self.message });
+        if let Some((partition, offset)) = self.resume {
+            json["partition"] = json!(partition);
+            json["next_offset"] = json!(offset);
+        }
         Response::new(self.status, JSON, format!("{}\n", client::escape::controls(&json.to_string())))
     }
 }
@@ -90,9 +109,17 @@ impl From<AdminError> for Problem {
     }
 }
 
+impl From<Exceeded> for Problem {
+    fn from(error: Exceeded) -> Self {
+        let (status, why) = memory::rejection(error);
+        Self::new(status, 1, why)
+    }
+}
+
 impl From<ApiError> for Problem {
     fn from(error: ApiError) -> Self {
         match () {
+            () if error.code == registry::Code::BUSY => Exceeded::Busy.into(),
             () if error.lacks_right() => Self::new(Status::Forbidden, 1, error.message),
             () if error.is_absent() => Self::new(Status::UnprocessableContent, 5, error.message),
             () => Self::new(Status::of_error(error.code.status()), 5, error.message),
@@ -151,14 +178,13 @@ async fn get(Visit { state, request, .. }: &Visit, topic: &str) -> Result<Respon
     let (partition, start) = (number("partition", request.get("partition"))?, Start::parse(request.get("offset")));
     let (start, isolation) = (start.map_err(Problem::invalid)?, Isolation::ReadCommitted);
     let reading = Reading { topic, partition, start, limit, wait, isolation };
-    let records = state.reading(async |cluster| reading.read(cluster).await).await?;
-    let (mut printer, mut lines) = (Printer::new(None, <_>::default(), None), Vec::new());
+    let mut printer = Printer::new(None, <_>::default(), None);
     if request.has("decode") && request.get("decode") != "false" {
         printer.decode_with(Decoder::new(Some(registry(state)?)));
-        printer.prepare(&records).await.map_err(|error| Problem::of(&error))?;
     }
-    printer.print(&records, &mut lines).map_err(|error| Problem::of(&error))?;
-    Ok(Response::new(Status::Ok, "application/x-ndjson", String::from_utf8_lossy(&lines)))
+    let mut lines = Lines::new(printer);
+    state.reading(async |cluster| reading.read(cluster, async |records| lines.add(&records).await).await).await?;
+    Ok(Response::new(Status::Ok, "application/x-ndjson", lines.into_text()))
 }
 
 fn registry(state: &State) -> Result<registry::Client, Problem> {
@@ -171,7 +197,7 @@ pub(crate) async fn encoder(state: &State, topic: &str, part: Part, version: &st
     let subject = registry::subject::of_topic(topic, part == Part::Key);
     let encoder = tools::schemas::encoder(&registry(state)?, part, (topic, &subject, version), None, false).await;
     encoder.map_err(|error| match error {
-        SchemaError::Api(error) if error.lacks_right() => error.into(),
+        SchemaError::Api(error) if error.lacks_right() || error.code == registry::Code::BUSY => error.into(),
         error => Problem::new(Status::UnprocessableContent, 5, tools::error::message(&error)),
     })
 }
@@ -186,13 +212,22 @@ fn check_size(json: &[u8]) -> Result<(), Problem> {
     }
 }
 
+/// Encodes a record, and reserves memory for the result until it is written.
 pub(crate) fn encode(encoders: &[Encoder], record: &mut NewRecord) -> Result<(), Problem> {
-    encoders.iter().try_for_each(|encoder| {
+    for encoder in encoders {
         let (part, text) =
             (encoder.part().name(), if encoder.part() == Part::Key { &record.key } else { &record.value });
         check_size(text.as_deref().unwrap_or_default())?;
-        encoder.encode(record).map_err(|unfit| Problem::invalid(format!("the {part} does not fit its schema: {unfit}")))
-    })
+        let (encoded, failure) = budget::watch(|| encoder.encode(record));
+        failure.map_or(Ok(()), Err)?;
+        encoded.map_err(|unfit| Problem::invalid(format!("the {part} does not fit its schema: {unfit}")))?;
+    }
+    let mut bytes = 0;
+    for part in [&mut record.key, &mut record.value].into_iter().flatten() {
+        part.shrink_to_fit();
+        bytes += part.len();
+    }
+    Ok(budget::hold(RECORD_BYTES + RECORD_COPIES * bytes)?)
 }
 
 /// Writes one record. Returns its partition and offset.
@@ -262,7 +297,10 @@ async fn post_many(
     check_size(body)?;
     let malformed = |why: String| Problem::new(Status::BadRequest, 0, format!("The body is no JSON: {why}"));
     let text = str::from_utf8(body).map_err(|error| malformed(error.to_string()))?;
-    let request = Node::parse(text).map_err(|error| malformed(error.to_string()))?;
+    let (request, mut tree) = budget::measure(|| Node::parse(text))?;
+    // The records copy their text out of the tree.
+    tree.grow(2 * text.len())?;
+    let request = request.map_err(|error| malformed(error.to_string()))?;
     let mut records = records_of_rest_proxy(&request, is_binary).map_err(Problem::invalid)?;
     let (mut encoders, mut ids) = (Vec::new(), [None, None]);
     for (part, kind) in Part::BOTH.into_iter().zip([kind, kind]).filter_map(|(part, kind)| Some((part, kind?))) {
@@ -273,11 +311,12 @@ async fn post_many(
             encoders.push(encoder);
         }
     }
-    drop(request);
-    for (at, (own, record)) in records.iter_mut().enumerate().filter(|_| partition.is_some() || !encoders.is_empty()) {
+    drop((request, tree));
+    for (at, (own, record)) in records.iter_mut().enumerate() {
         *own = partition.or(*own);
-        encode(&encoders, record).map_err(|it| Problem::invalid(format!("records[{at}]: {}", it.message)))?;
+        encode(&encoders, record).map_err(|it| Problem { message: format!("records[{at}]: {}", it.message), ..it })?;
     }
+    drop(encoders);
     let (fates, problem) = write(&visit.state, topic, records).await;
     if let Some(problem) = problem.as_ref().filter(|_| fates.iter().all(|fate| *fate == Fate::NotWritten)) {
         return Err(problem.clone());

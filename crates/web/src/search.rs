@@ -34,6 +34,12 @@ use reader::Reader;
 /// The length of the first slice.
 pub(crate) const FIRST_MS: i64 = 60_000;
 
+/// How much a broker returns at a time. Over a slow link, more would look like a stalled leader.
+pub(crate) const FETCH_BYTES: i32 = 4 << 20;
+
+/// How much of that is decompressed at a time.
+pub(crate) const POLL_BYTES: usize = 24 << 20;
+
 /// A search ends after so many records.
 pub(crate) const FOUND_MAX: usize = 1000;
 

@@ -7,13 +7,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use http::{Request, Response, Status, Upload, UploadError};
+use budget::{Account, Budget};
+use http::{Request, Response, Status, Upload};
 use metadata::config::server::Anonymous;
-use tokio::{
-    sync::{Semaphore, SemaphorePermit},
-    task::spawn_local,
-    time::{sleep, timeout},
-};
+use tokio::{sync::Semaphore, task::spawn_local, time::sleep};
 
 use crate::{
     Options,
@@ -21,7 +18,7 @@ use crate::{
     html::link,
     listener::{NEEDS_TLS, Peer},
     logins::{LoginFailure, Logins, Proof},
-    rest,
+    memory, rest,
     seal::Seal,
     state::State,
 };
@@ -33,8 +30,6 @@ use sessions::Sessions;
 /// How many pages are made at once, and how many requests read or write records. Others wait.
 const PAGES_MAX: usize = 64;
 const RECORDS_MAX: usize = 256;
-
-const BODY_MAX: usize = 8 << 20;
 
 /// How many large bodies are in memory at once.
 const LARGE_BODIES_MAX: usize = 16;
@@ -66,6 +61,8 @@ pub(crate) struct Site {
     /// For reading, which may wait long, and for writing.
     records: [Semaphore; 2],
     large_bodies: Semaphore,
+    /// For work that belongs to no request.
+    budget: Budget,
     /// When somebody last opened a page, while it takes snapshots by itself.
     watched: Cell<Option<Instant>>,
 }
@@ -115,7 +112,7 @@ impl Visit {
 }
 
 impl Site {
-    pub(crate) fn new(options: Options) -> Self {
+    pub(crate) fn new(options: Options, budget: Budget) -> Self {
         let options = Arc::new(options);
         let own = Arc::new(State::new(Arc::clone(&options)));
         Self {
@@ -129,6 +126,7 @@ impl Site {
             records: [RECORDS_MAX; 2].map(Semaphore::new),
             large_bodies: Semaphore::new(LARGE_BODIES_MAX),
             watched: Cell::default(),
+            budget,
             options,
             own,
         }
@@ -193,7 +191,7 @@ impl Site {
             {
                 return Err((Status::Forbidden, why));
             }
-            Some(rest) => self.read(rest, &mut body).await?,
+            Some(rest) => memory::read_body(rest, &mut body, &self.large_bodies).await?,
             None => None,
         };
         visit.body = body;
@@ -203,9 +201,24 @@ impl Site {
         }
         let _place = self.pages.acquire().await;
         self.watch();
+        if is_change {
+            memory::hold_form(&visit.body).map_err(memory::rejection)?;
+        }
         let response = console::answer(&visit).await;
         self.logins.trim();
-        Ok(response)
+        // Pages turn the errors of lower layers into text, so only the account knows that memory was the cause.
+        let account = Account::current();
+        let Some((status, why)) = account.failure().map(memory::rejection) else { return Ok(response) };
+        match response.status {
+            // These keep their content: the JSON of an error, or a form with its input.
+            Status::NotFound | Status::ServiceUnavailable if response.kind == "application/json" => {
+                Ok(Response { status, ..response })
+            }
+            Status::UnprocessableContent => Ok(Response { status, ..response }),
+            Status::NotFound | Status::ServiceUnavailable => Err((status, why)),
+            _ if account.is_aborted() => Err((status, why)),
+            _ => Ok(response),
+        }
     }
 
     /// Gives a visit the state of its user. Returns an answer if it cannot go on.
@@ -249,22 +262,6 @@ impl Site {
         Ok(Some(response))
     }
 
-    async fn read(&self, mut rest: Upload, body: &mut Vec<u8>) -> Result<Option<SemaphorePermit<'_>>, Refusal> {
-        let read = async {
-            if rest.announced() > BODY_MAX as u64 {
-                return Err(UploadError::TooLarge);
-            }
-            let place = self.large_bodies.acquire().await.ok();
-            rest.read(body, BODY_MAX).await.map(|()| place)
-        };
-        timeout(http::CLIENT_TIMEOUT, read).await.unwrap_or(Err(UploadError::Broken)).map_err(|error| match error {
-            UploadError::TooLarge => {
-                (Status::ContentTooLarge, format!("A request may have at most {} MiB.", BODY_MAX >> 20))
-            }
-            UploadError::Broken => (Status::BadRequest, "The body of the request has not arrived.".to_owned()),
-        })
-    }
-
     /// Takes snapshots while people use the console, so that charts have points from between their visits.
     fn watch(self: &Rc<Self>) {
         if self.options.own.is_none() || self.watched.replace(Some(Instant::now())).is_some() {
@@ -275,7 +272,7 @@ impl Site {
             while site.watched.get().is_some_and(|at| at.elapsed() < WATCHED_FOR) {
                 sleep(WATCHED_EVERY).await;
                 // A failure is a gap in the charts.
-                _ = site.own.snapshot().await;
+                _ = site.budget.account().attach(site.own.snapshot()).await;
             }
             site.watched.set(None);
         });

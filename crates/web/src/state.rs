@@ -295,7 +295,8 @@ impl State {
         }
         // In a task of its own, it is finished for the next page even if this one is closed.
         let this = Arc::clone(self);
-        spawn_local(async move { this.take().await }).await.expect("taking a snapshot does not panic")
+        let take = budget::Account::current().attach(async move { this.take().await });
+        spawn_local(take).await.expect("taking a snapshot does not panic")
     }
 
     /// Whether the cluster answers, and the same brokers are up. That is one small request, however large it is.

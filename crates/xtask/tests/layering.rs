@@ -47,10 +47,11 @@ const LAYERS: &[Layer] = &[
     shell("identity", &["security", "tls", "http"]),
     shell("kerberos", &[]),
     shell("providers", &["protocol", "security", "metadata"]),
-    shell("client", &["protocol", "security", "tls", "identity"]),
-    pure("schema", &[]),
-    shell("registry", &["protocol", "schema", "security", "tls", "http", "client"]),
-    shell("tools", &["protocol", "security", "tls", "metadata", "providers", "client", "schema", "registry"]),
+    pure("budget", &[]),
+    shell("client", &["budget", "protocol", "security", "tls", "identity"]),
+    pure("schema", &["budget"]),
+    shell("registry", &["budget", "protocol", "schema", "security", "tls", "http", "client"]),
+    shell("tools", &["budget", "protocol", "security", "tls", "metadata", "providers", "client", "schema", "registry"]),
     driven("broker", &["protocol", "security", "storage", "raft", "replication", "metadata", "coordinator"]),
     driven("sim", &["protocol", "storage", "raft", "metadata", "coordinator", "broker"]),
     shell("objects", &["storage"]),
@@ -90,7 +91,10 @@ const LAYERS: &[Layer] = &[
     ),
     shell(
         "web",
-        &["protocol", "security", "metadata", "tls", "identity", "http", "client", "schema", "registry", "tools"],
+        &[
+            "budget", "protocol", "security", "metadata", "tls", "identity", "http", "client", "schema", "registry",
+            "tools",
+        ],
     ),
     shell(
         "cli",

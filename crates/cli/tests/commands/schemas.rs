@@ -14,6 +14,9 @@ use crate::remedies::site::{BROKER, COMBINED, Site, free_port, succeeds};
 mod commands;
 #[path = "schemas/listener.rs"]
 mod listener;
+#[cfg(target_os = "linux")]
+#[path = "schemas/memory.rs"]
+mod memory;
 #[path = "schemas/topics.rs"]
 mod topics;
 #[path = "schemas/turns.rs"]

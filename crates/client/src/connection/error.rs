@@ -183,6 +183,8 @@ pub enum CallError {
         /// The error.
         error: DecodeError,
     },
+    /// A Fetch response was discarded, because it does not fit into the memory budget.
+    Memory(budget::Exceeded),
 }
 
 impl CallError {
@@ -209,6 +211,7 @@ impl fmt::Display for CallError {
                 "{address} supports {api} in versions {}-{}, but this client in {}-{}",
                 theirs.0, theirs.1, ours.0, ours.1
             ),
+            Self::Memory(error) => write!(f, "cannot receive the response: {error}"),
             Self::Encode { api, error } => write!(f, "cannot encode {api}: {error}"),
             Self::Decode { api, error } => write!(f, "cannot decode the response to {api}: {error}"),
         }

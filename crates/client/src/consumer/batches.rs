@@ -2,9 +2,13 @@
 
 use std::{borrow::Cow, ops::Range};
 
+use budget::Lease;
 use protocol::{
     messages::fetch::AbortedTransaction,
-    records::{BatchError, BatchHeader, Record, RecordBatch, Records, next_stored},
+    records::{
+        BatchError, BatchHeader, CompressionType, DecompressError, Record, RecordBatch, Records, StoredBatch,
+        legacy::LegacyError, next_stored,
+    },
     types::{BrokerId, Offset, TopicPartition},
 };
 
@@ -12,6 +16,9 @@ use super::{ConsumeError, isolation::Aborted};
 
 /// The most that a compressed batch may decompress to, in bytes.
 const DECOMPRESSED_SIZE_MAX: usize = 256 * 1024 * 1024;
+
+/// The size of a compressed batch is unknown in advance. Under a budget, the limit starts here and grows as needed.
+const FIRST_LIMIT: usize = 1 << 20;
 
 /// A partition, and the broker that has sent its batches.
 type Source<'a> = (&'a TopicPartition, BrokerId);
@@ -26,9 +33,15 @@ pub struct Batch<'a> {
     pub header: BatchHeader,
     source: Source<'a>,
     body: Body<'a>,
+    _lease: Lease,
 }
 
 impl Batch<'_> {
+    /// The size of its decompressed records.
+    pub(super) fn size(&self) -> usize {
+        self.body.as_deref().map_or(0, <[u8]>::len)
+    }
+
     /// Its records with these offsets. Markers and aborted transactions have none.
     pub fn records(&self, offsets: Range<Offset>) -> impl Iterator<Item = Result<Record<'_>, ConsumeError>> {
         let all = self.body.as_deref().map(|body| Records::new(&self.header, body)).into_iter().flatten();
@@ -67,29 +80,57 @@ impl<'a> Batches<'a> {
         if !stored.crc_is_valid() {
             return Err(unreadable(source, base, "the checksum is wrong"));
         }
-        // Topics from before Apache Kafka 0.11 may have batches in an old format.
-        let (header, body) = match stored.to_current(DECOMPRESSED_SIZE_MAX) {
-            Ok(Cow::Borrowed(current)) => self.open(current),
-            Ok(Cow::Owned(current)) => {
-                self.open(&current).map(|(header, body)| (header, body.map(|body| body.into_owned().into())))
+        let mut limit = if budget::is_metered() { FIRST_LIMIT } else { DECOMPRESSED_SIZE_MAX };
+        let copies = match &stored {
+            _ if stored.header().attributes.compression() == Some(CompressionType::None) => 0,
+            StoredBatch::Current(_) => 1,
+            StoredBatch::Legacy(_) => 3,
+        };
+        let (mut lease, offset) = (Lease::default(), base.max(self.next));
+        let (header, body) = loop {
+            lease.grow_to(copies * limit).map_err(|error| ConsumeError::Memory {
+                partition: source.0.clone(),
+                offset,
+                error,
+            })?;
+            match decompress(&stored, limit, &mut self.aborted) {
+                Err(LegacyError::Decompress(DecompressError::TooLarge { .. })) if limit < DECOMPRESSED_SIZE_MAX => {
+                    limit *= 4
+                }
+                result => break result.map_err(|error| unreadable(source, base, error))?,
             }
-            Err(error) => Err(error.to_string()),
+        };
+        lease.shrink_to(if let Some(Cow::Owned(body)) = &body { body.capacity() } else { 0 });
+        let mut batch = Batch { header, source, body, _lease: lease };
+        if header.attributes.is_control() {
+            let marker = batch.body.take().unwrap_or_default();
+            let first =
+                Records::new(&header, &marker).next().transpose().map_err(|error| unreadable(source, base, error))?;
+            self.aborted.includes(&header, first.and_then(|record| record.key));
         }
-        .map_err(|problem| unreadable(source, base, problem))?;
         (self.bytes, self.next) = (rest, header.next_offset());
-        Ok(Some(Batch { header, source, body }))
+        Ok(Some(batch))
     }
+}
 
-    fn open<'b>(&mut self, current: &'b [u8]) -> Result<(BatchHeader, Body<'b>), String> {
-        let batch = RecordBatch::new(current).expect("it is one of v2 now");
-        let body = || batch.decompress(DECOMPRESSED_SIZE_MAX).map_err(|error| error.to_string());
-        if batch.attributes.is_control() {
-            let body = body()?;
-            let first = batch.records(&body).next().transpose().map_err(|error| error.to_string())?;
-            self.aborted.includes(&batch, first.and_then(|record| record.key));
-            return Ok((*batch, None));
-        }
-        Ok((*batch, (!self.aborted.includes(&batch, None)).then(body).transpose()?))
+/// Batches of aborted transactions are not decompressed.
+fn decompress<'a>(
+    stored: &StoredBatch<'a>,
+    limit: usize,
+    aborted: &mut Aborted,
+) -> Result<(BatchHeader, Body<'a>), LegacyError> {
+    fn open(current: &[u8], limit: usize) -> Result<(BatchHeader, Cow<'_, [u8]>), LegacyError> {
+        let batch = RecordBatch::new(current).expect("it is in the current format");
+        Ok((*batch, batch.decompress(limit).map_err(LegacyError::Decompress)?))
+    }
+    let header = stored.header();
+    if !header.attributes.is_control() && aborted.includes(header, None) {
+        return Ok((*header, None));
+    }
+    // Topics from before Apache Kafka 0.11 may have batches in an old format.
+    match stored.to_current(limit)? {
+        Cow::Borrowed(current) => open(current, limit).map(|(header, body)| (header, Some(body))),
+        Cow::Owned(current) => open(&current, limit).map(|(header, body)| (header, Some(body.into_owned().into()))),
     }
 }
 

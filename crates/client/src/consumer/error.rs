@@ -54,6 +54,15 @@ pub enum ConsumeError {
         /// The position.
         offset: Offset,
     },
+    /// The next record or its batch does not fit into the memory budget. The position is unchanged.
+    Memory {
+        /// The partition.
+        partition: TopicPartition,
+        /// The offset of the record.
+        offset: Offset,
+        /// Whether a retry can help.
+        error: budget::Exceeded,
+    },
     /// A batch is invalid.
     Unreadable {
         /// The partition.
@@ -75,9 +84,11 @@ impl ConsumeError {
             Self::Cluster(error) => error.is_retriable(),
             Self::Partition { code, .. } | Self::Fetch { code } => code.is_retriable(),
             Self::Stalled { .. } => true,
-            Self::OutOfRange { .. } | Self::Recreated { .. } | Self::Truncated { .. } | Self::Unreadable { .. } => {
-                false
-            }
+            Self::OutOfRange { .. }
+            | Self::Recreated { .. }
+            | Self::Truncated { .. }
+            | Self::Unreadable { .. }
+            | Self::Memory { .. } => false,
         }
     }
 
@@ -108,6 +119,9 @@ impl fmt::Display for ConsumeError {
             }
             Self::Stalled { partition, offset } => {
                 write!(f, "the leader of {partition} sends no records from offset {offset} on, although it has some")
+            }
+            Self::Memory { partition, offset, error } => {
+                write!(f, "cannot read offset {offset} of {partition}: {error}")
             }
             Self::Unreadable { partition, broker, offset, problem } => {
                 write!(f, "the batch at offset {offset} of {partition} from broker {broker} is invalid: {problem}")

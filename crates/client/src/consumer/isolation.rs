@@ -8,7 +8,7 @@
 
 use protocol::{
     messages::fetch::AbortedTransaction,
-    records::{ControlRecordType, RecordBatch},
+    records::{BatchHeader, ControlRecordType},
     sorted::SortedSet,
     types::ProducerId,
 };
@@ -52,7 +52,7 @@ impl Aborted {
 
     /// Whether this batch, the next one in the response, belongs to an aborted transaction. `key` is the key of its
     /// first record if it is a control batch.
-    pub(super) fn includes(&mut self, batch: &RecordBatch<'_>, key: Option<&[u8]>) -> bool {
+    pub(super) fn includes(&mut self, batch: &BatchHeader, key: Option<&[u8]>) -> bool {
         while let Some(begun) = self.coming.pop_if(|next| next.first_offset <= batch.last_offset()) {
             self.producers.insert(begun.producer_id);
         }

@@ -119,12 +119,20 @@ impl Request {
                 .map_err(|_| Code::BAD_REQUEST.because(format!("{name} must be a number, not '{}'.", excerpt(text)))),
         };
         let (offset, limit) = (number("offset")?.unwrap_or(0), number("limit")?.filter(|limit| *limit > 0));
-        let mut text = "[".to_owned();
-        for item in items.skip(offset).take(limit.unwrap_or(usize::MAX)) {
-            text.push_str(if text.len() > 1 { "," } else { "" });
-            text.push_str(&item?.to_string());
+        let mut text = budget::Text::default();
+        let mut push = |part: &str| {
+            text.push(part).map_err(|error| {
+                let ApiError { code, message } = error.into();
+                code.because(format!("{message} Use offset and limit to list fewer items."))
+            })
+        };
+        push("[")?;
+        for (index, item) in items.skip(offset).take(limit.unwrap_or(usize::MAX)).enumerate() {
+            push(if index > 0 { "," } else { "" })?;
+            push(&item?.to_string())?;
         }
-        Ok(text + "]")
+        push("]")?;
+        Ok(text.into_string())
     }
 
     /// Each once, in order.

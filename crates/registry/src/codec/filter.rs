@@ -205,6 +205,8 @@ impl Filter {
             if all == 0 {
                 continue;
             }
+            // The matcher copies each scalar, and invalid UTF-8 triples in size on the way.
+            let _lease = budget::reserve(6 * part.of(record).map_or(0, <[u8]>::len)).ok()?;
             match (decoder.decode(record, part, &mut matcher), part.of(record)) {
                 (Some(decoded), _) if decoded.result.is_err() => {
                     is_known = false;

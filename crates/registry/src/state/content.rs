@@ -3,9 +3,10 @@
 use std::{fmt, sync::OnceLock};
 
 use md5::{Digest as _, Md5};
-use schema::{Format, Schema};
+use schema::Format;
 use serde_json::{Value, json};
 
+use super::cache::Slot;
 use crate::record::{Object, int};
 
 /// An MD5 hash. Two texts can be made to share one, so it only finds candidates.
@@ -67,8 +68,9 @@ pub(crate) struct Content {
     /// A hash of all the above.
     pub(crate) digest: Guid,
     pub(crate) guid: Guid,
-    /// Parsed when it is first needed.
-    pub(crate) parsed: OnceLock<Schema>,
+    pub(crate) parsed: Slot,
+    /// The hashes of its printed and its normalized text. They let a lookup skip this version without parsing it.
+    pub(crate) prints: OnceLock<[Guid; 2]>,
 }
 
 impl Content {

@@ -1,8 +1,8 @@
-//! Parses a schema together with those that it refers to. Each is parsed once, when it is first needed.
+//! Parses a schema together with those that it refers to. Stored schemas are parsed on demand, and cached.
 
 use std::sync::Arc;
 
-use protocol::sorted::SortedSet;
+use protocol::sorted::{SortedMap, SortedSet};
 use schema::{Format, Schema};
 
 use super::{Content, Place, Reference, State, Version};
@@ -11,6 +11,13 @@ use crate::{error::excerpt, subject};
 /// How many schemas one may refer to, also through others, and how much text these may have.
 pub(crate) const REFERENCES_MAX: usize = 1000;
 const REFERENCED_BYTES_MAX: usize = 16 << 20;
+
+/// The memory of a new schema once it is parsed. A request must be able to hold two, to compare them. A stored schema
+/// only has to fit into the request.
+const PARSED_BYTES_MAX: usize = 128 << 20;
+
+/// Parsed references, and whether each is in the cache's part of the budget.
+type Parsed = SortedMap<Place, (Schema, bool)>;
 
 impl Reference {
     pub(super) fn place(&self, context: &str) -> Place {
@@ -23,33 +30,48 @@ impl State {
     /// Another registry has stored what Milena cannot parse, or a reference is gone.
     pub(crate) fn parsed(&self, version: &Version) -> Result<Schema, String> {
         if let Some(schema) = version.content.parsed.get() {
-            return Ok(schema.clone());
+            return Ok(schema);
         }
-        let schema = self.parse(&version.content, version.context())?;
-        Ok(version.content.parsed.get_or_init(|| schema).clone())
+        let references = self.parse_references(&version.content, version.context())?;
+        self.parse_stored(version, &references).map(|(schema, _)| schema)
     }
 
+    /// Parses the schema of a request.
     pub(super) fn parse(&self, content: &Content, context: &str) -> Result<Schema, String> {
+        Self::parse_last(content, context, &self.parse_references(content, context)?, PARSED_BYTES_MAX)
+    }
+
+    fn parse_references(&self, content: &Content, context: &str) -> Result<Parsed, String> {
+        let mut parsed = Parsed::new();
         for version in self.referenced(content, context)? {
-            if version.content.parsed.get().is_none() {
-                let schema = self.parse_last(&version.content, version.context()).map_err(|why| {
-                    format!("it refers to version {} of '{}', which is invalid: {why}", version.number, version.subject)
-                })?;
-                _ = version.content.parsed.set(schema);
-            }
+            let entry = self.parse_stored(version, &parsed).map_err(|why| {
+                format!("it refers to version {} of '{}', which is invalid: {why}", version.number, version.subject)
+            })?;
+            parsed.insert(version.place(), entry);
         }
-        self.parse_last(content, context)
+        Ok(parsed)
+    }
+
+    fn parse_stored(&self, version: &Version, parsed: &Parsed) -> Result<(Schema, bool), String> {
+        let (content, context) = (&version.content, version.context());
+        if let Some(schema) = content.parsed.get() {
+            return Ok((schema, true));
+        }
+        let schema = Self::parse_last(content, context, parsed, usize::MAX)?;
+        let is_cached = content.references.iter().all(|reference| parsed[&reference.place(context)].1)
+            && self.cache.insert(&content.parsed, &schema);
+        Ok((schema, is_cached))
     }
 
     /// Parses a schema whose references are parsed.
-    fn parse_last(&self, content: &Content, context: &str) -> Result<Schema, String> {
+    fn parse_last(content: &Content, context: &str, parsed: &Parsed, limit: usize) -> Result<Schema, String> {
         let format = Format::of_key(&content.kind).ok_or_else(|| format!("there is no type {}", content.kind))?;
         let references = content.references.iter().map(|reference| {
-            let parsed = self.target(reference, context)?.content.parsed.get();
-            Ok((reference.name.as_str(), parsed.ok_or("its references form a circle")?))
+            let (schema, _) = parsed.get(&reference.place(context)).ok_or("its references form a circle")?;
+            Ok((reference.name.as_str(), schema))
         });
         let references = references.collect::<Result<Vec<_>, String>>()?;
-        Schema::parse(format, &content.text, &references).map_err(|error| error.to_string())
+        Schema::parse_within(limit, format, &content.text, &references).map_err(|error| error.to_string())
     }
 
     pub(super) fn target(&self, reference: &Reference, context: &str) -> Result<&Arc<Version>, String> {

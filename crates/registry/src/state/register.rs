@@ -84,6 +84,11 @@ pub(crate) struct Candidate {
     normalizes: bool,
 }
 
+/// The hashes of the printed and the normalized text. Two schemas can only match if they share one.
+fn prints(content: &Content, schema: &Schema) -> [Guid; 2] {
+    *content.prints.get_or_init(|| [schema.text(), &schema.normalized()].map(|text| Guid::of([text.as_bytes()])))
+}
+
 impl State {
     fn last_number(&self, subject: &str) -> i32 {
         self.versions_of(subject, true).next_back().map_or(0, |version| version.number)
@@ -102,7 +107,9 @@ impl State {
                 references: draft.references.clone(),
                 ..Content::default()
             },
-            (None, Some(latest)) if !draft.metadata.is_null() || !draft.rule_set.is_null() => Content::clone(latest),
+            (None, Some(latest)) if !draft.metadata.is_null() || !draft.rule_set.is_null() => {
+                Content { parsed: <_>::default(), prints: <_>::default(), ..Content::clone(latest) }
+            }
             (None, _) => return Err(invalid("it is empty")),
         };
         if Format::of_key(&content.kind).is_none() && !draft.is_forced {
@@ -162,12 +169,15 @@ impl State {
             false if new.content.kind == Format::Json.key() && old.text() == new.schema.normalized() => true,
             false => old.text() == new.content.text,
         };
+        let may_match =
+            || old.prints.get().is_none_or(|old| prints(&new.content, &new.schema).iter().any(|new| old.contains(new)));
+        let parsed = || self.parsed(version).inspect(|schema| _ = prints(old, schema));
         old.kind == new.content.kind
             && draft.numbered().is_none_or(|number| number == version.number)
             && is_alike(&draft.metadata, &old.metadata, &new.content.metadata)
             && is_alike(&draft.rule_set, &old.rule_set, &new.content.rule_set)
             && references(old) == references(&new.content)
-            && (old.text == new.content.text || self.parsed(version).is_ok_and(prints_alike))
+            && (old.text == new.content.text || may_match() && parsed().is_ok_and(prints_alike))
     }
 
     /// The newest version of a subject that is the schema of a draft.

@@ -484,3 +484,34 @@ fn a_descriptor_finds_a_text_with_explicit_entries() {
     let descriptor = bench.send("GET /schemas/ids/1?format=serialized", json!({}))["schema"].clone();
     assert_eq!(bench.send("POST /subjects/m", body(&descriptor))["id"], 1);
 }
+
+#[test]
+fn parsed_schemas_stay_within_the_cache_and_evicted_ones_are_parsed_again() {
+    const CACHE: usize = 20_000;
+    let budget = budget::Budget::new(budget::Limits { total: 2 << 20, request: 1 << 20, cache: CACHE, headroom: 0 });
+    let mut bench = Bench::default();
+    for round in ["a", "a b?", "a b? c?"] {
+        for subject in 0..20 {
+            let id = budget.account().enter(|| bench.add(&subject.to_string(), avro(&format!("s{subject} {round}"))));
+            assert!(id.as_i64().unwrap() <= 60 && budget.used() <= CACHE, "{id}, {}", budget.used());
+        }
+    }
+    assert!(budget.used() > 0);
+    drop(bench);
+    assert_eq!(budget.used(), 0);
+}
+
+#[test]
+fn a_busy_budget_never_changes_a_verdict() {
+    const TOTAL: usize = 100_000;
+    let budget = budget::Budget::new(budget::Limits { total: TOTAL, request: TOTAL, cache: 0, headroom: 0 });
+    let (mut bench, mut outcomes) = (Bench::default(), Vec::new());
+    bench.add("s", avro("a"));
+    for taken in (0..=TOTAL).step_by(500) {
+        let _other = budget.account().enter(|| budget::reserve(taken)).unwrap();
+        let check = || bench.send("POST /compatibility/subjects/s/versions", avro("a b?"));
+        outcomes.push(crate::memory::unless_busy(&budget.account(), check).map_err(|error| error.code));
+    }
+    outcomes.dedup();
+    assert_eq!(outcomes, [Ok(json!({ "is_compatible": true })), Err(Code::BUSY)]);
+}

@@ -120,7 +120,7 @@ fn start(network: &Network, seed: u64) -> (mpsc::UnboundedSender<Job>, tokio::ta
 
 async fn change(jobs: &mpsc::UnboundedSender<Job>, line: &str, body: &Value) -> Result<Value, ApiError> {
     let (change, (reply, answer)) = (Arc::new(request(line, body)?.change()?), oneshot::channel());
-    jobs.send(Job { change, caller: Caller::trusted("", ""), reply }).unwrap();
+    jobs.send(Job { change, caller: Caller::trusted("", ""), reply, account: <_>::default() }).unwrap();
     answer.await.unwrap()
 }
 

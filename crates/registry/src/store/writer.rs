@@ -30,6 +30,7 @@ const BATCH_OVERHEAD: usize = 128;
 pub(crate) struct Job {
     pub(crate) change: Arc<Change>,
     pub(crate) caller: Caller,
+    pub(crate) account: budget::Account,
     pub(crate) reply: oneshot::Sender<Result<Value, ApiError>>,
 }
 
@@ -171,7 +172,8 @@ impl<'a, T: Topic> Writer<'a, T> {
         let mut state = self.reader.lock().await.state.clone();
         let (mut round, mut records, mut bytes) = (Round { decided: Vec::new(), after: state.changes }, Vec::new(), 0);
         while let Some(job) = self.waiting.pop_front() {
-            let mut decision = state.handle(&job.change, &job.caller).and_then(|it| fitting(it, bytes_max));
+            let decided = crate::memory::unless_busy(&job.account, || state.handle(&job.change, &job.caller));
+            let mut decision = decided.flatten().and_then(|it| fitting(it, bytes_max));
             if let Ok(Decision { records: own, .. }) = &mut decision {
                 bytes += own.iter().map(|record| record.size() + BATCH_OVERHEAD).sum::<usize>();
                 if bytes > bytes_max && !records.is_empty() {

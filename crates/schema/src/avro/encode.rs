@@ -35,7 +35,8 @@ const WRAPPER: &str = r#"{"type's name": value}"#;
 impl Schema {
     pub(crate) fn encode(&self, value: &Node, dialect: Dialect, out: &mut Vec<u8>) -> Result<(), Unfit> {
         let (steps_left, end) = (STEPS_FREE + STEPS_PER_VALUE * size(value), out.len() + DECODED_BYTES_MAX);
-        let mut encoder = Encoder { dialect, out, end, steps_left, limit: None, tried: Map::default() };
+        let mut encoder =
+            Encoder { charged: out.len(), dialect, out, end, steps_left, limit: None, tried: Map::default() };
         let encoded = encoder.value(self.root(), value, Place { depth: 0, is_default: false });
         encoder.limit.map_or(encoded, Err)
     }
@@ -82,6 +83,8 @@ struct Encoder<'a, 'o> {
     out: &'o mut Vec<u8>,
     /// The length that `out` may reach.
     end: usize,
+    /// The length of `out` that the budget covers.
+    charged: usize,
     steps_left: usize,
     /// Why it gave up. No other branch is tried after that.
     limit: Option<Unfit>,
@@ -248,6 +251,7 @@ impl<'a> Encoder<'a, '_> {
             (None, _) => Err(failure.filter(|_| attempts == 1).unwrap_or_else(|| no_branch(union, node, attempts > 1))),
         };
         if attempts > 1 && sort == Sort::Object {
+            budget::charge(256 + outcome.as_ref().err().map_or(0, |unfit| unfit.path.len() + unfit.why.len()))?;
             self.tried.insert(key, outcome.clone());
         }
         outcome.map(drop)
@@ -284,6 +288,7 @@ impl<'a> Encoder<'a, '_> {
             (Kind::Bytes, _) => write_bytes(&bytes_of(ty, node, self.dialect, place)?, self.out),
             (Kind::Fixed(size), _) if *size <= DECODED_BYTES_MAX => {
                 let bytes = bytes_of(ty, node, self.dialect, place)?;
+                self.charge_up_to(self.out.len() + size).ok()?;
                 // Only a decimal can be shorter.
                 let sign = if bytes.first().is_some_and(|byte| *byte >= 0x80) { 0xff } else { 0 };
                 self.out.resize(self.out.len() + size.checked_sub(bytes.len())?, sign);
@@ -301,8 +306,17 @@ impl<'a> Encoder<'a, '_> {
         if self.out.len() > self.end {
             return Err(self.give_up(format!("the record has more than {} MiB", DECODED_BYTES_MAX >> 20)));
         }
+        self.charge_up_to(self.out.len())?;
         let why = "filling in defaults and finding branches takes too long. Write more fields, and wrap unions";
         self.steps_left = self.steps_left.checked_sub(steps).ok_or_else(|| self.give_up(why.to_owned()))?;
+        Ok(())
+    }
+
+    fn charge_up_to(&mut self, length: usize) -> Result<(), Unfit> {
+        if length > self.charged {
+            budget::charge(2 * (length - self.charged)).map_err(|error| self.give_up(error.to_string()))?;
+            self.charged = length;
+        }
         Ok(())
     }
 

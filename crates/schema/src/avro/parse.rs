@@ -28,6 +28,10 @@ const FIELD_KEYS: [&str; 6] = ["name", "type", "doc", "default", "order", "alias
 /// Every name within a namespace holds a copy of it.
 const NAMESPACE_BYTES_MAX: usize = 500;
 
+/// The memory of a type with its field or branch, and how often the types and the printer copy a full name.
+const TYPE_BYTES: usize = 512;
+const NAME_COPIES: usize = 6;
+
 pub(crate) fn imports(text: &str) -> Result<Vec<String>, Invalid> {
     let none = Imported::default();
     let Parser { schema, early, .. } = Parser::read(text, &none)?;
@@ -67,7 +71,11 @@ struct Parser<'a> {
 impl<'a> Parser<'a> {
     fn read(text: &'a str, imported: &'a Imported<'a>) -> Result<Self, Invalid> {
         let mut parser = Self { text, imported, schema: Schema::default(), early: Vec::new(), repeated: Vec::new() };
-        parser.schema.root = parser.any(&Node::parse_with_comments(text)?, "", 0)?;
+        // The tree is dropped here, but attributes, defaults and symbols keep copies of up to all of it.
+        let (root, _tree) = budget::measure(|| Node::parse_with_comments(text))?;
+        let root = root?;
+        budget::charge(root.footprint())?;
+        parser.schema.root = parser.any(&root, "", 0)?;
         Ok(parser)
     }
 
@@ -100,6 +108,7 @@ impl<'a> Parser<'a> {
     }
 
     fn any(&mut self, node: &Node, namespace: &str, depth: usize) -> Result<Id, Invalid> {
+        budget::charge(TYPE_BYTES + NAME_COPIES * namespace.len())?;
         let word = match &node.value {
             Json::Text(word) => word,
             Json::Object(_) => self.text_of(self.member(node, "type", "a type")?, "\"type\" within a type")?,
@@ -201,7 +210,9 @@ impl<'a> Parser<'a> {
             let why = format!("the namespace has more than {NAMESPACE_BYTES_MAX} bytes. Shorten it");
             return Err(self.invalid(node, why));
         }
-        let aliases = self.aliases(node)?.iter().map(|alias| qualify(alias, namespace)).collect();
+        let aliases = self.aliases(node)?;
+        budget::charge(aliases.len() * NAME_COPIES * namespace.len())?;
+        let aliases = aliases.iter().map(|alias| qualify(alias, namespace)).collect();
         Ok(Named { name, aliases, doc: optional_text(node, "doc") })
     }
 

@@ -7,6 +7,9 @@ use crate::{Map, Set};
 /// and branches of the largest schemas.
 const STEPS_MAX: usize = 1 << 23;
 
+/// A pair of types takes about 200 bytes, and at least eight steps.
+const STEP_BYTES: usize = 24;
+
 /// Whether the two are of one kind, and of one name if they have any, or the writer's is promoted to the reader's.
 pub(super) fn matches(reader: Ty<'_>, writer: Ty<'_>) -> bool {
     match (&reader.named, reader.kind(), writer.kind()) {
@@ -94,7 +97,7 @@ impl<'a> Resolver<'a> {
 
     pub(super) fn spend(&mut self, steps: usize) -> Result<(), Exhausted> {
         self.steps += steps;
-        if self.steps > STEPS_MAX { Err(Exhausted) } else { Ok(()) }
+        if self.steps > STEPS_MAX || budget::charge(steps * STEP_BYTES).is_err() { Err(Exhausted) } else { Ok(()) }
     }
 
     fn index_of(&mut self, reader: Ty<'a>, writer: Ty<'a>) -> usize {

@@ -60,6 +60,13 @@ pub(super) fn compare(old: &Rules, new: &Rules, direction: Direction, policy: Po
     }
 }
 
+/// Ends the comparison if the memory budget is used up.
+fn charge(bytes: usize, work: &mut usize) {
+    if budget::charge(bytes).is_err() {
+        *work = 0;
+    }
+}
+
 /// What all goals of a comparison share.
 struct Context<'a> {
     writer: &'a Rules,
@@ -95,6 +102,12 @@ struct Solver<'a> {
 impl Solver<'_> {
     fn add(&mut self, goal: Goal) -> usize {
         self.context.work = self.context.work.saturating_sub(WORK_PER_GOAL + goal.writer.len() + goal.reader.len());
+        if !self.goals.contains_key(&goal) {
+            charge(
+                2 * size_of::<(Goal, State)>() + 8 * (goal.writer.len() + goal.reader.len()),
+                &mut self.context.work,
+            );
+        }
         let entry = self.goals.entry(goal);
         let index = entry.index();
         entry.or_default();
@@ -129,6 +142,10 @@ impl Solver<'_> {
             self.failed.push(index);
         }
         state.choices = choices;
+        charge(2 * size_of_val(&steps[..]), &mut self.context.work);
+        if self.context.work == 0 {
+            return;
+        }
         for step in steps {
             let step = step.map(|goal| {
                 let needed = self.add(goal);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{
     pattern::{Memory, Pattern},
     resolve::{Document, Draft, Fault, Place, Resolver, Target},
-    rule::{self, Array, Checks, Condition, Contains, Id, Object, Rule, Rules, Types},
+    rule::{self, Array, Checks, Condition, Contains, Id, Object, RULE_BYTES, Rule, Rules, Types},
     uri,
 };
 use crate::{
@@ -29,6 +29,25 @@ pub(super) fn imports(text: &str, document: &Document) -> Result<Vec<String>, In
     let mut compiler = Compiler { missing: Some(Set::default()), ..Compiler::default() };
     compiler.run(document).map_err(|fault| compiler.invalid(text, fault))?;
     Ok(compiler.missing.into_iter().flatten().map(str::to_owned).collect())
+}
+
+/// An estimate of what compiling a schema allocates: its own keywords, and an empty rule for each subschema.
+fn footprint(schema: &Node) -> usize {
+    let keyword = |(name, value): &(String, Node)| {
+        let subschemas = value.items().map(<[_]>::len).or(value.members().map(<[_]>::len)).unwrap_or(1);
+        let copied = match &**name {
+            "enum" | "const" | "required" | "dependentRequired" => return size_of::<Object>() + 2 * value.footprint(),
+            "dependencies" => value.footprint(),
+            "$ref" => 0,
+            _ if value.text().or(value.number()).is_some() => return 2 * value.footprint(),
+            _ => {
+                size_of::<Object>()
+                    + value.members().unwrap_or_default().iter().map(|(name, _)| name.len()).sum::<usize>()
+            }
+        };
+        copied + subschemas * RULE_BYTES
+    };
+    schema.members().unwrap_or_default().iter().map(keyword).sum()
 }
 
 #[derive(Default)]
@@ -94,6 +113,7 @@ impl<'a> Compiler<'a> {
         self.id(root);
         let mut done = 0;
         while let Some((_, &(place, id))) = self.places.get_index(done) {
+            budget::charge(footprint(place.node)).map_err(|error| Fault(place, error.to_string()))?;
             let mut rule = self.rule(place)?;
             rule.name = rule.name.or(self.rules[id].name.take());
             self.rules[id] = rule;

@@ -5,11 +5,16 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
+use budget::Lease;
 use regex_automata::nfa::thompson::{self, WhichCaptures, pikevm::PikeVM};
 
 /// The memory of one automaton, and of all that a schema has.
 const BYTES_MAX: usize = 2 << 20;
 const ALL_BYTES_MAX: usize = 32 << 20;
+
+/// The syntax tree takes this much for each byte of a pattern, and for each Unicode property or case-folded class.
+const SYNTAX_BYTES: usize = 2 << 10;
+const CLASS_BYTES: usize = 32 << 10;
 
 const SPACES: &str = r"\t-\r\x{feff}\x{2028}\x{2029}\p{Zs}";
 
@@ -19,13 +24,26 @@ pub(super) type Memory = Arc<AtomicUsize>;
 /// It is compiled when first used: a registry parses many schemas, and validates with few.
 pub(super) struct Pattern {
     pub(super) source: String,
-    machine: OnceLock<Option<PikeVM>>,
+    machine: OnceLock<(Option<PikeVM>, Lease)>,
     memory: Memory,
 }
 
 impl Pattern {
     pub(super) fn new(source: &str, memory: &Memory) -> Self {
         Self { source: source.to_owned(), machine: OnceLock::new(), memory: Arc::clone(memory) }
+    }
+
+    /// A failed reservation is not remembered, because a later one may succeed.
+    fn machine(&self) -> Option<&PikeVM> {
+        if self.machine.get().is_none() {
+            let classes: usize = [r"\p", r"\P", "["].map(|start| self.source.matches(start).count()).iter().sum();
+            let mut lease =
+                budget::reserve(BYTES_MAX + self.source.len() * SYNTAX_BYTES + classes * CLASS_BYTES).ok()?;
+            let machine = self.compile();
+            lease.shrink_to(machine.as_ref().map_or(0, |machine| machine.get_nfa().memory_usage()));
+            _ = self.machine.set((machine, lease));
+        }
+        self.machine.get()?.0.as_ref()
     }
 
     fn compile(&self) -> Option<PikeVM> {
@@ -42,7 +60,7 @@ impl Pattern {
     /// Whether it occurs in the text; `None` if it cannot be run, or `work` does not suffice.
     pub(super) fn finds(&self, text: &str, work: &mut usize) -> Option<bool> {
         *work = work.checked_sub(1)?;
-        let machine = self.machine.get_or_init(|| self.compile()).as_ref()?;
+        let machine = self.machine()?;
         *work = work.saturating_sub((1 + text.len() / 16) * (1 + machine.get_nfa().states().len() / 64));
         (*work > 0).then(|| machine.is_match(&mut machine.create_cache(), text))
     }

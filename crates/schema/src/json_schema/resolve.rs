@@ -2,7 +2,7 @@
 
 use std::{ptr, sync::Arc};
 
-use super::uri;
+use super::{rule::RULE_BYTES, uri};
 use crate::{
     Map, SCHEMA_DEPTH_MAX,
     error::excerpt,
@@ -134,6 +134,8 @@ impl<'a> Resolver<'a> {
                 }
                 let (name, resource) = (uri::split(name).0, self.documents[&Arc::as_ptr(reference)].1);
                 for address in [uri::join("", name), uri::join(&base, name), self.resources[resource].address.clone()] {
+                    let place = Place { node: &first.root, resource: 0 };
+                    budget::charge(256 + 2 * address.len()).map_err(|error| Fault(place, error.to_string()))?;
                     self.name(index, address, resource);
                 }
             }
@@ -157,6 +159,10 @@ impl<'a> Resolver<'a> {
         while let Some((node, outer, depth)) = left.pop() {
             let resource = self.add_schema(index, node, outer);
             let place = Place { node, resource };
+            let of_resource =
+                if outer == Some(resource) { 0 } else { 1024 + 3 * self.resources[resource].address.len() };
+            let of_anchor = node.get("$dynamicAnchor").map_or(0, |name| RULE_BYTES + name.footprint());
+            budget::charge(of_resource + of_anchor).map_err(|error| Fault(place, error.to_string()))?;
             if depth > SCHEMA_DEPTH_MAX {
                 return Err(Fault(place, format!("it has more than {SCHEMA_DEPTH_MAX} levels. Move some into $defs")));
             }

@@ -14,6 +14,9 @@ pub(super) type Id = usize;
 
 pub(super) const ROOT: Id = 0;
 
+/// The memory of an empty rule in a growing list, with its index entries.
+pub(super) const RULE_BYTES: usize = 2 * size_of::<Rule>() + 128;
+
 pub(super) struct Rules {
     pub(super) list: Vec<Rule>,
     /// The dynamic anchors of each resource. `$recursiveAnchor` has the empty name.

@@ -99,7 +99,8 @@ pub(super) fn has(name: &str) -> bool {
 }
 
 pub(super) fn get(name: &str) -> Option<Arc<Schema>> {
-    BUILT.get(name)?.get_or_init(|| build(name).map(Arc::new)).clone()
+    // The result is kept for the whole process, so it must not depend on the budget of one request.
+    BUILT.get(name)?.get_or_init(|| budget::Account::default().enter(|| build(name)).map(Arc::new)).clone()
 }
 
 fn build(name: &str) -> Option<Schema> {

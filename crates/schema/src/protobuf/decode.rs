@@ -45,13 +45,22 @@ struct Decoder<'a, 's> {
     text: String,
     depth: usize,
     fields_left: usize,
+    lease: budget::Lease,
 }
 
 pub(super) fn record(message: MessageIn<'_>, bytes: &[u8], sink: &mut dyn Sink) -> Decoded {
     let mut items = Vec::with_capacity(32);
     items.push(Item::whole(Value { bits: 0, bytes }));
-    Decoder { sink, items, keys: Vec::new(), text: String::new(), depth: 0, fields_left: FIELDS_MAX }
-        .message(message, 0..1)
+    Decoder {
+        sink,
+        items,
+        keys: Vec::new(),
+        text: String::new(),
+        depth: 0,
+        fields_left: FIELDS_MAX,
+        lease: <_>::default(),
+    }
+    .message(message, 0..1)
 }
 
 #[cold]
@@ -75,6 +84,10 @@ impl<'a> Decoder<'a, '_> {
                 // With another wire type, it is an unknown field.
                 if wire == field.wire || is_packed {
                     let slot = field.oneof.map_or(index, |oneof| message.oneofs[oneof].fields.start) as u32;
+                    if self.items.len() == self.items.capacity() {
+                        // The list doubles, and sorting it or the keys of a map takes as much again.
+                        self.lease.grow_to(4 * size_of_val(&self.items[..])).map_err(|_| Undecodable::TooLarge)?;
+                    }
                     self.items.push(Item { slot, field: index as u32, is_packed, is_replaced: false, value });
                 }
             }

@@ -213,12 +213,12 @@ impl File {
     }
 
     /// What records depend on: the order of the messages, and the numbers, names and types of their fields.
-    pub(super) fn outline(&self) -> impl PartialEq {
+    pub(super) fn outline(&self) -> impl PartialEq + use<> {
         let messages = self.all_messages().map(|(name, message)| {
             let mut fields: Vec<_> = message
                 .fields
                 .iter()
-                .map(|field| (field.number, &field.name, field.label(), field.kind, &field.type_name))
+                .map(|field| (field.number, field.name.clone(), field.label(), field.kind, field.type_name.clone()))
                 .collect();
             fields.sort_unstable();
             (name, fields)

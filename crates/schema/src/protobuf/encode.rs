@@ -72,6 +72,8 @@ impl Encoder<'_> {
             (_, Json::Object(members)) => self.deeper(|this| this.fields(message, members.iter())),
             (Some(known), _) => {
                 let text = node.text().or(node.number().filter(|_| known == Known::Decimal));
+                // The five bytes of `1e999` are a decimal of 415.
+                budget::charge(if known == Known::Decimal { 512 } else { 0 })?;
                 text.and_then(|text| known.encode(text, digits, self.out))
                     .ok_or_else(|| expected(known.expected(), node))
             }

@@ -5,13 +5,14 @@
 
 use std::sync::Arc;
 
+use budget::Lease;
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, Value};
 
 use super::{
     Schema, builtin,
     descriptor::{Field, File, Type, camel_case, join},
-    options,
+    footprint, options,
     source::{self, Source, shortened},
 };
 use crate::{Invalid, Map, Set, error::excerpt};
@@ -92,11 +93,14 @@ pub(super) struct Linked {
     /// The full names of the entries that its text declares as messages, and in front of another message. Java's
     /// serializer sends such texts. As a `map`, they would no longer count for it in the index of that message.
     pub(super) explicit_entries: Set<String>,
+    _lease: Lease,
 }
 
 impl Linked {
     pub(super) fn new(source: Source<'_>, references: &[(&str, &Arc<Schema>)]) -> Result<Self, Invalid> {
-        let Source { mut file, places } = source;
+        let Source { mut file, places, mut lease } = source;
+        lease.grow(2 * footprint::of_descriptor(&file.encode_to_vec()) + footprint::of_names(&file))?;
+        lease.grow(footprint::of_conflicts(&file) + footprint::of_extension_conflicts(&file, &file))?;
         let imports = Imports::new(&file, references).map_err(|index| {
             let why = format!("the import {} has no reference", excerpt(&file.imports[index]));
             places.invalid(&[IMPORTS, index as i32], why)
@@ -105,7 +109,7 @@ impl Linked {
         if file.all_messages().any(|(name, _)| is_options(&name)) {
             file.each_options_mut(|_, options| *options = None);
         }
-        let mut pool = pool_for(&file, &imports)?;
+        let mut pool = pool_for(&file, &imports, &mut lease)?;
         let written = file.clone();
         let hidden: Set<_> = file.all_messages().filter(|(_, one)| one.is_entry()).map(|(name, _)| name).collect();
         // No import has an empty name.
@@ -118,7 +122,7 @@ impl Linked {
         file.each_options_mut(|of, bytes| options::tidy(&pool, of, bytes));
         tidy_defaults(&mut file, &pool);
         let explicit_entries = entries_before_messages(&file).filter(|name| !hidden.contains(name)).collect();
-        Ok(Self { file, imports, pool, explicit_entries })
+        Ok(Self { file, imports, pool, explicit_entries, _lease: lease })
     }
 }
 
@@ -161,8 +165,8 @@ fn from_linker(mut linked: File, written: File) -> File {
 
 /// The imports of a file. The value of a custom option can have any type that the option's file reaches, so these files
 /// are complete. Of all others, the names of the types are enough.
-fn pool_for(file: &File, imports: &Imports) -> Result<DescriptorPool, Invalid> {
-    let extends = !file.extensions.is_empty() || file.all_messages().any(|(_, one)| !one.extensions.is_empty());
+fn pool_for(importer: &File, imports: &Imports, lease: &mut Lease) -> Result<DescriptorPool, Invalid> {
+    let extends = !importer.extensions.is_empty() || importer.all_messages().any(|(_, one)| !one.extensions.is_empty());
     let has_options = |(_, one): &(&str, &Arc<Schema>)| extends || one.types.has_extensions || defines_options(one);
     let complete = with_imports(imports.iter().filter(has_options).collect());
     let mut files = complete.clone();
@@ -178,7 +182,9 @@ fn pool_for(file: &File, imports: &Imports) -> Result<DescriptorPool, Invalid> {
                 (message.fields, message.extensions, message.oneofs, message.options) = Default::default();
             });
         }
+        lease.grow(footprint::of_names(&file) + footprint::of_extension_conflicts(importer, &file))?;
         let bytes = for_linker(file, name, imported.imports.iter().map(|(name, _)| name).filter(|_| is_complete));
+        lease.grow(footprint::of_descriptor(&bytes))?;
         prost::encoding::bytes::encode(1, &bytes, &mut set);
     }
     DescriptorPool::decode(&*set)

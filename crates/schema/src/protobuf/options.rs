@@ -75,13 +75,18 @@ fn settings(message: &MessageDescriptor, bytes: &[u8]) -> Vec<Setting> {
     let fields: Vec<_> = wire::fields(bytes).collect();
     let settings = fields.chunk_by(|a, b| a.0 == b.0).filter_map(|run| {
         let (mut setting, of, kind) = declared(message, run[0].0)?;
+        // One byte can print as a long enum symbol, and each value may repeat the option's name.
+        let mut add = |value| {
+            let text = constant(of, &kind, value);
+            budget::charge(64 + 4 * (setting.name.len() + text.len())).ok().map(|()| setting.values.push(text))
+        };
         for &(_, wire, mut value) in run {
             if wire == Wire::of(of) {
-                setting.values.push(constant(of, &kind, value));
+                add(value)?;
                 continue;
             }
             while let Ok(item) = wire::read_value(Wire::of(of), &mut value.bytes) {
-                setting.values.push(constant(of, &kind, item));
+                add(item)?;
             }
         }
         Some(setting)

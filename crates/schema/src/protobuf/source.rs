@@ -1,11 +1,12 @@
 //! Reads text or base64 into a descriptor that is safe to link.
 
+use budget::Lease;
 use prost::Message as _;
 use prost_reflect::prost_types::source_code_info::Location;
 
 use super::{
     descriptor::{File, Label, Message, Type},
-    wire,
+    footprint, wire,
 };
 use crate::{Invalid, error::excerpt, plain::parse_bytes};
 
@@ -25,6 +26,7 @@ const EDITIONS: &str = "Protobuf's editions are not supported; use syntax = \"pr
 pub(super) struct Source<'a> {
     pub(super) file: File,
     pub(super) places: Places<'a>,
+    pub(super) lease: Lease,
 }
 
 /// Where the parts of a descriptor are in its text. The linker is not given them: it searches all for each option.
@@ -54,19 +56,25 @@ impl<'a> Source<'a> {
         }
         // Any statement has a character that base64 lacks.
         let source = match parse_bytes(text.trim()) {
-            Some(bytes) => Self { file: read_descriptor(&bytes)?, places: Places::default() },
+            Some(bytes) => Self {
+                lease: budget::reserve(footprint::of_descriptor(&bytes))?,
+                file: read_descriptor(&bytes)?,
+                places: Places::default(),
+            },
             None => Self::parse(text)?,
         };
         check(&source.file).map(|()| source)
     }
 
     fn parse(text: &'a str) -> Result<Self, Invalid> {
-        let mut parsed = protox_parse::parse("", &without_comments(text)?).map_err(|error| {
+        let bare = without_comments(text)?;
+        let lease = budget::reserve(footprint::of_text(&bare))?;
+        let mut parsed = protox_parse::parse("", &bare).map_err(|error| {
             Invalid::at(text, error.span().map_or(text.len(), |span| span.start), shortened(&error))
         })?;
         let locations = parsed.source_code_info.take().unwrap_or_default().location;
         let file = File::decode(&*parsed.encode_to_vec()).map_err(|error| Invalid::new(shortened(&error)))?;
-        Ok(Self { file, places: Places { text, locations } })
+        Ok(Self { file, places: Places { text, locations }, lease })
     }
 }
 
@@ -125,7 +133,7 @@ fn without_comments(text: &str) -> Result<String, Invalid> {
 }
 
 /// With its quotes. A string ends in the line in which it begins.
-fn string_length(text: &str) -> Option<usize> {
+pub(super) fn string_length(text: &str) -> Option<usize> {
     let (quote, mut is_escaped) = (text.as_bytes()[0], false);
     let mut line = text.bytes().skip(1).take_while(|byte| *byte != b'\n');
     let end = line.position(|byte| {

@@ -12,6 +12,9 @@ use tokio::time::Instant;
 /// How much to read of a partition at a time.
 const PART_MAX: i32 = 16 << 10;
 
+/// The console runs this inside the broker, where decompressed records must not pile up.
+const POLL_BYTES: usize = 32 << 20;
+
 /// Reads the next record of each partition, and returns how many milliseconds ago it was written. Partitions whose
 /// records arrive after `by` are omitted.
 pub(crate) async fn ages_ms(
@@ -27,6 +30,7 @@ pub(crate) async fn ages_ms(
     let options = ConsumerOptions {
         // A broker still returns one batch per partition.
         partition_max_bytes: 1,
+        poll_max_bytes: POLL_BYTES,
         reset: Some(OffsetSpec::Earliest),
         retry_for: by.saturating_duration_since(Instant::now()),
         ..ConsumerOptions::default()
@@ -55,6 +59,7 @@ pub(super) async fn last_records(
     let mut last = SortedMap::new();
     let options = ConsumerOptions {
         partition_max_bytes: PART_MAX,
+        poll_max_bytes: POLL_BYTES,
         reset: Some(OffsetSpec::Earliest),
         retry_for: by.saturating_duration_since(Instant::now()),
         ..ConsumerOptions::default()

@@ -26,6 +26,7 @@ impl Decoding {
     pub(super) fn decode(&mut self, record: &ConsumedRecord) {
         for (part, (text, decoded)) in Part::BOTH.into_iter().zip(&mut self.parts) {
             text.clear();
+            text.shrink_to(1 << 20);
             *decoded = self.decoder.to_json(record, part, text);
             // JSON allows DEL and the C1 controls in strings, and terminals obey them.
             if text.bytes().fold(false, |has, byte| has | (byte == 0x7f) | (byte == 0xc2)) {
@@ -41,6 +42,11 @@ impl Decoding {
                 count => (count == WARNINGS_MAX + 1).then(|| "more records are not decoded".to_owned()),
             });
         }
+    }
+
+    /// The bytes of the decoded key and value.
+    pub(super) fn size(&self) -> usize {
+        self.parts.iter().map(|(text, _)| text.len()).sum()
     }
 
     /// Key and value: decoded, or else as they are.

@@ -4,8 +4,9 @@ use std::io::{self, Write};
 
 use client::{
     consumer::{ConsumedRecord, Filter},
-    escape,
+    escape, search,
 };
+use schema::json::escaped_len;
 
 use super::{
     decoding::Decoding,
@@ -70,7 +71,7 @@ impl Printer {
     /// Prints records and flushes. Returns the first ones, which it has printed or filtered out.
     ///
     /// # Errors
-    /// Those of `out`.
+    /// Those of `out`, or a line of JSON does not fit into the memory budget.
     pub fn print<'a>(
         &mut self,
         records: &'a [ConsumedRecord],
@@ -91,6 +92,7 @@ impl Printer {
                     }
                     (Some(format), Some(decoding)) => format.write(record, decoding.parts(record), out)?,
                     (None, _) => {
+                        let _lease = reserve_line(record, decoding).map_err(io::Error::other)?;
                         let mut line = format::json(record).to_string();
                         decoding.iter().for_each(|decoding| decoding.add_to_json(&mut line));
                         writeln!(out, "{}", escape::controls(&line))?;
@@ -101,4 +103,16 @@ impl Printer {
         out.flush()?;
         Ok(&records[..handled])
     }
+}
+
+/// Reserves the JSON tree of a record and three copies of its line: as printed, as escaped, and in the output.
+fn reserve_line(record: &ConsumedRecord, decoding: Option<&Decoding>) -> Result<budget::Lease, budget::Exceeded> {
+    const HEADER_BYTES: usize = 1024;
+    if !budget::is_metered() {
+        return Ok(budget::Lease::default());
+    }
+    let stored: usize = search::parts(record).map(|part| escaped_len(part)).sum();
+    // A header name that is not UTF-8 is printed both as text and in base64.
+    let headers: usize = record.headers.iter().map(|(name, _)| HEADER_BYTES + 20 * name.len()).sum();
+    budget::reserve(search::size(record) + 3 * stored + 4 * decoding.map_or(0, Decoding::size) + headers)
 }

@@ -1,5 +1,6 @@
 //! Selects records by their text and their fields, and decodes them before a page cuts them short.
 
+use budget::Exceeded;
 use client::{
     consumer::ConsumedRecord,
     search::{self, FoundRecord, Wanted, WithSchema},
@@ -12,6 +13,10 @@ use registry::{
     Client,
     codec::{Decoder, Filter, Part, shown},
 };
+
+/// The memory of a found record and of one of its headers, besides their excerpts.
+const RECORD_BYTES: usize = 2 * size_of::<FoundRecord>();
+const HEADER_BYTES: usize = 192;
 
 #[derive(Debug)]
 pub struct Selector {
@@ -31,23 +36,37 @@ impl Selector {
     }
 
     /// Adds the wanted ones of the records that `counts` takes to `found`. Returns the bytes of all records.
+    ///
+    /// # Errors
+    /// The memory budget is used up, so `found` lacks some.
     pub async fn select(
         &mut self,
         mut records: Vec<ConsumedRecord>,
         counts: Counts<'_>,
         found: &mut Vec<FoundRecord>,
-    ) -> usize {
+    ) -> Result<usize, Exceeded> {
         let bytes = records.iter().map(search::size).sum();
         records.retain(|record| counts.has(record));
-        // Each record then says why it is not decoded.
-        _ = self.decoder.prepare(&records).await;
-        for record in records {
-            if self.takes(&record) {
-                let with_schemas = Part::BOTH.map(|part| self.with_schema(&record, part));
-                found.push(FoundRecord { with_schemas, ..self.wanted.excerpts(record) });
-            }
+        // After any other error, each record says why it is not decoded.
+        if self.decoder.prepare(&records).await.is_err_and(|error| error.code == registry::Code::BUSY) {
+            return Err(Exceeded::Busy);
         }
-        bytes
+        for record in records {
+            let (is_taken, failure) = budget::watch(|| self.takes(&record));
+            self.text.clear();
+            self.text.shrink_to(1 << 20);
+            if !is_taken {
+                // The text may be in what could not be decoded.
+                failure.map_or(Ok(()), Err)?;
+                continue;
+            }
+            let mut lease = budget::reserve(RECORD_BYTES + record.headers.len() * HEADER_BYTES)?;
+            let with_schemas = Part::BOTH.map(|part| self.with_schema(&record, part));
+            let one = FoundRecord { with_schemas, ..self.wanted.excerpts(record) };
+            lease.grow(one.excerpts().map(|excerpt| excerpt.bytes.capacity()).sum())?;
+            found.push(FoundRecord { lease: Some(lease.into()), ..one });
+        }
+        Ok(bytes)
     }
 
     fn takes(&mut self, record: &ConsumedRecord) -> bool {

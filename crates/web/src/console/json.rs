@@ -55,7 +55,9 @@ async fn content(state: &State, request: &Request) -> Result<Option<Box<dyn ToJs
         "" | "/console" | "/console/brokers" => Box::new(cluster::describe(&admin().await?).await?),
         "/console/topics" => Box::new(topic::list(&admin().await?, false).await?),
         "/console/topic" => {
-            let names = request.get("name").split(',').collect::<Vec<_>>();
+            // A repeated name would multiply the response.
+            let mut seen = protocol::sorted::SortedSet::new();
+            let names = request.get("name").split(',').filter(|name| seen.insert(*name)).collect::<Vec<_>>();
             Box::new(topic::describe(&admin().await?, &names).await?)
         }
         "/console/groups" => Box::new(group::list(&admin().await?).await?),

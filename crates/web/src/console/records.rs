@@ -2,12 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
+use budget::{Account, Exceeded};
 use client::{
     admin::{AdminError, OffsetSpec},
-    consumer::{Consumer, ConsumerOptions, Isolation},
+    consumer::{ConsumeError, Consumer, ConsumerOptions, Isolation},
     search::{FoundRecord, Wanted},
 };
-use http::{Body, Request, Response, Status};
+use http::{Body, Bytes, Request, Response, Status};
 use protocol::types::{Timestamp, TopicPartition};
 use tokio::{
     sync::{OwnedSemaphorePermit, mpsc},
@@ -20,6 +21,7 @@ use super::{Around, HTML, action, alert, frame::frame, heading, html_page, time}
 use crate::{
     html,
     html::{Html, link},
+    memory::part,
     search::{self, Event, FOUND_MAX, Gaps, Outcome, Place, Query, Window},
     site::Visit,
     state::State,
@@ -90,9 +92,9 @@ pub(super) async fn answer(visit: &Visit) -> Response {
     let (page, parts) = mpsc::channel(16);
     let (state, request) = (Arc::clone(state), request.clone());
     let session = visit.has_session.then(|| std::rc::Rc::clone(&visit.site));
-    spawn_local(async move {
+    spawn_local(Account::current().attach(async move {
         let before = format!("{}{}", frame.before, form.into_text());
-        if page.send(before).await.is_ok() {
+        if page.send(part(before)).await.is_ok() {
             let logged_out = async {
                 while session.as_ref().is_none_or(|site| site.sessions.proof(&site.seal, &request).is_some()) {
                     tokio::time::sleep(SIGN_OF_LIFE).await;
@@ -107,9 +109,9 @@ pub(super) async fn answer(visit: &Visit) -> Response {
                 Err(error) => html!("<p><span class=\"state stopped\">■ stopped</span> {}.</p>", error.to_string()),
             };
             // The reader may have closed the page.
-            _ = page.send(last.into_text() + &frame.after).await;
+            _ = page.send(part(last.into_text() + &frame.after)).await;
         }
-    });
+    }));
     Response { body: Body::Streamed(parts), ..Response::new(Status::Ok, HTML, "") }
 }
 
@@ -241,7 +243,7 @@ async fn fill(
     state: &Arc<State>,
     request: &Request,
     fields: Fields,
-    page: &mpsc::Sender<String>,
+    page: &mpsc::Sender<Bytes>,
     _place: OwnedSemaphorePermit,
 ) -> Result<Html, AdminError> {
     let plan = Plan::new(state, request, fields).await?;
@@ -253,7 +255,7 @@ async fn fill(
         return Ok(html!("<p>No topic{} has the name {}{}.</p>", visible, request.get("topics"), partition));
     }
     // A closed page is noticed below.
-    let say = async |text: Html| _ = page.send(text.into_text()).await;
+    let say = async |text: Html| _ = page.send(part(text.into_text())).await;
     if *may_lack_topics {
         say(html!("<p class=\"quiet\">Only the topics that {} may see are read.</p>", state.who())).await;
     } else if !plan.unmatched.is_empty() {
@@ -293,7 +295,7 @@ async fn fill(
                 }
             };
             // The search ends with its channel if the page is closed.
-            if page.send(text.into_text()).await.is_err() {
+            if page.send(part(text.into_text())).await.is_err() {
                 break;
             }
         }
@@ -353,33 +355,44 @@ async fn follow(
     state: &State,
     cluster: &client::Cluster,
     query: &Query,
-    page: &mpsc::Sender<String>,
+    page: &mpsc::Sender<Bytes>,
 ) -> Result<Html, AdminError> {
-    let options = ConsumerOptions { isolation: query.isolation, ..ConsumerOptions::default() };
+    let options = ConsumerOptions {
+        isolation: query.isolation,
+        max_bytes: search::FETCH_BYTES,
+        poll_max_bytes: search::POLL_BYTES,
+        ..ConsumerOptions::default()
+    };
     let mut consumer = Consumer::new(cluster.clone(), options);
     let led = query.partitions.iter().filter(|(_, leader)| leader.is_some());
     let starts = led.map(|(partition, _)| (partition.clone(), OffsetSpec::Latest)).collect();
-    let failed = |error: client::consumer::ConsumeError| {
+    let failed = |error: &dyn std::error::Error| {
         html!("<p><span class=\"state stopped\">■ stopped</span> {}.</p>", error.to_string())
     };
     if let Err(error) = consumer.assign_at(&starts).await {
-        return Ok(failed(error));
+        return Ok(failed(&error));
     }
     let mut selector = query.selector();
     let start = html!("<p class=\"quiet\">New records appear here.</p>{}<ol class=\"records\">\n", record::titles());
     let mut text = start.into_text();
     loop {
-        if page.send(text).await.is_err() {
+        if page.send(part(text)).await.is_err() {
             return Ok(Html::default());
         }
         // Its connections would outlast the user.
         state.log_in().await?;
         let records = match consumer.poll(SIGN_OF_LIFE).await {
             Ok(records) => records,
-            Err(error) => return Ok(failed(error)),
+            Err(ConsumeError::Memory { error: Exceeded::Busy, .. }) => {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                Vec::new()
+            }
+            Err(error) => return Ok(failed(&error)),
         };
         let mut found = Vec::new();
-        selector.select(records, Counts::default(), &mut found).await;
+        if let Err(error) = selector.select(records, Counts::default(), &mut found).await {
+            return Ok(failed(&error));
+        }
         let mut items = list(&found, query, 0);
         if let count @ 1.. = std::mem::take(&mut selector.undecodable) {
             let count = human::counted(count as i64, "record");

@@ -1,21 +1,18 @@
 //! Reads whole records from a place on.
 
-use std::time::Duration;
+use std::{ops::ControlFlow, time::Duration};
 
 use client::{
     Cluster,
     admin::OffsetSpec,
-    consumer::{ConsumedRecord, Consumer, ConsumerOptions, Isolation},
-    instant, search,
+    consumer::{ConsumeError, ConsumedRecord, Consumer, ConsumerOptions, Isolation},
+    instant,
 };
 use protocol::types::{Offset, TopicPartition};
 use tokio::time::Instant;
 use tools::offsets;
 
-use super::Problem;
-
-/// An answer ends with the record that takes it beyond this.
-const BYTES_MAX: usize = 4 << 20;
+use super::{Problem, lines::BYTES_MAX};
 
 /// How long a partition that has records may return none.
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -55,7 +52,12 @@ pub(crate) struct Reading<'a> {
 }
 
 impl Reading<'_> {
-    pub(crate) async fn read(&self, cluster: &Cluster) -> Result<Vec<ConsumedRecord>, Problem> {
+    /// Passes the records to `take`, one poll at a time, until that breaks.
+    pub(crate) async fn read(
+        &self,
+        cluster: &Cluster,
+        mut take: impl AsyncFnMut(Vec<ConsumedRecord>) -> Result<ControlFlow<()>, Problem>,
+    ) -> Result<(), Problem> {
         let (Self { topic, partition, limit, isolation, .. }, began) = (*self, Instant::now());
         let all = cluster.topic(topic, false).await.map_err(|error| Problem::of(&error))?.partitions;
         let wanted = all.iter().filter(|own| partition.is_none_or(|index| index == own.index));
@@ -73,8 +75,15 @@ impl Reading<'_> {
         for (own, end) in &ends {
             starts.insert(own.clone(), found.get(own).copied().filter(|at| *at != Offset::NONE).unwrap_or(*end));
         }
-        let options = ConsumerOptions { isolation, max_bytes: 1 << 20, reset: None, ..ConsumerOptions::default() };
-        let (mut consumer, mut records, mut bytes) = (Consumer::new(cluster.clone(), options), Vec::new(), 0);
+        let poll_max_bytes = if limit == 1 { 0 } else { BYTES_MAX };
+        let options = ConsumerOptions {
+            isolation,
+            poll_max_bytes,
+            max_bytes: 1 << 20,
+            reset: None,
+            ..ConsumerOptions::default()
+        };
+        let (mut consumer, mut count) = (Consumer::new(cluster.clone(), options), 0);
         consumer.assign(starts);
         // Only a fetch tells whether an offset behind the end is out of range.
         let (mut moved, mut has_fetched) = (Instant::now(), false);
@@ -82,16 +91,18 @@ impl Reading<'_> {
             let before = consumer.positions().clone();
             let is_at_end = before.iter().all(|(own, at)| *at == ends[own] || *at > ends[own] && has_fetched);
             let left = self.wait.saturating_sub(began.elapsed());
-            if is_at_end && (!records.is_empty() || left.is_zero()) {
-                return Ok(records);
+            if is_at_end && (count > 0 || left.is_zero()) {
+                return Ok(());
             }
             let wait = if is_at_end { left.min(STALL_TIMEOUT) } else { Duration::from_millis(500) };
-            for record in consumer.poll(wait).await.map_err(|error| Problem::of(&error))? {
-                bytes += search::size(&record);
-                records.push(record);
-                if records.len() >= limit || bytes >= BYTES_MAX {
-                    return Ok(records);
-                }
+            let mut records = match consumer.poll(wait).await {
+                Err(ConsumeError::Memory { .. }) if count > 0 => return Ok(()),
+                polled => polled.map_err(|error| Problem::of(&error))?,
+            };
+            records.truncate(limit - count);
+            count += records.len();
+            if take(records).await?.is_break() || count == limit {
+                return Ok(());
             }
             has_fetched = true;
             if is_at_end || *consumer.positions() != before {

@@ -20,10 +20,7 @@ use tools::{
     schemas::{Counts, Selector},
 };
 
-use super::{Cursor, FOUND_MAX, Gaps, Pace, Query};
-
-/// How much a broker returns at a time. Over a slow link, more would take longer than [`STALL_TIMEOUT`].
-const ANSWER_MAX: i32 = 4 << 20;
+use super::{Cursor, FETCH_BYTES, FOUND_MAX, Gaps, POLL_BYTES, Pace, Query};
 
 /// How long a partition may return nothing before it is left out.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -160,7 +157,8 @@ impl<'a> Reader<'a> {
     async fn fetch(&mut self, slice: Slice, cursor: Option<Cursor>, kept: usize, found: &mut Vec<FoundRecord>) {
         let options = ConsumerOptions {
             max_wait: Duration::from_millis(100),
-            max_bytes: ANSWER_MAX,
+            max_bytes: FETCH_BYTES,
+            poll_max_bytes: POLL_BYTES,
             isolation: self.query.isolation,
             retry_for: RETRY_TIMEOUT,
             ..ConsumerOptions::default()
@@ -194,7 +192,15 @@ impl<'a> Reader<'a> {
                 return;
             }
             let (rested, counts) = (Instant::now(), Counts { ranges: Some(&slice), until: cursor.map(|it| it.at) });
-            let bytes = self.selector.select(records, counts, found).await;
+            let bytes = match self.selector.select(records, counts, found).await {
+                Ok(bytes) => bytes,
+                Err(error) => {
+                    before
+                        .into_keys()
+                        .for_each(|partition| self.leave_out(partition, format!("the search stopped: {error}")));
+                    return;
+                }
+            };
             if found.len() > 2 * kept {
                 newest(found, kept);
             }
@@ -214,6 +220,7 @@ impl<'a> Reader<'a> {
                 (Some(partition), "records were deleted during the search".to_owned())
             }
             ConsumeError::Unreadable { partition, .. }
+            | ConsumeError::Memory { partition, .. }
             | ConsumeError::Cluster(ClusterError::NoLeader { partition, .. }) => (Some(partition), error.to_string()),
             _ => (None, error.to_string()),
         };

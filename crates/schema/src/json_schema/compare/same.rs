@@ -33,6 +33,7 @@ impl Same {
         *work = work.saturating_sub(1);
         while let Some((&ids, _)) = self.pairs.get_index(next).filter(|_| *work > 0) {
             if let Some(inner) = self.inner_pairs(rules, ids, work) {
+                super::charge(inner.len() * 3 * size_of::<([Id; 2], Pair)>(), work);
                 for ids in inner {
                     let inner = self.add(rules, ids);
                     self.pairs[inner].outer.push(next);

@@ -29,10 +29,13 @@ impl From<Problem> for CommandError {
 }
 
 async fn old_record(visit: &Visit) -> Result<Option<ConsumedRecord>, Failure> {
-    match visit.request.has("offset") {
-        true => single::read(visit, visit.request.get("name")).await.map(Some),
-        false => Ok(None),
+    if !visit.request.has("offset") {
+        return Ok(None);
     }
+    let old = single::read(visit, visit.request.get("name")).await?;
+    // It is copied into the form's fields, or into a new record and its batch.
+    budget::hold(3 * client::search::size(&old))?;
+    Ok(Some(old))
 }
 
 /// The encoder for the topic's subject, if it has one.
@@ -58,7 +61,8 @@ async fn encoder_like(visit: &Visit, old: &ConsumedRecord, part: Part) -> Option
 
 /// The text of a field for some bytes.
 fn text_of(bytes: &[u8], kept: &[char]) -> String {
-    let text = str::from_utf8(bytes).ok().filter(|text| escape::controls_except(text, kept) == *text);
+    let text =
+        str::from_utf8(bytes).ok().filter(|text| !text.contains(|c| escape::is_control(c) && !kept.contains(&c)));
     text.unwrap_or(KEPT).to_owned()
 }
 
@@ -152,6 +156,8 @@ pub(super) async fn write(visit: &Visit, form: &Form, input: &Input) -> Result<C
     // Another key belongs into its own partition.
     let is_inherited = unchanged("partition").is_some() && unchanged("key").is_none();
     let partition = rest::number("partition", input.get("partition"))?.filter(|_| !is_inherited);
+    // A schema that could not be loaded for lack of memory may have led to the wrong encoder.
+    budget::Account::current().failure().map_or(Ok(()), Err).map_err(Problem::from)?;
     let (partition, offset) = rest::write_one(visit, name, (partition, record)).await?;
     let (partition, offset) = (partition.to_string(), offset.map(|offset| offset.to_string()));
     let at = offset.as_ref().map(|offset| format!(", offset {offset}")).unwrap_or_default();

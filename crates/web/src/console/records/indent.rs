@@ -11,7 +11,7 @@ const DEPTH_MAX: usize = 12;
 pub(super) fn json(text: &str, is_cut: bool, matched: Range<usize>) -> Option<Html> {
     let is_valid = match is_cut {
         true => text.trim_start_matches(|c: char| "[{".contains(c) || c.is_ascii_whitespace()).starts_with('"'),
-        false => schema::json::Node::parse(text).is_ok(),
+        false => schema::json::decode(text.as_bytes(), &mut schema::Discard).is_ok(),
     };
     if !text.trim_start().starts_with(['{', '[']) || !is_valid {
         return None;

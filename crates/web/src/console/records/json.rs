@@ -1,11 +1,8 @@
 //! The records of the page for programs, with all that the page says about what it has not seen.
 
-use std::time::Duration;
+use std::{error::Error, time::Duration};
 
-use client::{
-    admin::AdminError,
-    search::{Excerpt, FoundRecord, WithSchema},
-};
+use client::search::{Excerpt, FoundRecord, WithSchema};
 use http::{Request, Status};
 use serde_json::{Value, json};
 use tokio::{sync::mpsc, time::timeout};
@@ -24,6 +21,10 @@ use crate::{
 
 /// How long a search may take. Nothing is sent before its end, so it cannot notice that its client has left.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The memory of an excerpt as a JSON object, and how often its text is copied on the way to the response.
+const EXCERPT_BYTES: usize = 4096;
+const TEXT_COPIES: usize = 5;
 
 /// The status and the content of the answer.
 pub(in crate::console) async fn answer(visit: &Visit) -> (Status, Value) {
@@ -48,12 +49,12 @@ pub(in crate::console) async fn answer(visit: &Visit) -> (Status, Value) {
         Ok(None) => {
             refused(Status::NotFound, &format!("No topic that {} may see has this name and partition.", state.who()))
         }
-        Err(error) => (Status::ServiceUnavailable, Failure::of(&error).to_json()),
+        Err(error) => (Status::ServiceUnavailable, Failure::of(&*error).to_json()),
     }
 }
 
 /// `None` if there is no such topic.
-async fn find(state: &State, request: &Request, fields: Fields) -> Result<Option<Value>, AdminError> {
+async fn find(state: &State, request: &Request, fields: Fields) -> Result<Option<Value>, Box<dyn Error>> {
     let plan = Plan::new(state, request, fields).await?;
     let Plan { cluster, query, .. } = &plan;
     if query.partitions.is_empty() {
@@ -84,6 +85,10 @@ async fn find(state: &State, request: &Request, fields: Fields) -> Result<Option
         let outcome = Outcome { count: records.len(), next: None, has_older: false, gaps };
         (records, outcome)
     };
+    let excerpts = records.iter().flat_map(FoundRecord::excerpts);
+    budget::hold(
+        excerpts.map(|excerpt| EXCERPT_BYTES + TEXT_COPIES * schema::json::escaped_len(&excerpt.bytes)).sum(),
+    )?;
     let Gaps { left_out, open_transactions, undecodable } = &outcome.gaps;
     let left_out =
         left_out.iter().map(|(at, reason)| json!({ "topic": at.topic, "partition": at.partition, "reason": reason }));

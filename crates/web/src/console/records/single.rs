@@ -1,6 +1,6 @@
 //! The page of one record, and its download.
 
-use std::time::Duration;
+use std::{ops::ControlFlow, time::Duration};
 
 use client::{
     consumer::{ConsumedRecord, Isolation},
@@ -23,6 +23,9 @@ use crate::{
 /// How much of a key, a value or a header the page shows.
 const SHOWN_MAX: usize = 1 << 20;
 
+/// The memory of a header besides its bytes, including its excerpts.
+const HEADER_BYTES: usize = 320;
+
 impl From<Problem> for Failure {
     fn from(Problem { status, message, .. }: Problem) -> Self {
         match status {
@@ -39,8 +42,16 @@ async fn read_as(visit: &Visit, topic: &str, isolation: Isolation) -> Result<Opt
     let partition = Some(rest::number("partition", request.get("partition"))?.ok_or_else(none)?);
     let offset = Offset(rest::number("offset", request.get("offset"))?.ok_or_else(none)?);
     let reading = Reading { topic, partition, start: Start::Offset(offset), limit: 1, wait: Duration::ZERO, isolation };
-    let mut records = visit.state.reading(async |cluster| reading.read(cluster).await).await?;
-    Ok(records.pop().filter(|record| record.offset == offset))
+    let mut found = None;
+    let take = async |mut records: Vec<ConsumedRecord>| {
+        found = records.pop().filter(|record| record.offset == offset);
+        Ok(ControlFlow::Continue(()))
+    };
+    visit.state.reading(async |cluster| reading.read(cluster, take).await).await?;
+    budget::hold(
+        found.as_ref().map_or(0, |record| client::search::size(record) + record.headers.len() * HEADER_BYTES),
+    )?;
+    Ok(found)
 }
 
 /// The record of a topic at the partition and offset of the address.
@@ -55,6 +66,7 @@ pub(in crate::console) async fn read(visit: &Visit, topic: &str) -> Result<Consu
 fn whole(mut bytes: Vec<u8>) -> Excerpt {
     let size = bytes.len();
     bytes.truncate(str::from_utf8(&bytes).map_or(SHOWN_MAX, |text| text.floor_char_boundary(SHOWN_MAX)));
+    bytes.shrink_to_fit();
     Excerpt { bytes, start: 0, size, matched: None }
 }
 
@@ -80,7 +92,8 @@ pub(in crate::console) async fn page(visit: &Visit) -> Result<Page, Failure> {
     let ConsumedRecord { topic: own, partition, offset, timestamp, key, value, headers, .. } = found;
     let headers = headers.into_iter().map(|(name, value)| (whole(name), value.map(whole))).collect();
     let (key, value) = (key.map(whole), value.map(whole));
-    let found = FoundRecord { topic: own, partition, offset, timestamp, key, value, headers, with_schemas };
+    let found =
+        FoundRecord { topic: own, partition, offset, timestamp, key, value, headers, with_schemas, lease: None };
     let place =
         [("partition", &*partition.to_string()), ("offset", &*offset.0.to_string())].map(|(a, b)| (a, b.to_owned()));
     let query = |first| [first, (place[0].0, &*place[0].1), (place[1].0, &*place[1].1)];
@@ -115,5 +128,5 @@ pub(in crate::console) async fn download(visit: &Visit) -> Result<Response, Fail
     let value = value.ok_or_else(|| Failure::Missing("The value of this record is null.".to_owned()))?;
     let name = format!("attachment; filename=\"{}-{partition}-{}\"", http::encoded(&topic), offset.0);
     let file = Response::new(Status::Ok, "application/octet-stream", "");
-    Ok(Response { headers: vec![("content-disposition", name)], body: Body::Binary(value), ..file })
+    Ok(Response { headers: vec![("content-disposition", name)], body: Body::Binary(value.into()), ..file })
 }
