@@ -432,6 +432,15 @@ impl Copies {
         covering.max_by_key(|copy| (!self.is_missing(copy), copy.offsets.end))
     }
 
+    /// Every copy from which a reader could get one of these offsets, with the part of them that it serves.
+    pub fn overlapping(&self, epochs: Epochs<'_>, offsets: OffsetRange) -> impl Iterator<Item = (&Copy, OffsetRange)> {
+        let from = (Offset(offsets.start.0.saturating_sub(self.longest)), Uuid([0; 16]));
+        self.copies.range(from..(offsets.end, Uuid([0; 16]))).filter_map(move |(_, copy)| {
+            let start = copy.offsets.start.max(offsets.start);
+            copy.serves(epochs, start).then(|| (copy, start..copy.agrees_until(epochs, start).min(offsets.end)))
+        })
+    }
+
     /// The copy with the record before `offset`, which is of `epoch`. Of several, the one that ends first: a copy that
     /// ends later may have other records than the log there.
     #[must_use]

@@ -67,6 +67,9 @@ struct State {
     losses: u64,
     /// How many faults it has had.
     faults: u64,
+    /// Whether the next upload of records is corrupted, and how many have been.
+    corrupts_next: bool,
+    corrupted: u64,
 }
 
 /// See the [module](self). Clones are the same store.
@@ -83,7 +86,16 @@ impl Store {
         let created = disk.create_dir(Path::new(ARCHIVE)).and_then(|()| disk.sync_dir(Path::new("/")));
         created.expect("an empty disk");
         let callers = (0..hosts).map(|_| Caller::default()).collect();
-        let state = State { rng, trouble: Trouble::None, callers, late: Vec::new(), losses: 0, faults: 0 };
+        let state = State {
+            rng,
+            trouble: Trouble::None,
+            callers,
+            late: Vec::new(),
+            losses: 0,
+            faults: 0,
+            corrupts_next: false,
+            corrupted: 0,
+        };
         Self { disk, state: Arc::new(Mutex::new(state)) }
     }
 
@@ -106,6 +118,14 @@ impl Store {
         let mut state = self.state();
         state.faults += 1;
         state.faults
+    }
+
+    /// Flips a bit in the next upload of records, without an error. Returns `false` after two, because a node stops
+    /// uploading records that are corrupted three times.
+    pub(crate) fn corrupt_next_upload(&self) -> bool {
+        let mut state = self.state();
+        state.corrupts_next = state.corrupted < 2;
+        state.corrupts_next
     }
 
     /// A host lacks its mount during these of its next calls.
@@ -349,7 +369,15 @@ impl File {
 
 impl DiskFile for File {
     fn write_at(&self, position: u64, parts: &mut [IoSlice<'_>]) -> Result<()> {
-        let bytes = parts.iter().flat_map(|part| part.iter().copied()).collect::<Vec<_>>();
+        let mut bytes = parts.iter().flat_map(|part| part.iter().copied()).collect::<Vec<_>>();
+        if self.path().extension().is_some_and(|extension| extension == "log") && !bytes.is_empty() {
+            let mut state = self.mount.store.state();
+            if std::mem::take(&mut state.corrupts_next) {
+                state.corrupted += 1;
+                let byte = state.rng.usize(..bytes.len());
+                bytes[byte] ^= 1 << state.rng.u8(..8);
+            }
+        }
         self.change("write", move |file| file.write_at(position, &mut [IoSlice::new(&bytes)]))
     }
 

@@ -23,6 +23,9 @@ use crate::{
 
 #[cfg(test)]
 mod tests;
+mod verification;
+
+pub use verification::{Corruption, Reference, Verification, VerifyCursor};
 
 /// The most bytes that a read returns if the first batch is not larger.
 const READ_MAX: u64 = 16 << 20;

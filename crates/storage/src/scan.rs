@@ -118,6 +118,8 @@ pub(crate) struct Walk<'a> {
     holes: Vec<Range<u64>>,
     /// A file that gets every byte that is read, and how many it has.
     copy: Option<(&'a dyn DiskFile, u64)>,
+    /// Whether to wait for bytes that are in a remote store.
+    downloads: bool,
 }
 
 /// A copy is synced in parts of this size, because one sync of a whole segment delays other work on the disk.
@@ -134,7 +136,17 @@ impl<'a> Walk<'a> {
     /// Reads headers, from the batch at `position` up to `end`.
     pub(crate) fn headers(file: &'a dyn DiskFile, position: u64, end: u64) -> Self {
         let (buffer, holes) = (Vec::new(), Vec::new());
-        Self { file, position, end, buffer, buffered_from: 0, chunk: HEADERS_CHUNK, holes, copy: None }
+        Self {
+            file,
+            position,
+            end,
+            buffer,
+            buffered_from: 0,
+            chunk: HEADERS_CHUNK,
+            holes,
+            copy: None,
+            downloads: false,
+        }
     }
 
     /// The same, if you are going to call [`crc_is_valid`](Self::crc_is_valid).
@@ -146,6 +158,11 @@ impl<'a> Walk<'a> {
     /// has all bytes.
     pub(crate) fn copying(file: &'a dyn DiskFile, end: u64, copy: &'a dyn DiskFile) -> Self {
         Self { copy: Some((copy, 0)), ..Self::contents(file, 0, end) }
+    }
+
+    /// Like [`contents`](Self::contents), for a file in a remote store: downloads `chunk` bytes at a time.
+    pub(crate) fn downloading(file: &'a dyn DiskFile, position: u64, end: u64, chunk: usize) -> Self {
+        Self { chunk, downloads: true, ..Self::headers(file, position, end) }
     }
 
     /// The same, but skips these parts of the file.
@@ -181,6 +198,9 @@ impl<'a> Walk<'a> {
         if start.is_none_or(|start| self.buffer.len() - (start as usize) < needed) {
             let chunk = if self.is_near(from) { self.chunk } else { self.chunk_far() };
             self.buffer.resize(chunk.max(needed).min(available), 0);
+            if self.downloads {
+                self.file.bring_in(from, self.buffer.len() as u64)?;
+            }
             disk::read_exact(self.file, from, &mut self.buffer)?;
             self.buffered_from = from;
             if let Some((copy, written)) = &mut self.copy {

@@ -63,6 +63,7 @@ pub mod store;
 mod tier_state;
 mod turns;
 pub mod unreadable;
+mod verifier;
 
 use activity::Activity;
 use copier::Copier;

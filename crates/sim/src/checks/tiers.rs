@@ -140,7 +140,7 @@ impl World {
     }
 }
 
-/// The first offset from `from` on that is in no complete copy.
+/// The first offset from `from` on that is intact in no complete copy.
 fn copied(store: &FaultDisk, partition: &Partition, from: Offset) -> Result<Offset, String> {
     let name = format!("{}-{}-{}", partition.topic(), partition.index(), partition.topic_id());
     let dir = Path::new(ARCHIVE).join(COPIES).join(name);
@@ -149,7 +149,10 @@ fn copied(store: &FaultDisk, partition: &Partition, from: Offset) -> Result<Offs
         let Some(stem) = entry.name.strip_suffix(".snapshot") else { continue };
         let bytes = read_file(store, &dir.join(stem).with_extension("log"), u64::MAX).unwrap_or_default();
         let (mut rest, mut offsets) = (&bytes[..], None::<(Offset, Offset)>);
-        while let Ok(Some((batch, behind))) = next_batch(rest) {
+        while let Ok(Some((batch, behind))) = next_batch(rest)
+            && batch.crc_is_valid()
+            && offsets.is_none_or(|(_, end)| end == batch.base_offset)
+        {
             rest = behind;
             offsets = Some((offsets.map_or(batch.base_offset, |(base, _)| base), batch.next_offset()));
         }

@@ -15,6 +15,12 @@ impl World {
     pub(super) fn store_fault(&mut self, host: usize) -> bool {
         let Some(store) = self.store.clone().filter(|_| self.faults.u8(..3) == 0) else { return false };
         self.history.the_store_failed = true;
+        // A restore has nothing but the store, so it would lose those records.
+        if !self.options.restores && self.faults.u8(..4) == 0 && store.corrupt_next_upload() {
+            self.note(format_args!("the store corrupts the next upload"));
+            self.count("times that the store corrupts an upload");
+            return true;
+        }
         let limit = if self.faults.u8(..5) == 0 { HOURS_NS } else { pick(&mut self.faults, &DURATIONS_NS) };
         let duration = self.faults.u64(..limit);
         match self.faults.u8(..8) {

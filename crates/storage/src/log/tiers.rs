@@ -5,7 +5,7 @@
 //! ```
 //!
 //! The log knows neither the store nor the copies. Its owner says how far the copies reach ([`Log::set_copied`]), and
-//! how far it has seen them in the store ([`Log::set_found`]). Only then may retention delete a segment from the disk.
+//! how far it has verified them in the store ([`Log::set_found`]). Only then may retention delete a segment from the disk.
 //! The start of the log is below the first segment on the disk, so only its checkpoint knows it: that is saved before a
 //! segment goes.
 //!
@@ -17,6 +17,7 @@ use protocol::types::{Offset, OffsetRange, ProducerId, Timestamp};
 
 use super::{AppendError, DiskError, Log, ReadError, ScrubCursor, recovery::SMALL_FILE_MAX, snapshots};
 use crate::{
+    Reference,
     checkpoint::Checkpoint,
     disk::{DiskFile, Open, read_file, write_file},
     epochs::{self, LeaderEpochs},
@@ -78,6 +79,16 @@ impl CopyEnd {
     pub fn parse(at: Offset, epochs: &[u8], producers: &[u8]) -> Option<Self> {
         let epochs = LeaderEpochs::from_bytes(epochs).ok().filter(|epochs| !epochs.entries().is_empty())?;
         Some(Self { at, epochs, producers: ProducerStates::from_snapshot(producers).ok()? })
+    }
+
+    /// Whether a replica that starts here gets the leader epochs of the local log. Their file has no checksum.
+    #[must_use]
+    pub fn agrees_with(&self, reference: &Reference<'_>) -> bool {
+        let own = self.epochs.entries().iter().map(|entry| entry.start);
+        let starts = own.chain(reference.epochs.iter().map(|(_, start)| *start));
+        starts.filter(|start| (reference.log_start..reference.shared.end).contains(start)).all(|start| {
+            self.epochs.epoch_of(start).zip(reference.epoch_of(start)).is_none_or(|(remote, local)| remote == local)
+        })
     }
 }
 

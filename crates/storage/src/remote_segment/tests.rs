@@ -3,7 +3,10 @@
 use std::{io::IoSlice, os::fd::BorrowedFd, path::Path};
 
 use parking_lot::Mutex;
-use protocol::records::{BatchBuilder, Compression};
+use protocol::{
+    records::{BatchBuilder, Compression},
+    types::{LeaderEpoch, ProducerId},
+};
 
 use super::*;
 use crate::{disk, index::TimeEntry};
@@ -156,5 +159,56 @@ fn a_consumer_that_asks_for_more_than_the_cache_holds_gets_what_is_here() {
         }
         assert_eq!(offset, 190);
         assert!(file.downloads() <= CHUNKS, "{}", file.downloads());
+    }
+}
+
+fn reference<'a>(end: i64, epochs: &'a [(LeaderEpoch, Offset)], aborted: &'a [AbortedTxn]) -> Reference<'a> {
+    Reference { end: Offset(end), log_start: Offset(0), shared: Offset(0)..Offset(end), epochs, aborted }
+}
+
+#[test]
+fn a_verification_continues_where_it_stopped_and_downloads_each_chunk_once() {
+    let ((copy, file), mut cursor) = (open(true, true), VerifyCursor::default());
+    let steps = [(); 3].map(|()| copy.verify(&reference(BATCHES.into(), &[], &[]), &mut cursor, 8 << 20).unwrap());
+    assert_eq!(steps, [Verification::Unfinished, Verification::Unfinished, Verification::Intact]);
+    assert_eq!(file.downloads(), CHUNKS);
+}
+
+#[test]
+fn a_flipped_bit_in_any_file_is_detected_or_changes_nothing_for_readers() {
+    let (mut log, mut index) = (Vec::new(), SegmentIndex::default());
+    for offset in 0..4 {
+        index
+            .offsets
+            .extend((offset > 0).then_some(OffsetEntry { relative_offset: offset, position: log.len() as u32 }));
+        index.note_time(Timestamp(i64::from(offset) * 10), offset);
+        let mut batch = BatchBuilder::new(Compression::NONE).base_offset(Offset(offset.into()));
+        batch.append(Timestamp(i64::from(offset) * 10), None, Some(b"value"), &[]);
+        log.extend(batch.build());
+    }
+    let epochs = [(Found::read(0, &log).unwrap().header.partition_leader_epoch, Offset(0))];
+    let aborted = [(7, 0, 2, 1), (8, 1, 3, 4)].map(|(producer, first, last, stable)| AbortedTxn {
+        producer_id: ProducerId(producer),
+        first_offset: Offset(first),
+        last_offset: Offset(last),
+        last_stable_offset: Offset(stable),
+    });
+    let served_if_verified = |[log, offsets, times, transactions]: [Vec<u8>; 4]| {
+        let file = Arc::new(FarFile { bytes: log, fetched: Mutex::default() });
+        let copy = RemoteSegment::open(Offset(0), file, &offsets, &times, &transactions).ok()?;
+        let verified = copy.verify(&reference(4, &epochs, &aborted), &mut VerifyCursor::default(), u64::MAX).unwrap();
+        (verified == Verification::Intact).then(|| {
+            let records = [0, 1, 2, 3].map(|offset| read(&copy, offset, 4, 1).range.read().unwrap());
+            let found = [0, 10, 20, 30].map(|at| copy.offset_for_timestamp(Timestamp(at), Offset(0)).unwrap());
+            let listed = copy.aborted().iter().map(|entry| (entry.producer_id, entry.first_offset, entry.last_offset));
+            (records, found, listed.collect::<Vec<_>>(), copy.aborted()[0].last_stable_offset <= Offset(1))
+        })
+    };
+    let files = [log, index.offset_bytes(), index.time_bytes(), txn_index::to_bytes(&aborted)];
+    let expected = served_if_verified(files.clone()).expect("it is intact");
+    for (file, bit) in (0..4).flat_map(|file| (0..files[file].len() * 8).map(move |bit| (file, bit))) {
+        let mut flipped = files.clone();
+        flipped[file][bit / 8] ^= 1 << (bit % 8);
+        assert!(served_if_verified(flipped).is_none_or(|served| served == expected), "bit {bit} of file {file}");
     }
 }

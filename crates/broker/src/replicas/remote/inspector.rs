@@ -2,8 +2,8 @@
 //!
 //! The remote log metadata say that some leader has completed a copy. They do not say that this node can read it: the
 //! node may lack the mount, or have a folder of its own by mistake, and the store may have lost the file since. So
-//! every replica keeps a segment until it has seen the copy. If the copy is missing, it does not count here, and a
-//! leader makes another.
+//! every replica keeps a segment until it has [verified](super::verifier) the copy. If the copy is missing or corrupt,
+//! it does not count here, and a leader makes another.
 //!
 //! At every interval, one of the same workers checks the store, and collects what keeps single partitions from
 //! working. So operators learn of a failure before a consumer does.
@@ -23,6 +23,7 @@ use super::{
     forgotten::Listings,
     store::{RemoteStore, StoreError},
     turns::Turns,
+    verifier::Verifications,
 };
 use crate::{
     pace::Step,
@@ -50,6 +51,7 @@ pub(super) struct Inspector {
     /// When the steps began that are under way, by partition. The one without a partition checks the store.
     asks_since: SortedMap<Option<PartitionKey>, Monotonic>,
     pub(super) listings: Listings,
+    pub(super) verifications: Verifications,
 }
 
 impl Inspector {
@@ -143,6 +145,7 @@ impl RemoteLogManager {
         inspector.turns.failing.retain(|key| keys.contains(key));
         inspector.doubted.retain(|key| keys.contains(key));
         inspector.listings.retain(|key, _| keys.contains(key));
+        inspector.verifications.retain(|key, _| keys.contains(key));
         keys
     }
 
@@ -179,14 +182,14 @@ impl RemoteLogManager {
         let Some(partition) = replicas.held(key) else { return Ok(()) };
         self.continue_leader(&partition);
         if let Some(until) = until {
-            return self.find_next(store, &partition, until);
+            return self.find_next(store, &partition, until, now.mono);
         }
         self.read_again(store, &partition);
         if self.inspector.lock().doubted.contains(&key) {
             self.find_all(store, &partition)?;
             self.inspector.lock().doubted.remove(&key);
         }
-        self.find_next(store, &partition, partition.due_to_leave(replicas.steady_now(now)))?;
+        self.find_next(store, &partition, partition.due_to_leave(replicas.steady_now(now)), now.mono)?;
         self.find_lost(store, &partition)?;
         self.find_forgotten(store, &partition, now.mono);
         Ok(())
@@ -226,8 +229,14 @@ impl RemoteLogManager {
         }
     }
 
-    /// Looks for the first copy of a partition that this node has not seen, if it begins before `until`.
-    fn find_next(&self, store: &RemoteStore, partition: &Partition, until: Offset) -> Result<(), StoreError> {
+    /// Verifies the first copy of a partition that this node has not verified, if it begins before `until`.
+    fn find_next(
+        &self,
+        store: &RemoteStore,
+        partition: &Partition,
+        until: Offset,
+        now: Monotonic,
+    ) -> Result<(), StoreError> {
         let (key, view) = (partition.key(), partition.view());
         let (copy, end, is_due) = {
             let cache = self.metadata_cache.lock();
@@ -244,21 +253,28 @@ impl RemoteLogManager {
         }
         // This look would hide the second bug from the simulator.
         let is_believed = bugs::on("listed-copies-are-believed") || bugs::on("incomplete-copies-count");
-        match if is_believed { Ok(()) } else { store.find(&copy) } {
-            Ok(()) => {
+        let again = || {
+            let mut inspector = self.inspector.lock();
+            if inspector.turns.enqueue(key) {
+                inspector.untils.insert(key, until);
+            }
+        };
+        match if is_believed { Ok(true) } else { self.verify(store, (partition, &view), (&copy, end), now) } {
+            Ok(false) => {
+                again();
+                Ok(())
+            }
+            Ok(true) => {
                 if self.set_missing(&copy, false) || view.copied < end {
                     self.show_copied(partition);
                 }
                 if is_due && partition.set_found(&view, end) {
-                    let mut inspector = self.inspector.lock();
-                    if inspector.turns.enqueue(key) {
-                        inspector.untils.insert(key, until);
-                    }
+                    again();
                 }
                 Ok(())
             }
-            Err(StoreError::Lost { .. }) if self.set_missing(&copy, true) => {
-                tracing::warn!(%copy, "a copy is not in the remote store, so its segment stays on the disk");
+            Err(error @ StoreError::Lost { .. }) if self.may_upload_again(key) && self.set_missing(&copy, true) => {
+                tracing::warn!(%copy, %error, "a remote segment is missing or corrupt, so the local segment is kept");
                 self.show_copied(partition);
                 // There may be a second one.
                 self.inspect(key);

@@ -27,7 +27,8 @@ use protocol::{
 };
 use replication::remote_log::{Copy, PartitionKey};
 use storage::{
-    CopyEnd, Disk, DiskError, RemoteSegment, RemoteSegmentError, SealedSegment,
+    CopyEnd, Corruption, Disk, DiskError, Reference, RemoteSegment, RemoteSegmentError, SealedSegment, Verification,
+    VerifyCursor,
     disk::{FarFiles, Open, write_file},
     log_dir::make_dirs,
 };
@@ -229,6 +230,11 @@ impl RemoteStore {
         StoreError::Lost { file: self.path(copy, "log"), reason: Some(RemoteSegmentError::Damaged.to_string()) }
     }
 
+    /// The error for a copy that failed verification.
+    pub(super) fn corrupt(&self, copy: &CopyName, corruption: Corruption) -> StoreError {
+        StoreError::Lost { file: self.path(copy, "log"), reason: Some(corruption.to_string()) }
+    }
+
     /// Checks that the disk of the store has room for `bytes`. It may be the one with the logs.
     pub(super) fn check_room(&self, bytes: u64) -> Result<(), StoreError> {
         let (free, _) = self.disk.space(&self.root)?;
@@ -310,6 +316,40 @@ impl RemoteStore {
             self.layout.read(&*self.disk, &self.stem(copy), &Part::ALL).map_err(|error| self.explain(error))?;
         }
         Ok(())
+    }
+
+    /// Reads up to `budget` more bytes of a copy, and checks them. See [`RemoteSegment::verify`].
+    pub(super) fn verify(
+        &self,
+        copy: &CopyName,
+        reference: &Reference<'_>,
+        cursor: &mut VerifyCursor,
+        budget: u64,
+    ) -> Result<Verification, StoreError> {
+        let verification = match self.open(copy) {
+            Err(StoreError::Copy(RemoteSegmentError::Damaged)) => Verification::Corrupt(Corruption::TransactionIndex),
+            opened => opened?.verify(reference, cursor, budget)?,
+        };
+        if verification != Verification::Intact {
+            return Ok(verification);
+        }
+        match self.end(copy, reference.end) {
+            Ok(end) if end.agrees_with(reference) => Ok(Verification::Intact),
+            Ok(_) | Err(StoreError::Copy(RemoteSegmentError::Damaged)) => {
+                Ok(Verification::Corrupt(Corruption::EndState))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Deletes the records of a corrupt copy that has been replaced. Retention deletes its other files.
+    pub(super) fn invalidate(&self, copy: &CopyName) -> Result<(), StoreError> {
+        match self.disk.unlink(&self.path(copy, "log")) {
+            // Another replica was faster, or the store is not mounted.
+            Err(error) if error.is_missing() => self.check(&ExpectedContent::Some)?,
+            unlinked => unlinked?,
+        }
+        Ok(self.disk.sync_dir(&self.dir(copy))?)
     }
 
     /// The first offsets and the ids of all copies of a partition whose last file is there.

@@ -1,0 +1,145 @@
+//! Verifies that a remote segment can replace the local ones, by reading all of it.
+//!
+//! A batch's CRC leaves out its base offset and leader epoch, and the indexes have no checksum at all. Those are
+//! checked against the batches and the local log. Files are never compared, because replicas roll at different offsets.
+
+use protocol::types::{LeaderEpoch, Offset, OffsetRange, Timestamp};
+
+use super::{FETCHED_MAX, RemoteSegment};
+use crate::{
+    DiskError,
+    scan::{Found, Step, Walk},
+    txn_index::AbortedTxn,
+};
+
+/// What the local log says about the records of a remote segment.
+#[derive(Clone, Debug)]
+pub struct Reference<'a> {
+    /// The end offset in the remote log metadata.
+    pub end: Offset,
+    pub log_start: Offset,
+    /// The offsets that are both in the remote segment and on the local disk.
+    pub shared: OffsetRange,
+    /// The leader epochs of the log, and where each starts.
+    pub epochs: &'a [(LeaderEpoch, Offset)],
+    /// The aborted transactions that overlap with `shared`, ordered by their markers.
+    pub aborted: &'a [AbortedTxn],
+}
+
+/// How far a segment has been verified.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct VerifyCursor {
+    position: u64,
+    /// The lowest valid base offset of the next batch.
+    next: Offset,
+    /// The largest timestamp before `position`.
+    newest: Option<Timestamp>,
+}
+
+/// The result of [`RemoteSegment::verify`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verification {
+    Intact,
+    Unfinished,
+    Corrupt(Corruption),
+}
+
+/// What is wrong with a remote segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Corruption {
+    #[error("the batch at byte {0} is corrupt")]
+    Batch(u64),
+    #[error("its offset index or time index is corrupt")]
+    Index,
+    #[error("its transaction index is corrupt")]
+    TransactionIndex,
+    #[error("its producer snapshot or leader epoch checkpoint is corrupt")]
+    EndState,
+}
+
+impl Reference<'_> {
+    pub(crate) fn epoch_of(&self, offset: Offset) -> Option<LeaderEpoch> {
+        let after = self.epochs.partition_point(|(_, start)| *start <= offset);
+        after.checked_sub(1).map(|last| self.epochs[last].0)
+    }
+}
+
+impl RemoteSegment {
+    /// Downloads and checks about `budget` more bytes.
+    ///
+    /// # Errors
+    /// The store failed. `cursor` keeps the progress made until then.
+    pub fn verify(
+        &self,
+        reference: &Reference<'_>,
+        cursor: &mut VerifyCursor,
+        budget: u64,
+    ) -> Result<Verification, DiskError> {
+        let mut walk = Walk::downloading(&*self.file, cursor.position, self.size, FETCHED_MAX as usize);
+        let until = cursor.position.saturating_add(budget);
+        while cursor.position < until {
+            let found = match walk.step()? {
+                Step::Batch(found) if self.fits(&found, cursor, reference) && walk.crc_is_valid(&found)? => found,
+                Step::Batch(_) | Step::Flaw(_) => return Ok(Verification::Corrupt(Corruption::Batch(cursor.position))),
+                Step::End if !self.is_time_index_safe(cursor) => return Ok(Verification::Corrupt(Corruption::Index)),
+                Step::End if self.lists_aborted(reference) => return Ok(Verification::Intact),
+                Step::End => return Ok(Verification::Corrupt(Corruption::TransactionIndex)),
+            };
+            if !self.is_indexed_safely(&found, cursor) {
+                return Ok(Verification::Corrupt(Corruption::Index));
+            }
+            let newest = cursor.newest.max(Some(found.header.max_timestamp));
+            *cursor = VerifyCursor { position: found.end(), next: found.header.next_offset(), newest };
+        }
+        Ok(Verification::Unfinished)
+    }
+
+    /// Checks the fields outside the CRC. Gaps are allowed, because the topic may have been compacted once. Where there
+    /// are none, a changed base offset overlaps a neighbor.
+    fn fits(&self, Found { header, is_legacy, .. }: &Found, cursor: &VerifyCursor, reference: &Reference<'_>) -> bool {
+        let base = header.base_offset;
+        let epoch = reference.epoch_of(base).filter(|_| !is_legacy && reference.shared.contains(&base));
+        (cursor.next.max(self.base)..reference.end).contains(&base)
+            && (0..reference.end.0 - base.0).contains(&i64::from(header.last_offset_delta))
+            && epoch.is_none_or(|epoch| epoch == header.partition_leader_epoch)
+    }
+
+    /// Whether the index entries that lead to this batch let no search skip an earlier one that it wants.
+    fn is_indexed_safely(&self, found: &Found, before: &VerifyCursor) -> bool {
+        let absolute = |relative: u32| self.base.plus(i64::from(relative));
+        let offsets = &self.index.offsets;
+        let first = offsets.partition_point(|entry| u64::from(entry.position) < found.position);
+        let mut inside = offsets[first..].iter().take_while(|entry| u64::from(entry.position) < found.end());
+        inside
+            .all(|entry| u64::from(entry.position) == found.position && absolute(entry.relative_offset) >= before.next)
+            && self.is_time_index_safe(before)
+    }
+
+    /// Timestamps increase, so the first entry from the cursor on stands for all later ones.
+    fn is_time_index_safe(&self, cursor: &VerifyCursor) -> bool {
+        let times = &self.index.times;
+        let first = times.partition_point(|entry| self.base.plus(i64::from(entry.relative_offset)) < cursor.next);
+        times.get(first).is_none_or(|entry| Some(entry.timestamp) >= cursor.newest)
+    }
+
+    /// Whether readers will find every transaction that the local log knows to be aborted here.
+    ///
+    /// Replicas may disagree about a transaction that began below the log start, so those are not compared.
+    fn lists_aborted(&self, reference: &Reference<'_>) -> bool {
+        let Reference { log_start, shared, aborted, .. } = reference;
+        let mut remote = self.aborted.iter().peekable();
+        // A reader stops searching at an entry whose last stable offset is beyond its records.
+        let mut stable = Offset::ZERO;
+        aborted.iter().filter(|local| local.first_offset >= *log_start).all(|local| {
+            while let Some(earlier) = remote.next_if(|entry| entry.last_offset < local.last_offset.min(shared.end)) {
+                stable = stable.max(earlier.last_stable_offset);
+            }
+            let is_same = |entry: &&AbortedTxn| {
+                (entry.producer_id, entry.last_offset) == (local.producer_id, local.last_offset)
+                    && (entry.first_offset == local.first_offset
+                        || (Offset::ZERO..*log_start).contains(&entry.first_offset))
+            };
+            stable <= local.first_offset && (!shared.contains(&local.last_offset) || remote.peek().is_some_and(is_same))
+        }) && self.aborted.iter().all(|entry| entry.last_stable_offset.0 <= entry.last_offset.0.saturating_add(1))
+    }
+}
