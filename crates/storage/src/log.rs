@@ -53,6 +53,7 @@ mod cold;
 mod future;
 mod lost_start;
 mod moving;
+mod preserve;
 mod quarantine;
 mod read;
 mod recovery;
@@ -116,6 +117,8 @@ pub struct Log {
     retiring: retired::Retiring,
     /// How often records were removed from the end or replaced. File positions from before such a change are invalid.
     rewritten: u64,
+    /// Set during [`Log::truncate_preserving`]: removed segments are renamed instead of deleted.
+    preserves_segments: bool,
     /// Set if this is a copy of a log in another log directory; the id makes the name of its directory unique.
     future: Option<Uuid>,
     /// Why the log cannot be used any more, if the log directory is not the reason: it was deleted or stopped.

@@ -131,6 +131,8 @@ pub(crate) fn run(command: &DumpLog) -> Result<()> {
 fn dump(printer: &mut Printer, command: &DumpLog, path: &Path) -> Result<()> {
     let about = || format!("cannot read {}", path.display());
     let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
+    // What a follower has truncated from its log, in `milena.truncated-*`.
+    let extension = if extension.starts_with("truncated-") { "log" } else { extension };
     printer.line(|| format!("Dumping {}", path.display()), || json!({ "file": path.display().to_string() }))?;
     match extension {
         "log" | "checkpoint" => {

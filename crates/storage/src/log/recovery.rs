@@ -141,6 +141,7 @@ impl Log {
             retiring: super::retired::Retiring::default(),
             future: input.future,
             rewritten: 0,
+            preserves_segments: false,
             closed: None,
         };
         let mut warnings = Vec::new();

@@ -501,6 +501,10 @@ impl Log {
     /// Deletes the files of the last segment.
     pub(super) fn remove_active(&mut self) -> Result<(), DiskError> {
         let Some(active) = self.segments.pop() else { return Ok(()) };
+        if self.preserves_segments && active.size > 0 {
+            let (from, to) = (Kind::Log.path(&self.dir, active.base), self.preserved_path(active.base));
+            pass_missing(self.shared.disk.rename(&from, &to))?;
+        }
         for kind in [Kind::Log, Kind::Index, Kind::TimeIndex, Kind::TxnIndex] {
             pass_missing(self.shared.disk.unlink(&kind.path(&self.dir, active.base)))?;
         }

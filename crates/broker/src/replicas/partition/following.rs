@@ -389,18 +389,19 @@ impl Partition {
             Next::AskForOffsets => return (Fetched::AskForOffsets, Follows::default()),
             Next::BeginBehindCopies => return (Fetched::BackOff(Why::Leader(error)), Follows::default()),
             Next::BackOff => return (Fetched::BackOff(Why::Leader(error)), Follows::default()),
+            Next::Truncate(to) if to < committed => inner.log.truncate_preserving(to).inspect(|()| {
+                lost = committed.0.abs_diff(to.0);
+                tracing::error!(
+                    partition = ?self,
+                    from = %to,
+                    to = %end,
+                    known_committed_to = %committed,
+                    "the leader does not have these records, of which some were committed: they are removed from the \
+                     log, and kept in the partition's directory as milena.truncated-*"
+                );
+            }),
             Next::Truncate(to) => {
-                if to < committed {
-                    lost = committed.0.abs_diff(to.0);
-                    tracing::error!(
-                        partition = ?self,
-                        from = %to,
-                        to = %end,
-                        known_committed_to = %committed,
-                        "the leader does not have these records, of which some were committed: they are deleted here \
-                         too"
-                    );
-                } else if to < end {
+                if to < end {
                     tracing::info!(
                         partition = ?self,
                         from = %to,

@@ -171,3 +171,22 @@ fn a_follower_behind_its_leaders_start_makes_room_on_a_full_disk() {
         read_all(&log);
     }
 }
+
+#[test]
+fn a_preserving_truncation_keeps_every_byte_that_it_removes() {
+    for to in 0..20 {
+        let mut node = Node::new(&FaultDisk::new(1));
+        let mut log = node.open(small());
+        (0..10).for_each(|_| _ = append(&mut log, &batch(2)).unwrap());
+        let bytes = |node: &Node| {
+            let names = node.files().into_iter();
+            let names = names.filter(|name| name.ends_with(".log") || name.starts_with("milena.truncated-"));
+            names.flat_map(|name| node.file(&name)).collect::<Vec<_>>()
+        };
+        let before = bytes(&node);
+        log.truncate_preserving(Offset(to)).unwrap();
+        drop(log);
+        assert_eq!(node.open(small()).end().0, to / 2 * 2);
+        assert_eq!(bytes(&node), before, "truncated to {to}");
+    }
+}
