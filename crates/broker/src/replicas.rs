@@ -32,6 +32,7 @@ mod giving_way;
 pub(crate) mod leader_starts;
 pub mod log_dirs;
 pub mod log_starts;
+mod lost_ends;
 pub mod mover;
 mod opening;
 pub mod partition;
@@ -54,6 +55,7 @@ use self::{
     giving_way::GivingWay,
     log_dirs::{DataDir, LogDirs},
     log_starts::LogStarts,
+    lost_ends::LostEnds,
     mover::Mover,
     opening::ToOpen,
     partition::{Follows, Partition},
@@ -110,6 +112,8 @@ pub struct Replicas {
     stalled: Deferred,
     /// Replicas that have left the ISR to others, because the disk is full.
     giving_way: GivingWay,
+    /// Replicas that stay closed because they lost the end of their logs.
+    lost_ends: Arc<LostEnds>,
     /// Logs whose retention does not wait for the next check.
     urgent: Urgent,
     random: Arc<Random>,
@@ -154,6 +158,7 @@ impl Replicas {
             late: Mutex::default(),
             stalled: Deferred::default(),
             giving_way: GivingWay::default(),
+            lost_ends: Arc::default(),
             urgent: Urgent::default(),
             random,
             trash: Trash::new(leftovers, now),

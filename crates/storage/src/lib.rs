@@ -42,7 +42,7 @@ pub use config::{LocalRetention, LogConfig};
 pub use disk::{Disk, DiskError, FileRange, OsDisk};
 pub use log::{
     AppendError, Appended, ColdLookup, CopyEnd, CopyError, CopyStep, Damage, DeletedDir, EndCheck, FutureLog,
-    Installed, Log, LogRead, Obstacle, OpenError, OpenWarning, QuarantineFile, ReadError, RetentionReason,
+    Installed, Log, LogRead, LostEnd, Obstacle, OpenError, OpenWarning, QuarantineFile, ReadError, RetentionReason,
     RetiredSegments, Scrub, ScrubCursor, SealedSegment, SegmentInfo, SmallSync, StoppedLog, Switch, SwitchError,
     SyncJob, SyncScope, TimestampOffset, TruncateError, WalkError, walk,
 };

@@ -45,6 +45,7 @@ use crate::{
 mod closing;
 mod error;
 mod incarnation;
+mod lost_end;
 mod meta_properties;
 mod moves;
 mod raw_tail;
@@ -106,6 +107,8 @@ pub struct LogDir {
     /// Whether this start has begun, but has not written its manifest and checkpoints yet.
     is_unfinished: Mutex<bool>,
     leftovers: Vec<DeletedDirName>,
+    /// Logs whose lost end was accepted. They need recovery even after a clean stop.
+    shortened: Mutex<SortedSet<TopicPartition>>,
     /// Checkpoints whose file was missing.
     removed: SortedSet<Checkpoint>,
     warnings: Vec<OpenWarning>,
@@ -240,6 +243,7 @@ impl LogDir {
             has_marker: Mutex::new(false),
             is_unfinished: Mutex::new(false),
             leftovers: Vec::new(),
+            shortened: Mutex::default(),
             removed: SortedSet::new(),
             warnings: Vec::new(),
             file_system,
@@ -489,18 +493,6 @@ impl LogDir {
         Ok(to)
     }
 
-    /// Gives up the records of a partition after [`OpenError::Missing`], so that it can begin empty. What is left of
-    /// its directory is [set aside](Self::set_aside).
-    ///
-    /// # Errors
-    /// The disk failed.
-    pub fn forget_missing(&self, partition: &TopicPartition, unique: Uuid) -> Result<(), DiskError> {
-        if self.has_dir(partition) {
-            self.set_aside(partition, unique)?;
-        }
-        self.forget_promise(partition)
-    }
-
     /// Stops to expect a directory that the manifest of the last run lists, but that does not exist.
     fn forget_promise(&self, partition: &TopicPartition) -> Result<(), DiskError> {
         let is_promised = self.shared.books.lock().promised.remove(partition).is_some();
@@ -543,6 +535,17 @@ impl LogDir {
         config: LogConfig,
         now: Timestamp,
     ) -> Result<(Log, Vec<OpenWarning>), OpenError> {
+        self.open_as(partition, topic_id, config, false, now)
+    }
+
+    fn open_as(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        config: LogConfig,
+        is_replicated: bool,
+        now: Timestamp,
+    ) -> Result<(Log, Vec<OpenWarning>), OpenError> {
         let (exists, promised) = {
             let books = self.shared.books.lock();
             (books.dirs.contains(partition), books.promised.get(partition) == Some(&topic_id))
@@ -562,7 +565,8 @@ impl LogDir {
                 self.shared.save(kind)?;
             }
         }
-        let open = || Log::open(&self.shared, self.open_input(partition, None, topic_id, config, exists, now));
+        let input = || OpenInput { is_replicated, ..self.open_input(partition, None, topic_id, config, exists, now) };
+        let open = || Log::open(&self.shared, input());
         match open() {
             Err(error) if error.is_full() => {
                 self.shared.release_reserve();
@@ -588,7 +592,8 @@ impl LogDir {
             topic_id,
             config,
             exists,
-            clean: self.clean.is_some() && !is_metadata(partition),
+            clean: self.clean.is_some() && !is_metadata(partition) && !self.shortened.lock().contains(partition),
+            is_replicated: false,
             lineage: self.shared.lineage().filter(|_| trusted),
             recovery_point: self.shared.checkpoint(Checkpoint::RecoveryPoint, partition).unwrap_or(Offset::ZERO),
             start: self.shared.checkpoint(Checkpoint::LogStart, partition),

@@ -96,10 +96,10 @@ impl<C: Kind> Hosted<C> {
         }
     }
 
-    /// Claims the right to load the coordinator. `false` if it is loaded or loading, or if the disk is too full to open
-    /// the log.
+    /// Claims the right to load the coordinator. `false` if it is loaded or loading, or if its log cannot be opened
+    /// yet.
     pub(super) fn begin_loading(&mut self) -> bool {
-        let is_waiting = matches!(self.stage, Stage::Waiting) && !self.partition.needs_space();
+        let is_waiting = matches!(self.stage, Stage::Waiting) && !self.partition.opens_later();
         if is_waiting {
             self.stage = Stage::Loading;
         }
@@ -112,7 +112,7 @@ impl<C: Kind> Hosted<C> {
             return;
         }
         self.stage = match shard {
-            None if self.partition.needs_space() => Stage::Waiting,
+            None if self.partition.opens_later() => Stage::Waiting,
             None => Stage::Failed,
             Some(mut shard) => {
                 let released = shard.begin(now);

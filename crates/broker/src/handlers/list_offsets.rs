@@ -207,28 +207,45 @@ impl Search {
             waiter.into_iter().for_each(|waiter| partition.register(waiter, 0, false));
             find(&partition, self, asked)
         });
+        let found = match found {
+            Err(ErrorCode::KAFKA_STORAGE_ERROR) if self.replica_id == DEBUGGING && asked.timestamp.0 == -1 => {
+                self.end_of_closed_log(topic, asked)
+            }
+            found => found,
+        };
         match found {
             Ok(found) => {
                 let leader_epoch = if self.version < 4 { LeaderEpoch::NONE } else { found.leader_epoch };
                 ListOffsetsPartitionResponse { partition_index, leader_epoch, ..found }
             }
-            Err(ErrorCode::KAFKA_STORAGE_ERROR)
-                if self.replica_id == DEBUGGING && asked.timestamp.0 == -1 && self.may_open(topic, asked) =>
-            {
-                failed(partition_index, ErrorCode::REPLICA_NOT_AVAILABLE)
-            }
             Err(code) => failed(partition_index, code),
         }
     }
 
-    /// Whether this node has a replica that has not failed. Its log may be closed.
-    ///
-    /// A controller, which asks with an epoch, must first learn of a failed directory: it waits for such a replica.
-    fn may_open(&self, topic: &TopicKey, asked: &ListOffsetsPartition) -> bool {
-        self.replicas.topics.held(topic, asked.partition_index).is_ok_and(|partition| {
-            let is_unreported = || partition.dir().is_some_and(|dir| self.replicas.is_failure_unreported(&dir));
-            !partition.is_offline() || asked.current_leader_epoch >= LeaderEpoch(0) && is_unreported()
-        })
+    /// The end of a log that is not open, or REPLICA_NOT_AVAILABLE if the caller should wait for it.
+    fn end_of_closed_log(
+        &self,
+        topic: &TopicKey,
+        asked: &ListOffsetsPartition,
+    ) -> Result<ListOffsetsPartitionResponse, ErrorCode> {
+        let partition = self.replicas.topics.held(topic, asked.partition_index);
+        let partition = partition.map_err(|_| ErrorCode::KAFKA_STORAGE_ERROR)?;
+        // Only a controller sends an epoch.
+        let epoch = Some(asked.current_leader_epoch).filter(|epoch| *epoch >= LeaderEpoch(0));
+        if partition.has_lost_end() {
+            let is_current = epoch.is_none_or(|epoch| partition.with_assigned(|term| term.epoch == epoch));
+            let lost = self.replicas.reportable_end(&partition).filter(|_| is_current);
+            let lost = lost.ok_or(ErrorCode::REPLICA_NOT_AVAILABLE)?;
+            return Ok(ListOffsetsPartitionResponse {
+                offset: lost.end,
+                leader_epoch: lost.epoch,
+                ..Default::default()
+            });
+        }
+        // The controller must learn of a failed directory first, because it waits for such a replica.
+        let is_unreported = || partition.dir().is_some_and(|dir| self.replicas.is_failure_unreported(&dir));
+        let may_open = !partition.is_offline() || epoch.is_some() && is_unreported();
+        Err(if may_open { ErrorCode::REPLICA_NOT_AVAILABLE } else { ErrorCode::KAFKA_STORAGE_ERROR })
     }
 }
 

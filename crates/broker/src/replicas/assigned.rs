@@ -29,7 +29,7 @@ use storage::{Assigned, Holding, UnfinishedMove};
 
 use super::{
     Replicas,
-    opening::{LogOpener, may_begin_empty},
+    opening::LogOpener,
     partition::{Opener, Partition, PartitionConfig, Term},
     remote::activity::Cause,
     topics::Topic,
@@ -153,8 +153,10 @@ impl Replicas {
             let here = known.as_ref().and_then(|known| known.partition(index));
             let term = self.term(image, partition);
             let term = term.filter(|_| here.is_some() || !self.stalled.is_in_the_way(&topic.name, index));
+            // A log whose files are missing can recover once a reassignment gives the partition another replica.
             if let Some(here) = here.filter(|here| term.is_some() && here.is_offline())
-                && may_begin_empty(partition, self.published.broker_id())
+                && partition.replicas.len() > 1
+                && !here.has_lost_end()
                 && !here.is_stalled(LockTimeout::Short)
                 && here.open_again()
             {
@@ -219,6 +221,7 @@ impl Replicas {
             }
             let opener = LogOpener {
                 published: Arc::clone(&self.published),
+                lost_ends: Arc::clone(&self.lost_ends),
                 dir: Arc::clone(&dir),
                 id,
                 topic_id: topic.id,
@@ -226,7 +229,7 @@ impl Replicas {
                 unique: self.random.uuid(),
                 now: now.wall,
             };
-            let opener: Opener = Box::new(move |config| opener.open(config));
+            let opener: Opener = Box::new(move |config, term| opener.open(config, term));
             (dir, opener)
         });
         let partition =
@@ -244,6 +247,7 @@ impl Replicas {
         let Some((deleted, follows)) = partition.delete(self.random.uuid(), code) else {
             return self.stalled.note_deletion(partition, code);
         };
+        self.lost_ends.remove(partition.key());
         self.follow(partition, follows);
         match deleted {
             Ok(Some(dir)) => self.discard_dir(dir, partition, now),

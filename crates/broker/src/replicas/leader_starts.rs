@@ -2,6 +2,8 @@
 //!
 //! A follower learns the start of its leader's log from its fetches. One without space does not fetch, so neither
 //! DeleteRecords nor the leader's retention would ever make room for it. It asks with ListOffsets instead.
+//!
+//! A replica that [lost its end](super::lost_ends) sends the same request, to confirm that its leader's log is open.
 
 use std::{
     sync::Arc,
@@ -46,6 +48,7 @@ impl LeaderStarts {
             }
             for (partition, epoch) in followers.iter() {
                 let Some(start) = starts.get(&(partition.topic().as_bytes(), partition.index())) else { continue };
+                replicas.lost_ends.confirm_leader(partition.key(), *epoch);
                 if partition.is_open() && !partition.is_stalled(LockTimeout::Long) {
                     replicas.follow(partition, partition.take_start(*start, *epoch, now));
                 }
@@ -54,7 +57,7 @@ impl LeaderStarts {
         });
         let (image, broker) = (replicas.published.image(), replicas.published.broker_id());
         let mut by_leader = SortedMap::<BrokerId, Followers>::new();
-        for partition in replicas.long_away(now.mono) {
+        for partition in replicas.long_away(now.mono).into_iter().chain(replicas.with_lost_ends()) {
             let topic = image.topics.by_id(partition.topic_id());
             let Some(known) = topic.and_then(|topic| topic.partitions.get(&partition.index())) else { continue };
             if let Some(leader) = known.leader.filter(|leader| *leader != broker && !self.0.contains_key(leader)) {

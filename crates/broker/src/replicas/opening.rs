@@ -7,8 +7,7 @@
 //! as more space is free than at the last try, and every 30 seconds. Requests do not try, because each would read the
 //! log up to that point again. A log that finds no descriptor waits in the same way, but only for a second.
 //!
-//! A log whose files are gone begins empty as soon as another replica leads and nobody counts on this one. Until then
-//! it is offline, because an empty log could be elected, and would empty the others.
+//! A replicated log that lost its end or all its files stays closed until that is safe: see [`super::lost_ends`].
 
 use std::{
     collections::VecDeque,
@@ -18,33 +17,30 @@ use std::{
     },
 };
 
-use metadata::{image::PartitionImage, topic_name::has_state_of_brokers};
+use metadata::topic_name::has_state_of_brokers;
 use parking_lot::Mutex;
 use protocol::{
+    bugs,
     sorted::SortedMap,
-    types::{BrokerId, Now, Timestamp, TopicPartition, Uuid},
+    types::{Now, Timestamp, TopicPartition, Uuid},
 };
-use storage::{Log, OpenWarning};
+use replication::{lost_end::Resolution, remote_log::PartitionKey};
+use storage::{Log, LogConfig, OpenError, OpenWarning};
 
 use crate::{
     published::Published,
     replicas::{
         Replicas,
         log_dirs::DataDir,
-        partition::{NotOpened, Partition, PartitionConfig},
+        lost_ends::LostEnds,
+        partition::{NotOpened, Partition, PartitionConfig, Term},
     },
 };
-
-/// Whether the replica of `broker` may begin empty: another one leads, and the controller does not count on this one.
-pub(super) fn may_begin_empty(partition: &PartitionImage, broker: BrokerId) -> bool {
-    partition.leader.is_some_and(|leader| leader != broker)
-        && !partition.isr.contains(&broker)
-        && !partition.eligible_leader_replicas.contains(&broker)
-}
 
 /// What it takes to open the log of a partition later.
 pub(super) struct LogOpener {
     pub(super) published: Arc<Published>,
+    pub(super) lost_ends: Arc<LostEnds>,
     pub(super) dir: Arc<DataDir>,
     pub(super) id: TopicPartition,
     pub(super) topic_id: Uuid,
@@ -55,25 +51,15 @@ pub(super) struct LogOpener {
 
 impl LogOpener {
     /// Opens the log, and reports what it found to the operator.
-    pub(super) fn open(&self, config: &PartitionConfig) -> Result<Log, NotOpened> {
-        let Self { dir, id, topic_id, .. } = self;
-        let mut log_config = config.log(self.draw);
-        log_config.headroom = has_state_of_brokers(&id.topic);
-        let open = || dir.log_dir.open_log(id, *topic_id, log_config, self.now);
-        let opened = open().or_else(|error| match error {
-            storage::OpenError::OtherTopic { .. } => {
-                dir.set_aside(id, self.unique);
-                open()
-            }
-            storage::OpenError::Missing { .. } if self.may_begin_empty() => {
-                tracing::warn!(partition = %id, %error, "a replica begins empty, and copies the log of its leader");
-                dir.log_dir.forget_missing(id, self.unique)?;
-                open()
-            }
-            other => Err(other),
-        });
-        match opened {
+    pub(super) fn open(&self, config: &PartitionConfig, term: &Term) -> Result<Log, NotOpened> {
+        let Self { dir, id, .. } = self;
+        let resolution = self.lost_ends.resolution(&self.published, self.key(), term.epoch);
+        if resolution.is_none() && self.lost_ends.contains(self.key()) {
+            return Err(NotOpened::LostEnd);
+        }
+        match self.open_log(config, term, resolution) {
             Ok((log, warnings)) => {
+                self.lost_ends.remove(self.key());
                 for warning in warnings {
                     match warning {
                         OpenWarning::Damaged(damage) => {
@@ -103,23 +89,65 @@ impl LogOpener {
                 }
                 Err(NotOpened::NoSpace)
             }
-            Err(error @ storage::OpenError::Missing { .. }) => {
-                tracing::error!(
-                    partition = %id, %error, "cannot open a log; the replica is offline until another one leads"
-                );
-                Err(NotOpened::Missing)
+            Err(OpenError::LostEnd(lost)) => {
+                if self.lost_ends.insert(self.key(), lost) {
+                    tracing::error!(
+                        partition = %id, end = %lost.end, expected = %lost.expected,
+                        "cannot open a log that lost its end: the replica stays offline until another one leads, or the \
+                         others are known to have no more"
+                    );
+                }
+                Err(NotOpened::LostEnd)
             }
             Err(error) => {
+                self.lost_ends.remove(self.key());
                 tracing::error!(partition = %id, %error, "cannot open a log; the partition is offline");
-                Err(NotOpened::Failed)
+                Err(if matches!(error, OpenError::Missing { .. }) { NotOpened::Missing } else { NotOpened::Failed })
             }
         }
     }
 
-    fn may_begin_empty(&self) -> bool {
-        let image = self.published.image();
-        let partition = image.topics.by_id(self.topic_id).and_then(|topic| topic.partitions.get(&self.id.partition));
-        partition.is_some_and(|partition| may_begin_empty(partition, self.published.broker_id()))
+    fn open_log(
+        &self,
+        config: &PartitionConfig,
+        term: &Term,
+        resolution: Option<Resolution>,
+    ) -> Result<(Log, Vec<OpenWarning>), OpenError> {
+        let Self { dir, id, topic_id, .. } = self;
+        let log_config = LogConfig { headroom: has_state_of_brokers(&id.topic), ..config.log(self.draw) };
+        let open = || match term.replicas.len() > 1 && !bugs::on("replica-with-lost-end-leads") {
+            true => dir.log_dir.open_replicated_log(id, *topic_id, log_config, self.now),
+            false => dir.log_dir.open_log(id, *topic_id, log_config, self.now),
+        };
+        let resolution = resolution.or(bugs::on("lost-end-is-accepted-at-once").then_some(Resolution::Lead));
+        match open() {
+            Err(OpenError::OtherTopic { .. }) => dir.set_aside(id, self.unique),
+            Err(OpenError::LostEnd(lost)) => match resolution {
+                Some(Resolution::Follow) => {
+                    let aside = dir.log_dir.accept_lost_end(id, lost, true, self.unique)?;
+                    tracing::warn!(
+                        partition = %id, end = %lost.end, expected = %lost.expected,
+                        old_files = aside.as_ref().map(|path| tracing::field::display(path.display())),
+                        "this replica lost the end of its log, and fetches the missing records from the leader"
+                    );
+                }
+                Some(Resolution::Lead) => {
+                    dir.log_dir.accept_lost_end(id, lost, false, self.unique)?;
+                    tracing::error!(
+                        partition = %id, end = %lost.end, expected = %lost.expected,
+                        "this replica leads without the end of its log, because no available replica has more: \
+                         acknowledged records may be lost"
+                    );
+                }
+                Some(Resolution::Alone) | None => return Err(OpenError::LostEnd(lost)),
+            },
+            opened => return opened,
+        }
+        open()
+    }
+
+    fn key(&self) -> PartitionKey {
+        (self.topic_id, self.id.partition)
     }
 }
 

@@ -127,15 +127,17 @@ impl fmt::Display for AppendError {
 
 /// Opens the log of a partition, or logs why that failed. It may be called again, except after
 /// [`NotOpened::Failed`].
-pub type Opener = Box<dyn Fn(&PartitionConfig) -> Result<Log, NotOpened> + Send>;
+pub type Opener = Box<dyn Fn(&PartitionConfig, &Term) -> Result<Log, NotOpened> + Send>;
 
 /// Why the log of a partition is not open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotOpened {
     /// The disk is full, or the process has no descriptor to spare.
     NoSpace,
-    /// Its files are gone, and it may not begin empty yet.
+    /// The files of the only replica are gone.
     Missing,
+    /// It lost its end, and has to wait for the other replicas.
+    LostEnd,
     /// Opening failed. The partition is offline until the node restarts.
     Failed,
 }
@@ -157,6 +159,8 @@ struct Inner {
     /// Whether this replica has been in sync since the first leader epoch, so that it lacks nothing even if it is
     /// empty.
     was_always_in_sync: bool,
+    /// The epoch in which this replica began to lead without the end of its log. The remote store may have more.
+    lost_end_in: Option<LeaderEpoch>,
     cleaned: CleanedOffsets,
     /// For each follower, the offset from which it last got records, and how often.
     served: Vec<(protocol::types::BrokerId, Offset, u8)>,
@@ -182,6 +186,8 @@ pub struct Partition {
     is_open: AtomicBool,
     /// Whether the disk had no space to open the log.
     needs_space: AtomicBool,
+    /// Whether the log is closed because of [`NotOpened::LostEnd`].
+    has_lost_end: AtomicBool,
     /// Whether the disk was too full for records since `should_give_way` last looked.
     has_refused: AtomicBool,
     /// Whether this replica has left leadership and the ISR to others, because the disk is full.
@@ -235,6 +241,7 @@ impl Partition {
             is_busy: AtomicBool::new(false),
             is_open: AtomicBool::new(false),
             needs_space: AtomicBool::new(false),
+            has_lost_end: AtomicBool::new(false),
             has_refused: AtomicBool::new(false),
             gives_way: AtomicBool::new(false),
             sync_queued: AtomicBool::new(false),
@@ -258,21 +265,40 @@ impl Partition {
             && !self.is_delayed()
         {
             let config = self.config.load();
-            match opener(&config) {
+            let opened = opener(&config, term);
+            let has_lost_end = matches!(opened, Err(NotOpened::LostEnd));
+            if has_lost_end {
+                // Before `offline`, or unclean recovery could take the replica for a failed one.
+                self.has_lost_end.store(true, Ordering::Release);
+            }
+            match opened {
                 Ok(log) => {
                     self.last_size.store(log.size(), Ordering::Relaxed);
                     *state = State::Open(Box::new(self.begin(log, term.clone(), &config)));
                     self.is_open.store(true, Ordering::Release);
                 }
                 Err(NotOpened::NoSpace) => self.needs_space.store(true, Ordering::Release),
-                Err(NotOpened::Missing) => self.offline.store(true, Ordering::Release),
+                Err(NotOpened::Missing | NotOpened::LostEnd) => self.offline.store(true, Ordering::Release),
                 Err(NotOpened::Failed) => {
                     *state = State::Failed;
                     self.offline.store(true, Ordering::Release);
                 }
             }
+            self.has_lost_end.store(has_lost_end, Ordering::Release);
         }
         self.is_open()
+    }
+
+    /// Whether the log is closed because it lost its end.
+    #[must_use]
+    pub fn has_lost_end(&self) -> bool {
+        self.has_lost_end.load(Ordering::Acquire)
+    }
+
+    /// Whether the log is closed for now, and a worker will open it.
+    #[must_use]
+    pub fn opens_later(&self) -> bool {
+        self.needs_space() || self.has_lost_end()
     }
 
     /// Whether a log that is pending could not be opened at the last try.
@@ -302,6 +328,7 @@ impl Partition {
             this.is_open.store(false, Ordering::Release);
             this.offline.store(true, Ordering::Release);
             this.needs_space.store(false, Ordering::Release);
+            this.has_lost_end.store(false, Ordering::Release);
         };
         mark(self);
         self.change(move |this, state| {
@@ -368,6 +395,7 @@ impl Partition {
         };
         let was_always_in_sync = term.epoch == LeaderEpoch(0) && term.is_in_sync;
         let mut inner = Inner {
+            lost_end_in: self.has_lost_end().then_some(term.epoch),
             log,
             term,
             role,

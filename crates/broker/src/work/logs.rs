@@ -57,6 +57,10 @@ impl Worker for Logs {
         let flush_check = is_due(&mut self.flush_check, FLUSH_CHECK_MS);
         if flush_check {
             self.leader_starts.step(replicas, &node.outbox, now);
+            if replicas.resolve_lost_ends() {
+                // A coordinator may be waiting for its log.
+                node.notifies.loading.notify_one();
+            }
             replicas.retire_urgent(now);
         }
         if retention {

@@ -46,6 +46,7 @@ mod logged;
 mod loggers;
 mod logins;
 mod lost_disks;
+mod lost_ends;
 mod metadata;
 mod mounts;
 mod moves;

@@ -12,7 +12,8 @@
 //! If no other program has used the directory ([`crate::manifest`]), a log that *ends* below its recovery point is
 //! damaged too, because Milena lowers the recovery point before it shortens a log. The missing part is recorded as
 //! damage, and the log continues at the recovery point. Apache Kafka works in the opposite order, so after it has used
-//! the directory, this only lowers the recovery point.
+//! the directory, this only lowers the recovery point. A log with other replicas is not opened at all in that state
+//! ([`super::lost_end`]).
 //!
 //! After a failed sync, batches above the recovery point may be in the page cache only, and no sync would write them.
 //! They are written again before they are read ([`Shared::note_lost_writes`]).
@@ -79,6 +80,8 @@ pub(crate) struct OpenInput {
     pub(crate) exists: bool,
     /// Whether the last process stopped cleanly.
     pub(crate) clean: bool,
+    /// Whether to fail with [`OpenError::LostEnd`] instead of recording a missing end as damage.
+    pub(crate) is_replicated: bool,
     /// The lineage, if our own files in this directory can be trusted.
     pub(crate) lineage: Option<Uuid>,
     /// From the checkpoint.
@@ -181,7 +184,14 @@ impl Log {
             }
             return Ok(self.remove_start_mark()?);
         };
+        let stored_epochs = self.epochs.clone();
         let keeps_gap = self.load_segments(input, &listing.bases, warnings)?;
+        if input.is_replicated {
+            self.complete_epochs(stored_epochs, input)?;
+            if let Some(lost) = self.find_lost_end(input) {
+                return Err(OpenError::LostEnd(lost));
+            }
+        }
         if self.end < recovery_point && input.lineage.is_some() {
             self.note_missing(recovery_point);
         }
@@ -563,6 +573,7 @@ impl Log {
                 || header.last_offset_delta < 0
                 || relative(base, header.last_offset()).is_none()
                 || expected.is_some_and(|expected| header.last_offset() != expected)
+                || input.is_replicated && Some(header.partition_leader_epoch) > self.epochs.latest()
                 || !walk.crc_is_valid(&found)?
             {
                 return Ok(None);
@@ -573,7 +584,7 @@ impl Log {
     }
 
     /// Takes the epochs from the batches of a segment below the recovery point.
-    fn note_epochs(&mut self, segment: &Segment) -> Result<(), OpenError> {
+    pub(super) fn note_epochs(&mut self, segment: &Segment) -> Result<(), OpenError> {
         let file = segment.file(&self.shared, &self.dir)?;
         let expected = segment.expected(Offset(i64::MAX));
         let mut chain = Chain::new(&*file, 0..segment.size, segment.base, expected, Vec::new());

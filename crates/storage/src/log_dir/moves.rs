@@ -202,7 +202,7 @@ impl LogDir {
                     return Ok(FutureLog::new(log, bugs::on("stale-future-goes-on")));
                 }
                 Err(OpenError::Disk(error)) => return Err(error.into()),
-                Ok(_) | Err(OpenError::Missing { .. } | OpenError::OtherTopic { .. }) => {}
+                Ok(_) | Err(OpenError::Missing { .. } | OpenError::LostEnd(_) | OpenError::OtherTopic { .. }) => {}
             }
             if let Some(dir) = self.remove_future(partition)? {
                 dir.remove_gently(&|| true)?;

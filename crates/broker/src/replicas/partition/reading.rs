@@ -6,7 +6,7 @@ use std::{fmt, sync::Arc};
 
 use parking_lot::MappedMutexGuard;
 use protocol::{
-    ErrorCode,
+    ErrorCode, bugs,
     records::{BatchHeader, RecordBatch, TimestampType, batch::HEADER_SIZE},
     types::{BrokerId, LeaderEpoch, Offset, Timestamp},
 };
@@ -455,6 +455,13 @@ impl Inner {
             if request.offset < self.log.start() {
                 // Epochs say nothing about records below the log start.
                 return Err(storage::ReadError::OutOfRange { start: self.log.start(), end }.into());
+            }
+            if epoch < request.last_fetched_epoch
+                && self.log.has_hole_before(end_offset)
+                && !bugs::on("replica-with-lost-end-leads")
+            {
+                // The reader's epoch may have been lost with those records, and then it must not truncate.
+                return Err(ReadError::Lost);
             }
             if epoch < request.last_fetched_epoch || end_offset < request.offset {
                 return Err(ReadError::Diverging { epoch, end_offset });

@@ -90,11 +90,11 @@ impl RemoteLogManager {
         if !partition.lacks_records() {
             return;
         }
-        let (key, end) = (partition.key(), partition.log_end());
+        let (key, start, end) = (partition.key(), partition.log_start(), partition.log_end());
         let cache = self.metadata_cache.lock();
         let Some(copies) = cache.copies.get(&key).filter(|_| cache.is_loaded(key)) else { return };
         let Some(newest) = copies.newest().filter(|newest| newest.offsets.end > end) else { return };
-        let log_start = copies.start(&newest.epochs, newest.offsets.start).max(end);
+        let log_start = copies.start(&newest.epochs, newest.offsets.start).max(start);
         let epoch = newest.epochs.last().map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch);
         let state = TierState { asked: None, log_start, from: newest.offsets.end, epoch };
         drop(cache);

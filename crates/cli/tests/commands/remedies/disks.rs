@@ -132,42 +132,59 @@ fn a_directory_that_was_taken_out_of_the_list_is_put_back() {
     assert!(site.log(1).contains("were not in use at the last stop"), "{}", site.log(1));
 }
 
+/// Broker 2 was the last leader of `orders`, and has started again after `spoil` changed its partition directory.
+fn with_spoiled_leader(min_isr: i32, spoil: impl FnOnce(&std::path::Path)) -> Site {
+    let mut site = Site::of(&[1], &[2, 3]);
+    site.create("orders", &format!("--replica-assignment 2:3 -c min.insync.replicas={min_isr}"));
+    ["a\n", "b\n"].into_iter().for_each(|line| site.produce("orders", line));
+    [3, 2].into_iter().for_each(|id| site.stop(id));
+    spoil(&site.path(2, "data/orders-0"));
+    site.start(2);
+    site
+}
+
 #[test]
 fn a_leader_whose_partition_directory_is_gone_makes_way_for_another_replica() {
-    // With a minimum of 2, the other replica is eligible. With 1, it takes an unclean election.
-    for min_isr in [2, 1] {
-        let mut site = Site::of(&[1], &[2, 3]);
-        site.create("orders", &format!("--replica-assignment 2:3 -c min.insync.replicas={min_isr}"));
-        site.produce("orders", "a\n");
-        [3, 2].into_iter().for_each(|id| site.stop(id));
-        fs::remove_dir_all(site.path(2, "data/orders-0")).unwrap();
-        site.start(2);
-        site.problem("partitions_offline", "Broker 2 cannot open the log");
-        site.start(3);
-        site.wait_for_brokers(3);
-        site.problem("partitions_offline", "If that is impossible, stop broker 2");
-        let refused = site.run("topic elect orders --unclean --yes", "");
-        let said = String::from_utf8(refused.stderr).unwrap();
-        assert!(!refused.status.success() && said.contains("broker 2, cannot open the log"), "{said}");
-        // The stop would then give up the records of a log that may only lack a right.
-        site.ok("topic alter orders --set unclean.leader.election.enable=true");
-        site.until(|| String::from_utf8(site.run("cluster can-stop 2", "").stderr).unwrap().find("enable=false"));
-        site.ok("topic alter orders --set unclean.leader.election.enable=false");
-        assert!(site.ok("cluster can-stop 2 --wait").contains("acks=1"));
-        site.stop(2);
-        if min_isr == 1 {
-            site.problem("partitions_offline", "topic elect --unclean").follow_and_agree("topic elect");
-        }
-        site.until(|| {
-            site.describe()?["problems"].as_array()?.iter().all(|one| one["kind"] != "partitions_offline").then_some(())
-        });
-        site.start(2);
-        if min_isr == 2 {
-            site.problem("producers_refused", "If the files of that log are gone").follow("topic alter");
-        }
-        site.recovers_from("replicas_missing");
-        assert_eq!(site.ok("consume orders"), "a\n");
-    }
+    let mut site = with_spoiled_leader(2, |dir| fs::remove_dir_all(dir).unwrap());
+    site.problem("partitions_offline", "Start broker 3");
+    site.start(3);
+    site.recovers_from("partitions_offline");
+    assert_eq!(site.ok("consume orders"), "a\nb\n");
+}
+
+#[test]
+fn an_unclean_election_lets_a_replica_lead_without_the_end_of_its_log() {
+    let mut site = with_spoiled_leader(1, |dir| {
+        let file = fs::File::options().write(true).open(dir.join("00000000000000000000.log")).unwrap();
+        file.set_len(file.metadata().unwrap().len() - 1).unwrap();
+    });
+    site.problem("partitions_offline", "topic elect --unclean orders").follow_and_agree("topic elect");
+    site.start(3);
+    site.recovers_from("replicas_missing");
+    assert_eq!(site.ok("consume orders"), "a\n");
+}
+
+#[test]
+fn a_leader_that_cannot_open_its_log_has_to_be_stopped() {
+    let mut site = with_spoiled_leader(1, |dir| fs::create_dir(dir.join("00000000000000000005.log")).unwrap());
+    site.problem("partitions_offline", "Broker 2 cannot open the log");
+    site.start(3);
+    site.wait_for_brokers(3);
+    site.problem("partitions_offline", "If that is impossible, stop broker 2");
+    let refused = site.run("topic elect orders --unclean --yes", "");
+    let said = String::from_utf8(refused.stderr).unwrap();
+    assert!(!refused.status.success() && said.contains("broker 2, cannot open the log"), "{said}");
+    // The stop would then give up the records of a log that may only lack a right.
+    site.ok("topic alter orders --set unclean.leader.election.enable=true");
+    site.until(|| String::from_utf8(site.run("cluster can-stop 2", "").stderr).unwrap().find("enable=false"));
+    site.ok("topic alter orders --set unclean.leader.election.enable=false");
+    assert!(site.ok("cluster can-stop 2 --wait").contains("acks=1"));
+    site.stop(2);
+    site.problem("partitions_offline", "topic elect --unclean").follow_and_agree("topic elect");
+    fs::remove_dir_all(site.path(2, "data/orders-0")).unwrap();
+    site.start(2);
+    site.recovers_from("replicas_missing");
+    assert_eq!(site.ok("consume orders"), "a\nb\n");
 }
 
 #[test]

@@ -4,7 +4,11 @@ use std::{fmt, path::PathBuf};
 
 use protocol::types::{OffsetRange, Uuid};
 
-use crate::{disk::DiskError, log::Damage, scan::Flaw};
+use crate::{
+    disk::DiskError,
+    log::{Damage, LostEnd},
+    scan::Flaw,
+};
 
 /// Why a log could not be opened. Its files have not changed.
 #[derive(Debug)]
@@ -14,6 +18,8 @@ pub enum OpenError {
         /// The directory.
         dir: PathBuf,
     },
+    /// A replicated log does not end where it should.
+    LostEnd(LostEnd),
     /// The directory belongs to another topic of the same name.
     OtherTopic {
         /// The id in `partition.metadata`; `None` if there is none and the owner of the records is unknown.
@@ -42,6 +48,7 @@ impl fmt::Display for OpenError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Missing { dir } => write!(f, "{} or its content is missing, but it had records", dir.display()),
+            Self::LostEnd(lost) => lost.fmt(f),
             Self::OtherTopic { found: None } => f.write_str("the directory does not say which topic it belongs to"),
             Self::OtherTopic { found: Some(found) } => write!(f, "the directory belongs to the topic with id {found}"),
             Self::Disk(error) => error.fmt(f),

@@ -1,0 +1,130 @@
+//! The replicas of this node that lost the end of their logs, until they may be opened.
+//!
+//! [`replication::lost_end`] has the rules. This module sends its reports to the controller, and retries the open.
+
+use std::sync::Arc;
+
+use metadata::image::{LeaderRecoveryState, directory};
+use parking_lot::Mutex;
+use protocol::{sorted::SortedMap, types::LeaderEpoch};
+use replication::{
+    lost_end::{Leadership, ReplicaView, Report, Resolution, Withdrawal},
+    remote_log::PartitionKey,
+};
+use storage::LostEnd;
+
+use super::{Replicas, partition::Partition};
+use crate::published::Published;
+
+/// See the [module](self). No other lock is taken while this one is held.
+#[derive(Debug, Default)]
+pub(super) struct LostEnds(Mutex<SortedMap<PartitionKey, Entry>>);
+
+#[derive(Clone, Copy, Debug)]
+struct Entry {
+    lost: LostEnd,
+    withdrawal: Withdrawal,
+    /// The last epoch whose leader has responded.
+    confirmed: Option<LeaderEpoch>,
+}
+
+impl LostEnds {
+    pub(super) fn contains(&self, key: PartitionKey) -> bool {
+        self.0.lock().contains_key(&key)
+    }
+
+    /// Returns whether the loss is new.
+    pub(super) fn insert(&self, key: PartitionKey, lost: LostEnd) -> bool {
+        let is_new = !self.contains(key);
+        self.0.lock().entry(key).or_insert(Entry { lost, withdrawal: Withdrawal::Detected, confirmed: None });
+        is_new
+    }
+
+    pub(super) fn remove(&self, key: PartitionKey) {
+        self.0.lock().remove(&key);
+    }
+
+    /// Notes that the leader of `epoch` has served a request, so its log is open.
+    pub(super) fn confirm_leader(&self, key: PartitionKey, epoch: LeaderEpoch) {
+        if let Some(entry) = self.0.lock().get_mut(&key) {
+            entry.confirmed = Some(epoch);
+        }
+    }
+
+    /// How a log may be opened in the role that it has in `epoch`. An image is published before partitions apply it, so
+    /// that may be an earlier one.
+    pub(super) fn resolution(
+        &self,
+        published: &Published,
+        key: PartitionKey,
+        epoch: LeaderEpoch,
+    ) -> Option<Resolution> {
+        let entry = *self.0.lock().get(&key)?;
+        entry.withdrawal.resolution(entry.view(published, key).filter(|view| view.epoch == epoch)?)
+    }
+
+    fn advance(&self, published: &Published, key: PartitionKey) -> Option<Report> {
+        let mut all = self.0.lock();
+        let entry = all.get_mut(&key)?;
+        let view = entry.view(published, key)?;
+        entry.withdrawal.advance(view)
+    }
+}
+
+impl Entry {
+    /// What the metadata says about this node's replica; `None` if it has none.
+    fn view(&self, published: &Published, (topic_id, index): PartitionKey) -> Option<ReplicaView> {
+        let (image, broker) = (published.image(), published.broker_id());
+        let partition = image.topics.by_id(topic_id)?.partitions.get(&index)?;
+        let leadership = match partition.leader {
+            None => Leadership::None,
+            Some(leader) if leader != broker && self.confirmed == Some(partition.leader_epoch) => Leadership::Other,
+            Some(leader) if leader != broker => Leadership::Unconfirmed,
+            Some(_) if partition.leader_recovery_state == LeaderRecoveryState::Recovering => Leadership::Unclean,
+            Some(_) => Leadership::Clean,
+        };
+        let is_marked_lost = partition.directory(broker) == Some(directory::LOST);
+        partition.replicas.contains(&broker).then(|| ReplicaView {
+            epoch: partition.leader_epoch,
+            leadership,
+            is_only_replica: partition.replicas.len() == 1,
+            is_eligible: partition.isr.contains(&broker) || partition.eligible_leader_replicas.contains(&broker),
+            is_last_known: partition.last_known_elr.contains(&broker),
+            is_marked_lost: image.metadata_version().has_directories().then_some(is_marked_lost),
+        })
+    }
+}
+
+impl Replicas {
+    /// Where the closed log of a partition really ends, once unclean recovery may know that.
+    pub(crate) fn reportable_end(&self, partition: &Partition) -> Option<LostEnd> {
+        let entry = *self.lost_ends.0.lock().get(&partition.key())?;
+        entry.withdrawal.is_complete().then_some(entry.lost)
+    }
+
+    /// The partitions whose logs are closed because they lost their ends.
+    pub(super) fn with_lost_ends(&self) -> Vec<Arc<Partition>> {
+        let keys: Vec<_> = self.lost_ends.0.lock().keys().copied().collect();
+        let held = keys.into_iter().filter_map(|(id, index)| self.topics.by_id(id)?.partition(index).cloned());
+        held.filter(|partition| partition.has_lost_end()).collect()
+    }
+
+    /// Advances each withdrawal, and opens the logs that may be opened. Returns whether any was opened.
+    pub(crate) fn resolve_lost_ends(&self) -> bool {
+        let mut is_any_open = false;
+        for partition in self.with_lost_ends() {
+            let (key @ (topic_id, index), Some(dir)) = (partition.key(), partition.dir()) else { continue };
+            let epoch = partition.with_assigned(|term| term.epoch);
+            match self.lost_ends.advance(&self.published, key) {
+                Some(Report::Lost) => self.dir_assignments.add(topic_id, index, directory::LOST),
+                Some(Report::RealDirectory) => self.placed(&dir, topic_id, index),
+                None if self.lost_ends.resolution(&self.published, key, epoch).is_some() && partition.open_again() => {
+                    self.fetchers.follow(&partition, self.fetchers_per_leader(&self.published.image()));
+                    is_any_open = true;
+                }
+                None => {}
+            }
+        }
+        is_any_open
+    }
+}

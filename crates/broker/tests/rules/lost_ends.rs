@@ -1,0 +1,172 @@
+//! A replica that lost the end of its log never makes another one lose committed records.
+
+use std::path::{Path, PathBuf};
+
+use metadata::MetadataVersion;
+use protocol::{ErrorCode, types::Offset};
+use storage::disk::{Disk, FaultDisk, Open, read_file, write_file};
+
+use crate::{
+    cluster::{Cluster, is_agreed},
+    following::{TOPIC, are_equal, create, leader, produce, replica},
+    requests::DIR,
+    tiers::{SETTINGS, TIERED},
+};
+
+const VALUES: [&str; 4] = ["before the backup", "on all three", "on two replicas", "the last one"];
+
+#[derive(Clone, Copy, Debug)]
+enum Loss {
+    Restored,
+    Deleted,
+    TruncatedInsideBatch,
+    LastBatchCorrupt,
+}
+
+fn dir() -> PathBuf {
+    Path::new(DIR).join(format!("{TOPIC}-0"))
+}
+
+fn files(disk: &FaultDisk) -> Vec<PathBuf> {
+    disk.list(&dir()).expect("a directory").into_iter().map(|entry| dir().join(entry.name)).collect()
+}
+
+fn copy_files(backup: &FaultDisk, disk: &FaultDisk) {
+    for path in files(backup) {
+        write_file(disk, &path, &read_file(backup, &path, 1 << 20).expect("a file")).expect("a disk");
+    }
+}
+
+fn apply(loss: Loss, disk: &FaultDisk, backup: &FaultDisk) {
+    let last = files(disk).into_iter().rfind(|path| path.extension().is_some_and(|it| it == "log")).expect("a segment");
+    let size = disk.size(&last).expect("a file");
+    let clear = || files(disk).iter().for_each(|path| disk.unlink(path).expect("a file"));
+    match loss {
+        Loss::Restored => {
+            clear();
+            copy_files(backup, disk);
+        }
+        Loss::Deleted => {
+            clear();
+            disk.remove_dir(&dir()).expect("an empty directory");
+        }
+        Loss::TruncatedInsideBatch => {
+            disk.open(&last, Open::Existing).and_then(|file| file.truncate(size / 3)).expect("a file");
+        }
+        Loss::LastBatchCorrupt => disk.flip_bit(&last, size as usize - 3, 0),
+    }
+}
+
+fn has_isr(cluster: &Cluster, size: usize) -> bool {
+    let mut topics = cluster.running().map(|(_, node)| node.image().topics.by_name(TOPIC).cloned());
+    is_agreed(cluster) && topics.all(|topic| topic.is_some_and(|topic| topic.partitions[&0].isr.len() == size))
+}
+
+/// A stopped cluster in which node 2 was the last leader and node 3 lacks two records, and a backup of node 2 from
+/// before it led.
+fn stopped(mut cluster: Cluster, configs: &[(&'static str, &'static str)]) -> (Cluster, FaultDisk) {
+    cluster.until("a cluster of three", is_agreed);
+    create(&mut cluster, 1, configs);
+    assert_eq!(produce(&mut cluster, 0, -1, &VALUES[..1]), ErrorCode::NONE);
+    cluster.stop(1);
+    let backup = cluster.members[1].disk.fork();
+    cluster.start(1);
+    cluster.until("a full ISR", |cluster| has_isr(cluster, 3));
+    cluster.stop(0);
+    cluster.start(0);
+    cluster.until("node 2 leads", |cluster| has_isr(cluster, 3) && leader(cluster) == Some(1));
+    assert_eq!(produce(&mut cluster, 1, -1, &VALUES[1..2]), ErrorCode::NONE);
+    cluster.stop(2);
+    cluster.until("an ISR of two", |cluster| has_isr(cluster, 2));
+    VALUES[2..].chunks(1).for_each(|value| assert_eq!(produce(&mut cluster, 1, -1, value), ErrorCode::NONE));
+    cluster.pass(1000);
+    cluster.stop(0);
+    cluster.stop(1);
+    (cluster, backup)
+}
+
+/// Starts nodes 2 and 3, and node 1 only when they have had time to elect a leader.
+fn assert_recovers(cluster: &mut Cluster, case: &str) {
+    cluster.start(1);
+    cluster.start(2);
+    cluster.until("two nodes", is_agreed);
+    cluster.pass(4000);
+    assert_eq!(leader(cluster), None, "{case}: only node 1 has all records");
+    cluster.start(0);
+    cluster.until(case, |cluster| has_isr(cluster, 3));
+    assert!(are_equal(cluster, &VALUES), "{case}");
+}
+
+#[test]
+pub(crate) fn the_last_leader_waits_for_the_replica_that_has_what_it_lost() {
+    use Loss::*;
+    for (loss, min_isr) in
+        [(Restored, "2"), (Restored, "1"), (Deleted, "2"), (TruncatedInsideBatch, "1"), (LastBatchCorrupt, "2")]
+    {
+        let (mut cluster, backup) = stopped(Cluster::new(3, &[]), &[("min.insync.replicas", min_isr)]);
+        apply(loss, &cluster.members[1].disk, &backup);
+        assert_recovers(&mut cluster, &format!("{loss:?} with min.insync.replicas={min_isr}"));
+    }
+}
+
+#[test]
+fn it_also_waits_without_eligible_leader_replicas() {
+    let level = MetadataVersion::of_release("3.9").expect("a release");
+    let (mut cluster, backup) = stopped(Cluster::of_level(level, 3, &[]), &[]);
+    apply(Loss::Restored, &cluster.members[1].disk, &backup);
+    assert_recovers(&mut cluster, "without ELR");
+}
+
+#[test]
+fn a_restart_during_the_withdrawal_does_not_hide_the_loss() {
+    for (after_ms, is_clean) in [(0, true), (1500, false), (2500, true)] {
+        let (mut cluster, backup) = stopped(Cluster::new(3, &[]), &[]);
+        apply(Loss::Restored, &cluster.members[1].disk, &backup);
+        (1..3).for_each(|at| cluster.start(at));
+        cluster.until("two nodes", is_agreed);
+        cluster.pass(after_ms);
+        if is_clean {
+            _ = cluster.stop(1)
+        } else {
+            cluster.kill(1)
+        }
+        cluster.kill(2);
+        assert_recovers(&mut cluster, &format!("a restart after {after_ms} ms"));
+    }
+}
+
+#[test]
+fn it_leads_once_no_other_replica_has_more() {
+    let (mut cluster, backup) = stopped(Cluster::new(3, &[]), &[]);
+    apply(Loss::Deleted, &cluster.members[0].disk, &backup);
+    apply(Loss::LastBatchCorrupt, &cluster.members[1].disk, &backup);
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.until("a full ISR", |cluster| has_isr(cluster, 3));
+    assert!(are_equal(&cluster, &VALUES[..3]));
+}
+
+#[test]
+fn it_continues_after_the_remote_segments_if_only_they_have_more() {
+    let (mut cluster, backup) = stopped(Cluster::new(3, &SETTINGS), &[TIERED[0], TIERED[1], TIERED[3]]);
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.until("three uploads", |cluster| has_isr(cluster, 3) && replica(cluster, 1).copied() == Offset(3));
+    (0..3).for_each(|at| _ = cluster.stop(at));
+    (0..3).for_each(|at| apply(Loss::Restored, &cluster.members[at].disk, &backup));
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.until("a full ISR", |cluster| has_isr(cluster, 3));
+    let partition = replica(&cluster, 1);
+    assert_eq!(partition.log_start()..partition.log_end(), Offset(0)..Offset(3));
+}
+
+#[test]
+fn a_backup_copied_over_later_segments_makes_no_follower_truncate() {
+    let (mut cluster, backup) = stopped(Cluster::new(3, &[]), &[("internal.segment.bytes", "1")]);
+    copy_files(&backup, &cluster.members[1].disk);
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.until("a full ISR", |cluster| {
+        let mut ends = cluster.running().flat_map(|(_, node)| node.replicas.topics.partitions()).map(|it| it.log_end());
+        assert!(ends.all(|end| end >= Offset(2)));
+        has_isr(cluster, 3)
+    });
+    assert!(are_equal(&cluster, &VALUES));
+}

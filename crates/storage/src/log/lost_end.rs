@@ -1,0 +1,68 @@
+//! Detects that a log has lost its end: it was restored from a backup, truncated, or its last batches are corrupt.
+//!
+//! The recovery point shows this, because it is stored outside the partition's directory. The leader epochs of the lost
+//! records may be gone too, so the log cannot tell other replicas where theirs diverge. A replicated log therefore
+//! stays closed until its owner [accepts the loss](crate::LogDir::accept_lost_end).
+
+use std::fmt;
+
+use protocol::types::{LeaderEpoch, Offset};
+
+use super::{Log, OpenError, OpenInput};
+use crate::epochs::LeaderEpochs;
+
+/// Where a log ends, and where it should.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LostEnd {
+    /// The offset after the last intact batch; zero if no segment is left.
+    pub end: Offset,
+    /// The leader epoch of that batch; -1 if there is none.
+    pub epoch: LeaderEpoch,
+    /// The recovery point. It is below `end` if a backup brought back records that had been truncated.
+    pub expected: Offset,
+}
+
+impl fmt::Display for LostEnd {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the log ends at offset {}, but was synced up to offset {}", self.end, self.expected)
+    }
+}
+
+impl Log {
+    /// Compares the segments that were just loaded with the recovery point.
+    pub(super) fn find_lost_end(&self, input: &OpenInput) -> Option<LostEnd> {
+        let holes = self.segments.iter().rev().flat_map(|segment| segment.holes().into_iter().rev());
+        let end =
+            holes.fold(self.end, |end, hole| if hole.offsets.end >= end { end.min(hole.offsets.start) } else { end });
+        let (expected, is_ours) = (input.recovery_point, input.lineage.is_some());
+        // Apache Kafka lowers the recovery point after it truncates, so after its crash a short log proves nothing.
+        let is_short = end < expected && (is_ours || input.clean);
+        let has_grown = end > expected && expected > Offset::ZERO && is_ours && input.clean;
+        let epoch = self.epochs.epoch_of(end.plus(-1)).unwrap_or(LeaderEpoch::NONE);
+        (is_short || has_grown).then_some(LostEnd { end, epoch, expected })
+    }
+
+    /// Reads the missing leader epochs from the batches if the checkpoint, `stored`, is older than the synced records.
+    /// That happens when a backup is copied over a directory that keeps its later segments.
+    pub(super) fn complete_epochs(&mut self, stored: LeaderEpochs, input: &OpenInput) -> Result<(), OpenError> {
+        let Some(known) = stored.entries().last().copied() else { return Ok(()) };
+        let mut found = self.epochs.entries().iter();
+        if !found.any(|entry| entry.epoch > known.epoch && entry.start < input.recovery_point) {
+            return Ok(());
+        }
+        self.epochs = stored;
+        let segments = std::mem::take(&mut self.segments);
+        let mut later = segments.iter().filter(|segment| segment.next > known.start);
+        let result = later.try_for_each(|segment| self.note_epochs(segment));
+        self.segments = segments;
+        result
+    }
+
+    /// Whether the records just below `offset` are known to be corrupt or missing.
+    #[must_use]
+    pub fn has_hole_before(&self, offset: Offset) -> bool {
+        let last = offset.plus(-1);
+        last >= self.start
+            && self.segment_of(last).is_some_and(|at| self.segments[at].hole_in(&(last..offset)).is_some())
+    }
+}

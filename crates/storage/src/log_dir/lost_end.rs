@@ -1,0 +1,68 @@
+//! Opens logs that have other replicas, and lets one that [lost its end](LostEnd) continue.
+//!
+//! Until the loss is accepted, the recovery point and the manifest keep the evidence, so a restart finds it again.
+
+use std::path::PathBuf;
+
+use protocol::types::{LeaderEpoch, Offset, Timestamp, TopicPartition, Uuid};
+
+use super::LogDir;
+use crate::{Checkpoint, DiskError, Log, LogConfig, LostEnd, OpenError, OpenWarning};
+
+impl LogDir {
+    /// Like [`open_log`](Self::open_log), for a partition that has replicas on other brokers.
+    ///
+    /// # Errors
+    /// Also [`OpenError::LostEnd`], which replaces [`OpenError::Missing`].
+    pub fn open_replicated_log(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        config: LogConfig,
+        now: Timestamp,
+    ) -> Result<(Log, Vec<OpenWarning>), OpenError> {
+        self.open_as(partition, topic_id, config, true, now).map_err(|error| match error {
+            OpenError::Missing { .. } => {
+                let expected = self.checkpoint(Checkpoint::RecoveryPoint, partition).unwrap_or(Offset::ZERO);
+                OpenError::LostEnd(LostEnd { end: Offset::ZERO, epoch: LeaderEpoch::NONE, expected })
+            }
+            error => error,
+        })
+    }
+
+    /// Lets a log open at its real end.
+    ///
+    /// A follower's log starts empty instead if compaction had already passed that end. The leader may have removed
+    /// tombstones and transaction markers since, so appending to the old records could bring deleted keys back.
+    ///
+    /// # Returns
+    /// The new name of the directory, if it was [set aside](Self::set_aside).
+    ///
+    /// # Errors
+    /// The disk failed or is full. The call can be repeated.
+    pub fn accept_lost_end(
+        &self,
+        partition: &TopicPartition,
+        lost: LostEnd,
+        is_follower: bool,
+        unique: Uuid,
+    ) -> Result<Option<PathBuf>, DiskError> {
+        self.finish_beginning()?;
+        let end = lost.end.min(lost.expected);
+        let is_outdated = self.checkpoint(Checkpoint::Cleaner, partition).is_some_and(|cleaned| cleaned > end);
+        if lost.end == Offset::ZERO || is_outdated && is_follower {
+            let aside = self.has_dir(partition).then(|| self.set_aside(partition, unique)).transpose()?;
+            self.forget_promise(partition)?;
+            return Ok(aside);
+        }
+        self.shortened.lock().insert(partition.clone());
+        // Restored segments may not be compacted yet. The recovery point is the evidence, so it changes last.
+        for (kind, limit) in
+            [(Checkpoint::Cleaner, Offset::ZERO), (Checkpoint::HighWatermark, end), (Checkpoint::RecoveryPoint, end)]
+        {
+            self.shared.set_checkpoint(kind, partition, self.checkpoint(kind, partition).map(|known| known.min(limit)));
+            self.shared.save(kind)?;
+        }
+        Ok(None)
+    }
+}
