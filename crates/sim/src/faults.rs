@@ -20,6 +20,7 @@ mod balancing;
 mod cluster;
 mod corrupt_metadata;
 mod losses;
+mod lost_ends;
 mod open_files;
 mod operators;
 mod store;
@@ -192,6 +193,7 @@ impl World {
         let may_fail = !self.is_ending && !self.work.needs_calm();
         if may_fail && self.options.lost_disks {
             self.may_lose_disk(host);
+            self.may_lose_log_ends(host);
             self.may_corrupt_metadata(host);
         }
         if may_fail && self.faults.u8(..4) == 0 {

@@ -151,6 +151,18 @@ fn some_run_finds_corrupt_metadata_that_counts_as_a_torn_write() {
     find("corrupt-metadata-counts-as-torn", 2, Options { hosts: 3, ..Options::default() });
 }
 
+#[test]
+fn some_run_finds_a_replica_that_leads_without_the_end_of_its_log() {
+    let options = Options { hosts: 3, power_cuts: false, ..Options::default() };
+    find("replica-with-lost-end-leads", 0, options);
+    find("lost-end-is-accepted-at-once", 0, options);
+}
+
+#[test]
+fn some_run_finds_a_corrupt_remote_segment_that_replaces_an_intact_local_one() {
+    find("remote-segments-are-not-verified", 0, Options { tiers: true, ..Options::default() });
+}
+
 /// Looks for a seed from `first` on that fails with a bug, and passes without it.
 fn find(bug: &'static str, first: u64, options: Options) {
     let run_with = |bug, seed| bugs::run(bug, || run(seed, options).map(drop).map_err(|failure| failure.to_string()));

@@ -3,6 +3,7 @@
 use protocol::bugs;
 
 use crate::{
+    corrupt_remote_segments::a_corrupt_remote_segment_is_replaced_before_the_local_one_is_deleted,
     following::{
         a_follower_cuts_what_differs_before_it_takes_more_for_committed,
         a_follower_takes_no_records_of_a_leader_that_it_does_not_know_yet,
@@ -12,6 +13,7 @@ use crate::{
         news_of_a_partition_do_not_make_its_leader_begin_again,
     },
     group_failover::a_node_that_coordinates_a_group_no_longer_says_so,
+    lost_ends::the_last_leader_waits_for_the_replica_that_has_what_it_lost,
     mounts::no_record_is_lost_whenever_the_mount_goes_and_comes_back,
     replication::a_follower_with_other_records_commits_nothing,
     restores::{
@@ -34,7 +36,9 @@ use crate::{
     transactions::whenever_the_disk_is_full_for_a_moment_a_transaction_is_completed,
 };
 
-const BUGS: [(&str, fn()); 21] = [
+const BUGS: [(&str, fn()); 23] = [
+    ("replica-with-lost-end-leads", the_last_leader_waits_for_the_replica_that_has_what_it_lost),
+    ("remote-segments-are-not-verified", a_corrupt_remote_segment_is_replaced_before_the_local_one_is_deleted),
     ("clocks-stop-copies", a_leader_whose_clock_is_hours_ahead_copies_its_segments),
     ("full-disk-ends-no-transaction", whenever_the_disk_is_full_for_a_moment_a_transaction_is_completed),
     ("deleted-replica-leads", a_batch_that_waits_while_its_replica_moves_away_is_sent_to_the_new_leader),

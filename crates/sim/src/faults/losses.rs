@@ -32,7 +32,7 @@ const STOP_TIMEOUT_NS: u64 = 30_000_000_000;
 /// A disk as it was at some time, and what it had in sync then, by the indexes that the history has.
 #[derive(Debug)]
 pub(crate) struct Backup {
-    disk: FaultDisk,
+    pub(super) disk: FaultDisk,
     held: Vec<((usize, usize), Held)>,
 }
 
