@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use protocol::{
     bugs,
     sorted::SortedMap,
-    types::{Now, Timestamp, TopicPartition, Uuid},
+    types::{LeaderEpoch, Now, Offset, Timestamp, TopicPartition, Uuid},
 };
 use replication::{lost_end::Resolution, remote_log::PartitionKey};
 use storage::{Log, LogConfig, OpenError, OpenWarning};
@@ -54,10 +54,13 @@ impl LogOpener {
     pub(super) fn open(&self, config: &PartitionConfig, term: &Term) -> Result<Log, NotOpened> {
         let Self { dir, id, .. } = self;
         let resolution = self.lost_ends.resolution(&self.published, self.key(), term.epoch);
+        // A leader has to compare its log with the remote store too.
+        let remote = config.remote.as_ref().filter(|_| resolution == Some(Resolution::Lead));
+        let remote_end = remote.map(|remote| remote.remote_end(self.key()).ok_or(NotOpened::LostEnd)).transpose()?;
         if resolution.is_none() && self.lost_ends.contains(self.key()) {
             return Err(NotOpened::LostEnd);
         }
-        match self.open_log(config, term, resolution) {
+        match self.open_log(config, term, resolution, remote_end) {
             Ok((log, warnings)) => {
                 self.lost_ends.remove(self.key());
                 for warning in warnings {
@@ -112,6 +115,7 @@ impl LogOpener {
         config: &PartitionConfig,
         term: &Term,
         resolution: Option<Resolution>,
+        remote_end: Option<(LeaderEpoch, Offset)>,
     ) -> Result<(Log, Vec<OpenWarning>), OpenError> {
         let Self { dir, id, topic_id, .. } = self;
         let log_config = LogConfig { headroom: has_state_of_brokers(&id.topic), ..config.log(self.draw) };
@@ -132,9 +136,14 @@ impl LogOpener {
                     );
                 }
                 Some(Resolution::Lead) => {
-                    dir.log_dir.accept_lost_end(id, lost, false, self.unique)?;
+                    let aside = match remote_end > Some((lost.epoch, lost.end)) {
+                        // A leader with an empty log continues after the last remote segment.
+                        true => dir.log_dir.start_empty(id, self.unique)?,
+                        false => dir.log_dir.accept_lost_end(id, lost, false, self.unique)?,
+                    };
                     tracing::error!(
                         partition = %id, end = %lost.end, expected = %lost.expected,
+                        old_files = aside.as_ref().map(|path| tracing::field::display(path.display())),
                         "this replica leads without the end of its log, because no available replica has more: \
                          acknowledged records may be lost"
                     );

@@ -159,8 +159,6 @@ struct Inner {
     /// Whether this replica has been in sync since the first leader epoch, so that it lacks nothing even if it is
     /// empty.
     was_always_in_sync: bool,
-    /// The epoch in which this replica began to lead without the end of its log. The remote store may have more.
-    lost_end_in: Option<LeaderEpoch>,
     cleaned: CleanedOffsets,
     /// For each follower, the offset from which it last got records, and how often.
     served: Vec<(protocol::types::BrokerId, Offset, u8)>,
@@ -395,7 +393,6 @@ impl Partition {
         };
         let was_always_in_sync = term.epoch == LeaderEpoch(0) && term.is_in_sync;
         let mut inner = Inner {
-            lost_end_in: self.has_lost_end().then_some(term.epoch),
             log,
             term,
             role,

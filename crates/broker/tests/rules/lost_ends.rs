@@ -156,6 +156,8 @@ fn it_continues_after_the_remote_segments_if_only_they_have_more() {
     cluster.until("a full ISR", |cluster| has_isr(cluster, 3));
     let partition = replica(&cluster, 1);
     assert_eq!(partition.log_start()..partition.log_end(), Offset(0)..Offset(3));
+    let entries = cluster.members[leader(&cluster).expect("a leader")].disk.list(Path::new(DIR)).expect("a directory");
+    assert!(entries.iter().any(|entry| entry.name.ends_with("-stray")), "no remote segment was verified");
 }
 
 #[test]

@@ -47,13 +47,10 @@ impl LogDir {
         is_follower: bool,
         unique: Uuid,
     ) -> Result<Option<PathBuf>, DiskError> {
-        self.finish_beginning()?;
         let end = lost.end.min(lost.expected);
         let is_outdated = self.checkpoint(Checkpoint::Cleaner, partition).is_some_and(|cleaned| cleaned > end);
         if lost.end == Offset::ZERO || is_outdated && is_follower {
-            let aside = self.has_dir(partition).then(|| self.set_aside(partition, unique)).transpose()?;
-            self.forget_promise(partition)?;
-            return Ok(aside);
+            return self.start_empty(partition, unique);
         }
         self.shortened.lock().insert(partition.clone());
         // Restored segments may not be compacted yet. The recovery point is the evidence, so it changes last.
@@ -64,5 +61,16 @@ impl LogDir {
             self.shared.save(kind)?;
         }
         Ok(None)
+    }
+
+    /// Lets a closed log open empty. Returns the new name of its directory, if it had one.
+    ///
+    /// # Errors
+    /// The disk failed or is full. The call can be repeated.
+    pub fn start_empty(&self, partition: &TopicPartition, unique: Uuid) -> Result<Option<PathBuf>, DiskError> {
+        self.finish_beginning()?;
+        let aside = self.has_dir(partition).then(|| self.set_aside(partition, unique)).transpose()?;
+        self.forget_promise(partition)?;
+        Ok(aside)
     }
 }

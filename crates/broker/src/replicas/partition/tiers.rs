@@ -45,8 +45,7 @@ impl Inner {
     /// See [`Partition::lacks_records`].
     pub(super) fn lacks_records(&self) -> bool {
         let is_empty = self.log.end() == Offset::ZERO || self.log.has_no_segment();
-        let is_short = is_empty || self.lost_end_in == Some(self.term.epoch);
-        is_short && self.term.is_leader && self.term.epoch > LeaderEpoch(0) && !self.was_always_in_sync
+        is_empty && self.term.is_leader && self.term.epoch > LeaderEpoch(0) && !self.was_always_in_sync
     }
 
     /// See [`Partition::lacks_markers`].
@@ -99,7 +98,7 @@ impl Partition {
         self.config.load().remote.is_some() && self.try_inner(LockTimeout::Long).is_some_and(|it| it.is_beginning())
     }
 
-    /// Whether this node leads it, although its log lost its end, or has no segment where others may have had records.
+    /// Whether this node leads it, and its log has no segment, although other leaders may have had records.
     pub(crate) fn lacks_records(&self) -> bool {
         self.inner().lacks_records()
     }

@@ -82,6 +82,14 @@ impl RemoteLogManager {
         has_more
     }
 
+    /// The last leader epoch and the end offset of a partition's remote segments; `None` until that is known.
+    pub(in crate::replicas) fn remote_end(&self, key: PartitionKey) -> Option<(LeaderEpoch, Offset)> {
+        let cache = self.metadata_cache.lock();
+        let newest = cache.copies.get(&key).and_then(Copies::newest);
+        let end = newest.and_then(|newest| Some((newest.epochs.last()?.0, newest.offsets.end)));
+        (cache.is_loaded(key) || !self.is_on()).then(|| end.unwrap_or((LeaderEpoch::NONE, Offset::ZERO)))
+    }
+
     /// Lets a leader without records begin behind the last copy, if there is one.
     pub(super) fn continue_leader(&self, partition: &Partition) {
         if partition.lacks_markers() {
@@ -90,11 +98,11 @@ impl RemoteLogManager {
         if !partition.lacks_records() {
             return;
         }
-        let (key, start, end) = (partition.key(), partition.log_start(), partition.log_end());
+        let (key, end) = (partition.key(), partition.log_end());
         let cache = self.metadata_cache.lock();
         let Some(copies) = cache.copies.get(&key).filter(|_| cache.is_loaded(key)) else { return };
         let Some(newest) = copies.newest().filter(|newest| newest.offsets.end > end) else { return };
-        let log_start = copies.start(&newest.epochs, newest.offsets.start).max(start);
+        let log_start = copies.start(&newest.epochs, newest.offsets.start).max(end);
         let epoch = newest.epochs.last().map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch);
         let state = TierState { asked: None, log_start, from: newest.offsets.end, epoch };
         drop(cache);
