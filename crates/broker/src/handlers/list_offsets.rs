@@ -232,7 +232,7 @@ impl Search {
         let partition = partition.map_err(|_| ErrorCode::KAFKA_STORAGE_ERROR)?;
         // Only a controller sends an epoch.
         let epoch = Some(asked.current_leader_epoch).filter(|epoch| *epoch >= LeaderEpoch(0));
-        if partition.has_lost_end() {
+        if partition.has_lost_end() && (epoch.is_some() || !self.replicas.is_withdrawal_ignored(&partition)) {
             let is_current = epoch.is_none_or(|epoch| partition.with_assigned(|term| term.epoch == epoch));
             let lost = self.replicas.reportable_end(&partition).filter(|_| is_current);
             let lost = lost.ok_or(ErrorCode::REPLICA_NOT_AVAILABLE)?;

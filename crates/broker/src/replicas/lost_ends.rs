@@ -102,6 +102,15 @@ impl Replicas {
         entry.withdrawal.is_complete().then_some(entry.lost)
     }
 
+    /// Whether the controller still relies on a replica that has withdrawn, so that an operator has to step in.
+    pub(crate) fn is_withdrawal_ignored(&self, partition: &Partition) -> bool {
+        let entry = self.lost_ends.0.lock().get(&partition.key()).copied();
+        entry.filter(|entry| entry.withdrawal.is_complete()).is_some_and(|entry| {
+            let view = entry.view(&self.published, partition.key());
+            view.is_some_and(|view| view.is_eligible && entry.withdrawal.resolution(view).is_none())
+        })
+    }
+
     /// The partitions whose logs are closed because they lost their ends.
     pub(super) fn with_lost_ends(&self) -> Vec<Arc<Partition>> {
         let keys: Vec<_> = self.lost_ends.0.lock().keys().copied().collect();
