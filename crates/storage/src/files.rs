@@ -1,7 +1,7 @@
 //! The `milena.*` files in a log directory, and how a node opens each. Apache Kafka ignores all of them.
 //!
 //! Two kinds are never opened, because their names say everything: `milena.start-<offset>` and `milena.trial-<n>.tmp`.
-//! `milena.truncated-<offset>-<epoch>` is written once, for the operator.
+//! `milena.truncated-<offset>-<end>-<epoch>` is written once, for the operator.
 
 use crate::{active_index, log::QUARANTINE_FILE, manifest, producer_state, shared, space};
 

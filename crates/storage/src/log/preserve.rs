@@ -1,7 +1,7 @@
 //! Truncates committed records without destroying them.
 //!
 //! A follower has to match its leader, even one that lacks committed records after an unclean election. Its own copy
-//! may be the last, so it keeps the batches in files named `milena.truncated-OFFSET-EPOCH`, which Apache Kafka ignores.
+//! may be the last, so it keeps the batches in files named `milena.truncated-*`, which Apache Kafka ignores.
 //! Whole segments are renamed, and only the end of a segment that stays in the log is copied.
 
 use std::{
@@ -38,10 +38,10 @@ impl Log {
         truncated
     }
 
-    /// Where the batches from `base` on are kept. The epoch tells two truncations at the same offset apart.
+    /// Where the batches from `base` on are kept. The log end and its epoch tell two truncations at the same offset apart.
     pub(super) fn preserved_path(&self, base: Offset) -> PathBuf {
         let epoch = self.epochs.latest().unwrap_or(LeaderEpoch(0));
-        self.dir.join(format!("milena.truncated-{:020}-{epoch}", base.0))
+        self.dir.join(format!("milena.truncated-{:020}-{}-{epoch}", base.0, self.end))
     }
 
     fn preserve_partial_segment(&self, to: Offset) -> Result<(), DiskError> {
