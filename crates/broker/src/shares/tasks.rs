@@ -8,14 +8,14 @@ use std::{
 
 use coordinator::{
     group::{ShareBody, ShareEffect, ShareResponse, Topics},
-    share_state::{Body, Effect as StateEffect, SharePartitionKey},
+    share_state::{Body, Effect as StateEffect, Response, SharePartitionKey},
 };
 use metadata::topic_name::SHARE_GROUP_STATE;
 use protocol::types::{Monotonic, Now, Offset, Str};
 
 use super::{Shares, persister::Reach};
 use crate::{
-    answer::{Reply, Wait},
+    answer::{Reply, Ticket, Wait},
     coordinators::{groups::Groups, host::CoordinatorEffect, waits::Gather},
 };
 
@@ -68,7 +68,7 @@ impl Shares {
     }
 
     /// Carries out an effect of a group coordinator, and reports the result back to it.
-    pub(crate) fn begin_effect(&self, groups: &Arc<Groups>, effect: ShareEffect, now: Now) {
+    pub(crate) fn begin_effect(self: &Arc<Self>, groups: &Arc<Groups>, effect: ShareEffect, now: Now) {
         let (group, topics, body) = match effect {
             ShareEffect::Initialize { group, state_epoch, start, topics } => {
                 (group, topics, Body::Initialize { state_epoch, start })
@@ -76,9 +76,12 @@ impl Shares {
             ShareEffect::Delete { group, topics } => (group, topics, Body::Delete),
         };
         let is_begun = body != Body::Delete;
-        let tickets = self.ask_about(&group, &topics, &body, now);
         let groups = Arc::clone(groups);
-        let reply = Gather::reply(tickets, |responses| responses.iter().all(|response| response.error.is_none()));
+        let reply = if matches!(body, Body::Initialize { start, .. } if start != Offset::NONE) {
+            self.initialize_missing(&group, &topics, body, now)
+        } else {
+            all_succeed(self.ask_about(&group, &topics, &body, now))
+        };
         let reply = reply.then(now, move |is_done, now| {
             let ids = topics.keys().copied().collect::<Vec<_>>();
             let result = match (is_begun, is_done) {
@@ -94,16 +97,33 @@ impl Shares {
         }
     }
 
-    /// Sends the same request for each of these partitions.
-    pub(crate) fn ask_about(
-        &self,
-        group: &Arc<str>,
-        topics: &Topics,
-        body: &Body,
-        now: Now,
-    ) -> Vec<crate::answer::Ticket<coordinator::share_state::Response>> {
-        let partitions = topics.iter().flat_map(|(id, (_, partitions))| partitions.iter().map(|index| (*id, *index)));
-        let key = |(topic, partition)| SharePartitionKey { group: Arc::clone(group), topic, partition };
-        partitions.map(|partition| self.ask(key(partition), body.clone(), now)).collect()
+    /// Initializes the partitions that have no start offset yet. Returns whether all have one now.
+    ///
+    /// A share coordinator cannot tell a retry with a start offset from an administrator's reset, since both carry the
+    /// group epoch. It would overwrite the stored offset.
+    fn initialize_missing(self: &Arc<Self>, group: &Arc<str>, topics: &Topics, body: Body, now: Now) -> Reply<bool> {
+        let (shares, keys) = (Arc::downgrade(self), keys(group, topics));
+        let tickets = self.ask_about(group, topics, &Body::ReadSummary, now);
+        Gather::reply(tickets, |summaries| summaries).then(now, move |summaries, now| {
+            let is_known = summaries.iter().all(|summary| summary.error.is_none());
+            let Some(shares) = shares.upgrade().filter(|_| is_known) else { return Reply::Now(false) };
+            let missing = keys.into_iter().zip(summaries).filter(|(_, summary)| summary.start == Offset::NONE);
+            all_succeed(missing.map(|(key, _)| shares.ask(key, body.clone(), now)).collect())
+        })
     }
+
+    /// Sends the same request for each of these partitions.
+    pub(crate) fn ask_about(&self, group: &Arc<str>, topics: &Topics, body: &Body, now: Now) -> Vec<Ticket<Response>> {
+        keys(group, topics).into_iter().map(|key| self.ask(key, body.clone(), now)).collect()
+    }
+}
+
+fn keys(group: &Arc<str>, topics: &Topics) -> Vec<SharePartitionKey> {
+    let partitions = topics.iter().flat_map(|(id, (_, partitions))| partitions.iter().map(|index| (*id, *index)));
+    let key = |(topic, partition)| SharePartitionKey { group: Arc::clone(group), topic, partition };
+    partitions.map(key).collect()
+}
+
+fn all_succeed(tickets: Vec<Ticket<Response>>) -> Reply<bool> {
+    Gather::reply(tickets, |responses| responses.iter().all(|response| response.error.is_none()))
 }
