@@ -263,8 +263,10 @@ pub fn alter(
     let (group_id, asker) = (request.group_id.clone().into_owned(), cx.asker());
     let begun = node.groups.ask_share(&request.group_id, ShareBody::Alter(&request.topics), now);
     begun.then(now, move |response, now| {
-        let (state_epoch, starts, others, mut responses) = match response {
-            ShareResponse::Alter { state_epoch, starts, others, response } => (state_epoch, starts, others, response),
+        let (state_epoch, starts, others, new_topics, mut responses) = match response {
+            ShareResponse::Alter { state_epoch, starts, others, new_topics, response } => {
+                (state_epoch, starts, others, new_topics, response)
+            }
             ShareResponse::Refused(error, message) => return failed(error, message).into(),
             other => unreachable!("a change of offsets was answered with {other:?}"),
         };
@@ -276,7 +278,9 @@ pub fn alter(
             let key = SharePartitionKey { group: Arc::clone(&group), topic: *topic, partition: *partition };
             shares.ask(key, Body::Initialize { state_epoch, start: *start }, now)
         });
-        Gather::reply(tickets, |results| results).then(now, move |results, now| {
+        Gather::reply(tickets, |results| results).then(now, move |mut results, now| {
+            let ids = starts.iter().chain(&others).map(|(id, ..)| *id).collect::<Vec<_>>();
+            fail_whole_topics(&new_topics, &ids, &mut results);
             let set = starts.iter().zip(&results).filter(|(_, result)| result.error.is_none());
             under_way.ended_with(&offsets_set(&group_id, &names, set.map(|(start, _)| start).collect()));
             let (mut done, mut undone) = (Topics::new(), Topics::new());
@@ -300,6 +304,17 @@ pub fn alter(
             })
         })
     })
+}
+
+/// Gives all partitions of each of `topics` the error of one that failed. `ids` has the topic of each result.
+fn fail_whole_topics(topics: &SortedSet<Uuid>, ids: &[Uuid], results: &mut [coordinator::share_state::Response]) {
+    let failed = ids.iter().zip(results.iter()).filter(|(id, result)| topics.contains(*id) && !result.error.is_none());
+    let errors = failed.map(|(id, result)| (*id, (result.error, result.message))).collect::<SortedMap<_, _>>();
+    for (id, result) in ids.iter().zip(results) {
+        if let Some(error) = errors.get(id) {
+            (result.error, result.message) = *error;
+        }
+    }
 }
 
 /// The change for the log. It has no old offsets: only the share coordinators know them.
@@ -367,4 +382,22 @@ pub fn delete(
             })
         })
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use coordinator::share_state::Response;
+
+    use super::{ErrorCode, SortedSet, Uuid, fail_whole_topics};
+
+    #[test]
+    fn a_reset_of_a_new_topic_fails_as_a_whole() {
+        let (id, error, mut new) = (Uuid::default(), ErrorCode::COORDINATOR_NOT_AVAILABLE, SortedSet::new());
+        let mut results = [ErrorCode::NONE, error].map(|error| Response::error(error, None));
+        fail_whole_topics(&new, &[id, id], &mut results);
+        assert_eq!(results[0].error, ErrorCode::NONE);
+        new.insert(id);
+        fail_whole_topics(&new, &[id, id], &mut results);
+        assert_eq!(results[0].error, error);
+    }
 }

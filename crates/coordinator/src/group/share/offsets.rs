@@ -100,6 +100,8 @@ pub enum ShareResponse {
         /// The remaining partitions of topics that are new to the group, with a start offset of -1. If they were
         /// initialized later, they would be mistaken for added partitions and start at 0.
         others: Vec<(Uuid, i32, Offset)>,
+        /// The topics that are new to the group. For the same reason, each succeeds or fails as a whole.
+        new_topics: SortedSet<Uuid>,
         /// For the client.
         response: Vec<AlterShareGroupOffsetsResponseTopic<'static>>,
     },
@@ -299,8 +301,9 @@ fn alter(
         let topic_name = sent(&name);
         response.push(AlterShareGroupOffsetsResponseTopic { topic_name, topic_id: id.unwrap_or_default(), partitions });
     }
-    let mut others = Vec::new();
+    let (mut others, mut new_topics) = (Vec::new(), SortedSet::new());
     for (id, (_, partitions)) in new.iter_mut().filter(|(id, _)| !tracked.initialized.contains_key(*id)) {
+        new_topics.insert(*id);
         for index in 0..topics.partition_count(*id) {
             if partitions.insert(index) {
                 others.push((*id, index, Offset::NONE));
@@ -309,7 +312,7 @@ fn alter(
     }
     records::add(&mut tracked.initializing, &new);
     tracked.deleting.retain(|id, _| !new.contains_key(id));
-    ShareResponse::Alter { state_epoch: group.epoch(), starts, others, response }
+    ShareResponse::Alter { state_epoch: group.epoch(), starts, others, new_topics, response }
 }
 
 fn delete(names: &[Str<'_>], topics: &dyn ClusterMetadata, tracked: &mut Tracked) -> ShareResponse {
