@@ -23,6 +23,8 @@ pub(crate) enum TableError {
     Gone,
     /// A double cannot hold an integer of this column.
     Inexact(String),
+    /// Snapshots must expire before the next append.
+    MetadataFull(String),
 }
 
 impl TableError {
@@ -44,7 +46,7 @@ impl fmt::Display for TableError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Store(error) => error.fmt(f),
-            Self::Catalog(why) | Self::Invalid(why) => f.write_str(why),
+            Self::Catalog(why) | Self::Invalid(why) | Self::MetadataFull(why) => f.write_str(why),
             Self::Read(error) => error.fmt(f),
             Self::Recreated { table, topic } => {
                 write!(f, "table '{table}' has the records of an earlier topic '{topic}', or of another cluster")

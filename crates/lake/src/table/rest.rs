@@ -1,6 +1,7 @@
 //! A client of Iceberg's REST catalog, such as Polaris, Glue or Unity.
 
 mod session;
+mod size;
 mod storage;
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
@@ -8,7 +9,7 @@ use std::{collections::BTreeMap, path::Path, sync::Arc};
 use async_trait::async_trait;
 use iceberg::{
     TableRequirement, TableUpdate,
-    spec::{MAIN_BRANCH, TableMetadata},
+    spec::{MAIN_BRANCH, Operation, TableMetadata},
 };
 use objects::Timeouts;
 use parking_lot::Mutex;
@@ -148,6 +149,12 @@ impl Catalog for Rest {
 
     async fn commit(&self, base: &Table, updates: Vec<TableUpdate>) -> Result<(), CommitError> {
         let metadata = &base.metadata;
+        let appends = updates.iter().any(|update| {
+matches!(update, TableUpdate::AddSnapshot { snapshot } if snapshot.summary().operation == Operation::Append)
+});
+        if appends && let Some(warning) = size::of(metadata).and_then(size::check).map_err(CommitError::Refused)? {
+            super::sync::log(&base.name, &warning);
+        }
         let mut requirements = vec![
             TableRequirement::UuidMatch { uuid: metadata.uuid() },
             TableRequirement::RefSnapshotIdMatch {

@@ -150,7 +150,12 @@ async fn once(shared: &Arc<Shared>, patterns: &[String], target: &Arc<Target>, i
         tasks.spawn(async move {
             let sync = async {
                 check_name(&shared, &writer.topic, &all).await?;
-                let has_table = writer.append().await?;
+                let appended = writer.append().await;
+                if matches!(appended, Err(TableError::MetadataFull(_))) {
+                    // Expiration makes room for the next run.
+                    writer.keep_up().await?;
+                }
+                let has_table = appended?;
                 writer.keep_up().await.map(|()| has_table)
             };
             (sync.await, writer)

@@ -21,7 +21,7 @@ use super::storage::Configs;
 use crate::table::{TableError, store::environment};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-const ANSWER_BYTES_MAX: usize = 128 << 20;
+pub(super) const ANSWER_BYTES_MAX: usize = 128 << 20;
 
 /// How much of the catalog's reason is shown.
 const REASON_MAX: usize = 500;
