@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use budget::Exceeded;
 use client::{consumer::ConsumedRecord, producer::NewRecord};
 use protocol::sorted::SortedMap;
 use schema::{
@@ -13,7 +14,13 @@ use schema::{
     framing::{self, KEY_HEADER, SchemaId, VALUE_HEADER},
 };
 
-use crate::{ApiError, Client, Code, client::Stored, memory::footprint, state::Guid, subject};
+use crate::{
+    ApiError, Client, Code,
+    client::Stored,
+    memory::{footprint, watched},
+    state::Guid,
+    subject,
+};
 
 mod filter;
 
@@ -121,10 +128,18 @@ pub struct Decoded {
 /// The same id may be another schema in the context of another topic.
 type Name = (SchemaId, Part, Arc<str>);
 
+/// Why a schema is not available.
+#[derive(Debug)]
+struct Failure {
+    why: String,
+    retry_at: Instant,
+    memory: Option<Exceeded>,
+}
+
 #[derive(Debug)]
 pub struct Decoder {
     client: Option<Client>,
-    known: SortedMap<Name, Result<Rc<Known>, (String, Instant)>>,
+    known: SortedMap<Name, Result<Rc<Known>, Failure>>,
     indexes: Vec<u32>,
     /// Covers the responses in `known`. The parsed schemas have leases of their own.
     lease: budget::Lease,
@@ -144,7 +159,6 @@ impl Decoder {
     /// The registry has not said whether it has one. Those records, and perhaps others, cannot be decoded for now.
     pub async fn prepare(&mut self, records: &[ConsumedRecord]) -> Result<(), ApiError> {
         let now = Instant::now();
-        self.known.retain(|_, known| known.as_ref().err().is_none_or(|(_, until)| now < *until));
         let is_large = self.known.len() > Part::BOTH.len() && self.lease.bytes() + self.parsed_bytes > SCHEMA_BYTES_MAX;
         if self.known.len() > IDS_MAX || is_large {
             self.known.clear();
@@ -158,19 +172,32 @@ impl Decoder {
                     continue;
                 }
                 let name = (id, part, Arc::clone(&record.topic));
-                if !self.known.contains_key(&name) {
-                    let known = match &failure {
-                        None => self.look_up(&name).await,
-                        Some(error) => Err(error.clone()),
+                if self.known.get(&name).is_none_or(|known| known.as_ref().is_err_and(|it| it.retry_at <= now)) {
+                    let (known, memory) = match &failure {
+                        None => watched(self.look_up(&name)).await,
+                        Some(error) => (Err(error.clone()), None),
                     };
                     let is_answer = |error: &ApiError| error.is_absent() || error.code == Code::INVALID_SCHEMA;
                     failure = known.as_ref().err().filter(|error| !is_answer(error)).cloned();
-                    let why = |error: ApiError| (error.message.trim_end_matches('.').to_owned(), now + UNKNOWN_FOR);
+                    let why = |error: ApiError| Failure {
+                        why: error.message.trim_end_matches('.').to_owned(),
+                        retry_at: if error.code == Code::BUSY { now } else { now + UNKNOWN_FOR },
+                        memory,
+                    };
                     self.known.insert(name, known.map_err(why));
                 }
             }
         }
         failure.map_or(Ok(()), Err)
+    }
+
+    /// Whether [`Self::prepare`] lacked the memory for a schema of this record.
+    #[must_use]
+    pub fn memory_failure(&self, record: &ConsumedRecord) -> Option<Exceeded> {
+        Part::BOTH.into_iter().find_map(|part| {
+            let name = (Framed::of(record, part)?.id, part, Arc::clone(&record.topic));
+            self.known.get(&name)?.as_ref().err()?.memory
+        })
     }
 
     async fn look_up(&mut self, (id, part, topic): &Name) -> Result<Rc<Known>, ApiError> {
@@ -189,7 +216,7 @@ impl Decoder {
         let known = match self.known.get(&(id, part, Arc::clone(&record.topic))) {
             Some(Ok(known)) => Rc::clone(known),
             unknown => {
-                let why = unknown.and_then(|it| it.as_ref().err()).map(|(why, _)| why.clone());
+                let why = unknown.and_then(|it| it.as_ref().err()).map(|it| it.why.clone());
                 return Some(Decoded { id, result: Err(why.unwrap_or_else(|| "its schema was not asked for".into())) });
             }
         };

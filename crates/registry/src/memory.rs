@@ -1,5 +1,7 @@
 //! How the registry draws on the memory budget of the request that it serves.
 
+use std::future::poll_fn;
+
 use budget::{Account, Exceeded};
 use schema::{Full, Nested, Scalar, Sink, Undecodable};
 use serde_json::Value;
@@ -23,6 +25,35 @@ pub(crate) fn unless_busy<T>(account: &Account, work: impl FnOnce() -> T) -> Res
         (_, Some(Exceeded::Busy)) => Err(Exceeded::Busy.into()),
         (result, _) => Ok(result),
     }
+}
+
+/// Runs a comparison with stored versions, and discards its result if it ran out of memory.
+pub(crate) fn compared<T>(work: impl FnOnce() -> T) -> Result<T, ApiError> {
+    let (result, failure) = budget::watch(work);
+    failure.map_or(Ok(result), |error| Err(not_compared(error)))
+}
+
+/// Runs a search of stored versions. A match always holds, but a miss only if memory did not run out.
+pub(crate) fn searched<T>(work: impl FnOnce() -> Option<T>) -> Result<Option<T>, ApiError> {
+    match budget::watch(work) {
+        (None, Some(error)) => Err(not_compared(error)),
+        (found, _) => Ok(found),
+    }
+}
+
+fn not_compared(error: Exceeded) -> ApiError {
+    ApiError::from(error).code.because(format!("Cannot compare the schema with a stored version: {error}."))
+}
+
+/// [`budget::watch`] for a future.
+pub(crate) async fn watched<T>(work: impl Future<Output = T>) -> (T, Option<Exceeded>) {
+    let (mut work, mut worst) = (Box::pin(work), None::<Exceeded>);
+    poll_fn(|cx| {
+        let (poll, failure) = budget::watch(|| work.as_mut().poll(cx));
+        worst = worst.max(failure);
+        poll.map(|result| (result, worst))
+    })
+    .await
 }
 
 /// An estimate of the memory of parsed JSON.

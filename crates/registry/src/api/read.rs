@@ -10,6 +10,7 @@ use super::{Request, which};
 use crate::{
     ApiError, Code,
     error::{IN_OTHER_CONTEXT, excerpt},
+    memory::{compared, searched},
     record::Object,
     state::{Guid, State, Version, Which, no_subject},
     subject::ANY_CONTEXT,
@@ -258,15 +259,15 @@ impl Request {
             None => None,
         };
         let judged = state.candidate(subject, &draft).and_then(|new| match named {
-            Some(versions) => Ok(state.objections(subject, &new, &versions)),
-            None if state.has(subject, &draft, &new) => Ok(Vec::new()),
+            Some(versions) => compared(|| state.objections(subject, &new, &versions)),
+            None if searched(|| state.has(subject, &draft, &new).then_some(()))?.is_some() => Ok(Vec::new()),
             None => {
                 state.check_possible(subject, &new)?;
-                Ok(state.objections(subject, &new, &state.rivals(subject, &new)))
+                compared(|| state.objections(subject, &new, &state.rivals(subject, &new)))
             }
         });
         let messages = match judged {
-            Err(error) if self.flag("verbose") => vec![error.message],
+            Err(error) if self.flag("verbose") && error.code != Code::REQUEST_TOO_LARGE => vec![error.message],
             judged => judged?,
         };
         Ok(match self.flag("verbose") {

@@ -15,6 +15,7 @@ use super::{
 use crate::{
     ApiError, Caller, Code, Right,
     error::excerpt,
+    memory::{compared, searched},
     record::{Object, int},
     subject,
 };
@@ -187,7 +188,9 @@ impl State {
     pub(crate) fn look_up(&self, subject: &str, draft: &Draft, with_deleted: bool) -> Result<&Arc<Version>, ApiError> {
         self.version(subject, Which::Latest, with_deleted)?;
         let found = match self.candidate(subject, draft) {
-            Ok(new) => self.versions_of(subject, with_deleted).rfind(|version| self.matches(version, draft, &new)),
+            Ok(new) => searched(|| {
+                self.versions_of(subject, with_deleted).rfind(|version| self.matches(version, draft, &new))
+            })?,
             Err(_) if draft.text.as_ref().is_none_or(|text| text.trim().is_empty()) => None,
             Err(error) => Some(self.with_text(subject, draft, with_deleted).ok_or(error)?),
         };
@@ -216,7 +219,9 @@ impl State {
             draft.id.is_none_or(|id| id == version.id) && draft.version.is_none_or(|number| number == version.number)
         };
         let known = match &new {
-            Ok(new) => self.versions_of(subject, false).filter(is_it).rfind(|one| self.matches(one, draft, new)),
+            Ok(new) => {
+                searched(|| self.versions_of(subject, false).filter(is_it).rfind(|one| self.matches(one, draft, new)))?
+            }
             Err(_) => self.with_text(subject, draft, false).filter(is_it),
         };
         if let Some(version) = known {
@@ -287,7 +292,7 @@ impl State {
         if let Some(asked) = draft.version.into_iter().chain(draft.numbered()).find(|asked| *asked != number) {
             return Err(invalid(format!("the next version is {number}, not {asked}")));
         }
-        match self.objections(subject, new, &self.rivals(subject, new)) {
+        match compared(|| self.objections(subject, new, &self.rivals(subject, new)))? {
             lines if lines.is_empty() => Ok(()),
             lines => Err(Code::INCOMPATIBLE
                 .because(format!("The schema is incompatible with subject '{subject}'. {}", lines.join("\n")))),
@@ -356,7 +361,8 @@ impl State {
             return refused(format!("Version {number} of '{subject}' exists, and has the id {}.", other.id));
         }
         if let Some(known) = self.with_id(context, id).next() {
-            let is_it = known.content.is_same(&verbatim) || new.is_some_and(|new| self.matches(known, draft, &new));
+            let is_it = known.content.is_same(&verbatim)
+                || compared(|| new.is_some_and(|new| self.matches(known, draft, &new)))?;
             return match is_it {
                 true => Ok(Arc::clone(&known.content)),
                 false => refused(format!("The id {id} stands for another schema, in subject '{}'.", known.subject)),

@@ -515,3 +515,15 @@ fn a_busy_budget_never_changes_a_verdict() {
     outcomes.dedup();
     assert_eq!(outcomes, [Ok(json!({ "is_compatible": true })), Err(Code::BUSY)]);
 }
+
+#[test]
+fn a_stored_version_that_exceeds_the_request_memory_gives_no_verdict() {
+    let account =
+        |request| budget::Budget::new(budget::Limits { total: request, request, cache: 0, headroom: 0 }).account();
+    let mut bench = Bench::default();
+    let fields = (0..2000).map(|index| format!("f{index}")).collect::<Vec<_>>().join(" ");
+    assert_eq!(account(1 << 30).enter(|| bench.add("s", avro(&fields))), json!(1));
+    for line in ["POST /subjects/s/versions", "POST /compatibility/subjects/s/versions"] {
+        assert_eq!(account(100_000).enter(|| bench.send(line, avro("f0"))), json!(Code::REQUEST_TOO_LARGE.0), "{line}");
+    }
+}

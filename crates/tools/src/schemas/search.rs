@@ -1,5 +1,7 @@
 //! Selects records by their text and their fields, and decodes them before a page cuts them short.
 
+use std::slice;
+
 use budget::Exceeded;
 use client::{
     consumer::ConsumedRecord,
@@ -10,7 +12,7 @@ use protocol::{
     types::{Offset, Timestamp, TopicPartition},
 };
 use registry::{
-    Client,
+    Client, Code,
     codec::{Decoder, Filter, Part, shown},
 };
 
@@ -47,17 +49,27 @@ impl Selector {
     ) -> Result<usize, Exceeded> {
         let bytes = records.iter().map(search::size).sum();
         records.retain(|record| counts.has(record));
-        // After any other error, each record says why it is not decoded.
-        if self.decoder.prepare(&records).await.is_err_and(|error| error.code == registry::Code::BUSY) {
-            return Err(Exceeded::Busy);
-        }
-        for record in records {
+        let (mut records, mut is_prepared) = (records.into_iter(), false);
+        while let Some(record) = records.next() {
+            if !is_prepared {
+                // One record at a time, because each may name another large schema.
+                let mut prepared = self.decoder.prepare(slice::from_ref(&record)).await;
+                if prepared.as_ref().is_err_and(|error| ![Code::BUSY, Code::REQUEST_TOO_LARGE].contains(&error.code)) {
+                    // The registry is unavailable. A batch waits for it once, and not once for each id.
+                    prepared = self.decoder.prepare(records.as_slice()).await;
+                    is_prepared = prepared.as_ref().is_err_and(|error| error.code != Code::REQUEST_TOO_LARGE);
+                }
+                // After any other error, each record says why it is not decoded.
+                if prepared.is_err_and(|error| error.code == Code::BUSY) {
+                    return Err(Exceeded::Busy);
+                }
+            }
             let (is_taken, failure) = budget::watch(|| self.takes(&record));
             self.text.clear();
             self.text.shrink_to(1 << 20);
             if !is_taken {
                 // The text may be in what could not be decoded.
-                failure.map_or(Ok(()), Err)?;
+                failure.or_else(|| self.decoder.memory_failure(&record)).map_or(Ok(()), Err)?;
                 continue;
             }
             let mut lease = budget::reserve(RECORD_BYTES + record.headers.len() * HEADER_BYTES)?;
