@@ -60,12 +60,14 @@ impl Publisher {
         result
     }
 
-    /// Whether one call of [`in_broker`](Self::in_broker) has blocked the active controller for too long. A slow
-    /// decision never counts, because it would be just as slow on the next controller.
+    /// Whether one call of [`in_broker`](Self::in_broker) has lasted too long for an active controller. The time
+    /// before the election counts, so a stuck node that wins again resigns at once.
+    ///
+    /// A slow decision never counts, because it would be just as slow on the next controller.
     pub(crate) fn blocks_controller(&self, is_active: bool, now: Monotonic) -> bool {
         let progress = &mut *self.progress.lock();
-        progress.blocks_since = (is_active && progress.is_in_broker).then(|| progress.blocks_since.unwrap_or(now));
-        progress.blocks_since.is_some_and(|since| since.plus_ms(BLOCKED_MAX_MS) <= now)
+        progress.blocks_since = progress.is_in_broker.then(|| progress.blocks_since.unwrap_or(now));
+        is_active && progress.blocks_since.is_some_and(|since| since.plus_ms(BLOCKED_MAX_MS) <= now)
     }
 }
 
@@ -82,7 +84,8 @@ mod tests {
         publisher.in_broker(|| assert!(!blocks(true, 100) && !blocks(true, 129)));
         publisher.in_broker(|| {
             assert!(!blocks(true, 130) && blocks(true, 160));
-            assert!(!blocks(false, 161) && !blocks(true, 162));
+            assert!(!blocks(false, 161) && blocks(true, 162));
         });
+        publisher.in_broker(|| assert!(!blocks(false, 200) && blocks(true, 230)));
     }
 }
