@@ -118,6 +118,22 @@ impl Salvage {
         self.batches.values().map(|(_, end)| *end).max()
     }
 
+    /// The length of `batches` up to the first one at whose offsets the salvaged log already had a later epoch. That one
+    /// is from a former leader's branch, which the salvage cannot continue.
+    #[must_use]
+    pub fn compatible_len(&self, batches: &[u8]) -> usize {
+        let mut len = 0;
+        while let Some(batch) = batch_at(batches, len) {
+            let epoch_end = (batch.partition_leader_epoch, Offset(i64::MAX));
+            let later = self.batches.range::<LogEnd>(epoch_end..).next();
+            if later.is_some_and(|(end, _)| end.1 <= batch.next_offset()) {
+                break;
+            }
+            len += batch.bytes().len();
+        }
+        len
+    }
+
     /// Lets an epoch that begins right after a snapshot continue it, although the batch before is unreadable.
     pub fn attach_to_snapshot(&mut self, end: LogEnd) {
         if let Some(batch) = self.batches.remove(&(LeaderEpoch::NONE, end.1)).filter(|(_, own)| own.0 > end.0) {
@@ -143,6 +159,18 @@ mod tests {
 
     use super::*;
     use crate::batches::{Place, control_batch, data_batch};
+
+    #[test]
+    fn batches_of_a_stale_branch_are_incompatible() {
+        let batch = |epoch, offset| {
+            let place = Place { base_offset: Offset(offset), epoch: LeaderEpoch(epoch), timestamp: Timestamp(0) };
+            data_batch(place, &["x"])
+        };
+        let salvage = Salvage::new([batch(2, 5), batch(2, 6)].concat(), &[]);
+        for (epoch, count) in [(1, 1), (2, 2), (3, 2)] {
+            assert_eq!(salvage.compatible_len(&[batch(1, 3), batch(epoch, 4)].concat()), count * batch(1, 3).len());
+        }
+    }
 
     #[test]
     fn every_flipped_bit_is_found_and_only_unchanged_batches_are_salvaged() {

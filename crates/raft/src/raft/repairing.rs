@@ -164,6 +164,9 @@ impl Raft {
         self.probed(now, peer, response, effects);
         if let Answer::Records { mut bytes, .. } = answer {
             bytes.truncate(intact_len(&bytes, self.log.end(), &[], Some(self.election.epoch)));
+            if let Some(repair) = &self.repair {
+                bytes.truncate(repair.loss.salvage.compatible_len(&bytes));
+            }
             self.append_repaired(bytes, effects);
         }
     }
