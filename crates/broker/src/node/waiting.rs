@@ -24,7 +24,7 @@ impl Node {
         let advice = authorizer.and_then(|authorizer| authorizer.advice());
         // A node without room neither stands for election nor joins.
         let waits = self.start.retry_at.lock().map(|_| self.quorum.advice_for_room());
-        let more = waits.or_else(|| self.quorum.why_no_room()).into_iter().chain(self.repair_status()).chain(advice);
+        let more = waits.or_else(|| self.quorum.why_no_room()).into_iter().chain(advice).chain(self.repair_status());
         more.fold(self.why_not_up(), |said, more| format!("{said}. Also, {more}"))
     }
 
@@ -69,9 +69,11 @@ impl Node {
 
     fn repair_status(&self) -> Option<String> {
         let lost = self.quorum.lost_offsets()?;
+        let first = if self.authorizer.is_some() { "List all controllers in super.users on each. " } else { "" };
         Some(format!(
             "this node's metadata log is corrupt: it is intact up to offset {} of {}, and needs the rest from a \
-             controller. Start all controllers. If that does not help, see \"Corrupt metadata\" in docs/clusters.md",
+             controller. {first}Start all controllers, with this release of Milena. If that does not help, \
+             see \"Corrupt metadata\" in docs/clusters.md",
             lost.start, lost.end
         ))
     }
