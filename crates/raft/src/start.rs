@@ -13,6 +13,9 @@
 //! above it are a torn write that nobody relies on. Apache Kafka and earlier releases do not update the mark. After
 //! they may have run, it is only a lower bound, and no invalid bytes count as a torn write.
 //!
+//! If Kafka took over from a killed node, the only sign is an epoch or a snapshot beyond the mark. A sole voter never
+//! leaves these. A follower can, in a power cut, so it recovers, but does not insist on records that may exist nowhere.
+//!
 //! Source: R. Alagappan and others, "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018, for the idea.
 
 use protocol::{
@@ -72,6 +75,8 @@ pub struct DurableState {
     pub salvage_end: Option<LogEnd>,
     /// The start of the log, if no intact snapshot has the records before it.
     pub detached_start: Option<Offset>,
+    /// The end of the latest intact snapshot.
+    pub snapshot_end: Offset,
     /// The end of the latest snapshot, if that is corrupt.
     pub corrupt_snapshot: Option<LogEnd>,
     /// Whether an earlier start had to recover, and no [`Effect::Recovered`](crate::Effect::Recovered) followed.
@@ -102,6 +107,8 @@ pub struct StartMode {
     pub repair_until: Option<LogEnd>,
     /// Whether it gives up bytes that may be more than a torn write.
     pub discards: bool,
+    /// Whether an operator has accepted a loss in vain, because the lost records name the other voters.
+    pub cannot_accept_loss: bool,
 }
 
 /// Why a voter cannot know what it has promised.
@@ -140,7 +147,15 @@ impl DurableState {
     fn is_mark_current(&self) -> bool {
         let Stored::Valid(mark) = self.synced else { return false };
         let saved = self.committed.valid().map(|(_, offset)| offset).max(self.recovery_point);
-        saved <= Some(mark.end.1) && (!mark.is_closed || self.salvage_end == Some(mark.end))
+        saved <= Some(mark.end.1)
+            && (!mark.is_closed || self.salvage_end == Some(mark.end))
+            && (mark.has_other_voters || !self.suggests_other_writer())
+    }
+
+    /// Whether there are salvaged batches beyond the sync mark, along with a later epoch or snapshot.
+    fn suggests_other_writer(&self) -> bool {
+        let (Stored::Valid(mark), Some((epoch, offset))) = (self.synced, self.salvage_end) else { return false };
+        offset > mark.end.1 && (epoch > mark.end.0 || self.snapshot_end > mark.end.1)
     }
 
     /// How far a log that now ends at `end` has reached at least, if that is further.
@@ -166,7 +181,9 @@ pub fn decide_start(disk: &DurableState, log: &ControlState, config: &Config) ->
     let sees_loss = !bugs::on("corrupt-metadata-counts-as-torn");
     let former_end = disk.former_end(end).filter(|_| sees_loss);
     let is_suspect = former_end.is_some() || disk.has_invalid_tail || disk.recovery_point > Some(end.1);
-    let has_unknown_loss = is_suspect && !disk.is_mark_current() && sees_loss;
+    let has_gap = disk.has_invalid_tail && disk.salvage_end.is_some_and(|salvaged| salvaged.1 > end.1);
+    let doubts_mark = !disk.is_mark_current() || has_gap && disk.suggests_other_writer();
+    let has_unknown_loss = is_suspect && doubts_mark && sees_loss;
 
     let knows_nobody = voters.is_empty() && config.bootstrap_servers == 0;
     let names_only_itself = !voters.is_empty() && voters.iter().all(|voter| voter.key.id == local.id);
@@ -176,8 +193,8 @@ pub fn decide_start(disk: &DurableState, log: &ControlState, config: &Config) ->
         && disk.synced.valid().is_some_and(|mark| mark.has_other_voters);
     let is_alone = knows_nobody || names_only_itself && !has_lost_voters;
     // The driver creates `committed` before `synced`. A voter that has lost the others would found a second quorum.
-    let accepts_loss =
-        former_end.is_some() && disk.committed == Stored::Absent && disk.synced != Stored::Absent && !has_lost_voters;
+    let is_loss_confirmed = former_end.is_some() && disk.committed == Stored::Absent && disk.synced != Stored::Absent;
+    let accepts_loss = is_loss_confirmed && !has_lost_voters;
     let repair_until = former_end.filter(|_| !accepts_loss);
 
     if is_controller && is_alone {
@@ -217,6 +234,7 @@ pub fn decide_start(disk: &DurableState, log: &ControlState, config: &Config) ->
     Ok(StartMode {
         recovery: reason.filter(|_| is_controller && !is_alone && !bugs::on("forgetful-voter-counts")),
         repair_until,
-        discards: accepts_loss || has_unknown_loss && repair_until.is_none(),
+        discards: accepts_loss || (has_unknown_loss || has_gap) && repair_until.is_none(),
+        cannot_accept_loss: is_loss_confirmed && has_lost_voters,
     })
 }

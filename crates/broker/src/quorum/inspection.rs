@@ -96,6 +96,7 @@ impl Inspection {
         let reattached = salvage.continuing(control.end(), usize::MAX);
         load_batches(&mut control, &reattached)?;
         state.has_invalid_tail = len < tail.bytes.len();
+        state.snapshot_end = from.1;
         state.salvage_end = salvage.end();
         state.detached_start = Some(tail.offset).filter(|start| *start > from.1);
 

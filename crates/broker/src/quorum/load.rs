@@ -215,6 +215,12 @@ fn log_start(found: &Inspection, mode: StartMode) {
         let file = found.dir.join(files::DISCARDED);
         tracing::warn!(%end, saved_in = %file.display(), "discarding the end of the metadata log, which may have been committed");
     }
+    if mode.cannot_accept_loss {
+        tracing::error!(
+            "milena.committed was deleted, but this node cannot accept the loss: the lost records name the other \
+             voters, so it would form a second quorum. See \"Corrupt metadata\" in docs/clusters.md"
+        );
+    }
     if let Some(reason) = mode.recovery {
         let reason = match reason {
             RecoveryReason::NewVoters => "has a new list of voters",

@@ -129,8 +129,33 @@ fn a_voter_that_has_lost_the_records_which_added_the_others_does_not_elect_itsel
     let synced = Valid(SyncMark { end: LONGER, has_other_voters: true, is_closed: false });
     for disk in all_disks(true) {
         if disk.synced == synced && disk.static_voters == StaticVoters::Unchanged {
+            let mode = decide_start(&disk, &replica.0, &replica.1).unwrap();
+            assert_eq!(mode.cannot_accept_loss, disk.committed == Absent, "{disk:?}");
             let raft = start(&disk, &replica).unwrap();
             assert!(!raft.is_leader() && !raft.is_sole_voter(), "{disk:?}");
         }
+    }
+}
+
+#[test]
+fn a_gap_is_no_torn_write_if_an_epoch_or_a_snapshot_lies_beyond_the_mark() {
+    let end = (EPOCH, Offset::ZERO);
+    for (epoch, snapshot_end, is_torn) in [(1, 0, true), (2, 0, false), (1, 1, false)] {
+        let decide = |voters: &str, has_other_voters| {
+            let disk = DurableState {
+                election: Valid(ElectionState { epoch: LeaderEpoch(epoch), leader: None, voted: None }),
+                synced: Valid(SyncMark { end, has_other_voters, is_closed: false }),
+                committed: Valid(end),
+                has_invalid_tail: true,
+                salvage_end: Some((LeaderEpoch(epoch), LONGER.1)),
+                snapshot_end: Offset(snapshot_end),
+                ..DurableState::default()
+            };
+            let (log, config) = replica(voters, false);
+            decide_start(&disk, &log, &config)
+        };
+        assert_eq!(decide("1@a:1", false).is_ok(), is_torn);
+        let mode = decide("1@a:1,2@b:1,3@c:1", true).unwrap();
+        assert_eq!((mode.recovery.is_none(), mode.repair_until, mode.discards), (is_torn, None, true));
     }
 }
