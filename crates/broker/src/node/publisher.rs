@@ -11,6 +11,9 @@ use crate::notify::Notify;
 /// How long the broker's work on a single change may block the active controller on the same node.
 const BLOCKED_MAX_MS: u64 = 30_000;
 
+/// How long even a stuck node leads. The other voters may need its records before one of them can win.
+const LEADS_MIN_MS: u64 = 1000;
+
 #[derive(Debug, Default)]
 struct Progress {
     applied: Offset,
@@ -19,6 +22,7 @@ struct Progress {
     stalled_since: Option<Monotonic>,
     is_in_broker: bool,
     blocks_since: Option<Monotonic>,
+    leads_since: Option<Monotonic>,
 }
 
 /// See the [module](self).
@@ -61,13 +65,15 @@ impl Publisher {
     }
 
     /// Whether one call of [`in_broker`](Self::in_broker) has lasted too long for an active controller. The time
-    /// before the election counts, so a stuck node that wins again resigns at once.
+    /// before the election counts, so a stuck node that wins again soon resigns.
     ///
     /// A slow decision never counts, because it would be just as slow on the next controller.
     pub(crate) fn blocks_controller(&self, is_active: bool, now: Monotonic) -> bool {
         let progress = &mut *self.progress.lock();
         progress.blocks_since = progress.is_in_broker.then(|| progress.blocks_since.unwrap_or(now));
-        is_active && progress.blocks_since.is_some_and(|since| since.plus_ms(BLOCKED_MAX_MS) <= now)
+        progress.leads_since = is_active.then(|| progress.leads_since.unwrap_or(now));
+        progress.leads_since.is_some_and(|since| since.plus_ms(LEADS_MIN_MS) <= now)
+            && progress.blocks_since.is_some_and(|since| since.plus_ms(BLOCKED_MAX_MS) <= now)
     }
 }
 
@@ -84,8 +90,8 @@ mod tests {
         publisher.in_broker(|| assert!(!blocks(true, 100) && !blocks(true, 129)));
         publisher.in_broker(|| {
             assert!(!blocks(true, 130) && blocks(true, 160));
-            assert!(!blocks(false, 161) && blocks(true, 162));
+            assert!(!blocks(false, 161) && !blocks(true, 162) && blocks(true, 163));
         });
-        publisher.in_broker(|| assert!(!blocks(false, 200) && blocks(true, 230)));
+        publisher.in_broker(|| assert!(!blocks(false, 200) && !blocks(true, 229) && blocks(true, 230)));
     }
 }
