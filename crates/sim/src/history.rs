@@ -94,6 +94,8 @@ pub(crate) struct History {
     pub(crate) a_disk_failed: bool,
     /// Whether a disk was ever full, so that records may have been refused.
     pub(crate) a_disk_was_full: bool,
+    /// Whether a replica ever lost the end of its log, so that it may have been offline while it led.
+    pub(crate) a_log_lost_its_end: bool,
     /// Whether a full disk has ever had no reserve left either, so that commits may have been refused.
     pub(crate) a_reserve_ran_out: bool,
     /// Whether nodes may lack descriptors, so that requests may be refused.
@@ -169,7 +171,11 @@ impl History {
         match code {
             ErrorCode::FENCED_LEADER_EPOCH => true,
             ErrorCode::KAFKA_STORAGE_ERROR => {
-                self.a_disk_failed || self.a_disk_was_full || self.the_store_failed || self.files_are_scarce
+                self.a_disk_failed
+                    || self.a_disk_was_full
+                    || self.a_log_lost_its_end
+                    || self.the_store_failed
+                    || self.files_are_scarce
             }
             ErrorCode::NOT_LEADER_OR_FOLLOWER if self.has_tiers => true,
             // As in Apache Kafka, a coordinator that cannot write says that it is none.
