@@ -331,7 +331,8 @@ impl Replicas {
                 ),
             );
         }
-        Arc::new(PartitionConfig::new(topic, retention, producer_id_expiration_ms, lag_max, remote))
+        let grace_clock = Arc::clone(&self.urgent.grace_clock);
+        Arc::new(PartitionConfig::new(topic, retention, grace_clock, producer_id_expiration_ms, lag_max, remote))
     }
 
     pub(crate) fn fetchers_per_leader(&self, image: &Image) -> usize {

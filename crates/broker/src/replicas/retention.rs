@@ -12,6 +12,8 @@
 //!
 //! Source: Kafka `LogManager.cleanupLogs`, which only has the checks.
 
+use std::sync::Arc;
+
 use metadata::config::{TopicConfig, retention::RetentionSchedule};
 use parking_lot::Mutex;
 use protocol::{
@@ -24,6 +26,8 @@ use super::{Replicas, partition::Partition};
 use crate::stall::LockTimeout;
 
 mod grace;
+
+pub(super) use grace::GraceClock;
 
 /// So many looks at a log are a second apart, and later ones [`REST_MS`].
 const QUICK_LOOKS: u32 = 10;
@@ -51,6 +55,7 @@ pub(super) struct Urgent {
     crowded_at: Mutex<Monotonic>,
     /// By topic id. Each partition's config has a copy.
     schedules: Mutex<SortedMap<Uuid, RetentionSchedule>>,
+    pub(super) grace_clock: Arc<GraceClock>,
 }
 
 impl Urgent {
@@ -152,7 +157,8 @@ impl Replicas {
         *due = now.plus_ms(REST_MS);
         for partition in self.topics.responsive() {
             let (config, Some(dir)) = (partition.config(), partition.dir()) else { continue };
-            let skips_grace = dir.space.is_nearly_full() && config.retention.is_delayed(now);
+            let skips_grace =
+                dir.space.is_nearly_full() && config.retention.is_delayed(self.urgent.grace_clock.at(now));
             if skips_grace || config.remote.is_some() && dir.space.is_crowded() {
                 self.urgent.add(&partition);
             }

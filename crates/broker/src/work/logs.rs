@@ -40,6 +40,12 @@ impl Worker for Logs {
         replicas.tell_damage();
         replicas.look_at_space(now);
         replicas.give_way(now);
+        if node.quorum.is_alone() {
+            // No other node can change the metadata.
+            replicas.advance_grace_clock(Monotonic(u64::MAX));
+        } else if node.broker.membership.is_in_touch(now.mono) {
+            replicas.advance_grace_clock(now.mono);
+        }
         if replicas.may_open_late(now) {
             node.notifies.loading.notify_one();
         }

@@ -23,7 +23,7 @@ use replication::{
 use storage::{LocalRetention, Log, LogConfig};
 
 use super::{Inner, Partition, Term};
-use crate::replicas::remote::RemoteLogManager;
+use crate::replicas::{remote::RemoteLogManager, retention::GraceClock};
 
 /// The limit on the decompressed size of a batch, where the broker has to look inside.
 const DECOMPRESSED_BYTES_MAX: usize = 256 * 1024 * 1024;
@@ -35,6 +35,7 @@ pub struct PartitionConfig {
     pub topic: TopicConfig,
     /// Which records may be deleted. During a grace period, this is looser than `topic`.
     pub retention: RetentionSchedule,
+    grace_clock: Arc<GraceClock>,
     /// The rules for produced batches.
     pub rules: Rules,
     /// After how long a silent producer is forgotten: `producer.id.expiration.ms`.
@@ -48,9 +49,10 @@ pub struct PartitionConfig {
 impl PartitionConfig {
     /// Combines a topic's configuration with settings of the broker.
     #[must_use]
-    pub fn new(
+    pub(in crate::replicas) fn new(
         topic: TopicConfig,
         retention: RetentionSchedule,
+        grace_clock: Arc<GraceClock>,
         producer_id_expiration_ms: i64,
         lag_max: Duration,
         remote: Option<Arc<RemoteLogManager>>,
@@ -83,7 +85,7 @@ impl PartitionConfig {
             },
             decompressed_bytes_max: DECOMPRESSED_BYTES_MAX,
         };
-        Self { topic, retention, rules, producer_id_expiration_ms, lag_max, remote }
+        Self { topic, retention, grace_clock, rules, producer_id_expiration_ms, lag_max, remote }
     }
 
     /// Whether segments are copied to the remote store.
@@ -153,7 +155,8 @@ impl Partition {
     /// The retention policy that this replica enforces now.
     pub(crate) fn retention_policy(&self, now: Monotonic) -> RetentionPolicy {
         let is_nearly_full = self.dir().is_some_and(|dir| dir.space.is_nearly_full());
-        self.config.load().retention.enforced(now, is_nearly_full)
+        let config = self.config.load();
+        config.retention.enforced(config.grace_clock.at(now), is_nearly_full)
     }
 
     /// Gives the log the limits of that policy. Call this before deleting or compacting, under the same lock.

@@ -4,6 +4,8 @@
 //! Schedules are not persisted. A starting broker cannot tell when the configs last changed, in the metadata or in its
 //! own file, so it waits one full period.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use metadata::{
     Image,
     config::{
@@ -20,7 +22,23 @@ use protocol::{
 
 use crate::replicas::Replicas;
 
+/// The time by which grace periods end. It stops while the broker is paused or cut off from the controller, because the
+/// operator may have corrected the config meanwhile.
+#[derive(Debug, Default)]
+pub(in crate::replicas) struct GraceClock(AtomicU64);
+
+impl GraceClock {
+    pub(in crate::replicas) fn at(&self, now: Monotonic) -> Monotonic {
+        if bugs::on("stale-broker-ends-grace") { now } else { now.min(Monotonic(self.0.load(Ordering::Acquire))) }
+    }
+}
+
 impl Replicas {
+    /// Notes that this broker's metadata is current until `time`.
+    pub(crate) fn advance_grace_clock(&self, time: Monotonic) {
+        self.urgent.grace_clock.0.store(time.0, Ordering::Release);
+    }
+
     fn grace_ms(&self) -> u64 {
         if bugs::on("retention-has-no-grace") {
             return 0;
@@ -70,6 +88,7 @@ impl Replicas {
 
     /// The topics whose enforced policy has become stricter since the last call.
     pub(super) fn end_grace_periods(&self, now: Monotonic) -> Vec<Uuid> {
+        let now = self.urgent.grace_clock.at(now);
         let mut schedules = self.urgent.schedules.lock();
         schedules.iter_mut().filter_map(|(id, schedule)| schedule.expire(now).then_some(*id)).collect()
     }

@@ -17,6 +17,7 @@ use super::{TINY, start_of};
 use crate::{
     cluster::{Cluster, is_agreed},
     configs::{BROKER, SET, TOPIC, alter, value},
+    following,
     node::TestNode,
     requests::{START, fetch_partition, fetch_request, led_by_each, only_fetched, only_produced, produce_request},
     tiers::{self, changed_configs},
@@ -150,6 +151,33 @@ fn a_leader_change_does_not_shorten_the_grace_period() {
         let fetched = cluster.ask(1, 12, &fetch_request(&[("t", &[fetch_partition(0, 0)])]));
         assert_eq!(only_fetched(fetched).error_code, expected);
     }
+}
+
+#[test]
+fn a_broker_that_missed_the_correction_does_not_enforce_the_mistake() {
+    fn scenario() {
+        let mut cluster = Cluster::new(3, &[("log.retention.check.interval.ms", "11000"), ("log.retention.ms", "-1")]);
+        cluster.until("a cluster of three", is_agreed);
+        let controller = cluster.controller().expect("there is one");
+        let stale = (controller + 1) % 3;
+        following::create(&mut cluster, 1, &[TINY]);
+        for _ in 0..3 {
+            let produced = cluster.ask(0, 11, &produce_request(-1, &[(following::TOPIC, 0, month_old_record())]));
+            assert_eq!(only_produced(produced).error_code, ErrorCode::NONE);
+        }
+        cluster.ask(controller, 1, &changed_configs(following::TOPIC, &[("retention.ms", "1000")]));
+        cluster.pass(1000);
+        cluster.pause(stale, true);
+        // It stays cut off when it resumes.
+        (0..3).filter(|other| *other != stale).for_each(|other| cluster.cut(stale, other, true));
+        cluster.ask(controller, 1, &changed_configs(following::TOPIC, &[FOREVER]));
+        cluster.pass(11_000);
+        cluster.pause(stale, false);
+        cluster.pass(3000);
+        assert_eq!(following::replica(&cluster, stale).log_start().0, 0);
+    }
+    scenario();
+    protocol::bugs::are_noticed(&[("stale-broker-ends-grace", scenario)]);
 }
 
 #[test]
