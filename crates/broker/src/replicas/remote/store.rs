@@ -232,7 +232,8 @@ impl RemoteStore {
 
     /// The error for a copy that failed verification.
     pub(super) fn corrupt(&self, copy: &CopyName, corruption: Corruption) -> StoreError {
-        StoreError::Lost { file: self.path(copy, "log"), reason: Some(corruption.to_string()) }
+        let reason = format!("{corruption}; this broker keeps its local segment, but only a leader uploads it again");
+        StoreError::Lost { file: self.path(copy, "log"), reason: Some(reason) }
     }
 
     /// Checks that the disk of the store has room for `bytes`. It may be the one with the logs.

@@ -41,7 +41,7 @@ pub(crate) async fn confirm(
     if plan.may_lose_records() {
         match plan.grace {
             Grace::Millis(ms) => note!(
-                "Deletion starts {} after the change. Restore the config before then to keep the records.",
+                "Deletion starts {} after the change. A looser config before then keeps the records.",
                 human::duration(ms)
             ),
             Grace::Skipped => note!("A broker's disk is nearly full, so deletion may start within seconds."),

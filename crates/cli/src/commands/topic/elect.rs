@@ -130,7 +130,7 @@ fn print_losses(out: &mut Out, plan: &ElectPlan) -> Result<()> {
     out.table(&table, 0)?;
     out.line("")?;
     out.line("All records from these offsets on are lost, also acknowledged ones. Only the")?;
-    out.line("brokers that are down know how many there are. If they return, they delete them.")?;
+    out.line("brokers that are down know how many there are. If they return, they truncate their logs.")?;
     out.line("If the new leader has led before, the loss may begin earlier.")?;
     out.line("Records that were trimmed meanwhile may come back.")?;
     if losses().any(|(_, loss)| loss.is_tiered && loss.ends.iter().any(|end| *end != Some(Offset::ZERO))) {
