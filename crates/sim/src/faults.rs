@@ -39,7 +39,7 @@ impl World {
         if self.hosts[host].node.is_none() || self.hosts[host].dying.is_some() {
             return Ok(());
         }
-        if self.open_files_fault(host) {
+        if self.open_files_fault(host) || self.may_restore_during_downtime()? {
             return Ok(());
         }
         if self.store_fault(host) || self.is_cluster() && (self.hosts[host].is_paused || self.cluster_fault(host)) {

@@ -124,10 +124,10 @@ fn all_that_runs_beside_requests_is_simulated() {
 /// topics, and goes by ACLs.
 const BUGS: [(&str, usize, bool, u64); 5] = [
     ("removed-acl-counts", 1, false, 0),
-    ("metadata-log-begins-behind-snapshot", 1, false, 6),
+    ("metadata-log-begins-behind-snapshot", 1, false, 9),
     ("incomplete-copies-count", 1, false, 16),
-    ("last-leader-empties-others", 3, true, 12),
-    ("forgetful-voter-counts", 3, true, 0),
+    ("last-leader-empties-others", 3, true, 13),
+    ("forgetful-voter-counts", 3, true, 1),
 ];
 
 #[test]
@@ -148,14 +148,14 @@ fn some_run_finds_a_transaction_that_is_not_aborted_behind_the_last_copy() {
 
 #[test]
 fn some_run_finds_corrupt_metadata_that_counts_as_a_torn_write() {
-    find("corrupt-metadata-counts-as-torn", 2, Options { hosts: 3, ..Options::default() });
+    find("corrupt-metadata-counts-as-torn", 11, Options { hosts: 3, ..Options::default() });
 }
 
 #[test]
 fn some_run_finds_a_replica_that_leads_without_the_end_of_its_log() {
     let options = Options { hosts: 3, power_cuts: false, ..Options::default() };
-    find("replica-with-lost-end-leads", 0, options);
-    find("lost-end-is-accepted-at-once", 0, options);
+    find("replica-with-lost-end-leads", 1, options);
+    find("lost-end-is-accepted-at-once", 1, options);
 }
 
 #[test]

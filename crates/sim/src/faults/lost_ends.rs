@@ -13,13 +13,48 @@ use storage::{
 };
 
 use super::World;
+use crate::{
+    host::{Death, Host},
+    world::Event,
+};
 
 impl World {
     /// Some replicas of a node that is about to start may lose their ends.
     pub(super) fn may_lose_log_ends(&mut self, host: usize) {
-        if self.hosts.len() < 3 || self.hosts[host].is_full || self.faults.u8(..3) > 0 {
-            return;
+        if self.hosts.len() >= 3 && !self.hosts[host].is_full && self.faults.u8(..3) == 0 {
+            self.lose_log_ends(host);
         }
+    }
+
+    /// Sometimes stops a healthy cluster, takes the ends of some logs, and starts it again. Returns whether it did.
+    ///
+    /// The controller trusts only nodes that stopped cleanly, and other faults rarely leave a node in that state.
+    pub(super) fn may_restore_during_downtime(&mut self) -> std::result::Result<bool, String> {
+        let is_healthy = |host: &Host| {
+            host.node.as_ref().is_some_and(|node| node.is_up())
+                && !host.is_paused
+                && !host.is_full
+                && !host.may_be_cut_short()
+        };
+        let is_possible = self.options.lost_disks && self.hosts.len() >= 3 && self.hosts.iter().all(is_healthy);
+        if !is_possible || self.stays_down() || self.faults.u8(..8) > 0 {
+            return Ok(false);
+        }
+        self.count("clean restarts of all nodes with lost log ends");
+        for host in 0..self.hosts.len() {
+            self.hosts[host].stop(self.time_ns).map_err(|error| format!("a clean stop failed: {error}"))?;
+            self.die(host, Death::Stop);
+        }
+        drop(self.take_events(|event| matches!(event, Event::Start { .. })));
+        for host in 0..self.hosts.len() {
+            self.lose_log_ends(host);
+            self.hosts[host].start(self.time_ns)?;
+            self.reset_links(host);
+        }
+        Ok(true)
+    }
+
+    fn lose_log_ends(&mut self, host: usize) {
         for i in 0..self.history.topics.len() {
             for p in 0..self.history.topics[i].partitions.len() {
                 let Some(dir) = self.replica_dir(&self.hosts[host].disk, host, (i, p)) else { continue };
