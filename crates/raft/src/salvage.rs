@@ -118,8 +118,8 @@ impl Salvage {
         self.batches.values().map(|(_, end)| *end).max()
     }
 
-    /// The length of `batches` up to the first one at whose offsets the salvaged log already had a later epoch. That one
-    /// is from a former leader's branch, which the salvage cannot continue.
+    /// The length of `batches` up to the first one at whose offsets the salvaged log already had a later epoch. That
+    /// one is from a former leader's branch, which the salvage cannot continue.
     #[must_use]
     pub fn compatible_len(&self, batches: &[u8]) -> usize {
         let mut len = 0;

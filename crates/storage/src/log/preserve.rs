@@ -38,7 +38,8 @@ impl Log {
         truncated
     }
 
-    /// Where the batches from `base` on are kept. The log end and its epoch tell two truncations at the same offset apart.
+    /// Where the batches from `base` on are kept. The log end and its epoch tell two truncations at the same offset
+    /// apart.
     pub(super) fn preserved_path(&self, base: Offset) -> PathBuf {
         let epoch = self.epochs.latest().unwrap_or(LeaderEpoch(0));
         self.dir.join(format!("milena.truncated-{:020}-{}-{epoch}", base.0, self.end))

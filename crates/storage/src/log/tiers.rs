@@ -5,9 +5,9 @@
 //! ```
 //!
 //! The log knows neither the store nor the copies. Its owner says how far the copies reach ([`Log::set_copied`]), and
-//! how far it has verified them in the store ([`Log::set_found`]). Only then may retention delete a segment from the disk.
-//! The start of the log is below the first segment on the disk, so only its checkpoint knows it: that is saved before a
-//! segment goes.
+//! how far it has verified them in the store ([`Log::set_found`]). Only then may retention delete a segment from the
+//! disk. The start of the log is below the first segment on the disk, so only its checkpoint knows it: that is saved
+//! before a segment goes.
 //!
 //! Source: Kafka `UnifiedLog.updateHighestOffsetInRemoteStorage`, `RemoteLogManager.RLMCopyTask`; KIP-405.
 
