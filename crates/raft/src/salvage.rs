@@ -125,7 +125,10 @@ impl Salvage {
         let mut len = 0;
         while let Some(batch) = batch_at(batches, len) {
             let epoch_end = (batch.partition_leader_epoch, Offset(i64::MAX));
-            let later = self.batches.range::<LogEnd>(epoch_end..).next();
+            // The CRC leaves out the epoch, so it only counts where two batches agree on it.
+            let later = self.batches.range::<LogEnd>(epoch_end..).find(|(from, (_, end))| {
+                from.0 == end.0 && self.batches.get(end).is_some_and(|(_, next)| next.0 == end.0)
+            });
             if later.is_some_and(|(end, _)| end.1 <= batch.next_offset()) {
                 break;
             }
@@ -170,6 +173,10 @@ mod tests {
         for (epoch, count) in [(1, 1), (2, 2), (3, 2)] {
             assert_eq!(salvage.compatible_len(&[batch(1, 3), batch(epoch, 4)].concat()), count * batch(1, 3).len());
         }
+        let place = Place { base_offset: Offset(6), epoch: LeaderEpoch(4), timestamp: Timestamp(0) };
+        let change = ControlRecord::LeaderChange { leader: BrokerId(1), voters: vec![], granting: vec![] };
+        let flipped = Salvage::new([batch(3, 5), control_batch(place, &[change]), batch(4, 7)].concat(), &[]);
+        assert_eq!(flipped.compatible_len(&batch(2, 5)), batch(2, 5).len(), "one flipped epoch is no evidence");
     }
 
     #[test]
