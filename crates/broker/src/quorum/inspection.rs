@@ -82,7 +82,7 @@ impl Inspection {
         }
 
         let from = control.end();
-        let tail = log_dir.read_raw_tail(&partition(), from.1)?;
+        let tail = log_dir.read_raw_tail(&partition(), from)?;
         let known = state.synced.valid().map(|mark| mark.end).into_iter().chain(state.committed.valid());
         let (known, epoch) = (known.collect::<Vec<_>>(), state.election.valid().map(|election| election.epoch));
         let is_attached = tail.offset == from.1 && !tail.follows_gap;

@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 
-use protocol::types::{Offset, TopicPartition};
+use protocol::types::{LeaderEpoch, Offset, TopicPartition};
 
 use super::LogDir;
 use crate::{
@@ -49,10 +49,15 @@ impl RawTail {
 
 impl LogDir {
     /// Reads a closed log from offset `from` on, or from an earlier invalid batch that opening it would meet.
+    /// `last_epoch` is the epoch of the record before `from`.
     ///
     /// # Errors
     /// The disk failed.
-    pub fn read_raw_tail(&self, partition: &TopicPartition, from: Offset) -> Result<RawTail, DiskError> {
+    pub fn read_raw_tail(
+        &self,
+        partition: &TopicPartition,
+        (last_epoch, from): (LeaderEpoch, Offset),
+    ) -> Result<RawTail, DiskError> {
         let (disk, dir) = (self.disk(), self.path().join(partition.to_string()));
         let entries = disk.list(&dir).or_else(|error| if error.is_missing() { Ok(Vec::new()) } else { Err(error) })?;
         let bases = entries.iter().filter_map(|entry| match parse_file_name(&entry.name) {
@@ -64,6 +69,7 @@ impl LogDir {
         let bases = &bases[bases.partition_point(|base| *base < recovery_point.min(from)).saturating_sub(1)..];
         let offset = bases.first().copied().unwrap_or(from);
         let mut tail = RawTail { offset, bytes: Vec::new(), follows_gap: false, parts: Vec::new() };
+        let mut previous = None;
         for &base in bases {
             let path = Kind::Log.path(&dir, base);
             let file = disk.open(&path, Open::ReadOnly)?;
@@ -75,8 +81,13 @@ impl LogDir {
                 && let Step::Batch(found) = walk.step()?
                 && found.header.base_offset == tail.offset
                 && found.header.next_offset() <= from
+                // The CRC leaves out the epoch, which only rises, and only at a control batch.
+                && let epoch = found.header.partition_leader_epoch
+                && (previous.unwrap_or(LeaderEpoch(0))..=last_epoch).contains(&epoch)
+                && (found.header.attributes.is_control() || previous.is_none_or(|previous| previous == epoch))
                 && walk.crc_is_valid(&found)?
             {
+                previous = Some(epoch);
                 (tail.offset, position) = (found.header.next_offset(), found.end());
             }
             tail.bytes.resize(index + (size - position) as usize, 0);

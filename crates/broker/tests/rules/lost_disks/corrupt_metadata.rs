@@ -246,14 +246,17 @@ fn the_only_voter_stops_and_keeps_its_log_until_an_operator_accepts_the_loss() {
 
 #[test]
 fn the_only_voter_loses_nothing_if_a_snapshot_covers_the_corrupt_batch() {
-    let node = TestNode::with(&SNAPSHOTS[..1]);
-    node.topic(TOPICS[0], 50, &[]);
-    node.pass_ms(1000);
-    node.topic(TOPICS[1], 1, &[]);
-    let (disk, settings, now) = node.die();
-    corrupt(&disk, TOPICS[0]);
-    let image = TestNode::open(disk, settings, now).unwrap().kill().node.image();
-    assert!(TOPICS[..2].iter().all(|name| image.topics.by_name(name).is_some()));
+    for byte in [70, LEADER_EPOCH_AT + 1, LEADER_EPOCH_AT + 3] {
+        let node = TestNode::with(&SNAPSHOTS[..1]);
+        node.topic(TOPICS[0], 50, &[]);
+        node.pass_ms(1000);
+        node.topic(TOPICS[1], 1, &[]);
+        let (disk, settings, now) = node.die();
+        disk.flip_bit(&segment(), batch_of(&disk, TOPICS[0]) + byte, 0);
+        let node = TestNode::open(disk, settings, now).unwrap().kill();
+        assert!(TOPICS[..2].iter().all(|name| node.node.image().topics.by_name(name).is_some()));
+        assert!(node.disk.size(&segment()).is_err(), "byte {byte}: followers could fetch the corrupt batch");
+    }
 }
 
 #[test]
