@@ -1,6 +1,6 @@
 // An OpenID provider on loopback, with and without TLS. Arguments: its folder, its two ports, and a name for its keys.
 
-import { createPublicKey, generateKeyPairSync, type KeyObject } from "node:crypto";
+import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from "node:crypto";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { createServer as createTlsServer } from "node:https";
@@ -11,12 +11,17 @@ const [home, port, tlsPort, generation]: string[] = process.argv.slice(2);
 function keys(): object[] {
   const file = `${home}/keys-${generation}.json`;
   if (!existsSync(file)) {
+    // Node can deadlock when it exports a key that it has just generated, so each is read back from PEM first.
+    const pem = {
+      publicKeyEncoding: { type: "spki", format: "pem" },
+      privateKeyEncoding: { type: "pkcs8", format: "pem" },
+    } as const;
     const all: KeyObject[] = [
-      generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey,
-      generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey,
-      generateKeyPairSync("ec", { namedCurve: "P-384" }).privateKey,
-      generateKeyPairSync("ed25519").privateKey,
-    ];
+      generateKeyPairSync("rsa", { modulusLength: 2048, ...pem }),
+      generateKeyPairSync("ec", { namedCurve: "P-256", ...pem }),
+      generateKeyPairSync("ec", { namedCurve: "P-384", ...pem }),
+      generateKeyPairSync("ed25519", pem),
+    ].map((pair) => createPrivateKey(pair.privateKey));
     const exported = all.map((key, number) => ({ ...key.export({ format: "jwk" }), kid: `${generation}-${number}` }));
     writeFileSync(file, JSON.stringify(exported));
   }
