@@ -65,7 +65,7 @@ impl Worker for RaftDriver {
                 if !node.quorum.end_commit(&job, result, now) {
                     // The records themselves may have been committed.
                     node.publisher.notify.notify_one();
-                    // There may have been no space for the files next to the log. The timers of raft go on.
+                    // There may have been no space for the files next to the log. Raft timers keep running.
                     let (soonest, latest) = (now.mono.plus_ms(100), now.mono.plus_ms(1000));
                     return Step::Rest(node.quorum.poll_timeout().map_or(latest, |due| due.clamp(soonest, latest)));
                 }

@@ -1,4 +1,4 @@
-//! Corruption of the synced metadata log is never mistaken for a crash, and is repaired from whoever has the records.
+//! Corruption of the synced metadata log is never mistaken for a crash, and is repaired from any intact copy.
 
 use std::path::{Path, PathBuf};
 
