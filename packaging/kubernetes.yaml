@@ -58,7 +58,7 @@ spec:
             matchLabels: {app: milena}
       containers:
         - name: milena
-          image: milena:0.1.0
+          image: milena:0.2.0
           args: [server, --from-env]
           env:
             - name: POD
