@@ -117,9 +117,10 @@ const LAYERS: &[Layer] = &[
     ),
     shell("fault-disk", &["storage"]),
     shell("fuzz", &["protocol", "security", "tls", "schema"]),
-    shell("conformance", &[]),
+    shell("test-ports", &[]),
+    shell("conformance", &["test-ports"]),
     shell("bench", &["protocol", "replication", "conformance"]),
-    shell("xtask", &[]),
+    shell("xtask", &["test-ports", "conformance"]),
 ];
 
 /// Libraries that reach for sockets or the system's random numbers.
