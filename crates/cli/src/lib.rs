@@ -30,7 +30,8 @@ use options::{EXIT_CODES, units};
 
 /// A Rust implementation of Apache Kafka: broker, controller and command line
 #[derive(Debug, Parser)]
-#[command(name = "milena", version, propagate_version = false, disable_help_subcommand = true, after_help = AFTER_HELP)]
+#[command(name = "milena", version = build_info::VERSION_WITH_COMMIT, propagate_version = false)]
+#[command(disable_help_subcommand = true, after_help = AFTER_HELP)]
 struct Cli {
     #[command(subcommand)]
     command: Command,

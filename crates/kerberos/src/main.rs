@@ -51,7 +51,12 @@ fn worker<L: Send + 'static>(work: impl Fn(L, Vec<u8>) + Send + 'static) -> impl
 
 fn main() -> ExitCode {
     let mut arguments = env::args().skip(1);
-    if arguments.next().as_deref() != Some(PROTOCOL) {
+    let first = arguments.next();
+    if matches!(first.as_deref(), Some("--version" | "-V")) {
+        println!("milena-kerberos {}", build_info::VERSION_WITH_COMMIT);
+        return ExitCode::SUCCESS;
+    }
+    if first.as_deref() != Some(PROTOCOL) {
         let version = env!("CARGO_PKG_VERSION");
         eprintln!("milena-kerberos {version} is started by milena of the same version, when that uses GSSAPI");
         return ExitCode::from(2);

@@ -40,7 +40,8 @@ const BLOCKING_THREADS: usize = 2;
 
 /// The second program of Milena; `milena sql` and `milena table` start it
 #[derive(Debug, Parser)]
-#[command(name = "milena-lake", bin_name = "milena", version, disable_help_subcommand = true)]
+#[command(name = "milena-lake", bin_name = "milena", version = build_info::VERSION_WITH_COMMIT)]
+#[command(disable_help_subcommand = true)]
 struct Cli {
     #[command(subcommand)]
     command: Command,

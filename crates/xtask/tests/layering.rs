@@ -45,7 +45,8 @@ const LAYERS: &[Layer] = &[
     shell("tls", &["protocol", "security"]),
     shell("http", &[]),
     shell("identity", &["security", "tls", "http"]),
-    shell("kerberos", &[]),
+    shell("build-info", &[]),
+    shell("kerberos", &["build-info"]),
     shell("providers", &["protocol", "security", "metadata"]),
     pure("budget", &[]),
     shell("client", &["budget", "protocol", "security", "tls", "identity"]),
@@ -75,6 +76,7 @@ const LAYERS: &[Layer] = &[
     shell(
         "lake",
         &[
+            "build-info",
             "protocol",
             "security",
             "tls",
@@ -99,6 +101,7 @@ const LAYERS: &[Layer] = &[
     shell(
         "cli",
         &[
+            "build-info",
             "protocol",
             "security",
             "tls",

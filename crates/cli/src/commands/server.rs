@@ -135,7 +135,13 @@ fn serve(
     needs: &Needs,
     in_words: &dyn Fn(&StartError) -> String,
 ) -> Result<()> {
-    tracing::info!(version = env!("CARGO_PKG_VERSION"), node = config.node_id, pid = std::process::id(), "starting");
+    tracing::info!(
+        version = env!("CARGO_PKG_VERSION"),
+        commit = build_info::COMMIT,
+        node = config.node_id,
+        pid = std::process::id(),
+        "starting"
+    );
     if let Some(dir) = config.log_dirs.iter().find(|dir| volumes::is_of_zookeeper(dir.as_ref(), &config)) {
         anyhow::bail!(
             "{dir} has the data of a cluster with ZooKeeper; migrate it to KRaft with Apache Kafka 3.9 first"

@@ -74,7 +74,8 @@ fn the_logs_tell_the_story_of_an_incident() {
         nodes.push(Running(start(home)));
     }
     logs.wait_for(4, &json!({ "message": "started" }));
-    logs.wait_for(4, &json!({ "message": "starting", "version": env!("CARGO_PKG_VERSION") }));
+    let starting = json!({ "message": "starting", "version": env!("CARGO_PKG_VERSION"), "commit": build_info::COMMIT });
+    logs.wait_for(4, &starting);
     logs.wait_for(4, &json!({ "message": "this is the first start on these log directories" }));
     of(1).any(json!({ "message": "this node is the active controller", "target": STATE }));
     logs.any(json!({ "message": "added a voter", "new": "1,2,3", "principal": "User:node" }));
