@@ -53,8 +53,9 @@ def is_open(port: int) -> bool:
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
-# Below those that the system gives to connections.
-PORTS = iter(range(20_000 + os.getpid() % 40 * 100, 25_000))
+# The test runner reserves this inclusive range, so that concurrent checks never pick the same port.
+FIRST_PORT, LAST_PORT = map(int, os.environ.get("PORTS", "20000-20199").split("-"))
+PORTS = iter(range(FIRST_PORT, LAST_PORT + 1))
 
 
 def free_port() -> int:

@@ -27,8 +27,8 @@ const { WAIT_TIMEOUT, check, children, examine, milena, run, withBrowser } = req
 
 const home = process.argv[4]
 
-// Below those that the system gives to connections.
-const FIRST_PORT = 19_000 + process.pid % 90 * 10
+// The test runner reserves this inclusive range, so that concurrent checks never pick the same port.
+const FIRST_PORT = Number((process.env.PORTS ?? '19000-19199').split('-')[0])
 const [server, issuer] = [`localhost:${FIRST_PORT}`, `http://localhost:${FIRST_PORT + 9}`]
 const consoles = [4, 5].map((port) => `http://localhost:${FIRST_PORT + port}`)
 const SECURITY = 'org.apache.kafka.common.security'

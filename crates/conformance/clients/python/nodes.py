@@ -10,6 +10,9 @@ import time
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
+# The test runner reserves this inclusive range, so that concurrent checks never pick the same port.
+FIRST_PORT, LAST_PORT = map(int, os.environ.get("PORTS", "20000-20199").split("-"))
+
 PROPERTIES = """process.roles=broker,controller
 node.id=1
 listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}
@@ -26,10 +29,7 @@ class Node:
 
     def __init__(self, binary, log, *directories):
         self.log, self.process = log, None
-        # Several programs look for ports at the same time, so each starts at a different one.
-        self.port = 20000 + 2 * (os.getpid() % 5000)
-        while not (is_free(self.port) and is_free(self.port + 1)):
-            self.port = 20000 + (self.port + 2) % 10000
+        self.port = next(port for port in range(FIRST_PORT, LAST_PORT, 2) if is_free(port) and is_free(port + 1))
         self.address = f"127.0.0.1:{self.port}"
         self.command = [binary, "dev", "--data-dir", directories[0], "--port", str(self.port)]
         if len(directories) > 1:
