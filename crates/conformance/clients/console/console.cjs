@@ -63,10 +63,10 @@ async function main (browser) {
   await check('a broker that dies', async () => {
     const page = await browser.newPage()
     await page.goto(url)
-    const { pid } = await (async () => {
-      const found = spawnSync('pgrep', ['-P', String(children[0].pid), '-f', 'node-3'], { encoding: 'utf8' })
-      return { pid: Number(found.stdout.trim()) }
-    })()
+    const found = spawnSync('pgrep', ['-P', String(children[0].pid), '-f', 'node-3'], { encoding: 'utf8' })
+    const pid = Number(found.stdout)
+    // Killing process 0 would kill the whole process group, including other checks.
+    if (!pid) throw new Error('cannot find the process of broker 3')
     process.kill(pid, 'SIGKILL')
     await page.getByRole('heading', { name: /orders.* fewer replicas/ }).waitFor({ timeout: WAIT_TIMEOUT })
     await page.getByText(/Start broker 3/).waitFor({ timeout: WAIT_TIMEOUT })
