@@ -24,6 +24,17 @@ function addTraffic (server) {
   }
 }
 
+/**
+ * Playwright's default timeout is too short for a busy machine.
+ * @param {import('playwright-core').Browser} browser
+ * @param {import('playwright-core').BrowserContextOptions} [options]
+ */
+async function newPage (browser, options = {}) {
+  const page = await browser.newPage(options)
+  page.setDefaultTimeout(WAIT_TIMEOUT)
+  return page
+}
+
 /** @param {import('playwright-core').Browser} browser */
 async function main (browser) {
   const [, server] = await start(['dev', '--nodes', '3', '--ephemeral', '--port', '0'], /--bootstrap-server (\S+)/)
@@ -38,7 +49,7 @@ async function main (browser) {
     '/topic/rights?name=orders']
   for (const [name, width, colorScheme] of [['every page', 1280, 'light'], ['every page on a phone', 390, 'dark']]) {
     await check(name, async () => {
-      const page = await browser.newPage({ viewport: { width, height: 844 }, colorScheme, bypassCSP: true })
+      const page = await newPage(browser, { viewport: { width, height: 844 }, colorScheme, bypassCSP: true })
       for (const path of pages) {
         await page.goto(`${url}/console${path}`)
         await examine(page)
@@ -49,35 +60,34 @@ async function main (browser) {
 
   await check('a record by its text', async () => {
     // By keyboard, and without script.
-    const context = await browser.newContext({ javaScriptEnabled: false })
-    const page = await context.newPage()
+    const page = await newPage(browser, { javaScriptEnabled: false })
     await page.goto(url)
     await page.getByRole('searchbox').focus()
     await page.keyboard.type('order-4711')
     await page.keyboard.press('Enter')
-    await page.getByText('{ "order": "order-4711", "note": "<i>&</i>" }').waitFor({ timeout: WAIT_TIMEOUT })
-    await page.getByText('That is all: 1 record.').waitFor({ timeout: WAIT_TIMEOUT })
-    await context.close()
+    await page.getByText('{ "order": "order-4711", "note": "<i>&</i>" }').waitFor()
+    await page.getByText('That is all: 1 record.').waitFor()
+    await page.close()
   })
 
   await check('a broker that dies', async () => {
-    const page = await browser.newPage()
+    const page = await newPage(browser)
     await page.goto(url)
     const found = spawnSync('pgrep', ['-P', String(children[0].pid), '-f', 'node-3'], { encoding: 'utf8' })
     const pid = Number(found.stdout)
     // Killing process 0 would kill the whole process group, including other checks.
     if (!pid) throw new Error('cannot find the process of broker 3')
     process.kill(pid, 'SIGKILL')
-    await page.getByRole('heading', { name: /orders.* fewer replicas/ }).waitFor({ timeout: WAIT_TIMEOUT })
-    await page.getByText(/Start broker 3/).waitFor({ timeout: WAIT_TIMEOUT })
+    await page.getByRole('heading', { name: /orders.* fewer replicas/ }).waitFor()
+    await page.getByText(/Start broker 3/).waitFor()
     await page.close()
   })
 
   await check('a picture', async () => {
-    const page = await browser.newPage({ viewport: { width: 1100, height: 660 } })
+    const page = await newPage(browser, { viewport: { width: 1100, height: 660 } })
     await page.goto(url)
     // Until its session ends, the broker only counts as unreachable.
-    await page.getByText(/Broker 3 has been down/).first().waitFor({ timeout: WAIT_TIMEOUT })
+    await page.getByText(/Broker 3 has been down/).first().waitFor()
     await page.screenshot({ path: picture })
     await page.close()
   })

@@ -96,6 +96,7 @@ async function startCluster () {
       authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:admin
       offsets.topic.replication.factor=1\noffsets.topic.num.partitions=2\ncontrolled.shutdown.enable=false
       transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\ntransaction.state.log.num.partitions=2
+      transaction.max.timeout.ms=3600000
       milena.web.listener=127.0.0.1:${FIRST_PORT + 3 + id}\nmilena.web.name=Shop\nmilena.web.proxies=127.0.0.1
       milena.web.session.key=${'k'.repeat(32)}\nmilena.web.oidc.issuer=${issuer}\nmilena.web.oidc.name=Example
       milena.web.oidc.client.id=console\nmilena.web.oidc.client.secret=a+b/c`)
@@ -116,7 +117,7 @@ async function startCluster () {
   admin(`schema add typed-value ${home}/order.avsc`)
   admin('topic create typed open')
   for (const round of [0, 1, 2]) {
-    const words = `produce open --transactional-id job-${round} --transaction-timeout 15m -b ${server}`.split(' ')
+    const words = `produce open --transactional-id job-${round} --transaction-timeout 60m -b ${server}`.split(' ')
     children.push(spawn(milena, [...words, ...login], { stdio: ['pipe', 'ignore', 'ignore'] }))
     children.at(-1)?.stdin?.write('never committed\n')
   }
@@ -381,7 +382,8 @@ async function stalePlan (browser) {
   await press(page, 'Show changes')
   admin('topic alter open --set retention.ms=9000000')
   await prints('config describe topic open', /9000000/)
-  await sleep(300)
+  // The console may ask the other broker, and no command shows when that one has the change.
+  await sleep(2000)
   await press(page, 'Apply')
   assert.match(await page.locator('main').innerText(), /nothing was done.*9000000.*8000000/s)
   await prints('config describe topic open', /9000000/)

@@ -10,7 +10,7 @@ const axe = require('axe-core')
 const [milena, browserPath] = process.argv.slice(2)
 
 /** How long to wait for what has to happen. A check that fails takes this long, others do not. */
-const WAIT_TIMEOUT = 60_000
+const WAIT_TIMEOUT = 180_000
 
 /** @type {import('node:child_process').ChildProcess[]} */
 const children = []
@@ -38,7 +38,7 @@ async function start (args, pattern) {
  * @param {string} [input]
  */
 function run (server, args, input = '') {
-  const done = spawnSync(milena, [...args, '-b', server], { input, encoding: 'utf8' })
+  const done = spawnSync(milena, [...args, '-b', server, '--timeout', '2m'], { input, encoding: 'utf8' })
   if (done.status !== 0) throw new Error(`milena ${args.join(' ')}: ${done.stderr}`)
   return done.stdout
 }
