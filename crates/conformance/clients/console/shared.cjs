@@ -3,11 +3,14 @@
 'use strict'
 
 const { spawn, spawnSync } = require('node:child_process')
+const { readFileSync } = require('node:fs')
 const readline = require('node:readline')
 const { chromium } = require('playwright-core')
-const axe = require('axe-core')
 
 const [milena, browserPath] = process.argv.slice(2)
+
+/** Every examined page has to parse this, and the minified build is less than half the size. */
+const AXE_SOURCE = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8')
 
 /** How long to wait for what has to happen. A check that fails takes this long, others do not. */
 const WAIT_TIMEOUT = 180_000
@@ -62,8 +65,9 @@ async function check (name, check) {
  * @param {import('playwright-core').Page} page
  */
 async function examine (page) {
-  await page.evaluate(axe.source)
-  const { violations } = await page.evaluate(() => axe.run())
+  await page.evaluate(AXE_SOURCE)
+  // All rules still run, but axe does not compute a selector for each element that passes.
+  const violations = await page.evaluate(async () => (await window.axe.run({ resultTypes: ['violations'] })).violations)
   const faults = violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join(' ')}`)
   if (faults.length > 0) throw new Error(`${page.url()}: ${faults.join('; ')}`)
   const [width, screen] = await page.evaluate(() => [document.documentElement.scrollWidth, window.innerWidth])
@@ -75,7 +79,8 @@ async function examine (page) {
  * @param {(browser: import('playwright-core').Browser) => Promise<void>} checks
  */
 async function withBrowser (checks) {
-  const browser = await chromium.launch({ executablePath: browserPath, args: ['--no-sandbox'] })
+  // Emulating a GPU costs more CPU than rendering without one.
+  const browser = await chromium.launch({ executablePath: browserPath, args: ['--no-sandbox', '--disable-gpu'] })
   try {
     await checks(browser)
   } catch (error) {
