@@ -65,9 +65,12 @@ async function check (name, check) {
  * @param {import('playwright-core').Page} page
  */
 async function examine (page) {
+  // A live page replaces its content every few seconds, which would detach the elements that axe is checking.
+  const isLive = await page.evaluate(() => 'live' in document.body.dataset && delete document.body.dataset.live)
   await page.evaluate(AXE_SOURCE)
   // All rules still run, but axe does not compute a selector for each element that passes.
   const violations = await page.evaluate(async () => (await window.axe.run({ resultTypes: ['violations'] })).violations)
+  if (isLive) await page.evaluate(() => document.body.setAttribute('data-live', ''))
   const faults = violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join(' ')}`)
   if (faults.length > 0) throw new Error(`${page.url()}: ${faults.join('; ')}`)
   const [width, screen] = await page.evaluate(() => [document.documentElement.scrollWidth, window.innerWidth])
