@@ -6,7 +6,7 @@
 
 const assert = require('node:assert/strict')
 const { spawn, spawnSync } = require('node:child_process')
-const { generateKeyPairSync } = require('node:crypto')
+const { createPrivateKey, generateKeyPairSync } = require('node:crypto')
 const { openSync, writeFileSync } = require('node:fs')
 const { createServer } = require('node:http')
 const { setTimeout: sleep } = require('node:timers/promises')
@@ -55,7 +55,13 @@ async function prints (words, pattern, isWanted = true) {
 /** An OpenID provider, whose own pages for development take any password. */
 async function startProvider () {
   const { default: Provider } = await import(pathToFileURL(require.resolve('oidc-provider')).href)
-  const key = generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey.export({ format: 'jwk' })
+  // Node can deadlock when it exports a key that it has just generated, so the key is read back from PEM first.
+  const { privateKey } = generateKeyPairSync('rsa', {
+    modulusLength: 2048,
+    publicKeyEncoding: { type: 'spki', format: 'pem' },
+    privateKeyEncoding: { type: 'pkcs8', format: 'pem' }
+  })
+  const key = createPrivateKey(privateKey).export({ format: 'jwk' })
   const resourceIndicators = {
     defaultResource: () => 'urn:kafka',
     useGrantedResource: () => true,
