@@ -52,7 +52,7 @@ const provider = new Provider(`http://localhost:${port}`, {
       getResourceServerInfo: (_: unknown, __: string, { clientId }: { clientId: string }): object => ({
         scope: "kafka",
         audience: clientId === "account" ? "account" : "kafka",
-        accessTokenTTL: clientId === "brief" ? 6 : 3600,
+        accessTokenTTL: clientId === "brief" ? 20 : 3600,
         accessTokenFormat: "jwt",
         jwt: { sign: { alg: ALGORITHMS.includes(clientId) ? clientId : "RS256" } },
       }),

@@ -79,9 +79,9 @@ def kerberos(site: Site) -> str:
 
 
 def brief_tickets(site: Site) -> str:
-    """A command's logins last two seconds, and its tickets five."""
-    site.kdc.add("brief", "aes256-sha1", "-maxlife", "5 seconds")
-    node = Node(site, "brief", ["connections.max.reauth.ms=2000"]).start()
+    """A command's logins last four seconds, and its tickets ten."""
+    site.kdc.add("brief", "aes256-sha1", "-maxlife", "10 seconds")
+    node = Node(site, "brief", ["connections.max.reauth.ms=4000"]).start()
     login = site.kdc.client("brief")
     node.ask(login, "topic create orders")
     before = site.kdc.log.read_text().count(f"brief@{REALM} for krbtgt")

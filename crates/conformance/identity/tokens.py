@@ -40,7 +40,7 @@ def has_no_secret(*nodes: Node) -> None:
 
 
 def under_load(site: Site, node: Node) -> None:
-    """Tokens of six seconds, until the node has seen each client renew its login."""
+    """Tokens last 20 seconds and the load 45, so each client has to re-authenticate twice."""
     errors: list[KafkaError] = []
     producer = Producer(
         {
@@ -56,18 +56,18 @@ def under_load(site: Site, node: Node) -> None:
         }
     )
     brief, java, reader = site.provider.client("brief"), Server(site.home / "java.log"), Server(site.home / "read.log")
-    load = ["--topic", "orders", "--num-records", 1400, "--throughput", 100, "--record-size", 10]
+    load = ["--topic", "orders", "--num-records", 900, "--throughput", 20, "--record-size", 10]
     options = ["--bootstrap-server", node.address, "--command-config", site.file(brief)]
     java.launch(*site.java("org.apache.kafka.tools.ProducerPerformance"), *load, *options)
     reader.launch(*node.command(brief, "consume orders --follow"))
     while java.process and java.process.poll() is None:
         producer.produce("orders", b"x")
         producer.poll(0)
-        time.sleep(0.01)
+        time.sleep(0.05)
     producer.produce("orders", b"the last")
     if producer.flush(LIMIT) or errors or "Exception" in java.log.read_text():
         raise Wrong(f"a client has seen an error: {errors} {java.log.read_text()[-600:]}")
-    java.logs("1400 records sent")
+    java.logs("900 records sent")
     reader.logs("the last")
     reader.stop()
 
