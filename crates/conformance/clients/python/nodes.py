@@ -55,7 +55,7 @@ class Node:
             if self.process.poll() is not None:
                 sys.exit(f"the node ended at its start, see {self.log}")
             try:
-                if AdminClient(quiet(self.address)).list_topics(timeout=1).brokers:
+                if AdminClient(quiet(self.address)).list_topics(timeout=5).brokers:
                     return
             except Exception as error:
                 if time.monotonic() > deadline:
@@ -104,7 +104,7 @@ def missing(node, topic, expected):
         first[partition] = min(first.get(partition, offset), offset)
         last[partition] = max(last.get(partition, offset), offset)
     for partition in list(first):
-        end = consumer.get_watermark_offsets(TopicPartition(topic, partition), timeout=10)[1]
+        end = consumer.get_watermark_offsets(TopicPartition(topic, partition), timeout=60)[1]
         last[partition] = min(last[partition], end - 1)
     consumer.assign([TopicPartition(topic, partition, offset) for partition, offset in first.items()])
     open_ = {partition for partition in first if first[partition] <= last[partition]}

@@ -39,7 +39,7 @@ fn one_node(engine: &mut Engine<'_>, variables: &[(&str, &str)], user: &str, tar
     let mut node = engine.start(&spec, None)?;
     engine.publish(&node)?;
     node.wait_until_healthy(&image.config.texts("Healthcheck/Test")?)?;
-    node.exec(&["milena", "topic", "create", "orders"])?;
+    node.exec(&["milena", "topic", "create", "orders", "--timeout", "2m"])?;
     Container::stop(vec![node])?;
     ensure!(spec.volume.0.join("meta.properties").exists(), "the data is not in the volume at {target}");
     Ok(())

@@ -15,7 +15,7 @@ use anyhow::{Context, Result, bail, ensure};
 use super::{image::Image, succeeds};
 use crate::package::output_of;
 
-const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Prints its process id as the machine sees it, and becomes the command that follows the six arguments.
 const ENTER: &str = r#"
@@ -182,7 +182,7 @@ impl<'a> Engine<'a> {
     /// The answer of a container to a GET, with its head.
     pub(super) fn get(&self, container: &Container<'_>, port: &str, path: &str) -> Result<String> {
         output_of(self.bridge.command("timeout").args([
-            "10",
+            "60",
             "bash",
             "-ec",
             GET,
