@@ -27,11 +27,13 @@ def expect_in(part: str, text: str) -> None:
 
 
 def until(what: str, is_so: Callable[[], bool]) -> None:
-    end = time.monotonic() + LIMIT
+    """Polls with backoff, because many conditions start a process."""
+    end, pause = time.monotonic() + LIMIT, 0.05
     while not is_so():
         if time.monotonic() > end:
             raise Wrong(f"it does not happen that {what}")
-        time.sleep(0.05)
+        time.sleep(pause)
+        pause = min(pause * 1.5, 1)
 
 
 def attempt(*command: object, given: str = "", **variables: str) -> tuple[bool, str]:

@@ -36,11 +36,13 @@ def expect_in(what: str, part: str, text: str) -> None:
 
 
 def until(what: str, is_so: Callable[[], bool]) -> None:
-    end = time.monotonic() + LIMIT
+    """Polls with backoff, because many conditions start a process."""
+    end, pause = time.monotonic() + LIMIT, 0.1
     while not is_so():
         if time.monotonic() > end:
             raise Wrong(f"it does not happen that {what}")
-        time.sleep(0.1)
+        time.sleep(pause)
+        pause = min(pause * 1.5, 1)
 
 
 def rows_of(lines: str) -> list[Row]:

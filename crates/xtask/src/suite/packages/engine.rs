@@ -41,12 +41,14 @@ pub(super) fn is_possible() -> bool {
     succeeds("unshare", &["--net", "--uts", "--pid", "--fork", "--mount-proc", "sh", "-ec", &steps])
 }
 
-/// Repeats `attempt` until it succeeds.
+/// Repeats `attempt` until it succeeds. Most attempts start processes, so the pauses grow.
 pub(super) fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     let begin = Instant::now();
     loop {
         match attempt() {
-            Err(_) if begin.elapsed() < WAIT_TIMEOUT => std::thread::sleep(Duration::from_millis(100)),
+            Err(_) if begin.elapsed() < WAIT_TIMEOUT => {
+                std::thread::sleep((begin.elapsed() / 4).clamp(Duration::from_millis(100), Duration::from_secs(1)));
+            }
             result => return result.with_context(|| format!("waiting for {what}")),
         }
     }
