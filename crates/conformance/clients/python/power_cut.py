@@ -55,7 +55,10 @@ class Records:
             value = b"%d-%d-" % (self.cycle, self.sent) + b"x" * self.chance.randrange(0, 900)
             self.producer.produce(TOPIC, value, partition=self.chance.randrange(PARTITIONS), on_delivery=self._delivered)
             self.sent += 1
-        self.producer.poll(0.0005)
+            self.producer.poll(0)
+        else:
+            # The client truncates timeouts to milliseconds, so a shorter one would spin.
+            self.producer.poll(0.001)
 
     def close(self):
         self.producer.poll(0.1)
