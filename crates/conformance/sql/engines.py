@@ -77,9 +77,9 @@ def listed(site: Site, name: str, *place: str) -> dict[str, Any]:
 
 
 @contextmanager
-def service(site: Site, *words: str) -> Iterator[tuple[subprocess.Popen[str], list[str]]]:
+def service(site: Site, *words: str, interval: str = "100ms") -> Iterator[tuple[subprocess.Popen[str], list[str]]]:
     """Yields a running `milena table sync`, and the lines of its log so far."""
-    command = site.command("table", "sync", "--interval", "100ms", *words)
+    command = site.command("table", "sync", "--interval", interval, *words)
     with subprocess.Popen(command, stderr=subprocess.PIPE, encoding="utf-8", cwd=site.home) as process:
         assert process.stderr
         said = [process.stderr.readline()]

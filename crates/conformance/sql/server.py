@@ -172,6 +172,7 @@ def jdbc(site: Site, class_path: str) -> str:
         command = [
             "java",
             "-XX:TieredStopAtLevel=1",
+            "-XX:+UseSerialGC",
             "-Duser.timezone=Asia/Tokyo",
             "-cp",
             class_path,

@@ -67,7 +67,10 @@ def reads_and_deletes(site: Site, jar: str) -> str:
     os.environ["SPARK_LOCAL_IP"] = "127.0.0.1"
     settings = {
         "spark.driver.extraClassPath": jar,
+        # The run is too short for the optimizing compiler to pay off. Without it, the code cache defaults to 48 MB.
+        "spark.driver.extraJavaOptions": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:ReservedCodeCacheSize=128m",
         "spark.ui.enabled": "false",
+        "spark.sql.shuffle.partitions": "1",
         "spark.sql.warehouse.dir": str(site.home / "spark"),
         "spark.sql.extensions": "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions",
     }
@@ -93,7 +96,7 @@ def reads_and_deletes(site: Site, jar: str) -> str:
                 sync(site, "sparks", *where)
         due = site.rows(f"SELECT {fields} FROM sparks")
         due = [row | {"huge": row["huge"] and float(row["huge"])} for row in due]
-        with service(site, "sparks", *FOLDER, "--listen", "127.0.0.1:0") as (_, said):
+        with service(site, "sparks", *FOLDER, "--listen", "127.0.0.1:0", interval="1s") as (_, said):
             attach("served", type="rest", uri=address_in(said))
             for name in ["folder", "served", "java"]:
                 same_rows(name, ask(f"SELECT {fields} FROM {name}.kafka.sparks"), due)
