@@ -395,10 +395,13 @@ def duckdb_agrees(site: Site) -> str:
     file.write_text("".join(json.dumps(it) + "\n" for it in committed))
     judge = duckdb.connect()
     judge.execute(f"CREATE TABLE orders AS FROM read_json('{file}', columns = {COLUMNS})")
+    # Syntax that Postgres lacks switches a whole script to the fallback parser, so those queries run separately.
+    extended = [sql for sql in QUERIES if re.search("EXCLUDE|IGNORE NULLS", sql)]
+    standard = [sql for sql in QUERIES if sql not in extended]
     wrong = []
-    for sql in QUERIES:
+    for sql, found in zip(standard + extended, site.results(standard) + site.results(extended), strict=True):
         try:
-            same_rows(sql, site.rows(sql), ask(judge, sql))
+            same_rows(sql, found, ask(judge, sql))
         except Wrong as error:
             wrong.append(str(error))
     if wrong:

@@ -16,7 +16,7 @@ from typing import Any
 from confluent_kafka import KafkaError, Message, Producer
 
 # Only so that a program that hangs ends the check.
-LIMIT = 300
+LIMIT = 600
 
 Row = dict[str, Any]
 
@@ -127,6 +127,18 @@ class Site:
         rows, said = self.answer(sql, *options)
         expect(f"the warnings of {sql[:300]}", said, "")
         return rows
+
+    def results(self, queries: list[str], *options: str) -> list[list[Row]]:
+        """The rows of each query. They share a process, because starting one and sampling a topic is expensive."""
+        script = "".join(f"{sql}; SELECT 1 AS end_of_result;\n" for sql in queries)
+        code, printed, said = self.attempt("sql", "-o", "json", *options, given=script.encode())
+        *results, _ = printed.split('{"end_of_result":1}\n')
+        if code != 0 or said:
+            # Errors and warnings do not name their query, so find it by running each one alone.
+            for sql in queries:
+                self.rows(sql, *options)
+            raise Wrong(f"the queries fail only in one process, after {len(results)} results: {said[:600]}")
+        return [rows_of(result) for result in results]
 
     def values(self, sql: str, *options: str) -> list[Any]:
         return [value for row in self.rows(sql, *options) for value in row.values()]

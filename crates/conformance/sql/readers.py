@@ -79,13 +79,13 @@ def sql_over_table(site: Site) -> str:
     day = f"kafka_timestamp >= to_timestamp_millis({START + 2 * DAY})"
     conditions = [day, f"NOT ({day})", "kafka_offset BETWEEN 490 AND 510", "kafka_partition = 1 OR id = 3"]
     queries = QUERIES[:6] + [f"SELECT * FROM orders WHERE ({it}) AND id % 40 < 4" for it in conditions]
-    due = [site.rows(sql) for sql in queries]
+    due = site.results(queries)
     expect("a limit", len(site.rows("SELECT id FROM orders LIMIT 1600", *FOLDER)), 1600)
     plan = lambda where: re.findall(r"files=(\d+)", site.run("sql", f"EXPLAIN SELECT id FROM orders {where}", *FOLDER))
     expect("the files that it reads", (plan(""), plan(f"WHERE {day}")), (["4"], ["2"]))
     site.run("topic", "trim", "orders", "--before-offset", "400", "--yes")
-    for sql, rows in zip(queries, due, strict=True):
-        same_rows(sql, site.rows(sql, *FOLDER), rows)
+    for sql, found, rows in zip(queries, site.results(queries, *FOLDER), due, strict=True):
+        same_rows(sql, found, rows)
     site.write("orders", [plain({"id": 0.5})])
     expect("a fraction behind the table", site.values("SELECT sum(id) FROM orders WHERE id < 3", *FOLDER), [3.5])
     site.run("topic", "trim", "orders", "--before-offset", "600", "--yes")
