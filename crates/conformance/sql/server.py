@@ -121,9 +121,12 @@ def with_psycopg(site: Site) -> str:
         ]:
             fails(sql[:70], errors.DatabaseError, lambda sql=sql: one.execute(sql.encode()))
         expect("files", list(site.home.glob("written*")), [])
-        one.execute("ROLLBACK; SET statement_timeout = 1")
-        expect_in("a timeout", "timeout", fails("a long query", errors.QueryCanceled, lambda: one.execute(ENDLESS)))
-        one.execute("SET statement_timeout = 1000")
+        # On its own connection, because the statement that resets so short a timeout could exceed it.
+        with connect(port) as other:
+            other.execute("SET statement_timeout = 1")
+            message = fails("a long query", errors.QueryCanceled, lambda: other.execute(ENDLESS))
+            expect_in("a timeout", "timeout", message)
+        one.execute("ROLLBACK; SET statement_timeout = 1000")
         for sql in BUSY:
             fails(sql.decode(), errors.QueryCanceled, lambda sql=sql: one.execute(sql))
         one.execute("RESET statement_timeout")
