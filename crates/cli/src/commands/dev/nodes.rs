@@ -287,7 +287,8 @@ struct FreePorts {
 
 impl FreePorts {
     const SIZE: u16 = 3 * MAX as u16 + 1;
-    const BLOCKS: std::ops::Range<u16> = 10_000_u16.div_ceil(Self::SIZE)..32_000 / Self::SIZE;
+    /// Ends where the range of the `test-ports` crate begins, whose reserved ports look free until they are used.
+    const BLOCKS: std::ops::Range<u16> = 10_000_u16.div_ceil(Self::SIZE)..20_000 / Self::SIZE;
 
     fn claim(host: &str) -> Result<Self> {
         TcpListener::bind((host, 0)).with_context(|| format!("cannot listen on {host}"))?;
