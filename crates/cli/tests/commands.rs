@@ -82,6 +82,15 @@ mod warnings;
 
 const MILENA: &str = env!("CARGO_BIN_EXE_milena");
 
+/// A port that no other test or process takes, even while nothing listens on it.
+fn free_port() -> u16 {
+    test_ports::reserve(1).unwrap()
+}
+
+fn free_address() -> String {
+    format!("127.0.0.1:{}", free_port())
+}
+
 /// A node for one test; it is deleted with the test.
 struct Node {
     process: Child,
@@ -318,8 +327,7 @@ fn a_failure_says_what_to_do_and_has_its_exit_code() {
     assert_eq!(node.fails(&["consume", "orders", "--partition", "0,7"]).0, 2);
     node.ok(&["produce", "orders", "--compression", "ZSTD", "--acks", "-1"]);
 
-    let nowhere = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let output = Command::new(MILENA).args(["topic", "list", "-b", &nowhere.to_string()]).output().unwrap();
+    let output = Command::new(MILENA).args(["topic", "list", "-b", &free_address()]).output().unwrap();
     assert_eq!(output.status.code(), Some(3));
     assert!(String::from_utf8_lossy(&output.stderr).contains("--bootstrap-server"));
 }

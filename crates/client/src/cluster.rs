@@ -590,7 +590,7 @@ mod tests {
 
     #[tokio::test]
     async fn whoever_leads_instead_of_a_broker_that_is_down_has_to_be_asked_for() {
-        let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let free = std::net::SocketAddr::from(([127, 0, 0, 1], test_ports::reserve(1).unwrap()));
         let options = ClusterOptions::bootstrap("127.0.0.1:1").unwrap();
         let cluster = Cluster { shared: Arc::new(Shared { options, state: Mutex::default() }) };
         let topic = |name: &str, leader| Topic {
@@ -637,7 +637,7 @@ mod tests {
 
     #[tokio::test]
     async fn every_bootstrap_server_that_failed_is_named() {
-        let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let free = std::net::SocketAddr::from(([127, 0, 0, 1], test_ports::reserve(1).unwrap()));
         let error =
             Cluster::connect(ClusterOptions::bootstrap(&format!("{free},no.such.host.invalid:1")).unwrap()).await;
         let ClusterError::Unreachable { tried } = error.unwrap_err() else { panic!() };

@@ -3,7 +3,7 @@
 use std::{
     fs::{self, File},
     io::{Read as _, Write as _},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
     process::{Child, Command, Output},
@@ -14,7 +14,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, 
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{MILENA, console::eventually};
+use super::{MILENA, console::eventually, free_port};
 
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/tests/stores");
 const DAY: u64 = 86_400;
@@ -85,8 +85,7 @@ impl Drop for Site {
 
 impl Site {
     fn new(root_end: u64) -> Self {
-        let sockets = [(); 10].map(|()| [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap()));
-        let ports = sockets.iter().map(|pair| pair.each_ref().map(|socket| socket.local_addr().unwrap().port()));
+        let ports = (0..10).map(|_| [free_port(), free_port()]);
         let (dir, root) = (tempfile::tempdir().unwrap(), Ca::new("Root", root_end, None));
         let site = Self { dir, root, ports: ports.collect(), nodes: Vec::new() };
         site.write("ca.pem", &site.root.pem);

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{MILENA, Node, nodes::Dev};
+use super::{MILENA, Node, nodes::Dev, remedies::site::Site};
 
 /// What follows the host in a request for JSON.
 const FOR_JSON: &str = "localhost\r\nAccept: application/json";
@@ -173,10 +173,10 @@ fn programs_get_what_the_commands_print() {
 
 #[test]
 fn a_cluster_that_is_gone_is_not_shown_as_it_was() {
-    let node = Node::start();
-    let console = Console::of(&node);
+    let site = Site::of(&[1], &[]);
+    let console = Console::with(&["-b", &site.address(1)]);
     assert!(console.answered("/metrics").contains("kafka_brokers "));
-    drop(node);
+    drop(site);
     // For so long, the documentation allows the old answer.
     std::thread::sleep(Duration::from_secs(5));
     for path in ["/metrics", "/console"] {

@@ -14,7 +14,7 @@ use std::{
 
 use tempfile::TempDir;
 
-use super::{MILENA, console::eventually, remedies::site::free_port};
+use super::{MILENA, console::eventually, free_port};
 
 #[path = "containers/rights.rs"]
 mod rights;

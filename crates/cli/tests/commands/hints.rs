@@ -2,7 +2,6 @@
 
 use std::{
     fs::{self, File},
-    net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
 };
@@ -10,7 +9,7 @@ use std::{
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{MILENA, Node, console::eventually};
+use super::{MILENA, Node, console::eventually, free_address};
 
 #[path = "hints/brokers.rs"]
 mod brokers;
@@ -115,10 +114,6 @@ fn after(said: &str, before: &str, words: usize) -> String {
     let (_, rest) = said.split_once(before).unwrap_or_else(|| panic!("no '{before}' in {said}"));
     let text = rest.split_whitespace().take(words).collect::<Vec<_>>().join(" ");
     text.trim_end_matches(['.', ',', '?', ';']).to_owned()
-}
-
-fn free_address() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
 /// A process that ends with the test.

@@ -4,7 +4,6 @@ use std::{
     collections::BTreeMap,
     fs,
     io::Write as _,
-    net::TcpListener,
     path::PathBuf,
     process::{Child, Command, Output, Stdio},
 };
@@ -12,7 +11,7 @@ use std::{
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{MILENA, console::eventually};
+use super::{MILENA, console::eventually, free_address};
 
 #[path = "operating/moves.rs"]
 mod moves;
@@ -40,10 +39,6 @@ impl Drop for Cluster {
     }
 }
 
-fn free_address() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
-}
-
 impl Cluster {
     /// Starts node 1, with more lines in its file.
     fn start(lines: &str) -> Self {
@@ -58,7 +53,7 @@ impl Cluster {
     }
 
     fn add_broker(&mut self, id: i32, lines: &str) {
-        self.add(id, &format!("process.roles=broker\nlisteners=PLAINTEXT://127.0.0.1:0\n{lines}"));
+        self.add(id, &format!("process.roles=broker\nlisteners=PLAINTEXT://{}\n{lines}", free_address()));
         self.wait_for_broker(id, "up");
     }
 

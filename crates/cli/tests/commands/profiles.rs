@@ -108,7 +108,7 @@ fn a_hint_names_the_file_or_variable_that_has_the_mistake() {
     node.ok(&["topic", "list", "--command-config", file.to_str().unwrap()]);
 
     write("secret.txt", "pw=wrong");
-    let nowhere = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let nowhere = crate::free_address();
     user.ok(&[], &format!("profile create gone -b {nowhere}"));
     write("gone.properties", &format!("bootstrap.servers={nowhere}"));
     let [server, config, profile] = ["MILENA_BOOTSTRAP_SERVER", "MILENA_COMMAND_CONFIG", "MILENA_PROFILE"];

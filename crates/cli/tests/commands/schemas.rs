@@ -8,7 +8,10 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::remedies::site::{BROKER, COMBINED, Site, free_port, succeeds};
+use crate::{
+    free_port,
+    remedies::site::{BROKER, COMBINED, Site, succeeds},
+};
 
 #[path = "schemas/commands.rs"]
 mod commands;

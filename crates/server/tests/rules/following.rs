@@ -28,12 +28,11 @@ const TOPIC: &str = "orders";
 fn servers_follow_each_other_over_their_connections() {
     const VALUES: usize = 300;
     let dirs = [(); 3].map(|()| TempDir::new().expect("a temporary directory"));
-    // Addresses of their own, because other tests take any free port of the usual one.
-    let run = std::process::id();
-    let host = |id: i32| format!("127.{}.{}.{id}", 64 + (run >> 8) % 64, run % 256);
-    let voter = |id| Voter { id, address: Address { host: host(id), port: 9093 } };
+    let port = test_ports::reserve(2).expect("free ports");
+    let host = |id: i32| format!("127.0.1.{id}");
+    let voter = |id| Voter { id, address: Address { host: host(id), port: port + 1 } };
     let servers = [1, 2, 3].map(|id: i32| {
-        let listeners = format!("PLAINTEXT://{0}:9092,CONTROLLER://{0}:9093", host(id));
+        let listeners = format!("PLAINTEXT://{0}:{port},CONTROLLER://{0}:{1}", host(id), port + 1);
         let settings = settings_in(&dirs[id as usize - 1], &[("listeners", listeners.leak())]);
         let mut config = config(&settings);
         config.node_id = id;

@@ -4,7 +4,7 @@
 
 use std::{
     io::{BufRead, BufReader},
-    net::{SocketAddr, TcpListener},
+    net::SocketAddr,
     process::{Child, Command, Stdio},
     time::Duration,
 };
@@ -68,10 +68,7 @@ struct Cluster {
 
 impl Cluster {
     fn new(count: usize) -> Self {
-        // Free ports, all of them bound at once so that they differ.
-        let bound = (0..2 * count).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect::<Vec<_>>();
-        let ports = bound.iter().map(|socket| socket.local_addr().expect("it is bound").port()).collect();
-        drop(bound);
+        let ports = (0..2 * count).map(|_| test_ports::reserve(1).expect("a free port")).collect();
         let mut cluster = Self { nodes: Vec::new(), ports, dirs: TempDir::new().expect("a temporary directory") };
         cluster.nodes = (0..count).map(|at| cluster.start(at)).collect();
         (0..count).for_each(|at| cluster.wait_until_open(at));

@@ -3,10 +3,7 @@
 use std::{
     io::{ErrorKind, Read, Write},
     net::{SocketAddr, TcpStream},
-    sync::{
-        Arc,
-        atomic::{AtomicU8, Ordering},
-    },
+    sync::Arc,
 };
 
 use broker::{
@@ -40,11 +37,11 @@ use crate::{
     server::{Client, WAIT_TIMEOUT},
 };
 
-/// The ports of the listeners. `ADMIN` has neither TLS nor logins.
-const ADMIN: u16 = 9091;
-const CLIENTS: u16 = 9092;
-const CONTROLLER: u16 = 9093;
-const HTTP: u16 = 9094;
+/// The listeners' ports, as offsets from the cluster's first port. `ADMIN` has neither TLS nor logins.
+const ADMIN: u16 = 0;
+const CLIENTS: u16 = 1;
+const CONTROLLER: u16 = 2;
+const HTTP: u16 = 3;
 
 const HEALTH: &[u8] = b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n";
 
@@ -57,8 +54,8 @@ const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule req
 /// Providers may read the folder `secrets`.
 struct Cluster {
     dir: TempDir,
-    /// The addresses of the nodes, without their ids. A node must find its ports free when it starts again.
-    network: String,
+    /// All nodes use the same ports, each on its own loopback address.
+    first_port: u16,
     size: i32,
     /// The last lines of each node's file.
     more: String,
@@ -66,12 +63,10 @@ struct Cluster {
 
 impl Cluster {
     fn new(size: i32, clients: &str, controller: &str, more: &str) -> Self {
-        static CLUSTERS: AtomicU8 = AtomicU8::new(0);
-        let run = std::process::id();
-        let network = format!("127.{}.{}", 128 + CLUSTERS.fetch_add(1, Ordering::Relaxed), run % 256);
+        let first_port = test_ports::reserve(4).unwrap();
         let protocols = format!("ADMIN:PLAINTEXT,CLIENTS:{clients},CONTROLLER:{controller}");
         let more = format!("listener.security.protocol.map={protocols}\n{more}");
-        let cluster = Self { dir: TempDir::new().unwrap(), network, size, more };
+        let cluster = Self { dir: TempDir::new().unwrap(), first_port, size, more };
         std::fs::create_dir(cluster.dir.path().join("secrets")).unwrap();
         let both = ["old", "new"].map(|name| {
             let mut params = rcgen::CertificateParams::default();
@@ -108,7 +103,7 @@ impl Cluster {
     }
 
     fn address(&self, id: i32, port: u16) -> SocketAddr {
-        format!("{}.{id}:{port}", self.network).parse().unwrap()
+        format!("127.0.1.{id}:{}", self.first_port + port).parse().unwrap()
     }
 
     fn config(&self, id: i32) -> ServerConfig {

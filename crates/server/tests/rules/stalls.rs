@@ -78,14 +78,12 @@ impl Drop for Nodes {
 }
 
 impl Nodes {
-    /// # Arguments
-    /// - `test`: gives the nodes addresses of their own, because other tests take any free port of the usual one.
-    fn new(test: u32, count: i32) -> Self {
-        let run = std::process::id();
-        let host = |id: i32| format!("127.{}.{}.{}", 64 + (run >> 8) % 64, run % 256, 10 * test + id as u32);
+    fn new(count: i32) -> Self {
+        let port = test_ports::reserve(2).expect("free ports");
+        let host = |id: i32| format!("127.0.1.{id}");
         let dirs = (1..=count).map(|_| TempDir::new().expect("a temporary directory")).collect::<Vec<_>>();
         let configure = |(id, dir): (i32, &TempDir)| {
-            let listeners = format!("PLAINTEXT://{0}:9092,CONTROLLER://{0}:9093", host(id));
+            let listeners = format!("PLAINTEXT://{0}:{port},CONTROLLER://{0}:{1}", host(id), port + 1);
             let [logs, store] = ["logs", FILE_SERVER].map(|name| &*dir.path().join(name).display().to_string().leak());
             let settings = [
                 ("listeners", &*listeners.leak()),
@@ -105,7 +103,7 @@ impl Nodes {
             let mut config = config(&settings_in(dir, &settings));
             config.node_id = id;
             config.quorum_bootstrap_servers.clear();
-            let voter = |id| Voter { id, address: Address { host: host(id), port: 9093 } };
+            let voter = |id| Voter { id, address: Address { host: host(id), port: port + 1 } };
             config.quorum_voters = (1..=count).map(voter).collect();
             let format = Format { cluster_id: CLUSTER, voters: Voters::Elsewhere, records: format::default_records() };
             format::format(&OsDisk, &config, &format, true, &mut new_id, START.wall).expect("it can be formatted");
@@ -233,8 +231,8 @@ impl Nodes {
     }
 }
 
-fn with_topics(test: u32, count: i32) -> Nodes {
-    let nodes = Nodes::new(test, count);
+fn with_topics(count: i32) -> Nodes {
+    let nodes = Nodes::new(count);
     for topic in [SLOW, "other"] {
         nodes.create(topic, &[]);
         nodes.write(topic, "first");
@@ -244,7 +242,7 @@ fn with_topics(test: u32, count: i32) -> Nodes {
 
 #[test]
 fn while_a_write_hangs_all_others_go_on_and_its_partition_gets_the_changes_afterwards() {
-    let nodes = with_topics(1, 1);
+    let nodes = with_topics(1);
     nodes.freezers[0].freeze(SLOW_FILES);
     let mut waiting = (0..crowd()).map(|_| nodes.begin_write()).collect::<Vec<_>>();
     nodes.until_frozen(0);
@@ -259,7 +257,7 @@ fn while_a_write_hangs_all_others_go_on_and_its_partition_gets_the_changes_after
 
 #[test]
 fn heartbeats_overtake_requests_that_wait_for_a_slow_decision() {
-    let nodes = Nodes::new(10, 3);
+    let nodes = Nodes::new(3);
     let crowd_in = |active: &Server| {
         let direct = active.listeners().iter().find(|bound| bound.is_controller).expect("it has the listener");
         let forwarded = nodes.servers.iter().map(|server| &server.listeners()[0]);
@@ -279,7 +277,7 @@ fn heartbeats_overtake_requests_that_wait_for_a_slow_decision() {
 
 #[test]
 fn heartbeats_continue_while_applying_a_change_hangs() {
-    let nodes = with_topics(11, 1);
+    let nodes = with_topics(1);
     // Without the last slash, this includes the rename of the directory itself.
     nodes.freezers[0].freeze("/slow-0");
     let (topics, mut client) =
@@ -293,7 +291,7 @@ fn heartbeats_continue_while_applying_a_change_hangs() {
 
 #[test]
 fn while_a_log_is_being_opened_all_others_go_on() {
-    let mut nodes = with_topics(2, 1);
+    let mut nodes = with_topics(1);
     nodes.stop();
     nodes.freezers[0].freeze(SLOW_FILES);
     nodes.start();
@@ -306,7 +304,7 @@ fn while_a_log_is_being_opened_all_others_go_on() {
 
 #[test]
 fn a_topic_whose_write_hangs_can_be_deleted_and_its_name_begins_empty_afterwards() {
-    let nodes = with_topics(3, 1);
+    let nodes = with_topics(1);
     nodes.freezers[0].freeze(SLOW_FILES);
     let _waiting = nodes.begin_write();
     nodes.until_frozen(0);
@@ -323,7 +321,7 @@ fn a_topic_whose_write_hangs_can_be_deleted_and_its_name_begins_empty_afterwards
 
 #[test]
 fn while_a_commit_of_offsets_hangs_all_others_go_on() {
-    let nodes = with_topics(4, 1);
+    let nodes = with_topics(1);
     let partitions = vec![OffsetCommitRequestPartition::default()];
     let topics = vec![OffsetCommitRequestTopic { name: "other".into(), partitions, ..Default::default() }];
     let commit =
@@ -343,8 +341,8 @@ fn while_a_commit_of_offsets_hangs_all_others_go_on() {
 
 #[test]
 fn while_a_write_of_a_leader_or_a_follower_hangs_other_partitions_are_replicated() {
-    for (test, node) in [(5, 0), (6, 1)] {
-        let nodes = with_topics(test, 3);
+    for node in [0, 1] {
+        let nodes = with_topics(3);
         nodes.freezers[node].freeze(SLOW_FILES);
         let _waiting = nodes.begin_write();
         nodes.until_frozen(node);
@@ -356,7 +354,7 @@ fn while_a_write_of_a_leader_or_a_follower_hangs_other_partitions_are_replicated
 
 #[test]
 fn while_a_sync_of_a_follower_hangs_other_partitions_that_need_syncs_are_replicated() {
-    let nodes = Nodes::new(9, 2);
+    let nodes = Nodes::new(2);
     nodes.create(SLOW, &[("milena.durability", "power-loss")]);
     nodes.create("other", &[]);
     nodes.freezers[1].freeze_syncs(SLOW_FILES);
@@ -369,7 +367,7 @@ fn while_a_sync_of_a_follower_hangs_other_partitions_that_need_syncs_are_replica
 
 #[test]
 fn a_follower_that_gets_megabytes_leaves_the_link_of_the_others() {
-    let nodes = with_topics(7, 2);
+    let nodes = with_topics(2);
     let links = || nodes.servers[1].node().replicas.fetchers.fetches().len();
     assert_eq!(links(), 1);
     // One response is enough, however slow the machine is.
@@ -380,7 +378,7 @@ fn a_follower_that_gets_megabytes_leaves_the_link_of_the_others() {
 
 #[test]
 fn while_a_file_server_hangs_no_thread_for_clients_waits_for_it() {
-    let nodes = with_topics(8, 1);
+    let nodes = with_topics(1);
     let tiered = [("remote.storage.enable", "true"), ("local.retention.bytes", "0"), ("segment.bytes", "4194304")];
     nodes.create("old", &tiered);
     let value = "v".repeat(900_000);

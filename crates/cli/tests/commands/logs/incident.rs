@@ -3,7 +3,7 @@
 use std::{
     fs,
     io::{Read as _, Write as _},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     path::Path,
     process::Command,
 };
@@ -20,12 +20,6 @@ use super::{AUTHORIZER, Client, Logs, Running, STATE, apis, format, signal, star
 use crate::{MILENA, Node};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
-
-/// The first of 12 free ports, below those that the system hands out.
-fn free_ports() -> u16 {
-    let is_free = |first: &u16| (*first..first + 12).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
-    (10_000 + (std::process::id() % 1500) as u16 * 12..32_000).step_by(12).find(is_free).unwrap()
-}
 
 /// Nodes 1 to 3 are controllers too. Each has a listener with logins, one for controllers, and an open one.
 fn properties(id: u16, first: u16, home: &Path, certificates: &Path) -> String {
@@ -64,7 +58,7 @@ fn named(lines: &[Value]) -> String {
 fn the_logs_tell_the_story_of_an_incident() {
     let mut secure = Node::start_with(tempfile::tempdir().unwrap(), &["--secure".as_ref()]);
     secure.process.kill().unwrap();
-    let (folder, first) = (secure.data.path(), free_ports());
+    let (folder, first) = (secure.data.path(), test_ports::reserve(12).unwrap());
     let homes = [1, 2, 3, 4].map(|id| folder.join(format!("node-{id}")));
     let (logs, of) = (Logs(homes.to_vec()), |id: usize| Logs(vec![homes[id - 1].clone()]));
     let mut nodes = Vec::new();

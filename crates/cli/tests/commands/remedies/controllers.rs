@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use super::site::{BROKER, COMBINED, CONTROLLER, Site, free_port, run};
-use crate::console::Console;
+use super::site::{BROKER, COMBINED, CONTROLLER, Site, run};
+use crate::{console::Console, free_port};
 
 #[test]
 fn both_dead_nodes_of_three_are_named_and_nothing_is_said_to_work() {

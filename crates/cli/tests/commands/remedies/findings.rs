@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use super::site::{BROKER, COMBINED, CONTROLLER, Site, free_port, run, shell, succeeds};
+use super::site::{BROKER, COMBINED, CONTROLLER, Site, run, shell, succeeds};
+use crate::free_port;
 
 /// The lines for a broker that replicates over a listener of its own, at which users log in.
 fn with_logins(site: &Site, id: i32, port: u16, user: &str, password: &str) -> String {

@@ -4,10 +4,8 @@ use std::{
     collections::BTreeMap,
     fs::{self, File},
     io::Write as _,
-    net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
-    sync::atomic::{AtomicU32, Ordering},
     thread::sleep,
     time::{Duration, Instant},
 };
@@ -15,7 +13,7 @@ use std::{
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::MILENA;
+use crate::{MILENA, free_port};
 
 pub(crate) const COMBINED: &str = "broker,controller";
 pub(crate) const BROKER: &str = "broker";
@@ -39,17 +37,6 @@ transaction.state.log.num.partitions=1
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
 ";
-
-/// A free port below those that the system hands out, so that it stays free while its node restarts.
-pub(crate) fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    loop {
-        let port = 10_000 + ((std::process::id() % 100 * 200 + NEXT.fetch_add(1, Ordering::Relaxed)) % 20_000) as u16;
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
-        }
-    }
-}
 
 /// The nodes of a cluster. They are killed with the test.
 pub(crate) struct Site {
