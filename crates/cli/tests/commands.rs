@@ -2,6 +2,7 @@
 
 use std::{
     ffi::OsStr,
+    fmt::Display,
     io::{BufRead, BufReader, Write},
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
@@ -89,6 +90,12 @@ fn free_port() -> u16 {
 
 fn free_address() -> String {
     format!("127.0.0.1:{}", free_port())
+}
+
+/// Sends a signal such as `-TERM`. Uses the shell's builtin, because minimal systems have no `kill` program.
+#[track_caller]
+fn send_signal(signal: &str, pids: impl Display) {
+    remedies::site::succeeds(&format!("kill {signal} {pids}"), "");
 }
 
 /// A node for one test; it is deleted with the test.

@@ -15,7 +15,7 @@ use std::{
 
 use serde_json::Value;
 
-use super::{MILENA, nodes::Dev};
+use super::{MILENA, nodes::Dev, send_signal};
 
 /// Runs a command and returns its output.
 fn milena(command: &str, at: &str) -> String {
@@ -88,7 +88,7 @@ impl Broker {
     }
 
     fn stop(&mut self) {
-        assert!(Command::new("kill").arg(self.0.id().to_string()).status().unwrap().success());
+        send_signal("-TERM", self.0.id());
         assert!(self.0.wait().unwrap().success());
     }
 }

@@ -14,7 +14,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, 
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{MILENA, console::eventually, free_port};
+use super::{MILENA, console::eventually, free_port, send_signal};
 
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/tests/stores");
 const DAY: u64 = 86_400;
@@ -160,7 +160,7 @@ impl Site {
 
     fn signal(&self, id: u16, signal: &str) {
         let (_, node) = self.nodes.iter().find(|(known, _)| *known == id).unwrap();
-        assert!(Command::new("kill").args([signal, &node.id().to_string()]).status().unwrap().success());
+        send_signal(signal, node.id());
     }
 
     /// Waits for a line with all these words in the log of a node.

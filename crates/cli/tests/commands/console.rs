@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{MILENA, Node, nodes::Dev, remedies::site::Site};
+use super::{MILENA, Node, nodes::Dev, remedies::site::Site, send_signal};
 
 /// What follows the host in a request for JSON.
 const FOR_JSON: &str = "localhost\r\nAccept: application/json";
@@ -210,7 +210,7 @@ struct Frozen<'a>(&'a str);
 
 impl Drop for Frozen<'_> {
     fn drop(&mut self) {
-        let _ = Command::new("kill").args(["-KILL", self.0]).status();
+        let _ = Command::new("sh").args(["-c", &format!("kill -KILL {}", self.0)]).status();
     }
 }
 
@@ -219,7 +219,7 @@ fn the_groups_of_a_silent_coordinator_are_not_said_to_be_none() {
     let data = tempfile::tempdir().unwrap();
     let (dev, first) = three_nodes(data.path(), 3);
     let frozen = Frozen(&dev.1[2]);
-    assert!(Command::new("kill").args(["-STOP", frozen.0]).status().unwrap().success());
+    send_signal("-STOP", frozen.0);
     let console = Console::with(&["-b", &first]);
     for path in ["/console/groups", "/console/topic?name=orders"] {
         let page = console.answered(path);
@@ -303,7 +303,7 @@ fn dead_brokers_are_not_taken_for_well_when_the_quorum_is_gone() {
     };
     run("topic create copied --replica-assignment 1:2:3");
     eventually(|| run("topic list").contains("copied").then_some(()));
-    assert!(Command::new("kill").args(["-KILL", &dev.1[1], &dev.1[2]]).status().unwrap().success());
+    send_signal("-KILL", dev.1[1..].join(" "));
     let said = eventually(|| Some(run("topic list")).filter(|said| said.contains("1 without a leader")));
     assert!(!said.contains("good"), "{said}");
     let console = Console::with(&["-b", &first]);

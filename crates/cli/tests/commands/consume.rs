@@ -19,6 +19,7 @@ use super::{
     console::eventually,
     habits::{outcome, words},
     nodes::Dev,
+    send_signal,
 };
 
 #[test]
@@ -175,8 +176,7 @@ fn a_follower_reads_a_topic_that_was_created_again_from_its_first_record() {
         }
         assert_eq!(printed.by_ref().take(2).collect::<String>(), "ab", "{options}");
         // It does not see the topic missing, and its old position exists in the new one.
-        let signal =
-            |name: &str| assert!(Command::new("kill").args([name, &consumer.id().to_string()]).status().is_ok());
+        let signal = |name: &str| send_signal(name, consumer.id());
         signal("-STOP");
         node.ok(&words("topic delete orders"));
         node.ok(&words("topic create orders -p 3"));

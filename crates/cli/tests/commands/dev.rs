@@ -9,7 +9,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use super::MILENA;
+use super::{MILENA, send_signal};
 
 #[path = "dev/leftovers.rs"]
 mod leftovers;
@@ -80,7 +80,7 @@ fn ask(how: [&str; 2], words: &str) -> Value {
 }
 
 fn kill(signal: &str, pid: &Value) {
-    assert!(Command::new("kill").args(["-s", signal, &pid.to_string()]).status().unwrap().success());
+    send_signal(&format!("-{signal}"), pid);
 }
 
 #[test]

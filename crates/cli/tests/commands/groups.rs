@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use super::{MILENA, Node};
+use super::{MILENA, Node, send_signal};
 
 const MEMBER: [&str; 7] =
     ["consume", "orders", "--group", "billing", "--group-protocol", "consumer", "--from-beginning"];
@@ -67,7 +67,7 @@ fn members_of_the_new_protocol_share_partitions_and_read_nothing_twice() {
         read.extend([next(&records), next(&records)]);
     }
     // SIGINT, as Ctrl-C sends it: the member leaves, and the other one continues in its partition.
-    assert!(Command::new("kill").args(["-INT", &second.0.id().to_string()]).status().unwrap().success());
+    send_signal("-INT", second.0.id());
     assert!(second.0.wait().unwrap().success());
     write(rounds);
     let last = [next(&records), next(&records)];

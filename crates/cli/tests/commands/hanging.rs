@@ -1,10 +1,7 @@
 //! Transactions that no coordinator ends. The advice of `milena transaction find-hanging` must never lose committed
 //! records.
 
-use std::{
-    process::Command,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
-};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use client::{Cluster, ClusterOptions, cluster::Node as At};
 use protocol::{
@@ -18,6 +15,7 @@ use serde_json::json;
 use super::{
     Node,
     console::Console,
+    send_signal,
     transactions::{begin, error_of, first_protocol},
 };
 
@@ -80,7 +78,7 @@ fn no_advice_drops_records_that_were_committed() {
     node.ok_with(&["produce", "kept", "--transactional-id", "commits"], "a\n");
     write_late(&node, "commits", producer("commits"), 1, "kept", "b");
     let aborts = begin(&node, "aborts", "c");
-    assert!(Command::new("kill").args(["-INT", &aborts.id().to_string()]).status().unwrap().success());
+    send_signal("-INT", aborts.id());
     error_of(aborts);
     write_late(&node, "aborts", producer("aborts"), 1, "orders", "d");
     write_late(&node, "forgotten", (987_654, 0), 0, "unclear", "e");

@@ -9,7 +9,7 @@ use std::{
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{MILENA, Node, console::eventually, free_address};
+use super::{MILENA, Node, console::eventually, free_address, send_signal};
 
 #[path = "hints/brokers.rs"]
 mod brokers;
@@ -177,8 +177,7 @@ impl Server {
     }
 
     fn signal(&self, name: &str) {
-        let pid = self.process.as_ref().unwrap().0.id().to_string();
-        assert!(Command::new("kill").args([name, &pid]).status().unwrap().success());
+        send_signal(name, self.process.as_ref().unwrap().0.id());
     }
 
     fn stop(&mut self) {
@@ -262,7 +261,7 @@ fn hints_about_groups_lead_to_success() {
         assert!(shell.follow(&shell.fails(command), "group describe").contains("milena-cli"));
     }
     assert!(shell.follow(&shell.fails("group describe ab"), "group list").contains("a b"));
-    assert!(Command::new("kill").arg(member.0.id().to_string()).status().unwrap().success());
+    send_signal("-TERM", member.0.id());
     member.0.wait().unwrap();
     refused.iter().for_each(|command| _ = shell.ok(command));
 

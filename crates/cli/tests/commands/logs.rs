@@ -11,7 +11,7 @@ use client::{Admin, Cluster, ClusterOptions, cluster::Node as At};
 use protocol::{Encode, api::Request};
 use serde_json::Value;
 
-use super::{MILENA, with_file};
+use super::{MILENA, send_signal, with_file};
 
 #[path = "logs/apis.rs"]
 mod apis;
@@ -55,7 +55,7 @@ impl Drop for Running {
 }
 
 fn signal(process: &Child, name: &str) {
-    assert!(Command::new("kill").args([name, &process.id().to_string()]).status().unwrap().success());
+    send_signal(name, process.id());
 }
 
 /// The logs of the nodes in these directories.

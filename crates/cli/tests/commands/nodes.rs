@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use super::{MILENA, SERVER_PROPERTIES};
+use super::{MILENA, SERVER_PROPERTIES, send_signal};
 
 #[path = "nodes/released.rs"]
 mod released;
@@ -130,7 +130,7 @@ impl Dev {
     /// Stops a node as an operator does, and waits until it has ended.
     pub(super) fn stop(&self, id: usize) {
         let pid = &self.1[id - 1];
-        assert!(Command::new("kill").arg(pid).status().unwrap().success());
+        send_signal("-TERM", pid);
         while Path::new("/proc").join(pid).exists() {
             std::thread::sleep(Duration::from_millis(5));
         }
@@ -181,7 +181,7 @@ fn a_cluster_without_a_controller_is_described_by_the_broker_that_is_left() {
     let data = tempfile::tempdir().unwrap();
     let (dev, lesson) = Dev::start(data.path());
     let [_, second, third] = &dev.1[..] else { panic!("{lesson}") };
-    assert!(Command::new("kill").args(["-9", second, third]).status().unwrap().success());
+    send_signal("-9", format!("{second} {third}"));
     let describe = lesson.lines().last().unwrap();
     // The first node may be the active controller, and takes a while to notice that it has no followers.
     let described = (0..TRIES_MAX).find_map(|_| {
@@ -211,8 +211,7 @@ fn the_lines_that_dev_prints_for_several_nodes_show_that_they_survive_the_death_
     }
 
     // SIGINT, as Ctrl-C sends it: the other nodes stop too.
-    let pid = dev.0.id().to_string();
-    assert!(Command::new("kill").args(["-INT", &pid]).status().unwrap().success());
+    send_signal("-INT", dev.0.id());
     assert!(dev.0.wait().unwrap().success());
     let marks = (1..=3).map(|id| data.path().join(format!("node-{id}/data/.kafka_cleanshutdown")).exists());
     assert_eq!(marks.collect::<Vec<_>>(), [true, true, false], "the third was killed");

@@ -11,7 +11,7 @@ use std::{
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{MILENA, console::eventually, free_address};
+use super::{MILENA, console::eventually, free_address, send_signal};
 
 #[path = "operating/moves.rs"]
 mod moves;
@@ -94,7 +94,7 @@ impl Cluster {
     }
 
     fn signal(&self, id: i32, signal: &str) {
-        assert!(Command::new("kill").args([signal, &self.running[&id].id().to_string()]).status().unwrap().success());
+        send_signal(signal, self.running[&id].id());
     }
 
     fn end(&mut self, id: i32, signal: &str) {

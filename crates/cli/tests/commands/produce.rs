@@ -11,6 +11,7 @@ use super::{
     MILENA, Node,
     console::eventually,
     habits::{outcome, words},
+    send_signal,
 };
 
 #[test]
@@ -171,8 +172,6 @@ fn interrupted_without_an_answer(options: &[&str]) -> (String, String) {
     command.args(["produce", "orders", "-b", &node.address, "--timeout", "10m"]).args(options).stdout(Stdio::piped());
     let mut producer = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut input = producer.stdin.take().unwrap();
-    let signal =
-        |name: &str, id: u32| assert!(Command::new("kill").args([name, &id.to_string()]).status().unwrap().success());
     let unread = || {
         let port = format!(":{:04X}", node.address.rsplit(':').next().unwrap().parse::<u16>().unwrap());
         std::fs::read_to_string("/proc/net/tcp").unwrap().lines().any(|line| {
@@ -184,7 +183,7 @@ fn interrupted_without_an_answer(options: &[&str]) -> (String, String) {
     let first = format!("a\n{}\n", "b".repeat(2000));
     write!(input, "{first}").unwrap();
     eventually(|| (node.ok(&words("consume orders")) == first).then_some(()));
-    signal("-STOP", node.process.id());
+    send_signal("-STOP", node.process.id());
     let state = format!("/proc/{}/task", node.process.id());
     let is_stopped = |task: std::fs::DirEntry| {
         std::fs::read_to_string(task.path().join("stat")).is_ok_and(|stat| stat.contains(") T "))
@@ -192,7 +191,7 @@ fn interrupted_without_an_answer(options: &[&str]) -> (String, String) {
     eventually(|| std::fs::read_dir(&state).unwrap().flatten().all(is_stopped).then_some(()));
     writeln!(input, "{}", "c".repeat(6000)).unwrap();
     eventually(|| unread().then_some(()));
-    signal("-TERM", producer.id());
+    send_signal("-TERM", producer.id());
     let output = producer.wait_with_output().unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(143), "{said}");

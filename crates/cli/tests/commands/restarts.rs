@@ -15,7 +15,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{MILENA, nodes::Dev};
+use super::{MILENA, nodes::Dev, send_signal};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -36,7 +36,7 @@ impl Running {
 
     /// Stops a node as an operator does, and waits until it has ended.
     fn stop(&mut self) {
-        assert!(Command::new("kill").arg(self.0.id().to_string()).status().unwrap().success());
+        send_signal("-TERM", self.0.id());
         self.0.wait().unwrap();
     }
 }

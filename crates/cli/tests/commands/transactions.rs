@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{MILENA, Node, SERVER_PROPERTIES, with_file};
+use super::{MILENA, Node, SERVER_PROPERTIES, send_signal, with_file};
 
 const COMMITTED: [&str; 4] = ["consume", "orders", "--isolation", "read_committed"];
 
@@ -61,7 +61,7 @@ fn transactions_are_read_whole_or_not_at_all(node: &Node) {
     let said = node.ok(&["group", "describe", "waiting", "-o", "json"]);
     let (_, held) = said.split_once("open_transactions").unwrap();
     assert!(held.contains(r#""transactional_id": "import""#), "who holds back readers: {said}");
-    assert!(Command::new("kill").args(["-INT", &producer.id().to_string()]).status().unwrap().success());
+    send_signal("-INT", producer.id());
     let said = error_of(producer);
     assert!(said.contains("the transaction was aborted: interrupted"), "{said}");
     node.ok_with(&["produce", "orders", "--transactional-id", "import"], "d\n");
