@@ -41,13 +41,15 @@ fn assert_served(server: &TestServer) {
 #[test]
 fn what_is_announced_takes_no_memory_only_what_is_sent() {
     let server = TestServer::with(&[("milena.http.listener", "127.0.0.1:0")]);
-    let mut crowd = (0..300).map(|_| server.connect()).collect::<Vec<_>>();
+    // Both ends of each connection count against an open file limit that all tests share.
+    let count = (OsDisk.open_files_max() as u64 / 32).min(300);
+    let mut crowd = (0..count).map(|_| server.connect()).collect::<Vec<_>>();
     for client in &mut crowd {
         client.send(&[&ANNOUNCED[..], &[0; 100]].concat());
     }
     server.connect().assert_open();
     // Each holds what it sent; only those that are being read have a buffer.
-    assert!(buffered(&server) <= 300 * 1024 + 4 * 1024 * 1024, "{}", buffered(&server));
+    assert!(buffered(&server) <= count * 1024 + 4 * 1024 * 1024, "{}", buffered(&server));
     drop(crowd);
     server.connect().assert_open();
 }

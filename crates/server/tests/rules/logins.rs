@@ -15,6 +15,7 @@ use security::{
     login::{Login, Next},
     ssl::SslConfig,
 };
+use storage::disk::{Disk as _, OpenFileLimits, OsDisk};
 use tls::rustls::ClientConnection;
 
 use crate::server::{Client, TestServer, WAIT_TIMEOUT};
@@ -62,6 +63,11 @@ fn log_in(client: &mut Client, password: &str) -> Result<(), String> {
 #[test]
 fn when_unfinished_logins_take_all_their_memory_the_oldest_one_ends() {
     let server = server();
+    // The server has raised the soft limit, but only root can raise the hard one.
+    if OsDisk.open_files_max() < OpenFileLimits::RECOMMENDED {
+        eprintln!("skipped: the hard open file limit is below {}", OpenFileLimits::RECOMMENDED);
+        return;
+    }
     let mut client = server.connect();
     log_in(&mut client, "a").unwrap();
     let versions = |len| {
