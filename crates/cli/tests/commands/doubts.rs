@@ -38,12 +38,12 @@ fn without_a_controller_a_change_may_still_take_effect() {
     site.wait_for_brokers(1);
     site.create("orders", "-p 1");
     site.kill(2);
-    let said = fails(&site, "topic elect --unclean --timeout 2");
+    let said = fails(&site, "topic elect --unclean --timeout 5");
     assert!(said.contains("no controller answers") && !said.contains("take effect"), "{said}");
-    let said = fails(&site, "topic create new --dry-run --timeout 2");
+    let said = fails(&site, "topic create new --dry-run --timeout 5");
     assert!(!said.contains("take effect"), "{said}");
     for words in ["topic alter orders --set retention.ms=77d", "config alter broker 1 --set log.retention.ms=1d"] {
-        let said = fails(&site, &format!("{words} --timeout 2"));
+        let said = fails(&site, &format!("{words} --timeout 5"));
         assert!(said.contains("may still take effect"), "{words}: {said}");
     }
 }

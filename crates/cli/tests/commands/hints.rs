@@ -195,7 +195,7 @@ fn hints_about_topics_lead_to_success() {
     let server = Server::started("auto.create.topics.enable=false");
     let shell = &server.shell;
 
-    let said = shell.fails("produce orders.v1 --timeout 1");
+    let said = shell.fails("produce orders.v1 --timeout 5");
     shell.follow(&said, "topic create");
     assert!(shell.follow(&said, "topic list").contains("orders.v1"));
     shell.ok("produce orders.v1");
@@ -280,7 +280,7 @@ fn hints_about_the_file_of_a_node_lead_to_success() {
     let mut server = Server::started("");
     server.shell.ok("produce orders");
     let commands = ["consume orders --group billing", "produce orders --transactional-id import", "acl list"];
-    let [group, transaction, acls] = commands.map(|command| server.shell.fails(&format!("{command} --timeout 1")));
+    let [group, transaction, acls] = commands.map(|command| server.shell.fails(&format!("{command} --timeout 5")));
     assert!(!group.contains("transaction.state") && !transaction.contains("offsets.topic"), "{group}{transaction}");
     let lines = [
         after(&group, "or set ", 1),

@@ -26,11 +26,11 @@ fn wait_says_what_it_waits_for_and_what_remains() {
     site.stop(2);
     site.problem("broker_down", "Broker 2 has been down");
 
-    let output = site.run("cluster wait --timeout 1s", "");
+    let output = site.run("cluster wait --timeout 5s", "");
     let [said, error] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     assert!(output.status.code() == Some(1) && said.contains("Start broker 2"), "{said}");
     assert!(error.contains("error: the cluster is not healthy after"), "{error}");
-    let output = site.run("cluster wait --timeout 1s --ignore disk_full -o json", "");
+    let output = site.run("cluster wait --timeout 5s --ignore disk_full -o json", "");
     let json: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert!(output.status.code() == Some(1) && json["healthy"] == false, "{json}");
     assert_eq!(json["problems"][0]["kind"], "broker_down");

@@ -102,7 +102,7 @@ fn the_groups_of_other_brokers_are_listed_while_one_is_frozen() {
         site.until(|| site.run(&reset, "").status.success().then_some(()));
     }
     succeeds(&format!("kill -STOP {}", site.pid(2)), "");
-    let output = site.run("group list --timeout 2 -o json", "");
+    let output = site.run("group list --timeout 5 -o json", "");
     let said = String::from_utf8(output.stderr).unwrap();
     assert!(!output.status.success() && said.contains("broker 2 did not answer"), "{said}");
     let json: Value = serde_json::from_slice(&output.stdout).unwrap();

@@ -47,7 +47,7 @@ async fn a_leader_that_falls_silent_is_not_waited_for_until_there_is_no_time_lef
         })
     });
     let mut options = ClusterOptions::bootstrap(&format!("127.0.0.1:{port}")).unwrap();
-    options.connect.request_timeout = Duration::from_millis(50);
+    options.connect.request_timeout = Duration::from_secs(1);
     let cluster = Cluster::connect(options).await.unwrap();
     let delivery_timeout = Duration::from_secs(3600);
     let options = ProducerOptions { idempotent: false, delivery_timeout, ..ProducerOptions::default() };

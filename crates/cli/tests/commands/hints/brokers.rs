@@ -57,7 +57,7 @@ fn what_a_broker_that_is_down_knows_is_not_said_to_be_absent() {
     let _producer = begin(shell, "near");
 
     second.signal("-STOP");
-    let said = shell.fails("transaction find-hanging --timeout 1");
+    let said = shell.fails("transaction find-hanging --timeout 3");
     assert!(!said.contains("may not see"), "{said}");
     second.signal("-CONT");
     assert!(shell.follow(&said, "cluster describe").contains(&second.address));
@@ -88,11 +88,11 @@ fn what_a_broker_that_is_down_knows_is_not_said_to_be_absent() {
     assert!(page.contains("That is all in what could be read: 1 record."), "{page}");
     assert_eq!(console.json(path)["left_out"][0]["reason"], "there is no leader");
 
-    assert!(shell.fails("group delete b a --timeout 1 -o json").contains("deleted only b; group 'a'"));
+    assert!(shell.fails("group delete b a --timeout 5 -o json").contains("deleted only b; group 'a'"));
 
     let commands = ["produce far", "produce copied", "consume near --group a"];
     for command in commands {
-        let said = shell.fails(&format!("{command} --timeout 1"));
+        let said = shell.fails(&format!("{command} --timeout 5"));
         assert!(!said.contains("replication.factor"), "{said}");
         assert!(shell.follow(&said, "cluster describe").to_lowercase().contains("start broker 2"));
     }

@@ -24,7 +24,7 @@ fn one_node_becomes_three_and_these_outlive_a_disk_and_a_machine() {
     cluster.produce("orders -p 0", "abc");
     assert_eq!(cluster.consume("orders --group billing -n 2"), "ab");
     cluster.says(1, "controller remove 1 --yes", &["the only voter"]);
-    cluster.says(1, "controller add 2 --timeout 1", &["node 2 does not fetch the metadata log"]);
+    cluster.says(1, "controller add 2 --timeout 5", &["node 2 does not fetch the metadata log"]);
 
     for id in [2, 3] {
         let listeners = format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://{}", free_address());

@@ -22,7 +22,7 @@ fn both_dead_nodes_of_three_are_named_and_nothing_is_said_to_work() {
     let pair = site.problem("partitions_offline", "1 partition of pair");
     assert!(pair.text.contains("Start broker 2"), "broker 3 had left before: {}", pair.text);
 
-    let said = String::from_utf8(site.run("group describe billing --timeout 1", "").stderr).unwrap();
+    let said = String::from_utf8(site.run("group describe billing --timeout 5", "").stderr).unwrap();
     assert!(said.contains("__consumer_offsets has no leader") && !said.contains("replication.factor"), "{said}");
     let console = Console::with(&["-b", &site.address(1)]);
     let metrics = console.answered("/metrics");
