@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use crate::{
     batches::batch,
     requests::{config, fetch_partition, fetch_request, format_dirs, only_produced, produce_request},
-    server::{TestServer, make_topic, settings_in},
+    server::{TestServer, eventually, make_topic, settings_in},
 };
 
 /// Announces a frame of 100 MiB.
@@ -30,12 +30,7 @@ fn buffered(server: &TestServer) -> u64 {
 
 /// Asserts that a new connection is served, once the server has seen others go.
 fn assert_served(server: &TestServer) {
-    for _ in 0..1000 {
-        if server.connect().try_ask(0, &ApiVersionsRequest::default()).is_some() {
-            return;
-        }
-    }
-    panic!("nobody is served any more");
+    eventually("a new connection is served", || server.connect().try_ask(0, &ApiVersionsRequest::default()).is_some());
 }
 
 #[test]
@@ -63,10 +58,10 @@ fn an_invalid_request_leaves_no_memory_behind() {
     let mut frame = [&(size as i32).to_be_bytes()[..], &[0, 11, 0, 5, 0, 0, 0, 1], &vec![0x7f; size - 8]].concat();
     let last = frame.split_off(size);
     client.send(&frame);
-    assert!((0..1000).any(|_| buffered(&server) >= size as u64 / 2), "it is being received");
+    eventually("the request is buffered", || buffered(&server) >= size as u64 / 2);
     client.send(&last);
     client.assert_closed("nobody can read that");
-    assert!((0..1000).any(|_| buffered(&server) == 0), "{} bytes are left", buffered(&server));
+    eventually("the buffer is freed", || buffered(&server) == 0);
 }
 
 #[test]
@@ -109,9 +104,13 @@ fn a_client_that_takes_no_answers_is_not_read_and_holds_nobody_up() {
 fn a_silent_connection_is_closed_without_a_word() {
     let server = TestServer::with(&[("connections.max.idle.ms", "200")]);
     server.connect().assert_closed("it never said anything");
-    let mut once = server.connect();
-    once.assert_open();
-    once.assert_closed("it said something, and then no more");
+    // On a busy machine, the idle timeout can expire before the request is sent.
+    eventually("a request is answered", || {
+        let mut once = server.connect();
+        let is_answered = once.try_ask(0, &ApiVersionsRequest::default()).is_some();
+        once.assert_closed("it said something, and then no more");
+        is_answered
+    });
     let mut half = server.connect();
     half.send(&[&ANNOUNCED[..], &[0; 10]].concat());
     half.assert_closed("it began and never ended");

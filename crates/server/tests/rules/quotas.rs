@@ -11,7 +11,7 @@ use protocol::{
 use crate::{
     batches::batch,
     requests::{list_offsets_request, produce_request, quotas},
-    server::{Client, TestServer, make_topic},
+    server::{Client, TestServer, eventually, make_topic},
 };
 
 const HTTP: (&str, &str) = ("milena.http.listener", "127.0.0.1:0");
@@ -34,16 +34,6 @@ fn record(acks: i16) -> ProduceRequest<'static> {
 
 fn end(admin: &mut Client) -> i64 {
     admin.ask(7, &list_offsets_request(0, &[("t", &[(0, -1)])])).topics[0].partitions[0].offset.0
-}
-
-fn eventually(what: &str, mut is_true: impl FnMut() -> bool) {
-    for _ in 0..6000 {
-        if is_true() {
-            return;
-        }
-        Notify::default().pause(Duration::from_millis(10));
-    }
-    panic!("{what}: it does not happen");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use broker::notify::Notify;
 use milena_server::runtime::Server;
 use protocol::{
     Decode, Encode, ErrorCode,
@@ -22,6 +23,17 @@ use crate::requests::{Settings, config, decode_frame, format_dirs};
 
 /// How long a test waits for what has to come.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Polls a condition for at least a minute.
+pub(crate) fn eventually(what: &str, mut is_true: impl FnMut() -> bool) {
+    for _ in 0..6000 {
+        if is_true() {
+            return;
+        }
+        Notify::default().pause(Duration::from_millis(10));
+    }
+    panic!("{what}: it does not happen");
+}
 
 /// A server in a directory that goes with it.
 pub(crate) struct TestServer {
