@@ -18,7 +18,7 @@ pub(super) fn wait_until(log: &Path, is_done: impl Fn() -> bool) {
     let began = Instant::now();
     while !is_done() {
         assert!(began.elapsed() < Duration::from_secs(60), "{}", fs::read_to_string(log).unwrap());
-        std::thread::sleep(Duration::from_millis(50));
+        std::thread::sleep(Duration::from_millis(100));
     }
 }
 

@@ -99,7 +99,7 @@ fn describe(at: &str) -> Value {
 
 fn wait_for_brokers(at: &str, count: usize) {
     let are_up = |_: u32| {
-        thread::sleep(Duration::from_millis(50));
+        thread::sleep(Duration::from_millis(250));
         describe(at)["brokers"].as_array().unwrap().iter().filter(|broker| broker["state"] == "up").count() == count
     };
     assert!((0..400).any(are_up), "the new brokers join");

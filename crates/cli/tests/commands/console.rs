@@ -13,6 +13,7 @@ use super::{MILENA, Node, nodes::Dev, remedies::site::Site, send_signal};
 const FOR_JSON: &str = "localhost\r\nAccept: application/json";
 
 /// Repeats an attempt until it has a result.
+#[track_caller]
 pub(super) fn eventually<T>(attempt: impl Fn() -> Option<T>) -> T {
     let began = Instant::now();
     loop {
@@ -20,7 +21,8 @@ pub(super) fn eventually<T>(attempt: impl Fn() -> Option<T>) -> T {
             return result;
         }
         assert!(began.elapsed() < Duration::from_secs(120), "it does not happen");
-        std::thread::sleep(Duration::from_millis(100));
+        // Most attempts start a process, so long waits back off.
+        std::thread::sleep((began.elapsed() / 4).clamp(Duration::from_millis(100), Duration::from_millis(500)));
     }
 }
 

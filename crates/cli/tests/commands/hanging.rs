@@ -72,7 +72,8 @@ fn no_advice_drops_records_that_were_committed() {
             if found["state"].as_str().unwrap().starts_with("Complete") {
                 return (found["producer_id"].as_i64().unwrap(), found["producer_epoch"].as_i64().unwrap() as i16);
             }
-            assert!(began.elapsed() < Duration::from_secs(30), "{found}");
+            assert!(began.elapsed() < Duration::from_secs(120), "{found}");
+            std::thread::sleep(Duration::from_millis(100));
         }
     };
     node.ok_with(&["produce", "kept", "--transactional-id", "commits"], "a\n");

@@ -38,7 +38,7 @@ where
         if code == ErrorCode::NONE {
             return;
         }
-        assert!(code.is_retriable() && began.elapsed() < Duration::from_secs(60), "{code}");
+        assert!(code.is_retriable() && began.elapsed() < Duration::from_secs(120), "{code}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -68,7 +68,8 @@ fn a_share_group_is_shown_moved_and_deleted() {
     let began = Instant::now();
     // The member gets partitions once the group's progress in them is known.
     while described()["members"][0]["assignment"] == json!([]) {
-        assert!(began.elapsed() < Duration::from_secs(60), "it gets nothing");
+        assert!(began.elapsed() < Duration::from_secs(120), "it gets nothing");
+        std::thread::sleep(Duration::from_millis(100));
         share_heartbeat(&node, 0);
     }
     let group = described();

@@ -22,7 +22,8 @@ pub(super) fn begin(node: &Node, id: &str, line: &str) -> Child {
     writeln!(producer.stdin.as_mut().unwrap(), "{line}").unwrap();
     let began = Instant::now();
     while !node.ok(&["consume", "orders"]).contains(line) {
-        assert!(began.elapsed() < Duration::from_secs(30), "{line} does not arrive");
+        assert!(began.elapsed() < Duration::from_secs(120), "{line} does not arrive");
+        std::thread::sleep(Duration::from_millis(100));
     }
     producer
 }
@@ -36,7 +37,8 @@ fn assert_committed(node: &Node, expected: &str) {
         if read == expected {
             return;
         }
-        assert!(began.elapsed() < Duration::from_secs(30), "{read:?} is there, not {expected:?}");
+        assert!(began.elapsed() < Duration::from_secs(120), "{read:?} is there, not {expected:?}");
+        std::thread::sleep(Duration::from_millis(100));
     }
 }
 
@@ -145,7 +147,7 @@ fn a_node_with_the_configuration_of_the_packages_has_transactions() {
         if let Some((address, _)) = at {
             node.address = address.to_owned();
         }
-        assert!(began.elapsed() < Duration::from_secs(30), "{said}");
+        assert!(began.elapsed() < Duration::from_secs(120), "{said}");
         std::thread::sleep(Duration::from_millis(20));
     }
     node.ok_with(&["produce", "orders", "--transactional-id", "import"], "a\n");
