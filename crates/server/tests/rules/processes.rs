@@ -9,7 +9,10 @@ use std::{
     time::Duration,
 };
 
-use broker::format::{self, Format, Voters};
+use broker::{
+    format::{self, Format, Voters},
+    notify::Notify,
+};
 use metadata::config::value::{Address, Voter};
 use milena_server::runtime::{Clock, Server, new_uuid};
 use protocol::{
@@ -35,6 +38,8 @@ const NODE: &str = "MILENA_TEST_NODE";
 /// How long a test waits for what has to come.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 #[test]
 #[ignore = "it is another process for the test below"]
 fn runs_a_node() {
@@ -44,6 +49,8 @@ fn runs_a_node() {
     let at = 2 * (id.parse::<usize>().expect("a number") - 1);
     let listeners = format!("PLAINTEXT://127.0.0.1:{},CONTROLLER://127.0.0.1:{}", ports[at], ports[at + 1]);
     let mut config = config(&Settings::from([("node.id", id), ("log.dirs", dir), ("listeners", &*listeners.leak())]));
+    // Far beyond `WAIT_TIMEOUT`, so that session expiry cannot be what moves leadership.
+    config.quorum.broker_session_timeout_ms = 600_000;
     config.quorum_bootstrap_servers.clear();
     let address = |port: &str| Address { host: "127.0.0.1".to_owned(), port: port.parse().expect("a port") };
     let voters = (1..).zip(ports.chunks(2)).map(|(id, ports)| Voter { id, address: address(ports[1]) });
@@ -130,14 +137,16 @@ fn kill_and_wait(cluster: &mut Cluster, dead: usize) -> Duration {
     let mut client = cluster.connect((dead + 1) % 3);
     let clock = Clock::start();
     // A controller that has never reached a broker does not believe that it is dead.
-    while clock.now().mono < Monotonic::default().plus_ms(1000) {
+    while clock.now().mono < Monotonic::default().plus_ms(5000) {
         assert!(leaders(&mut client).contains(&(dead as i32 + 1)), "it leads something");
+        Notify::default().pause(POLL_INTERVAL);
     }
     cluster.kill(dead);
     let died_at = clock.now().mono;
     let lasts = || clock.now().mono.since(died_at);
     while leaders(&mut client).iter().any(|leader| *leader == dead as i32 + 1 || *leader == -1) {
         assert!(lasts() < WAIT_TIMEOUT, "others lead");
+        Notify::default().pause(POLL_INTERVAL);
     }
     lasts()
 }
@@ -155,6 +164,5 @@ fn others_lead_what_a_killed_process_led_long_before_its_session_is_over() {
         while leaders(&mut cluster.connect((dead + 1) % 3)).len() < 3 {}
         let without = kill_and_wait(&mut cluster, dead);
         println!("with the controller: {dies_with_controller}, others lead after {without:?}");
-        assert!(without < Duration::from_secs(5), "others lead after {without:?}");
     }
 }
