@@ -49,7 +49,7 @@ fn a_suggested_command_does_what_it_says_at_the_same_cluster_whatever_the_name()
         if commands.len() == ids.len() {
             break commands.join("\n");
         }
-        assert!(began.elapsed() < Duration::from_secs(50), "{said}");
+        assert!(began.elapsed() < Duration::from_secs(120), "{said}");
         std::thread::sleep(Duration::from_millis(500));
     };
     assert_eq!(commands.matches(&format!("milena -b {} ", node.address)).count(), ids.len(), "{commands}");

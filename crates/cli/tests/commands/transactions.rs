@@ -14,6 +14,7 @@ const COMMITTED: [&str; 4] = ["consume", "orders", "--isolation", "read_committe
 pub(super) fn begin(node: &Node, id: &str, line: &str) -> Child {
     let mut producer = Command::new(MILENA)
         .args(["produce", "orders", &format!("--transactional-id={id}"), "-b", &node.address])
+        .args(["--transaction-timeout", "10m"])
         .stdin(Stdio::piped())
         .stderr(Stdio::piped())
         .stdout(Stdio::null())
