@@ -1,5 +1,5 @@
-//! `cargo xtask package`: what people install. A tar archive, a Debian package and a container image of the release
-//! build, made with nothing but `gzip`, `sha256sum` and `ldd`.
+//! `cargo xtask package` builds the programs with the `dist` profile, and packages them as a tar archive, a Debian
+//! package and a container image. It needs no packaging tools, only `strip`, `gzip`, `sha256sum` and `ldd`.
 
 mod deb;
 mod oci;
@@ -23,18 +23,20 @@ pub(crate) struct Options {
     out: Option<PathBuf>,
 }
 
-/// Builds all programs and packs them.
+/// The Cargo packages that ship, with their features. `milena` comes first.
+const PROGRAMS: [(&str, &str); 3] = [("milena", "full"), ("milena-lake", ""), ("milena-kerberos", "")];
+
+/// Builds and packages all programs.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    ensure!(cargo().args(["build", "--release", "--features", "full"]).status()?.success(), "the build failed");
-    // Together, the lake's libraries would turn on features in those of the broker.
-    let others = ["milena-lake", "milena-kerberos"];
-    for name in others {
-        ensure!(cargo().args(["build", "--release", "--package", name]).status()?.success(), "the build failed");
+    // In a single build, the lake's dependencies would enable extra features in the broker's.
+    for (name, features) in PROGRAMS {
+        let arguments = ["build", "--locked", "--profile", "dist", "--package", name, "--features", features];
+        ensure!(cargo().args(arguments).status()?.success(), "building {name} failed");
     }
     let target = target_directory()?;
     let out = options.out.clone().unwrap_or_else(|| target.join("package"));
-    let built = |name| target.join("release").join(name);
-    for package in make(&built("milena"), &others.map(built), &out)?.all() {
+    let [binary, others @ ..] = PROGRAMS.map(|(name, _)| target.join("dist").join(name));
+    for package in make(&binary, &others, &out)?.all() {
         println!("{} ({:.1} MB)", package.display(), fs::metadata(package)?.len() as f64 / 1e6);
     }
     Ok(())
@@ -77,9 +79,8 @@ impl Product {
         self.programs.iter().map(entry).collect()
     }
 
-    fn read(path: &Path, others: &[PathBuf]) -> Result<Self> {
-        let read =
-            |path: &Path| Ok((path.into(), fs::read(path).with_context(|| format!("reading {}", path.display()))?));
+    fn read(path: &Path, others: &[PathBuf], scratch: &Path) -> Result<Self> {
+        let read = |path: &Path| Ok((path.into(), stripped(path, scratch)?));
         let programs = [path].into_iter().chain(others.iter().map(PathBuf::as_path)).map(read);
         let programs = programs.collect::<Result<Vec<(PathBuf, _)>>>()?;
         let said = output_of(Command::new(path).arg("--version"))?;
@@ -89,6 +90,15 @@ impl Product {
         let glibc = format!("2.{}", glibc.context("the binary names no version of glibc")?);
         Ok(Self { programs, version, glibc, seconds })
     }
+}
+
+/// A program without its symbols. The original keeps them for profiling and debugging.
+fn stripped(program: &Path, scratch: &Path) -> Result<Vec<u8>> {
+    let copy = scratch.join("stripped.tmp");
+    output_of(Command::new("strip").arg("-o").arg(&copy).arg(program))?;
+    let bytes = fs::read(&copy)?;
+    fs::remove_file(&copy)?;
+    Ok(bytes)
 }
 
 /// The newest minor version of glibc whose symbols a binary names, as in `GLIBC_2.34`.
@@ -107,8 +117,8 @@ fn glibc(binary: &[u8]) -> Option<u32> {
 
 /// Packs `milena` and the other programs into the folder `out`.
 pub(crate) fn make(binary: &Path, others: &[PathBuf], out: &Path) -> Result<Packages> {
-    let product = Product::read(binary, others)?;
     fs::create_dir_all(out)?;
+    let product = Product::read(binary, others, out)?;
     let files = files(&product, out)?;
     let name = format!("milena-{}-{}", product.version, std::env::consts::ARCH);
     let packages = Packages {
