@@ -134,6 +134,8 @@ pub(crate) fn make(binary: &Path, others: &[PathBuf], out: &Path) -> Result<Pack
     fs::write(&packages.tar, gzip(&tar::archive(&of_archive, product.seconds))?)?;
     fs::write(&packages.deb, deb::package(&product, &files, &root().join("packaging"))?)?;
     fs::write(&packages.oci, oci::image(&product)?)?;
+    let names = packages.all().into_iter().filter_map(Path::file_name);
+    fs::write(out.join("SHA256SUMS"), output_of(Command::new("sha256sum").args(names).current_dir(out))?)?;
     Ok(packages)
 }
 
