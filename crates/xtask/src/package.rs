@@ -36,7 +36,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let target = target_directory()?;
     let out = options.out.clone().unwrap_or_else(|| target.join("package"));
     let [binary, others @ ..] = PROGRAMS.map(|(name, _)| target.join("dist").join(name));
-    for package in make(&binary, &others, &out)?.all() {
+    for package in assemble(&binary, &others, &out, Compression::Default)?.all() {
         println!("{} ({:.1} MB)", package.display(), fs::metadata(package)?.len() as f64 / 1e6);
     }
     Ok(())
@@ -115,8 +115,12 @@ fn glibc(binary: &[u8]) -> Option<u32> {
     named.filter_map(|(at, _)| minor(at + PREFIX.len())).max()
 }
 
-/// Packs `milena` and the other programs into the folder `out`.
+/// Packages `milena` and the other programs into the directory `out`, with fast compression for tests.
 pub(crate) fn make(binary: &Path, others: &[PathBuf], out: &Path) -> Result<Packages> {
+    assemble(binary, others, out, Compression::Fast)
+}
+
+fn assemble(binary: &Path, others: &[PathBuf], out: &Path, compression: Compression) -> Result<Packages> {
     fs::create_dir_all(out)?;
     let product = Product::read(binary, others, out)?;
     let files = files(&product, out)?;
@@ -131,9 +135,9 @@ pub(crate) fn make(binary: &Path, others: &[PathBuf], out: &Path) -> Result<Pack
         .iter()
         .map(|file| Entry { path: format!("{name}/{}", file.path.trim_start_matches("usr/")), ..file.clone() })
         .collect();
-    fs::write(&packages.tar, gzip(&tar::archive(&of_archive, product.seconds))?)?;
-    fs::write(&packages.deb, deb::package(&product, &files, &root().join("packaging"))?)?;
-    fs::write(&packages.oci, oci::image(&product)?)?;
+    fs::write(&packages.tar, gzip(&tar::archive(&of_archive, product.seconds), compression)?)?;
+    fs::write(&packages.deb, deb::package(&product, &files, &root().join("packaging"), compression)?)?;
+    fs::write(&packages.oci, oci::image(&product, compression)?)?;
     let names = packages.all().into_iter().filter_map(Path::file_name);
     fs::write(out.join("SHA256SUMS"), output_of(Command::new("sha256sum").args(names).current_dir(out))?)?;
     Ok(packages)
@@ -176,8 +180,18 @@ fn files(product: &Product, scratch: &Path) -> Result<Vec<Entry>> {
     Ok(files)
 }
 
-fn gzip(bytes: &[u8]) -> Result<Vec<u8>> {
-    filter(Command::new("gzip").arg("-n"), bytes)
+#[derive(Clone, Copy)]
+enum Compression {
+    Fast,
+    Default,
+}
+
+fn gzip(bytes: &[u8], compression: Compression) -> Result<Vec<u8>> {
+    let level = match compression {
+        Compression::Fast => "-1",
+        Compression::Default => "-6",
+    };
+    filter(Command::new("gzip").args(["-n", level]), bytes)
 }
 
 /// Runs a command with `input` and returns its output.

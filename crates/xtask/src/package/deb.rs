@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 use super::tar::{self, Entry, Kind};
-use super::{Product, gzip};
+use super::{Compression, Product, gzip};
 
 /// Files that an upgrade leaves as the user changed them.
 const CONFIGS: &str = "/etc/milena/server.properties\n/etc/milena/tables.env\n";
@@ -22,7 +22,7 @@ pub(super) fn architecture() -> &'static str {
 }
 
 /// The package of these files.
-pub(super) fn package(product: &Product, files: &[Entry], scripts: &Path) -> Result<Vec<u8>> {
+pub(super) fn package(product: &Product, files: &[Entry], scripts: &Path, compression: Compression) -> Result<Vec<u8>> {
     let size: usize = files.iter().map(|file| if let Kind::File(bytes) = &file.kind { bytes.len() } else { 0 }).sum();
     let mut control = String::new();
     writeln!(control, "Package: milena\nVersion: {}\nArchitecture: {}", product.version, architecture())?;
@@ -47,8 +47,8 @@ pub(super) fn package(product: &Product, files: &[Entry], scripts: &Path) -> Res
     let mut package = b"!<arch>\n".to_vec();
     for (name, bytes) in [
         ("debian-binary", b"2.0\n".to_vec()),
-        ("control.tar.gz", gzip(&tar::archive(&about, product.seconds))?),
-        ("data.tar.gz", gzip(&tar::archive(files, product.seconds))?),
+        ("control.tar.gz", gzip(&tar::archive(&about, product.seconds), compression)?),
+        ("data.tar.gz", gzip(&tar::archive(files, product.seconds), compression)?),
     ] {
         package.extend(format!("{name:<16}{:<12}0     0     100644  {:<10}`\n", product.seconds, bytes.len()).bytes());
         package.extend(&bytes);

@@ -12,7 +12,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use super::tar::{self, Entry};
-use super::{Product, gzip, output_of};
+use super::{Compression, Product, gzip, output_of};
 
 /// Who runs in the image.
 const USER: u32 = 9092;
@@ -66,9 +66,9 @@ fn architecture() -> &'static str {
 }
 
 /// The image of this binary.
-pub(super) fn image(product: &Product) -> Result<Vec<u8>> {
+pub(super) fn image(product: &Product, compression: Compression) -> Result<Vec<u8>> {
     let layer = tar::archive(&root(product)?, product.seconds);
-    let packed = gzip(&layer)?;
+    let packed = gzip(&layer, compression)?;
     let config = format!(
         r#"{{"architecture":"{}","os":"linux","config":{{"User":"{USER}:{USER}","ExposedPorts":{{"8081/tcp":{{}},"9092/tcp":{{}}}},"Volumes":{{"/{DATA}":{{}}}},"WorkingDir":"/{DATA}","Env":["PATH=/usr/bin"],"Entrypoint":["/usr/bin/milena"],"Cmd":["entrypoint"],"Healthcheck":{HEALTHCHECK},"StopSignal":"SIGTERM"}},"rootfs":{{"type":"layers","diff_ids":["sha256:{}"]}}}}"#,
         architecture(),
