@@ -4,6 +4,7 @@
 //! compile. Everything that deals with other people's software is in `conformance`, which runs as a separate program.
 
 mod explore;
+mod kerberos;
 mod package;
 mod suite;
 mod transcript;

@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::UNIX_EPOCH;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 
-use crate::{cargo, root, target_directory};
+use crate::{cargo, kerberos, root, target_directory};
 use tar::Entry;
 
 #[derive(Debug, clap::Args)]
@@ -28,6 +28,10 @@ const PROGRAMS: [(&str, &str); 3] = [("milena", "full"), ("milena-lake", ""), ("
 
 /// Builds and packages all programs.
 pub(crate) fn run(options: &Options) -> Result<()> {
+    // Report what is missing before the long builds start.
+    if let Some(hint) = kerberos::install_hint() {
+        bail!(hint);
+    }
     // In a single build, the lake's dependencies would enable extra features in the broker's.
     for (name, features) in PROGRAMS {
         let arguments = ["build", "--locked", "--profile", "dist", "--package", name, "--features", features];
