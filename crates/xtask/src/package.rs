@@ -2,6 +2,7 @@
 //! package and a container image. It needs no packaging tools, only `strip`, `gzip`, `sha256sum` and `ldd`.
 
 mod deb;
+mod notices;
 mod oci;
 mod tar;
 
@@ -32,6 +33,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if let Some(hint) = kerberos::install_hint() {
         bail!(hint);
     }
+    let licenses = notices::for_programs()?;
     // In a single build, the lake's dependencies would enable extra features in the broker's.
     for (name, features) in PROGRAMS {
         let arguments = ["build", "--locked", "--profile", "dist", "--package", name, "--features", features];
@@ -40,7 +42,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let target = target_directory()?;
     let out = options.out.clone().unwrap_or_else(|| target.join("package"));
     let [binary, others @ ..] = PROGRAMS.map(|(name, _)| target.join("dist").join(name));
-    for package in assemble(&binary, &others, &out, Compression::Default)?.all() {
+    for package in assemble(&binary, &others, &licenses, &out, Compression::Default)?.all() {
         println!("{} ({:.1} MB)", package.display(), fs::metadata(package)?.len() as f64 / 1e6);
     }
     Ok(())
@@ -121,13 +123,20 @@ fn glibc(binary: &[u8]) -> Option<u32> {
 
 /// Packages `milena` and the other programs into the directory `out`, with fast compression for tests.
 pub(crate) fn make(binary: &Path, others: &[PathBuf], out: &Path) -> Result<Packages> {
-    assemble(binary, others, out, Compression::Fast)
+    assemble(binary, others, &notices::for_programs()?, out, Compression::Fast)
 }
 
-fn assemble(binary: &Path, others: &[PathBuf], out: &Path, compression: Compression) -> Result<Packages> {
+fn assemble(
+    binary: &Path,
+    others: &[PathBuf],
+    licenses: &[Entry],
+    out: &Path,
+    compression: Compression,
+) -> Result<Packages> {
     fs::create_dir_all(out)?;
     let product = Product::read(binary, others, out)?;
-    let files = files(&product, out)?;
+    let mut files = files(&product, out)?;
+    files.extend_from_slice(licenses);
     let name = format!("milena-{}-{}", product.version, std::env::consts::ARCH);
     let packages = Packages {
         tar: out.join(format!("{name}.tar.gz")),
@@ -141,7 +150,7 @@ fn assemble(binary: &Path, others: &[PathBuf], out: &Path, compression: Compress
         .collect();
     fs::write(&packages.tar, gzip(&tar::archive(&of_archive, product.seconds), compression)?)?;
     fs::write(&packages.deb, deb::package(&product, &files, &root().join("packaging"), compression)?)?;
-    fs::write(&packages.oci, oci::image(&product, compression)?)?;
+    fs::write(&packages.oci, oci::image(&product, licenses, compression)?)?;
     let names = packages.all().into_iter().filter_map(Path::file_name);
     fs::write(out.join("SHA256SUMS"), output_of(Command::new("sha256sum").args(names).current_dir(out))?)?;
     Ok(packages)

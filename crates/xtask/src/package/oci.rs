@@ -1,10 +1,11 @@
 //! A container image as an OCI archive, which `podman load`, `docker load` and `skopeo` take. No daemon makes it: it is
 //! three JSON files and a layer, each named by its checksum.
 //!
-//! The layer has our two programs, the libraries they are linked with and certificates, and nothing else. What looks
+//! The layer has only our programs, the libraries they are linked with, certificates and licenses. What looks
 //! like a shell or a tool of Apache Kafka is a link to the binary, which then does the health check of a compose file,
 //! or says what to write instead.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -12,7 +13,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use super::tar::{self, Entry};
-use super::{Compression, Product, gzip, output_of};
+use super::{Compression, Product, gzip, notices, output_of};
 
 /// Who runs in the image.
 const USER: u32 = 9092;
@@ -66,8 +67,8 @@ fn architecture() -> &'static str {
 }
 
 /// The image of this binary.
-pub(super) fn image(product: &Product, compression: Compression) -> Result<Vec<u8>> {
-    let layer = tar::archive(&root(product)?, product.seconds);
+pub(super) fn image(product: &Product, licenses: &[Entry], compression: Compression) -> Result<Vec<u8>> {
+    let layer = tar::archive(&root(product, licenses)?, product.seconds);
     let packed = gzip(&layer, compression)?;
     let config = format!(
         r#"{{"architecture":"{}","os":"linux","config":{{"User":"{USER}:{USER}","ExposedPorts":{{"8081/tcp":{{}},"9092/tcp":{{}}}},"Volumes":{{"/{DATA}":{{}}}},"WorkingDir":"/{DATA}","Env":["PATH=/usr/bin"],"Entrypoint":["/usr/bin/milena"],"Cmd":["entrypoint"],"Healthcheck":{HEALTHCHECK},"StopSignal":"SIGTERM"}},"rootfs":{{"type":"layers","diff_ids":["sha256:{}"]}}}}"#,
@@ -98,7 +99,7 @@ pub(super) fn image(product: &Product, compression: Compression) -> Result<Vec<u
 /// The certificates of this machine, for connections to object stores.
 const CERTIFICATES: &str = "etc/ssl/certs/ca-certificates.crt";
 
-fn root(product: &Product) -> Result<Vec<Entry>> {
+fn root(product: &Product, licenses: &[Entry]) -> Result<Vec<Entry>> {
     let certificates = fs::read(Path::new("/").join(CERTIFICATES));
     let certificates = certificates.with_context(|| format!("/{CERTIFICATES} is missing; install ca-certificates"))?;
     let mut root = vec![
@@ -123,9 +124,10 @@ fn root(product: &Product) -> Result<Vec<Entry>> {
     // `libc.so.6 => /lib/x86_64-linux-gnu/libc.so.6 (0x…)`; the loader comes without a name in front.
     let linked = product.programs.iter().map(|(path, _)| output_of(Command::new("ldd").arg(path)));
     let linked = linked.collect::<Result<String>>()?;
-    for path in
-        linked.split_whitespace().filter(|word| word.starts_with('/')).collect::<std::collections::BTreeSet<_>>()
-    {
+    let libraries: BTreeSet<&str> = linked.split_whitespace().filter(|word| word.starts_with('/')).collect();
+    root.extend_from_slice(licenses);
+    root.push(notices::for_image(&libraries.iter().map(Path::new).collect::<Vec<_>>())?);
+    for path in libraries {
         let library = fs::read(path).with_context(|| format!("reading {path}"))?;
         root.push(Entry::file(path.trim_start_matches('/'), 0o755, library));
     }
