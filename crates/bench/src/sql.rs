@@ -12,7 +12,10 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use conformance::process;
+use conformance::{
+    dependencies::{Dependency, Source},
+    process,
+};
 use protocol::{
     records::{BatchBuilder, Compression},
     types::Timestamp,
@@ -34,7 +37,7 @@ const LOOKUPS: u64 = 300;
 
 pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64) -> Result<()> {
     ensure!(process::there_is("kcat", &["-V"]), "the row sql needs kcat");
-    let python = conformance::clients::python_with("duckdb-cli", DUCKDB)?.context("the row sql needs Python")?;
+    let python = Dependency::new("duckdb-cli", Source::Pip(DUCKDB)).install()?;
     for launch in launches {
         let Some(binary) = launch.product().binary().map(ToOwned::to_owned) else { continue };
         ensure!(

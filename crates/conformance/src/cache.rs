@@ -4,7 +4,7 @@
 //! made it, so we install again after a change of a pinned version or an interrupted installation.
 
 use std::env;
-use std::fs;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -23,11 +23,20 @@ pub fn root() -> Result<PathBuf> {
     }
 }
 
+/// Waits until no other process or thread holds the lock `name`. Dropping the file releases it.
+pub(crate) fn lock(name: &str) -> Result<File> {
+    let path = root()?.join(format!("{name}.lock"));
+    let locked =
+        fs::create_dir_all(root()?).and_then(|()| File::create(&path)).and_then(|file| file.lock().map(|()| file));
+    locked.with_context(|| format!("locking {}", path.display()))
+}
+
 /// The folder `name` of the cache. Calls `install` unless an earlier run has made the folder with the same `recipe`.
 ///
 /// # Errors
 /// Fails if `install` or the file system fails. The next run installs again.
 pub fn folder(name: &str, recipe: &str, install: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
+    let _lock = lock(name)?;
     let folder = root()?.join(name);
     let stamp = folder.join(".installed");
     if fs::read_to_string(&stamp).is_ok_and(|made_by| made_by == recipe) {

@@ -100,12 +100,6 @@ impl Connector {
 }
 
 impl Certificates {
-    /// What this machine lacks to make them; `None` if nothing.
-    #[must_use]
-    pub fn missing() -> Option<&'static str> {
-        (!process::there_is("openssl", &["version"])).then_some("openssl")
-    }
-
     /// Makes everything in `folder`, with RSA.
     ///
     /// # Errors

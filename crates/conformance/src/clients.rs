@@ -4,6 +4,7 @@
 //! so the code that drives them is here.
 
 mod kcat;
+pub mod matrix;
 mod tools;
 
 use std::ffi::OsStr;
@@ -19,24 +20,16 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::certificates::Tls;
+use crate::dependencies::{KAFKA, KAFKA_GO, KAFKAJS, KCAT, PYTHON_CLIENTS};
 use crate::features::{FEATURES, PROGRAMS, RESTART};
-use crate::kafka::Kafka;
+use crate::kafka::{Kafka, SHORT_LIVED_JVM};
 use crate::logins::Login;
-use crate::{cache, process};
+use crate::process;
+use crate::report::Outcome;
 
 /// Time limit for all features of one client together.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(600);
-/// Time limit for one installation.
-const INSTALLATION: Duration = Duration::from_secs(600);
-
-/// What is missing if there is no [`python`].
-pub(crate) const NO_PYTHON: &str = "Python 3 with venv";
-
-/// What pip installs. kafka-python needs the codecs; confluent-kafka includes its own.
-const PYTHON: &str = "confluent-kafka==2.16.1 kafka-python==3.0.12 crc32c==2.9.post0 cramjam==2.14.0 lz4==4.4.5 \
-                      python-snappy==0.7.3 zstandard==0.25.0";
-/// What npm installs. kafkajs itself includes only gzip.
-const NODE: &str = "kafkajs@2.2.4 kafkajs-snappy@1.1.0 kafkajs-lz4@1.2.1 @mongodb-js/zstd@1.2.2";
+const COMPILE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Before or after the restart of the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,19 +46,6 @@ impl Phase {
         let programs = if client == "kafka-tools" { PROGRAMS } else { &[] };
         FEATURES.iter().chain(programs).copied().filter(move |&feature| (feature == RESTART) == (self == Phase::After))
     }
-}
-
-/// The result of a feature or a check.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// It works.
-    Ok,
-    /// It fails, with the reason.
-    Fail(String),
-    /// The client does not have the feature, with an explanation.
-    NotOffered(String),
-    /// This machine does not allow the check, with the reason.
-    Impossible(String),
 }
 
 /// The environment of a client.
@@ -122,16 +102,7 @@ pub struct Client {
     pub name: &'static str,
     /// The pinned version.
     pub version: &'static str,
-    install: fn(&Path) -> Result<Installed>,
-}
-
-/// The result of an installation.
-#[derive(Debug)]
-pub enum Installed {
-    /// The client can run.
-    Ready(Program),
-    /// The client cannot run on this machine, because this is missing.
-    Without(String),
+    install: fn(&Path) -> Result<Program>,
 }
 
 /// How to run an installed client.
@@ -147,8 +118,8 @@ pub enum Program {
 
 /// The clients, slowest first, so that the quick ones fill the gaps.
 pub const CLIENTS: &[Client] = &[
-    Client { name: "kafka-tools", version: "4.3.1", install: install_tools },
-    Client { name: "kcat", version: "1.7.1", install: install_kcat },
+    Client { name: "kafka-tools", version: "4.3.1", install: |_| KAFKA.kafka().map(Program::Tools) },
+    Client { name: "kcat", version: "1.7.1", install: |_| KCAT.install().map(|_| Program::Kcat) },
     Client { name: "kafka-go", version: "0.4.51", install: install_go },
     Client { name: "java", version: "4.3.1", install: install_java },
     Client { name: "kafkajs", version: "2.2.4", install: install_node },
@@ -160,8 +131,8 @@ impl Client {
     /// Installs the client, unless it is installed. `scratch` is a folder for programs that we compile on each run.
     ///
     /// # Errors
-    /// Fails if the toolchain is installed but the installation still fails.
-    pub fn install(&self, scratch: &Path) -> Result<Installed> {
+    /// Fails if its toolchain is missing, or if the installation fails.
+    pub fn install(&self, scratch: &Path) -> Result<Program> {
         (self.install)(scratch).with_context(|| format!("{} {}", self.name, self.version))
     }
 
@@ -284,13 +255,7 @@ fn each_line(mut reader: impl BufRead, mut found: impl FnMut(String)) {
 fn parse(line: &str) -> Option<(&str, Outcome)> {
     let mut fields = line.splitn(3, '\t');
     let (feature, outcome, detail) = (fields.next()?, fields.next()?, fields.next()?);
-    let outcome = match outcome {
-        "ok" => Outcome::Ok,
-        "fail" => Outcome::Fail(detail.to_owned()),
-        "n/a" => Outcome::NotOffered(detail.to_owned()),
-        _ => return None,
-    };
-    Some((feature, outcome))
+    Some((feature, Outcome::parse(outcome, detail)?))
 }
 
 /// The folder with the clients' programs.
@@ -298,78 +263,24 @@ pub(crate) fn sources() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("clients")
 }
 
-fn foreign_program(command: &[&Path], environment: Vec<(&'static str, String)>) -> Installed {
+fn foreign_program(command: &[&Path], environment: Vec<(&'static str, String)>) -> Program {
     let command = command.iter().map(|part| part.display().to_string()).collect();
-    Installed::Ready(Program::Foreign(command, environment))
+    Program::Foreign(command, environment)
 }
 
-fn install_python(program: &str) -> Result<Installed> {
-    let Some(python) = python()? else { return Ok(Installed::Without(NO_PYTHON.into())) };
-    let no_litter = vec![("PYTHONDONTWRITEBYTECODE", "1".to_owned())];
-    Ok(foreign_program(&[&python, &sources().join("python").join(program)], no_litter))
+fn install_python(program: &str) -> Result<Program> {
+    Ok(foreign_program(&[&PYTHON_CLIENTS.install()?, &sources().join("python").join(program)], Vec::new()))
 }
 
-/// A Python with the clients installed; `None` if there is no [Python](NO_PYTHON).
-pub(crate) fn python() -> Result<Option<PathBuf>> {
-    python_with("python-clients", PYTHON)
-}
-
-/// A Python with these packages, in the folder `name` of the cache.
-///
-/// # Errors
-/// Fails if the installation fails.
-pub fn python_with(name: &str, packages: &str) -> Result<Option<PathBuf>> {
-    if !process::there_is("python3", &["-c", "import venv, ensurepip"]) {
-        return Ok(None);
-    }
-    let folder = cache::folder(name, packages, |folder| {
-        process::run(Command::new("python3").args(["-m", "venv"]).arg(folder), "", INSTALLATION)?.success()?;
-        let mut pip = Command::new(folder.join("bin/pip"));
-        pip.args(["install", "-q", "--disable-pip-version-check"]).args(packages.split_whitespace());
-        process::run(&mut pip, "", INSTALLATION)?.success()?;
-        Ok(())
-    })?;
-    Ok(Some(folder.join("bin/python")))
-}
-
-/// What is missing if [`npm`] installs nothing.
-pub(crate) const NO_NODE: &str = "Node (node, npm)";
-
-/// Installs packages, and returns the folder for `NODE_PATH`. `None` without Node.
-///
-/// # Errors
-/// Fails if the installation fails.
-pub(crate) fn npm(name: &str, packages: &str) -> Result<Option<PathBuf>> {
-    if !(process::there_is("node", &["--version"]) && process::there_is("npm", &["--version"])) {
-        return Ok(None);
-    }
-    let folder = cache::folder(name, packages, |folder| {
-        fs::write(folder.join("package.json"), "{\"private\": true}\n")?;
-        let mut npm = Command::new("npm");
-        npm.args(["install", "-q", "--no-package-lock", "--no-audit", "--no-fund"]);
-        npm.args(packages.split_whitespace()).current_dir(folder);
-        process::run(&mut npm, "", INSTALLATION)?.success()?;
-        Ok(())
-    })?;
-    Ok(Some(folder.join("node_modules")))
-}
-
-fn install_node(_: &Path) -> Result<Installed> {
-    let Some(modules) = npm("kafkajs-2.2.4", NODE)? else { return Ok(Installed::Without(NO_NODE.into())) };
+fn install_node(_: &Path) -> Result<Program> {
+    let modules = KAFKAJS.install()?;
     let modules =
         vec![("NODE_PATH", modules.display().to_string()), ("KAFKAJS_NO_PARTITIONER_WARNING", "1".to_owned())];
     Ok(foreign_program(&[Path::new("node"), &sources().join("node/kafkajs.cjs")], modules))
 }
 
-fn install_go(scratch: &Path) -> Result<Installed> {
-    if !process::there_is("go", &["version"]) {
-        return Ok(Installed::Without("Go (go)".into()));
-    }
-    let binary = scratch.join("kafka-go");
-    let mut go = Command::new("go");
-    go.args(["build", "-o"]).arg(&binary).arg(".").current_dir(sources().join("go"));
-    process::run(&mut go, "", INSTALLATION)?.success()?;
-    Ok(foreign_program(&[&binary], Vec::new()))
+fn install_go(_: &Path) -> Result<Program> {
+    Ok(foreign_program(&[&KAFKA_GO.install()?], Vec::new()))
 }
 
 /// Compiles the Java programs; returns the class path to run them.
@@ -385,74 +296,16 @@ pub(crate) fn compile(kafka: &Kafka, from: &Path, classes: &Path) -> Result<Stri
     sources.retain(|source| source.extension().is_some_and(|suffix| suffix == "java"));
     sources.sort();
     let mut javac = Command::new("javac");
+    javac.args(SHORT_LIVED_JVM.map(|option| format!("-J{option}"))).arg("-proc:none");
     javac.arg("-d").arg(classes).args(["-cp", kafka.class_path()]).args(sources);
-    process::run(&mut javac, "", INSTALLATION)?.success()?;
+    process::run(&mut javac, "", COMPILE_TIMEOUT)?.success()?;
     Ok(format!("{}:{}", classes.display(), kafka.class_path()))
 }
 
-/// Returns what the Java client, Apache Kafka's tools and the checks that use them need; the inner `Err` says what is
-/// missing.
-pub(crate) fn java() -> Result<Result<Kafka, &'static str>> {
-    match Kafka::missing() {
-        Some(missing) => Ok(Err(missing)),
-        None if !process::there_is("javac", &["-version"]) => Ok(Err("a Java compiler (javac)")),
-        None => Ok(Ok(Kafka::fetch()?)),
-    }
-}
-
-fn install_java(scratch: &Path) -> Result<Installed> {
-    let kafka = match java()? {
-        Ok(kafka) => kafka,
-        Err(missing) => return Ok(Installed::Without(missing.into())),
-    };
-    let class_path = compile_java(&kafka, scratch)?;
+fn install_java(scratch: &Path) -> Result<Program> {
+    let class_path = compile_java(&KAFKA.kafka()?, scratch)?;
     let command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", &class_path, "Cells"];
     Ok(foreign_program(&command.map(Path::new), Vec::new()))
-}
-
-fn install_tools(_: &Path) -> Result<Installed> {
-    Ok(match java()? {
-        Ok(kafka) => Installed::Ready(Program::Tools(kafka)),
-        Err(missing) => Installed::Without(missing.into()),
-    })
-}
-
-/// Installs those Debian packages that are not there, as [`install_package`] does.
-pub(crate) fn have_packages(names: &[&str]) -> Result<Option<String>> {
-    let missing: Vec<_> = names.iter().copied().filter(|name| !process::there_is("dpkg", &["-s", name])).collect();
-    if missing.is_empty() { Ok(None) } else { install_package(&missing.join(" ")) }
-}
-
-/// Installs a Debian package, or several with blanks between them; returns what is missing if that is not possible.
-///
-/// # Errors
-/// Fails if the installation fails.
-pub(crate) fn install_package(name: &str) -> Result<Option<String>> {
-    if !process::there_is("apt-get", &["--version"]) {
-        return Ok(Some(format!("{name} (there is no apt-get to install it)")));
-    }
-    if !rustix::process::geteuid().is_root() {
-        return Ok(Some(format!("{name} (install it as root with apt-get install {name})")));
-    }
-    eprintln!("installing {name} with apt-get");
-    for args in ["-q update".to_owned(), format!("-q -y install {name}")] {
-        let mut apt = Command::new("apt-get");
-        apt.args(args.split(' ')).env("DEBIAN_FRONTEND", "noninteractive");
-        process::run(&mut apt, "", INSTALLATION)?.success()?;
-    }
-    Ok(None)
-}
-
-fn install_kcat(_: &Path) -> Result<Installed> {
-    let there = || process::there_is("kcat", &["-V"]);
-    if there() {
-        return Ok(Installed::Ready(Program::Kcat));
-    }
-    if let Some(missing) = install_package("kcat")? {
-        return Ok(Installed::Without(missing));
-    }
-    ensure!(there(), "kcat is installed but does not run");
-    Ok(Installed::Ready(Program::Kcat))
 }
 
 /// The numbered records as lines of text, `key TAB value`, each with `prefix`.

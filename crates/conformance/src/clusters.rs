@@ -12,12 +12,13 @@ mod moves;
 mod network;
 mod scenes;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use crate::clients;
-use crate::kafka::Kafka;
+use crate::dependencies::{KAFKA, KAFKA_TIERS};
+use crate::report::{Outcome, Report, Skip};
 use cluster::{Cluster, Entry, Kind, Setup, Voters};
 use disks::Disks;
 pub use scenes::Scene;
@@ -26,7 +27,7 @@ use scenes::{Length, Programs};
 /// Run clusters of Milena and Apache Kafka while nodes die, restart and change
 ///
 /// Needs Java 17 and Maven; `chain` also needs Python 3.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 #[command(after_help = "Examples:\n  cargo xtask clusters\n  cargo xtask clusters faults --rounds 5\n  \
                         cargo xtask clusters beside takeover --dynamic-voters\n  \
                         cargo xtask clusters chain --minutes 30")]
@@ -35,10 +36,10 @@ pub struct Options {
     scenes: Vec<Scene>,
     /// Binary of Milena [default: the release build]
     #[arg(long)]
-    milena: PathBuf,
-    /// The program `fault-disk`; without it, `power` does not run
+    pub milena: Option<PathBuf>,
+    /// The program `fault-disk`, for `power` [default: the debug build]
     #[arg(long)]
-    fault_disk: Option<PathBuf>,
+    pub fault_disk: Option<PathBuf>,
     /// Let the metadata log name the voters (kraft.version 1), instead of controller.quorum.voters
     #[arg(long)]
     dynamic_voters: bool,
@@ -69,22 +70,58 @@ pub struct Options {
 }
 
 impl Options {
-    /// Runs the scenes; returns whether all records were kept.
+    pub(crate) fn with_programs(milena: &Path, fault_disk: &Path) -> Self {
+        Self {
+            milena: Some(milena.into()),
+            fault_disk: Some(fault_disk.into()),
+            rounds: 1,
+            minutes: 1,
+            ..Self::default()
+        }
+    }
+
+    #[must_use]
+    pub fn scenes(&self) -> &[Scene] {
+        match &self.scenes[..] {
+            _ if self.inside => &[Scene::Links],
+            [] => Scene::ALL,
+            named => named,
+        }
+    }
+
+    /// Runs the scenarios; returns whether all that this machine supports have passed.
     ///
     /// # Errors
-    /// Fails if something is missing on this machine.
+    /// Fails if there is no temporary directory.
     pub fn run(&self) -> Result<bool> {
-        let mut kafka =
-            clients::java()?.map_err(|missing| anyhow::anyhow!("this needs {missing}, which is not installed"))?;
-        if self.tiers {
-            kafka = Kafka::fetch_with_tiers()?;
-        }
-        let python =
-            clients::python()?.with_context(|| format!("this needs {}, which is not installed", clients::NO_PYTHON))?;
-        let milena = self.milena.canonicalize().with_context(|| self.milena.display().to_string())?;
         let folder = tempfile::Builder::new().prefix("milena-clusters-").tempdir()?;
-        let class_path = clients::compile_java(&kafka, folder.path())?;
-        let scenes = if self.scenes.is_empty() { Scene::ALL } else { &self.scenes };
+        let mut report = Report::default();
+        for &scene in self.scenes() {
+            let name = scene.to_string();
+            if !self.inside {
+                println!("\n== {name}");
+            }
+            if scene == Scene::Chain && (self.logins || self.tls) {
+                println!("skipped: its applications do not authenticate");
+                continue;
+            }
+            report.record("clusters", &name, self.run_scene(scene, &folder.path().join(&name)));
+        }
+        if report.failed() > 0 {
+            println!("the nodes' directories and logs are in {}", folder.keep().display());
+        }
+        Ok(report.cases.iter().all(|case| matches!(case.outcome, Outcome::Ok | Outcome::Skipped(Skip::Unsupported(_)))))
+    }
+
+    pub(crate) fn run_scene(&self, scene: Scene, home: &Path) -> Result<String> {
+        let kafka = if self.tiers { KAFKA_TIERS.kafka()? } else { KAFKA.kafka()? };
+        if scene == Scene::Links && !self.inside {
+            let status = network::run_inside("--inside")?;
+            ensure!(status.success(), "in its network namespace: {status}");
+            return Ok(String::new());
+        }
+        let milena = program(self.milena.as_deref(), "--milena")?;
+        let class_path = clients::compile_java(&kafka, home)?;
         let entry = match (self.logins, self.tls) {
             (false, false) => Entry::Open,
             (true, _) => Entry::Logins,
@@ -92,57 +129,22 @@ impl Options {
         };
         let voters = if self.dynamic_voters { Voters::Dynamic } else { Voters::Static };
         let setup = Setup { voters, is_tiered: self.tiers, entry };
-        let mut all_hold = true;
-        for &scene in scenes {
-            if scene == Scene::Links && !self.inside {
-                match network::missing() {
-                    Some(missing) => println!("\n== {scene}\nimpossible on this machine: it lacks {missing}"),
-                    None => all_hold &= network::run_inside("--inside")?.success(),
-                }
-                continue;
-            }
-            if scene != Scene::Links && self.inside {
-                continue;
-            }
-            println!("\n== {scene}");
-            if scene == Scene::Chain && entry != Entry::Open {
-                println!("left out: its applications do not log in");
-                continue;
-            }
-            let home = folder.path().join(scene.to_string());
-            let mut disks = None;
-            if scene == Scene::Power {
-                let Some(program) = &self.fault_disk else {
-                    println!("left out: --fault-disk is missing");
-                    continue;
-                };
-                let places = cluster::homes(&home).map(|home| home.join("data"));
-                match Disks::mount(program, &places)? {
-                    Ok(mounted) => disks = Some(mounted),
-                    Err(missing) => {
-                        println!("impossible on this machine: it lacks {missing}");
-                        continue;
-                    }
-                }
-            }
-            let network = if self.inside { Some(network::Network::of(3)?) } else { None };
-            let is_other = self.kafka && matches!(scene, Scene::Faults | Scene::Chain);
-            let products = if is_other { [Kind::Kafka; 3] } else { scene.products() };
-            let programs = Programs { class_path: &class_path, python: &python, home: &home };
-            let length = Length { rounds: self.rounds, minutes: self.minutes };
-            let verdict = Cluster::format((&kafka, &milena), products, setup, self.port, network, &home)
-                .and_then(|cluster| scene.play(cluster, disks.as_mut(), &programs, length));
-            match verdict {
-                Ok(found) => println!("{scene}: {found}"),
-                Err(error) => {
-                    println!("{scene}: FAIL {error:#}");
-                    all_hold = false;
-                }
-            }
+        let mut disks = None;
+        if scene == Scene::Power {
+            let places = cluster::homes(home).map(|home| home.join("data"));
+            let fault_disk = program(self.fault_disk.as_deref(), "--fault-disk")?;
+            disks = Some(Disks::mount(&fault_disk, &places)?.map_err(|what| Skip::Unsupported(what.into()))?);
         }
-        if !all_hold {
-            println!("the nodes' directories and logs are in {}", folder.keep().display());
-        }
-        Ok(all_hold)
+        let network = self.inside.then(|| network::Network::of(3)).transpose()?;
+        let is_other = self.kafka && matches!(scene, Scene::Faults | Scene::Chain);
+        let products = if is_other { [Kind::Kafka; 3] } else { scene.products() };
+        let cluster = Cluster::format((&kafka, &milena), products, setup, self.port, network, home)?;
+        let length = Length { rounds: self.rounds, minutes: self.minutes };
+        scene.play(cluster, disks.as_mut(), &Programs { class_path: &class_path, home }, length)
     }
+}
+
+fn program(path: Option<&Path>, option: &str) -> Result<PathBuf> {
+    let path = path.with_context(|| format!("this scenario needs {option}"))?;
+    path.canonicalize().with_context(|| format!("{option} {}", path.display()))
 }

@@ -26,12 +26,12 @@ pub mod wire;
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 
 use crate::process::Output;
 
 /// Questions, each with what was found or what is wrong.
-pub type Verdicts = Vec<(&'static str, Result<String, String>)>;
+pub type Verdicts = Vec<(&'static str, Result<String>)>;
 
 /// Reads what a judge written in Java says: a line `question TAB ok|fail TAB detail` for each of `questions`. What it
 /// prints on standard error is put into the file `all`.
@@ -45,7 +45,7 @@ fn verdicts(output: &Output, questions: &[&'static str], all: &Path) -> Result<V
             *question,
             match verdict.split_once('\t') {
                 Some(("ok", detail)) => Ok(detail.to_owned()),
-                _ => Err(format!("{verdict}; complete output in {}", all.display())),
+                _ => Err(anyhow!("{verdict}; complete output in {}", all.display())),
             },
         ));
     }

@@ -13,12 +13,15 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use crate::{cache, process};
+use crate::{cache, dependencies, process};
 
 /// The release that we compare Milena with.
 pub const VERSION: &str = "4.3.1";
 /// The last release before 4.0, and the oldest whose directories Milena can use.
 pub const BEFORE_4: &str = "3.9.2";
+
+/// For JVMs that exit before the optimizing compiler or a concurrent collector would pay off.
+pub(crate) const SHORT_LIVED_JVM: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
 const SCALA: &str = "2.13";
 pub(crate) const LOG4J: &str = "2.25.4";
@@ -81,6 +84,8 @@ pub struct Kafka {
     version: &'static str,
     folder: PathBuf,
     class_path: String,
+    /// The JVM options of its brokers.
+    broker_options: &'static [&'static str],
 }
 
 impl Kafka {
@@ -141,13 +146,11 @@ impl Kafka {
         let folder = cache::folder(name, &recipe, |folder| {
             fs::write(folder.join("pom.xml"), &pom)?;
             fs::write(folder.join(file), logging)?;
-            let mut maven = Command::new("mvn");
-            maven
-                .args(["-q", "-B", &format!("{DEPENDENCY_PLUGIN}:build-classpath")])
-                .args(["-Dmdep.outputFile=classpath.txt", "-Dmdep.includeScope=runtime"])
-                .current_dir(folder);
-            process::run(&mut maven, "", Duration::from_secs(600))?.success()?;
-            Ok(())
+            dependencies::maven(
+                folder,
+                "build-classpath",
+                &["-Dmdep.outputFile=classpath.txt", "-Dmdep.includeScope=runtime"],
+            )
         })?;
         let class_path = fs::read_to_string(folder.join("classpath.txt"))?.trim().to_owned();
         if let Some(gone) = class_path.split(':').find(|jar| !Path::new(jar).exists()) {
@@ -155,7 +158,12 @@ impl Kafka {
             fs::remove_file(folder.join(".installed"))?;
             anyhow::bail!("{gone} is missing from Maven's repository; run this again to download it");
         }
-        Ok(Kafka { version, folder, class_path })
+        Ok(Kafka { version, folder, class_path, broker_options: &["-XX:+UseG1GC"] })
+    }
+
+    /// Trades the throughput of its brokers for a cheaper start, so it is not for benchmarks.
+    pub(crate) fn short_lived(self) -> Kafka {
+        Kafka { broker_options: &SHORT_LIVED_JVM, ..self }
     }
 
     /// The cache folder of this release.
@@ -181,7 +189,7 @@ impl Kafka {
     #[must_use]
     pub fn program(&self, name: &str) -> Command {
         let mut java = self.java("warn");
-        java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto"]).arg(class(name));
+        java.args(SHORT_LIVED_JVM).arg(class(name));
         java
     }
 
@@ -242,7 +250,8 @@ impl Kafka {
         let log = File::options().create(true).append(true).open(log)?;
         let mut java = self.java("info");
         java.args(heap.split_whitespace())
-            .args(["-XX:+UseG1GC", "kafka.Kafka"])
+            .args(self.broker_options)
+            .arg("kafka.Kafka")
             .arg(&config)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)

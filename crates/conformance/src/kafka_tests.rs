@@ -9,15 +9,13 @@ mod jvm;
 mod page;
 mod record;
 
-use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::clients;
+use crate::dependencies::{KAFKA, KAFKA_TESTS};
 use crate::kafka::{Kafka, VERSION};
 use jars::{Jars, Test};
 use jvm::{Seen, Subject};
@@ -60,12 +58,12 @@ pub struct Options {
 }
 
 impl Options {
-    /// Runs the tests; returns whether all did what is known of them.
+    /// Runs the tests; returns whether all did what is known of them. `build` provides the default binary.
     ///
     /// # Errors
     /// Fails if the tests cannot run.
-    pub fn run(&self) -> Result<bool> {
-        let kafka = clients::java()?.map_err(|missing| anyhow::anyhow!("Apache Kafka's tests need {missing}"))?;
+    pub fn run(&self, build: impl FnOnce() -> Result<PathBuf>) -> Result<bool> {
+        let kafka = KAFKA.kafka()?;
         let jars = Jars::fetch()?;
         let mut record = Record::read()?;
         let tests: Vec<&Test> = jars.tests.iter().filter(|test| self.wants(test, &record)).collect();
@@ -127,7 +125,8 @@ impl Options {
 
 /// Runs some quick tests that are known to pass; those that fail, twice. They are the tests of `sample.tsv`, or those
 /// that `seed` draws.
-pub(crate) fn judge(milena_binary: &Path, seed: Option<u64>, folder: &Path) -> Result<String> {
+pub fn judge(milena_binary: &Path, seed: Option<u64>, folder: &Path) -> Result<String> {
+    KAFKA_TESTS.install()?;
     let jars = Jars::fetch()?;
     let record = Record::read()?;
     let known = |test: &&Test| record.known(&(test.class.clone(), test.method.clone())) == Some(Known::Pass);
@@ -189,14 +188,8 @@ fn apache(kafka: &Kafka) -> Result<Subject> {
     Ok(Subject { command })
 }
 
-/// Builds Milena next to this program.
-fn build() -> Result<PathBuf> {
-    let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    // With the features of the whole workspace and its tests, as `cargo test --workspace` has built the dependencies.
-    let target = ["build", "-q", "--workspace", "--bin", "milena", "--test", "layering"];
-    let status = cargo.args(target).current_dir(env!("CARGO_MANIFEST_DIR")).status()?;
-    ensure!(status.success(), "Milena does not build");
-    Ok(env::current_exe()?.with_file_name("milena"))
+pub(crate) fn install() -> Result<()> {
+    Jars::fetch().map(drop)
 }
 
 fn home() -> PathBuf {

@@ -1,8 +1,8 @@
 //! Tests a node with other people's software: Kafka clients, Apache Kafka's own programs, and Apache Kafka itself.
 //!
 //! To show that Kafka clients work with Milena, each client, at a pinned version and in its own language, tries the
-//! same list of [features](features::FEATURES) against a node. It knows only the node's address. One [runner](run)
-//! installs the clients, starts the node, restarts it halfway, and prints the table. The node is a [`node::Node`]:
+//! same list of [features](features::FEATURES) against a node. It knows only the node's address. [`checks::clients`]
+//! installs the clients, starts the node, and restarts it halfway. The node is a [`node::Node`]:
 //! either Milena or Apache Kafka, because a failure says something about Milena only if Apache Kafka passes.
 //!
 //! Each client prints one line per feature, `feature TAB ok|fail|n/a TAB detail` (`clients/README.md`).
@@ -11,8 +11,10 @@
 
 pub mod cache;
 pub mod certificates;
+pub mod checks;
 pub mod clients;
 pub mod clusters;
+pub mod dependencies;
 pub mod features;
 pub mod judges;
 pub mod kafka;
@@ -21,6 +23,5 @@ pub mod logins;
 pub mod node;
 pub mod process;
 pub mod recorder;
-pub mod run;
-pub mod table;
+pub mod report;
 pub mod wire;

@@ -2,12 +2,9 @@
 //!
 //! Milena and Apache Kafka are two ways to start a node. A client sees only an address.
 
-use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -316,21 +313,16 @@ pub fn tail(log: &Path) -> String {
     lines[lines.len().saturating_sub(5)..].join(" / ")
 }
 
-/// A free port whose next port, for the controller, is free too. It is below the range that the system uses for
-/// outgoing connections, so that no client takes it while the node is down. No two nodes of a run get the same one,
-/// even if neither has started.
+/// Reserves a port for a node, and the next one for its controller.
 ///
 /// # Errors
 /// There is no such pair of ports.
 pub fn free_port() -> Result<u16> {
-    static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-    let mut given = GIVEN.lock().unwrap_or_else(PoisonError::into_inner);
-    let start = std::process::id() % 5_000;
-    let port = (0..5_000)
-        .map(|step| 20_000 + 2 * ((start + 7 * step) % 5_000) as u16)
-        .filter(|port| !given.contains(port))
-        .find(|&port| [port, port + 1].iter().all(|&port| TcpListener::bind(("127.0.0.1", port)).is_ok()))
-        .context("no free pair of ports from 20000 to 29999")?;
-    given.insert(port);
-    Ok(port)
+    Ok(test_ports::reserve(2)?)
+}
+
+/// Reserves ports for a program that picks its own, and returns them as `LOW-HIGH`, both inclusive.
+pub(crate) fn port_range(count: u16) -> Result<String> {
+    let low = test_ports::reserve(count)?;
+    Ok(format!("{low}-{}", low + count - 1))
 }

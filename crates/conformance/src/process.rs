@@ -256,7 +256,7 @@ pub fn until<T>(what: &str, limit: Duration, mut found: impl FnMut() -> Option<T
             return Ok(value);
         }
         ensure!(begin.elapsed() < limit, "{what}: not after {} s", limit.as_secs());
-        thread::sleep(POLL);
+        thread::sleep((begin.elapsed() / 100).max(POLL));
     }
 }
 

@@ -16,8 +16,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
+use conformance::report::Skip;
 
-use crate::{cargo, conformance, niced, suite, target_directory};
+use crate::{cargo, niced, target_directory};
 use failures::{Failure, Failures};
 
 #[derive(Debug, clap::Args)]
@@ -79,27 +80,21 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
 fn kafka_tests(time: Duration, failures: &mut Failures) -> Result<()> {
     println!("\n== kafka-tests");
     let binary = build_release("milena", "milena")?;
-    let (runner, results) = (conformance()?, target_directory()?.join("explored-kafka-tests.tsv"));
+    rustix::process::nice(19)?;
     let begin = Instant::now();
     loop {
-        let seed = draw().to_string();
-        fs::write(&results, "")?;
-        let mut sample = niced(runner.get_program());
-        suite::name_files(&mut sample, &results).arg("--milena").arg(&binary);
-        sample.args(["--only", "kafka-tests", "--kafka-tests-seed", &seed]);
-        let status = sample.status().context("starting Apache Kafka's tests")?;
-        let lines = fs::read_to_string(&results)?;
-        match lines.lines().next().unwrap_or_default().split('\t').collect::<Vec<_>>()[..] {
-            [_, _, "ok", _] => {}
-            [_, _, "left-out", missing] => {
-                println!("left out: {missing}");
+        let (seed, scratch) = (draw(), tempfile::Builder::new().prefix("milena-kafka-tests-").tempdir()?);
+        match conformance::kafka_tests::judge(&binary, Some(seed), scratch.path()) {
+            Ok(detail) => println!("{detail}"),
+            Err(error) if error.is::<Skip>() => {
+                println!("skipped: {error:#}");
                 return Ok(());
             }
-            [_, _, "fail", what] => failures.add(Failure {
-                command: format!("cargo xtask test --only kafka-tests --kafka-tests-seed {seed}"),
-                what: what.to_owned(),
-            }),
-            _ => anyhow::bail!("the program that runs Apache Kafka's tests gave no result: {status}"),
+            Err(error) => {
+                println!("the nodes' logs are in {}", scratch.keep().display());
+                let command = format!("cargo xtask test --only kafka-tests --kafka-tests-seed {seed}");
+                failures.add(Failure { command, what: format!("{error:#}") });
+            }
         }
         if begin.elapsed() >= time {
             return Ok(());

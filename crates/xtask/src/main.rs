@@ -1,7 +1,7 @@
 //! The project's own commands: `cargo xtask …`.
 //!
-//! This crate depends on no other crate of the project, so it builds in seconds and works even while they do not
-//! compile. Everything that deals with other people's software is in `conformance`, which runs as a separate program.
+//! This crate depends on no product crate, so it works even while they do not compile. Everything that deals with
+//! third-party software is in `conformance`.
 
 mod explore;
 mod kerberos;
@@ -13,10 +13,11 @@ use std::env;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::OnceLock;
 
 use anyhow::{Context, Result, ensure};
 use clap::{Parser, Subcommand};
+use conformance::{clusters, kafka, kafka_tests};
 
 #[derive(Debug, Parser)]
 #[command(bin_name = "cargo xtask", about = "Tests and tools for working on Milena", disable_help_subcommand = true)]
@@ -27,68 +28,70 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Chore {
-    /// Test everything: formatting, lints, Rust tests, then other people's Kafka clients
+    /// Run every check: lints, Rust tests, Kafka clients, clusters and packages
     Test(suite::Options),
     /// Look for bugs with random input: new seeds of the simulator, the fuzzer, and other tests of Apache Kafka
     Explore(explore::Options),
     /// Package the release build as a tar archive, a Debian package and a container image
     Package(package::Options),
-    /// Fetch, start and stop Apache Kafka, and run its programs (`cargo xtask kafka --help`)
-    #[command(disable_help_flag = true)]
-    Kafka {
-        /// Arguments of the command.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        args: Vec<String>,
-    },
-    /// Run clusters of Milena and Apache Kafka while nodes die, restart and change (`cargo xtask clusters --help`)
-    #[command(disable_help_flag = true)]
-    Clusters {
-        /// Arguments of the command.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        args: Vec<String>,
-    },
-    /// Run Apache Kafka's own integration tests against Milena (`cargo xtask kafka-tests --help`)
-    #[command(disable_help_flag = true)]
-    KafkaTests {
-        /// Arguments of the command.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        args: Vec<String>,
-    },
+    /// Fetch, start and stop Apache Kafka, and run its programs
+    #[command(subcommand)]
+    Kafka(kafka::cli::Action),
+    Clusters(clusters::Options),
+    KafkaTests(kafka_tests::Options),
     /// Send the same requests to two brokers and show where their responses differ
     Transcript(transcript::Options),
 }
 
 fn main() -> Result<ExitCode> {
     match Cli::parse().chore {
-        Chore::Test(options) => suite::run(&options),
+        Chore::Test(options) => suite::run(options),
         Chore::Explore(options) => explore::run(&options),
         Chore::Package(options) => package::run(&options).map(|()| ExitCode::SUCCESS),
-        Chore::Kafka { args } => pass_on("kafka", &args),
-        Chore::Clusters { args } => clusters(args),
-        Chore::KafkaTests { args } => pass_on("kafka-tests", &args),
+        Chore::Kafka(action) => action.run().map(ExitCode::from),
+        Chore::Clusters(options) => clusters(options).map(exit_code),
+        Chore::KafkaTests(options) => options.run(build_for_kafka_tests).map(exit_code),
         Chore::Transcript(options) => transcript::run(&options),
     }
 }
 
-/// Runs clusters of the release build, unless the caller names another binary.
-fn clusters(mut args: Vec<String>) -> Result<ExitCode> {
-    let has_binary = args.iter().any(|arg| arg.starts_with("--milena") || arg == "--help" || arg == "-h");
-    if !has_binary {
-        let built = cargo().args(["build", "-q", "--release", "-p", "milena"]).status().context("starting cargo")?;
-        ensure!(built.success(), "the release build failed");
-        args.extend(["--milena".to_owned(), target_directory()?.join("release/milena").display().to_string()]);
-    }
-    if !args.iter().any(|arg| arg.starts_with("--fault-disk") || arg == "--help" || arg == "-h") {
-        let fault_disk = tool("fault-disk")?.get_program().to_string_lossy().into_owned();
-        args.extend(["--fault-disk".to_owned(), fault_disk]);
-    }
-    pass_on("clusters", &args)
+fn exit_code(is_success: bool) -> ExitCode {
+    if is_success { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Lets `conformance` run a command.
-fn pass_on(command: &str, args: &[String]) -> Result<ExitCode> {
-    let status = conformance()?.arg(command).args(args).status().context("starting conformance")?;
-    Ok(ExitCode::from(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(1)))
+/// Builds the programs that the options do not name, and runs the scenarios.
+fn clusters(mut options: clusters::Options) -> Result<bool> {
+    if options.milena.is_none() {
+        options.milena = Some(build_milena()?);
+    }
+    if options.fault_disk.is_none() && options.scenes().contains(&clusters::Scene::Power) {
+        run(cargo().args(["build", "--package=milena-fault-disk"]))?;
+        options.fault_disk = Some(target_directory()?.join("debug/fault-disk"));
+    }
+    options.run()
+}
+
+/// The release build with the features that the packages ship.
+fn build_milena() -> Result<PathBuf> {
+    run(cargo().args(["build", "--locked", "--release", "--features=full"]))?;
+    Ok(target_directory()?.join("release/milena"))
+}
+
+/// The Kerberos tests need `milena-kerberos` beside `milena`.
+fn build_for_kafka_tests() -> Result<PathBuf> {
+    match conformance::dependencies::apt(&kerberos::missing_packages()) {
+        Ok(()) => run(cargo().args(["build", "--locked", "--release", "--package=milena-kerberos"]))?,
+        Err(error) => eprintln!("warning: tests of Kerberos will fail: {error:#}"),
+    }
+    build_milena()
+}
+
+/// Runs a command, which must succeed.
+fn run(command: &mut Command) -> Result<()> {
+    let program = command.get_program().display().to_string();
+    let status = command.status().with_context(|| format!("starting {program}"))?;
+    ensure!(status.success(), "{program} failed ({status})");
+    Ok(())
 }
 
 fn root() -> PathBuf {
@@ -97,33 +100,27 @@ fn root() -> PathBuf {
 
 /// Cargo's target directory.
 fn target_directory() -> Result<PathBuf> {
-    let out = cargo().args(["metadata", "--no-deps", "--format-version", "1"]).output()?;
-    let text = String::from_utf8(out.stdout)?;
-    // Parsing the whole JSON document is not worth it for one field. Cargo escapes only characters that no sensible
-    // path contains.
-    let directory = text.split("\"target_directory\":\"").nth(1).and_then(|rest| rest.split('"').next());
-    Ok(PathBuf::from(directory.context("cargo metadata names no target directory")?))
+    static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
+    if let Some(directory) = DIRECTORY.get() {
+        return Ok(directory.clone());
+    }
+    let text = package::output_of(cargo().args(["metadata", "--no-deps", "--format-version", "1"]))?;
+    let metadata: serde_json::Value = serde_json::from_str(&text)?;
+    let directory = metadata["target_directory"].as_str().context("cargo metadata names no target directory")?;
+    Ok(DIRECTORY.get_or_init(|| directory.into()).clone())
 }
-
-/// Whether this run lints the debug builds of our own crates while it compiles them.
-///
-/// Cargo keeps such builds apart from others, so within one run all have to be of the same kind.
-static LINTS_DEBUG_BUILDS: AtomicBool = AtomicBool::new(false);
-
-/// Sets `LINTS_DEBUG_BUILDS` for `build`.
-fn lint_if_wanted(build: &mut Command) -> &mut Command {
-    let wrapper = LINTS_DEBUG_BUILDS.load(Ordering::Relaxed).then(|| root().join("lints/rustc"));
-    build.envs(wrapper.map(|wrapper| ("RUSTC_WORKSPACE_WRAPPER", wrapper)))
-}
-
-/// All crates but the other programs. Their libraries would turn on features in those of `milena`, which no release
-/// has, and that for Kerberos needs packages of the system.
-const WORKSPACE: [&str; 3] = ["--workspace", "--exclude=milena-lake", "--exclude=milena-kerberos"];
 
 /// A cargo command in the root of the repository.
 fn cargo() -> Command {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(root());
+    // `cargo run` has set these for xtask. The build script of `ring` watches them, so cargo would rebuild what the
+    // same command has just built in a shell.
+    for (name, _) in env::vars_os() {
+        if name.to_str().is_some_and(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")) {
+            cargo.env_remove(name);
+        }
+    }
     cargo
 }
 
@@ -134,21 +131,10 @@ fn niced(program: impl AsRef<OsStr>) -> Command {
     nice
 }
 
-/// The program that runs other people's clients, built if necessary; the caller adds the arguments.
-fn conformance() -> Result<Command> {
-    tool("milena-conformance")
-}
-
-/// A program of the workspace, built if necessary, with the dependencies that `cargo test --workspace` has built.
-///
-/// With `-p`, cargo would pick the features that this program needs alone, and compile most dependencies once more.
-/// With `--workspace` it picks them for all crates, and with a test among the targets also for their tests.
-fn tool(name: &str) -> Result<Command> {
-    let mut build = cargo();
-    build.args(["build", "-q"]).args(WORKSPACE).args(["--bin", name, "--test", "layering"]);
-    let built = lint_if_wanted(&mut build).status();
-    ensure!(built.context("starting cargo")?.success(), "{name} does not compile");
-    let mut tool = Command::new(target_directory()?.join("debug").join(name));
-    tool.current_dir(root());
-    Ok(tool)
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_command_line_is_consistent() {
+        <super::Cli as clap::CommandFactory>::command().debug_assert();
+    }
 }

@@ -34,18 +34,20 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         bail!(hint);
     }
     let licenses = notices::for_programs()?;
-    // In a single build, the lake's dependencies would enable extra features in the broker's.
-    for (name, features) in PROGRAMS {
-        let arguments = ["build", "--locked", "--profile", "dist", "--package", name, "--features", features];
-        ensure!(cargo().args(arguments).status()?.success(), "building {name} failed");
-    }
-    let target = target_directory()?;
-    let out = options.out.clone().unwrap_or_else(|| target.join("package"));
-    let [binary, others @ ..] = PROGRAMS.map(|(name, _)| target.join("dist").join(name));
-    for package in assemble(&binary, &others, &licenses, &out, Compression::Default)?.all() {
+    let programs = PROGRAMS.iter().map(|(name, _)| build(name)).collect::<Result<Vec<_>>>()?;
+    let out = options.out.clone().unwrap_or(target_directory()?.join("package"));
+    for package in assemble(&programs[0], &programs[1..], &licenses, &out, Compression::Default)?.all() {
         println!("{} ({:.1} MB)", package.display(), fs::metadata(package)?.len() as f64 / 1e6);
     }
     Ok(())
+}
+
+/// Builds one program. In a single build, the lake's dependencies would enable extra features in the broker's.
+pub(crate) fn build(program: &str) -> Result<PathBuf> {
+    let (name, features) = PROGRAMS.iter().find(|(name, _)| *name == program).context("unknown program")?;
+    let arguments = ["build", "--locked", "--profile", "dist", "--package", name, "--features", features];
+    crate::run(cargo().args(arguments)).with_context(|| format!("building {name}"))?;
+    Ok(target_directory()?.join("dist").join(name))
 }
 
 /// The packages of a binary.

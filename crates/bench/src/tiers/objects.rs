@@ -11,7 +11,7 @@ use std::{
     time::Instant,
 };
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 use conformance::{
     judges::objects::{self, Store},
     node::Node,
@@ -39,7 +39,7 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64) -> Result
     let mut measured = Vec::<Measured>::new();
     for launch in launches {
         ensure!(!launch.is_kafka(), "Apache Kafka has no store for S3: leave out --kafka");
-        let store = objects::s3()?.map_err(|missing| anyhow!("S3 needs {missing}, which is not installed"))?;
+        let store = objects::s3()?;
         let variables = store.environment.iter().map(|(name, value)| format!("{name}={value}"));
         let prefix = ["env".to_owned()].into_iter().chain(variables).collect();
         let home = launch.new_home();

@@ -16,6 +16,7 @@ use anyhow::{Context, Result, ensure};
 use super::cluster::Cluster;
 use super::scenes::Programs;
 use crate::clients::sources;
+use crate::dependencies::PYTHON_CLIENTS;
 use crate::process::Background;
 
 /// The applications: the client that they use, and the letter that they put behind each value.
@@ -89,9 +90,9 @@ pub(super) fn play(mut cluster: Cluster, programs: &Programs<'_>, length: Durati
             let mut command = if client == "java" {
                 java(programs.class_path, &bootstrap, "ChainStage", &words)
             } else {
-                let mut python = Command::new(programs.python);
+                let mut python = Command::new(PYTHON_CLIENTS.install()?);
                 python.arg(sources().join("python/chain_stage.py")).arg(client).args(&words);
-                python.env("PYTHONDONTWRITEBYTECODE", "1").env("BOOTSTRAP", &bootstrap);
+                python.env("BOOTSTRAP", &bootstrap);
                 python
             };
             command.stdin(Stdio::null());

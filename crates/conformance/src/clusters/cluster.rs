@@ -273,7 +273,7 @@ impl Cluster {
             if begin.elapsed() > NODE_TIMEOUT {
                 bail!("the cluster is not whole after {} s: {state:?}", NODE_TIMEOUT.as_secs());
             }
-            thread::sleep(Duration::from_millis(100));
+            thread::sleep(Duration::from_millis(250));
         }
     }
 

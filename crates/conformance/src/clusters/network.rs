@@ -7,24 +7,19 @@
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
+use crate::dependencies::IP;
 use crate::process;
+use crate::report::Skip;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What this machine lacks; `None` if it can do that.
-pub(super) fn missing() -> Option<&'static str> {
-    let can = |program: &str, args: &[&str]| process::there_is(program, args);
-    match (can("ip", &["-V"]), can("unshare", &["--net", "true"])) {
-        (true, true) => None,
-        (false, _) => Some("the program ip (iproute2)"),
-        (true, false) => Some("the right to make network namespaces (unshare --net)"),
-    }
-}
-
 /// Runs this program again with the same arguments and one more, in a network of its own.
 pub(super) fn run_inside(marker: &str) -> Result<ExitStatus> {
+    IP.install()?;
+    let is_permitted = process::there_is("unshare", &["--net", "true"]);
+    ensure!(is_permitted, Skip::Unsupported("permission to create network namespaces".to_owned()));
     let program = std::env::current_exe()?;
     let mut unshare = Command::new("unshare");
     unshare.arg("--net").arg(program).args(std::env::args_os().skip(1)).arg(marker);

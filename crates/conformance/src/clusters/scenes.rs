@@ -125,8 +125,6 @@ impl Scene {
 pub(super) struct Programs<'a> {
     /// Class path of the Java programs.
     pub class_path: &'a str,
-    /// A Python with the clients installed.
-    pub python: &'a Path,
     /// Where clients write their logs.
     pub home: &'a Path,
 }

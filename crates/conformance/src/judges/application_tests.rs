@@ -13,18 +13,17 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 
+use super::Verdicts;
 use crate::{
     cache, clients,
-    kafka::{DEPENDENCY_PLUGIN, Kafka, VERSION},
+    dependencies::{self, JUNIT, KAFKA_GO, KCAT, PYTHON_CLIENTS},
+    kafka::VERSION,
     process::{self, Background},
 };
 
 const PAGE: &str = include_str!("../../../../docs/application-tests.md");
 
 const LIMIT: Duration = Duration::from_secs(600);
-
-/// What pip installs beside the clients.
-const PYTHON_TOOLS: &str = "pytest==9.2.0 ruff==0.17.8 mypy==2.5.0";
 
 /// What the page names for Java, and JUnit's runner.
 const JARS: [(&str, &str, &str); 4] = [
@@ -34,10 +33,7 @@ const JARS: [(&str, &str, &str); 4] = [
     ("org.junit.platform", "junit-platform-console", "1.13.1"),
 ];
 
-/// Success, or in the inner `Err` the toolchain that is missing.
-pub type Verdict = Result<Result<(), &'static str>>;
-
-type Runner = fn(&Project) -> Verdict;
+type Runner = fn(&Project) -> Result<()>;
 
 /// The language of a block in the page, the file for it, and what runs it.
 const FIXTURES: [(&str, &str, Runner); 3] =
@@ -45,7 +41,7 @@ const FIXTURES: [(&str, &str, Runner); 3] =
 
 /// Runs all fixtures at once with the binary `milena`. Returns a verdict for each language, and one for kcat.
 #[must_use]
-pub fn judge(milena: &Path, scratch: &Path) -> Vec<(&'static str, Verdict)> {
+pub fn judge(milena: &Path, scratch: &Path) -> Verdicts {
     thread::scope(|scope| {
         let running = FIXTURES.map(|(language, file, run)| {
             let home = scratch.join(language);
@@ -54,7 +50,7 @@ pub fn judge(milena: &Path, scratch: &Path) -> Vec<(&'static str, Verdict)> {
         let of_kcat = ("kcat -F", kcat(milena, &scratch.join("kcat")));
         let ended =
             running.map(|(language, thread)| (language, thread.join().unwrap_or_else(|end| resume_unwind(end))));
-        ended.into_iter().chain([of_kcat]).collect()
+        ended.into_iter().chain([of_kcat]).map(|(name, result)| (name, result.map(|()| String::new()))).collect()
     })
 }
 
@@ -79,13 +75,13 @@ impl Project {
         Ok(Self { home, file })
     }
 
-    fn check(&self, run: Runner) -> Verdict {
-        let verdict = run(self)?;
+    fn check(&self, run: Runner) -> Result<()> {
+        run(self)?;
         for entry in fs::read_dir(self.home.join("tmp"))? {
             let name = entry?.file_name();
             ensure!(!name.to_string_lossy().starts_with("milena"), "the test has left {}", name.display());
         }
-        Ok(verdict)
+        Ok(())
     }
 
     /// Runs a command in the project, and returns its output if it succeeds.
@@ -98,13 +94,8 @@ impl Project {
     }
 }
 
-fn java(project: &Project) -> Verdict {
-    if let Some(missing) = Kafka::missing() {
-        return Ok(Err(missing));
-    }
-    if !process::there_is("javac", &["-version"]) {
-        return Ok(Err("a Java compiler (javac)"));
-    }
+fn java(project: &Project) -> Result<()> {
+    JUNIT.install()?;
     let class_path = format!(".:{}", jars()?);
     let quick = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
     let mut javac = Command::new("javac");
@@ -113,11 +104,11 @@ fn java(project: &Project) -> Verdict {
     let mut java = Command::new("java");
     java.args(quick).args(["-cp", &class_path, "org.junit.platform.console.ConsoleLauncher", "execute"]);
     project.run(java.args(["--select-class", "OrdersTest", "--fail-if-no-tests", "--details=none"]))?;
-    Ok(Ok(()))
+    Ok(())
 }
 
 /// The class path of [`JARS`].
-fn jars() -> Result<String> {
+pub(crate) fn jars() -> Result<String> {
     let dependencies = JARS.map(|(group, artifact, version)| {
         format!(
             "<dependency><groupId>{group}</groupId><artifactId>{artifact}</artifactId>\
@@ -131,33 +122,22 @@ fn jars() -> Result<String> {
     );
     let folder = cache::folder("application-tests-java", &pom, |folder| {
         fs::write(folder.join("pom.xml"), &pom)?;
-        let mut maven = Command::new("mvn");
-        maven.args(["-q", "-B", &format!("{DEPENDENCY_PLUGIN}:build-classpath"), "-Dmdep.outputFile=classpath.txt"]);
-        process::run(maven.current_dir(folder), "", LIMIT)?.success().map(drop)
+        dependencies::maven(folder, "build-classpath", &["-Dmdep.outputFile=classpath.txt"])
     })?;
     Ok(fs::read_to_string(folder.join("classpath.txt"))?.trim().to_owned())
 }
 
-fn python(project: &Project) -> Verdict {
-    let Some(python) = clients::python()? else { return Ok(Err(clients::NO_PYTHON)) };
-    // A folder for the Python of the clients is made in less than half the time of another environment.
-    let recipe = format!("{PYTHON_TOOLS} for {}", python.canonicalize()?.display());
-    let tools = cache::folder("application-tests-python", &recipe, |folder| {
-        let mut pip = Command::new(&python);
-        pip.args(["-m", "pip", "install", "-q", "--disable-pip-version-check", "--no-compile", "--target"]).arg(folder);
-        process::run(pip.args(PYTHON_TOOLS.split(' ')), "", LIMIT)?.success().map(drop)
-    })?;
-    project.run(Command::new(tools.join("bin/ruff")).args(["check", "--line-length=120", project.file]))?;
+fn python(project: &Project) -> Result<()> {
+    let python = PYTHON_CLIENTS.install()?;
+    project.run(Command::new(python.with_file_name("ruff")).args(["check", "--line-length=120", project.file]))?;
     for tool in [&["mypy", "--strict"], &["pytest", "-q"]] {
-        project.run(Command::new(&python).env("PYTHONPATH", &tools).arg("-m").args(tool).arg(project.file))?;
+        project.run(Command::new(&python).arg("-m").args(tool).arg(project.file))?;
     }
-    Ok(Ok(()))
+    Ok(())
 }
 
-fn go(project: &Project) -> Verdict {
-    if !process::there_is("go", &["version"]) {
-        return Ok(Err("Go (go)"));
-    }
+fn go(project: &Project) -> Result<()> {
+    KAFKA_GO.install()?;
     for file in ["go.mod", "go.sum"] {
         fs::copy(clients::sources().join("go").join(file), project.home.join(file))?;
     }
@@ -165,13 +145,11 @@ fn go(project: &Project) -> Verdict {
     ensure!(differences.is_empty(), "gofmt: {differences}");
     let output = project.run(Command::new("go").args(["test", "-vet=all", "-count=1", "-v", "."]))?;
     ensure!(output.contains("--- PASS"), "no test ran: {output}");
-    Ok(Ok(()))
+    Ok(())
 }
 
-fn kcat(milena: &Path, data: &Path) -> Verdict {
-    if !process::there_is("kcat", &["-V"]) {
-        return Ok(Err("kcat"));
-    }
+fn kcat(milena: &Path, data: &Path) -> Result<()> {
+    KCAT.install()?;
     let options = "dev --secure --port 0 --until-input-ends --output json --topic orders --data-dir";
     let node = Background::start(Command::new(milena).args(options.split(' ')).arg(data))?;
     let line = node.wait_for("JSON", LIMIT, |lines| lines.iter().find(|line| line.starts_with('{')).cloned())?;
@@ -184,5 +162,5 @@ fn kcat(milena: &Path, data: &Path) -> Verdict {
     run(&["-P"], "tea\n")?;
     let read = run(&["-C", "-e"], "")?;
     ensure!(read == "tea\n", "kcat has read {read:?}");
-    Ok(Ok(()))
+    Ok(())
 }

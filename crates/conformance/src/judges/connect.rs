@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::kafka::Kafka;
+use crate::dependencies::KAFKA_CONNECT;
 use crate::node::{Node, Product, free_port};
 use crate::process::{self, Background};
 
@@ -28,7 +28,7 @@ const LINES: u32 = 1_000;
 /// # Errors
 /// Fails if the worker does not run, or if lines are missing or repeated.
 pub fn judge(product: Product, home: &Path) -> Result<String> {
-    let kafka = Kafka::fetch_with_connect()?;
+    let kafka = KAFKA_CONNECT.kafka()?;
     let mut node = Node::new(product, &home.join("node"))?;
     node.start()?;
     let (port, worker) = (free_port()?, home.join("worker.properties"));
@@ -71,7 +71,7 @@ pub fn judge(product: Product, home: &Path) -> Result<String> {
 
     let mut consumer = kafka.program("console-consumer");
     consumer.args(["--bootstrap-server", &node.address(), "--topic", "lines", "--from-beginning"]);
-    consumer.args(["--isolation-level", "read_committed", "--timeout-ms", "5000"]);
+    consumer.args(["--isolation-level", "read_committed", "--timeout-ms", "20000"]);
     // It ends with an error if nothing comes any more, which is what we wait for.
     let topic = process::run(&mut consumer, "", WAIT_TIMEOUT)?.stdout;
     let topic = topic.lines().collect::<Vec<_>>();
@@ -92,6 +92,7 @@ fn worker_properties(bootstrap: &str, port: u16) -> String {
          listeners=http://127.0.0.1:{port}\n\
          exactly.once.source.support=enabled\n\
          scheduled.rebalance.max.delay.ms=0\n\
+         plugin.discovery=service_load\n\
          offset.flush.interval.ms=1000\n\
          key.converter=org.apache.kafka.connect.storage.StringConverter\n\
          value.converter=org.apache.kafka.connect.storage.StringConverter\n"

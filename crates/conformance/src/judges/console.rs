@@ -3,20 +3,19 @@
 //!
 //! It also takes the picture for the docs. With `UPDATE=1`, that replaces `docs/console.png`.
 
-use std::{fs, path::Path, process::Command, time::Duration};
+use std::{path::Path, process::Command, time::Duration};
 
 use anyhow::{Context as _, Result};
 
 use super::{Verdicts, verdicts};
-use crate::{clients, process};
+use crate::{
+    clients,
+    dependencies::{CHROMIUM, PLAYWRIGHT},
+    node::port_range,
+    process,
+};
 
-const WAIT_TIMEOUT: Duration = Duration::from_secs(900);
-
-/// Where Debian's package puts the browser. Playwright does not look for it.
-const CHROMIUM: &str = "/usr/bin/chromium";
-
-/// What npm installs.
-const PACKAGES: &str = "playwright-core@1 axe-core@4 oidc-provider@9.16.1 @biomejs/biome@2.6.9";
+const WAIT_TIMEOUT: Duration = Duration::from_secs(1500);
 
 /// What is asked, in the order of the answers.
 const QUESTIONS: [&str; 5] =
@@ -32,23 +31,14 @@ const OF_FORMS: [&str; 7] = [
     "single sign-on",
 ];
 
-/// Asks the binary `milena`. The inner `Err` says what is missing.
+/// Asks the binary `milena`.
 ///
 /// # Errors
 /// The packages cannot be installed, or the program does not answer.
-pub fn judge(milena: &Path, scratch: &Path) -> Result<Result<Verdicts, String>> {
-    let Some(modules) = clients::npm("console", PACKAGES)? else {
-        return Ok(Err(clients::NO_NODE.to_owned()));
-    };
-    if !process::there_is(CHROMIUM, &["--version"])
-        && let Some(missing) = clients::install_package("chromium")?
-    {
-        return Ok(Err(missing));
-    }
-    let home = scratch.join("console");
-    fs::create_dir_all(&home)?;
+pub fn judge(milena: &Path, home: &Path) -> Result<Verdicts> {
+    let (modules, chromium) = (PLAYWRIGHT.install()?, CHROMIUM.install()?);
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
-    let picture = if std::env::var_os("UPDATE").is_some() { &docs } else { &home }.join("console.png");
+    let picture = if std::env::var_os("UPDATE").is_some() { &docs } else { home }.join("console.png");
     let sources = clients::sources().join("console");
     let mut biome = Command::new(modules.join(".bin/biome"));
     biome.args([
@@ -62,10 +52,11 @@ pub fn judge(milena: &Path, scratch: &Path) -> Result<Result<Verdicts, String>> 
     process::run(biome.current_dir(&sources), "", WAIT_TIMEOUT)?.success().context("biome")?;
     let ask = |script: &str, last: &Path, questions: &[&'static str]| {
         let mut node = Command::new("node");
-        node.arg(sources.join(script)).arg(milena).arg(CHROMIUM).arg(last).env("NODE_PATH", &modules);
+        node.arg(sources.join(script)).arg(milena).arg(&chromium).arg(last).env("NODE_PATH", &modules);
+        node.env("PORTS", port_range(20)?);
         verdicts(&process::run(&mut node, "", WAIT_TIMEOUT)?, questions, &home.join(script).with_extension("txt"))
     };
     let mut all = ask("console.cjs", &picture, &QUESTIONS)?;
-    all.extend(ask("forms.cjs", &home, &OF_FORMS)?);
-    Ok(Ok(all))
+    all.extend(ask("forms.cjs", home, &OF_FORMS)?);
+    Ok(all)
 }

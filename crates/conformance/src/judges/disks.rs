@@ -9,7 +9,9 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 
 use crate::clients::sources;
+use crate::node::port_range;
 use crate::process;
+use crate::report::Skip;
 
 /// Time limit for one power cut and the starts of the node before and after it.
 const POWER_CUT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -27,15 +29,12 @@ pub struct Disks<'a> {
     pub fault_disk: &'a Path,
 }
 
-/// The result of a check; the inner `Err` says what is missing on this machine.
-pub type Verdict = Result<Result<String, String>>;
-
 impl Disks<'_> {
     /// Repeatedly cuts the power of a node on `ext4`, `xfs` or `fuse`. Copies its data directory to `left`.
     ///
     /// # Errors
     /// Fails if an acknowledged record is missing, or if the node does not start again.
-    pub fn cut_power(&self, file_system: &str, cuts: u32, left: &Path) -> Verdict {
+    pub fn cut_power(&self, file_system: &str, cuts: u32, left: &Path) -> Result<String> {
         let (number, left) = (cuts.to_string(), left.to_string_lossy());
         let args = ["--fs", file_system, "--cuts", &number, "--leave", &left];
         self.ask("power_cut.py", &args, POWER_CUT_TIMEOUT * (cuts + 1))
@@ -45,19 +44,19 @@ impl Disks<'_> {
     ///
     /// # Errors
     /// Fails if the node does not do what `failing_disk.py` expects, or if an acknowledged record is missing.
-    pub fn fail(&self, how: &str) -> Verdict {
+    pub fn fail(&self, how: &str) -> Result<String> {
         self.ask("failing_disk.py", &[how], POWER_CUT_TIMEOUT * 5)
     }
 
-    fn ask(&self, program: &str, args: &[&str], limit: Duration) -> Verdict {
+    fn ask(&self, program: &str, args: &[&str], limit: Duration) -> Result<String> {
         let mut command = Command::new(&self.python);
-        command.arg(sources().join("python").join(program)).env("PYTHONDONTWRITEBYTECODE", "1");
+        command.arg(sources().join("python").join(program)).env("PORTS", port_range(50)?);
         command.arg("--milena").arg(self.milena).arg("--fault-disk").arg(self.fault_disk).args(args);
         let output = process::run(&mut command, "", limit)?;
         let verdict = output.stdout.lines().last().unwrap_or_default();
         match (output.status.code(), verdict.split_once('\t')) {
-            (Some(0), Some(("ok", detail))) => Ok(Ok(detail.to_owned())),
-            (Some(CANNOT), Some((_, missing))) => Ok(Err(missing.to_owned())),
+            (Some(0), Some(("ok", detail))) => Ok(detail.to_owned()),
+            (Some(CANNOT), Some((_, missing))) => Err(Skip::Unsupported(missing.to_owned()).into()),
             _ => bail!("{verdict} {}", output.tail()),
         }
     }

@@ -12,36 +12,25 @@ use std::{
 use anyhow::{Context, Result};
 
 use super::{Verdicts, verdicts};
-use crate::{clients, process};
+use crate::{
+    dependencies::{KAFKA, KCAT, KDC, OIDC_PROVIDER, OPENSSL, PYTHON_CLIENTS},
+    node::port_range,
+    process,
+};
 
 const LIMIT: Duration = Duration::from_secs(1800);
 
-/// What pip and npm install.
-const PYTHON: &str = "confluent-kafka==2.16.1 ruff==0.17.8";
-const NODE: &str = "oidc-provider@9.16.1 typescript@7.0.2 @biomejs/biome@2.6.9";
-
-/// Debian's. The last lets kcat use Kerberos.
-const PACKAGES: [&str; 6] =
-    ["krb5-kdc", "krb5-admin-server", "krb5-user", "openssl", "kcat", "libsasl2-modules-gssapi-mit"];
-
 const QUESTIONS: [&str; 5] = ["Kerberos", "brief tickets", "OAUTHBEARER", "Strimzi", "beside Apache Kafka"];
 
-/// Asks the programs `milena` and `milena-kerberos`. The inner `Err` says which toolchain is missing.
+/// Asks the programs `milena` and `milena-kerberos`.
 ///
 /// # Errors
 /// A program cannot be installed, a linter finds something in it, or the judge does not answer.
-pub fn judge(milena: &Path, kerberos: &Path, home: &Path) -> Result<Result<Verdicts, String>> {
-    let kafka = match clients::java()? {
-        Ok(kafka) => kafka,
-        Err(missing) => return Ok(Err(missing.to_owned())),
-    };
-    if let Some(missing) = clients::have_packages(&PACKAGES)? {
-        return Ok(Err(missing));
+pub fn judge(milena: &Path, kerberos: &Path, home: &Path) -> Result<Verdicts> {
+    for dependency in [KDC, KCAT, OPENSSL] {
+        dependency.install()?;
     }
-    let Some(python) = clients::python_with("identity-python", PYTHON)? else {
-        return Ok(Err(clients::NO_PYTHON.to_owned()));
-    };
-    let Some(modules) = clients::npm("identity-node", NODE)? else { return Ok(Err(clients::NO_NODE.to_owned())) };
+    let (kafka, python, modules) = (KAFKA.kafka()?, PYTHON_CLIENTS.install()?, OIDC_PROVIDER.install()?);
     let mut ruff = Command::new(python.with_file_name("ruff"));
     run(ruff.args(["check", "--no-cache", "--line-length=120", "."]).current_dir(sources()))?;
 
@@ -57,9 +46,9 @@ pub fn judge(milena: &Path, kerberos: &Path, home: &Path) -> Result<Result<Verdi
         run(command.args(options.split(' ')).arg("provider.mts").current_dir(home))?;
     }
     let mut questions = Command::new(python);
-    questions.arg(sources().join("questions.py")).env("PYTHONDONTWRITEBYTECODE", "1");
+    questions.arg(sources().join("questions.py")).env("PORTS", port_range(200)?);
     questions.arg(home.join("milena")).arg(home).arg(kafka.class_path()).arg(home.join("provider.mjs"));
-    Ok(Ok(verdicts(&process::run(&mut questions, "", LIMIT)?, &QUESTIONS, &home.join("output.txt"))?))
+    verdicts(&process::run(&mut questions, "", LIMIT)?, &QUESTIONS, &home.join("output.txt"))
 }
 
 fn run(command: &mut Command) -> Result<String> {

@@ -12,7 +12,8 @@ use std::thread;
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::certificates::{Certificates, Store, Tls};
-use crate::clients::{CLIENTS, Client, Installed, Program, Scene};
+use crate::clients::{CLIENTS, Client, Program, Scene};
+use crate::dependencies::OPENSSL;
 use crate::kafka::Kafka;
 use crate::logins::{self, CLIENT, Login};
 use crate::node::{self, Node, Product};
@@ -55,9 +56,10 @@ impl Ports {
 /// Lets all installed clients connect to a node of their own. Apache Kafka formats its directory, with a SCRAM user.
 ///
 /// # Errors
-/// Fails if the node or the installation of a client fails.
+/// Fails if the node fails.
 pub fn judge(kafka: &Kafka, product: Product, folder: &Path) -> Result<Vec<(&'static str, Result<String>)>> {
     let (home, ports) = (folder.join("logins"), Ports::free()?);
+    OPENSSL.install()?;
     let certificates = Certificates::make(&home.join("certificates"))?;
     let properties = properties(&ports, &certificates);
     let properties = properties.lines().map(str::to_owned).collect::<Vec<_>>();
@@ -65,17 +67,18 @@ pub fn judge(kafka: &Kafka, product: Product, folder: &Path) -> Result<Vec<(&'st
     kafka.format_with(&home, ports.plain, &properties, &["--add-scram", &user])?;
     let mut node = Node::configured(product, &home, ports.plain).with_logins();
     node.start()?;
-    let mut ready = Vec::new();
+    let (mut ready, mut verdicts) = (Vec::new(), Vec::new());
     for client in CLIENTS {
-        match client.install(&home)? {
+        match client.install(&home) {
             // They use the Java client, and each of their calls starts a virtual machine.
-            Installed::Ready(Program::Tools(_)) | Installed::Without(_) => {}
-            Installed::Ready(program) => ready.push((client, program)),
+            Ok(Program::Tools(_)) => {}
+            Ok(program) => ready.push((client, program)),
+            Err(error) => verdicts.push((client.name, Err(error))),
         }
     }
     let (ports, certificates) = (&ports, &certificates);
     // Few wait for long, so the slowest one decides how long this takes.
-    let verdicts = thread::scope(|scope| {
+    thread::scope(|scope| {
         let running = ready
             .iter()
             .map(|(client, program)| (client.name, scope.spawn(move || connect(client, program, ports, certificates))));
@@ -83,7 +86,7 @@ pub fn judge(kafka: &Kafka, product: Product, folder: &Path) -> Result<Vec<(&'st
         let end = |(name, running): (_, thread::ScopedJoinHandle<'_, _>)| {
             (name, running.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
         };
-        running.into_iter().map(end).collect()
+        verdicts.extend(running.into_iter().map(end));
     });
     node.stop()?;
     Ok(verdicts)

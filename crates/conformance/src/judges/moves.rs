@@ -28,7 +28,7 @@ pub fn judge(kafka: &Kafka, class_path: &str, product: Product, home: &Path) -> 
     let mut node = Node::with_properties(Product::Kafka(kafka.clone()), home, &[log_dirs])?;
     node.hand_over(product);
     node.start()?;
-    let numbers = Numbers::start(class_path, &node)?;
+    let numbers = Numbers::start_with(class_path, &node.address(), &[("RATE", "50")])?;
     for dir in &dirs {
         numbers.wait_for_more(ACKNOWLEDGED_MIN)?;
         let partitions = (0..PARTITIONS).map(|partition| {

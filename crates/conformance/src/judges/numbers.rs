@@ -45,7 +45,8 @@ impl Numbers {
     /// Fails if Java cannot start.
     pub fn start_with(class_path: &str, bootstrap: &str, settings: &[(&str, &str)]) -> Result<Self> {
         let mut java = Command::new("java");
-        java.args(["-Xmx1g", "-XX:+UseSerialGC", "-cp", class_path, "OnceInOrder"]).env("BOOTSTRAP", bootstrap);
+        java.args(["-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", class_path, "OnceInOrder"])
+            .env("BOOTSTRAP", bootstrap);
         java.envs(settings.iter().copied());
         Background::start(&mut java).map(Self)
     }

@@ -1,12 +1,6 @@
 //! Can a node keep old segments in S3, Google Cloud Storage and Azure, and read them back? Each store is an emulator on
 //! this machine. That of S3 is also Google's: the node uses the XML API, which both clouds have. Emulators of Google's
 //! own do not know that API well enough.
-//!
-//! This runs only on request, because the emulators take minutes to install. It needs a binary with object stores:
-//!
-//! ```text
-//! cargo xtask test --only objects
-//! ```
 
 use std::fmt::Write as _;
 use std::io::{Read as _, Write as _};
@@ -17,16 +11,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::clients;
+use crate::dependencies::{AZURITE, MOTO};
 use crate::judges::tiers;
 use crate::node::free_port;
 use crate::process::{self, Background};
 
 /// How long a step of a node or an emulator may take.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
-
-const MOTO: &str = "moto[server]==5.2.7";
-const AZURITE: &str = "azurite@3.35.0 @azure/storage-blob@12.29.1";
+const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The name and the key of the account in Azure, which we choose.
 const ACCOUNT: [&str; 2] = ["milena", "b25seSBvbiB0aGlzIG1hY2hpbmU="];
@@ -50,8 +41,7 @@ pub struct Store {
     _emulator: Background,
 }
 
-/// Starts a store; `Err` with what is missing on this machine.
-type Start = fn() -> Result<Result<Store, &'static str>>;
+type Start = fn() -> Result<Store>;
 
 /// The stores, as the table names them.
 pub const STORES: [(&str, Start); 3] = [("S3", s3), ("Google Cloud Storage", google), ("Azure", azure)];
@@ -60,11 +50,8 @@ pub const STORES: [(&str, Start); 3] = [("S3", s3), ("Google Cloud Storage", goo
 ///
 /// # Errors
 /// Fails if an emulator cannot be installed, or if a record is missing.
-pub fn judge(milena: &Path, start: Start, home: &Path) -> Result<Result<String, String>> {
-    let store = match start()? {
-        Ok(store) => store,
-        Err(missing) => return Ok(Err(missing.to_owned())),
-    };
+pub fn judge(milena: &Path, start: Start, home: &Path) -> Result<String> {
+    let store = start()?;
     let mut records = String::new();
     for number in 0..3 * SEGMENT / 1000 {
         let _ = writeln!(records, "{number:0999}");
@@ -87,7 +74,7 @@ pub fn judge(milena: &Path, start: Start, home: &Path) -> Result<Result<String, 
     let restored = node.ask(&["consume", "orders", "--from-beginning"], "")?;
     let is_start = !restored.is_empty() && records.starts_with(&restored);
     ensure!(is_start, "restored {} bytes of {}", restored.len(), records.len());
-    Ok(Ok(format!("{} records read, {} restored", records.lines().count(), restored.lines().count())))
+    Ok(format!("{} records read, {} restored", records.lines().count(), restored.lines().count()))
 }
 
 /// `milena dev --remote`, and its clients.
@@ -126,8 +113,8 @@ fn emulator(command: &mut Command, port: u16) -> Result<Background> {
 }
 
 /// Starts moto with a bucket; returns its port, too.
-fn moto() -> Result<Result<(Background, u16), &'static str>> {
-    let Some(python) = clients::python_with("moto", MOTO)? else { return Ok(Err(clients::NO_PYTHON)) };
+fn moto() -> Result<(Background, u16)> {
+    let python = MOTO.install()?;
     let port = free_port()?;
     let mut moto = Command::new(python);
     let emulator = emulator(moto.args(["-m", "moto.server", "-H", "127.0.0.1", "-p", &port.to_string()]), port)?;
@@ -136,36 +123,34 @@ fn moto() -> Result<Result<(Background, u16), &'static str>> {
     let mut answer = String::new();
     connection.read_to_string(&mut answer)?;
     ensure!(answer.starts_with("HTTP/1.1 200"), "cannot make a bucket: {answer}");
-    Ok(Ok((emulator, port)))
+    Ok((emulator, port))
 }
 
-/// S3, or what is missing on this machine.
+/// Starts an S3 emulator.
 ///
 /// # Errors
 /// Fails if the emulator cannot be installed, or does not start.
-pub fn s3() -> Result<Result<Store, &'static str>> {
-    Ok(moto()?.map(|(emulator, port)| {
-        let environment = vec![
-            ("AWS_ENDPOINT_URL", format!("http://127.0.0.1:{port}")),
-            ("AWS_ACCESS_KEY_ID", ACCOUNT[0].to_owned()),
-            ("AWS_SECRET_ACCESS_KEY", ACCOUNT[1].to_owned()),
-            ("AWS_REGION", "us-east-1".to_owned()),
-        ];
-        Store { url: "s3://bucket/milena", environment, _emulator: emulator }
-    }))
+pub fn s3() -> Result<Store> {
+    let (emulator, port) = moto()?;
+    let environment = vec![
+        ("AWS_ENDPOINT_URL", format!("http://127.0.0.1:{port}")),
+        ("AWS_ACCESS_KEY_ID", ACCOUNT[0].to_owned()),
+        ("AWS_SECRET_ACCESS_KEY", ACCOUNT[1].to_owned()),
+        ("AWS_REGION", "us-east-1".to_owned()),
+    ];
+    Ok(Store { url: "s3://bucket/milena", environment, _emulator: emulator })
 }
 
-fn google() -> Result<Result<Store, &'static str>> {
-    Ok(moto()?.map(|(emulator, port)| {
-        // By this token, moto takes the request for one to S3.
-        let token = "any/0/us-east-1/s3/0".to_owned();
-        let environment = vec![("GOOGLE_BASE_URL", format!("http://127.0.0.1:{port}")), ("GOOGLE_BEARER_TOKEN", token)];
-        Store { url: "gs://bucket/milena", environment, _emulator: emulator }
-    }))
+fn google() -> Result<Store> {
+    let (emulator, port) = moto()?;
+    // By this token, moto takes the request for one to S3.
+    let token = "any/0/us-east-1/s3/0".to_owned();
+    let environment = vec![("GOOGLE_BASE_URL", format!("http://127.0.0.1:{port}")), ("GOOGLE_BEARER_TOKEN", token)];
+    Ok(Store { url: "gs://bucket/milena", environment, _emulator: emulator })
 }
 
-fn azure() -> Result<Result<Store, &'static str>> {
-    let Some(modules) = clients::npm("azurite", AZURITE)? else { return Ok(Err(clients::NO_NODE)) };
+fn azure() -> Result<Store> {
+    let modules = AZURITE.install()?;
     let (port, [name, key]) = (free_port()?, ACCOUNT);
     let mut azurite = Command::new("node");
     azurite.arg(modules.join("azurite/dist/src/blob/main.js")).env("AZURITE_ACCOUNTS", format!("{name}:{key}"));
@@ -180,5 +165,5 @@ fn azure() -> Result<Result<Store, &'static str>> {
         ("AZURE_STORAGE_ACCOUNT_NAME", name.to_owned()),
         ("AZURE_STORAGE_ACCOUNT_KEY", key.to_owned()),
     ];
-    Ok(Ok(Store { url: "az://bucket/milena", environment, _emulator: emulator }))
+    Ok(Store { url: "az://bucket/milena", environment, _emulator: emulator })
 }

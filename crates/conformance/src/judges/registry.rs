@@ -5,7 +5,6 @@
 mod programs;
 
 use std::{
-    fs,
     path::{Path, PathBuf},
     process::Command,
     time::Duration,
@@ -15,7 +14,7 @@ use anyhow::Result;
 
 use super::{Verdicts, verdicts};
 use crate::{
-    clients,
+    dependencies::KAFKA,
     kafka::Kafka,
     node::{Node, Product},
     process,
@@ -40,32 +39,23 @@ const QUESTIONS: [&str; 13] = [
     "one id for one schema",
 ];
 
-/// Asks the binary `milena`. The inner `Err` says which toolchain is missing.
+/// Asks the binary `milena`.
 ///
 /// # Errors
 /// A program cannot be installed, a linter finds something in it, or the judge does not answer.
-pub fn judge(milena: &Path, home: &Path) -> Result<Result<Verdicts, &'static str>> {
-    let kafka = match clients::java()? {
-        Ok(kafka) => kafka,
-        Err(missing) => return Ok(Err(missing)),
-    };
-    if !process::there_is("go", &["version"]) {
-        return Ok(Err("Go (go)"));
-    }
-    fs::create_dir_all(home)?;
-    let Some(python) = programs::python()? else { return Ok(Err(clients::NO_PYTHON)) };
-    let Some(node) = programs::node(home)? else { return Ok(Err(clients::NO_NODE)) };
+pub fn judge(milena: &Path, home: &Path) -> Result<Verdicts> {
+    let (kafka, python, node) = (KAFKA.kafka()?, programs::python()?, programs::node(home)?);
     let mut exchange = script(&python, "exchange.py");
     exchange.arg(milena).arg(home);
     exchange.arg(format!("Python={}\t{}", python.display(), sources("python/serializers.py").display()));
-    exchange.arg(format!("Go={}", programs::go(home)?.display()));
+    exchange.arg(format!("Go={}", programs::go()?.display()));
     exchange.arg(format!("Node=node\t{}", node.display()));
     let class_path = programs::java(home)?;
     exchange.arg(format!("Java=java\t-XX:TieredStopAtLevel=1\t-XX:+UseSerialGC\t-cp\t{class_path}\tSerializers"));
     let mut all = verdicts(&process::run(&mut exchange, "", LIMIT)?, &QUESTIONS, &home.join("output.txt"))?;
     let raced = race(&python, milena, kafka, &home.join("kafka"));
-    all.push(("three at once on Apache Kafka", raced.map_err(|error| format!("{error:#}"))));
-    Ok(Ok(all))
+    all.push(("three at once on Apache Kafka", raced));
+    Ok(all)
 }
 
 fn race(python: &Path, milena: &Path, kafka: Kafka, home: &Path) -> Result<String> {
@@ -79,7 +69,7 @@ fn race(python: &Path, milena: &Path, kafka: Kafka, home: &Path) -> Result<Strin
 
 fn script(python: &Path, name: &str) -> Command {
     let mut command = Command::new(python);
-    command.arg(sources("python").join(name)).env("PYTHONDONTWRITEBYTECODE", "1");
+    command.arg(sources("python").join(name));
     command
 }
 

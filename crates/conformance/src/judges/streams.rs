@@ -8,8 +8,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 
 use crate::clients;
+use crate::dependencies::KAFKA_STREAMS;
 use crate::judges::tiers;
-use crate::kafka::Kafka;
 use crate::node::{Node, Product};
 use crate::process::{self, Background};
 
@@ -19,8 +19,8 @@ const GUARANTEES: [&str; 2] = ["exactly_once_v2", "at_least_once"];
 const TASKS: u32 = 8;
 /// Short sessions, so that the other instance soon notices that one is gone.
 const SETTINGS: [&str; 4] = [
-    "group.streams.min.session.timeout.ms=3000",
-    "group.streams.session.timeout.ms=3000",
+    "group.streams.min.session.timeout.ms=10000",
+    "group.streams.session.timeout.ms=10000",
     "group.streams.min.heartbeat.interval.ms=500",
     "group.streams.heartbeat.interval.ms=500",
 ];
@@ -30,7 +30,7 @@ const SETTINGS: [&str; 4] = [
 /// # Errors
 /// Fails if an application does not run, or if a count is wrong.
 pub fn judge(product: Product, home: &Path) -> Result<String> {
-    let kafka = Kafka::fetch_with_streams()?;
+    let kafka = KAFKA_STREAMS.kafka()?;
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("streams");
     let class_path = clients::compile(&kafka, &sources, &home.join("classes"))?;
     let node_home = home.join("node");
@@ -76,7 +76,7 @@ pub fn judge(product: Product, home: &Path) -> Result<String> {
 /// # Errors
 /// Fails if an application does not run, or if a result is wrong.
 pub fn judge_replay(product: Product, home: &Path) -> Result<String> {
-    let kafka = Kafka::fetch_with_streams()?;
+    let kafka = KAFKA_STREAMS.kafka()?;
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("streams");
     let class_path = clients::compile(&kafka, &sources, &home.join("classes"))?;
     let mut properties = tiers::SETTINGS.map(str::to_owned).to_vec();

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
+use crate::dependencies::KAFKA_TIERS;
 use crate::judges::directories;
-use crate::kafka::Kafka;
 use crate::node::{Node, Product};
 use crate::process::{self, Background};
 
@@ -39,7 +39,7 @@ pub const SETTINGS: [&str; 12] = [
 /// # Errors
 /// Fails if a turn does not find what the one before it left, or does not move it to the folder.
 pub fn judge(class_path: &str, milena: Product, home: &Path) -> Result<String> {
-    let kafka = Product::Kafka(Kafka::fetch_with_tiers()?);
+    let kafka = Product::Kafka(KAFKA_TIERS.kafka()?);
     let folder = home.join("archive");
     let mut properties = SETTINGS.map(str::to_owned).to_vec();
     properties.push(format!("rsm.config.dir={}", folder.display()));

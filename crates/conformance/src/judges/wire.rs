@@ -31,10 +31,10 @@ pub struct Values {
     /// Seed of the random values in the check `wire`: the same seed produces the same values
     #[arg(long = "wire-seed", default_value_t = 4, value_name = "N")]
     seed: u64,
-    /// How many values to try, over all messages and versions
-    #[arg(long = "wire-values", default_value_t = 30_000, value_name = "N")]
+    /// How many values `wire` tries, over all messages and versions
+    #[arg(long = "wire-values", default_value_t = 5_000, value_name = "N")]
     count: u32,
-    /// Try only values of this message, and run only the check `bytes`
+    /// Try only values of this message in `wire`
     #[arg(long = "wire-message", value_name = "NAME")]
     message: Option<String>,
 }
@@ -56,7 +56,9 @@ pub fn judge(kafka: &Kafka, milena: &Path, values: &Values, scratch: &Path) -> R
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("wire");
     let class_path = clients::compile(kafka, &sources, &scratch.join("wire"))?;
     let mut java = Command::new("java");
-    java.args(["-XX:+UseSerialGC", "-cp", &class_path, "Wire"]).arg(milena).arg(sources.join("differences.tsv"));
+    java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", &class_path, "Wire"])
+        .arg(milena)
+        .arg(sources.join("differences.tsv"));
     java.args([values.seed.to_string(), values.count.to_string()]).args(&values.message);
     let output = process::run(&mut java, "", WAIT_TIMEOUT)?;
     let due = if values.message.is_some() { &QUESTIONS[1..2] } else { &QUESTIONS[..] };

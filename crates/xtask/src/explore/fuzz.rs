@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use super::failures::{Failure, Failures};
-use crate::{cargo, niced, target_directory, tool};
+use crate::{cargo, niced, target_directory};
 
 const TARGETS: [&str; 9] =
     ["batches", "compression", "frames", "jaas", "logins", "mapping", "messages", "schemas", "stores"];
@@ -31,7 +31,7 @@ pub(super) fn run(time: Duration, failures: &mut Failures) -> Result<()> {
     }
     let directory = directory()?;
     let seeds = directory.join("seeds");
-    let status = tool("seeds")?.arg(&seeds).status()?;
+    let status = cargo().args(["run", "--package=milena-fuzz", "--bin=seeds"]).arg(&seeds).status()?;
     ensure!(status.success(), "there are no seeds");
     let binaries = build(niced(cargo().get_program()))?;
     // For libFuzzer, 0 means no limit.

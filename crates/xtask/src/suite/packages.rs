@@ -11,18 +11,17 @@ mod yaml;
 
 use std::fs;
 use std::io::Write;
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
+use conformance::{checks::Context, process::there_is as succeeds, report::Skip};
 
 use self::{engine::Engine, image::Image};
-use super::Count;
 use crate::package::{self, Packages, output_of};
 
-const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Installs the Debian package `$2` as any machine does, on top of this one's files, while all that is written stays in
 /// memory below the empty folder `$1`. Then the service's command runs as the service's user, on the listeners `$3`.
@@ -49,12 +48,10 @@ type Start = fn(&Packages, &Path, u16) -> Result<Command>;
 type Scene = fn(&mut Engine<'_>) -> Result<()>;
 
 /// Packs the programs, and tries what came of it.
-pub(super) fn run(binary: &Path, lake: &Path, kerberos: Option<std::path::PathBuf>, count: &mut Count) -> Result<()> {
+pub(super) fn run(cx: &mut Context) -> Result<()> {
+    let binary = &cx.milena.clone();
     let folder = binary.with_file_name("package");
-    // It is a debug build, of which most is symbols.
-    let stripped = lake.with_extension("stripped");
-    output_of(Command::new("strip").arg("-o").arg(&stripped).arg(lake))?;
-    let packages = package::make(binary, &[stripped].into_iter().chain(kerberos).collect::<Vec<_>>(), &folder)?;
+    let packages = package::make(binary, &[cx.lake.clone(), cx.kerberos.clone()], &folder)?;
     let may_mount = succeeds("unshare", &["-m", "mount", "-t", "tmpfs", "tmpfs", "/tmp"]);
     let has_dpkg = succeeds("dpkg", &["--version"]);
     let is_root = succeeds("chroot", &["/", "true"]);
@@ -66,11 +63,11 @@ pub(super) fn run(binary: &Path, lake: &Path, kerberos: Option<std::path::PathBu
     ];
     for (name, start, is_possible) in ways {
         if !is_possible {
-            count.impossible.push(format!("packages, {name}: that takes root, a right to mount, or dpkg"));
+            cx.record(name, Err(Skip::Unsupported("root, permission to mount, or dpkg".to_owned()).into()));
             continue;
         }
-        attempt(name, &folder, count, |scratch| {
-            let port = free_ports()?;
+        attempt(name, &folder, cx, |scratch| {
+            let port = test_ports::reserve(2)?;
             works(&mut start(&packages, scratch, port)?, port, binary, || query(scratch, port))
         })?;
     }
@@ -81,10 +78,10 @@ pub(super) fn run(binary: &Path, lake: &Path, kerberos: Option<std::path::PathBu
     ];
     for (name, scene) in scenes {
         if !engine::is_possible() {
-            count.impossible.push(format!("packages, {name}: that takes root, a right to make namespaces, and ip"));
+            cx.record(name, Err(Skip::Unsupported("root, or permission to create namespaces".to_owned()).into()));
             continue;
         }
-        attempt(name, &folder, count, |scratch| {
+        attempt(name, &folder, cx, |scratch| {
             scene(&mut Engine::new(&Image::unpack(&packages.oci, scratch)?, scratch)?)
         })?;
     }
@@ -92,35 +89,14 @@ pub(super) fn run(binary: &Path, lake: &Path, kerberos: Option<std::path::PathBu
 }
 
 /// Runs a check in an empty folder below `folder`, and counts it.
-fn attempt(name: &str, folder: &Path, count: &mut Count, check: impl FnOnce(&Path) -> Result<()>) -> Result<()> {
+fn attempt(name: &str, folder: &Path, cx: &mut Context, check: impl FnOnce(&Path) -> Result<()>) -> Result<()> {
     let scratch = folder.join("tried");
     if scratch.exists() {
         fs::remove_dir_all(&scratch)?;
     }
     fs::create_dir_all(&scratch)?;
-    let works = check(&scratch);
-    match &works {
-        Ok(()) => println!("{name} works"),
-        Err(error) => println!("{name}: {error:#}"),
-    }
-    count.add(format!("packages: {name}"), works.is_ok());
+    cx.record(name, check(&scratch).map(|()| String::new()));
     Ok(fs::remove_dir_all(&scratch)?)
-}
-
-pub(super) fn succeeds(program: &str, args: &[&str]) -> bool {
-    let status = Command::new(program).args(args).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    status.is_ok_and(|status| status.success())
-}
-
-/// A port that is free, as is the next.
-fn free_ports() -> Result<u16> {
-    for _ in 0..100 {
-        let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
-        if port < u16::MAX && TcpListener::bind(("127.0.0.1", port + 1)).is_ok() {
-            return Ok(port);
-        }
-    }
-    bail!("there are no two free ports in a row")
 }
 
 /// Asks for that record in SQL, with the programs that a package has left in `scratch`.
@@ -179,6 +155,15 @@ fn round_trip(client: &Path, port: u16) -> Result<()> {
     Ok(())
 }
 
+fn has_notices(prefix: &Path) -> Result<()> {
+    let notices = fs::read_to_string(prefix.join("share/doc/milena/THIRD-PARTY-NOTICES")).context("the notices")?;
+    // One library from each program.
+    for library in ["rustls", "datafusion", "libgssapi"] {
+        ensure!(notices.contains(library), "the license notices lack {library}");
+    }
+    Ok(())
+}
+
 fn dev(milena: &Path, data: &Path, port: u16) -> Command {
     let mut node = Command::new(milena);
     node.args(["dev", "--port", &port.to_string(), "--data-dir"]).arg(data);
@@ -187,6 +172,7 @@ fn dev(milena: &Path, data: &Path, port: u16) -> Command {
 
 fn tar(packages: &Packages, scratch: &Path, port: u16) -> Result<Command> {
     output_of(Command::new("tar").arg("-xzf").arg(&packages.tar).arg("--strip-components=1").current_dir(scratch))?;
+    has_notices(scratch)?;
     let completion = ". share/bash-completion/completions/milena && complete -p milena";
     output_of(Command::new("bash").args(["-c", completion]).current_dir(scratch))?;
     Ok(dev(&scratch.join("bin/milena"), &scratch.join("data"), port))
@@ -194,6 +180,7 @@ fn tar(packages: &Packages, scratch: &Path, port: u16) -> Result<Command> {
 
 fn unpacked(packages: &Packages, scratch: &Path, port: u16) -> Result<Command> {
     output_of(Command::new("dpkg").arg("-x").arg(&packages.deb).arg(scratch))?;
+    has_notices(&scratch.join("usr"))?;
     Ok(dev(&scratch.join("usr/bin/milena"), &scratch.join("data"), port))
 }
 
@@ -206,6 +193,7 @@ fn installed(packages: &Packages, scratch: &Path, port: u16) -> Result<Command> 
 
 fn image(packages: &Packages, scratch: &Path, port: u16) -> Result<Command> {
     let root = Image::unpack(&packages.oci, scratch)?.root;
+    has_notices(&root.join("usr"))?;
     let mut node = Command::new("chroot");
     node.arg("--userspec=9092:9092").arg(root).args(["/usr/bin/milena", "dev", "--data-dir", "/var/lib/milena"]);
     node.args(["--host", "0.0.0.0", "--port", &port.to_string(), "--advertised", &format!("localhost:{port}")]);

@@ -1,133 +1,119 @@
-//! The step that runs all Rust tests and counts them one by one.
+//! Runs the Rust tests and counts them one by one.
+//!
+//! The executables run directly, because `cargo test` would wait for the lock of another build.
 
-use std::fs;
 use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::thread;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context as _, Result, ensure};
+use conformance::checks::Context;
+use conformance::process::there_is;
+use conformance::report::{Outcome, Skip};
 
-use super::{Count, packages::succeeds};
-use crate::{WORKSPACE, cargo, lint_if_wanted, target_directory};
+use super::builds::{self, FULL, TestBinary, WORKSPACE};
 
-/// The packages ship this feature. A full run compiles its libraries anyway, for the tests of `objects`.
-pub(super) const FULL: &str = "--features=milena/full";
-
-/// What a quick run leaves out, because it takes most of the time: the simulator, the proofs of the storage engine,
-/// what each request costs, the object stores with their many libraries, and the programs that only our tests use.
-const QUICK: &[&str] = &[
-    // Only the proofs and the simulator gain by it, and it takes minutes.
-    "--config=profile.dev.package.milena-broker.opt-level=0",
-    "--config=profile.dev.package.milena-protocol.opt-level=0",
-    "--config=profile.dev.package.milena-storage.opt-level=0",
-    "--exclude=milena-bench",
-    "--exclude=milena-conformance",
-    "--exclude=milena-fault-disk",
-    "--exclude=milena-fuzz",
-    "--exclude=milena-objects",
-    "--exclude=milena-sim",
-    "--lib",
-    "--test=allocations",
-    "--test=commands",
-    "--test=comments",
-    "--test=layering",
-    "--test=recorded",
-    "--test=rooms",
-    "--test=rules",
-    "--test=second_opinion",
-    "--",
-    "--skip=effort::",
+/// The command tests of `--quick`: those that need a single node and wait for no timer.
+const QUICK_COMMANDS: &[&str] = &[
+    "access::",
+    "groups::",
+    "habits::",
+    "hanging::",
+    "operating::one_node::",
+    "produce::",
+    "secure::",
+    "transactions::",
 ];
 
-/// Runs `cargo test` for the workspace, and prints everything except tests that pass. `logs` is a folder for the logs
-/// that the coordinators' tests write.
-pub(super) fn run(is_quick: bool, logs: Option<&Path>, count: &mut Count) -> Result<()> {
-    let mut tests = cargo();
-    if let Some(logs) = logs {
-        keep_logs_in(logs, &mut tests)?;
+/// The check that runs an executable. All but `commands`, `server` and `unit` run in the background, so their tests
+/// must not use timeouts.
+fn check_of(binary: &TestBinary) -> &'static str {
+    match binary.directory.file_name().and_then(|name| name.to_str()).unwrap_or_default() {
+        "cli" if binary.is_integration => "commands",
+        "server" if binary.is_integration => "server",
+        "broker" if binary.is_integration => "broker",
+        "storage" if binary.is_integration => "storage",
+        "sim" => "simulator",
+        "coordinator" | "metadata" | "protocol" | "raft" | "registry" | "replication" | "schema" | "storage" => {
+            "deterministic"
+        }
+        _ => "unit",
     }
-    count_tests(tests, &[&WORKSPACE[..], if is_quick { QUICK } else { &[FULL] }].concat(), count)?;
-    if is_quick {
-        return Ok(());
-    }
-    // These tests are marked as ignored, because a test cannot leave itself out.
-    if !succeeds("unshare", &["-Urm", "mount", "-t", "tmpfs", "tmpfs", "/tmp"]) {
-        count.impossible.push("the advice for full disks: needs the right to mount (unshare -Urm)".to_owned());
-        return Ok(());
-    }
-    count_tests(
-        cargo(),
-        &[&WORKSPACE[..], &[FULL, "--test=commands", "--", "--ignored", "::with_mounts_"]].concat(),
-        count,
+}
+
+/// Runs the executables of the current check.
+pub(super) fn run(cx: &mut Context) -> Result<()> {
+    run_binaries(cx, &cx.name.clone(), &[])
+}
+
+pub(super) fn commands(cx: &mut Context) -> Result<()> {
+    // They mostly wait for nodes.
+    let threads = format!("--test-threads={}", (2 * thread::available_parallelism()?.get()).min(12));
+    run_binaries(
+        cx,
+        "commands",
+        &[&[threads.as_str()][..], if cx.options.quick { QUICK_COMMANDS } else { &[] }].concat(),
     )
 }
 
-const LAKE: &str = "--package=milena-lake";
-
-/// With its tests among the targets, it has the libraries that they have built.
-pub(super) const BUILD_LAKE: [&str; 5] = ["build", "-q", LAKE, "--bins", "--tests"];
-
-pub(super) fn run_lake(count: &mut Count) -> Result<()> {
-    count_tests(cargo(), &[LAKE], count)
+/// These command tests are marked as ignored, because a test cannot skip itself.
+pub(super) fn full_disks(cx: &mut Context) -> Result<()> {
+    let can_mount = there_is("unshare", &["-Urm", "mount", "-t", "tmpfs", "tmpfs", "/tmp"]);
+    ensure!(can_mount, Skip::Unsupported("permission to mount (unshare -Urm)".to_owned()));
+    run_binaries(cx, "commands", &["--ignored", "::with_mounts_"])
 }
 
-/// The program `milena-lake`, built if necessary. Tests never optimise it, which would take four times as long.
-pub(super) fn lake() -> Result<PathBuf> {
-    let built = lint_if_wanted(cargo().args(BUILD_LAKE)).status();
-    ensure!(built.context("starting cargo")?.success(), "milena-lake does not compile");
-    Ok(target_directory()?.join("debug/milena-lake"))
+pub(super) fn lake(cx: &mut Context) -> Result<()> {
+    run_commands(cx, [cargo_test(&["--package=milena-lake"])])
 }
 
-fn count_tests(mut tests: Command, args: &[&str], count: &mut Count) -> Result<()> {
-    let mut tests = lint_if_wanted(&mut tests)
-        .args(["test", "--no-fail-fast"])
-        .args(args)
-        .stdout(Stdio::piped())
-        .spawn()
-        .context("starting cargo")?;
-    let stdout = tests.stdout.take().context("no standard output")?;
-    let failed_before = count.failed;
-    for line in BufReader::new(stdout).split(b'\n') {
-        let line = line?;
-        let line = String::from_utf8_lossy(&line);
-        match verdict(&line) {
-            Some((name, passed)) => {
-                count.add(format!("test {name}"), passed);
-                if !passed {
-                    println!("{line}");
-                }
+pub(super) fn doctests(cx: &mut Context) -> Result<()> {
+    run_commands(cx, [cargo_test(&[&["--doc", FULL][..], &WORKSPACE].concat())])
+}
+
+fn cargo_test(args: &[&str]) -> Command {
+    let mut cargo = builds::debug_cargo();
+    cargo.args(["test", "--no-fail-fast"]).args(args);
+    cargo
+}
+
+fn run_binaries(cx: &mut Context, check: &str, args: &[&str]) -> Result<()> {
+    // For the check `coordinators`.
+    let coordinator_logs = cx.home.join("coordinator-logs");
+    let command = |binary: TestBinary| {
+        let mut command = Command::new(&binary.path);
+        command.args(args).current_dir(&binary.directory).env("CARGO_MANIFEST_DIR", &binary.directory);
+        command.env("MILENA_KEEP_COORDINATOR_LOGS", &coordinator_logs);
+        command
+    };
+    run_commands(cx, builds::test_binaries()?.into_iter().filter(|binary| check_of(binary) == check).map(command))
+}
+
+fn run_commands(cx: &mut Context, commands: impl IntoIterator<Item = Command>) -> Result<()> {
+    // Printed last, because the summary shows the end of the log.
+    let mut failure_details = Vec::new();
+    for mut command in commands {
+        let program = command.get_program().display().to_string();
+        println!("== {program}");
+        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().context(program.clone())?;
+        let (failed_before, mut is_detail) = (cx.report.failed(), false);
+        for line in BufReader::new(child.stdout.take().context("no standard output")?).split(b'\n') {
+            let line = String::from_utf8_lossy(&line?).into_owned();
+            match verdict(&line) {
+                Some((name, true)) => cx.report.add(&cx.name, name, Outcome::Ok),
+                Some((name, false)) => cx.report.add(&cx.name, name, Outcome::Fail("failed".to_owned())),
+                None => {}
             }
-            None if line.trim().is_empty() => {}
-            None => println!("{line}"),
+            is_detail = (is_detail || line == "failures:") && !line.starts_with("test result:");
+            if is_detail { failure_details.push(line) } else { println!("{line}") }
+        }
+        let status = child.wait()?;
+        // It did not compile, or a test ended the whole process.
+        if !status.success() && cx.report.failed() == failed_before {
+            cx.report.add(&cx.name, &program, Outcome::Fail(status.to_string()));
         }
     }
-    let status = tests.wait()?;
-    // Something did not compile, or a test ended its whole process.
-    if !status.success() && count.failed == failed_before {
-        count.add("cargo test", false);
-    }
-    Ok(())
-}
-
-/// Lets the coordinators' tests keep the logs that they write in the folder `logs`, which they find empty.
-fn keep_logs_in(logs: &Path, tests: &mut Command) -> Result<()> {
-    if logs.exists() {
-        fs::remove_dir_all(logs)?;
-    }
-    tests.env("MILENA_KEEP_COORDINATOR_LOGS", logs);
-    Ok(())
-}
-
-/// Runs only the coordinators' tests, for the logs that they write.
-pub(super) fn keep_coordinator_logs(logs: &Path, count: &mut Count) -> Result<()> {
-    let mut tests = cargo();
-    keep_logs_in(logs, &mut tests)?;
-    // Not `-p milena-coordinator`, for the reason that `tool` has for `--workspace`. Only the coordinator has such
-    // tests.
-    tests.args(["test", "-q"]).args(WORKSPACE).args([FULL, "--lib", "--"]);
-    tests.args(["group::tests::", "transaction::tests::", "share_state::tests::"]);
-    let status = lint_if_wanted(&mut tests).stdout(Stdio::null()).status().context("starting cargo")?;
-    count.add("the logs of the coordinator's tests", status.success());
+    failure_details.iter().for_each(|line| println!("{line}"));
     Ok(())
 }
 

@@ -259,7 +259,7 @@ impl Container<'_> {
 impl Drop for Container<'_> {
     fn drop(&mut self) {
         if matches!(self.child.try_wait(), Ok(None)) {
-            succeeds("kill", &["-9", &self.pid]);
+            let _ = succeeds("kill", &["-9", &self.pid]);
             _ = self.child.wait();
         }
     }

@@ -1,0 +1,283 @@
+//! The third-party software that checks use, at pinned versions.
+//!
+//! Installing is idempotent and safe across processes, so `cargo xtask test` installs everything while Milena compiles,
+//! and a check that calls [`Dependency::install`] later only gets the path.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+use std::{env, fs};
+
+use anyhow::{Context, Result, ensure};
+
+use crate::kafka::{self, DEPENDENCY_PLUGIN, Kafka};
+use crate::report::Skip;
+use crate::{cache, judges, kafka_tests, process};
+
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(1200);
+
+pub const KAFKA: Dependency = Dependency::new("kafka", Source::Kafka(Kafka::fetch));
+pub const KAFKA_3: Dependency = Dependency::new("kafka-3", Source::Kafka(|| Kafka::fetch_release(kafka::BEFORE_4)));
+pub const KAFKA_STREAMS: Dependency = Dependency::new("kafka-streams", Source::Kafka(Kafka::fetch_with_streams));
+pub const KAFKA_CONNECT: Dependency = Dependency::new("kafka-connect", Source::Kafka(Kafka::fetch_with_connect));
+pub const KAFKA_TIERS: Dependency = Dependency::new("kafka-tiers", Source::Kafka(Kafka::fetch_with_tiers));
+pub const KAFKA_TESTS: Dependency = Dependency::new("kafka-tests", Source::Java(kafka_tests::install));
+pub const JUNIT: Dependency = Dependency::new("junit", Source::Java(|| judges::application_tests::jars().map(drop)));
+
+/// kafka-python needs the codecs; confluent-kafka includes its own.
+pub const PYTHON_CLIENTS: Dependency = Dependency::new(
+    "python-clients",
+    Source::Pip(
+        "confluent-kafka==2.16.1 kafka-python==3.0.12 crc32c==2.9.post0 cramjam==2.14.0 lz4==4.4.5 \
+         python-snappy==0.7.3 zstandard==0.25.0 pytest==9.2.0 ruff==0.17.8 mypy==2.5.0",
+    ),
+);
+/// kafkajs itself includes only gzip.
+pub const KAFKAJS: Dependency = Dependency::new(
+    "kafkajs-2.2.4",
+    Source::Npm("kafkajs@2.2.4 kafkajs-snappy@1.1.0 kafkajs-lz4@1.2.1 @mongodb-js/zstd@1.2.2"),
+);
+pub const KAFKA_GO: Dependency = Dependency::new("kafka-go", Source::Go("clients/go"));
+pub const KCAT: Dependency = Dependency::new("kcat", Source::Program { package: "kcat" });
+pub const OPENSSL: Dependency = Dependency::new("openssl", Source::Program { package: "openssl" });
+
+pub const CHROMIUM: Dependency = Dependency::new("chromium", Source::Program { package: "chromium" });
+pub const PLAYWRIGHT: Dependency =
+    Dependency::new("console", Source::Npm("playwright-core@1 axe-core@4 oidc-provider@9.16.1 @biomejs/biome@2.6.9"));
+
+/// The last package lets kcat use Kerberos.
+pub const KDC: Dependency = Dependency::new(
+    "kdc",
+    Source::Debian(&["krb5-kdc", "krb5-admin-server", "krb5-user", "libsasl2-modules-gssapi-mit"]),
+);
+pub const OIDC_PROVIDER: Dependency =
+    Dependency::new("identity-node", Source::Npm("oidc-provider@9.16.1 typescript@7.0.2 @biomejs/biome@2.6.9"));
+
+/// `grpcio-tools` provides `protoc`.
+pub const REGISTRY_PYTHON: Dependency = Dependency::new(
+    "registry-python",
+    Source::Pip(
+        "confluent-kafka[avro,json,protobuf]==2.16.1 fastavro==1.14.0 jsonschema==4.26.0 protobuf==7.37.1 \
+         grpcio-tools==1.86.1 ruff==0.17.8 mypy==2.5.0",
+    ),
+);
+pub const REGISTRY_NODE: Dependency = Dependency::new(
+    "registry-node",
+    Source::Npm(
+        "@confluentinc/schemaregistry@1.10.1 @bufbuild/protobuf@2.17.0 typescript@7.0.2 @types/node@20.19.43 \
+         @biomejs/biome@2.6.9",
+    ),
+);
+/// The first jar bundles Confluent's client 7.5.3, which needs the second.
+pub const REGISTRY_JAVA: Dependency = Dependency::new(
+    "registry-java",
+    Source::Maven("org.apache.flink:flink-sql-avro-confluent-registry:2.3.0 org.slf4j:slf4j-api:1.7.36"),
+);
+pub const REGISTRY_GO: Dependency = Dependency::new("registry-go", Source::Go("registry/go"));
+
+pub const SQL_PYTHON: Dependency = Dependency::new(
+    "sql-python",
+    Source::Pip(
+        "confluent-kafka[avro,json,protobuf]==2.16.1 duckdb==2.0.1 psycopg[binary]==3.3.11 pytz==2026.6 ruff==0.17.8",
+    ),
+);
+pub const JDBC: Dependency = Dependency::new("sql-java", Source::Maven("org.postgresql:postgresql:42.7.15"));
+pub const PSQL: Dependency = Dependency::new("psql", Source::Program { package: "postgresql-client" });
+
+/// DuckDB verifies the signatures of its extensions, and only this version has them all as Python packages.
+pub const TABLES_PYTHON: Dependency = Dependency::new(
+    "tables-python",
+    Source::Pip(
+        "confluent-kafka[avro]==2.16.1 duckdb==1.5.5 duckdb-cli==1.5.5 duckdb-extension-avro==1.5.5 \
+         duckdb-extension-httpfs==1.5.5 duckdb-extension-iceberg==1.5.5 pytz==2026.6 botocore==1.45.9 \
+         pyiceberg[pyarrow,sql-sqlite,pyiceberg-core]==0.12.0 pyarrow==27.0.0 pyspark==4.1.4",
+    ),
+);
+pub const SPARK_ICEBERG: Dependency =
+    Dependency::new("spark-java", Source::Maven("org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0"));
+
+pub const MOTO: Dependency = Dependency::new("moto", Source::Pip("moto[server]==5.2.7"));
+pub const AZURITE: Dependency = Dependency::new("azurite", Source::Npm("azurite@3.35.0 @azure/storage-blob@12.29.1"));
+
+pub const MKFS_EXT4: Dependency = Dependency::new("mkfs.ext4", Source::Program { package: "e2fsprogs" });
+pub const MKFS_XFS: Dependency = Dependency::new("mkfs.xfs", Source::Program { package: "xfsprogs" });
+pub const IP: Dependency = Dependency::new("ip", Source::Program { package: "iproute2" });
+
+pub const ACTIONLINT: Dependency = Dependency::new("actionlint", Source::Conda("actionlint=1.7.12"));
+pub const CARGO_DENY: Dependency = Dependency::new("cargo-deny", Source::Conda("cargo-deny=0.19.0"));
+
+/// Something to install before a check can run.
+#[derive(Debug)]
+pub struct Dependency {
+    pub name: &'static str,
+    source: Source,
+}
+
+/// Where a dependency comes from, and what the path of its installation is. Spaces separate packages.
+#[derive(Debug)]
+pub enum Source {
+    /// The interpreter of a virtual environment.
+    Pip(&'static str),
+    /// The `node_modules` directory.
+    Npm(&'static str),
+    /// A directory with these jars, without their dependencies.
+    Maven(&'static str),
+    /// The binary of a Go module in this crate.
+    Go(&'static str),
+    /// The program with the dependency's name, from conda-forge.
+    Conda(&'static str),
+    /// The program with the dependency's name. Its Debian package is installed if it is not on `PATH`.
+    Program { package: &'static str },
+    /// Debian packages. There is no path.
+    Debian(&'static [&'static str]),
+    /// See [`Dependency::kafka`].
+    Kafka(fn() -> Result<Kafka>),
+    /// A custom installation that needs the JDK and Maven. There is no path.
+    Java(fn() -> Result<()>),
+}
+
+impl Dependency {
+    #[must_use]
+    pub const fn new(name: &'static str, source: Source) -> Self {
+        Self { name, source }
+    }
+
+    /// Installs it if necessary, and returns [its path](Source).
+    ///
+    /// # Errors
+    /// [`Skip::Missing`] if the user has to install something first. Any other error is a failed installation.
+    pub fn install(&self) -> Result<PathBuf> {
+        let name = self.name;
+        match self.source {
+            Source::Pip(packages) => pip(name, packages),
+            Source::Npm(packages) => npm(name, packages),
+            Source::Maven(artifacts) => jars(name, artifacts),
+            Source::Go(module) => go(name, module),
+            Source::Conda(package) => conda(name, package),
+            Source::Program { package } => match find_program(name) {
+                Some(program) => Ok(program),
+                None => apt(&[package]).and_then(|()| require(name, package)),
+            },
+            Source::Debian(packages) => {
+                let missing: Vec<_> = packages.iter().copied().filter(|package| !is_installed(package)).collect();
+                apt(&missing).map(|()| PathBuf::new())
+            }
+            Source::Kafka(_) => Ok(self.kafka()?.folder().to_owned()),
+            Source::Java(install) => require_java().and_then(|()| install()).map(|()| PathBuf::new()),
+        }
+    }
+
+    /// Installs Apache Kafka if necessary, and tunes it for brokers that only live for a check.
+    ///
+    /// # Errors
+    /// As for [`Dependency::install`].
+    pub fn kafka(&self) -> Result<Kafka> {
+        let Source::Kafka(fetch) = self.source else { anyhow::bail!("{} is not Apache Kafka", self.name) };
+        require_java()?;
+        Ok(fetch()?.short_lived())
+    }
+}
+
+fn find_program(name: &str) -> Option<PathBuf> {
+    env::split_paths(&env::var_os("PATH")?).map(|directory| directory.join(name)).find(|path| path.is_file())
+}
+
+fn require(program: &str, product: &str) -> Result<PathBuf> {
+    find_program(program).ok_or_else(|| Skip::Missing(format!("{product} ({program} is not on PATH)")).into())
+}
+
+fn require_java() -> Result<()> {
+    require("java", "Java 17")?;
+    require("javac", "JDK 17")?;
+    require("mvn", "Maven").map(drop)
+}
+
+fn run(command: &mut Command) -> Result<()> {
+    let program = command.get_program().display().to_string();
+    process::run(command, "", INSTALL_TIMEOUT)?.success().context(program).map(drop)
+}
+
+fn pip(name: &str, packages: &str) -> Result<PathBuf> {
+    let folder = cache::folder(name, packages, |folder| {
+        let has_venv = process::there_is("python3", &["-c", "import venv, ensurepip"]);
+        ensure!(has_venv, Skip::Missing("Python 3 with venv (Debian package python3-venv)".to_owned()));
+        run(Command::new("python3").args(["-m", "venv"]).arg(folder))?;
+        // Most modules are never imported, and compiling them all takes longer than the download.
+        let options = ["install", "-q", "--disable-pip-version-check", "--no-compile"];
+        run(Command::new(folder.join("bin/pip")).args(options).args(packages.split_whitespace()))
+    })?;
+    Ok(folder.join("bin/python"))
+}
+
+fn npm(name: &str, packages: &str) -> Result<PathBuf> {
+    require("node", "Node.js")?;
+    let folder = cache::folder(name, packages, |folder| {
+        fs::write(folder.join("package.json"), "{\"private\": true}\n")?;
+        let mut npm = Command::new(require("npm", "Node.js")?);
+        npm.args(["install", "-q", "--no-package-lock", "--no-audit", "--no-fund"]);
+        run(npm.args(packages.split_whitespace()).current_dir(folder))
+    })?;
+    Ok(folder.join("node_modules"))
+}
+
+fn jars(name: &str, artifacts: &str) -> Result<PathBuf> {
+    require_java()?;
+    cache::folder(name, artifacts, |folder| {
+        let output = format!("-DoutputDirectory={}", folder.display());
+        artifacts
+            .split(' ')
+            .try_for_each(|artifact| maven(folder, "copy", &[&format!("-Dartifact={artifact}"), &output]))
+    })
+}
+
+/// Runs a goal of Maven's dependency plugin in `folder`.
+pub(crate) fn maven(folder: &Path, goal: &str, options: &[&str]) -> Result<()> {
+    // Maven does not lock its local repository against other processes.
+    let _lock = cache::lock("maven")?;
+    let mut maven = Command::new("mvn");
+    maven.env("MAVEN_OPTS", format!("-XX:TieredStopAtLevel=1 {}", env::var("MAVEN_OPTS").unwrap_or_default()));
+    run(maven.args(["-q", "-B", &format!("{DEPENDENCY_PLUGIN}:{goal}")]).args(options).current_dir(folder))
+}
+
+/// Builds on every call, because the source is ours. Go leaves a binary alone that is up to date.
+fn go(name: &str, module: &str) -> Result<PathBuf> {
+    let mut go = Command::new(require("go", "Go")?);
+    let (_lock, binary) = (cache::lock(name)?, cache::root()?.join(name));
+    go.args(["build", "-buildvcs=false", "-o"]).arg(&binary).arg(".");
+    run(go.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(module)))?;
+    Ok(binary)
+}
+
+fn conda(name: &str, package: &str) -> Result<PathBuf> {
+    let Some(micromamba) = find_program("micromamba") else {
+        return require(name, &format!("{name}, or micromamba to install it"));
+    };
+    let folder = cache::folder(name, package, |folder| {
+        let _lock = cache::lock("conda")?;
+        let options = ["create", "-q", "-y", "--override-channels", "-c", "conda-forge", package, "-p"];
+        run(Command::new(micromamba).args(options).arg(folder.join("env")))
+    })?;
+    Ok(folder.join("env/bin").join(name))
+}
+
+fn is_installed(package: &str) -> bool {
+    let status = Command::new("dpkg-query").args(["-W", "-f=${db:Status-Status}", package]).output();
+    status.is_ok_and(|status| status.stdout.starts_with(b"installed"))
+}
+
+/// Installs Debian packages.
+///
+/// # Errors
+/// [`Skip::Missing`] without root or apt.
+pub fn apt(packages: &[&str]) -> Result<()> {
+    if packages.is_empty() {
+        return Ok(());
+    }
+    let can_install = rustix::process::geteuid().is_root() && find_program("apt-get").is_some();
+    let list = packages.join(" ");
+    ensure!(can_install, Skip::Missing(format!("system packages (on Debian: sudo apt-get install {list})")));
+    let _lock = cache::lock("apt")?;
+    println!("installing {list} with apt-get");
+    run(Command::new("apt-get").args(["-q", "update"]))?;
+    run(Command::new("apt-get").args(["-q", "-y", "install"]).args(packages).env("DEBIAN_FRONTEND", "noninteractive"))
+}

@@ -1,0 +1,36 @@
+//! Checks that only read the repository. Clippy runs as part of the [builds](super::builds).
+
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use conformance::checks::Context;
+use conformance::dependencies::{ACTIONLINT, CARGO_DENY};
+use conformance::process::there_is;
+use conformance::report::Skip;
+
+use crate::{cargo, root, run};
+
+pub(super) fn format(cx: &mut Context) -> Result<()> {
+    ensure!(there_is("rustfmt", &["--version"]), Skip::Missing("rustfmt (rustup component add rustfmt)".to_owned()));
+    lint(cx, "rustfmt", cargo().args(["fmt", "--all", "--check"]))
+}
+
+pub(super) fn workflows(cx: &mut Context) -> Result<()> {
+    // Without file names, it only works in a Git repository.
+    let files = root().join(".github/workflows").read_dir()?.map(|file| Ok(file?.path()));
+    lint(cx, "actionlint", Command::new(ACTIONLINT.install()?).args(files.collect::<Result<Vec<_>>>()?))
+}
+
+/// Advisories appear without a commit, so the nightly and release workflows check those.
+pub(super) fn dependencies(cx: &mut Context) -> Result<()> {
+    lint(
+        cx,
+        "cargo-deny",
+        Command::new(CARGO_DENY.install()?).args(["--locked", "check", "licenses", "bans", "sources"]),
+    )
+}
+
+fn lint(cx: &mut Context, tool: &str, command: &mut Command) -> Result<()> {
+    cx.record(tool, run(command.current_dir(root())).map(|()| String::new()));
+    Ok(())
+}
