@@ -12,6 +12,7 @@ mod moves;
 mod network;
 mod scenes;
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
@@ -30,13 +31,17 @@ use scenes::{Length, Programs};
 #[derive(Debug, Default, clap::Args)]
 #[command(after_help = "Examples:\n  cargo xtask clusters\n  cargo xtask clusters faults --rounds 5\n  \
                         cargo xtask clusters beside takeover --dynamic-voters\n  \
+                        cargo xtask clusters upgrade --previous /usr/bin/milena\n  \
                         cargo xtask clusters chain --minutes 30")]
 pub struct Options {
-    /// What to run [default: all but `moves`]
+    /// What to run [default: all but `moves` and `upgrade`]
     scenes: Vec<Scene>,
     /// Binary of Milena [default: the release build]
     #[arg(long)]
     pub milena: Option<PathBuf>,
+    /// Binary of the previous release, for `upgrade`
+    #[arg(long, required_if_eq("scenes", "upgrade"))]
+    previous: Option<PathBuf>,
     /// The program `fault-disk`, for `power` [default: the debug build]
     #[arg(long)]
     pub fault_disk: Option<PathBuf>,
@@ -92,8 +97,10 @@ impl Options {
     /// Runs the scenarios; returns whether all that this machine supports have passed.
     ///
     /// # Errors
-    /// Fails if there is no temporary directory.
+    /// Fails if the options conflict, or if there is no temporary directory.
     pub fn run(&self) -> Result<bool> {
+        let is_ignored = self.previous.is_some() && !self.scenes.contains(&Scene::Upgrade);
+        ensure!(!is_ignored, "--previous only applies to the scenario upgrade");
         let folder = tempfile::Builder::new().prefix("milena-clusters-").tempdir()?;
         let mut report = Report::default();
         for &scene in self.scenes() {
@@ -121,6 +128,11 @@ impl Options {
             return Ok(String::new());
         }
         let milena = program(self.milena.as_deref(), "--milena")?;
+        let previous =
+            (scene == Scene::Upgrade).then(|| program(self.previous.as_deref(), "--previous")).transpose()?;
+        if let Some(previous) = &previous {
+            ensure!(fs::read(previous)? != fs::read(&milena)?, "--previous and --milena are the same binary");
+        }
         let class_path = clients::compile_java(&kafka, home)?;
         let entry = match (self.logins, self.tls) {
             (false, false) => Entry::Open,
@@ -138,7 +150,7 @@ impl Options {
         let network = self.inside.then(|| network::Network::of(3)).transpose()?;
         let is_other = self.kafka && matches!(scene, Scene::Faults | Scene::Chain);
         let products = if is_other { [Kind::Kafka; 3] } else { scene.products() };
-        let cluster = Cluster::format((&kafka, &milena), products, setup, self.port, network, home)?;
+        let cluster = Cluster::format((&kafka, &milena, previous), products, setup, self.port, network, home)?;
         let length = Length { rounds: self.rounds, minutes: self.minutes };
         scene.play(cluster, disks.as_mut(), &Programs { class_path: &class_path, home }, length)
     }

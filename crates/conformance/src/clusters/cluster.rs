@@ -34,6 +34,8 @@ const SCRAM: Login = Login { mechanism: "SCRAM-SHA-512", ..logins::CLIENT };
 pub(super) enum Kind {
     Kafka,
     Milena,
+    /// The previous release of Milena.
+    Previous,
 }
 
 /// Where the voters are defined.
@@ -75,6 +77,7 @@ struct State {
 pub(super) struct Cluster {
     kafka: Kafka,
     milena: PathBuf,
+    previous: Option<PathBuf>,
     nodes: Vec<Node>,
     kinds: Vec<Kind>,
     /// If each node has a network namespace of its own.
@@ -98,7 +101,7 @@ pub(super) fn homes(home: &Path) -> [PathBuf; 3] {
 impl Cluster {
     /// Formats the directories of three nodes, each with its own product.
     pub(super) fn format(
-        (kafka, milena): (&Kafka, &Path),
+        (kafka, milena, previous): (&Kafka, &Path, Option<PathBuf>),
         kinds: [Kind; 3],
         Setup { voters, is_tiered, entry }: Setup,
         first_port: Option<u16>,
@@ -112,6 +115,7 @@ impl Cluster {
         let mut cluster = Cluster {
             kafka: kafka.clone(),
             milena: milena.to_owned(),
+            previous,
             nodes: Vec::new(),
             kinds: kinds.to_vec(),
             network,
@@ -155,19 +159,9 @@ impl Cluster {
                 let _ = writeln!(text, "rsm.config.dir={}", cluster.archive.display());
             }
             fs::write(&config, text)?;
-            let mut format = match kind {
-                Kind::Kafka => {
-                    let mut format = kafka.program("storage");
-                    format.arg("format");
-                    format
-                }
-                Kind::Milena => {
-                    let mut format = Command::new(milena);
-                    format.arg("format");
-                    format
-                }
-            };
-            format.args(["--cluster-id", CLUSTER_ID, "--config"]).arg(&config);
+            let product = cluster.product(kind);
+            let mut format = product.binary().map_or_else(|| kafka.program("storage"), Command::new);
+            format.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(&config);
             if voters == Voters::Dynamic {
                 let voter = |(place, port): (usize, &u16)| {
                     format!("{}@{}:{}:{}", place + 1, hosts[place], port + 1, DIRECTORIES[place])
@@ -180,7 +174,6 @@ impl Cluster {
                     .args(["--add-scram", &format!("SCRAM-SHA-512=[name={},password={}]", SCRAM.user, SCRAM.password)]);
             }
             process::run(&mut format, "", NODE_TIMEOUT)?.success()?;
-            let product = cluster.product(kind);
             let prefix = cluster.network.as_ref().map_or_else(Vec::new, |network| network.prefix(place));
             let node = Node::configured(product, home, port).at(hosts[place].clone(), prefix);
             cluster.nodes.push(match &certificates {
@@ -219,6 +212,7 @@ impl Cluster {
         match kind {
             Kind::Kafka => Product::Kafka(self.kafka.clone()),
             Kind::Milena => Product::Milena(self.milena.clone()),
+            Kind::Previous => Product::Milena(self.previous.clone().expect("the scenario requires --previous")),
         }
     }
 

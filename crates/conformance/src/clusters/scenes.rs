@@ -46,6 +46,8 @@ pub enum Scene {
     Among,
     /// Apache Kafka's three nodes become Milena's, one after the other, on their own directories, and go back
     Takeover,
+    /// A rolling upgrade from the binary of --previous, with kills while the versions are mixed, and a rollback
+    Upgrade,
     /// Milena alone: three kinds of clients read, transform and write exactly once, in a chain, while nodes and clients
     /// are killed
     Chain,
@@ -61,6 +63,7 @@ impl fmt::Display for Scene {
             Scene::Beside => "beside",
             Scene::Among => "among",
             Scene::Takeover => "takeover",
+            Scene::Upgrade => "upgrade",
             Scene::Chain => "chain",
         })
     }
@@ -93,6 +96,7 @@ impl Scene {
             Scene::Beside => [Kind::Kafka, Kind::Milena, Kind::Kafka],
             Scene::Among => [Kind::Milena, Kind::Kafka, Kind::Milena],
             Scene::Takeover => [Kind::Kafka; 3],
+            Scene::Upgrade => [Kind::Previous; 3],
         }
     }
 
@@ -116,6 +120,7 @@ impl Scene {
             Scene::Moves => play(cluster, programs, &SPARE, |stage| stage.moves(programs.home)),
             Scene::Beside | Scene::Among => play(cluster, programs, &[], Stage::mixture),
             Scene::Takeover => play(cluster, programs, &[], Stage::takeover),
+            Scene::Upgrade => play(cluster, programs, &[], Stage::upgrade),
             Scene::Chain => chain::play(cluster, programs, Duration::from_secs(60 * length.minutes)),
         }
     }
@@ -230,6 +235,21 @@ impl Stage {
 
     fn takeover(&mut self) -> Result<()> {
         for kind in [Kind::Milena, Kind::Kafka] {
+            (0..3).try_for_each(|place| self.happens(Event::Become(kind), place))?;
+        }
+        Ok(())
+    }
+
+    fn upgrade(&mut self) -> Result<()> {
+        // Each version has to replicate from the other, accept it as the controller, and take over when it fails.
+        for (place, majority) in [(0, Kind::Previous), (1, Kind::Milena)] {
+            self.happens(Event::Become(Kind::Milena), place)?;
+            self.let_lead(majority)?;
+            self.happens(Event::Kill, self.cluster.wait_until_whole()?)?;
+        }
+        self.happens(Event::Become(Kind::Milena), 2)?;
+        // The second upgrade finds files of the new version that the old one has not kept up to date.
+        for kind in [Kind::Previous, Kind::Milena] {
             (0..3).try_for_each(|place| self.happens(Event::Become(kind), place))?;
         }
         Ok(())
