@@ -15,13 +15,13 @@ use crate::{
 
 const AFTER_HELP: &str = "\
 Examples:
-  cargo build --release && cargo build --release -p milena-bench
-  milena-bench --milena target/release/milena --kafka --floor
-  milena-bench produce-16k consume-16k --milena target/release/milena --kafka --rounds 7
-  milena-bench neighbours --milena target/release/milena --floor --nodes 3 --case writer,moves
+  cargo build --profile dist && cargo build --release -p milena-bench
+  milena-bench --milena target/dist/milena --kafka --floor
+  milena-bench produce-16k consume-16k --milena target/dist/milena --kafka --rounds 7
+  milena-bench neighbours --milena target/dist/milena --floor --nodes 3 --case writer,moves
 
 Another broker beside ours, such as Redpanda:
-  milena-bench --milena target/release/milena --address 127.0.0.1:9092 --pid $(pidof redpanda) \\
+  milena-bench --milena target/dist/milena --address 127.0.0.1:9092 --pid $(pidof redpanda) \\
       --home DIR neighbours produce-1m produce-16k consume-1m consume-16k
 
 Start it yourself as a single node on this machine, without logins, and choose a DIR on the disk that has its files. \
@@ -43,7 +43,7 @@ pub(crate) struct Cli {
     #[arg(value_name = "ROW", value_enum)]
     rows: Vec<Row>,
     /// Measure this binary, started as `PATH dev`; repeat the option to compare several. Build it with `cargo build
-    /// --release`, without --workspace
+    /// --profile dist`, without --workspace
     #[arg(long, value_name = "PATH")]
     pub(crate) milena: Vec<PathBuf>,
     /// Measure Apache Kafka, downloaded if necessary (needs Java and Maven; uses KAFKA_HEAP_OPTS)

@@ -18,7 +18,7 @@ pub(crate) fn check(binary: &Path) -> Result<()> {
         !has_bugs(&bytes),
         "{} has the feature `bugs`, which is only for tests, so it is not the binary that ships. That happens with \
          --workspace. Build the two programs one after the other:\n\n    \
-         cargo build --release\n    cargo build --release -p milena-bench",
+         cargo build --profile dist\n    cargo build --release -p milena-bench",
         binary.display()
     );
     Ok(())

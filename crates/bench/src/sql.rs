@@ -42,7 +42,7 @@ pub(crate) fn run(launches: &mut [Launch], rounds: usize, volume: u64) -> Result
         let Some(binary) = launch.product().binary().map(ToOwned::to_owned) else { continue };
         ensure!(
             binary.with_file_name("milena-lake").exists(),
-            "build milena-lake: cargo build --release -p milena-lake"
+            "build milena-lake: cargo build --profile dist -p milena-lake"
         );
         let often =
             ["remote.log.manager.task.interval.ms", "log.retention.check.interval.ms", "log.initial.task.delay.ms"];
