@@ -1,0 +1,48 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  advisories:
+    runs-on: ubuntu-24.04
+    container: rust:1.95-bookworm
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          environment-name: deny
+          create-args: --channel conda-forge cargo-deny=0.19.0
+          init-shell: none
+      - run: micromamba run --name deny cargo deny --locked check advisories
+
+  explore:
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:1.95-bookworm
+      options: --init
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - run: cargo xtask explore --minutes 120
+      # The job log has the failing seeds, but a fuzzer failure can only be reproduced from its input.
+      - if: failure()
+        uses: actions/upload-artifact@v6
+        with:
+          name: fuzzer-findings
+          path: |
+            target/fuzz/*.log
+            target/fuzz/*-crash-*
+            target/fuzz/*-oom-*
+            target/fuzz/*-timeout-*
