@@ -601,11 +601,13 @@ impl Log {
         }
     }
 
-    /// Loads the last segment again after its file has changed to `size` bytes.
-    pub(super) fn reload_tail(&mut self, size: u64) -> Result<(), DiskError> {
+    /// Loads the last segment again after its file was truncated to `size` bytes, at the offset `end`.
+    pub(super) fn reload_tail(&mut self, size: u64, end: Offset) -> Result<(), DiskError> {
         let Some(last) = self.segments.len().checked_sub(1) else { return Ok(()) };
+        // A missing or corrupt transaction index is rebuilt from the file, so the segment must match the file first.
+        (self.segments[last].size, self.segments[last].next) = (size, end);
         let mut aborted = self.aborted_in(last)?.to_vec();
-        let mut old = self.segments.remove(last);
+        let old = self.segments.remove(last);
         let mut segment = Segment::found(old.base, old.touched);
         segment.created = old.created;
         let file = segment.file(&self.shared, &self.dir)?;
@@ -618,7 +620,6 @@ impl Log {
         aborted.retain(|entry| entry.last_offset < self.end);
         segment.aborted = Aborted::Held(aborted);
         if bugs::on("cut-log-keeps-index") {
-            old.size = size;
             segment = old;
         }
         self.segments.push(segment);

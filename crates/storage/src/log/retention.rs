@@ -477,8 +477,8 @@ impl Log {
             // Otherwise a power cut could bring old records back, after new ones.
             file.sync()?;
             self.shared.disk.sync_dir(&self.dir)?;
-            self.reload_tail(size)?;
             let end = cut.map_or(to, |place| place.base.min(to));
+            self.reload_tail(size, end)?;
             if self.end < end {
                 // Compaction has removed the records before this point. Their offsets must not be assigned again, even
                 // after a restart; a segment that begins here ensures that.

@@ -151,6 +151,46 @@ fn restored_without_indexes(disk: &FaultDisk, batches: usize) -> Node {
 }
 
 #[test]
+fn truncation_keeps_earlier_aborts_when_indexes_are_missing_or_corrupt() {
+    // The suffixes of the affected files, and their new content; `None` deletes them.
+    let faults: [(&[&str], Option<&[u8]>); 7] = [
+        (&[], None),
+        (&[".index"], None),
+        (&[".timeindex"], None),
+        (&["index", ".snapshot"], None),
+        (&["index"], Some(b"")),
+        (&[".txnindex"], Some(b"corrupt")),
+        (&["index", ".snapshot"], Some(b"corrupt")),
+    ];
+    for ((suffixes, content), to) in faults.into_iter().flat_map(|fault| (0..=16).map(move |to| (fault, to))) {
+        for truncate in [Log::truncate_to, Log::truncate_preserving] {
+            let case = format!("{suffixes:?} replaced by {content:?}, truncated to {to}");
+            let disk = FaultDisk::new(1);
+            let mut node = Node::new(&disk);
+            let mut log = filled(&mut node);
+            (0..10).for_each(|_| _ = append(&mut log, &batch(8)).unwrap());
+            node.stop(log);
+            for name in node.files().iter().filter(|name| suffixes.iter().any(|suffix| name.ends_with(suffix))) {
+                match content {
+                    Some(content) => _ = write_file(&disk, &node.path(name), content).unwrap(),
+                    None => disk.unlink(&node.path(name)).unwrap(),
+                }
+            }
+
+            // Nothing may read the log first, because that would rebuild the indexes.
+            let mut log = node.open(small());
+            assert_eq!(truncate(&mut log, Offset(to)), Ok(()), "{case}");
+            assert!(log.shared.take_damage().is_empty(), "{case}: truncated records were reported as missing");
+            assert_eq!(offsets(append(&mut log, &batch(1))), (to, to + 1), "{case}");
+            let expected: Vec<_> = ABORTED.into_iter().filter(|&(_, _, marker)| marker < to).collect();
+            assert_eq!(listed(&log), expected, "{case}");
+            node.stop(log);
+            assert_eq!(listed(&node.open(small())), expected, "{case}, after a restart");
+        }
+    }
+}
+
+#[test]
 fn the_search_for_aborts_in_restored_segments_grows_with_their_number_and_no_faster() {
     let bytes_read = |batches| {
         let disk = FaultDisk::new(1);
