@@ -14,8 +14,8 @@ use anyhow::{Context, Result, ensure};
 use super::failures::{Failure, Failures};
 use crate::{cargo, niced, target_directory};
 
-const TARGETS: [&str; 9] =
-    ["batches", "compression", "frames", "jaas", "logins", "mapping", "messages", "schemas", "stores"];
+const TARGETS: [&str; 10] =
+    ["batches", "compression", "frames", "jaas", "logins", "mapping", "messages", "schemas", "stores", "telemetry"];
 
 /// The flags that `cargo fuzz` passes when it uses no sanitizer.
 const FLAGS: &str = "-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
