@@ -134,7 +134,8 @@ async fn keep_running(identity: Identity, mut queue: mpsc::UnboundedReceiver<Req
                 _ = first.reply.send(Err(match error.kind() {
                     io::ErrorKind::NotFound => Failure::Unavailable(format!(
                         "{PROGRAM} is neither beside this program nor in PATH. The packages have it; from a clone, \
-                         install libkrb5-dev and libclang-dev, and run `cargo install --locked --path crates/kerberos`"
+                         install libkrb5-dev, libclang-dev and pkg-config, and run \
+                         `cargo install --locked --path crates/kerberos`"
                     )),
                     _ => Failure::Unavailable(format!("cannot start {PROGRAM}: {error}")),
                 }));
