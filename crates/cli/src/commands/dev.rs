@@ -307,8 +307,8 @@ struct Single<'a> {
 impl Dev {
     /// The console and the registry for these nodes.
     fn web<'a>(&'a self, servers: String, node: Option<(&'a Server, &'a registry::Registry)>) -> console::Beside<'a> {
-        // A throwaway cluster must not take the default port from a regular one, or receive its clients.
-        let takes_any_port = self.port == 0;
+        // A test may need the usual port for something else.
+        let takes_any_port = self.port == 0 && self.output.is_json();
         console::Beside {
             servers,
             host: &self.host,
