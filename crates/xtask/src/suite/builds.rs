@@ -41,6 +41,7 @@ const QUICK: &[&str] = &[
     "--test=commands",
     "--test=comments",
     "--test=layering",
+    "--test=profiles",
     "--test=recorded",
     "--test=rooms",
     "--test=second_opinion",
@@ -78,6 +79,10 @@ pub(super) fn tests(cx: &mut Context) -> Result<()> {
         false => [&["build", "--tests", "--bin=fault-disk", FULL][..], &WORKSPACE].concat(),
     };
     let artifacts = debug_build(cx, &args)?;
+    // CI does not run `--quick`, so this is where a renamed target shows.
+    for name in QUICK.iter().filter_map(|arg| arg.strip_prefix("--test=")) {
+        ensure!(artifacts.iter().any(|test| test["target"]["name"] == name), "--quick names the missing test {name}");
+    }
     Ok(fs::write(test_list()?, Value::from(artifacts).to_string())?)
 }
 
@@ -106,7 +111,7 @@ fn dist(cx: &mut Context, program: &str) -> Result<()> {
 pub(super) fn debug_cargo() -> Command {
     let mut cargo = cargo();
     // Debug information makes the build slower, and a panic names its line without it.
-    cargo.args(["--locked", "--config=profile.dev.debug=false"]);
+    cargo.arg("--locked").env("CARGO_PROFILE_DEV_DEBUG", "false");
     if clippy_version().is_some() {
         cargo.env("RUSTC_WORKSPACE_WRAPPER", root().join("lints/rustc"));
     }

@@ -13,7 +13,7 @@ use conformance::report::{Outcome, Skip};
 
 use super::builds::{self, FULL, TestBinary, WORKSPACE};
 
-/// The command tests of `--quick`: those that need a single node and wait for no timer.
+/// The modules of command tests that `--quick` runs, besides the top level. They need a single node and wait for no timer.
 const QUICK_COMMANDS: &[&str] = &[
     "access::",
     "groups::",
@@ -48,12 +48,17 @@ pub(super) fn run(cx: &mut Context) -> Result<()> {
 
 pub(super) fn commands(cx: &mut Context) -> Result<()> {
     // They mostly wait for nodes.
-    let threads = format!("--test-threads={}", (2 * thread::available_parallelism()?.get()).min(12));
-    run_binaries(
-        cx,
-        "commands",
-        &[&[threads.as_str()][..], if cx.options.quick { QUICK_COMMANDS } else { &[] }].concat(),
-    )
+    let threads = &format!("--test-threads={}", (2 * thread::available_parallelism()?.get()).min(12))[..];
+    if cx.options.quick {
+        run_binaries(cx, "commands", &[threads, "--skip=::"])?;
+        run_binaries(cx, "commands", &[&[threads], QUICK_COMMANDS].concat())?;
+    } else {
+        run_binaries(cx, "commands", &[threads])?;
+    }
+    for module in QUICK_COMMANDS {
+        ensure!(cx.report.cases.iter().any(|case| case.name.starts_with(module)), "no test of {module} ran");
+    }
+    Ok(())
 }
 
 /// These command tests are marked as ignored, because a test cannot skip itself.
