@@ -87,7 +87,7 @@ fn run_all(jobs: &[Job], options: &checks::Options) -> Result<ExitCode> {
 
 fn execute(jobs: &[Job], scratch: &Path) -> Result<Summary> {
     let mut scheduler = Scheduler::new(jobs, thread::available_parallelism()?.get());
-    let (mut summary, mut running, mut last_output) = (Summary::new(is_ci()), Vec::new(), Instant::now());
+    let (mut summary, mut running, mut last_progress) = (Summary::new(is_ci()), Vec::new(), Instant::now());
     loop {
         while let Some(job) = scheduler.start_next() {
             running.push(Process::start(job, scratch)?);
@@ -102,14 +102,13 @@ fn execute(jobs: &[Job], scratch: &Path) -> Result<Summary> {
                 Some(result) => {
                     scheduler.finish(process.job, result.is_complete);
                     summary.add(result);
-                    last_output = Instant::now();
                 }
                 None => running.push(process),
             }
         }
-        if last_output.elapsed() > PROGRESS_INTERVAL {
+        if last_progress.elapsed() > PROGRESS_INTERVAL {
             summary.print_progress(running.iter().map(|process| process.job.name.as_str()));
-            last_output = Instant::now();
+            last_progress = Instant::now();
         }
     }
 }

@@ -15,6 +15,8 @@ use super::{log_directory, scheduler::Load, summary::JobResult, table::Job};
 
 /// Only for checks that hang: the longest takes about a third of this on two cores.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(40 * 60);
+/// Between SIGTERM and SIGKILL, for scripts to unmount their disks.
+const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 pub(super) struct Process<'a> {
     pub job: &'a Job,
@@ -43,14 +45,21 @@ impl<'a> Process<'a> {
     /// The result, once the job has ended.
     pub(super) fn poll(&mut self) -> Result<Option<JobResult>> {
         let wall = self.started.elapsed();
-        let is_overdue = matches!(self.job.load, Load::Slots(_)) && wall > CHECK_TIMEOUT;
+        let is_overdue = match self.job.load {
+            Load::Slots(_) | Load::Last => wall > CHECK_TIMEOUT,
+            // It may have to wait that long for CPU time.
+            Load::Background => wall > 2 * CHECK_TIMEOUT,
+            Load::ReleaseBuild | Load::DebugBuild | Load::Download => false,
+        };
         if is_overdue {
-            self.kill_group();
+            self.signal_group(Signal::TERM);
+            thread::sleep(GRACE_PERIOD);
+            self.signal_group(Signal::KILL);
         }
         let cpu_before = children_cpu_time()?;
         let Some(status) = self.child.try_wait()? else { return Ok(None) };
         let cpu = children_cpu_time()? - cpu_before;
-        self.kill_group();
+        self.signal_group(Signal::KILL);
         let (name, mut report) = (self.job.name.clone(), Report::load(&results_file(self.job)?)?);
         let is_download = self.job.load == Load::Download;
         if report.cases.is_empty() && !is_download {
@@ -68,9 +77,9 @@ impl<'a> Process<'a> {
         }))
     }
 
-    fn kill_group(&self) {
+    fn signal_group(&self, signal: Signal) {
         // Usually the group is already empty.
-        let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
+        let _ = kill_process_group(Pid::from_child(&self.child), signal);
     }
 }
 
