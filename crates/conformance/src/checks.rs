@@ -4,7 +4,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
-use std::thread;
+use std::{fs, thread};
 
 use anyhow::Result;
 
@@ -78,6 +78,12 @@ impl Context {
     pub fn record_all(&mut self, verdicts: Result<Verdicts>) -> Result<()> {
         verdicts?.into_iter().for_each(|(case, result)| self.record(case, result));
         Ok(())
+    }
+
+    /// Where the unit tests of the coordinators leave their logs.
+    #[must_use]
+    pub fn coordinator_logs(&self) -> PathBuf {
+        self.scratch.join("coordinator-logs")
     }
 
     fn product(&self) -> Result<Product> {
@@ -276,7 +282,13 @@ pub fn failing_disk(cx: &mut Context) -> Result<()> {
 
 /// Loads the coordinator logs that the other checks have left, so it runs after them.
 pub fn coordinators(cx: &mut Context) -> Result<()> {
-    cx.record("loaded by Apache Kafka", judges::coordinators::judge(&KAFKA.kafka()?, &cx.scratch, &cx.home));
+    let (kafka, test_logs) = (KAFKA.kafka()?, cx.coordinator_logs());
+    cx.record("logs of unit tests", judges::coordinators::judge(&kafka, &test_logs, &cx.home));
+    // Only the clients are sure to have used groups.
+    if cx.report.failed() == 0 && cx.scratch.join("clients/node").exists() {
+        fs::remove_dir_all(test_logs)?;
+        cx.record("logs of nodes", judges::coordinators::judge(&kafka, &cx.scratch, &cx.home));
+    }
     Ok(())
 }
 

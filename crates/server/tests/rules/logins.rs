@@ -65,6 +65,7 @@ fn when_unfinished_logins_take_all_their_memory_the_oldest_one_ends() {
     let server = server();
     // The server has raised the soft limit, but only root can raise the hard one.
     if OsDisk.open_files_max() < OpenFileLimits::RECOMMENDED {
+        assert!(std::env::var_os("CI").is_none(), "CI must run everything: raise the hard open file limit");
         eprintln!("skipped: the hard open file limit is below {}", OpenFileLimits::RECOMMENDED);
         return;
     }

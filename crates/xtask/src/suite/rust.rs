@@ -83,8 +83,7 @@ fn cargo_test(args: &[&str]) -> Command {
 }
 
 fn run_binaries(cx: &mut Context, check: &str, args: &[&str]) -> Result<()> {
-    // For the check `coordinators`.
-    let coordinator_logs = cx.home.join("coordinator-logs");
+    let coordinator_logs = cx.coordinator_logs();
     let command = |binary: TestBinary| {
         let mut command = Command::new(&binary.path);
         command.args(args).current_dir(&binary.directory).env("CARGO_MANIFEST_DIR", &binary.directory);
