@@ -42,8 +42,10 @@ pub const KCAT: Dependency = Dependency::new("kcat", Source::Program { package: 
 pub const OPENSSL: Dependency = Dependency::new("openssl", Source::Program { package: "openssl" });
 
 pub const CHROMIUM: Dependency = Dependency::new("chromium", Source::Program { package: "chromium" });
-pub const PLAYWRIGHT: Dependency =
-    Dependency::new("console", Source::Npm("playwright-core@1 axe-core@4 oidc-provider@9.16.1 @biomejs/biome@2.6.9"));
+pub const PLAYWRIGHT: Dependency = Dependency::new(
+    "console",
+    Source::Npm("playwright-core@1.66.1 axe-core@4.14.1 oidc-provider@9.16.1 @biomejs/biome@2.6.9"),
+);
 
 /// The last package lets kcat use Kerberos.
 pub const KDC: Dependency = Dependency::new(
