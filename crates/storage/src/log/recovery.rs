@@ -611,13 +611,15 @@ impl Log {
         let mut segment = Segment::found(old.base, old.touched);
         segment.created = old.created;
         let file = segment.file(&self.shared, &self.dir)?;
-        let mut walk = Walk::headers(&*file, 0, size);
         self.end = old.base;
-        while let Step::Batch(found) = walk.step()? {
-            segment.note(&found.header, self.config.index_interval_bytes);
-            self.end = found.header.next_offset();
+        // Known holes are carried over, because headers do not show a wrong checksum.
+        for hole in old.holes().into_iter().filter(|hole| hole.offsets.start < end) {
+            self.reload_until(&mut segment, &*file, hole.positions.start.min(size), hole.offsets.start)?;
+            let positions = segment.size..hole.positions.end.clamp(segment.size, size);
+            segment.note_hole(Hole { positions, offsets: hole.offsets.start..hole.offsets.end.min(end), ..hole });
         }
-        aborted.retain(|entry| entry.last_offset < self.end);
+        self.reload_until(&mut segment, &*file, size, end)?;
+        aborted.retain(|entry| entry.last_offset < segment.next);
         segment.aborted = Aborted::Held(aborted);
         if bugs::on("cut-log-keeps-index") {
             segment = old;
@@ -633,6 +635,31 @@ impl Log {
             }
         }
         self.load_producers(&snapshots, None, &mut Vec::new())
+    }
+
+    /// Extends `segment` to `size` bytes, with offsets below `limit`. The log then ends after the last intact batch.
+    fn reload_until(
+        &mut self,
+        segment: &mut Segment,
+        file: &dyn DiskFile,
+        size: u64,
+        limit: Offset,
+    ) -> Result<(), DiskError> {
+        let known = Expected { limit, mark: limit, gaps: self.may_have_gaps(), ..segment.expected(Offset(i64::MAX)) };
+        let mut chain = Chain::new(file, segment.size..size, segment.next, known, Vec::new());
+        loop {
+            match chain.step()? {
+                Link::Batch(found) => {
+                    segment.note(&found.header, self.config.index_interval_bytes);
+                    self.end = found.header.next_offset();
+                }
+                Link::Hole(hole) => {
+                    self.shared.report(&self.dir, segment.base, &hole);
+                    segment.note_hole(hole);
+                }
+                Link::End | Link::Torn { .. } => return Ok(()),
+            }
+        }
     }
 }
 

@@ -450,7 +450,7 @@ impl Log {
         let before = self.segments.partition_point(|segment| segment.base < to);
         let Some(last) = before.checked_sub(1).filter(|_| self.may_have_gaps()) else { return Ok(to) };
         let segment = &self.segments[last];
-        let first_cut = segment.locate(&self.shared, &self.dir, to)?;
+        let first_cut = segment.locate_cut(&self.shared, &self.dir, to)?;
         let is_emptied = first_cut.map_or(segment.size, |place| place.position) == 0;
         Ok(self.segments[last.saturating_sub(usize::from(is_emptied))].base)
     }
@@ -470,7 +470,7 @@ impl Log {
         }
         let mut is_behind_gap = false;
         if let Some(active) = self.segments.last() {
-            let cut = active.locate(&self.shared, &self.dir, to)?;
+            let cut = active.locate_cut(&self.shared, &self.dir, to)?;
             let size = cut.map_or(active.size, |place| place.position);
             let file = active.file(&self.shared, &self.dir)?;
             file.truncate(size)?;
@@ -480,8 +480,8 @@ impl Log {
             let end = cut.map_or(to, |place| place.base.min(to));
             self.reload_tail(size, end)?;
             if self.end < end {
-                // Compaction has removed the records before this point. Their offsets must not be assigned again, even
-                // after a restart; a segment that begins here ensures that.
+                // The records before this point are compacted away or corrupt. Their offsets must not be assigned
+                // again, even after a restart; a segment that begins here ensures that.
                 (self.end, is_behind_gap) = (end, true);
                 let touched = self.segments.last().map_or(Timestamp::NONE, |active| active.touched);
                 self.roll(end, touched).map_err(|error| {

@@ -12,7 +12,7 @@ use crate::{
     disk::DiskError,
     index::{OffsetEntry, relative},
     scan::{
-        Step, Walk,
+        Flaw, Step, Walk,
         chain::{Chain, Link},
     },
     shared::Shared,
@@ -50,6 +50,19 @@ impl Segment {
             return Ok(Some(place));
         }
         self.first_batch(shared, dir, entry, |header| header.last_offset() >= offset)
+    }
+
+    /// The first batch or corrupt part that a truncation to `to` removes.
+    pub(crate) fn locate_cut(&self, shared: &Shared, dir: &Path, to: Offset) -> Result<Option<Place>, DiskError> {
+        let batch = self.locate(shared, dir, to)?;
+        let end = batch.map_or(self.size, |batch| batch.position);
+        let hole = self.holes().into_iter().find(|hole| {
+            // An unreadable part may hold intact batches from `to` on, which must not come back after a restart.
+            let hides_batches = hole.flaw == Flaw::Unreadable && hole.offsets.end > to && hole.positions.end <= end;
+            hole.positions.start < end && (hole.offsets.start >= to || hides_batches)
+        });
+        let start = hole.map(|hole| hole.positions.start);
+        Ok(start.map(|position| Place { base: to, position, size: end - position }).or(batch))
     }
 
     /// The batch with this relative offset, if the index alone shows where it is. An index from a file has no checksum,

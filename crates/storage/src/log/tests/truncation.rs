@@ -1,6 +1,7 @@
 //! Cuts logs as a follower does, also without disk space or descriptors.
 
 use super::*;
+use crate::scan::{Flaw, chain::Hole};
 
 #[test]
 fn after_a_cut_within_a_batch_nothing_is_durable_that_is_not_there() {
@@ -189,4 +190,105 @@ fn a_preserving_truncation_keeps_every_byte_that_it_removes() {
         assert_eq!(node.open(small()).end().0, to / 2 * 2);
         assert_eq!(bytes(&node), before, "truncated to {to}");
     }
+}
+
+/// Checks that reads fail at exactly the `corrupt` offsets of a log of single-record batches, and skip nothing.
+fn assert_only_corrupt(log: &Log, corrupt: &[i64], case: &str) {
+    for offset in 0..log.end().0 {
+        let base = match log.read(Offset(offset), 1, log.end(), true) {
+            Err(ReadError::Damaged(_)) => None,
+            read => Some(read.unwrap().unwrap().base.0),
+        };
+        assert_eq!(base, (!corrupt.contains(&offset)).then_some(offset), "{case}: read at {offset}");
+    }
+    let damage: Vec<_> = log.damage().iter().flat_map(|it| it.offsets.start.0..it.offsets.end.0).collect();
+    assert_eq!(damage, corrupt, "{case}");
+}
+
+#[test]
+fn a_truncation_keeps_the_intact_records_and_the_corruption_below_it() {
+    type Corrupt = fn(&mut Vec<u8>, usize);
+    let kinds: [(&str, std::ops::Range<i64>, Corrupt); 9] = [
+        ("magic", 3..4, |file, size| file[3 * size + 16] = 9),
+        ("first batch", 0..1, |file, _| file[16] = 9),
+        ("long length", 3..4, |file, size| file[3 * size + 9] = 1),
+        ("short length", 3..4, |file, size| file[3 * size + 11] -= 8),
+        ("low offset", 3..4, |file, size| file[3 * size + 7] = 1),
+        ("high offset", 3..4, |file, size| file[3 * size + 1] = 1),
+        ("zeros", 3..6, |file, size| file[3 * size..6 * size].fill(0)),
+        ("records", 3..5, |file, size| [4, 5].iter().for_each(|next| file[next * size - 5] ^= 1)),
+        ("missing", 3..18, |file, size| file.truncate(3 * size)),
+    ];
+    for (kind, corrupt, apply) in kinds {
+        for (to, is_scrubbed) in [0, 2, 3, 4, 5, 6, 10, 18, 20].into_iter().flat_map(|to| [(to, false), (to, true)]) {
+            // Reads do not verify checksums.
+            if kind == "records" && !is_scrubbed {
+                continue;
+            }
+            let case = format!("{kind}, truncated to {to}, scrubbed: {is_scrubbed}");
+            let disk = FaultDisk::new(1);
+            let mut node = Node::new(&disk);
+            let mut log = node.open(small());
+            (0..60).for_each(|_| _ = append(&mut log, &batch(1)).unwrap());
+            node.stop(log);
+            let name = format!("{:020}.log", 0);
+            let mut bytes = node.file(&name);
+            apply(&mut bytes, batch(1).len());
+            write_file(&disk, &node.path(&name), &bytes).unwrap();
+            let mut log = node.open(small());
+            if is_scrubbed {
+                let mut scrub = log.scrub(None).unwrap().unwrap();
+                scrub.run(u64::MAX);
+                assert!(log.scrubbed(&scrub), "{case}");
+            }
+
+            let stored = |node: &Node| -> Vec<u8> {
+                let names = node.files().into_iter();
+                let names = names.filter(|name| name.ends_with(".log") || name.starts_with("milena.truncated-"));
+                names.flat_map(|name| node.file(&name)).collect()
+            };
+            let before = stored(&node);
+            log.truncate_preserving(Offset(to)).unwrap();
+            assert!(stored(&node) == before, "{case}: bytes were not preserved");
+            assert_eq!(offsets(append(&mut log, &batch(1))), (to, to + 1), "{case}");
+            let left: Vec<_> = (corrupt.start..corrupt.end.min(to)).collect();
+            assert_only_corrupt(&log, &left, &case);
+            assert!(left.is_empty() || !log.shared.take_damage().is_empty(), "{case}: not reported");
+
+            log.quarantine_file().write().unwrap();
+            sync(&mut log, SyncScope::Records);
+            drop(log);
+            disk.kill();
+            for restart in ["kill", "clean stop"] {
+                let log = node.open(small());
+                assert_eq!(log.end().0, to + 1, "{case}, after a {restart}");
+                assert_only_corrupt(&log, &left, &format!("{case}, after a {restart}"));
+                node.stop(log);
+            }
+        }
+    }
+}
+
+#[test]
+fn records_truncated_from_an_unreadable_part_do_not_come_back() {
+    // Without index entries, nothing shows where the batches in the unreadable part begin.
+    let config = LogConfig { index_interval_bytes: 4096, ..small() };
+    let disk = FaultDisk::new(1);
+    let mut node = Node::new(&disk);
+    let mut log = node.open(config);
+    (0..60).for_each(|_| _ = append(&mut log, &batch(1)).unwrap());
+    node.stop(log);
+    let mut log = node.open(config);
+    let first = &log.segments[0];
+    let positions = 3 * batch(1).len() as u64..first.size;
+    first.add_hole(&log.shared, &log.dir, Hole { positions, offsets: Offset(3)..first.next, flaw: Flaw::Unreadable });
+    log.truncate_to(Offset(4)).unwrap();
+    assert_eq!(offsets(append(&mut log, &batch(1))), (4, 5));
+    assert_only_corrupt(&log, &[3], "truncated");
+    sync(&mut log, SyncScope::Records);
+    drop(log);
+    disk.kill();
+    let log = node.open(config);
+    assert_eq!(log.end(), Offset(5));
+    assert_only_corrupt(&log, &[3], "restarted");
 }
