@@ -30,6 +30,7 @@ public final class TsvListener implements TestExecutionListener {
     public void testPlanExecutionStarted(TestPlan plan) {
         Exit.resetExitProcedure();
         Exit.resetHaltProcedure();
+        KeyPool.install();
     }
 
     @Override
@@ -55,6 +56,7 @@ public final class TsvListener implements TestExecutionListener {
             if (r.getStatus() == TestExecutionResult.Status.FAILED) write(id, inside(t) ? "INAPPLICABLE" : "FAIL", text(t));
             return;
         }
+        KeyPool.releaseAll();
         switch (r.getStatus()) {
             case SUCCESSFUL -> write(id, "PASS", remarks.getOrDefault(id.getUniqueId(), ""));
             case FAILED -> write(id, inside(t) ? "INAPPLICABLE" : "FAIL", text(t));
