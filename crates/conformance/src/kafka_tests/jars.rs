@@ -129,6 +129,7 @@ fn java(class_path: &str) -> Command {
     let mut java = Command::new("java");
     java.args(["-Xss4m", "-Xmx2g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto"])
         .args(["--add-opens=java.base/java.lang=ALL-UNNAMED", "--add-opens=java.base/java.util=ALL-UNNAMED"])
+        .arg("--add-exports=java.security.jgss/sun.security.krb5=ALL-UNNAMED")
         .args(["-Dlog4j2.configurationFile=log4j2.yaml", "-Duser.timezone=UTC", "-cp", class_path]);
     java
 }

@@ -38,6 +38,7 @@ public abstract class Cluster {
     private static final Pattern CLASS_NAME = Pattern.compile("(?:^|[,=])\\s*((?:[a-z_][a-z0-9_]*\\.)+[A-Z][\\w$]*)");
     /** Class names that any Kafka-compatible broker is expected to understand as a name. */
     private static final Set<String> BUILT_IN = Set.of(
+        "com.sun.security.auth.module.Krb5LoginModule",
         "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "org.apache.kafka.common.replica.RackAwareReplicaSelector",
         "org.apache.kafka.coordinator.group.assignor.UniformAssignor",

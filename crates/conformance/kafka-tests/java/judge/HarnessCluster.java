@@ -34,22 +34,19 @@ import java.util.TreeSet;
 import java.util.function.Consumer;
 import java.util.stream.Collectors;
 
-import javax.security.auth.login.AppConfigurationEntry;
-import javax.security.auth.login.Configuration;
-
 /**
  * The cluster under a test based on QuorumTestHarness: one controller, then brokers one by one, as the test
  * configures them. What the configuration takes from the test's JVM is put into the node's properties:
- * ports, the JAAS file, and principal builders of plain listeners (see Relay).
+ * ports, security plugins (see SecurityPlugins), and principal builders of plain listeners (see Relay).
  */
 public final class HarnessCluster extends Cluster {
     /** The harness's own listener, where the others cannot be asked; its user is a super user. */
-    private static final String OWN = "JUDGE";
+    static final String OWN = "JUDGE";
     private static final String OWN_USER = "judge";
     private static final String PASSWORD = "judge-secret";
     private static final String BUILDER = "principal.builder.class";
     private static final String AUTHORIZER = "authorizer.class.name";
-    private static final String STANDARD = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    static final String STANDARD = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     /** An authorizer that forbids something to the principal "Unauthorized" only: with another principal it is like a super user. */
     private static final String ALL_BUT_UNAUTHORIZED = "kafka.server.AlterCredentialsTest$TestStandardAuthorizer";
 
@@ -82,6 +79,7 @@ public final class HarnessCluster extends Cluster {
             }
         });
         Map<String, String> p = text(controller);
+        SecurityPlugins.translateNode(p);
         controllerId = Integer.parseInt(p.getOrDefault("node.id", "1000"));
         String first = null;
         List<String> map = new ArrayList<>();
@@ -128,6 +126,7 @@ public final class HarnessCluster extends Cluster {
     /** Configures and formats a broker; it starts with its startup(). */
     public KafkaBroker broker(KafkaConfig config) throws Exception {
         Map<String, String> p = text(config.originals());
+        SecurityPlugins.translateNode(p);
         Node n = new Node(config.brokerId(), true, false, dir);
         n.props.putAll(p);
         configure(n);
@@ -189,9 +188,14 @@ public final class HarnessCluster extends Cluster {
         } else n.wirePort = ports.get(plain);
         String logins = users.stream().map(u -> " user_" + u + "=\"" + PASSWORD + "\"").collect(Collectors.joining());
         for (String name : ports.keySet())
-            if (protocols.getOrDefault(name, name).startsWith("SASL"))
-                jaas(p, name, name.equals(OWN) || !ports.get(name).equals(advertised.get(name))
-                    ? "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"" + OWN_USER + "\" password=\"" + PASSWORD + "\"" + logins + ";" : null);
+            if (name.equals(OWN) || !ports.get(name).equals(advertised.get(name)))
+                p.put("listener.name." + name.toLowerCase(Locale.ROOT) + ".plain.sasl.jaas.config",
+                    "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"" + OWN_USER
+                        + "\" password=\"" + PASSWORD + "\"" + logins + ";");
+        if (Settings.IS_MILENA && System.getProperty(Node.JAAS_PROPERTY) != null) {
+            n.metricsPort = freePort();
+            p.put("milena.http.listener", "127.0.0.1:" + n.metricsPort);
+        }
         p.put("listeners", listeners(ports));
         p.put("advertised.listeners", listeners(advertised));
         protocols.putIfAbsent("CONTROLLER", "PLAINTEXT");
@@ -232,26 +236,6 @@ public final class HarnessCluster extends Cluster {
                 names.add(((KafkaPrincipal) f.get(module)).getName());
             }
         return names;
-    }
-
-    /** The test's JAAS file is known in this JVM only: its entries go into the properties. */
-    private void jaas(Map<String, String> p, String listener, String own) {
-        String prefix = "listener.name." + listener.toLowerCase(Locale.ROOT) + ".";
-        for (String mechanism : p.getOrDefault(prefix + "sasl.enabled.mechanisms", p.getOrDefault("sasl.enabled.mechanisms", "GSSAPI")).split(",")) {
-            String key = prefix + mechanism.trim().toLowerCase(Locale.ROOT) + ".sasl.jaas.config";
-            if (own != null) p.put(key, own);
-            if (p.containsKey(key)) continue;
-            if (mechanism.trim().equals("GSSAPI")) throw inside("Kerberos");
-            String module = mechanism.trim().startsWith("SCRAM") ? "ScramLoginModule" : mechanism.trim().equals("PLAIN") ? "PlainLoginModule" : "OAuthBearerLoginModule";
-            for (String context : List.of(listener.toLowerCase(Locale.ROOT) + ".KafkaServer", "KafkaServer")) {
-                AppConfigurationEntry[] entries = Configuration.getConfiguration().getAppConfigurationEntry(context);
-                if (entries == null || p.containsKey(key)) continue;
-                for (AppConfigurationEntry e : entries)
-                    if (e.getLoginModuleName().endsWith(module))
-                        p.put(key, e.getLoginModuleName() + " required " + e.getOptions().entrySet().stream()
-                            .map(o -> o.getKey() + "=\"" + o.getValue() + "\"").collect(Collectors.joining(" ")) + ";");
-            }
-        }
     }
 
     private static Map<String, String> text(Map<?, ?> properties) {

@@ -18,6 +18,7 @@ import java.util.concurrent.TimeUnit;
 
 /** One external process and its configuration. */
 final class Node {
+    static final String JAAS_PROPERTY = "java.security.auth.login.config";
     /** What Apache Kafka ignores in a node's file, and Milena refuses. */
     private static final Set<String> ONLY_FOR_TOPICS = new HashSet<>(LogConfig.configNames());
 
@@ -34,6 +35,8 @@ final class Node {
     final Map<String, Integer> ports = new TreeMap<>(String.CASE_INSENSITIVE_ORDER);
     int brokerPort;
     int controllerPort;
+    /** Zero if the node serves no metrics. */
+    int metricsPort;
     /** Where the harness itself asks; without a user: no SASL. */
     int wirePort;
     String wireUser;
@@ -91,8 +94,18 @@ final class Node {
         b.redirectErrorStream(true);
         b.redirectOutput(ProcessBuilder.Redirect.appendTo(logFile().toFile()));
         if (RemoteStore.isOn(this)) b.environment().put("MILENA_LOG", RemoteStore.LOG_FILTER);
+        // Both Milena and a JVM read this variable, whereas KAFKA_OPTS would need Kafka's start scripts.
+        for (String name : List.of(JAAS_PROPERTY, Kdc.CONFIG_PROPERTY)) {
+            String file = System.getProperty(name);
+            if (file != null) b.environment().merge("JAVA_TOOL_OPTIONS", " -D" + name + "=" + file, String::concat);
+        }
+        b.environment().put("KRB5RCACHEDIR", dir.toString());
         process = b.start();
         running = true;
+        recordPid(process);
+    }
+
+    static void recordPid(Process process) throws IOException {
         Files.writeString(Settings.PIDS, process.pid() + "\n", StandardOpenOption.CREATE, StandardOpenOption.APPEND);
     }
 

@@ -7,6 +7,8 @@ import java.util.List;
 final class Settings {
     /** Program and arguments that start a node in the foreground; {config} stands for its server.properties. */
     static final List<String> NODE = List.of(need("NODE").split("\n"));
+    /** False with --against-kafka, whose brokers take their config file without a flag. */
+    static final boolean IS_MILENA = NODE.contains("--config");
     static final Path WORK = Path.of(need("WORK"));
     /** The process id of each node, so that the runner can end those that outlive this JVM. */
     static final Path PIDS = WORK.resolve("pids");

@@ -2,6 +2,7 @@ package kafka.server;
 
 import judge.HarnessCluster;
 import judge.Inapplicable;
+import judge.SecurityPlugins;
 import judge.Verdict;
 
 import org.apache.kafka.clients.consumer.GroupProtocol;
@@ -73,6 +74,7 @@ public abstract class QuorumTestHarness implements Logging {
     @BeforeEach
     public void setUp(TestInfo testInfo) {
         this.testInfo = testInfo;
+        SecurityPlugins.translateClients(this);
         List<String> protocols = new ArrayList<>(List.of(controllerListenerSecurityProtocol().name));
         CollectionConverters.asJava(extraControllerSecurityProtocols()).forEach(p -> protocols.add(p.name));
         String label = testInfo.getTestClass().map(Class::getSimpleName).orElse("") + "." + testInfo.getTestMethod().map(m -> m.getName()).orElse("");
