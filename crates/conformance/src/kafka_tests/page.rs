@@ -19,7 +19,8 @@ Tests fail because Milena lacks something, or differs on purpose. They cannot ru
 JVM, for example to read its metrics or to load a plugin. [results.tsv](../crates/conformance/kafka-tests/results.tsv)
 has a line for each test.
 
-To repeat this, run `cargo xtask kafka-tests`. It needs Java 17 with Maven.
+To repeat this, run `cargo xtask kafka-tests`. It needs Java 17, Maven and MIT Kerberos. The
+[harness README](../crates/conformance/kafka-tests/README.md) explains how test plugins are replaced with configs.
 
 ## By subject
 
@@ -30,8 +31,8 @@ To repeat this, run `cargo xtask kafka-tests`. It needs Java 17 with Maven.
 const LACKING: &str = "
 ## By reason
 
-| reason | tests that fail | test classes not run yet |
-|---|---:|---|
+| reason | tests that fail |
+|---|---:|
 ";
 
 /// The subjects, and what the names of their classes contain. The first that fits counts.
@@ -111,7 +112,8 @@ pub(super) fn page(record: &Record) -> String {
     page.push_str(LACKING);
     for (capability, (tests, untried)) in lacking {
         let untried = untried.into_iter().collect::<Vec<_>>().join(", ");
-        let _ = writeln!(page, "| {} |{}|{}|", CAPABILITIES[capability].1, number(tests), cell(&untried));
+        let untried = if untried.is_empty() { untried } else { format!(" (not run: {untried})") };
+        let _ = writeln!(page, "| {}{untried} |{}|", CAPABILITIES[capability].1, number(tests));
     }
     page
 }

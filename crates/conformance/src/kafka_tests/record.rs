@@ -24,8 +24,7 @@ const QUICK: Duration = Duration::from_secs(3);
 
 /// Why a test fails or has not been run: the word in the file, and what it means.
 pub(super) const CAPABILITIES: &[(&str, &str)] = &[
-    ("authorization", "Milena has ACLs, but we have not run this class"),
-    ("authentication", "Milena has these logins, but we have not run these classes"),
+    ("not run", "These classes have not been run yet"),
     ("log levels", "This test expects the level ERROR of its own JVM, and a node begins with INFO"),
     (
         "damaged records",
@@ -181,8 +180,7 @@ mod tests {
 
     #[test]
     fn the_list_of_failures_can_only_shrink() {
-        let mut record =
-            Record::parse("Test\t*\tauthentication\nTest\tgood\tpass\nTest\tbad\tauthorization\n").unwrap();
+        let mut record = Record::parse("Test\t*\tnot run\nTest\tgood\tpass\nTest\tbad\twording\n").unwrap();
         let expected = [
             ("good", Seen::Passed(TIME)),
             ("bad", Seen::Failed("no".into())),
@@ -196,9 +194,9 @@ mod tests {
         assert_eq!(
             record.differences(&surprises),
             [
-                "Test#bad passes, but is listed as lacking authorization",
+                "Test#bad passes, but is listed as lacking wording",
                 "Test#good fails and is not listed: no",
-                "Test#third passes, but is listed as lacking authentication"
+                "Test#third passes, but is listed as lacking not run"
             ]
         );
         let tests = |methods: &[&str]| {
@@ -215,8 +213,7 @@ mod tests {
         assert!(record.0.contains_key(&("Test".to_owned(), "*".to_owned())), "nobody has tried the other");
         record.take(&run(&expected), &tests(&["good", "bad", "third", "another", "inside"]));
         let lines = record.0.iter().map(|((_, method), known)| (&**method, known.word())).collect::<Vec<_>>();
-        let all =
-            [("another", "authentication"), ("bad", "pass"), ("good", "pass"), ("inside", "jvm"), ("third", "pass")];
+        let all = [("another", "not run"), ("bad", "pass"), ("good", "pass"), ("inside", "jvm"), ("third", "pass")];
         assert_eq!(lines, all);
     }
 
