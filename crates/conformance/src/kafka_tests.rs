@@ -15,7 +15,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::dependencies::{KAFKA, KAFKA_TESTS};
+use crate::dependencies::{KAFKA, KAFKA_TESTS, KDC};
 use crate::kafka::{Kafka, VERSION};
 use jars::{Jars, Test};
 use jvm::{Seen, Subject};
@@ -29,7 +29,7 @@ const SAMPLE: usize = 30;
 /// Builds Milena, and runs the published tests of Apache Kafka 4.3.1 that need brokers. Fails if a test that is listed
 /// as failing passes, or if one fails that is not: crates/conformance/kafka-tests/results.tsv is the list.
 ///
-/// Needs Java 17 and Maven. All of them take more than an hour, those with one broker 20 minutes.
+/// Needs Java 17, Maven and MIT's KDC. A full run takes more than an hour.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  cargo xtask kafka-tests --only TopicCommandTest,testListTopics\n  \
                         cargo xtask kafka-tests --list --only Admin\n  cargo xtask kafka-tests --record")]
@@ -74,6 +74,9 @@ impl Options {
                 println!("{}#{}  {}", test.class, test.method, known.map_or("not known", Known::word));
             }
             return Ok(true);
+        }
+        if let Err(error) = KDC.install() {
+            eprintln!("warning: tests of Kerberos will fail: {error:#}");
         }
         let subject = match &self.milena {
             _ if self.against_kafka => apache(&kafka)?,

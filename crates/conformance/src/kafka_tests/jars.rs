@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-use crate::kafka::{DEPENDENCY_PLUGIN, LOG4J, VERSION};
-use crate::{cache, process};
+use crate::kafka::{LOG4J, VERSION};
+use crate::{cache, dependencies, process};
 
 const INSTALLATION: Duration = Duration::from_secs(900);
 
@@ -86,12 +86,8 @@ impl Jars {
         }
         let folder = cache::folder(&format!("kafka-tests-{VERSION}"), &recipe, |folder| {
             fs::write(folder.join("pom.xml"), &pom)?;
-            let mut maven = Command::new("mvn");
-            maven
-                .args(["-q", "-B", &format!("{DEPENDENCY_PLUGIN}:build-classpath")])
-                .args(["-Dmdep.outputFile=classpath.txt", "-Dmdep.includeScope=test"])
-                .current_dir(folder);
-            process::run(&mut maven, "", INSTALLATION)?.success()?;
+            let options = ["-Dmdep.outputFile=classpath.txt", "-Dmdep.includeScope=test"];
+            dependencies::maven(folder, "build-classpath", &options)?;
             let classes = folder.join("classes");
             for file in &resources {
                 let copy = classes.join(file.strip_prefix(home.join("resources"))?);

@@ -4,21 +4,19 @@ use std::collections::{BTreeMap, VecDeque};
 use std::env;
 use std::fs;
 use std::path::Path;
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::jars::{Jars, Test};
-use crate::process;
+use crate::{node, process};
 
 /// Tests in one JVM. Its start takes some seconds, and a test can end it.
 const TOGETHER: usize = 20;
 /// Kafka's own time limit for a test is a minute, and some run several times.
 const TEST_TIMEOUT: Duration = Duration::from_secs(150);
-
-/// Where nodes listen, unless the environment has other `PORTS`.
-const PORTS: &str = "19000-19999";
 
 /// Class and method.
 pub(super) type Name = (String, String);
@@ -80,7 +78,7 @@ fn run_one(jars: &Jars, subject: &Subject, tests: &[&Test], work: &Path) -> Resu
         .arg("--config=junit.jupiter.extensions.autodetection.enabled=true")
         .args(tests.iter().map(|test| format!("--select-method={}", test.selector)))
         .env("NODE", subject.command.join("\n"))
-        .env("PORTS", env::var("PORTS").unwrap_or_else(|_| PORTS.to_owned()))
+        .env("PORTS", ports()?)
         .env("WORK", work)
         .env("RESULTS", &results);
     let end = match process::run(&mut java, "", TEST_TIMEOUT * (tests.len() as u32 + 1)) {
@@ -114,6 +112,16 @@ fn run_one(jars: &Jars, subject: &Subject, tests: &[&Test], work: &Path) -> Resu
         }
     }
     Ok((seen, end))
+}
+
+/// Where nodes listen. A reservation lasts until this process exits, so all JVMs share one.
+fn ports() -> Result<&'static str> {
+    static PORTS: OnceLock<String> = OnceLock::new();
+    if let Some(ports) = PORTS.get() {
+        return Ok(ports);
+    }
+    let ports = env::var("PORTS").or_else(|_| node::port_range(500))?;
+    Ok(PORTS.get_or_init(|| ports))
 }
 
 fn name(class: &str, method: &str) -> Name {
