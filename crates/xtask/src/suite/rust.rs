@@ -13,7 +13,7 @@ use conformance::report::{Outcome, Skip};
 
 use super::builds::{self, FULL, TestBinary, WORKSPACE};
 
-/// The modules of command tests that `--quick` runs, besides the top level. They need a single node and wait for no timer.
+/// The command tests of `--quick`, besides those at the top level. They need one node and wait for no timer.
 const QUICK_COMMANDS: &[&str] = &[
     "access::",
     "groups::",

@@ -22,7 +22,7 @@ const LINT: &str = "lint";
 const DUMP_LOG: &str = "dump-log";
 const GROUPS: [&str; 3] = [RUST, LINT, DUMP_LOG];
 
-/// Of the rows that are ready, the first starts first. So builds are at the top, and long checks come before short ones.
+/// Rows that are ready start in this order, so long checks come before short ones.
 #[rustfmt::skip]
 const CHECKS: &[Check] = &[
     check(MILENA, ReleaseBuild, builds::milena),
