@@ -51,6 +51,7 @@ const QUICK: &[&str] = &[
 #[derive(Debug)]
 pub(super) struct TestBinary {
     pub path: PathBuf,
+    pub package: String,
     /// The directory of its crate.
     pub directory: PathBuf,
     /// Whether it comes from the crate's `tests` directory.
@@ -163,7 +164,11 @@ fn test_list() -> Result<PathBuf> {
 /// What [`tests`] has built.
 pub(super) fn test_binaries() -> Result<Vec<TestBinary>> {
     let binary = |artifact: &Value| {
+        // `URL#NAME@VERSION`, or `URL#VERSION` if the directory has the package's name.
+        let (url, fragment) = artifact["package_id"].as_str()?.rsplit_once('#')?;
+        let package = fragment.split_once('@').map(|(name, _)| name).or(url.rsplit('/').next())?;
         Some(TestBinary {
+            package: package.to_owned(),
             path: artifact["executable"].as_str()?.into(),
             directory: artifact["manifest_path"].as_str()?.strip_suffix("/Cargo.toml")?.into(),
             is_integration: artifact["target"]["kind"][0] == "test",

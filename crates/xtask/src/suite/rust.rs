@@ -28,8 +28,8 @@ const QUICK_COMMANDS: &[&str] = &[
 /// The check that runs an executable. All but `commands`, `server` and `unit` run in the background, so their tests
 /// must not use timeouts.
 fn check_of(binary: &TestBinary) -> &'static str {
-    match binary.directory.file_name().and_then(|name| name.to_str()).unwrap_or_default() {
-        "cli" if binary.is_integration => "commands",
+    match binary.package.trim_start_matches("milena-") {
+        "milena" if binary.is_integration => "commands",
         "server" if binary.is_integration => "server",
         "broker" if binary.is_integration => "broker",
         "storage" if binary.is_integration => "storage",
@@ -87,7 +87,7 @@ fn run_binaries(cx: &mut Context, check: &str, args: &[&str]) -> Result<()> {
     let command = |binary: TestBinary| {
         let mut command = Command::new(&binary.path);
         command.args(args).current_dir(&binary.directory).env("CARGO_MANIFEST_DIR", &binary.directory);
-        command.env("MILENA_KEEP_COORDINATOR_LOGS", &coordinator_logs);
+        command.env("CARGO_PKG_NAME", &binary.package).env("MILENA_KEEP_COORDINATOR_LOGS", &coordinator_logs);
         command
     };
     run_commands(cx, builds::test_binaries()?.into_iter().filter(|binary| check_of(binary) == check).map(command))
