@@ -104,8 +104,13 @@ fn run_commands(cx: &mut Context, commands: impl IntoIterator<Item = Command>) -
         for line in BufReader::new(child.stdout.take().context("no standard output")?).split(b'\n') {
             let line = String::from_utf8_lossy(&line?).into_owned();
             match verdict(&line) {
-                Some((name, true)) => cx.report.add(&cx.name, name, Outcome::Ok),
+                Some((name, true)) => {
+                    cx.report.add(&cx.name, name, Outcome::Ok);
+                    continue;
+                }
+
                 Some((name, false)) => cx.report.add(&cx.name, name, Outcome::Fail("failed".to_owned())),
+                None if line.is_empty() => continue,
                 None => {}
             }
             is_detail = (is_detail || line == "failures:") && !line.starts_with("test result:");
