@@ -6,6 +6,7 @@ mod notices;
 mod oci;
 mod tar;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -158,6 +159,20 @@ fn assemble(
     Ok(packages)
 }
 
+/// Adds a directory of the manual, which the packaged README and changelog link to.
+fn add_manual(directory: &Path, files: &mut Vec<Entry>) -> Result<()> {
+    let paths = fs::read_dir(root().join(directory))?.map(|entry| Ok(directory.join(entry?.file_name())));
+    for path in paths.collect::<Result<BTreeSet<_>>>()? {
+        let source = root().join(&path);
+        if source.is_dir() {
+            add_manual(&path, files)?;
+        } else {
+            files.push(Entry::file(format!("usr/share/doc/milena/{}", path.display()), 0o644, fs::read(source)?));
+        }
+    }
+    Ok(())
+}
+
 /// All that is installed, by its path without the first slash.
 fn files(product: &Product, scratch: &Path) -> Result<Vec<Entry>> {
     let mut files = product.programs();
@@ -174,6 +189,7 @@ fn files(product: &Product, scratch: &Path) -> Result<Vec<Entry>> {
         // That one may get credentials, and systemd reads it as root.
         files.push(Entry::file(to, if to.ends_with(".env") { 0o600 } else { 0o644 }, bytes));
     }
+    add_manual(Path::new("docs"), &mut files)?;
     let help = scratch.join("help");
     if help.exists() {
         fs::remove_dir_all(&help)?;
