@@ -67,9 +67,11 @@ pub(super) fn milena(cx: &mut Context) -> Result<()> {
     Ok(())
 }
 
-/// Nothing else compiles `milena` as the README's first command does.
+/// Plain `cargo build` and `cargo test` lack the features that `full` and other crates enable in our other builds.
 pub(super) fn default_features(cx: &mut Context) -> Result<()> {
-    run(cargo().args(["check", "--locked", "--release"]))?;
+    for targets in ["--bins", "--tests"] {
+        run(cargo().args(["check", "--locked", "--release", targets]))?;
+    }
     cx.record("compiles", Ok(String::new()));
     Ok(())
 }
