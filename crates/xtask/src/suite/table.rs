@@ -156,6 +156,7 @@ impl Job {
 pub(super) fn select(options: &Options) -> Result<Vec<Job>> {
     let enabled: Vec<&Check> = CHECKS.iter().filter(|check| check.is_enabled(options)).collect();
     ensure!(!enabled.is_empty(), "--quick has no check that runs against Apache Kafka");
+    ensure!(!options.dist || options.against == Against::Milena, "--dist does not apply to Apache Kafka");
     for name in &options.only {
         ensure!(CHECKS.iter().any(|check| check.matches(name)), "unknown check {name:?}\n\n{}", help());
         ensure!(enabled.iter().any(|check| check.matches(name)), "another option excludes the check {name}");
@@ -233,7 +234,8 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_name_that_would_run_nothing_is_an_error() {
+    fn options_that_would_have_no_effect_are_errors() {
+        assert!(jobs("--dist --against kafka").is_err());
         for args in
             ["--only fmt,nope", "--quick --only sql", "--only kill-9 --kill-cycles 0", "--quick --against kafka"]
         {
