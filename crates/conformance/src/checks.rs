@@ -285,7 +285,7 @@ pub fn coordinators(cx: &mut Context) -> Result<()> {
     let (kafka, test_logs) = (KAFKA.kafka()?, cx.coordinator_logs());
     cx.record("logs of unit tests", judges::coordinators::judge(&kafka, &test_logs, &cx.home));
     // Only the clients are sure to have used groups.
-    if cx.report.failed() == 0 && cx.scratch.join("clients/node").exists() {
+    if cx.report.failed() == 0 && cx.scratch.join("client-matrix/node").exists() {
         fs::remove_dir_all(test_logs)?;
         cx.record("logs of nodes", judges::coordinators::judge(&kafka, &cx.scratch, &cx.home));
     }

@@ -20,7 +20,9 @@ const BASELINE: &str = "baseline";
 const RUST: &str = "rust";
 const LINT: &str = "lint";
 const DUMP_LOG: &str = "dump-log";
-const GROUPS: [&str; 3] = [RUST, LINT, DUMP_LOG];
+/// Every check that uses third-party software and needs a build.
+const THIRD_PARTY: &str = "clients";
+const GROUPS: [&str; 4] = [RUST, LINT, DUMP_LOG, THIRD_PARTY];
 
 /// Rows that are ready start in this order, so long checks come before short ones.
 #[rustfmt::skip]
@@ -46,7 +48,7 @@ const CHECKS: &[Check] = &[
     check("faults", Slots(1), |cx| checks::cluster(cx, Scene::Faults)).needs(&[MILENA]).uses(&[KAFKA]),
     check("identity", Slots(2), checks::identity).needs(&[MILENA, KERBEROS])
         .uses(&[KAFKA, KDC, KCAT, OPENSSL, PYTHON_CLIENTS, OIDC_PROVIDER]),
-    check("clients", Slots(2), checks::clients).needs(&[MILENA]).groups(&[BASELINE, DUMP_LOG])
+    check("client-matrix", Slots(2), checks::clients).needs(&[MILENA]).groups(&[BASELINE, DUMP_LOG])
         .uses(&[KAFKA, KCAT, KAFKA_GO, KAFKAJS, PYTHON_CLIENTS]),
     check("unit", Slots(1), rust::run).needs(&[TESTS]).groups(&[RUST, QUICK]),
     check("full-disks", Slots(1), rust::full_disks).needs(&[TESTS]).groups(&[RUST]),
@@ -109,7 +111,10 @@ impl Check {
 
     fn matches(&self, name: &str) -> bool {
         let is_client = || CLIENTS.iter().any(|client| client.name == name);
-        self.name == name || self.groups.contains(&name) || self.name == "clients" && is_client()
+        self.name == name
+            || self.groups.contains(&name)
+            || self.name == "client-matrix" && is_client()
+            || name == THIRD_PARTY && !self.uses.is_empty() && !self.needs.is_empty()
     }
 
     /// Whether `--only` may select it, given the other options.
@@ -231,6 +236,14 @@ pub(super) mod tests {
         assert_eq!(names("--only coordinators"), [TESTS, "deterministic", "install-kafka", "coordinators"]);
         assert_eq!(names("--only moves --against kafka"), ["install-kafka", "moves"]);
         assert!(jobs("--quick").unwrap().iter().all(|job| job.load != Download && job.load != ReleaseBuild));
+    }
+
+    #[test]
+    fn the_clients_group_selects_what_it_did_in_earlier_releases() {
+        let selected = names("--only clients");
+        for name in ["client-matrix", "console", "coordinators", "kill-9", "power-cut", "sql", "wire"] {
+            assert!(selected.iter().any(|job| job == name), "{name}");
+        }
     }
 
     #[test]
