@@ -12,6 +12,7 @@ mod checks;
 mod clients;
 mod encoding;
 pub mod legacy;
+mod repair;
 mod storage;
 mod tagged;
 mod transport;
@@ -24,6 +25,7 @@ pub use checks::{
     PeerFailure, RecurringFailure, StalledFollower,
 };
 pub use clients::{ClientConnections, ControllerEndpoint, QuotaEntityPart, QuotaUsage};
+pub use repair::{RepairState, RepairStatus, RepairTotals, ScrubStatus};
 pub use storage::{RemoteStorageFailure, StorageStatus, UnreadableRecords, UntrackedSegments};
 
 use crate::types::BrokerId;

@@ -90,7 +90,7 @@ pub(crate) fn produce(cluster: &mut Cluster, at: usize, acks: i16, values: &[&st
 }
 
 fn delete_records(cluster: &mut Cluster, at: usize, before: i64) {
-    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: Offset(before) }];
+    let partitions = vec![DeleteRecordsPartition::before(0, Offset(before))];
     let topics = vec![DeleteRecordsTopic { name: TOPIC.into(), partitions }];
     let deleted = cluster.ask(at, 2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
     assert_eq!(deleted.topics[0].partitions[0].error_code, ErrorCode::NONE);

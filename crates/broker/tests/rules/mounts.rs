@@ -211,7 +211,7 @@ fn no_file_is_forgotten_whenever_the_mount_goes_while_copies_are_deleted() {
         for after in 0..15 {
             let (node, mount) = node();
             mount.go_away(after, calls);
-            let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: Offset(1) }];
+            let partitions = vec![DeleteRecordsPartition::before(0, Offset(1))];
             let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
             let deleted = node.ask(2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
             assert_eq!(deleted.topics[0].partitions[0].error_code, ErrorCode::NONE);

@@ -291,7 +291,7 @@ fn records_are_deleted_once_the_follower_has_deleted_them_too() {
     let produced = pair.produce("a");
     pair.follow(1);
     assert_eq!(only_produced(pair.cluster.finish(produced)).error_code, GOOD);
-    let partition = DeleteRecordsPartition { partition_index: 0, offset: Offset(1) };
+    let partition = DeleteRecordsPartition::before(0, Offset(1));
     let topic = DeleteRecordsTopic { name: "t".into(), partitions: vec![partition] };
     let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: 100 };
     let told = pair.cluster.ask(pair.leader, 2, &request).topics.remove(0).partitions.remove(0);
@@ -320,7 +320,7 @@ fn deleted_records_do_not_return_if_the_only_replica_moves_meanwhile() {
     let mut pair =
         pair.until("all know of the move", |node| partition(node).is_some_and(|known| known.replicas[0] == id));
 
-    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: Offset(1) }];
+    let partitions = vec![DeleteRecordsPartition::before(0, Offset(1))];
     let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
     let told = pair.cluster.ask(leader, 2, &DeleteRecordsRequest { topics, timeout_ms: 100 });
     assert_eq!(told.topics[0].partitions[0].error_code, GOOD);

@@ -191,7 +191,7 @@ fn copies_are_deleted_while_the_store_refuses_to_show_the_last_one() {
         settle(&node);
     }
     *store.refused.lock() = Some(("", SLOW));
-    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: Offset(2) }];
+    let partitions = vec![DeleteRecordsPartition::before(0, Offset(2))];
     let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
     node.ask(2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
     settle(&node);

@@ -116,7 +116,7 @@ fn a_search_by_time_looks_into_the_store() {
 #[test]
 fn deleted_records_go_from_the_store_too() {
     let node = moved(8);
-    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: Offset(5) }];
+    let partitions = vec![DeleteRecordsPartition::before(0, Offset(5))];
     let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
     let response = node.ask(2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
     assert_eq!(response.topics[0].partitions[0].low_watermark, 5);
@@ -133,7 +133,7 @@ fn a_segment_whose_first_records_were_deleted_is_copied_too() {
     let node = TestNode::with(&SETTINGS);
     node.topic("t", 1, &TIERED);
     node.produced("t", batch(&["a", "b", "c"]));
-    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: Offset(1) }];
+    let partitions = vec![DeleteRecordsPartition::before(0, Offset(1))];
     let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
     node.ask(2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
     node.produced("t", batch(&["d"]));
@@ -200,7 +200,7 @@ fn the_copies_of_a_deleted_topic_go_and_the_metadata_topic_stays() {
         node.ask(5, &request).responses[0].error_code
     };
     assert_eq!(delete("__remote_log_metadata"), ErrorCode::POLICY_VIOLATION);
-    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: Offset(-1) }];
+    let partitions = vec![DeleteRecordsPartition::before(0, Offset(-1))];
     let topics = vec![DeleteRecordsTopic { name: "__remote_log_metadata".into(), partitions }];
     let response = node.ask(2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
     assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::POLICY_VIOLATION);
@@ -418,7 +418,7 @@ fn the_copies_of_a_deleted_topic_go_although_the_node_dies_meanwhile() {
 #[test]
 pub(crate) fn a_folder_that_is_not_mounted_is_not_taken_for_a_new_one() {
     let node = moved(3);
-    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: Offset(3) }];
+    let partitions = vec![DeleteRecordsPartition::before(0, Offset(3))];
     let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
     node.ask(2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
     settle(&node);
@@ -563,7 +563,7 @@ fn a_damaged_segment_is_not_copied_and_holds_up_no_other_partition() {
     let failure = node.node.replicas.remote.activity.failure().expect("a reason");
     assert!(failure.contains("t-0") && failure.contains("corrupt"), "{failure}");
 
-    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: Offset(2) }];
+    let partitions = vec![DeleteRecordsPartition::before(0, Offset(2))];
     let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
     node.ask(2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
     settle(&node);

@@ -43,7 +43,7 @@ pub(crate) fn delete_records_request(
     partitions: impl IntoIterator<Item = i32>,
     offset: i64,
 ) -> DeleteRecordsRequest<'static> {
-    let partition = |partition_index| DeleteRecordsPartition { partition_index, offset: Offset(offset) };
+    let partition = |partition_index| DeleteRecordsPartition::before(partition_index, Offset(offset));
     let topic = DeleteRecordsTopic { name: name.into(), partitions: partitions.into_iter().map(partition).collect() };
     DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1000 }
 }

@@ -115,7 +115,7 @@ fn a_group_learns_that_records_were_deleted_before_it_read_them() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
         use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
-        let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: protocol::types::Offset(3) }];
+        let partitions = vec![DeleteRecordsPartition::before(0, protocol::types::Offset(3))];
         let topics = vec![DeleteRecordsTopic { name: "orders".into(), partitions }];
         let cluster =
             client::Cluster::connect(client::ClusterOptions::bootstrap(&node.address).unwrap()).await.unwrap();

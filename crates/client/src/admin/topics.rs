@@ -235,7 +235,7 @@ impl Admin {
         offsets: &[(i32, Offset)],
     ) -> Result<SortedMap<i32, Result<Offset, Refusal>>, AdminError> {
         let partitions =
-            offsets.iter().map(|&(partition_index, offset)| DeleteRecordsPartition { partition_index, offset });
+            offsets.iter().map(|&(partition_index, offset)| DeleteRecordsPartition::before(partition_index, offset));
         let topics = vec![DeleteRecordsTopic { name: topic.into(), partitions: partitions.collect() }];
         let request = DeleteRecordsRequest { topics, timeout_ms: CHANGE_TIMEOUT_MS };
         let answer = self.cluster.call(Node::Broker(leader), &request).await?;

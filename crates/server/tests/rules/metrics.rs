@@ -58,7 +58,7 @@ fn groups_show_their_lag_and_why_they_rebalance() {
     commit(1);
     assert_eq!(lag("records"), 2.0);
     assert!(lag("seconds") > 0.0, "the records are from long ago");
-    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: Offset(2) }];
+    let partitions = vec![DeleteRecordsPartition::before(0, Offset(2))];
     let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
     _ = server.connect().ask(2, &DeleteRecordsRequest { topics, timeout_ms: 60_000 });
     assert_eq!(lag("records"), 1.0, "deleted records are not lag");

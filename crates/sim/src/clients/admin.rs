@@ -239,8 +239,7 @@ impl Admin {
                 let known = &mut cx.history.topics[*topic];
                 let log = &mut known.partitions[*partition];
                 log.start_tried = log.start_tried.max(*before);
-                let partitions =
-                    vec![DeleteRecordsPartition { partition_index: *partition as i32, offset: Offset(*before) }];
+                let partitions = vec![DeleteRecordsPartition::before(*partition as i32, Offset(*before))];
                 let topics = vec![DeleteRecordsTopic { name: known.name.clone().into(), partitions }];
                 self.links.send(cx, to, &DeleteRecordsRequest { topics, timeout_ms: 60_000 }, 2, action);
             }

@@ -143,7 +143,7 @@ impl ClusterSnapshot {
 
     /// This and the next two affect partition 0 of `topic`.
     pub(super) fn fail_log(&mut self, id: i32, topic: &str, kind: LogFaultKind) {
-        let fault = LogFault { topic: topic.to_owned(), partition: 0, kind };
+        let fault = LogFault { topic: topic.to_owned(), partition: 0, kind, repair: None };
         self.status(id).logs.as_mut().unwrap().faults.items.push(fault);
     }
 

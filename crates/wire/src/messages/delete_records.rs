@@ -2,6 +2,8 @@
 //!
 //! Source: KIP-107.
 
+use std::ops::Range;
+
 use crate::{
     ErrorCode, Message,
     types::{Offset, Str},
@@ -24,6 +26,30 @@ pub struct DeleteRecordsPartition {
     pub partition_index: i32,
     /// The new start of the log; -1 for the high watermark.
     pub offset: Offset,
+    /// Milena's own, with [`Self::DISCARD`] as the offset: the first lost offset to give up; -1 if not given.
+    #[field(versions = "2+", tag = 20000, default = Offset(-1))]
+    pub discard_start: Offset,
+    /// Milena's own: the offset after the last one to give up; -1 if not given.
+    #[field(versions = "2+", tag = 20001, default = Offset(-1))]
+    pub discard_end: Offset,
+}
+
+impl DeleteRecordsPartition {
+    /// The `offset` of a request that gives up lost offsets. It is out of range, so a broker that skips the tagged
+    /// fields rejects the request instead of deleting records.
+    pub const DISCARD: Offset = Offset(-2);
+
+    /// Deletes the records before `offset`.
+    #[must_use]
+    pub fn before(partition_index: i32, offset: Offset) -> Self {
+        Self { partition_index, offset, ..Self::default() }
+    }
+
+    /// Gives up those of `offsets` that have no intact copy, on the replica that receives the request.
+    #[must_use]
+    pub fn discard(partition_index: i32, offsets: Range<Offset>) -> Self {
+        Self { partition_index, offset: Self::DISCARD, discard_start: offsets.start, discard_end: offsets.end }
+    }
 }
 
 /// The partitions of one topic.

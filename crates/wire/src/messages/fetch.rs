@@ -22,6 +22,9 @@ pub struct FetchRequest<'a> {
     /// The replica that sends the request; none for a consumer.
     #[field(versions = "15+", tag = 1)]
     pub replica_state: ReplicaState,
+    /// Milena's own: whether a broker reads as a consumer to repair its replica, for which `ClusterAction` suffices.
+    #[field(versions = "12+", tag = 20000, ignorable)]
+    pub is_repair: bool,
     /// How long to wait for the minimum number of bytes, in milliseconds.
     pub max_wait_ms: i32,
     /// The minimum number of bytes to return, unless the wait is over.
@@ -213,6 +216,12 @@ pub struct PartitionData<'a> {
     /// Milena's own, for followers: the offset below which all replicas have compacted their logs; -1 if not given.
     #[field(versions = "12+", tag = 20000, default = Offset(-1), ignorable)]
     pub cleaned_offset: Offset,
+    /// Milena's own: the offset below which tombstones and transaction markers may be gone; -1 if not given.
+    #[field(versions = "12+", tag = 20001, default = Offset(-1), ignorable)]
+    pub purged_offset: Offset,
+    /// Milena's own, for repairs: the end of the responder's own hole at the fetch offset; -1 if not given.
+    #[field(versions = "12+", tag = 20002, default = Offset(-1), ignorable)]
+    pub hole_end: Offset,
     /// The aborted transactions that have records here, for `read_committed` consumers; null for others.
     #[field(nullable, default = Some(Default::default()), ignorable)]
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,

@@ -1,6 +1,6 @@
 //! What a node's background checks find. Open files and connections keep working, so the metadata shows none of it.
 
-use super::Bounded;
+use super::{Bounded, RepairStatus, RepairTotals, ScrubStatus};
 use crate::{
     ErrorCode,
     types::{BrokerId, TopicPartition},
@@ -34,6 +34,9 @@ pub struct LogCheck {
     pub faults: Bounded<LogFault>,
     /// Whether every log has been checked since the node started. Until then, there may be other faults.
     pub is_complete: bool,
+    /// `None` if the release does not repair its logs.
+    pub repairs: Option<RepairTotals>,
+    pub scrub: Option<ScrubStatus>,
 }
 
 impl LogCheck {
@@ -42,11 +45,13 @@ impl LogCheck {
 }
 
 /// A log that is open, but lacks records.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogFault {
     pub topic: String,
     pub partition: i32,
     pub kind: LogFaultKind,
+    /// `None` if the log is only inaccessible, or if the release does not repair its logs.
+    pub repair: Option<RepairStatus>,
 }
 
 impl LogFault {
@@ -57,7 +62,8 @@ impl LogFault {
     }
 }
 
-/// What is wrong with an open log.
+/// What is wrong with an open log. A release that repairs its logs reports a hole as `Corrupt`, or as `Missing` without
+/// `is_skipped`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LogFaultKind {
     /// The offsets `first..end` are corrupt.

@@ -2,6 +2,8 @@
 //!
 //! No type contains itself, so a peer cannot make the decoder recurse deeply.
 
+use std::ops::Range;
+
 use super::{
     tagged::{Value, enums, read_field, structs, write_field},
     *,
@@ -26,6 +28,7 @@ structs! {
         12: retention_grace_ms,
     }
     Bounded<T> { 0: items, 1: omitted }
+    Range<T> { 0: start, 1: end }
     TopicPartition { 0: topic, 1: partition }
 
     CertificateStatus {
@@ -37,8 +40,11 @@ structs! {
     PendingCertificate { 0: listener, 1: expires_ms }
 
     DirectoryCheck { 0: age_ms, 1: faults }
-    LogCheck { 0: faults, 1: is_complete }
-    LogFault { 0: topic, 1: partition, 2: kind }
+    LogCheck { 0: faults, 1: is_complete, 2: repairs, 3: scrub }
+    LogFault { 0: topic, 1: partition, 2: kind, 3: repair }
+    RepairStatus { 0: state, 1: holes }
+    RepairTotals { 0: segments, 1: bytes, 2: indexes, 3: discarded_offsets }
+    ScrubStatus { 0: percent, 1: is_running, 2: is_enabled, 3: last_completed_ms }
     PeerFailure { 0: peer, 1: is_controller, 2: listener, 3: stage, 4: cause, 5: reason }
     RecurringFailure {
         0: operation, 1: resource, 2: error, 3: message, 4: config, 5: replication_factor, 6: available_brokers,
@@ -71,6 +77,7 @@ enums! {
         3: Deleted { 0: open_from },
         4: Inaccessible,
     }
+    RepairState { 1: Repairing, 2: Waiting { 0: brokers, 1: remote_store }, 3: NeedsSpace, 4: Lost }
     ConnectStage { 1: Tls, 2: Authentication, 3: Network }
     ConnectCause { 1: HostnameMismatch, 2: Kerberos, 3: OAuthToken }
     FailedOperation {

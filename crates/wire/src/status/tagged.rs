@@ -51,6 +51,16 @@ macro_rules! fixed_width {
 
 fixed_width!(bool, i16, u16, i32, i64, f64, BrokerId, ErrorCode, Offset);
 
+impl Value for u8 {
+    fn write(&self, writer: &mut Writer) {
+        writer.put(&[*self]);
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Ok(reader.take(1)?[0])
+    }
+}
+
 impl Value for u64 {
     fn write(&self, writer: &mut Writer) {
         writer.varlong(*self as i64);

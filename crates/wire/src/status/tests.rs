@@ -29,6 +29,11 @@ fn full_report() -> StatusReport {
     assert_eq!((partitions.items.len(), partitions.omitted), (2, 3));
     report.node.stalled_followers =
         Some(vec![StalledFollower { follower: BrokerId(3), partitions, last_fetch_age_ms: 4000 }]);
+    let logs = report.node.logs.as_mut().unwrap();
+    logs.repairs = Some(RepairTotals { segments: 1, bytes: 2, indexes: 3, discarded_offsets: 4 });
+    logs.scrub = Some(ScrubStatus { percent: 42, is_running: true, is_enabled: true, last_completed_ms: Some(9) });
+    let state = RepairState::Waiting { brokers: vec![BrokerId(2)], remote_store: true };
+    logs.faults.items[0].repair = Some(RepairStatus { state, holes: Bounded::first(2, [1..2, 5..9, 11..12]) });
     report
 }
 

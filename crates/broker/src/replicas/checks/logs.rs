@@ -59,9 +59,10 @@ impl LogChecker {
             topic: name.topic.clone(),
             partition: name.partition,
             kind: *kind,
+            repair: None,
         };
         let faults = Bounded::first(LogCheck::FAULTS_MAX, self.confirmed.iter().map(fault));
-        *replicas.checks.logs.lock() = LogCheck { faults, is_complete: self.is_complete };
+        *replicas.checks.logs.lock() = LogCheck { faults, is_complete: self.is_complete, repairs: None, scrub: None };
     }
 }
 

@@ -148,7 +148,7 @@ fn parse_log(kind: &str, rest: &str) -> Option<LogFault> {
         "unusable" => LogFaultKind::Inaccessible,
         _ => return None,
     };
-    Some(LogFault { topic, partition, kind })
+    Some(LogFault { topic, partition, kind, repair: None })
 }
 
 fn parse_peer(role: &str, peer: &str, stage: &str, listener: &str, reason: &str) -> Option<PeerFailure> {

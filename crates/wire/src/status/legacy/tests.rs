@@ -113,9 +113,13 @@ fn recorded_output_is_converted_to_types() {
     assert_eq!(flags(&node.certificates[1]), [false, false, true, false]);
     assert_eq!(node.certificates[1].location, "/one.pem");
     assert_eq!(node.key_stores.unwrap().fault.unwrap().remedy, "correct that, or put the old stores back");
-    let deleted =
-        LogFault { topic: "orders".to_owned(), partition: 0, kind: LogFaultKind::Deleted { open_from: None } };
-    assert_eq!(node.logs, Some(LogCheck { faults: vec![deleted].into(), is_complete: true }));
+    let deleted = LogFault {
+        topic: "orders".to_owned(),
+        partition: 0,
+        kind: LogFaultKind::Deleted { open_from: None },
+        repair: None,
+    };
+    assert_eq!(node.logs, Some(LogCheck { faults: vec![deleted].into(), is_complete: true, ..LogCheck::default() }));
     assert_eq!(node.peer_failures, Some(Vec::new()));
     assert_eq!((node.recurring_failures, node.stalled_followers), (None, None), "an old node cannot know");
 
@@ -151,10 +155,10 @@ fn unknown_lines_and_fields_are_skipped() {
 
 #[test]
 fn an_old_client_does_not_take_unchecked_or_unknown_for_healthy() {
-    let fault = LogFault { topic: "t".to_owned(), partition: 0, kind: LogFaultKind::Unknown };
+    let fault = LogFault { topic: "t".to_owned(), partition: 0, kind: LogFaultKind::Unknown, repair: None };
     let mut report = parse(&[]);
     report.node.directories = Some(DirectoryCheck::default());
-    report.node.logs = Some(LogCheck { faults: vec![fault].into(), is_complete: false });
+    report.node.logs = Some(LogCheck { faults: vec![fault].into(), ..LogCheck::default() });
     assert_eq!(checks_value(&report), "findings\t1\t20000\tflawed 1\tunchecked logs\n");
 }
 
