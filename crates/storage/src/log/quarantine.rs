@@ -310,6 +310,12 @@ pub struct ScrubCursor {
 }
 
 impl ScrubCursor {
+    /// The base offset of the segment that it is in.
+    #[must_use]
+    pub fn offset(&self) -> Offset {
+        self.base
+    }
+
     /// Whether it has not left the segment of an earlier one.
     #[must_use]
     pub fn continues(&self, earlier: &Self) -> bool {
