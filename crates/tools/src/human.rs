@@ -1,5 +1,7 @@
 //! Numbers, sizes and durations for people.
 
+use std::ops::Range;
+
 /// A list such as `1,2,3`; a dash if it is empty.
 pub fn list(things: impl IntoIterator<Item = impl ToString>) -> String {
     let all: Vec<String> = things.into_iter().map(|thing| thing.to_string()).collect();
@@ -87,6 +89,23 @@ pub fn first_ranges(numbers: &[i32], len: usize) -> String {
         shown += run.len();
     }
     ranges(numbers)
+}
+
+/// Ranges of offsets with inclusive ends, such as `5-8, 12`.
+#[must_use]
+pub fn offset_ranges(ranges: &[Range<i64>]) -> String {
+    let range = |range: &Range<i64>| match range.end.saturating_sub(1) {
+        last if last > range.start => format!("{}-{last}", range.start),
+        _ => range.start.to_string(),
+    };
+    ranges.iter().map(range).collect::<Vec<_>>().join(", ")
+}
+
+/// `offset 5`, `offsets 5-8, 12`.
+#[must_use]
+pub fn offsets(ranges: &[Range<i64>]) -> String {
+    let is_one = matches!(ranges, [only] if only.end.saturating_sub(only.start) <= 1);
+    format!("offset{} {}", if is_one { "" } else { "s" }, offset_ranges(ranges))
 }
 
 #[cfg(test)]

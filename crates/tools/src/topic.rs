@@ -22,6 +22,7 @@ mod alter;
 mod create;
 mod delete;
 mod describe;
+pub mod discard_lost;
 pub mod elect;
 mod guard;
 pub(crate) mod readers;

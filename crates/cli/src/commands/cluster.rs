@@ -92,7 +92,8 @@ enum Action {
     ///
     /// A node can stop if all partitions still meet min.insync.replicas and the controllers keep their majority.
     /// Replicas and controllers on a full or failed disk do not count, and neither do followers that have stopped
-    /// fetching. The nodes that it depends on must be able to open new connections to each other.
+    /// fetching. The nodes that it depends on must be able to open new connections to each other, and no
+    /// repair in progress may depend on its replicas.
     ///
     /// A partition whose replication factor is too low, or a quorum of one or two controllers, can never tolerate a
     /// stopped node. In that case, the command reports the impact and succeeds. Concurrent checks are not coordinated,
@@ -246,6 +247,7 @@ fn print_report(
     for (i, line) in text::wrap(&on.join(", "), WIDTH - 14).iter().enumerate() {
         out.line(format!("  {:<10}  {}", if i == 0 { "features" } else { "" }, line.replace('=', " ")))?;
     }
+    print_repairs(out, snapshot)?;
 
     out.line("")?;
     let mut table = Table::new(&[">BROKER", "ADDRESS", "RACK", "STATE", ">LEADERS", ">REPLICAS", ">DATA", ">FREE"]);
@@ -308,6 +310,21 @@ fn print_report(
         out.table(&table, 2)?;
     }
 
+    Ok(())
+}
+
+/// The progress of the scrub, and what each broker has repaired since it started.
+fn print_repairs(out: &mut Out, snapshot: &ClusterSnapshot) -> Result<()> {
+    let repairs = snapshot.cluster.nodes.iter().filter_map(|node| {
+        let totals = snapshot.repairs_of(node.id).filter(|totals| !totals.is_empty())?;
+        Some(format!("broker {}: {}", node.id, totals.join(", ")))
+    });
+    for (label, items) in [("scrub", vec![snapshot.scrub_summary().join(", ")]), ("repairs", repairs.collect())] {
+        let lines = items.iter().filter(|item| !item.is_empty()).flat_map(|item| text::wrap(item, WIDTH - 14));
+        for (i, line) in lines.enumerate() {
+            out.line(format!("  {:<10}  {line}", if i == 0 { label } else { "" }))?;
+        }
+    }
     Ok(())
 }
 

@@ -18,6 +18,7 @@ use tools::{
     },
 };
 
+mod discard_lost;
 mod elect;
 mod trim;
 
@@ -127,6 +128,7 @@ enum Action {
         yes: bool,
     },
     Trim(trim::Trim),
+    DiscardLost(discard_lost::DiscardLost),
     Elect(elect::Elect),
     Replicas(replicas::ChangeReplicas),
 }
@@ -199,6 +201,7 @@ pub(crate) async fn run(context: &mut Context, command: &Topic) -> Result<()> {
             out.print(&altered, |out, altered| Ok(altered.summary().iter().try_for_each(|line| out.line(line))?))
         }
         Action::Trim(command) => trim::run(out, &admin, command).await,
+        Action::DiscardLost(command) => discard_lost::run(out, &admin, command).await,
         Action::Elect(command) => elect::run(out, &admin, command).await,
         Action::Replicas(command) => replicas::run(out, &admin, command).await,
         Action::Delete { names, if_exists, yes } => {
@@ -375,7 +378,7 @@ fn print_description(out: &mut Out, described: &TopicDescription) -> Result<()> 
     }
     problems.into_iter().try_for_each(|line| out.line(line))?;
     if partitions.iter().any(|one| one.damaged.as_ref().is_some_and(|ids| !ids.is_empty())) {
-        out.advice("  Run `milena cluster describe` for details on these files and how to recover.")?;
+        out.advice("  Run `milena cluster describe` to see the state of the repair.")?;
     }
     let is_electable =
         described.iter().any(|(partition, one)| partition.leader.is_none() && one.health.has_unclean_candidate());

@@ -95,7 +95,7 @@ impl Admin {
         broker: BrokerId,
         partitions: &SortedSet<TopicPartition>,
     ) -> Result<SortedMap<TopicPartition, Offset>, AdminError> {
-        let ends = self.inspect(broker, partitions, (Timestamp(-1), 0)).await?.into_iter();
+        let ends = self.inspect(broker, partitions, Timestamp(-1)).await?.into_iter();
         Ok(ends.filter_map(|(partition, end)| Some((partition, end.ok()?))).collect())
     }
 
@@ -109,7 +109,7 @@ impl Admin {
         broker: BrokerId,
         partitions: &SortedSet<TopicPartition>,
     ) -> Result<Vec<(TopicPartition, bool)>, AdminError> {
-        let ends = self.inspect(broker, partitions, (Timestamp(-1), 0)).await?.into_iter();
+        let ends = self.inspect(broker, partitions, Timestamp(-1)).await?.into_iter();
         let closed = ends.filter_map(|(partition, end)| match end {
             Err(ErrorCode::KAFKA_STORAGE_ERROR) => Some((partition, true)),
             Err(ErrorCode::REPLICA_NOT_AVAILABLE) => Some((partition, false)),
@@ -118,17 +118,16 @@ impl Admin {
         Ok(closed.collect())
     }
 
-    /// Where a broker's logs should begin. That is below their first record if somebody has deleted their oldest
-    /// segments, which only Milena notices. Partitions that the broker does not have are omitted.
+    /// The start offsets of a broker's logs. Partitions that it does not have are omitted.
     ///
     /// # Errors
     /// There was no response.
-    pub async fn intended_starts(
+    pub async fn log_starts(
         &self,
         broker: BrokerId,
         partitions: &SortedSet<TopicPartition>,
     ) -> Result<SortedMap<TopicPartition, Offset>, AdminError> {
-        let starts = self.inspect(broker, partitions, (Timestamp(-2), 1)).await?.into_iter();
+        let starts = self.inspect(broker, partitions, Timestamp(-2)).await?.into_iter();
         Ok(starts.filter_map(|(partition, start)| Some((partition, start.ok()?))).collect())
     }
 
@@ -136,11 +135,11 @@ impl Admin {
         &self,
         broker: BrokerId,
         partitions: &SortedSet<TopicPartition>,
-        (timestamp, isolation_level): (Timestamp, i8),
+        timestamp: Timestamp,
     ) -> Result<Vec<(TopicPartition, Result<Offset, ErrorCode>)>, AdminError> {
         let mut topics = Vec::new();
         partitions.iter().for_each(|partition| add(&mut topics, partition, timestamp));
-        let request = ListOffsetsRequest { replica_id: DEBUGGING, isolation_level, topics, timeout_ms: 0 };
+        let request = ListOffsetsRequest { replica_id: DEBUGGING, isolation_level: 0, topics, timeout_ms: 0 };
         let answer = self.cluster.call(Node::Broker(broker), &request).await?;
         let response = answer.read::<ListOffsetsRequest<'_>>().map_err(ClusterError::from)?;
         let ends = response.topics.iter().flat_map(|topic| {

@@ -1,5 +1,7 @@
 //! Topics: creates and deletes them, adds partitions, and moves the start of their logs.
 
+use std::ops::Range;
+
 use protocol::{
     ErrorCode,
     messages::{
@@ -236,9 +238,33 @@ impl Admin {
     ) -> Result<SortedMap<i32, Result<Offset, Refusal>>, AdminError> {
         let partitions =
             offsets.iter().map(|&(partition_index, offset)| DeleteRecordsPartition::before(partition_index, offset));
-        let topics = vec![DeleteRecordsTopic { name: topic.into(), partitions: partitions.collect() }];
+        self.send_delete_records(leader, topic, partitions.collect()).await
+    }
+
+    /// Tells one replica to give up those of `offsets` that have no intact copy. It responds before it has done so.
+    ///
+    /// # Errors
+    /// There was no response, or the request was rejected: with INVALID_REQUEST if a copy may still exist.
+    pub async fn discard_lost(
+        &self,
+        replica: BrokerId,
+        partition: &TopicPartition,
+        offsets: Range<Offset>,
+    ) -> Result<(), AdminError> {
+        let partitions = vec![DeleteRecordsPartition::discard(partition.partition, offsets)];
+        let mut results = self.send_delete_records(replica, &partition.topic, partitions).await?;
+        Ok(results.remove(&partition.partition).ok_or_else(unmentioned)?.map(drop)?)
+    }
+
+    async fn send_delete_records(
+        &self,
+        broker: BrokerId,
+        topic: &str,
+        partitions: Vec<DeleteRecordsPartition>,
+    ) -> Result<SortedMap<i32, Result<Offset, Refusal>>, AdminError> {
+        let topics = vec![DeleteRecordsTopic { name: topic.into(), partitions }];
         let request = DeleteRecordsRequest { topics, timeout_ms: CHANGE_TIMEOUT_MS };
-        let answer = self.cluster.call(Node::Broker(leader), &request).await?;
+        let answer = self.cluster.call(Node::Broker(broker), &request).await?;
         let response = answer.read::<DeleteRecordsRequest<'_>>().map_err(ClusterError::from)?;
         let results = response.topics.iter().flat_map(|topic| &topic.partitions).map(|result| {
             (result.partition_index, Refusal::check(result.error_code, None).map(|()| Offset(result.low_watermark)))

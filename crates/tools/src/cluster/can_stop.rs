@@ -78,6 +78,8 @@ pub enum Blocker {
     },
     /// The node cannot open this log, but may have its only up-to-date copy.
     UncleanElection(TopicPartition),
+    /// Other replicas are repairing these partitions, and the node may have the only intact copy.
+    RepairsInProgress(Vec<TopicPartition>),
     QuorumMajority,
     TooFewInSync {
         partitions: Vec<TopicPartition>,
@@ -163,6 +165,7 @@ pub fn can_stop(snapshot: &ClusterSnapshot, node: BrokerId) -> Result<Impact, Ve
     blockers.extend(failing_connection);
     blockers.extend(check.peer_files().filter(|_| lacks_redundancy));
     blockers.extend(check.redundancy_blockers(&partitions, lacks_majority));
+    blockers.extend(check.repairs_in_progress());
     if !blockers.is_empty() {
         return Err(blockers);
     }

@@ -1,5 +1,7 @@
 //! Snapshots for the tests of the rules.
 
+use std::ops::Range;
+
 use client::{
     admin::{ClusterDescription, ClusterNode, LogDir, Quorum, QuorumReplica, ReplicaSize},
     cluster::{Partition, Topic},
@@ -8,7 +10,8 @@ use protocol::{
     ErrorCode,
     status::{
         Bounded, CertificateStatus, ConnectStage, DirectoryCheck, DirectoryFault, FailedOperation, LogCheck, LogFault,
-        LogFaultKind, NodeStatus, PeerFailure, RecurringFailure, StalledFollower,
+        LogFaultKind, NodeStatus, PeerFailure, RecurringFailure, RepairState, RepairStatus, RepairTotals,
+        StalledFollower,
     },
     types::{BrokerId, LeaderEpoch, Offset, Timestamp, TopicPartition, Uuid},
 };
@@ -118,7 +121,7 @@ impl ClusterSnapshot {
     pub(super) fn status(&mut self, id: i32) -> &mut NodeStatus {
         self.brokers.statuses.0.entry(BrokerId(id)).or_insert(NodeStatus {
             directories: Some(DirectoryCheck { age_ms: Some(0), faults: Vec::new() }),
-            logs: Some(LogCheck { is_complete: true, ..LogCheck::default() }),
+            logs: Some(LogCheck { is_complete: true, repairs: Some(RepairTotals::default()), ..LogCheck::default() }),
             ..NodeStatus::new(BrokerId(id))
         })
     }
@@ -141,9 +144,16 @@ impl ClusterSnapshot {
         self.status(id).directories.as_mut().unwrap().faults.push(fault);
     }
 
-    /// This and the next two affect partition 0 of `topic`.
+    /// This and the following functions affect partition 0 of `topic`.
     pub(super) fn fail_log(&mut self, id: i32, topic: &str, kind: LogFaultKind) {
         let fault = LogFault { topic: topic.to_owned(), partition: 0, kind, repair: None };
+        self.status(id).logs.as_mut().unwrap().faults.items.push(fault);
+    }
+
+    pub(super) fn add_hole(&mut self, id: i32, topic: &str, hole: Range<i64>, state: RepairState) {
+        let kind = LogFaultKind::Corrupt { first: hole.start, end: hole.end, is_copied: false };
+        let repair = Some(RepairStatus { state, holes: vec![hole].into() });
+        let fault = LogFault { topic: topic.to_owned(), partition: 0, kind, repair };
         self.status(id).logs.as_mut().unwrap().faults.items.push(fault);
     }
 

@@ -1,7 +1,13 @@
 //! The report on a cluster as JSON.
 
+use std::ops::Range;
+
 use client::admin::QuorumReplica;
-use protocol::{sorted::SortedMap, types::BrokerId};
+use protocol::{
+    sorted::SortedMap,
+    status::{LogFault, LogFaultKind, RepairState, RepairTotals, ScrubStatus},
+    types::BrokerId,
+};
 use serde_json::{Value, json};
 
 use super::{
@@ -26,6 +32,7 @@ impl ToJson for ClusterReport {
                     "few_inodes": brokers.few_inodes(node.id, dir),
                 })
             });
+            let logs = brokers.statuses.logs(node.id);
             let has_dirs = !brokers.dirs(node.id).is_empty();
             let may_be_drained = brokers.is_cordoned(node.id) && snapshot.may_lack_topics();
             json!({
@@ -35,7 +42,11 @@ impl ToJson for ClusterReport {
                 "rack": node.rack,
                 "fenced": node.fenced,
                 "state": brokers.state(node.id).key(),
-                "has_unchecked_logs": brokers.statuses.logs(node.id).map(|check| !check.is_complete),
+                "has_unchecked_logs": logs.map(|check| !check.is_complete),
+                "damaged_logs": logs.map(|check| check.faults.items.iter().map(log_fault).collect::<Value>()),
+                "damaged_logs_omitted": logs.map(|check| check.faults.omitted),
+                "repairs": logs.and_then(|check| check.repairs).map(repairs),
+                "scrub": logs.and_then(|check| check.scrub).map(scrub),
                 "cordoned": has_dirs.then(|| brokers.is_cordoned(node.id)),
                 "drained": (has_dirs && !may_be_drained).then(|| snapshot.is_drained(node.id)),
                 "down_since_ms": node.fenced_at.map(|at| at.0),
@@ -132,6 +143,45 @@ impl ToJson for Impact {
             "warnings": strings(&self.warnings),
         })
     }
+}
+
+fn log_fault(fault: &LogFault) -> Value {
+    let repair = fault.repair.as_ref();
+    let state = match (fault.kind, repair.map(|repair| &repair.state)) {
+        (LogFaultKind::Inaccessible, _) => "inaccessible",
+        (LogFaultKind::Unknown, _) | (_, Some(RepairState::Unknown)) => "unknown",
+        (_, None) => "repair_unsupported",
+        (_, Some(RepairState::Repairing)) => "repairing",
+        (_, Some(RepairState::Waiting { .. })) => "waiting",
+        (_, Some(RepairState::NeedsSpace)) => "needs_space",
+        (_, Some(RepairState::Lost)) => "lost",
+    };
+    let (brokers, remote_store) = match repair.map(|repair| &repair.state) {
+        Some(RepairState::Waiting { brokers, remote_store }) => (brokers.clone(), *remote_store),
+        _ => (Vec::new(), false),
+    };
+    json!({
+        "topic": fault.topic,
+        "partition": fault.partition,
+        "state": state,
+        "awaited_brokers": brokers.to_json(),
+        "awaits_remote_storage": remote_store,
+        "offsets": repair.map(|repair| offset_ranges(&repair.holes.items)),
+        "offset_ranges_omitted": repair.map(|repair| repair.holes.omitted),
+    })
+}
+
+/// Both ends are inclusive, as in the text.
+pub(crate) fn offset_ranges(ranges: &[Range<i64>]) -> Value {
+    ranges.iter().map(|range| json!({ "first": range.start, "last": range.end.saturating_sub(1) })).collect()
+}
+
+fn repairs(RepairTotals { segments, bytes, indexes, discarded_offsets }: RepairTotals) -> Value {
+    json!({ "segments": segments, "bytes": bytes, "indexes": indexes, "discarded_offsets": discarded_offsets })
+}
+
+fn scrub(ScrubStatus { percent, is_running, is_enabled, last_completed_ms }: ScrubStatus) -> Value {
+    json!({ "enabled": is_enabled, "running": is_running, "percent": percent, "last_completed_ms": last_completed_ms })
 }
 
 fn strings(items: &[impl ToString]) -> Value {

@@ -3,12 +3,13 @@
 use client::{Admin, cluster::Partition};
 use protocol::{
     sorted::{SortedMap, SortedSet},
-    status::{LogFault, RemoteStorageFailure},
+    status::{LogCheck, LogFault, RemoteStorageFailure, Sections},
     types::{BrokerId, TopicPartition},
 };
 
 pub(crate) use super::render::logs::SEE_DESCRIBE;
-use super::{Brokers, node_status::NodeStatuses};
+use super::{ANSWER_TIMEOUT, Brokers, ClusterSnapshot, DiscardObstacle, holes, join_all, node_status::NodeStatuses};
+use crate::Error;
 
 /// The reports of some brokers. Nothing is known about one that does not respond, denies access, or runs Apache Kafka.
 #[derive(Debug, Default)]
@@ -24,6 +25,40 @@ impl Faults {
         let statuses = NodeStatuses::of(admin, ids.iter().copied().collect()).await;
         let stores = statuses.remote_failures().map(|(id, failure)| (id, failure.clone())).collect();
         Self { statuses, stores }
+    }
+
+    /// The log faults of these brokers. Unlike [`Self::of`], this fails if the user may not see them.
+    pub(crate) async fn authorized(admin: &Admin, ids: &SortedSet<BrokerId>) -> Result<Self, Error> {
+        let request = async |id: &BrokerId| {
+            tokio::time::timeout(ANSWER_TIMEOUT, admin.node_status(*id, Sections::CHECKS)).await.ok()
+        };
+        let mut reports = Vec::new();
+        for result in join_all(ids.iter().map(request)).await.into_iter().flatten() {
+            match result.map_err(Error::from) {
+                Ok(report) => reports.push(report),
+                Err(error) if error.is_denied() => return Err(error),
+                Err(_) => {}
+            }
+        }
+        // What another broker relays may be outdated.
+        reports.iter_mut().for_each(|report| report.relayed.clear());
+        Ok(Self { statuses: NodeStatuses::merge(reports), stores: SortedMap::new() })
+    }
+
+    pub(crate) fn logs(&self, id: BrokerId) -> Option<&LogCheck> {
+        self.statuses.logs(id)
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = (BrokerId, &LogFault)> {
+        self.statuses.all_log_faults()
+    }
+
+    pub(crate) fn get(&self, id: BrokerId, topic: &str, partition: i32) -> Option<&LogFault> {
+        self.statuses.log_fault(id, topic, partition)
+    }
+
+    pub(crate) fn discard_obstacle(&self, topic: &str, partition: &Partition) -> Option<DiscardObstacle> {
+        holes::discard_obstacle(&self.statuses, topic, partition)
     }
 
     /// What the brokers of a snapshot have reported about their logs.
@@ -46,6 +81,20 @@ impl Faults {
     }
 }
 
+impl ClusterSnapshot {
+    /// Whether a broker has found no intact copy of some records in a topic.
+    #[must_use]
+    pub fn has_lost_offsets(&self, topic: &str) -> bool {
+        self.statuses().all_log_faults().any(|(_, fault)| fault.topic == topic && holes::is_lost(fault))
+    }
+
+    /// Whether a replica of a partition reports corrupt, missing or inaccessible files.
+    #[must_use]
+    pub fn has_log_fault(&self, topic: &str, partition: &Partition) -> bool {
+        partition.replicas.iter().any(|id| self.statuses().has_log_fault(*id, topic, partition.index))
+    }
+}
+
 /// Why a log is not known to be intact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Unverified {
@@ -63,12 +112,12 @@ pub enum NewLeaderWarning {
     Unverified { broker: BrokerId, reason: Unverified },
 }
 
-pub(super) fn partition_of(fault: &LogFault) -> TopicPartition {
+pub(crate) fn partition_of(fault: &LogFault) -> TopicPartition {
     TopicPartition::new(fault.topic.as_str(), fault.partition)
 }
 
-/// The partitions whose logs a broker reports as faulty, and why there may be more.
-pub(crate) async fn of_broker(admin: &Admin, id: BrokerId) -> (Vec<TopicPartition>, Option<Unverified>) {
+/// The logs that a broker reports as faulty, and why there may be more.
+pub(crate) async fn of_broker(admin: &Admin, id: BrokerId) -> (Vec<LogFault>, Option<Unverified>) {
     let statuses = NodeStatuses::of(admin, vec![id]).await;
     let unverified = match statuses.logs(id) {
         None if statuses.get(id).is_none() => Some(Unverified::NoResponse(id)),
@@ -76,8 +125,7 @@ pub(crate) async fn of_broker(admin: &Admin, id: BrokerId) -> (Vec<TopicPartitio
         Some(_) if statuses.omits_log_faults(id) => Some(Unverified::FaultsReported),
         Some(check) => (!check.is_complete).then_some(Unverified::StillChecking(id)),
     };
-    let faulty = statuses.log_faults(id).iter().map(partition_of).collect();
-    (faulty, unverified)
+    (statuses.log_faults(id).to_vec(), unverified)
 }
 
 /// The partitions for which these brokers report corrupt or missing files, locally or in remote storage, and the
@@ -103,7 +151,8 @@ pub(crate) async fn is_milena(admin: &Admin, id: BrokerId) -> bool {
 pub(crate) async fn of_new_leaders(admin: &Admin, leaders: &[(&TopicPartition, BrokerId)]) -> Vec<NewLeaderWarning> {
     let mut warnings = Vec::new();
     for id in leaders.iter().map(|(_, id)| *id).collect::<SortedSet<_>>() {
-        let (mut faulty, unverified) = of_broker(admin, id).await;
+        let (faults, unverified) = of_broker(admin, id).await;
+        let mut faulty = faults.iter().map(partition_of).collect::<Vec<_>>();
         faulty.retain(|name| leaders.contains(&(name, id)));
         faulty.dedup();
         warnings.extend(match faulty.split_first() {

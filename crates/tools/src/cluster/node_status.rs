@@ -143,8 +143,12 @@ impl NodeStatuses {
         self.each(|status| Some(&status.logs.as_ref()?.faults.items))
     }
 
+    pub(super) fn log_fault(&self, id: BrokerId, topic: &str, partition: i32) -> Option<&LogFault> {
+        self.log_faults(id).iter().find(|fault| fault.partition == partition && fault.topic == topic)
+    }
+
     pub(super) fn has_log_fault(&self, id: BrokerId, topic: &str, partition: i32) -> bool {
-        self.log_faults(id).iter().any(|fault| fault.partition == partition && fault.topic == topic)
+        self.log_fault(id, topic, partition).is_some()
     }
 
     /// Whether the node knows of faulty logs that it does not list.

@@ -27,6 +27,7 @@ mod operations;
 mod quorum;
 mod quotas;
 mod remote_storage;
+mod repairs;
 mod replication;
 pub(super) mod root_cause;
 pub(super) mod states;

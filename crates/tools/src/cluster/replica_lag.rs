@@ -151,7 +151,7 @@ async fn whole_logs(admin: &Admin, queries: &[&mut LagQuery<'_>], by: Instant) -
         }
     }
     let asked = led.into_iter().map(async |(id, partitions)| {
-        timeout_at(by, admin.intended_starts(id, &partitions)).await.ok().and_then(Result::ok).unwrap_or_default()
+        timeout_at(by, admin.log_starts(id, &partitions)).await.ok().and_then(Result::ok).unwrap_or_default()
     });
     let starts = join_all(asked).await.into_iter().flatten();
     starts.filter(|(_, start)| *start == Offset(0)).map(|(partition, _)| partition).collect()

@@ -69,8 +69,8 @@ pub(super) fn hint(hint: &Hint<'_>, caller: Caller<'_>) -> Option<String> {
             "Use --offset beginning for the first record, or --offset end --follow for new ones."
         }
         Hint::SkipCorruptBatch => {
-            "The replica on that broker may be corrupt, while another may be intact. Once the broker detects the \
-             corruption, `milena cluster describe` shows how to recover. Use a later --offset to skip this batch."
+            "The replica on that broker may be corrupt. Milena repairs a replica once it detects the corruption, and \
+             `milena cluster describe` shows the progress. Use a later --offset to skip this batch."
         }
         Hint::ChooseAnotherGroup => {
             "The group may be of another type (see `milena group list`). Choose another --group."
@@ -215,7 +215,7 @@ fn error_code(code: ErrorCode) -> Option<&'static str> {
             "Topic names have 1 to 249 characters from a-z A-Z 0-9 . _ - and cannot be '.' or '..'."
         }
         ErrorCode::KAFKA_STORAGE_ERROR => {
-            "`milena cluster describe` shows which disk or remote storage is failing, and what to do."
+            "`milena cluster describe` shows which disk, log or remote storage is failing, and what to do."
         }
         ErrorCode::MESSAGE_TOO_LARGE => "The topic's max.message.bytes limits the size of a batch.",
         ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC => "A group member is subscribed to the topic; stop that member first.",

@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     Error,
-    cluster::Faults,
+    cluster::{Faults, holes, log_faults::partition_of},
     plan::{Change, Fingerprint, Plan, Progress, Value},
 };
 
@@ -69,7 +69,9 @@ impl DrainPlan {
             }
             warn(progress, snapshot.down_warnings(&SortedSet::new(), None));
             warn(progress, snapshot.unopened_warning());
-            warn(progress, remote_storage_warning(admin, &snapshot).await);
+            let faults = Faults::of(admin, &snapshot.up).await;
+            warn(progress, remote_storage_warning(&faults));
+            warn(progress, unrepaired_warning(&faults, &snapshot, &brokers));
             let write_rates = WriteRates::fetch(admin, &snapshot, progress).await?;
             write_rates.add_to(&mut snapshot.cluster);
             let (snapshot, moves) = run_planner(snapshot, plan_drain).await;
@@ -183,10 +185,21 @@ pub(super) fn plan_drain(snapshot: &Snapshot) -> Result<Moves, Error> {
 }
 
 /// A new replica of a tiered topic copies only the leader's local log, and needs remote storage for the rest.
-async fn remote_storage_warning(admin: &Admin, snapshot: &Snapshot) -> Option<Warning> {
-    let stores = Faults::of(admin, &snapshot.up).await.stores;
+fn remote_storage_warning(faults: &Faults) -> Option<Warning> {
+    let stores = &faults.stores;
     let (&broker, failure) = stores.iter().next()?;
     Some(Warning::RemoteStorageFailing { broker, other_brokers: stores.len() - 1, reason: failure.reason.clone() })
+}
+
+/// A drained replica is deleted only once its replacement has the whole log, so no repair loses its source. The user
+/// must not take the disk away before then.
+fn unrepaired_warning(faults: &Faults, snapshot: &Snapshot, drained: &[BrokerId]) -> Option<Warning> {
+    let is_drained = |name: &TopicPartition| {
+        snapshot.cluster.partitions.get(name).is_some_and(|one| one.replicas.iter().any(|id| drained.contains(id)))
+    };
+    let of_others = faults.all().filter(|(id, fault)| !drained.contains(id) && !holes::is_lost(fault));
+    let names = of_others.map(|(_, fault)| partition_of(fault)).filter(is_drained).collect::<SortedSet<_>>();
+    (!names.is_empty()).then(|| Warning::Unrepaired(names.into_iter().collect()))
 }
 
 /// Reorders replicas so that no drained broker is a preferred leader.

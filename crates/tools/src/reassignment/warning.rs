@@ -23,6 +23,8 @@ pub enum Warning {
         blocked: Option<Vec<TopicPartition>>,
     },
     UnopenedLogs(Vec<TopicPartition>),
+    /// Other replicas of these partitions have holes, which a drained broker may be needed to fill.
+    Unrepaired(Vec<TopicPartition>),
     WriteRatesUnknown(ClusterError),
     RemoteStorageFailing {
         broker: BrokerId,
@@ -71,6 +73,12 @@ impl fmt::Display for Warning {
                 let (log, it) = if names.len() == 1 { ("log", "it") } else { ("logs", "them") };
                 write!(f, "the {log} of {} cannot be opened, so the plan cannot measure or move {it}", abridged(names))
             }
+            Self::Unrepaired(names) => write!(
+                f,
+                "other replicas of {} have corrupt or missing records, and a drained broker may have the only intact \
+                 copy. Keep its disks until the drain completes",
+                abridged(names)
+            ),
             Self::WriteRatesUnknown(error) => {
                 write!(f, "write rates are unknown, so the plan uses only sizes: {error}")
             }

@@ -1,8 +1,8 @@
 //! Why a change to a topic is refused before it is sent.
 
-use protocol::types::Offset;
+use protocol::types::{BrokerId, Offset};
 
-use crate::{error::Guard, human};
+use crate::{cluster::DiscardObstacle, error::Guard, human};
 
 /// A message that does not name the topic follows its name.
 #[derive(Debug, thiserror::Error)]
@@ -40,6 +40,22 @@ pub enum TopicGuard {
          describe the cluster and all topics"
     )]
     HiddenTopics,
+    /// `others` are the partitions whose lost offsets could be discarded.
+    #[error("no offsets of partition {partition} can be discarded: {obstacle}{}", select_others(.others))]
+    NotLost { partition: i32, obstacle: DiscardObstacle, others: Vec<i32> },
+    #[error(
+        "broker {broker} still reports lost offsets in partition {partition}; run `milena cluster describe` for details"
+    )]
+    NotDiscarded { broker: BrokerId, partition: i32 },
+    #[error("the brokers have more lost offsets than they could list; run the command again")]
+    MoreLostOffsets,
 }
 
 impl Guard for TopicGuard {}
+
+fn select_others(others: &[i32]) -> String {
+    match others {
+        [] => String::new(),
+        _ => format!(". To discard the lost offsets of other partitions, add --partition {}", human::list(others)),
+    }
+}

@@ -108,9 +108,6 @@ impl TrimPlan {
         }
         let names = topic.partitions.iter().map(|one| TopicPartition::new(name, one.index)).collect::<Vec<_>>();
         let starts = offsets(admin, &names, OffsetSpec::Earliest).await?;
-        // Other replicas may have records that the leader has lost.
-        let mut intended = starts.clone();
-        lower_to_intended(admin, &names, &mut intended).await?;
         // The ends come before the times: if no record is late enough, all before this end are older.
         let ends = offsets(admin, &names, OffsetSpec::Latest).await?;
         let wanted = match before {
@@ -125,24 +122,13 @@ impl TrimPlan {
                 return rejected(TopicGuard::UnreliableTimeLookup(index));
             }
         }
-        // After a compaction, the first record may be behind the start.
-        let firsts = match before {
-            Before::Time(_) if intended != starts => {
-                offsets(admin, &names, OffsetSpec::Timestamp(Timestamp(0))).await?
-            }
-            _ => starts.clone(),
-        };
         let mut cuts = Vec::new();
         for (i, partition) in names.into_iter().enumerate() {
-            // The times of those records are not known, so they go only together with later ones.
-            let is_none_older = [starts[i], firsts[i]].contains(&wanted[i]) || starts[i] == ends[i];
-            let are_kept = matches!(before, Before::Time(_)) && intended[i] < starts[i] && is_none_older;
-            let (start, end, index) = (if are_kept { starts[i] } else { intended[i] }, ends[i], partition.partition);
+            let (start, end, index) = (starts[i], ends[i], partition.partition);
             if matches!(before, Before::Offset(offset) if offset > end) {
                 return rejected(TopicGuard::OffsetBeyondEnd { partition: index, end });
             }
             let new_start = match wanted[i] {
-                _ if are_kept => start,
                 Offset::NONE => end.max(start),
                 wanted => wanted.min(end).max(start),
             };
@@ -303,21 +289,6 @@ async fn offsets(admin: &Admin, names: &[TopicPartition], spec: OffsetSpec) -> R
         Err(code) => Err(Error::request(format!("cannot get the offsets of {name}"), code)),
     };
     names.iter().map(offset).collect()
-}
-
-/// Lowers the starts of partitions whose leaders have lost their oldest segments.
-async fn lower_to_intended(admin: &Admin, names: &[TopicPartition], starts: &mut [Offset]) -> Result<(), AdminError> {
-    let mut by_leader = SortedMap::<_, SortedSet<_>>::new();
-    for (name, _) in names.iter().zip(&*starts).filter(|(_, start)| **start > Offset::ZERO) {
-        by_leader.entry(admin.cluster().leader(name).await?).or_default().insert(name.clone());
-    }
-    for (leader, led) in by_leader {
-        let intended = admin.intended_starts(leader, &led).await?;
-        for (name, start) in names.iter().zip(&mut *starts) {
-            *start = intended.get(name).map_or(*start, |intended| *intended.min(start));
-        }
-    }
-    Ok(())
 }
 
 /// One of these partitions that may have a record from `time` on, although a search finds none. Apache Kafka looks only

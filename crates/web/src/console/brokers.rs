@@ -52,9 +52,23 @@ pub(super) async fn page(visit: &Visit) -> Result<Page, Failure> {
         (Column::Number, "Capacity"),
     ];
     main.push(html!("<h2>Log directories</h2>{}", a_table("Log directories", columns, rows)));
+    main.push(integrity(&cached.report.snapshot));
     main.extend(only_visible(state, &cached.report.snapshot));
     main.push(taken(&cached));
     Ok(Page::live("Brokers", main))
+}
+
+/// The scrub and the repairs of each broker.
+fn integrity(snapshot: &ClusterSnapshot) -> Html {
+    let rows = snapshot.cluster.nodes.iter().map(|node| {
+        let repairs =
+            snapshot.repairs_of(node.id).map(|all| if all.is_empty() { "none".to_owned() } else { all.join(", ") });
+        let [scrub, repairs] =
+            [snapshot.scrub_of(node.id), repairs].map(|text| html!("{}", text.as_deref().unwrap_or("?")));
+        [html!("broker {}", node.id.0), scrub, repairs]
+    });
+    let columns = [(Column::Name, "Broker"), (Column::Fact, "Scrub"), (Column::Fact, "Repairs since startup")];
+    html!("<h2>Log integrity</h2>{}", a_table("Log integrity", columns, rows))
 }
 
 fn size(bytes: Option<i64>) -> Html {

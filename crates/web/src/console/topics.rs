@@ -33,7 +33,9 @@ fn state(snapshot: &ClusterSnapshot, health: Health, topic: &str, partitions: &[
     let is_silent = partitions.iter().any(|one| brokers.has_silent_replicas(one));
     let is_full = partitions.iter().any(|one| !brokers.on_full_disks(topic, one).is_empty());
     let is_unseen = partitions.iter().flat_map(|one| &one.isr).any(|id| brokers.dirs(*id).is_empty());
+    let is_damaged = partitions.iter().any(|one| snapshot.has_log_fault(topic, one));
     match health {
+        Health::Good | Health::Moving if is_damaged => state_of("risk", "▲ corrupt or missing files"),
         Health::Good | Health::Moving if is_silent => state_of("risk", "▲ replicas unreachable"),
         Health::Good | Health::Moving if is_full => state_of("risk", "▲ disk full"),
         Health::Good if is_unseen => state_of("risk", "? in sync, disk status unknown"),
@@ -54,7 +56,9 @@ pub(super) async fn list(of: &Arc<State>, request: &Request) -> Result<Page, Fai
     let mut topics = snapshot.topics.iter().filter(|topic| topic.name.contains(list.filter)).collect::<Vec<_>>();
     let is_at_risk = |topic: &Topic| {
         let is_full = |one: &Partition| !snapshot.brokers.on_full_disks(&topic.name, one).is_empty();
-        topic.partitions.iter().any(|one| snapshot.brokers.has_silent_replicas(one) || is_full(one))
+        topic.partitions.iter().any(|one| {
+            snapshot.brokers.has_silent_replicas(one) || is_full(one) || snapshot.has_log_fault(&topic.name, one)
+        })
     };
     // Those with problems first, and Kafka's own last.
     topics.sort_by_cached_key(|topic| {
@@ -167,6 +171,8 @@ pub(super) async fn page(visit: &Visit) -> Result<Page, Failure> {
     ];
     let set = described.configs.iter().collect::<Vec<_>>();
     let forms = [("write", "Produce a record"), ("change", "Edit topic"), ("delete", "Delete topic")];
+    let forms =
+        snapshot.has_lost_offsets(name).then_some(("discard-lost", "Discard lost offsets")).into_iter().chain(forms);
     let forms = forms.map(|(path, text)| action(of, &format!("/console/topic/{path}"), &[("name", name)], text));
     let (chart, newest, retention) = tokio::join!(
         charts::written(of, &admin, &described, visit.request.get("last") == "day"),

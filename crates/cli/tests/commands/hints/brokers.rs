@@ -111,7 +111,8 @@ fn the_hint_for_a_storage_error_leads_to_its_cause() {
     server.restart_with("");
     let shell = &server.shell;
     for command in ["produce orders", "consume orders"] {
-        let said = shell.fails_with(&format!("{command} --timeout 1"), "shows which disk or remote storage is failing");
+        let said =
+            shell.fails_with(&format!("{command} --timeout 1"), "shows which disk, log or remote storage is failing");
         let words = eventually(|| Some(shell.follow(&said, "cluster describe").split('"').nth(1)?.to_owned()));
         let log = shell.read("log");
         assert!(log.lines().any(|line| line.contains(&words) && line.contains(obstacle.to_str().unwrap())), "{log}");

@@ -1,6 +1,6 @@
 //! Whether node 1 can stop, with various faults.
 
-use protocol::status::{ConnectStage, DirectoryFault, KeyStoreCheck, LogFaultKind, PendingCertificate};
+use protocol::status::{ConnectStage, DirectoryFault, KeyStoreCheck, LogFaultKind, PendingCertificate, RepairState};
 
 use super::*;
 use crate::cluster::{
@@ -159,6 +159,26 @@ fn records_at_risk_are_warnings_but_inaccessible_files_block() {
     assert_eq!(lost.warnings, [StopWarning::OwnFiles(FileFault::LostDir("/data".to_owned()))]);
     let blocker = Blocker::OwnFiles(FileFault::InaccessibleLog(partition()));
     assert_eq!(after(|cluster| cluster.fail_log(1, "a", LogFaultKind::Inaccessible)), Err(vec![blocker]));
+}
+
+#[test]
+fn a_repair_blocks_the_stop_only_of_its_last_source() {
+    let with_holes = |holes: &[(i32, i64, RepairState)]| {
+        let mut cluster = cluster(&[1, 2, 3], 2);
+        (1..=3).for_each(|id| _ = cluster.status(id));
+        holes.iter().for_each(|(id, first, state)| cluster.add_hole(*id, "a", *first..first + 4, state.clone()));
+        can_stop(&cluster, NODE).map(|impact| impact.warnings)
+    };
+    let (repairing, blocked) =
+        (|id, first| (id, first, RepairState::Repairing), Err(vec![Blocker::RepairsInProgress(vec![partition()])]));
+    assert_eq!(with_holes(&[repairing(2, 0)]), Ok(vec![]), "3 is intact");
+    assert_eq!(with_holes(&[repairing(2, 0), repairing(3, 4)]), Ok(vec![]), "they repair each other");
+    assert_eq!(with_holes(&[repairing(2, 0), repairing(3, 3)]), blocked);
+    assert_eq!(with_holes(&[repairing(1, 8), repairing(2, 0), repairing(3, 0)]), blocked, "1 lacks other offsets");
+    assert_eq!(with_holes(&[repairing(1, 0), repairing(2, 0), repairing(3, 0)]), Ok(vec![]), "1 lacks them too");
+    assert_eq!(with_holes(&[(2, 0, RepairState::Lost), (3, 0, RepairState::Lost)]), Ok(vec![]));
+    let warning = StopWarning::LastIntactReplica { partitions: vec![partition()], is_certain: true };
+    assert_eq!(with_holes(&[(2, 0, RepairState::NeedsSpace), (3, 0, RepairState::NeedsSpace)]), Ok(vec![warning]));
 }
 
 #[test]

@@ -1,239 +1,196 @@
-//! Replicas that are in sync, but have corrupt records or have lost their files.
+//! Replicas with corrupt or missing records. Brokers repair these themselves, so most remedies only unblock a repair.
 
 use client::cluster::Partition;
-use metadata::topic_name::has_state_of_brokers;
 use protocol::{
     sorted::SortedMap,
-    status::{LogFault, LogFaultKind},
-    types::{BrokerId, TopicPartition},
+    status::{LogFault, LogFaultKind, RepairState},
+    types::BrokerId,
 };
 
 use super::{Detail, Problem, Remedy, Severity, distinct};
-use crate::cluster::{ClusterSnapshot, log_faults::partition_of};
+use crate::cluster::{ClusterSnapshot, DiscardObstacle, holes::discard_obstacle};
 
-/// The faulty logs of one broker that have the same remedy.
+/// Faulty logs that are in the same condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogProblem {
-    pub broker: BrokerId,
-    pub faults: Vec<LogFault>,
-    /// Whether the broker has more faulty logs than it lists.
+    pub condition: LogCondition,
+    pub faults: Vec<(BrokerId, LogFault)>,
+    /// Whether a broker has more faulty logs than it lists.
     pub has_more: bool,
-    pub impacts: Vec<ReadImpact>,
+    /// Whether a leader is affected, and no repair is in progress.
+    pub blocks_consumers: bool,
 }
 
-/// What a fault in the leader's log means for consumers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ReadImpact {
-    MayFailLogDir,
-    Blocked,
-    OldestSkipped,
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LogCondition {
+    /// No copy is left. Each topic is a problem of its own, because it needs its own command.
+    Lost {
+        topic: String,
+        obstacle: Option<DiscardObstacle>,
+    },
+    Waiting {
+        brokers: Vec<BrokerId>,
+        remote_store: bool,
+    },
+    NeedsSpace,
+    /// The broker runs a release that does not repair its logs.
+    Unsupported,
+    /// The log itself may be intact.
+    Inaccessible,
+    Repairing,
+    Unknown,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogRemedy {
-    FixFileAccess,
-    /// This other broker may have the records, but has not checked its logs yet.
-    AwaitCheck(BrokerId),
-    /// This other broker may have the records, but cannot open its files.
-    UnblockReplica(BrokerId),
-    /// Replicate the logs again. The broker has the only copy of `save_first`, and perhaps of more.
-    Resync {
-        broker: BrokerId,
-        save_first: Vec<TopicPartition>,
-        has_more: bool,
-    },
-    CancelReassignment {
-        intact: BrokerId,
-    },
-    /// `replicas` is the new assignment, which starts with the intact replica.
-    ElectIntact {
-        intact: BrokerId,
-        partition: TopicPartition,
-        replicas: Vec<BrokerId>,
-    },
-    /// Consumers read from the leader, whose segments may start at other offsets.
-    FixLeaderFirst,
-    /// The whole log exists only as open files.
-    ExportLog(TopicPartition),
-    /// Only the active segment, which starts at `from`, is still open.
-    ExportActiveSegment {
-        partition: TopicPartition,
-        from: i64,
-        has_other_replicas: bool,
-    },
-    ServeFromRemoteStorage {
+    AwaitRepair,
+    /// These brokers may have the records, but are down.
+    StartSources(Vec<BrokerId>),
+    /// These brokers may have the records, but do not provide them although they are running.
+    CheckSources(Vec<BrokerId>),
+    RestoreRemoteStorage,
+    FreeSpace(Vec<BrokerId>),
+    DiscardLost {
         topic: String,
+        partitions: Vec<i32>,
     },
-    /// No in-sync replica is known to be intact.
-    RestoreOrDiscard {
-        partition: TopicPartition,
-        others: Option<OtherReplicas>,
-        discard: Discard,
-    },
+    ClearObstacle(DiscardObstacle),
+    UpgradeBrokers(Vec<BrokerId>),
+    FixFileAccess,
 }
 
-/// How other replicas might still provide the records.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OtherReplicas {
-    Start,
-    /// A follower could fetch a deleted segment, which takes the log directory offline.
-    StartAfterRestart,
-    BringInSync,
-    /// All are in sync, and may lack different records.
-    Elect,
-}
-
-/// How to give up the affected records.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Discard {
-    /// The topic holds coordinator state.
-    Impossible,
-    Trim {
-        before: i64,
-    },
-    DeleteStartMarker,
-    Restart,
-    SeekConsumers {
-        to: i64,
-    },
-}
-
-/// Where an intact copy of a faulty log is. A case with the index of a fault forms a problem of its own, because its
-/// remedy is specific to that log.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Case {
-    NoIntactReplica(usize),
-    OtherUnchecked(BrokerId),
-    OtherInaccessible(BrokerId),
-    /// This broker has the records, but a new copy could come from another faulty replica.
-    IntactFollower(usize, BrokerId),
-    IntactSource,
-    /// The log itself may be intact.
-    Inaccessible,
-    Unknown,
-}
-
-/// One problem for each broker and case.
+/// One problem for each condition, across all brokers.
 pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     let statuses = snapshot.statuses();
-    let mut cases = SortedMap::<(Case, BrokerId), Vec<(&LogFault, &Partition)>>::new();
-    for id in statuses.ids() {
-        // The problem of a lost directory covers its deleted logs.
-        let faults = statuses.log_faults(id).iter().filter(|fault| !fault.is_deleted() || !statuses.has_lost_dir(id));
-        for (index, fault) in faults.enumerate() {
-            let Some((_, partition)) = snapshot.find_partition(&fault.topic, fault.partition) else { continue };
-            cases.entry((classify(snapshot, id, index, fault, partition), id)).or_default().push((fault, partition));
+    let mut groups = SortedMap::<LogCondition, Vec<(BrokerId, &LogFault, &Partition)>>::new();
+    // The problem of a lost directory covers its deleted logs.
+    for (id, fault) in statuses.all_log_faults().filter(|(id, it)| !it.is_deleted() || !statuses.has_lost_dir(*id)) {
+        if let Some((_, partition)) = snapshot.find_partition(&fault.topic, fault.partition) {
+            groups.entry(condition(snapshot, fault, partition)).or_default().push((id, fault, partition));
         }
     }
-    let only_copies = |broker: BrokerId| {
-        let only = cases.iter().filter(|((case, id), _)| {
-            *id == broker && !matches!(case, Case::IntactFollower(..) | Case::IntactSource | Case::Inaccessible)
-        });
-        only.flat_map(|(_, logs)| logs).map(|(fault, _)| partition_of(fault)).collect()
-    };
-    let problems = cases.iter().map(|(&(case, broker), logs)| {
-        let has_more = statuses.logs(broker).is_some_and(|check| check.faults.omitted > 0);
-        let (first, partition) = logs[0];
-        let remedy = match case {
-            Case::IntactSource => Remedy::Log(LogRemedy::Resync { broker, save_first: only_copies(broker), has_more }),
-            Case::IntactFollower(_, intact) => Remedy::Log(elect_intact(snapshot, intact, first, partition)),
-            Case::OtherUnchecked(other) => Remedy::Log(LogRemedy::AwaitCheck(other)),
-            Case::OtherInaccessible(other) => Remedy::Log(LogRemedy::UnblockReplica(other)),
-            Case::NoIntactReplica(_) | Case::Inaccessible | Case::Unknown => {
-                salvage(snapshot, broker, first, partition)
-            }
-        };
-        let led = logs.iter().filter(|(_, partition)| partition.leader == Some(broker));
-        let impacts = distinct(led.filter_map(|(fault, _)| read_impact(fault.kind)));
-        let severity = if impacts.is_empty() { Severity::AtRisk } else { Severity::Stopped };
-        let faults = logs.iter().map(|&(fault, _)| fault.clone()).collect();
-        Problem::new(severity, Detail::Log(LogProblem { broker, faults, has_more, impacts }), [remedy])
+    let problems = groups.into_iter().map(|(condition, logs)| {
+        let brokers = distinct(logs.iter().map(|(id, ..)| *id));
+        let has_more = brokers.iter().any(|id| statuses.logs(*id).is_some_and(|check| check.faults.omitted > 0));
+        let is_stuck =
+            !matches!(condition, LogCondition::Repairing | LogCondition::Inaccessible | LogCondition::Unknown);
+        // An older release still serves a deleted segment from its open file.
+        let blocks_consumers =
+            is_stuck && logs.iter().any(|(id, fault, partition)| partition.leader == Some(*id) && !fault.is_deleted());
+        let severity = if blocks_consumers { Severity::Stopped } else { Severity::AtRisk };
+        let faults = logs.into_iter().map(|(id, fault, _)| (id, fault.clone())).collect();
+        let problem = LogProblem { condition, faults, has_more, blocks_consumers };
+        let remedies = remedies(snapshot, &problem, brokers);
+        Problem::new(severity, Detail::Log(problem), remedies)
     });
     problems.collect()
 }
 
-fn classify(snapshot: &ClusterSnapshot, id: BrokerId, index: usize, fault: &LogFault, partition: &Partition) -> Case {
-    let statuses = snapshot.statuses();
-    // `None` if that replica is faulty, or its broker does not tell.
-    let is_checked = |other: BrokerId| {
-        let is_faulty =
-            statuses.omits_log_faults(other) || statuses.has_log_fault(other, &fault.topic, fault.partition);
-        statuses.logs(other).filter(|_| !is_faulty).map(|check| check.is_complete)
+fn condition(snapshot: &ClusterSnapshot, fault: &LogFault, partition: &Partition) -> LogCondition {
+    match (fault.kind, fault.repair.as_ref().map(|repair| repair.state.clone())) {
+        (LogFaultKind::Inaccessible, _) => LogCondition::Inaccessible,
+        (LogFaultKind::Unknown, _) | (_, Some(RepairState::Unknown)) => LogCondition::Unknown,
+        (_, None) => LogCondition::Unsupported,
+        (_, Some(RepairState::Repairing)) => LogCondition::Repairing,
+        (_, Some(RepairState::Waiting { brokers, remote_store })) => LogCondition::Waiting { brokers, remote_store },
+        (_, Some(RepairState::NeedsSpace)) => LogCondition::NeedsSpace,
+        (_, Some(RepairState::Lost)) => {
+            let obstacle = discard_obstacle(snapshot.statuses(), &fault.topic, partition);
+            LogCondition::Lost { topic: fault.topic.clone(), obstacle }
+        }
+    }
+}
+
+fn remedies(snapshot: &ClusterSnapshot, problem: &LogProblem, affected: Vec<BrokerId>) -> Vec<Remedy> {
+    let remedy = match &problem.condition {
+        LogCondition::Unknown => return vec![Remedy::UpgradeTools],
+        LogCondition::Waiting { brokers, remote_store } => {
+            let (up, down) = brokers.iter().partition::<Vec<BrokerId>, _>(|id| snapshot.brokers.is_up(**id));
+            let steps = [
+                (!down.is_empty()).then_some(LogRemedy::StartSources(down)),
+                (!up.is_empty()).then_some(LogRemedy::CheckSources(up)),
+                remote_store.then_some(LogRemedy::RestoreRemoteStorage),
+                Some(LogRemedy::AwaitRepair).filter(|_| brokers.is_empty() && !remote_store),
+            ];
+            return steps.into_iter().flatten().map(Remedy::Log).collect();
+        }
+        LogCondition::Lost { obstacle: Some(obstacle), .. } => LogRemedy::ClearObstacle(obstacle.clone()),
+        LogCondition::Lost { topic, obstacle: None } => {
+            let partitions = distinct(problem.faults.iter().map(|(_, fault)| fault.partition));
+            LogRemedy::DiscardLost { topic: topic.clone(), partitions }
+        }
+        LogCondition::NeedsSpace => LogRemedy::FreeSpace(affected),
+        LogCondition::Unsupported => LogRemedy::UpgradeBrokers(affected),
+        LogCondition::Inaccessible => LogRemedy::FixFileAccess,
+        LogCondition::Repairing => LogRemedy::AwaitRepair,
     };
-    let is_intact = |other: &BrokerId| is_checked(*other) == Some(true);
-    let inaccessible = LogFault { kind: LogFaultKind::Inaccessible, ..fault.clone() };
-    let is_inaccessible =
-        |other: &&BrokerId| !fault.is_deleted() && statuses.log_faults(**other).contains(&inaccessible);
-    let has_intact_leaders = partition.leader.iter().chain(partition.replicas.first()).all(is_intact);
-    // A lagging replica may never catch up with this leader, and `can-stop` would wait for it.
-    let blocks_follower = partition.leader == Some(id) && partition.isr.len() < partition.replicas.len();
-    let is_only_fault = !blocks_follower && partition.isr.iter().all(|other| *other == id || is_intact(other));
-    let adding = snapshot.brokers.moves_to(&fault.topic, fault.partition);
-    let intact = partition.isr.iter().copied().filter(is_intact).min_by_key(|other| adding.contains(other));
-    match (intact, partition.isr.iter().find(|other| is_checked(**other) == Some(false))) {
-        _ if fault.kind == LogFaultKind::Inaccessible => Case::Inaccessible,
-        _ if fault.kind == LogFaultKind::Unknown => Case::Unknown,
-        (Some(_), _) if is_only_fault || has_intact_leaders => Case::IntactSource,
-        (None, _) if let Some(other) = partition.replicas.iter().find(is_inaccessible) => {
-            Case::OtherInaccessible(*other)
-        }
-        (_, Some(unchecked)) => Case::OtherUnchecked(*unchecked),
-        (Some(intact), None) => Case::IntactFollower(index, intact),
-        (None, None) => Case::NoIntactReplica(index),
-    }
+    vec![Remedy::Log(remedy)]
 }
 
-fn read_impact(kind: LogFaultKind) -> Option<ReadImpact> {
-    match kind {
-        LogFaultKind::Corrupt { .. } => Some(ReadImpact::Blocked),
-        LogFaultKind::Missing { is_skipped: true, .. } => Some(ReadImpact::OldestSkipped),
-        LogFaultKind::Missing { .. } => Some(ReadImpact::MayFailLogDir),
-        LogFaultKind::Deleted { .. } | LogFaultKind::Inaccessible | LogFaultKind::Unknown => None,
-    }
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::fixtures::{CORRUPT, ids, snapshot};
 
-/// Followers fetch only from the leader, so the intact replica has to lead before any other is rebuilt.
-fn elect_intact(snapshot: &ClusterSnapshot, intact: BrokerId, fault: &LogFault, partition: &Partition) -> LogRemedy {
-    let adding = snapshot.brokers.moves_to(&fault.topic, fault.partition);
-    // Cancelling deletes the new replicas.
-    if !adding.is_empty() && !adding.contains(&intact) {
-        return LogRemedy::CancelReassignment { intact };
+    /// Broker 1 leads `t-0` and has a hole in this state.
+    fn with_hole(down: &[i32], state: RepairState) -> ClusterSnapshot {
+        let mut cluster = snapshot(down, &[("t", &[(1, &[1, 2, 3])])]);
+        (1..=3).filter(|id| !down.contains(id)).for_each(|id| _ = cluster.status(id));
+        cluster.add_hole(1, "t", 5..9, state);
+        cluster
     }
-    let others = partition.replicas.iter().copied().filter(|other| *other != intact);
-    let replicas = [intact].into_iter().chain(others).collect();
-    LogRemedy::ElectIntact { intact, partition: partition_of(fault), replicas }
-}
 
-/// The remedy that does not rely on an intact in-sync replica.
-fn salvage(snapshot: &ClusterSnapshot, id: BrokerId, fault: &LogFault, state: &Partition) -> Remedy {
-    use LogFaultKind::{Corrupt, Deleted, Inaccessible, Missing, Unknown};
-    let (partition, has_other_replicas) = (partition_of(fault), state.replicas.len() > 1);
-    Remedy::Log(match fault.kind {
-        Unknown => return Remedy::UpgradeTools,
-        Inaccessible => LogRemedy::FixFileAccess,
-        Deleted { .. } if state.leader != Some(id) => LogRemedy::FixLeaderFirst,
-        Deleted { open_from: None } => LogRemedy::ExportLog(partition),
-        Deleted { open_from: Some(from) } => LogRemedy::ExportActiveSegment { partition, from, has_other_replicas },
-        Corrupt { is_copied: true, .. } | Missing { is_copied: true, .. } => {
-            LogRemedy::ServeFromRemoteStorage { topic: partition.topic }
-        }
-        Corrupt { end, .. } | Missing { end, .. } => {
-            let others = match fault.kind {
-                _ if state.isr.len() >= state.replicas.len() => OtherReplicas::Elect,
-                Missing { is_skipped: true, .. } => OtherReplicas::Start,
-                Missing { .. } => OtherReplicas::StartAfterRestart,
-                _ => OtherReplicas::BringInSync,
-            };
-            let is_internal = has_state_of_brokers(&fault.topic);
-            let can_delete = snapshot.topic_settings.get(&fault.topic).is_none_or(|settings| settings.can_delete);
-            let discard = match fault.kind {
-                _ if can_delete && !is_internal => Discard::Trim { before: end },
-                Missing { is_skipped: true, .. } => Discard::DeleteStartMarker,
-                Missing { .. } => Discard::Restart,
-                _ if is_internal => Discard::Impossible,
-                _ => Discard::SeekConsumers { to: end },
-            };
-            LogRemedy::RestoreOrDiscard { partition, others: has_other_replicas.then_some(others), discard }
-        }
-    })
+    fn diagnosis(cluster: &ClusterSnapshot) -> (Severity, Vec<Remedy>) {
+        let first = problems(cluster).remove(0);
+        (first.severity, first.remedies)
+    }
+
+    #[test]
+    fn only_a_stuck_repair_stops_consumers() {
+        let repairing = with_hole(&[], RepairState::Repairing);
+        assert_eq!(diagnosis(&repairing), (Severity::AtRisk, vec![Remedy::Log(LogRemedy::AwaitRepair)]));
+        let waiting = with_hole(&[3], RepairState::Waiting { brokers: ids(&[2, 3]), remote_store: true });
+        let steps =
+            [LogRemedy::StartSources(ids(&[3])), LogRemedy::CheckSources(ids(&[2])), LogRemedy::RestoreRemoteStorage];
+        assert_eq!(diagnosis(&waiting), (Severity::Stopped, steps.map(Remedy::Log).to_vec()));
+    }
+
+    #[test]
+    fn offsets_that_all_replicas_have_lost_are_one_problem_with_one_command() {
+        let mut cluster = with_hole(&[], RepairState::Lost);
+        (2..=3).for_each(|id| cluster.add_hole(id, "t", 5..9, RepairState::Lost));
+        let [problem] = &problems(&cluster)[..] else { panic!("{:?}", problems(&cluster)) };
+        let text = problem.text();
+        assert_eq!(text.why.to_string(), "t-0 lacks offsets 5-8 on brokers 1, 2 and 3");
+        assert!(text.helps.to_string().contains("`milena topic discard-lost -p 0 t`"), "{}", text.helps);
+    }
+
+    #[test]
+    fn discarding_is_not_offered_while_a_replica_may_have_the_records() {
+        let obstacle = |change: fn(&mut ClusterSnapshot)| {
+            let mut cluster = with_hole(&[], RepairState::Lost);
+            change(&mut cluster);
+            assert!(problems(&cluster).iter().all(|problem| !problem.text().helps.to_string().contains("discard-")));
+            match &diagnosis(&cluster).1[..] {
+                [Remedy::Log(LogRemedy::ClearObstacle(obstacle))] => obstacle.clone(),
+                other => panic!("{other:?}"),
+            }
+        };
+        use DiscardObstacle::{NoResponse, StillChecking, Unfinished, Unreadable, Unsupported};
+        const ID: BrokerId = BrokerId(2);
+        assert_eq!(obstacle(|it| _ = it.brokers.statuses.0.remove(&ID)), NoResponse(ID));
+        assert_eq!(obstacle(|it| it.status(2).logs = None), Unsupported(ID));
+        assert_eq!(obstacle(|it| it.status(2).logs.as_mut().unwrap().repairs = None), Unsupported(ID));
+        assert_eq!(obstacle(|it| it.status(2).logs.as_mut().unwrap().is_complete = false), StillChecking(ID));
+        assert_eq!(obstacle(|it| it.fail_log(2, "t", LogFaultKind::Inaccessible)), Unreadable(ID));
+        let unfinished = obstacle(|it| it.add_hole(2, "t", 5..9, RepairState::Repairing));
+        assert_eq!(unfinished, Unfinished(ID, RepairState::Repairing));
+    }
+
+    #[test]
+    fn the_only_remedy_for_an_older_broker_is_an_upgrade() {
+        let mut cluster = snapshot(&[], &[("t", &[(1, &[1, 2, 3])])]);
+        cluster.fail_log(1, "t", CORRUPT);
+        assert_eq!(diagnosis(&cluster), (Severity::Stopped, vec![Remedy::Log(LogRemedy::UpgradeBrokers(ids(&[1])))]));
+    }
 }

@@ -13,7 +13,7 @@ use protocol::{
 use super::*;
 use crate::cluster::{
     Brokers, Fact, Missing, MissingReason, SlowGroup, TopicSettings,
-    fixtures::{CORRUPT, NOW, SETTINGS, dir_with, ids, snapshot},
+    fixtures::{NOW, SETTINGS, dir_with, ids, snapshot},
     health::unhealthy,
 };
 
@@ -303,29 +303,4 @@ fn inodes_are_not_shown_as_bytes() {
     snapshot.fail_directory(1, DirectoryFault::LowInodes { dir: "/data".to_owned(), free: 3 });
     let why = problems(&snapshot)[0].text().why.to_string();
     assert!(why.starts_with("/data on broker 1 has 3 free inodes left") && !why.contains("KiB"), "{why}");
-}
-
-#[test]
-fn records_are_neither_given_up_nor_copied_again_while_their_other_replica_is_unchecked() {
-    let helps = |topic: &str, is_other_corrupt: bool, is_other_checked: bool| {
-        let mut snapshot = snapshot(&[], &[(topic, &[(2, &[1, 2])])]);
-        snapshot.fail_log(1, topic, CORRUPT);
-        snapshot.status(2).logs.as_mut().unwrap().is_complete = is_other_checked;
-        if is_other_corrupt {
-            snapshot.fail_log(2, topic, CORRUPT);
-        }
-        problems(&snapshot)
-            .into_iter()
-            .find(|problem| problem.kind() == Kind::RecordsDamaged)
-            .unwrap()
-            .text()
-            .helps
-            .to_string()
-    };
-    assert!(helps("t", false, true).contains("replica is intact"));
-    let unchecked = helps("t", false, false);
-    assert!(unchecked.contains("broker 2 may have these records") && !unchecked.contains('`'), "{unchecked}");
-    assert!(helps("t", true, false).contains("topic trim"));
-    let internal = helps("__consumer_offsets", true, true);
-    assert!(internal.contains("These records cannot be discarded") && !internal.contains("topic trim"), "{internal}");
 }

@@ -104,6 +104,11 @@ impl fmt::Display for Blocker {
                 "it cannot open the log of {partition}, and an unclean leader election would lose its records. Set \
                  unclean.leader.election.enable=false for the topic until the replica is back"
             ),
+            Self::RepairsInProgress(partitions) => write!(
+                f,
+                "it may have the only intact copy of records that another broker is still repairing in {}",
+                list(partitions, LISTED_MAX)
+            ),
             Self::QuorumMajority => {
                 f.write_str("the controllers would lose their majority, because another controller is down or lagging")
             }
@@ -135,8 +140,8 @@ impl fmt::Display for StopWarning {
             ),
             Self::LastIntactReplica { partitions, is_certain } => write!(
                 f,
-                "The node {} the only intact in-sync replica of {}. Keep its disk. While another broker is the leader, \
-                 consumers may miss records or get stuck. {SEE_DESCRIBE}",
+                "The node {} the only intact copy of some records in {}. Keep its disk. While it is down, consumers \
+                 cannot read these records. {SEE_DESCRIBE}",
                 if *is_certain { "has" } else { "may have" },
                 list(partitions, AT_RISK_LISTED_MAX)
             ),

@@ -4,16 +4,20 @@ use std::fmt;
 
 use client::escape::operands;
 use protocol::{
-    status::{LogFault, LogFaultKind},
-    types::{BrokerId, TopicPartition},
+    sorted::{SortedMap, SortedSet},
+    status::{LogFault, LogFaultKind, RepairState, RepairStatus},
+    types::BrokerId,
 };
 
-use super::{UNKNOWN_FAULT, counted, name, partitions, when};
-use crate::cluster::{
-    Sentence,
-    log_faults::{NewLeaderWarning, Unverified, partition_of},
-    problems::logs::{Discard, LogProblem, LogRemedy, OtherReplicas, ReadImpact},
-    sentence::say,
+use super::{UNKNOWN_FAULT, counted, name, partitions, topics_of, verb, when};
+use crate::{
+    cluster::{
+        DiscardObstacle, Part, Sentence,
+        log_faults::{NewLeaderWarning, Unverified, partition_of},
+        problems::logs::{LogCondition, LogProblem, LogRemedy},
+        sentence::say,
+    },
+    human,
 };
 
 /// How many logs a problem lists.
@@ -21,164 +25,117 @@ const LISTED_MAX: usize = 3;
 
 pub(crate) const SEE_DESCRIBE: &str = "run `milena cluster describe` for details";
 
-pub(super) fn describe(LogProblem { broker, faults, has_more, impacts }: &LogProblem) -> (Sentence, Sentence) {
-    let is_inaccessible = faults.iter().all(|fault| fault.kind == LogFaultKind::Inaccessible);
-    let lacks = if is_inaccessible { " cannot open files of " } else { " has corrupt or missing records in " };
-    let impacts = impacts.iter().map(|impact| match impact {
-        ReadImpact::MayFailLogDir => say!["reading a deleted segment may take the whole log directory offline"],
-        ReadImpact::Blocked => say!["consumers cannot read past corrupt records"],
-        ReadImpact::OldestSkipped => say!["consumers skip the oldest records"],
-    });
-    let what = say![*broker, lacks, when(*has_more, "at least "), partitions(faults.len())]
-        .then_if(
-            is_inaccessible,
-            "when it needs those files, the whole log directory will go offline and the broker may shut down",
-        )
-        .then(impacts.collect::<Sentence>());
-    let why = faults.iter().take(LISTED_MAX).map(fault).collect::<Sentence>();
-    (what, why.then_if(faults.len() > LISTED_MAX, "the server log lists the other partitions"))
+pub(super) fn describe(
+    LogProblem { condition, faults, has_more, blocks_consumers }: &LogProblem,
+) -> (Sentence, Sentence) {
+    let brokers = faults.iter().map(|(id, _)| *id).collect::<SortedSet<_>>().into_iter().collect::<Vec<_>>();
+    let count = faults.iter().map(|(_, fault)| partition_of(fault)).collect::<SortedSet<_>>().len();
+    let topics = topics_of(faults.iter().map(|(_, fault)| fault.topic.as_str()));
+    let logs = say![when(*has_more, "at least "), partitions(count), " of ", topics];
+    let records = say!["corrupt or missing records in ", logs.clone()];
+    let (is, has) = (verb(&brokers, " is", " are"), verb(&brokers, " has ", " have "));
+    let what = match condition {
+        LogCondition::Repairing => say![brokers, is, " repairing ", records],
+        LogCondition::Waiting { brokers: sources, remote_store } => {
+            say![brokers, is, " waiting for ", awaited(sources, *remote_store), " to repair ", records]
+        }
+        LogCondition::NeedsSpace => say![brokers, is, " waiting for disk space to repair ", records],
+        LogCondition::Lost { obstacle: None, .. } => say!["no intact copy is left of some records in ", logs],
+        LogCondition::Lost { .. } => say![brokers, " found no intact copy of some records in ", logs],
+        LogCondition::Unsupported | LogCondition::Unknown => say![brokers, has, records],
+        LogCondition::Inaccessible => say![brokers, " cannot open files in ", logs]
+            .then("when a broker needs those files, the whole log directory will go offline and it may shut down"),
+    };
+    let mut alike = SortedMap::<_, Vec<BrokerId>>::new();
+    for (id, fault) in faults {
+        alike.entry((partition_of(fault), effect(fault))).or_default().push(*id);
+    }
+    let why = alike
+        .iter()
+        .take(LISTED_MAX)
+        .map(|((log, effect), ids)| say![name(&log.to_string()), format!(" {effect} on "), ids]);
+    let why = why.collect::<Sentence>().then_if(alike.len() > LISTED_MAX, "the JSON output lists all affected logs");
+    (what.then_if(*blocks_consumers, "consumers cannot read these records"), why)
 }
 
-fn fault(fault: &LogFault) -> Sentence {
-    let log = name(&partition_of(fault).to_string());
-    let between = |first: i64, end: i64| format!(" between offsets {first} and {}", end.saturating_sub(1));
-    match fault.kind {
-        LogFaultKind::Corrupt { first, end, .. } => say![log, " is corrupt", between(first, end)],
-        LogFaultKind::Missing { first, end, .. } => say!["segments of ", log, between(first, end), " were deleted"],
-        LogFaultKind::Deleted { .. } => say!["the files of ", log, " were deleted"],
-        LogFaultKind::Inaccessible => say!["the directory of ", log, " or a file in it exists but cannot be opened"],
-        LogFaultKind::Unknown => say![log, " has ", UNKNOWN_FAULT],
+fn awaited(brokers: &[BrokerId], remote_store: bool) -> Sentence {
+    match (brokers.to_vec(), remote_store) {
+        (none, true) if none.is_empty() => say!["remote storage"],
+        (none, false) if none.is_empty() => say!["another replica"],
+        (brokers, _) => say![brokers, when(remote_store, " or remote storage")],
+    }
+}
+
+/// What follows the name of the log.
+fn effect(fault: &LogFault) -> String {
+    match (fault.kind, &fault.repair) {
+        (LogFaultKind::Inaccessible, _) => "has a file or directory that exists but cannot be opened".to_owned(),
+        (LogFaultKind::Unknown, _) => format!("has {UNKNOWN_FAULT}"),
+        (_, Some(RepairStatus { holes, .. })) if !holes.items.is_empty() => {
+            let shown = &holes.items[..holes.items.len().min(LISTED_MAX)];
+            match holes.total() - shown.len() {
+                0 => format!("lacks {}", human::offsets(shown)),
+                more => format!("lacks {} and {}", human::offsets(shown), counted(more, "more range")),
+            }
+        }
+        (LogFaultKind::Corrupt { first, end, .. } | LogFaultKind::Missing { first, end, .. }, _) => {
+            format!("lacks {}", human::offsets(std::slice::from_ref(&(first..end))))
+        }
+        (LogFaultKind::Deleted { .. }, _) => "has lost its files".to_owned(),
     }
 }
 
 pub(super) fn advise(remedy: &LogRemedy) -> Sentence {
-    const ONLY_OPEN: &str = "do not stop the broker: its open files may be the only remaining copy of";
-    const HAS_INTACT: &str = "has an intact replica, but followers may replicate from a faulty one";
     match remedy {
+        LogRemedy::AwaitRepair => say!["no action is required. If this happens repeatedly, check the disk"],
+        LogRemedy::StartSources(ids) => say!["start ", ids, ", which may have the records"].then(
+            "if a broker is permanently lost, remove it from these partitions with `milena topic replicas TOPIC -p N \
+             --brokers IDS`",
+        ),
+        LogRemedy::CheckSources(ids) => {
+            say![ids, " may have the records, but", verb(ids, " has", " have"), " not provided them"].then(
+                "if this persists, check the server logs. Apache Kafka requires READ on the topic from other brokers",
+            )
+        }
+        LogRemedy::RestoreRemoteStorage => {
+            say!["restore access to remote storage, which may have the records. The server log has the error"]
+        }
+        LogRemedy::FreeSpace(ids) => say!["add or free disk space on ", ids]
+            .then("do not delete segment files, because they would need repair too"),
+        LogRemedy::DiscardLost { topic, partitions } => {
+            let command = format!("`milena topic discard-lost -p {} {}`", human::list(partitions), operands(&[topic]));
+            say!["if you have a backup of these segments, restore it. Otherwise, accept the loss with ", command]
+        }
+        LogRemedy::ClearObstacle(obstacle) => say!["the records cannot be discarded yet: ", obstacle.to_string()],
+        LogRemedy::UpgradeBrokers(ids) => say!["upgrade ", ids, " to a release of Milena that repairs its logs"]
+            .then("first run `milena cluster can-stop ID`, which warns if stopping a broker would lose records"),
         LogRemedy::FixFileAccess => say![
             "look for \"file of an open log\" in the broker's server log, and fix the cause, such as incorrect file \
              ownership. No restart is required, unless the file system is read-only or the disk has failed"
         ],
-        LogRemedy::AwaitCheck(other) => say![format!(
-            "leave the broker running and check again shortly: broker {other} may have these records, but is still \
-             checking its logs. If this persists, check its server log"
-        )],
-        LogRemedy::UnblockReplica(other) => {
-            say![format!("broker {other} may have these records: restore access to its files first, then check again")]
-        }
-        LogRemedy::Resync { broker, save_first, has_more } => resync(*broker, save_first, *has_more),
-        LogRemedy::CancelReassignment { intact } => say![format!("broker {intact} {HAS_INTACT}")]
-            .then("the partition is being reassigned: run `milena cluster balance --stop`, then check again"),
-        LogRemedy::ElectIntact { intact, partition, replicas } => {
-            let replicas = replicas.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-            say![format!(
-                "broker {intact} {HAS_INTACT}. Make that broker the leader and check again: {}, then {}",
-                command("topic replicas", partition, &format!(" --brokers {replicas}")),
-                command("topic elect", partition, "")
-            )]
-        }
-        LogRemedy::FixLeaderFirst => {
-            say![ONLY_OPEN, " these records, and no in-sync replica is known to be intact. Fix the leader first"]
-        }
-        LogRemedy::ExportLog(partition) => say![ONLY_OPEN, " these records"].then(export(partition, "")).then(format!(
-            "then replicate the records to another broker; {} adds a replica. If the broker has closed the file, a \
-             read takes the whole log directory offline, and may stop the broker",
-            command("topic replicas", partition, " --brokers IDS")
-        )),
-        LogRemedy::ExportActiveSegment { partition, from, has_other_replicas } => {
-            let others = "do that before you start another replica, which would read earlier offsets";
-            say![format!("{ONLY_OPEN} the records from offset {from} onward")]
-                .then(export(partition, &format!(" --offset {from}")))
-                .then_if(*has_other_replicas, others)
-                .then(
-                    "reading earlier offsets takes the whole log directory offline, and may stop the broker. Once the \
-                     records are saved, stop the broker, restore the files from a backup, and start it. Deleting the \
-                     topic also clears this problem, but destroys any earlier records on other replicas, the topic's \
-                     other partitions and its remote segments",
-                )
-        }
-        LogRemedy::ServeFromRemoteStorage { topic } => say![format!(
-            "these records are in remote storage, and are served from there once the local segment is deleted: `milena \
-             topic alter --set local.retention.ms=MS {}`",
-            operands(&[topic])
-        )],
-        LogRemedy::RestoreOrDiscard { partition, others, discard: how } => {
-            // A backup may have caught a segment while it grew, or before compaction merged later ones into it.
-            let restore = "if a backup has the segments, stop the broker, restore them, and start it. Never replace a \
-                           file with a shorter one, or any file of a compacted topic: doing so loses intact records";
-            let others = others.map(other_replicas).unwrap_or_default();
-            say!["no in-sync replica is known to be intact"].then(others).then(restore).then(discard(partition, *how))
-        }
     }
 }
 
-/// A command for one partition, in backticks. `options` is empty, or starts with a space.
-fn command(words: &str, TopicPartition { topic, partition }: &TopicPartition, options: &str) -> String {
-    format!("`milena {words} -p {partition}{options} {}`", operands(&[topic]))
-}
-
-fn export(partition: &TopicPartition, options: &str) -> String {
-    // With read_committed, the command would stop at an open transaction.
-    let consume = command("consume", partition, &format!("{options} --output json"));
-    format!("stop the producers and save the output of {consume}, which includes aborted records")
-}
-
-fn resync(broker: BrokerId, save_first: &[TopicPartition], has_more: bool) -> Sentence {
-    let mut names = save_first.iter().take(LISTED_MAX).map(ToString::to_string).collect::<Vec<_>>();
-    if has_more || save_first.len() > LISTED_MAX {
-        names.push("any affected partition with no intact in-sync replica".to_owned());
+impl fmt::Display for DiscardObstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoResponse(id) => write!(f, "broker {id} did not respond, and may have an intact copy"),
+            Self::Unsupported(id) => write!(
+                f,
+                "broker {id} runs Apache Kafka or an older release, and may have an intact copy; upgrade it first"
+            ),
+            Self::StillChecking(id) => write!(f, "broker {id} is still checking its logs, so try again shortly"),
+            Self::Unreadable(id) => write!(f, "broker {id} cannot read its log, and may have an intact copy"),
+            Self::Unfinished(id, RepairState::Waiting { brokers, remote_store }) => {
+                let awaited = awaited(brokers, *remote_store).0.iter().map(Part::to_string).collect::<String>();
+                write!(f, "broker {id} is waiting for {awaited}, which may have an intact copy")
+            }
+            Self::Unfinished(id, RepairState::NeedsSpace) => {
+                write!(f, "broker {id} is waiting for disk space to repair its replica")
+            }
+            Self::Unfinished(id, _) => write!(f, "broker {id} is still repairing its replica, so try again shortly"),
+        }
     }
-    let save = format!(
-        "however, stopping this broker may lose its records of {}: save them first, and leave their files in place",
-        names.join(" and ")
-    );
-    say!["another replica is intact"].then_if(!names.is_empty(), save).then(format!(
-        "run `milena cluster can-stop {broker}`, stop the broker, move what is left of these partitions out of its log \
-         directories, and start it. The broker then rebuilds the replicas from their leaders. If it does not, run \
-         `milena cluster describe` for the cause"
-    ))
-}
-
-fn other_replicas(others: OtherReplicas) -> Sentence {
-    say![match others {
-        OtherReplicas::Start => {
-            "a replica that is down may have the records: start it, then check again. If that replica is new, or its \
-             log ends before this log starts, it cannot catch up until this problem is resolved"
-        }
-        OtherReplicas::StartAfterRestart => {
-            "a replica that is down may have the records. Restart this broker before you start that replica, which \
-             could otherwise fetch a deleted segment. In a compacted or tiered topic, the restart may hide the \
-             problem: make that replica the leader as soon as it is in sync, and rebuild this broker's replica"
-        }
-        OtherReplicas::BringInSync => {
-            "bring the other replicas back in sync first. A replica that is new, or whose log ends before the end of \
-             the affected range, cannot catch up until this problem is resolved"
-        }
-        OtherReplicas::Elect => "another replica may be missing different records: make it the leader to read these",
-    }]
-}
-
-fn discard(partition: &TopicPartition, how: Discard) -> Sentence {
-    let steps = match how {
-        Discard::Impossible => {
-            return say![
-                "these records cannot be discarded: the brokers store internal state in this topic, and may not be \
-                 able to load it"
-            ];
-        }
-        Discard::Trim { before } => {
-            let trim = command("topic trim", partition, &format!(" --before-offset {before}"));
-            format!("delete everything up to that offset, including intact records and remote segments: {trim}")
-        }
-        Discard::DeleteStartMarker => {
-            format!("stop the broker, delete the file `{partition}/milena.start-*`, and start it")
-        }
-        Discard::Restart => "restart the broker, then check again".to_owned(),
-        Discard::SeekConsumers { to } => {
-            format!("reset the consumers of {partition} to offset {to}; this does not repair the log")
-        }
-    };
-    say!["to accept the loss of these records, ", steps]
 }
 
 impl fmt::Display for Unverified {

@@ -247,11 +247,10 @@ async fn broker_settings(admin: &Admin, brokers: &Brokers, by: Instant) -> Resul
     }
 }
 
-/// The settings of the topics on disks that are nearly full, and of those with faulty logs.
+/// The settings of the topics on disks that are nearly full.
 async fn settings_of_crowded(admin: &Admin, brokers: &Brokers) -> Result<SortedMap<String, TopicSettings>, AdminError> {
     let replicas = brokers.dirs.values().flatten().filter(|dir| is_crowded(dir)).flat_map(|dir| &dir.replicas);
-    let faulty = brokers.statuses.all_log_faults().map(|(_, fault)| fault.topic.as_str());
-    let topics = replicas.map(|replica| replica.partition.topic.as_str()).chain(faulty).collect::<SortedSet<_>>();
+    let topics = replicas.map(|replica| replica.partition.topic.as_str()).collect::<SortedSet<_>>();
     TopicSettings::of(admin, &topics.iter().copied().collect::<Vec<_>>()).await
 }
 

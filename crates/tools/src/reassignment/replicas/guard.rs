@@ -52,7 +52,10 @@ pub enum ReplicasGuard {
     LeaderOutOfSync { broker: BrokerId, partition: i32 },
     #[error("broker {leader} cannot open the log of {partition}; {SEE_REMEDY}")]
     UnopenedLog { leader: BrokerId, partition: TopicPartition },
-    #[error("all remaining replicas of {0} would be missing records or unable to open their logs; {SEE_REMEDY}")]
+    #[error(
+        "all remaining replicas of {0} would be missing records or unable to open their logs, and a removed replica \
+         may have the only intact copy; {SEE_REMEDY}"
+    )]
     OnlyCorruptReplicasRemain(TopicPartition),
 }
 

@@ -4,11 +4,12 @@ use client::{Admin, admin::AdminError, cluster::Topic};
 use metadata::balance::{Cluster, Plan as Moves, Role};
 use protocol::{
     sorted::{SortedMap, SortedSet},
+    status::{LogFault, RepairState},
     types::{BrokerId, Timestamp, TopicPartition},
 };
 
 use super::{ReplicasGuard, ReplicasWarning, Wanted, placement::before_move};
-use crate::cluster::{Brokers, DiskTrouble, Unverified, log_faults};
+use crate::cluster::{Brokers, DiskTrouble, Unverified, holes, log_faults};
 
 /// What is wrong with a replica that may still be in the ISR, in ascending severity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,22 +24,23 @@ pub(super) type Defects = SortedMap<(i32, BrokerId), Defect>;
 #[derive(Default)]
 pub(super) struct Integrity {
     pub(super) defects: Defects,
-    faulty_logs: SortedSet<(i32, BrokerId)>,
+    faulty_logs: SortedMap<(i32, BrokerId), LogFault>,
+    /// The brokers that were queried. All others are down.
+    live: Vec<BrokerId>,
     /// Why a broker may have more faulty logs than it reports.
     unverified: SortedMap<BrokerId, Unverified>,
 }
 
 impl Integrity {
     pub(super) async fn fetch(admin: &Admin, topic: &Topic, ids: &[BrokerId]) -> Result<Self, AdminError> {
-        let mut integrity = Self::default();
+        let mut integrity = Self { live: ids.to_vec(), ..Self::default() };
         if ids.is_empty() {
             return Ok(integrity);
         }
         for &id in ids {
             let (faulty, unverified) = log_faults::of_broker(admin, id).await;
-            integrity
-                .faulty_logs
-                .extend(faulty.iter().filter(|log| log.topic == topic.name).map(|log| (log.partition, id)));
+            let of_topic = faulty.into_iter().filter(|fault| fault.topic == topic.name);
+            integrity.faulty_logs.extend(of_topic.map(|fault| ((fault.partition, id), fault)));
             integrity.unverified.extend(unverified.map(|reason| (id, reason)));
         }
         let cluster = admin.repeating(async || admin.describe_cluster().await).await?;
@@ -53,10 +55,29 @@ impl Integrity {
                 }
             }
         }
-        for replica in &integrity.faulty_logs {
+        for replica in integrity.faulty_logs.keys() {
             integrity.defects.insert(*replica, Defect::Corrupt);
         }
         Ok(integrity)
+    }
+
+    /// Whether a removed replica may have records that all remaining ones lack. A new replica prevents that: the
+    /// reassignment completes only once it has copied the whole log.
+    fn removes_last_source(&self, index: i32, from: &[BrokerId], to: &[BrokerId]) -> bool {
+        let fault_of = |id: &BrokerId| self.faulty_logs.get(&(index, *id));
+        let Some(kept) = to.iter().map(fault_of).collect::<Option<Vec<_>>>() else { return false };
+        let mut needy = kept
+            .iter()
+            .filter(|fault| !holes::is_lost(fault) && !kept.iter().any(|other| holes::are_disjoint(other, fault)));
+        needy.any(|fault| {
+            // A repair would wait forever for a broker that is permanently gone, so removing one is only a warning.
+            let is_given_up = |id: &BrokerId| match holes::repair_state(fault) {
+                Some(RepairState::Waiting { brokers, .. }) => brokers.contains(id) && !self.live.contains(id),
+                _ => false,
+            };
+            let mut removed = from.iter().filter(|id| !to.contains(id) && !is_given_up(id));
+            removed.any(|id| fault_of(id).is_none_or(|its| !holes::covers(its, fault)))
+        })
     }
 
     /// Checks what is left of each partition that loses a replica.
@@ -68,9 +89,9 @@ impl Integrity {
             for id in change.to.iter().filter(|id| self.defects.get(&(index, **id)) == Some(&Defect::FullDisk)) {
                 full.entry(*id).or_default().push(index);
             }
-            let is_faulty = |id: &BrokerId| self.faulty_logs.contains(&(index, *id));
+            let is_faulty = |id: &BrokerId| self.faulty_logs.contains_key(&(index, *id));
             let are_all_faulty = change.to.iter().all(is_faulty);
-            if are_all_faulty && !change.from.iter().all(is_faulty) {
+            if self.removes_last_source(index, &change.from, &change.to) {
                 return Err(ReplicasGuard::OnlyCorruptReplicasRemain(name.clone()));
             }
             if let Some(id) = change.to.iter().find(|id| is_faulty(id)).filter(|_| !are_all_faulty) {
@@ -118,4 +139,37 @@ pub(super) async fn check_logs_open(admin: &Admin, cluster: &Cluster, moves: &Mo
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::status::{LogFaultKind, RepairStatus};
+
+    use super::*;
+
+    /// Whether removing broker 3 is rejected, if each of these brokers has a hole of four offsets.
+    fn is_rejected(holes: &[(i32, i64)], state: &RepairState, is_live: bool) -> bool {
+        let all = [1, 2, 3].map(BrokerId);
+        let fault = |&(id, first): &(i32, i64)| {
+            let (hole, kind) = (first..first + 4, LogFaultKind::Corrupt { first, end: first + 4, is_copied: false });
+            let repair = Some(RepairStatus { state: state.clone(), holes: vec![hole].into() });
+            ((0, BrokerId(id)), LogFault { topic: "t".to_owned(), partition: 0, kind, repair })
+        };
+        let live = all[..if is_live { 3 } else { 2 }].to_vec();
+        let integrity = Integrity { faulty_logs: holes.iter().map(fault).collect(), live, ..Integrity::default() };
+        integrity.removes_last_source(0, &all, &all[..2])
+    }
+
+    #[test]
+    fn the_last_source_of_a_repair_is_removed_only_if_it_is_down_and_awaited() {
+        let repairing = &RepairState::Repairing;
+        assert!(!is_rejected(&[(1, 0)], repairing, true), "2 is intact");
+        assert!(!is_rejected(&[(1, 0), (2, 4)], repairing, true), "1 and 2 repair each other");
+        assert!(is_rejected(&[(1, 0), (2, 3)], repairing, true));
+        assert!(is_rejected(&[(1, 0), (2, 0), (3, 8)], repairing, true), "3 lacks other offsets");
+        assert!(!is_rejected(&[(1, 0), (2, 0), (3, 0)], repairing, true), "3 lacks them too");
+        assert!(!is_rejected(&[(1, 0), (2, 0)], &RepairState::Lost, true));
+        let waiting = &RepairState::Waiting { brokers: vec![BrokerId(3)], remote_store: false };
+        assert_eq!([true, false].map(|is_live| is_rejected(&[(1, 0), (2, 0)], waiting, is_live)), [true, false]);
+    }
 }

@@ -1,4 +1,4 @@
-//! Creates, changes and deletes a topic.
+//! Creates, changes and deletes a topic, and discards its lost offsets.
 
 use client::{
     admin::{ConfigResource, NewTopic, ResourceType},
@@ -8,7 +8,7 @@ use tools::{
     cluster::Total,
     config_units, human,
     plan::{Plan as _, Unattended},
-    topic::{AlterPlan, CreatePlan, DeleteTopicsPlan, creation_summary},
+    topic::{AlterPlan, CreatePlan, DeleteTopicsPlan, creation_summary, discard_lost::DiscardPlan},
 };
 
 use super::{
@@ -175,4 +175,34 @@ pub(super) async fn delete(visit: &Visit, form: &Form, input: &Input) -> Result<
         plan.apply(&admin, &Unattended).await?.into_result()?;
         Ok(done)
     }))
+}
+
+pub(super) fn discard_form(visit: &Visit) -> Form {
+    let name = visit.request.get("name");
+    let intro = html!(
+        "<p>Consumers get an error at offsets that have no intact copy left. Once these are discarded, consumers skip \
+         them. All other records are kept. <b>This cannot be undone.</b></p>"
+    );
+    let fields = vec![Field::new("partition", "Partition", Control::Number).hint("Leave empty for all partitions.")];
+    Form { title: format!("Discard lost offsets in {name}"), back: address(name), intro, fields, ..Form::default() }
+}
+
+pub(super) async fn discard_lost(visit: &Visit, input: &Input) -> Result<Proposal<'static>, FormError> {
+    let (name, partition) = (visit.request.get("name"), input.get("partition"));
+    let partitions = match partition.parse() {
+        Ok(index) => vec![index],
+        Err(_) if partition.is_empty() => Vec::new(),
+        Err(_) => return wrong("the partition must be an integer"),
+    };
+    let admin = connect(visit).await?;
+    let mut plan = DiscardPlan::new(&admin, name, &partitions).await?;
+    if plan.losses.is_empty() {
+        return wrong(format!("no broker reports lost offsets in {name}"));
+    }
+    let (preview, done) = (Preview::of(&&mut plan), Done::new(format!("Discarded the lost offsets in {name}.")));
+    let proposal = Proposal::custom(preview, async move {
+        Box::pin(plan.apply(&admin, &Unattended)).await?;
+        Ok(done)
+    });
+    Ok(proposal.command(CommandLine::new("topic discard-lost", &[name]).option("--partition", partition)))
 }
