@@ -13,6 +13,7 @@
 //! - [`inspector`]: looks for each copy in the store, before its segment leaves this node's disk.
 //! - [`expirer`]: moves the starts of logs, and deletes copies that nobody needs any more.
 //! - [`reader`]: finds records in copies, which [`index_cache`] keeps open.
+//! - [`repair_source`]: reads them for the repair of a local log.
 //! - [`tier_state`]: lets followers begin behind what only the store has.
 //! - [`store`]: the remote store, a folder or an object store.
 //! - [`turns`]: keeps slow partitions from occupying all workers.
@@ -59,6 +60,7 @@ mod inspector;
 pub mod metadata;
 mod quota;
 pub(crate) mod reader;
+mod repair_source;
 pub mod store;
 mod tier_state;
 mod turns;
@@ -75,6 +77,8 @@ use inspector::Inspector;
 use metadata::Progress;
 use quota::Reads;
 pub(super) use reader::Searched;
+#[allow(unused_imports)]
+pub(super) use repair_source::StoreRead;
 use store::{CopyName, ExpectedContent, RemoteStore};
 pub(super) use tier_state::TierState;
 

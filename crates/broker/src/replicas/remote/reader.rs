@@ -143,7 +143,7 @@ impl RemoteLogManager {
     }
 
     /// A copy, if it is open. One that has failed is tried again.
-    fn segment(&self, copy: &CopyName) -> Result<Option<Arc<RemoteSegment>>, ReadError> {
+    pub(super) fn segment(&self, copy: &CopyName) -> Result<Option<Arc<RemoteSegment>>, ReadError> {
         let segment = self.index_cache.lock().segment(copy.id);
         if matches!(segment, Err(Failed::MayRetry)) {
             self.want(Wanted { copy: copy.clone(), bytes: None });
