@@ -1,0 +1,60 @@
+//! How a broker verifies its logs, and repairs them from other replicas and remote storage.
+
+use std::ops::Range;
+
+use super::Bounded;
+use crate::types::BrokerId;
+
+/// The repair of one log. A *hole* is a range of offsets that the replica should have, but cannot read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RepairStatus {
+    pub state: RepairState,
+    /// In ascending order. In the state [`RepairState::Lost`], these are exactly the offsets without any copy.
+    pub holes: Bounded<Range<i64>>,
+}
+
+impl RepairStatus {
+    /// How many holes a node lists for each log.
+    pub const HOLES_MAX: usize = 16;
+}
+
+/// Whether a repair is making progress, and why not.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RepairState {
+    Repairing,
+    /// These sources may have the records, but have not provided them.
+    Waiting {
+        brokers: Vec<BrokerId>,
+        remote_store: bool,
+    },
+    /// The repaired segment does not fit on the disk.
+    NeedsSpace,
+    /// Every source has responded, and none has the records.
+    Lost,
+    /// Reported by a newer release.
+    Unknown,
+}
+
+/// What a broker has repaired since it started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RepairTotals {
+    pub segments: u64,
+    /// The size of the batches that were restored from other copies.
+    pub bytes: u64,
+    /// How many indexes were rebuilt.
+    pub indexes: u64,
+    /// How many offsets were given up because no copy was left.
+    pub discarded_offsets: u64,
+}
+
+/// The progress of the scrubber, which reads all logs in the background to find corruption.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ScrubStatus {
+    /// How much of the current pass is done.
+    pub percent: u8,
+    /// Whether a pass is in progress.
+    pub is_running: bool,
+    pub is_enabled: bool,
+    /// When the last complete pass ended, by the wall clock.
+    pub last_completed_ms: Option<i64>,
+}
