@@ -26,7 +26,7 @@ use crate::{
 pub(crate) mod growth;
 pub(crate) mod mover;
 pub(crate) mod nodes;
-mod producers;
+pub(crate) mod producers;
 pub(crate) mod replication;
 
 use nodes::Cluster;

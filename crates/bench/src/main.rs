@@ -39,6 +39,7 @@ mod produce;
 mod quotas;
 mod recovery;
 mod registry;
+mod repair;
 mod rows;
 mod secured;
 mod shipped;
@@ -141,6 +142,7 @@ fn main() -> Result<()> {
             Row::Console => console::run(&mut launches, cli.rounds)?,
             Row::Logins => logins::run(&mut launches, cli.rounds, home.path())?,
             Row::Registry => registry::run(&mut launches, cli.rounds)?,
+            Row::Repair => repair::run(&mut launches, cli.rounds, cli.volume(), home.path())?,
             Row::Sql => sql::run(&mut launches, cli.rounds, cli.volume.unwrap_or(200) << 20)?,
             Row::Recovery => {
                 let volume = cli.volume.unwrap_or(8192) << 20;

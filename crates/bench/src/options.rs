@@ -34,8 +34,8 @@ Prints each pass on stderr when it ends, and a table on stdout at the end of eac
 
 /// Compare the cost of brokers: CPU seconds per GiB first, then MB/s, start-up time, memory and many topics
 ///
-/// Without a ROW, runs all of them except `console`, `logins`, `objects`, `quotas`, `registry`, `replication` and
-/// `sql`. An option that none of the rows uses is refused.
+/// Without a ROW, runs all of them except `console`, `logins`, `objects`, `quotas`, `registry`, `repair`,
+/// `replication` and `sql`. An option that none of the rows uses is refused.
 #[derive(Debug, Parser)]
 #[command(version, after_help = AFTER_HELP)]
 pub(crate) struct Cli {
@@ -151,6 +151,13 @@ impl Cli {
         ensure!(!cli.rows.contains(&Row::Registry) || !cli.milena.is_empty(), "the row registry needs --milena PATH");
         ensure!(!cli.rows.contains(&Row::Console) || !cli.milena.is_empty(), "the row console needs --milena PATH");
         ensure!(!cli.rows.contains(&Row::Sql) || !cli.milena.is_empty(), "the row sql needs --milena PATH");
+        if cli.rows.contains(&Row::Repair) {
+            ensure!(!cli.milena.is_empty(), "the row repair needs --milena PATH");
+            ensure!(
+                cli.volume() < 2 << 30,
+                "--volume must be below 2048 in the row repair, because it is a segment's size"
+            );
+        }
         if let Some(row) = cli.rows.iter().find(|row| !cli.can_run(**row)).and_then(Row::to_possible_value) {
             bail!("the row {} starts its own brokers and needs --milena PATH or --kafka", row.get_name());
         }
@@ -184,7 +191,7 @@ impl Cli {
         match option {
             "kafka" | "floor" | "tls" | "volume" if [Row::Registry, Row::Console].contains(&row) => false,
             "floor" | "tls" | "volume" if row == Row::Logins => false,
-            "kafka" | "floor" | "tls" if row == Row::Sql => false,
+            "kafka" | "floor" | "tls" if [Row::Sql, Row::Repair].contains(&row) => false,
             "floor" if row == Row::Quotas => false,
             "case" | "nodes" | "rate" | "seconds" => row == Row::Neighbours,
             "address" => row.is_data() || row == Row::Neighbours,

@@ -59,6 +59,8 @@ pub(crate) enum Row {
     Sql,
     /// Time until a node accepts records again after kill -9, with a log of 8 GiB
     Recovery,
+    /// CPU of produce, tail reads and cold reads; and the repair of one batch in a segment of --volume
+    Repair,
     /// Produce, requests of 1 MiB
     #[value(name = "produce-1m")]
     Produce1M,

@@ -21,7 +21,7 @@ pub(crate) struct Segment {
     /// Its first offset.
     pub(crate) base: i64,
     pub(crate) bytes: u64,
-    path: PathBuf,
+    pub(crate) path: PathBuf,
 }
 
 /// The segments of a partition in the log directory `data`, oldest first. The last one is active.

@@ -1,6 +1,6 @@
 //! The cost of a pass, from `/proc`.
 
-use std::{fs, io::Write, path::Path, time::Instant};
+use std::{collections::HashMap, fs, io::Write, path::Path, time::Instant};
 
 use anyhow::{Context, Result};
 
@@ -31,6 +31,28 @@ fn stat_seconds(pid: &str, user_field: usize) -> Result<f64> {
 /// The CPU seconds of several processes together.
 pub(crate) fn cpu_seconds_of(pids: &[u32]) -> Result<f64> {
     pids.iter().map(|pid| cpu_seconds(&pid.to_string())).sum()
+}
+
+/// The CPU seconds that a process uses during `work`. Unlike [`cpu_seconds`], this is exact for a few milliseconds, but
+/// misses threads that end meanwhile.
+pub(crate) fn thread_cpu_seconds(pid: u32, work: impl FnOnce() -> Result<()>) -> Result<f64> {
+    let nanoseconds = || -> Result<HashMap<_, u64>> {
+        let threads = fs::read_dir(format!("/proc/{pid}/task"))?.flatten().filter_map(|thread| {
+            let stat = fs::read_to_string(thread.path().join("schedstat")).ok()?;
+            Some((thread.file_name(), stat.split(' ').next()?.parse().ok()?))
+        });
+        Some(threads.collect::<HashMap<_, _>>()).filter(|threads| !threads.is_empty()).context("no schedstat in /proc")
+    };
+    let before = nanoseconds()?;
+    work()?;
+    let used = nanoseconds()?.into_iter().map(|(id, after)| after.saturating_sub(*before.get(&id).unwrap_or(&0)));
+    Ok(used.sum::<u64>() as f64 / 1e9)
+}
+
+/// The bytes that a process has passed to `write`, `writev` and `sendfile`, for files and sockets alike.
+pub(crate) fn written_bytes(pid: u32) -> Result<f64> {
+    let io = fs::read_to_string(format!("/proc/{pid}/io"))?;
+    Ok(io.lines().find_map(|line| line.strip_prefix("wchar:")).context("no wchar in io")?.trim().parse()?)
 }
 
 /// The bytes that a process has read from disks, and not from the page cache; `None` if the system does not tell us.

@@ -20,7 +20,7 @@ use rustix::fs::{Advice, fadvise};
 use super::{
     mover::{Mover, Span},
     nodes::Cluster,
-    producers::{self, Pace, Write},
+    producers::{self, Pace, waits},
 };
 use crate::{
     payload::Payload,
@@ -138,14 +138,6 @@ fn pass(launch: &mut Launch, mover: Mover<'_>, volume: u64, warm: Duration) -> R
     of_moves.push((volume / 2) as f64 / LIMIT as f64);
     of_moves.extend(uneven);
     Ok((of_waits, of_moves))
-}
-
-/// Milliseconds that producers waited for requests that were due in this time, in ascending order.
-fn waits(writes: &[Write], (begin, end): Span) -> Vec<f64> {
-    let within = writes.iter().filter(|write| (begin..end).contains(&write.due));
-    let mut waits = within.map(|write| write.took.as_secs_f64() * 1000.0).collect::<Vec<_>>();
-    waits.sort_by(f64::total_cmp);
-    waits
 }
 
 /// Topics on the first three brokers, each of which leads a third.

@@ -17,6 +17,7 @@ use protocol::{
     types::Str,
 };
 
+use super::mover::Span;
 use crate::{
     payload::{Frame, Payload},
     wire::{Connection, Target, Topic},
@@ -31,15 +32,15 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A request that was acknowledged.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Write {
+pub(crate) struct Write {
     /// When it was to be sent. A producer that waits for one answer is late with the next requests.
-    pub(super) due: Instant,
-    pub(super) took: Duration,
+    pub(crate) due: Instant,
+    pub(crate) took: Duration,
 }
 
 /// When producers send, and when they stop.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Pace<'a> {
+pub(crate) enum Pace<'a> {
     /// As fast as they can, until each partition has this many requests.
     Fill(u64),
     /// As fast as they can, until then.
@@ -66,7 +67,7 @@ struct Producer<'a> {
 }
 
 /// Writes `payload` to all partitions in turn; returns what was acknowledged.
-pub(super) fn run(targets: &[Target], topics: &[Topic], payload: &Payload, pace: Pace<'_>) -> Result<Vec<Write>> {
+pub(crate) fn run(targets: &[Target], topics: &[Topic], payload: &Payload, pace: Pace<'_>) -> Result<Vec<Write>> {
     let count = if matches!(pace, Pace::Steady(..)) { REQUESTS_MAX } else { REQUESTS };
     let mut producers = (0..count).map(|_| Producer::new(targets, payload)).collect::<Vec<_>>();
     let mut turns = (0..count).cycle();
@@ -83,6 +84,14 @@ pub(super) fn run(targets: &[Target], topics: &[Topic], payload: &Payload, pace:
         threads.into_iter().map(|thread| thread.join().expect("no panic")).collect::<Result<Vec<_>>>()
     })?;
     Ok(writes.concat())
+}
+
+/// Milliseconds that producers waited for requests that were due in this time, in ascending order.
+pub(crate) fn waits(writes: &[Write], (begin, end): Span) -> Vec<f64> {
+    let within = writes.iter().filter(|write| (begin..end).contains(&write.due));
+    let mut waits = within.map(|write| write.took.as_secs_f64() * 1000.0).collect::<Vec<_>>();
+    waits.sort_by(f64::total_cmp);
+    waits
 }
 
 impl<'a> Producer<'a> {
