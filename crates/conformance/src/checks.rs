@@ -298,3 +298,11 @@ pub fn cluster(cx: &mut Context, scene: clusters::Scene) -> Result<()> {
     cx.record("kept, once, in order", options.run_scene(scene, &cx.home));
     Ok(())
 }
+
+/// Runs the fixed sample of `cargo xtask clusters repair`.
+pub fn repair(cx: &mut Context) -> Result<()> {
+    cx.record("lints", clusters::repair::lint());
+    let options = clusters::Options::with_programs(&cx.milena, &cx.fault_disk);
+    cx.record("a sample of the fault matrix", options.run_scene(clusters::Scene::Repair, &cx.home));
+    Ok(())
+}

@@ -10,6 +10,7 @@ mod cluster;
 mod disks;
 mod moves;
 mod network;
+pub(crate) mod repair;
 mod scenes;
 
 use std::fs;
@@ -27,12 +28,13 @@ use scenes::{Length, Programs};
 
 /// Run clusters of Milena and Apache Kafka while nodes die, restart and change
 ///
-/// Needs Java 17 and Maven; `chain` also needs Python 3.
+/// Needs Java 17 and Maven; `chain` and `repair` also need Python 3.
 #[derive(Debug, Default, clap::Args)]
 #[command(after_help = "Examples:\n  cargo xtask clusters\n  cargo xtask clusters faults --rounds 5\n  \
                         cargo xtask clusters beside takeover --dynamic-voters\n  \
                         cargo xtask clusters upgrade --previous /usr/bin/milena\n  \
-                        cargo xtask clusters chain --minutes 30")]
+                        cargo xtask clusters chain --minutes 30\n  \
+                        cargo xtask clusters repair --objects --cases tiered")]
 pub struct Options {
     /// What to run [default: all but `moves` and `upgrade`]
     scenes: Vec<Scene>,
@@ -51,7 +53,7 @@ pub struct Options {
     /// Let old segments of the clients' topics move to a folder
     #[arg(long)]
     tiers: bool,
-    /// Let nodes and clients log in by SASL/PLAIN, on every listener. `chain` does not run then
+    /// Let nodes and clients log in by SASL/PLAIN, on every listener. `chain` and `repair` do not run then
     #[arg(long, conflicts_with = "tiers")]
     logins: bool,
     /// The same with SASL_SSL, JKS stores, a JAAS file, SCRAM for the clients, and ACLs for what they may do
@@ -72,6 +74,8 @@ pub struct Options {
     /// First of six ports [default: free ones]
     #[arg(long)]
     port: Option<u16>,
+    #[command(flatten)]
+    repair: repair::Options,
 }
 
 impl Options {
@@ -81,6 +85,7 @@ impl Options {
             fault_disk: Some(fault_disk.into()),
             rounds: 1,
             minutes: 1,
+            repair: repair::Options { sample: true, ..repair::Options::default() },
             ..Self::default()
         }
     }
@@ -101,6 +106,11 @@ impl Options {
     pub fn run(&self) -> Result<bool> {
         let is_ignored = self.previous.is_some() && !self.scenes.contains(&Scene::Upgrade);
         ensure!(!is_ignored, "--previous only applies to the scenario upgrade");
+        let has_repair = self.scenes.is_empty() || self.scenes.contains(&Scene::Repair);
+        ensure!(
+            has_repair || self.repair == repair::Options::default(),
+            "--sample, --cases, --objects and --mixed only apply to the scenario repair"
+        );
         let folder = tempfile::Builder::new().prefix("milena-clusters-").tempdir()?;
         let mut report = Report::default();
         for &scene in self.scenes() {
@@ -108,7 +118,7 @@ impl Options {
             if !self.inside {
                 println!("\n== {name}");
             }
-            if scene == Scene::Chain && (self.logins || self.tls) {
+            if matches!(scene, Scene::Chain | Scene::Repair) && (self.logins || self.tls) {
                 println!("skipped: its applications do not authenticate");
                 continue;
             }
@@ -128,6 +138,10 @@ impl Options {
             return Ok(String::new());
         }
         let milena = program(self.milena.as_deref(), "--milena")?;
+        let voters = if self.dynamic_voters { Voters::Dynamic } else { Voters::Static };
+        if scene == Scene::Repair {
+            return repair::run(&self.repair, &milena, voters, home);
+        }
         let previous =
             (scene == Scene::Upgrade).then(|| program(self.previous.as_deref(), "--previous")).transpose()?;
         if let Some(previous) = &previous {
@@ -139,7 +153,6 @@ impl Options {
             (true, _) => Entry::Logins,
             (false, true) => Entry::Secured,
         };
-        let voters = if self.dynamic_voters { Voters::Dynamic } else { Voters::Static };
         let setup = Setup { voters, is_tiered: self.tiers, entry };
         let mut disks = None;
         if scene == Scene::Power {

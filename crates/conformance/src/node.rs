@@ -55,6 +55,8 @@ pub struct Node {
     tls: Option<Tls>,
     /// The node's JAAS file.
     jaas: Option<PathBuf>,
+    /// Additional environment variables for Milena.
+    environment: Vec<(&'static str, String)>,
     child: Option<Child>,
 }
 
@@ -104,6 +106,7 @@ impl Node {
             login: None,
             tls: None,
             jaas: None,
+            environment: Vec::new(),
             child: None,
         }
     }
@@ -135,6 +138,11 @@ impl Node {
     pub fn with_tls(mut self, tls: Tls) -> Node {
         self.tls = Some(tls);
         self
+    }
+
+    /// Sets environment variables for Milena, from the next start on.
+    pub fn set_environment(&mut self, environment: Vec<(&'static str, String)>) {
+        self.environment = environment;
     }
 
     /// Lets another product continue with the directory, port and properties from the next start on.
@@ -227,6 +235,7 @@ impl Node {
                     }
                 }
                 milena
+                    .envs(self.environment.clone())
                     .envs(self.jaas_option().map(|options| ("KAFKA_OPTS", options)))
                     .stdin(Stdio::null())
                     .stdout(log.try_clone()?)
@@ -244,15 +253,25 @@ impl Node {
         self.jaas.as_ref().map(|file| format!("-Djava.security.auth.login.config={}", file.display()))
     }
 
+    /// Checks that the node has not exited.
+    ///
+    /// # Errors
+    /// Fails if it has. The message shows the end of its log.
+    pub fn ensure_running(&mut self) -> Result<()> {
+        if let Some(status) = self.child.as_mut().context("the node is not running")?.try_wait()? {
+            self.child = None;
+            bail!("the node ended unexpectedly ({status}): {}", tail(&self.log()));
+        }
+        Ok(())
+    }
+
     /// Stops the node with SIGTERM; returns how long that took.
     ///
     /// # Errors
     /// Fails if the node has already ended, or does not end.
     pub fn stop(&mut self) -> Result<Duration> {
+        self.ensure_running()?;
         let mut child = self.child.take().context("the node is not running")?;
-        if let Some(status) = child.try_wait()? {
-            bail!("the node ended unexpectedly ({status}): {}", tail(&self.log()));
-        }
         let begin = Instant::now();
         process::terminate(&mut child, START_STOP_TIMEOUT)?;
         Ok(begin.elapsed())
@@ -263,10 +282,8 @@ impl Node {
     /// # Errors
     /// Fails if the node has already ended.
     pub fn kill(&mut self) -> Result<()> {
+        self.ensure_running()?;
         let mut child = self.child.take().context("the node is not running")?;
-        if let Some(status) = child.try_wait()? {
-            bail!("the node ended unexpectedly ({status}): {}", tail(&self.log()));
-        }
         child.kill()?;
         child.wait()?;
         Ok(())

@@ -235,6 +235,10 @@ impl Cluster {
         &mut self.nodes[place]
     }
 
+    pub(super) fn nodes(&mut self) -> impl Iterator<Item = &mut Node> {
+        self.nodes.iter_mut()
+    }
+
     /// Cuts the links between a node and others, in these directions, or mends them. Clients still reach all of them.
     pub(super) fn cut(&self, place: usize, others: &[usize], sends: bool, hears: bool, is_cut: bool) -> Result<()> {
         let network = self.network.as_ref().context("all nodes are in one network")?;

@@ -51,6 +51,8 @@ pub enum Scene {
     /// Milena alone: three kinds of clients read, transform and write exactly once, in a chain, while nodes and clients
     /// are killed
     Chain,
+    /// Files are corrupted, truncated, deleted and restored from backups, and the cluster must repair itself
+    Repair,
 }
 
 impl fmt::Display for Scene {
@@ -65,6 +67,7 @@ impl fmt::Display for Scene {
             Scene::Takeover => "takeover",
             Scene::Upgrade => "upgrade",
             Scene::Chain => "chain",
+            Scene::Repair => "repair",
         })
     }
 }
@@ -87,12 +90,22 @@ enum Event {
 }
 
 impl Scene {
-    pub(super) const ALL: &[Scene] =
-        &[Scene::Faults, Scene::Links, Scene::Power, Scene::Beside, Scene::Among, Scene::Takeover, Scene::Chain];
+    pub(super) const ALL: &[Scene] = &[
+        Scene::Faults,
+        Scene::Links,
+        Scene::Power,
+        Scene::Beside,
+        Scene::Among,
+        Scene::Takeover,
+        Scene::Chain,
+        Scene::Repair,
+    ];
 
     pub(super) fn products(self) -> [Kind; 3] {
         match self {
-            Scene::Faults | Scene::Links | Scene::Power | Scene::Moves | Scene::Chain => [Kind::Milena; 3],
+            Scene::Faults | Scene::Links | Scene::Power | Scene::Moves | Scene::Chain | Scene::Repair => {
+                [Kind::Milena; 3]
+            }
             Scene::Beside => [Kind::Kafka, Kind::Milena, Kind::Kafka],
             Scene::Among => [Kind::Milena, Kind::Kafka, Kind::Milena],
             Scene::Takeover => [Kind::Kafka; 3],
@@ -122,6 +135,7 @@ impl Scene {
             Scene::Takeover => play(cluster, programs, &[], Stage::takeover),
             Scene::Upgrade => play(cluster, programs, &[], Stage::upgrade),
             Scene::Chain => chain::play(cluster, programs, Duration::from_secs(60 * length.minutes)),
+            Scene::Repair => unreachable!("repair formats its own clusters"),
         }
     }
 }
